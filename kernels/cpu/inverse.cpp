@@ -66,20 +66,20 @@ HWY_EXPORT(sweep_rows);
 constexpr std::size_t kBlock = 128;
 /// The row stride of a block in floats. It is an odd number of cache lines, so that a column is spread over all cache
 /// sets.
-constexpr std::size_t kStep = kBlock + kCacheLine / sizeof(float);
-constexpr std::size_t kFloats = kBlock * kStep;
+constexpr std::size_t kBlockStride = kBlock + kCacheLine / sizeof(float);
+constexpr std::size_t kBlockFloats = kBlock * kBlockStride;
 
-class Sweep {
+class BlockSweepInverter {
  public:
-  Sweep(std::span<float> matrix, std::size_t size, ThreadPool& pool)
+  BlockSweepInverter(std::span<float> matrix, std::size_t size, ThreadPool& pool)
       : a_(matrix),
         size_(size),
         blocks_((size + kBlock - 1) / kBlock),
         pool_(pool),
-        inverse_(kFloats),
-        columns_(blocks_ > 1 ? blocks_ * kFloats : 0),
+        inverse_(kBlockFloats),
+        columns_(blocks_ > 1 ? blocks_ * kBlockFloats : 0),
         solved_(columns_.size()),
-        products_(pool.size(), AlignedVector<float>(blocks_ > 1 ? kFloats : 0)) {}
+        products_(pool.size(), AlignedVector<float>(blocks_ > 1 ? kBlockFloats : 0)) {}
 
   bool run() {
     for (std::size_t block = 0; block < blocks_; ++block) {
@@ -109,7 +109,7 @@ class Sweep {
     if (!HWY_DYNAMIC_DISPATCH(sweep_rows)(part.data(), count)) return false;
     std::ranges::fill(inverse_, 0.0F);
     for (std::size_t r = 0; r < count; ++r) {
-      for (std::size_t c = 0; c < count; ++c) inverse_[r * kStep + c] = static_cast<float>(-part[r * count + c]);
+      for (std::size_t c = 0; c < count; ++c) inverse_[r * kBlockStride + c] = static_cast<float>(-part[r * count + c]);
     }
     return true;
   }
@@ -119,14 +119,15 @@ class Sweep {
     pool_.parallel_for(blocks_, 1, [&](std::size_t begin, std::size_t end, unsigned /*worker*/) {
       for (std::size_t other = begin; other < end; ++other) {
         if (other == block) continue;
-        float* const to = columns_.data() + other * kFloats;
-        std::fill_n(to, kFloats, 0.0F);
+        float* const to = columns_.data() + other * kBlockFloats;
+        std::fill_n(to, kBlockFloats, 0.0F);
         for (std::size_t k = 0; k < rows(block); ++k) {
           for (std::size_t r = 0; r < rows(other); ++r) {
-            to[k * kStep + r] = other > block ? *at(other, r, block, k) : *at(block, k, other, r);
+            to[k * kBlockStride + r] = other > block ? *at(other, r, block, k) : *at(block, k, other, r);
           }
         }
-        HWY_DYNAMIC_DISPATCH(multiply_blocks)(inverse_.data(), to, kBlock, kStep, solved_.data() + other * kFloats);
+        HWY_DYNAMIC_DISPATCH(multiply_blocks)
+        (inverse_.data(), to, kBlock, kBlockStride, solved_.data() + other * kBlockFloats);
       }
     });
   }
@@ -139,10 +140,10 @@ class Sweep {
         if (j > i || i == block || j == block) continue;
         float* const product = products_[worker].data();
         HWY_DYNAMIC_DISPATCH(multiply_blocks)
-        (solved_.data() + i * kFloats, columns_.data() + j * kFloats, kBlock, kStep, product);
+        (solved_.data() + i * kBlockFloats, columns_.data() + j * kBlockFloats, kBlock, kBlockStride, product);
         for (std::size_t r = 0; r < rows(i); ++r) {
           float* const row = at(i, r, j);
-          for (std::size_t c = 0; c < rows(j); ++c) row[c] -= product[r * kStep + c];
+          for (std::size_t c = 0; c < rows(j); ++c) row[c] -= product[r * kBlockStride + c];
         }
       }
     });
@@ -151,13 +152,13 @@ class Sweep {
   void write_columns(std::size_t block) {
     pool_.parallel_for(blocks_, 1, [&](std::size_t begin, std::size_t end, unsigned /*worker*/) {
       for (std::size_t other = begin; other < end; ++other) {
-        const float* const from = solved_.data() + other * kFloats;
+        const float* const from = solved_.data() + other * kBlockFloats;
         for (std::size_t k = 0; k < rows(block); ++k) {
           for (std::size_t r = 0; r < rows(other); ++r) {
             if (other == block) {
-              *at(block, k, block, r) = -inverse_[k * kStep + r];
+              *at(block, k, block, r) = -inverse_[k * kBlockStride + r];
             } else {
-              (other > block ? *at(other, r, block, k) : *at(block, k, other, r)) = from[k * kStep + r];
+              (other > block ? *at(other, r, block, k) : *at(block, k, other, r)) = from[k * kBlockStride + r];
             }
           }
         }
@@ -195,7 +196,7 @@ class Sweep {
 
 bool invert_positive_definite(std::span<float> matrix, std::size_t size, ThreadPool& pool) {
   CONCERTO_CHECK(matrix.size() == size * size, "a square matrix");
-  return size == 0 || cpu::Sweep(matrix, size, pool).run();
+  return size == 0 || cpu::BlockSweepInverter(matrix, size, pool).run();
 }
 
 }  // namespace concerto

@@ -36,7 +36,7 @@ std::uint64_t system_bytes(std::uint64_t width) {
 
 /// Beside that, a short row's panel, matrix and vectors, and three batches of eight: short, long, and being factored.
 std::uint64_t short_and_batched_bytes(std::uint64_t width) {
-  const std::uint64_t batched = std::min<std::uint64_t>(width, cpu::kMostBatchedSize);
+  const std::uint64_t batched = std::min<std::uint64_t>(width, cpu::kMaxBatchedSize);
   return (2 * width * (width + 16) + 24 * batched * (batched + 3)) * sizeof(float);
 }
 
@@ -44,9 +44,9 @@ std::uint64_t short_and_batched_bytes(std::uint64_t width) {
 std::uint64_t copied_bytes(const MemoryShape& shape, std::uint64_t width) {
   const bool is_exact = shape.solver == MemoryShape::Solver::kCholesky;
   const auto turned = [&](RowIndex rows, RowIndex fixed_rows) -> std::uint64_t {
-    const bool is_turned = is_exact ? cpu::is_worth_turning(rows, fixed_rows, width)
-                                    : cpu::is_worth_turning_for_cg(rows, fixed_rows, width, 3, true);
-    return shape.is_implicit && is_turned ? cpu::TurnedTable::bytes(fixed_rows, width) : 0;
+    const bool is_turned = is_exact ? cpu::should_rotate(rows, fixed_rows, width)
+                                    : cpu::should_rotate_for_cg(rows, fixed_rows, width, 3, true);
+    return shape.is_implicit && is_turned ? cpu::RotatedFactors::bytes(fixed_rows, width) : 0;
   };
   const std::uint64_t rounded =
       shape.gathers_bf16 ? std::max(shape.users, shape.items) * cpu::rounded_stride(width) : 0;
@@ -55,7 +55,7 @@ std::uint64_t copied_bytes(const MemoryShape& shape, std::uint64_t width) {
 
 /// A batch of the long rows of conjugate gradient.
 std::uint64_t long_row_bytes(const MemoryShape& shape, std::uint64_t width) {
-  const EntryIndex shortest = cpu::most_grouped_entries(width);
+  const EntryIndex shortest = cpu::max_grouped_entries(width);
   if (std::max(shape.users, shape.items) <= shortest) return 0;
   return std::min<std::uint64_t>(
       cpu::LongRowSolver::kBatchBytes,

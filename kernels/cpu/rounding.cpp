@@ -18,11 +18,12 @@ void round_rows(const FactorTable& table, std::size_t begin, std::size_t end, fl
 }
 
 /// Compares PairProducts with scalar arithmetic. The operands are small integers, so both must be exact.
-HWY_NOINLINE bool are_pair_products_right() {
+HWY_NOINLINE bool are_pair_products_correct() {
   const Tag d;
   HWY_ALIGN float terms[5][kLanes];
   for (std::size_t k = 0; k < 5 * kLanes; ++k) terms[k / kLanes][k % kLanes] = static_cast<float>(k * 37 % 101) - 50.0F;
-  const auto pairs = [&](std::size_t k) HWY_ATTR { return pair_of(hn::Load(d, terms[k]), hn::Load(d, terms[k + 1])); };
+  const auto pairs = [&](std::size_t k)
+                         HWY_ATTR { return pack_bf16_pair(hn::Load(d, terms[k]), hn::Load(d, terms[k + 1])); };
   HWY_ALIGN float sums[kLanes];
   hn::Store(PairProducts::add(pairs(0), pairs(2), hn::Load(d, terms[4])), d, sums);
   for (std::size_t k = 0; k < kLanes; ++k) {
@@ -38,7 +39,7 @@ bool can_multiply_pairs([[maybe_unused]] bool may_imitate) {
 #else
   if (!may_imitate) return false;
 #endif
-  static const bool is_right = are_pair_products_right();
+  static const bool is_right = are_pair_products_correct();
   return is_right;
 }
 
@@ -68,7 +69,7 @@ std::unique_ptr<Buffer> CpuBackend::prepare_fixed(const Buffer& table, const Obj
   if (gather_ != Gather::kBf16) return Backend::prepare_fixed(table, objective);
   const FactorTable& factors = buffer_as<TableBuffer>(&table).factors;
   auto prepared = std::make_unique<GramBuffer>(objective.needs_gram() ? factors.rank() : 0);
-  prepared->rounded = {factors.data(), spare_.take(factors.rows() * rounded_stride(factors.stride())),
+  prepared->rounded = {factors.data(), spare_.acquire(factors.rows() * rounded_stride(factors.stride())),
                        multiplies_pairs()};
   round_range(factors, {0, factors.rows()}, prepared->rounded);
   if (objective.needs_gram()) sum_gram(factors, {0, factors.rows()}, 1.0F, *prepared);

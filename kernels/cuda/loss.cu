@@ -253,7 +253,7 @@ struct Summing {
   MemoryPool& pool;
   const Stream& stream;
   Uploads& uploads;
-  Results& results;
+  KernelResults& results;
 };
 
 /// A sum's parts on the device, with room for its pieces.

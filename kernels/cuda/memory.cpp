@@ -173,7 +173,7 @@ std::uint64_t eigenbasis_bytes(const MemoryShape& shape, const DeviceFacts& fact
   std::uint64_t bytes = 0;
   for (const auto& [rows, fixed] : {std::pair(users, shape.items), std::pair(shape.items, users)}) {
     const SweepShape sweep{{rows, 1.0, 1.0}, fixed, stride_of(shape)};
-    if (pays_to_turn(facts, sweep)) bytes = std::max(bytes, turning_bytes(sweep));
+    if (is_rotation_faster(facts, sweep)) bytes = std::max(bytes, rotation_bytes(sweep));
   }
   return bytes;
 }

@@ -29,7 +29,7 @@ struct RowRun {
 
 /// The parameters for random initial factors. Each factor is `scale` times `normal_at`, or, if `is_positive`, `scale`
 /// times a 16-bit number from `rng::positive_block`.
-struct FirstValues {
+struct RandomInit {
   std::uint64_t seed = 0;
   Side side = Side::kUsers;
   bool is_positive = false;
@@ -92,7 +92,7 @@ class Device {
   virtual void release_spare_memory() = 0;
   /// Returns true if there is room on the device for optional data that could also stay on the host. Leaves a margin
   /// for rankings and for a growth of this worker's share of the rows.
-  [[nodiscard]] bool can_keep(std::uint64_t bytes) const {
+  [[nodiscard]] bool has_room_for(std::uint64_t bytes) const {
     return 2 * bytes + (std::uint64_t{256} << 20U) <= spare_bytes();
   }
   [[nodiscard]] virtual std::unique_ptr<DeviceEvent> make_event() = 0;
@@ -115,7 +115,7 @@ class Device {
   virtual void fill_factors(Buffer& table, RowRange rows, float value) = 0;
   /// Fills rows with random initial factors. Each run has global row indices, and its offset is the index of its first
   /// row in `table`.
-  virtual void draw_factors(Buffer& table, std::span<const RowRun> runs, const FirstValues& values) = 0;
+  virtual void draw_factors(Buffer& table, std::span<const RowRun> runs, const RandomInit& values) = 0;
 
   // Packing. A packed row consists of the factors, then the bias if the matrix has biases, and then the adaptive
   // learning rate state if `has_rates` is true.

@@ -13,6 +13,6 @@ struct Eigenbasis {
 
 /// Returns the eigenvalues and eigenvectors of a symmetric `width` x `width` matrix. The input and the result are zero
 /// beyond `rank`. Takes about 9 rank^3 flops on one thread.
-[[nodiscard]] Eigenbasis eigenbasis_of(const float* matrix, std::size_t rank, std::size_t width);
+[[nodiscard]] Eigenbasis compute_eigenbasis(const float* matrix, std::size_t rank, std::size_t width);
 
 }  // namespace concerto::cpu

@@ -21,7 +21,7 @@ float widen_step(std::uint16_t step) {
 
 /// Returns the upper 16 bits of a row's quantization step, rounded up so that no multiple exceeds 127. Comparing bit
 /// patterns lets the loop vectorize, and also detects NaN.
-std::uint16_t step_between(const float* before, const float* after, std::size_t count) {
+std::uint16_t delta_step_bits(const float* before, const float* after, std::size_t count) {
   constexpr std::uint16_t kNotANumber = 0x7FC0;
   constexpr float kSmallestStep = 0x1p-100F;
   std::int32_t largest = 0;
@@ -34,15 +34,15 @@ std::uint16_t step_between(const float* before, const float* after, std::size_t 
 
 }  // namespace
 
-void RowChanges::encode(std::span<const float> before, std::span<const float> after,
-                        std::span<std::byte> changes) const {
+void RowDeltaCodec::encode(std::span<const float> before, std::span<const float> after,
+                           std::span<std::byte> changes) const {
   CONCERTO_CHECK(before.size() == after.size() && changes.size() * floats_ == after.size() * row_bytes(),
                  "the numbers of rows differ");
   const std::size_t count = rounded_;
   for (std::size_t row = 0; row < after.size() / floats_; ++row) {
     const float* const from = &before[row * floats_];
     const float* const to = &after[row * floats_];
-    const std::uint16_t step = step_between(from, to, count);
+    const std::uint16_t step = delta_step_bits(from, to, count);
     std::memcpy(&changes[row * row_bytes()], &step, sizeof step);
     std::byte* const multiples = &changes[row * row_bytes() + sizeof step];
     std::memcpy(multiples + count, to + count, (floats_ - count) * sizeof(float));
@@ -58,7 +58,7 @@ void RowChanges::encode(std::span<const float> before, std::span<const float> af
   }
 }
 
-void RowChanges::apply(std::span<const std::byte> changes, std::span<float> rows) const {
+void RowDeltaCodec::apply(std::span<const std::byte> changes, std::span<float> rows) const {
   CONCERTO_CHECK(changes.size() * floats_ == rows.size() * row_bytes(), "the numbers of rows differ");
   const std::size_t count = rounded_;
   const float lowest = is_nonnegative_ ? 0.0F : -std::numeric_limits<float>::infinity();

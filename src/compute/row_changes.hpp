@@ -16,10 +16,10 @@ namespace concerto {
 
 /// Encodes and decodes the changes of unpadded rows in host memory. A row consists of the factors, followed by the bias
 /// if there is one.
-class RowChanges {
+class RowDeltaCodec {
  public:
   /// Biases and the last column of a softmax model differ in scale from the other values, so they are sent unquantized.
-  RowChanges(std::uint32_t rank, const Objective& objective, bool is_nonnegative)
+  RowDeltaCodec(std::uint32_t rank, const Objective& objective, bool is_nonnegative)
       : floats_(rank + (objective.biases ? 1U : 0U)),
         rounded_(objective.is_softmax() ? rank - 1 : rank),
         is_nonnegative_(is_nonnegative) {}

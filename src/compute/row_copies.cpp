@@ -56,7 +56,7 @@ CompressedMatrix select_columns(const CompressedRows& from, std::span<const RowI
   return select_entries(from, columns, [places](RowIndex /*row*/, RowIndex column) { return places[column]; });
 }
 
-std::vector<RowIndex> rows_of_ids(const IdMap& from, const IdMap& to) {
+std::vector<RowIndex> match_rows_by_id(const IdMap& from, const IdMap& to) {
   std::vector<RowIndex> rows(from.size());
   for (RowIndex rank = 0; rank < from.size(); ++rank)
     rows[from.row_order()[rank]] = to.find_at(from, rank).value_or(kNoRow);

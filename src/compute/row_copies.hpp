@@ -52,7 +52,7 @@ CompressedMatrix select_entries(const CompressedRows& from, RowIndex columns, Co
 [[nodiscard]] CompressedMatrix select_columns(const CompressedRows& from, std::span<const RowIndex> places,
                                               RowIndex columns);
 /// Returns, for each row of `from`, the row of `to` that has the same ID, or `kNoRow` if there is none.
-[[nodiscard]] std::vector<RowIndex> rows_of_ids(const IdMap& from, const IdMap& to);
+[[nodiscard]] std::vector<RowIndex> match_rows_by_id(const IdMap& from, const IdMap& to);
 /// Returns the sorted list of the columns that occur in the matrices, and replaces each column index by its position in
 /// that list.
 [[nodiscard]] std::vector<RowIndex> compact_columns(std::initializer_list<CompressedMatrix*> matrices);

@@ -6,8 +6,8 @@
 namespace concerto {
 
 CompressedMatrix take_trained_pairs(HeldOut& test, const Model& tested, const Model& updated) {
-  const std::vector<RowIndex> users = rows_of_ids(tested.user_ids, updated.user_ids);
-  const std::vector<RowIndex> items = rows_of_ids(tested.item_ids, updated.item_ids);
+  const std::vector<RowIndex> users = match_rows_by_id(tested.user_ids, updated.user_ids);
+  const std::vector<RowIndex> items = match_rows_by_id(tested.item_ids, updated.item_ids);
   const auto select = [&](bool wants_trained) {
     return select_entries(test.known.view(), test.known.column_count, [&](RowIndex user, RowIndex item) {
       const bool is_trained =

@@ -48,7 +48,7 @@ void Training::keep_adopted_best(AdoptedCourse& adopted) {
   kept_.epoch = adopted.best_epoch;
   kept_.score = adopted.best_score;
   kept_.is_mixed = !adopted.best.is_settled && run_.options.traits().solves_rows;
-  kept_.is_aside = true;
+  kept_.is_copied = true;
   kept_.users = run_.blank_table(Side::kUsers);
   kept_.items = run_.blank_table(Side::kItems);
   put_runs(adopted.best.items, kept_.items);
@@ -63,16 +63,16 @@ void Training::keep_adopted_best(AdoptedCourse& adopted) {
     RowPriors priors(
         run_.data, Side::kUsers, run_.options, [this]() -> const FactorTable& { return kept_.users; }, lacking);
     priors.fit();
-    remade_users_ = LostRows(run_.backend, run_.data, run_.settled_options(), Side::kUsers, items, priors)
-                        .solve(lacking, kept_.users);
+    recomputed_users_ = LostRowSolver(run_.backend, run_.data, run_.settled_options(), Side::kUsers, items, priors)
+                            .solve(lacking, kept_.users);
   }
   for (const Side side : {Side::kUsers, Side::kItems}) {
-    run_.table(side).kept_clocks = run_.table(side).clocks_of(kept_.of(side), kept_.epoch);
+    run_.table(side).kept_clocks = run_.table(side).clocks_of(kept_.factors(side), kept_.epoch);
   }
   has_backend_kept_ = false;
 }
 
-bool Training::take_adopted_course(std::uint32_t epoch) {
+bool Training::apply_adopted_history(std::uint32_t epoch) {
   AdoptedCourse adopted = std::exchange(adopted_, std::nullopt).value_or(AdoptedCourse{});
   if (adopted.diverged_in > 0) throw diverged_error(run_.options, values_, adopted.diverged_in);
   course_.epochs = std::move(adopted.epochs);
@@ -89,7 +89,7 @@ bool Training::take_adopted_course(std::uint32_t epoch) {
   was_stopped_ = !stopped_early_;
   phase_ = Phase::kOver;
   run_.users.is_finite = run_.items.is_finite = true;  // The factors of the best epoch were finite.
-  if (was_stopped_ || measures_.is_state_wanted()) show_state();
+  if (was_stopped_ || measures_.is_state_wanted()) publish_state();
   return false;
 }
 

@@ -238,8 +238,8 @@ MetricSums EpochMeasures::measure_metrics(MeasuredPart& part, const std::vector<
   const HeldOut& rated = run_.sharding.is_transposed ? part.of_own_items : *part.own;
   scorer.resident = part.resident.load(run_.backend, rated, run_.users.ratings.get());
   if (scorer.resident == nullptr && !rated.unknown.empty()) {  // Only their biases are read.
-    scorer.host_users = &run_.users.store.with_biases();
-    scorer.host_items = &run_.items.store.with_biases();
+    scorer.host_users = &run_.users.store.with_current_biases();
+    scorer.host_items = &run_.items.store.with_current_biases();
   }
   scorer.mean = run_.objective.mean;
   scorer.low = run_.low;
@@ -248,7 +248,7 @@ MetricSums EpochMeasures::measure_metrics(MeasuredPart& part, const std::vector<
   scorer.user_numbers = run_.users.numbers;
   MetricSums sums(metrics, part.whole);
   if (run_.sharding.is_transposed) {
-    measure_with_own_items(run_, part, std::move(scorer), one_in, sums);
+    evaluate_with_own_items(run_, part, std::move(scorer), one_in, sums);
   } else if (are_own_finite()) {  // Otherwise the run ends here.
     sums.measure(scorer, *part.own, run_.users.entries, one_in);
   }

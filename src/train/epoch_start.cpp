@@ -7,7 +7,7 @@
 
 namespace concerto {
 
-EpochStart::EpochStart(TrainingRun& run) : run_(&run), copied_(run.device->make_event()) {
+EpochStartCopy::EpochStartCopy(TrainingRun& run) : run_(&run), copied_(run.device->make_event()) {
   for (const Side side : {Side::kUsers, Side::kItems}) {
     const TrainedTable& mine = run.table(side);
     Table& saved = tables_[static_cast<std::size_t>(side)];
@@ -23,15 +23,15 @@ EpochStart::EpochStart(TrainingRun& run) : run_(&run), copied_(run.device->make_
   run.device->record(*copied_);
 }
 
-bool EpochStart::fits(const TrainingRun& run) {
+bool EpochStartCopy::fits(const TrainingRun& run) {
   const std::uint64_t rows = std::uint64_t{run.plan.users.rows} + run.plan.items.rows;
   return 2 * rows * run.users.store.row_floats() * sizeof(float) <= run.device->spare_bytes();
 }
 
-void EpochStart::roll_back() {
+void EpochStartCopy::roll_back() {
   for (const Side side : {Side::kUsers, Side::kItems}) {
     TrainedTable& mine = run_->table(side);
-    const Table& saved = of(side);
+    const Table& saved = saved_table(side);
     saved.restore_map();
     if (saved.rows != nullptr) mine.store.unpack(saved.rows->floats().data(), saved.runs);
     for (std::size_t b = 0; b < mine.clocks.size(); ++b) {
@@ -41,7 +41,7 @@ void EpochStart::roll_back() {
   }
 }
 
-TableState EpochStart::read(Side side) const {
+TableState EpochStartCopy::read(Side side) const {
   constexpr RowIndex kRowsAtATime = 1U << 15U;
   const RowStore& store = run_->table(side).store;
   const bool is_whole = side == Side::kItems || !run_->are_users_apart;
@@ -49,8 +49,8 @@ TableState EpochStart::read(Side side) const {
   if (store.has_rates()) state.rates.resize(store.shape().rows);
   if (!is_whole) std::ranges::copy(store.rates(), state.rates.begin());
   std::vector<float> packed;
-  for (const RowRun& run : of(side).runs) {
-    const float* from = of(side).rows->floats().data() + run.offset;
+  for (const RowRun& run : saved_table(side).runs) {
+    const float* from = saved_table(side).rows->floats().data() + run.offset;
     for (RowRange rows{run.rows.begin, run.rows.begin}; rows.end < run.rows.end; from += packed.size()) {
       rows = {rows.end, rows.end + std::min(kRowsAtATime, run.rows.end - rows.end)};
       packed.resize(rows.size() * store.row_floats());

@@ -17,10 +17,10 @@
 
 namespace concerto {
 
-class EpochStart {
+class EpochStartCopy {
  public:
   /// Copies the current factors. `run` must have a device, and must outlive this object.
-  explicit EpochStart(TrainingRun& run);
+  explicit EpochStartCopy(TrainingRun& run);
   /// Returns true if the device has room for the copy, in addition to everything that an epoch needs.
   [[nodiscard]] static bool fits(const TrainingRun& run);
 
@@ -30,8 +30,8 @@ class EpochStart {
   /// Downloads the saved factors and rates of `side`, which must not be partitioned. Does not wait for the work of the
   /// current epoch.
   [[nodiscard]] TableState read(Side side) const;
-  [[nodiscard]] const std::vector<std::uint32_t>& clocks(Side side) const { return of(side).clocks; }
-  [[nodiscard]] const std::vector<std::uint32_t>& kept_clocks(Side side) const { return of(side).kept_clocks; }
+  [[nodiscard]] const std::vector<std::uint32_t>& clocks(Side side) const { return saved_table(side).clocks; }
+  [[nodiscard]] const std::vector<std::uint32_t>& kept_clocks(Side side) const { return saved_table(side).kept_clocks; }
 
  private:
   struct Table {
@@ -41,7 +41,7 @@ class EpochStart {
     std::vector<std::uint32_t> clocks;
     std::vector<std::uint32_t> kept_clocks;
   };
-  [[nodiscard]] const Table& of(Side side) const { return tables_[static_cast<std::size_t>(side)]; }
+  [[nodiscard]] const Table& saved_table(Side side) const { return tables_[static_cast<std::size_t>(side)]; }
 
   TrainingRun* run_;
   std::array<Table, 2> tables_;

@@ -16,8 +16,8 @@ namespace {
 
 /// Returns the held-out interactions of `items`, transposed. Interactions with unknown items are assigned to the first
 /// worker.
-HeldOut entries_of_items(const SharedHeldOut& whole, std::span<const RowRange> items, const LocalRows& numbers,
-                         bool is_first) {
+HeldOut held_out_for_items(const SharedHeldOut& whole, std::span<const RowRange> items, const LocalRows& numbers,
+                           bool is_first) {
   const HeldOutFacts& facts = whole.facts();
   const auto own_row = [&](RowIndex item) { return has_rows(items, {item, item + 1}) ? numbers.local(item) : kNoRow; };
   HeldOut own;
@@ -45,7 +45,7 @@ HeldOut entries_of_items(const SharedHeldOut& whole, std::span<const RowRange> i
 class BestLists {
  public:
   explicit BestLists(const data::Message& request) {
-    if (!request.empty()) RecordDecoder(request).read_trusted(users, length, hides_seen);
+    if (!request.empty()) RecordDecoder(request).read_trusted(users, length, excludes_seen);
     lists.candidates.assign(users.size() * length, kNoRow);
     lists.scores.assign(users.size() * length, -std::numeric_limits<float>::infinity());
   }
@@ -68,11 +68,11 @@ class BestLists {
 
   std::vector<RowIndex> users;
   std::uint32_t length = 0;
-  bool hides_seen = false;
+  bool excludes_seen = false;
   TopKResult lists;
 };
 
-RowStore copy_of_items(TrainingRun& run, RowRange batch) {
+RowStore copy_item_batch(TrainingRun& run, RowRange batch) {
   const RowStore& items = run.users.store;
   const TableShape shape{batch.size(), run.options.rank, run.objective.biases};
   if (run.device == nullptr) {
@@ -100,13 +100,13 @@ void rank_own_items(TrainingRun& run, std::span<const RowIndex> tie_order, std::
   for (const RowRange own : items.own) {
     for (RowRange batch{own.begin, own.begin}; batch.end < own.end;) {
       batch = {batch.end, batch.end + std::min(most, own.end - batch.end)};
-      const RowStore candidates = copy_of_items(run, batch);
+      const RowStore candidates = copy_item_batch(run, batch);
       const CompressedMatrix seen = transpose(local_rows(items.entries, items.local({&batch, 1})).view(), pool);
       const CompressedRows hidden = seen.view();
       for (BestLists& best : asked) {
         if (best.users.empty()) continue;
         TopKQuery query{&run.items.store.buffer(), best.users, &candidates.buffer(),
-                        best.hides_seen ? &hidden : nullptr, best.length};
+                        best.excludes_seen ? &hidden : nullptr, best.length};
         if (!tie_order.empty()) query.tie_order = tie_order.subspan(batch.begin, batch.size());
         TopKResult found = run.backend.top_k(query);
         for (RowIndex& item : found.candidates) item += item == kNoRow ? 0 : batch.begin;
@@ -119,7 +119,8 @@ void rank_own_items(TrainingRun& run, std::span<const RowIndex> tie_order, std::
 
 /// Answers one query from each worker, as a collective call. `query` may be null. Returns the answer to this worker's
 /// query, or nullopt if no worker had a query.
-std::optional<TopKResult> rank_together(TrainingRun& run, std::span<const RowIndex> tie_order, const TopKQuery* query) {
+std::optional<TopKResult> rank_across_workers(TrainingRun& run, std::span<const RowIndex> tie_order,
+                                              const TopKQuery* query) {
   const data::Team& team = run.team;
   data::Message request;
   if (query != nullptr) append_fields(request, query->rows, query->k, query->exclude != nullptr);
@@ -143,14 +144,14 @@ std::optional<TopKResult> rank_together(TrainingRun& run, std::span<const RowInd
 
 }  // namespace
 
-void take_share_of_items(const TrainingRun& run, const SharedHeldOut& whole, const ShardPlan& plan, Rank place,
-                         const LocalRows& numbers, MeasuredPart& part) {
+void load_item_share(const TrainingRun& run, const SharedHeldOut& whole, const ShardPlan& plan, Rank place,
+                     const LocalRows& numbers, MeasuredPart& part) {
   const std::vector<RowRange> users = owned_rows(plan.items, place);
   part.taken = whole.of_users(users, place == 0);
   std::vector<Metric> metrics = stop_metrics(run.options);
   metrics.insert(metrics.end(), run.options.metrics.begin(), run.options.metrics.end());
   if (!std::ranges::all_of(metrics, &Metric::is_ranking))
-    part.of_own_items = entries_of_items(whole, owned_rows(plan.users, place), numbers, place == 0);
+    part.of_own_items = held_out_for_items(whole, owned_rows(plan.users, place), numbers, place == 0);
   if (std::ranges::none_of(metrics, &Metric::is_ranking)) return;
   const CompressedMatrix trained = run.data.rows(Side::kUsers, users);
   part.seen = select_entries(part.taken.known.view(), plan.users.rows, [&](RowIndex user, RowIndex item) {
@@ -158,14 +159,14 @@ void take_share_of_items(const TrainingRun& run, const SharedHeldOut& whole, con
   });
 }
 
-void measure_with_own_items(TrainingRun& run, const MeasuredPart& part, Scorer scorer, RowIndex one_in,
-                            MetricSums& sums) {
+void evaluate_with_own_items(TrainingRun& run, const MeasuredPart& part, Scorer scorer, RowIndex one_in,
+                             MetricSums& sums) {
   if (run.users.is_finite && run.items.is_finite) sums.measure_ratings(scorer, part.of_own_items);
   if (part.seen.rows == 0) return;
   scorer.user_numbers = {};
-  scorer.top_k = [&](const TopKQuery& query) { return rank_together(run, scorer.item_order, &query).value(); };
+  scorer.top_k = [&](const TopKQuery& query) { return rank_across_workers(run, scorer.item_order, &query).value(); };
   sums.measure_rankings(scorer, *part.own, part.seen.view(), one_in);
-  while (rank_together(run, scorer.item_order, nullptr)) continue;  // Keep serving workers that have more users.
+  while (rank_across_workers(run, scorer.item_order, nullptr)) continue;  // Keep serving workers that have more users.
 }
 
 }  // namespace concerto

@@ -8,12 +8,12 @@
 namespace concerto {
 
 /// Reads this worker's share of a held-out set into `part`. `numbers` maps its items to their local row indices.
-void take_share_of_items(const TrainingRun& run, const SharedHeldOut& whole, const ShardPlan& plan, Rank place,
-                         const LocalRows& numbers, MeasuredPart& part);
+void load_item_share(const TrainingRun& run, const SharedHeldOut& whole, const ShardPlan& plan, Rank place,
+                     const LocalRows& numbers, MeasuredPart& part);
 
 /// Evaluates `part` and adds the results to `sums`. This is a collective call. `scorer` must refer to the run's
 /// transposed matrices.
-void measure_with_own_items(TrainingRun& run, const MeasuredPart& part, Scorer scorer, RowIndex one_in,
-                            MetricSums& sums);
+void evaluate_with_own_items(TrainingRun& run, const MeasuredPart& part, Scorer scorer, RowIndex one_in,
+                             MetricSums& sums);
 
 }  // namespace concerto

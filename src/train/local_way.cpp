@@ -17,7 +17,7 @@ namespace {
 
 /// Returns the number of steps for a sweep. Threads synchronize after each step, so steps are made no shorter than an
 /// acceptable delay for a stop request.
-std::uint32_t steps_over(const TrainingRun& run, const CompressedRows& entries) {
+std::uint32_t choose_step_count(const TrainingRun& run, const CompressedRows& entries) {
   // These times assume the backend's conservative work rate, which ALS exceeds about fivefold. In longer steps, the
   // long rows of ALS also share more memory reads.
   const double shortest_seconds = run.options.solver == SolverKind::kAls ? 1.25 : 0.25;
@@ -30,15 +30,15 @@ std::uint32_t steps_over(const TrainingRun& run, const CompressedRows& entries) 
 
 /// The strategy for ALS, iALS++ and softmax. A sweep is split into steps of equal work, so that a stop request can be
 /// handled between them.
-class LocalSweeps final : public LocalWay {
+class LocalSweepStrategy final : public LocalStrategy {
  public:
-  explicit LocalSweeps(TrainingRun& run) : LocalWay(run) {
+  explicit LocalSweepStrategy(TrainingRun& run) : LocalStrategy(run) {
     for (const Side side : {Side::kUsers, Side::kItems}) {
       TrainedTable& mine = run.table(side);
       mine.ratings = run.backend.load_ratings(mine.entries);
       const std::size_t batches = run.data.is_streamed() ? streamed_batches(mine.entries) : 1;
-      steps_[index(side)] =
-          cut_blocks(mine.entries, std::max<std::size_t>(batches, steps_over(run, mine.entries)), run.solver()->work());
+      steps_[index(side)] = cut_blocks(
+          mine.entries, std::max<std::size_t>(batches, choose_step_count(run, mine.entries)), run.solver()->work());
     }
   }
 
@@ -58,10 +58,10 @@ class LocalSweeps final : public LocalWay {
 
   void end_epoch() override {
     sweep_.reset();
-    LocalWay::end_epoch();
+    LocalStrategy::end_epoch();
   }
 
-  void settle() override {
+  void solve_final_users() override {
     begin_sweep(Side::kUsers);
     run_.solve(*sweep_, Side::kUsers, std::vector{run_.users.all_rows()}, 0.0);
     if (run_.device != nullptr) run_.wait_for_device();
@@ -85,9 +85,9 @@ class LocalSweeps final : public LocalWay {
 };
 
 /// The strategy for SGD. An epoch is a single step, which visits all interactions in the order of the backend's grid.
-class LocalPasses final : public LocalWay {
+class LocalSgdStrategy final : public LocalStrategy {
  public:
-  explicit LocalPasses(TrainingRun& run) : LocalWay(run) {
+  explicit LocalSgdStrategy(TrainingRun& run) : LocalStrategy(run) {
     run.grid = run.backend.load_grid_of_rank(run.users.entries, run.items.entries, {}, run.options.rank);
   }
 
@@ -97,18 +97,18 @@ class LocalPasses final : public LocalWay {
     run_.backend.sgd_epoch(sgd_step(run_.options, run_.objective, step.epoch, 0, 1,
                                     {run_.grid.get(), &run_.users.store.buffer(), &run_.items.store.buffer()}));
   }
-  void settle() override { CONCERTO_CHECK(false, "sgd has no momentum to settle"); }
+  void solve_final_users() override { CONCERTO_CHECK(false, "sgd has no momentum to settle"); }
 };
 
 }  // namespace
 
-void LocalWay::end_epoch() {
+void LocalStrategy::end_epoch() {
   for (const Side side : {Side::kUsers, Side::kItems}) run_.note_solved(side, run_.table(side).all_rows());
 }
 
-std::unique_ptr<LocalWay> make_local_way(TrainingRun& run) {
-  if (!run.options.traits().solves_rows) return std::make_unique<LocalPasses>(run);
-  return std::make_unique<LocalSweeps>(run);
+std::unique_ptr<LocalStrategy> make_local_strategy(TrainingRun& run) {
+  if (!run.options.traits().solves_rows) return std::make_unique<LocalSgdStrategy>(run);
+  return std::make_unique<LocalSweepStrategy>(run);
 }
 
 }  // namespace concerto

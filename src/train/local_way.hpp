@@ -9,19 +9,19 @@
 
 namespace concerto {
 
-class LocalWay : public TrainingWay {
+class LocalStrategy : public TrainingStrategy {
  public:
   /// Returns the number of steps in a sweep over `side`. `StepId::round` numbers them from 0.
   [[nodiscard]] virtual std::uint32_t steps(Side side) const = 0;
   void end_epoch() override;
 
  protected:
-  explicit LocalWay(TrainingRun& run) : run_(run) {}
+  explicit LocalStrategy(TrainingRun& run) : run_(run) {}
   TrainingRun& run_;
 };
 
 /// Creates the strategy for the run's solver, and loads the interactions in the form that it needs: CSR and CSC, or a
 /// single block grid for SGD.
-[[nodiscard]] std::unique_ptr<LocalWay> make_local_way(TrainingRun& run);
+[[nodiscard]] std::unique_ptr<LocalStrategy> make_local_strategy(TrainingRun& run);
 
 }  // namespace concerto

@@ -12,8 +12,8 @@
 
 namespace concerto {
 
-LostRows::LostRows(Backend& backend, const Dataset& data, const TrainOptions& options, Side side, const RowStore& fixed,
-                   RowPriors& priors)
+LostRowSolver::LostRowSolver(Backend& backend, const Dataset& data, const TrainOptions& options, Side side,
+                             const RowStore& fixed, RowPriors& priors)
     : backend_(&backend),
       data_(&data),
       solver_(make_row_solver(options)),
@@ -25,7 +25,7 @@ LostRows::LostRows(Backend& backend, const Dataset& data, const TrainOptions& op
                             whole_side(data, side == Side::kUsers ? Side::kItems : Side::kUsers, fixed.buffer()),
                             options.epochs)) {}
 
-RowIndex LostRows::solve(std::span<const RowRange> rows, FactorTable& into, RowIndex first) const {
+RowIndex LostRowSolver::solve(std::span<const RowRange> rows, FactorTable& into, RowIndex first) const {
   const RowIndex count = data_->lengths(side_).rows;
   const std::vector<RowRange> chunks = whole_chunks(rows, count);
   RowIndex solved = 0;
@@ -37,14 +37,14 @@ RowIndex LostRows::solve(std::span<const RowRange> rows, FactorTable& into, RowI
   return solved;
 }
 
-RowIndex LostRows::solve_batch(RowRange batch, std::span<const RowRange> rows, FactorTable& into,
-                               RowIndex first) const {
+RowIndex LostRowSolver::solve_batch(RowRange batch, std::span<const RowRange> rows, FactorTable& into,
+                                    RowIndex first) const {
   const CompressedMatrix taken = data_->local_rows(side_, std::span(&batch, 1));
   const CompressedRows entries = taken.view();
   const auto ratings = backend_->load_ratings(entries);
   RowStore store(*backend_, FactorTable({batch.size(), into.rank(), into.shape().biases}));
   FactorTable& table = store.factors();
-  MovedSide moved{&store.buffer(), ratings.get(), entries, priors_->of({batch}, LocalRows(std::vector{batch}))};
+  MovedSide moved{&store.buffer(), ratings.get(), entries, priors_->priors_for({batch}, LocalRows(std::vector{batch}))};
   moved.effort = Effort::kFromScratch;
   RowIndex solved = 0;
   for (const RowRange range : rows) {
@@ -62,7 +62,7 @@ RowIndex LostRows::solve_batch(RowRange batch, std::span<const RowRange> rows, F
   return solved;
 }
 
-void LostRows::estimate_rates(std::span<const RowRange> rows, std::span<float> rates) const {
+void LostRowSolver::estimate_rates(std::span<const RowRange> rows, std::span<float> rates) const {
   const std::span<const float> others = fixed_->rates();
   if (others.empty()) return;
   const double growth = std::accumulate(others.begin(), others.end(), -static_cast<double>(others.size()));
@@ -75,14 +75,14 @@ void LostRows::estimate_rates(std::span<const RowRange> rows, std::span<float> r
   }
 }
 
-RowReader complete_rows_of(Backend& backend, const Dataset& data, const TrainOptions& options, Side side,
-                           FactorTable held, FactorTable fixed) {
+RowReader make_completing_reader(Backend& backend, const Dataset& data, const TrainOptions& options, Side side,
+                                 FactorTable held, FactorTable fixed) {
   struct Sources {
     FactorTable held;
     FactorTable other;  ///< The fixed matrix. It moves to `fixed` when the first missing row is requested.
     RowStore fixed{};
     std::optional<RowPriors> priors{};
-    std::optional<LostRows> solver{};
+    std::optional<LostRowSolver> solver{};
   };
   const auto sources = std::make_shared<Sources>(Sources{std::move(held), std::move(fixed)});
   return [&backend, &data, options, side, sources](RowRange rows) {

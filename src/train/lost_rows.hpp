@@ -14,13 +14,13 @@
 namespace concerto {
 
 /// Solves lost rows. It works for any solver, and processes a few megabytes of rows at a time.
-class LostRows {
+class LostRowSolver {
  public:
   /// Prepares to solve rows of `side` against `fixed`, which must be current both on the host and in the backend. The
   /// objective in `options` must include the mean rating. `backend`, `data`, `fixed` and `priors` must outlive this
   /// object.
-  LostRows(Backend& backend, const Dataset& data, const TrainOptions& options, Side side, const RowStore& fixed,
-           RowPriors& priors);
+  LostRowSolver(Backend& backend, const Dataset& data, const TrainOptions& options, Side side, const RowStore& fixed,
+                RowPriors& priors);
 
   /// Solves `rows`, which must be ascending, and writes them to `into`. That matrix must hold these rows, and its row 0
   /// corresponds to global row `first`. Returns the number of solved rows that have interactions. Throws
@@ -47,7 +47,7 @@ class LostRows {
 
 /// Returns a reader for all rows of `side`. It copies the rows that `held` has, and solves the others against `fixed`
 /// on demand. `backend` and `data` must outlive the reader.
-[[nodiscard]] RowReader complete_rows_of(Backend& backend, const Dataset& data, const TrainOptions& options, Side side,
-                                         FactorTable held, FactorTable fixed);
+[[nodiscard]] RowReader make_completing_reader(Backend& backend, const Dataset& data, const TrainOptions& options,
+                                               Side side, FactorTable held, FactorTable fixed);
 
 }  // namespace concerto

@@ -34,7 +34,7 @@ const float* unpack_rows(const float* from, RowRange rows, FactorTable& table, s
   return from;
 }
 
-LocalRows local_numbers(Backend& backend, std::vector<RowRange> own, RowIndex rows, bool has_rates) {
+LocalRows local_row_mapping(Backend& backend, std::vector<RowRange> own, RowIndex rows, bool has_rates) {
   if (own.empty()) own.push_back({0, std::min<RowIndex>(rows, 1)});  // Avoids a backend matrix with no rows.
   if (dynamic_cast<HostTable*>(backend.create_table({1, 1, false}).get()) == nullptr) return LocalRows(std::move(own));
   return has_rates ? LocalRows() : LocalRows(std::vector{RowRange{own.front().begin, own.back().end}});
@@ -81,7 +81,7 @@ FactorTable RowStore::window_at(RowIndex row) const {
   return factors_.window({first, first + local_rows_});
 }
 
-void RowStore::show_rows() {
+void RowStore::update_shared_view() {
   if (!is_shared() || is_in_buffer()) return;
   shared_->factors = factors_.rows() == 0 ? FactorTable() : window_at(numbers_.ranges().front().begin);
 }
@@ -97,7 +97,7 @@ void RowStore::assign(FactorTable factors, std::span<const float> rates) {
   if (!has_rates() || !rates.empty()) stale_.clear();
   this->factors() = std::move(factors);
   std::ranges::copy(rates, this->rates().begin());
-  show_rows();
+  update_shared_view();
 }
 
 std::span<float> RowStore::rates_of(RowRange rows) const noexcept {
@@ -129,7 +129,7 @@ void RowStore::for_each_part(RowRange rows, const std::function<void(RowRange)>&
   });
 }
 
-void RowStore::forget(RowRange rows) {
+void RowStore::reset_to_near_zero(RowRange rows) {
   constexpr float kNearlyZero = 1e-12F;
   const RowRange local = numbers_.local(rows);
   if (device_ != nullptr) return device_->fill_factors(*buffer_, local, kNearlyZero);
@@ -144,7 +144,7 @@ void RowStore::forget(RowRange rows) {
   if (in_host == nullptr) backend_->write_rows(*buffer_, local, staged);
 }
 
-bool RowStore::take_changed(RowRange rows) {
+bool RowStore::download_and_check_finite(RowRange rows) {
   std::atomic<bool> is_finite = true;
   for_each_part(rows, [&](RowRange part) {
     note_changed(part);
@@ -165,7 +165,7 @@ void RowStore::copy_to(FactorTable& copy) const {
 
 std::function<FactorTable()> RowStore::copy_on_device() const {
   const std::vector<RowRange>& held = host_table().held();
-  if (device_ == nullptr || !rows_without(held, numbers_.ranges()).empty() || !device_->can_keep(buffer_->bytes()))
+  if (device_ == nullptr || !rows_without(held, numbers_.ranges()).empty() || !device_->has_room_for(buffer_->bytes()))
     return {};
   return [copy = std::shared_ptr(device_->copy_table(*buffer_)), backend = backend_, shape = shape_, numbers = numbers_,
           held, is_partial = host_table().is_partial()] {
@@ -186,7 +186,7 @@ void RowStore::fetch_stale() const {
   stale_.clear();
 }
 
-const FactorTable& RowStore::with_rows(std::span<const RowRange> ranges) const {
+const FactorTable& RowStore::with_current_rows(std::span<const RowRange> ranges) const {
   if (stale_.empty()) return host_table();
   for (const RowRange wanted : ranges) {
     for (const RowRange rows : rows_within(stale_, wanted)) begin_download(rows);
@@ -196,7 +196,7 @@ const FactorTable& RowStore::with_rows(std::span<const RowRange> ranges) const {
   return host_table();
 }
 
-const FactorTable& RowStore::with_biases() const {
+const FactorTable& RowStore::with_current_biases() const {
   if (!shape_.biases || stale_.empty()) return host_table();
   for (const RowRange rows : stale_) {
     for (const RowRange part : rows_within(numbers_.ranges(), rows)) {
@@ -245,7 +245,7 @@ void RowStore::upload(RowRange rows) {
 }
 
 void RowStore::upload() {
-  show_rows();
+  update_shared_view();
   for (const RowRange rows : factors().held()) upload(rows);
 }
 

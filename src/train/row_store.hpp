@@ -32,7 +32,7 @@ const float* unpack_rows(const float* from, RowRange rows, FactorTable& table, s
 /// with `rows` rows. A backend with its own memory gets only the owned rows. A backend that computes in host memory
 /// sees a window of the host's matrix, which includes the rows between the owned ranges. If `has_rates` is true, that
 /// window is the whole matrix.
-[[nodiscard]] LocalRows local_numbers(Backend& backend, std::vector<RowRange> own, RowIndex rows, bool has_rates);
+[[nodiscard]] LocalRows local_row_mapping(Backend& backend, std::vector<RowRange> own, RowIndex rows, bool has_rates);
 
 /// Returns the side whose matrix is too large to keep a second copy of, if any. A single process normally keeps a
 /// second copy of each matrix, so that it can stop within an epoch and return the previous one.
@@ -82,9 +82,9 @@ class RowStore {
     return host_table();
   }
   /// Returns the host's matrix, in which only the biases are guaranteed to be current.
-  [[nodiscard]] const FactorTable& with_biases() const;
+  [[nodiscard]] const FactorTable& with_current_biases() const;
   /// Returns the host's matrix, in which only the rows in `ranges` are guaranteed to be current.
-  [[nodiscard]] const FactorTable& with_rows(std::span<const RowRange> ranges) const;
+  [[nodiscard]] const FactorTable& with_current_rows(std::span<const RowRange> ranges) const;
   [[nodiscard]] bool holds(RowRange rows) const noexcept { return host_table().holds(rows); }
   /// Returns the rates of all rows, or an empty span if the solver has none.
   [[nodiscard]] std::span<float> rates() {
@@ -120,10 +120,10 @@ class RowStore {
   /// Sets `rows` to nearly zero in the backend. The random initial users are needed only for the first sweep.
   /// Over-relaxation would keep a trace of them, which outweighs the solution of a user with tiny weights. Exact zeros
   /// are avoided because they mark a user without interactions.
-  void forget(RowRange rows);
+  void reset_to_near_zero(RowRange rows);
 
   /// Calls `note_changed` for `rows`, and returns true if all their values are finite.
-  [[nodiscard]] bool take_changed(RowRange rows);
+  [[nodiscard]] bool download_and_check_finite(RowRange rows);
   /// Makes `copy` equal to factors().
   void copy_to(FactorTable& copy) const;
   /// Copies the factors within the GPU, and returns a function that downloads the copy. Returns an empty function if
@@ -149,7 +149,7 @@ class RowStore {
   /// Returns a window of the host's matrix that is shifted so that the global `row` is at its local index.
   [[nodiscard]] FactorTable window_at(RowIndex row) const;
   /// Points a shared buffer to the host's rows.
-  void show_rows();
+  void update_shared_view();
 
   Backend* backend_ = nullptr;
   Device* device_ = nullptr;

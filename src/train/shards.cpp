@@ -54,7 +54,7 @@ std::vector<RowRange> joined(const TableShards& shards, Chosen is_chosen,
 
 }  // namespace
 
-TableShards cut_table(const RowLengths& lengths, const WorkModel& work) {
+TableShards split_into_blocks(const RowLengths& lengths, const WorkModel& work) {
   TableShards shards;
   shards.rows = lengths.rows;
   if (lengths.rows > 0) shards.blocks = cut_blocks(lengths, kBlocksPerTable, work);

@@ -164,7 +164,7 @@ bool can_start_on_device(const TrainOptions& options) {
 void start_on_device(Backend& backend, const TrainOptions& options, Side side, const RowLengths& lengths,
                      RowStore& store) {
   const bool is_positive = make_row_solver(options)->starts_positive();
-  const FirstValues first{
+  const RandomInit first{
       options.seed, side, is_positive,
       is_positive ? positive_unit(options) : options.init_stddev / std::sqrt(static_cast<double>(options.rank))};
   const std::vector<RowRange> held = store.factors().held();

@@ -6,6 +6,6 @@
 namespace concerto {
 
 /// Returns blocks of equal predicted work. Rank 0 owns all of them, and they are not yet assigned to rounds.
-[[nodiscard]] TableShards cut_table(const RowLengths& lengths, const WorkModel& work);
+[[nodiscard]] TableShards split_into_blocks(const RowLengths& lengths, const WorkModel& work);
 
 }  // namespace concerto

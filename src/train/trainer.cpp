@@ -16,8 +16,8 @@ namespace {
 
 ShardPlan plan_of_one_process(const Dataset& data, const TrainOptions& options) {
   ShardPlan plan;
-  plan.users = cut_table(data.lengths(Side::kUsers), make_row_solver(options)->work());
-  plan.items = cut_table(data.lengths(Side::kItems), make_row_solver(options)->work());
+  plan.users = split_into_blocks(data.lengths(Side::kUsers), make_row_solver(options)->work());
+  plan.items = split_into_blocks(data.lengths(Side::kItems), make_row_solver(options)->work());
   deal_rounds(plan.users, plan.ranks, plan.rounds);
   deal_rounds(plan.items, plan.ranks, plan.rounds);
   return plan;
@@ -25,7 +25,7 @@ ShardPlan plan_of_one_process(const Dataset& data, const TrainOptions& options) 
 
 /// False where a stop request was met between two steps. The epoch is finished instead once it has changed rows of
 /// which there is no copy, as on a GPU.
-bool run_epoch(Training& training, LocalWay& way, std::uint32_t epoch, const TrainObserver& observer,
+bool run_epoch(Training& training, LocalStrategy& way, std::uint32_t epoch, const TrainObserver& observer,
                const std::stop_token& stop, TrainingRun& run) {
   bool can_return = true;
   const double total = way.steps(Side::kItems) + way.steps(Side::kUsers);
@@ -60,15 +60,15 @@ TrainResult train(Backend& backend, const Dataset& data, const HeldOut* test, co
   run.items.entries = data.by_item();
   run.test.own = test;
   run.validation.own = validation;
-  const std::unique_ptr<LocalWay> way = make_local_way(run);
+  const std::unique_ptr<LocalStrategy> way = make_local_strategy(run);
   std::array host{RowStore::HostRows::kSeparate, RowStore::HostRows::kSeparate};
   if (const auto side = side_without_copy(run.plan.users.rows, run.plan.items.rows, options.rank))
     host.at(static_cast<std::size_t>(*side)) = RowStore::HostRows::kShared;
   run.create_tables(warm_start, host);
   Training training(run, *way);
-  (void)training.facts();
-  training.take_facts();
-  training.tie(std::move(continuity));
+  (void)training.prepare_data_facts();
+  training.apply_data_facts();
+  training.set_continuity(std::move(continuity));
 
   for (bool goes_on = true; goes_on && training.next_epoch() <= options.epochs;) {
     const std::uint32_t epoch = training.next_epoch();
@@ -81,8 +81,8 @@ TrainResult train(Backend& backend, const Dataset& data, const HeldOut* test, co
     if (observer.on_epoch) observer.on_epoch(training.last_epoch());
   }
   (void)training.restore_kept();
-  training.measure_result();
-  training.take_result();
+  training.evaluate_result();
+  training.apply_result_metrics();
   return training.finish();
 }
 

@@ -42,12 +42,12 @@ double seconds_between(Clock::time_point begin, Clock::time_point end) {
 
 }  // namespace
 
-Training::Training(TrainingRun& run, TrainingWay& way)
-    : run_(run), way_(&way), measures_(run), stop_metrics_(stop_metrics(run.options)) {}
+Training::Training(TrainingRun& run, TrainingStrategy& way)
+    : run_(run), strategy_(&way), measures_(run), stop_metrics_(stop_metrics(run.options)) {}
 
 /// The buffer holds doubles. It starts with the sum of the values in each chunk of users, from which explicit
 /// objectives get their mean. Each worker's minimum and maximum value follow.
-Exchange Training::facts() {
+Exchange Training::prepare_data_facts() {
   const TableShards& users = run_.plan.users;
   const CompressedRows& entries = run_.users.entries;
   const std::size_t chunks = chunk_count(users.rows);
@@ -75,17 +75,17 @@ Exchange Training::facts() {
   return exchange;
 }
 
-void Training::take_facts() {
+void Training::apply_data_facts() {
   const std::size_t chunks = chunk_count(run_.plan.users.rows);
   double mean = run_.objective.mean;
   if (!run_.objective.is_implicit() && run_.data.entries() > 0) {
     const double sum = run_.options.center ? tree_sum(doubles_at(facts_, 0, chunks)) : 0.0;
     mean = sum / static_cast<double>(run_.data.entries());
   }
-  take_facts(mean, run_.data.has_values() ? range_of_facts(chunks) : ValueRange{});
+  apply_data_facts(mean, run_.data.has_values() ? exchanged_value_range(chunks) : ValueRange{});
 }
 
-void Training::take_facts(double mean, ValueRange values) {
+void Training::apply_data_facts(double mean, ValueRange values) {
   run_.objective.mean = mean;
   values_ = values;
   if (run_.data.has_values() && run_.options.clip_to_range) {
@@ -98,7 +98,7 @@ void Training::take_facts(double mean, ValueRange values) {
 }
 
 /// Returns the overall range from the workers' minima and maxima, which follow the `chunks` sums in `facts_`.
-ValueRange Training::range_of_facts(std::size_t chunks) const {
+ValueRange Training::exchanged_value_range(std::size_t chunks) const {
   double low = std::numeric_limits<double>::infinity();
   double high = -low;
   for (Rank r = 0; r < run_.sharding.ranks; ++r) {
@@ -113,7 +113,7 @@ void Training::begin_sweep(std::uint32_t epoch, Side side) {
   run_.epoch = epoch;
   if (side == (run_.options.traits().solves_rows ? run_.model_side(Side::kItems) : Side::kItems)) {
     epoch_begin_ = Clock::now();
-    if (run_.device != nullptr && (has_others() || is_state_deferred_)) start_.emplace(run_);
+    if (run_.device != nullptr && (is_distributed() || is_state_deferred_)) start_.emplace(run_);
     is_epoch_complete_ = false;
     has_backend_kept_ = false;
     have_steps_ended_ = false;
@@ -121,11 +121,11 @@ void Training::begin_sweep(std::uint32_t epoch, Side side) {
   }
   if (run_.options.accelerate) run_.momentum = run_.solver()->scheduled_momentum(epoch, run_.model_side(side));
   const bool changes_users = side == Side::kUsers || !run_.options.traits().solves_rows;
-  if (changes_users && !is_aside(Side::kUsers)) std::ranges::fill(run_.users.kept_clocks, kNoClock);
-  way_->begin_sweep(side);
+  if (changes_users && !has_kept_copy(Side::kUsers)) std::ranges::fill(run_.users.kept_clocks, kNoClock);
+  strategy_->begin_sweep(side);
 }
 
-MeasurePlan Training::plan_of(std::uint32_t epoch) const {
+MeasurePlan Training::epoch_measure_plan(std::uint32_t epoch) const {
   const TrainOptions& options = run_.options;
   const ShardedOptions& sharding = run_.sharding;
   const bool is_evaluated = is_evaluated_epoch(options, epoch);
@@ -139,8 +139,8 @@ MeasurePlan Training::plan_of(std::uint32_t epoch) const {
 
 void Training::end_steps() {
   if (std::exchange(have_steps_ended_, true)) return;
-  way_->end_epoch();
-  if (is_state_deferred_) show_deferred_state();
+  strategy_->end_epoch();
+  if (is_state_deferred_) publish_deferred_state();
   if (run_.device != nullptr) run_.end_on_device();
   if (!run_.is_in_place() || run_.sharding.ranks == 1) confirm_steps();
 }
@@ -153,7 +153,7 @@ void Training::measure(std::uint32_t epoch, bool stop, bool adjourn) {
   record_ = {};
   record_.epoch = epoch;
   record_.seconds = seconds_between(epoch_begin_, measure_begin_);
-  MeasurePlan plan = plan_of(epoch);
+  MeasurePlan plan = epoch_measure_plan(epoch);
   record_.ranked_one_in = plan.test_one_in;
   measures_.measure(std::move(plan), stop, taker_ != nullptr ? taker_->wish(epoch) : StateWish{}, adjourn);
 }
@@ -161,7 +161,7 @@ void Training::measure(std::uint32_t epoch, bool stop, bool adjourn) {
 bool Training::decide(std::uint32_t epoch) {
   const TrainOptions& options = run_.options;
   measures_.compare_digests(epoch);
-  if (adopted_ && !take_adopted_course(epoch)) return false;
+  if (adopted_ && !apply_adopted_history(epoch)) return false;
   if (!measures_.is_finite()) throw diverged_error(options, values_, epoch);
   record_.loss = measures_.loss();
   if (record_.loss && !std::isfinite(*record_.loss)) throw diverged_error(options, values_, epoch);
@@ -186,7 +186,7 @@ bool Training::decide(std::uint32_t epoch) {
   const bool is_last = epoch == options.epochs;
   was_stopped_ = !is_last && measures_.does_anyone_stop();
   course_.epoch = epoch;
-  stopped_early_ = has_waited_in_vain();
+  stopped_early_ = should_stop_early();
   if (was_stopped_ || phase_ == Phase::kUnmeasured) phase_ = Phase::kOver;
 
   record_.eval_seconds = seconds_between(measure_begin_, Clock::now());
@@ -197,66 +197,66 @@ bool Training::decide(std::uint32_t epoch) {
   }
   course_.epochs.push_back(record_);
   find_last_epoch();
-  if (options.epochs < most_epochs_) record_.last_epoch = options.epochs;
+  if (options.epochs < max_epochs_) record_.last_epoch = options.epochs;
   is_state_deferred_ = measures_.is_state_wanted() && can_defer_state();
-  if (!is_state_deferred_ && (was_stopped_ || measures_.is_state_wanted())) show_state();
+  if (!is_state_deferred_ && (was_stopped_ || measures_.is_state_wanted())) publish_state();
   return !was_stopped_ && !stopped_early_ && !has_converged();
 }
 
 void Training::find_last_epoch() {
   if (is_closed_) return;
   const std::optional<std::uint32_t> converged = converged_epoch(course_.epochs, run_.options.tolerance);
-  run_.options.epochs = converged ? std::min(most_epochs_, std::max(*converged + 1, course_.epoch)) : most_epochs_;
+  run_.options.epochs = converged ? std::min(max_epochs_, std::max(*converged + 1, course_.epoch)) : max_epochs_;
 }
 
-bool Training::has_waited_in_vain() const {
+bool Training::should_stop_early() const {
   return course_.epoch < run_.options.epochs && stops_early() &&
          epochs_without_gain(course_.epochs, kept_.epoch, course_.epoch) >= run_.options.stop_after;
 }
 
 /// Passes the state to the `StateTaker`. A single process may also call this within the next epoch, as long as its
 /// steps have not changed the host's matrices. An SGD epoch is a single step, so it is never interrupted.
-void Training::show_state() {
+void Training::publish_state() {
   is_state_deferred_ = false;
   const auto view = [this](Side side) {
     RowStore& store = run_.table(side).store;
-    return TableView{kept_.epoch == course_.epoch && is_aside(side) ? &kept_.of(side) : &store.factors(),
+    return TableView{kept_.epoch == course_.epoch && has_kept_copy(side) ? &kept_.factors(side) : &store.factors(),
                      store.rates()};
   };
-  if (taker_ != nullptr) show({view(Side::kUsers), view(Side::kItems)});
+  if (taker_ != nullptr) publish_tables({view(Side::kUsers), view(Side::kItems)});
 }
 
 bool Training::can_defer_state() const {
   // Users that are current only on their owners are gathered right after the decision. With early stopping, the
   // matrices have already been copied.
   if (run_.device == nullptr || taker_ == nullptr || run_.are_users_apart || stops_early()) return false;
-  return next_epoch() <= most_epochs_ && !is_adjourned() && (has_others() || EpochStart::fits(run_));
+  return next_epoch() <= max_epochs_ && !is_adjourned() && (is_distributed() || EpochStartCopy::fits(run_));
 }
 
-void Training::show_deferred_state() {
+void Training::publish_deferred_state() {
   is_state_deferred_ = false;
   if (!start_) return;
   TableState users = start_->read(Side::kUsers);
   TableState items = start_->read(Side::kItems);
-  show({TableView{&users.factors, users.rates}, TableView{&items.factors, items.rates}});
+  publish_tables({TableView{&users.factors, users.rates}, TableView{&items.factors, items.rates}});
 }
 
-void Training::show(std::array<TableView, 2> tables) {
+void Training::publish_tables(std::array<TableView, 2> tables) {
   course_.best_epoch = kept_.epoch;
   course_.best_score = kept_.score;
-  course_.is_unsettled = is_kept_unsettled();
+  course_.is_unsettled = needs_final_user_sweep();
   StateView view{course_, {}, run_.are_users_apart};
   FactorTable none;
   for (const Side of_model : {Side::kUsers, Side::kItems}) {
     const Side side = run_.model_side(of_model);
     const TableView& table = tables[static_cast<std::size_t>(side)];
-    append_arrays(of_model, *table.factors, table.rates, kept_.epoch == course_.epoch ? none : kept_.of(side),
+    append_arrays(of_model, *table.factors, table.rates, kept_.epoch == course_.epoch ? none : kept_.factors(side),
                   view.arrays);
   }
   taker_->take(view);
 }
 
-void Training::tie(Continuity continuity) {
+void Training::set_continuity(Continuity continuity) {
   taker_ = continuity.taker;
   if (continuity.from) resume(*std::move(continuity.from));
 }
@@ -278,18 +278,18 @@ void Training::resume(TrainingState state) {
   } else {
     kept_.epoch = course_.best_epoch;
     kept_.score = course_.best_score;
-    kept_.is_aside = true;
+    kept_.is_copied = true;
     kept_.downloads = {};
     kept_.users = std::move(state.users.best);
     kept_.items = std::move(state.items.best);
   }
   // This cannot be derived from the options, because the epoch may have become the last one since it was saved.
   kept_.is_mixed = course_.is_unsettled;
-  stopped_early_ = has_waited_in_vain();
+  stopped_early_ = should_stop_early();
 }
 
 bool Training::is_best(double score) const {
-  const bool has_no_rival = phase_ == Phase::kUnmeasured && !kept_.is_aside;
+  const bool has_no_rival = phase_ == Phase::kUnmeasured && !kept_.is_copied;
   if (!stops_early() || kept_.epoch == 0 || has_no_rival) return true;
   return stop_metrics_.front().higher_is_better() ? score > kept_.score : score < kept_.score;
 }
@@ -309,25 +309,25 @@ void Training::keep(std::uint32_t epoch, double score, std::optional<MetricValue
     kept_.validation.reset();
   }
   has_backend_kept_ = true;
-  kept_.is_aside = false;
+  kept_.is_copied = false;
   for (TrainedTable* table : {&run_.users, &run_.items}) table->kept_clocks = table->clocks;
   // A worker needs a copy, because the next epoch changes the host's matrices, and another worker may be lost during
-  // it. A GPU uses `EpochStart` instead.
+  // it. A GPU uses `EpochStartCopy` instead.
   const bool goes_on = epoch < run_.options.epochs && phase_ != Phase::kUnmeasured;
-  if (stops_early() || (has_others() && goes_on && run_.device == nullptr)) set_kept_aside();
+  if (stops_early() || (is_distributed() && goes_on && run_.device == nullptr)) copy_kept_factors();
 }
 
-void Training::set_kept_aside() {
+void Training::copy_kept_factors() {
   kept_.downloads = {};
-  kept_.is_aside = true;
+  kept_.is_copied = true;
   for (const Side side : {Side::kUsers, Side::kItems}) {
-    if (!can_be_aside(side)) continue;
+    if (!can_copy_kept(side)) continue;
     const RowStore& store = run_.table(side).store;
     if (auto download = store.copy_on_device()) {
-      kept_.of(side) = {};
+      kept_.factors(side) = {};
       kept_.downloads[static_cast<std::size_t>(side)] = std::move(download);
     } else {
-      store.copy_to(kept_.of(side));
+      store.copy_to(kept_.factors(side));
     }
   }
 }
@@ -337,10 +337,10 @@ void Training::stop_within_epoch() {
     throw Error(ErrorCode::kCancelled, "stopped before the first epoch finished; nothing was saved");
   }
   was_stopped_ = true;
-  show_state();
+  publish_state();
 }
 
-MeasurePlan Training::plan_of_result() const {
+MeasurePlan Training::result_measure_plan() const {
   MeasurePlan plan;
   // After a stop request, only a sample of the users is ranked, to finish sooner.
   if (was_stopped_) plan.test_one_in = sampled_one_in(run_.options, run_.test.whole);
@@ -350,17 +350,17 @@ MeasurePlan Training::plan_of_result() const {
   return plan;
 }
 
-void Training::take_kept_back() {
+void Training::restore_kept_factors() {
   for (const Side side : {Side::kUsers, Side::kItems}) {
-    if (is_aside(side)) run_.table(side).store.assign(std::move(kept_.of(side)));
-    kept_.of(side) = {};
+    if (has_kept_copy(side)) run_.table(side).store.assign(std::move(kept_.factors(side)));
+    kept_.factors(side) = {};
   }
-  kept_.is_aside = false;
+  kept_.is_copied = false;
 }
 
 /// Returns true if the kept users must be solved once more. In epochs other than the last, momentum may have moved them
 /// past their solutions, but a result must hold actual solutions.
-bool Training::is_kept_unsettled() const {
+bool Training::needs_final_user_sweep() const {
   return kept_.is_mixed || (run_.options.momentum > 0.0 && kept_.epoch < run_.options.epochs) ||
          run_.solver()->scheduled_momentum(kept_.epoch, Side::kUsers) > 0.0;
 }
@@ -370,27 +370,27 @@ bool Training::restore_kept() {
 }
 
 bool Training::restore_kept(const std::function<void()>& before_solving) {
-  take_kept_back();
-  const bool is_unsettled = is_kept_unsettled();
+  restore_kept_factors();
+  const bool is_unsettled = needs_final_user_sweep();
   for (TrainedTable* table : {&run_.users, &run_.items}) table->stamp(table->all_rows(), kNoClock);
   if (is_unsettled) {
     before_solving();
     kept_.test.reset();
     kept_.validation.reset();
   }
-  const MeasurePlan lacking = plan_of_result();
+  const MeasurePlan lacking = result_measure_plan();
   const bool needs_backend = is_unsettled || !lacking.test.empty() || !lacking.validation.empty();
   if (needs_backend && !has_backend_kept_) {
     run_.users.store.upload();
     run_.items.store.upload();
   }
   run_.epoch = run_.options.epochs;
-  if (is_unsettled) way_->settle();
+  if (is_unsettled) strategy_->solve_final_users();
   return is_unsettled;
 }
 
-void Training::measure_result() {
-  measures_.measure(plan_of_result(), false);
+void Training::evaluate_result() {
+  measures_.measure(result_measure_plan(), false);
 }
 
 void Training::require_no_collapse() const {
@@ -400,7 +400,7 @@ void Training::require_no_collapse() const {
   throw Error(ErrorCode::kBadInput, message, fmt::format("epoch {}", kept_.epoch)).because(ErrorReason::kDiverged);
 }
 
-void Training::take_result() {
+void Training::apply_result_metrics() {
   if (!measures_.is_finite()) throw diverged_error(run_.options, values_, kept_.epoch);
   require_no_collapse();
   if (auto test = measures_.test()) kept_.test = std::move(test);

@@ -37,22 +37,22 @@ struct Standing;
 class Training {
  public:
   /// `run` and `way` must outlive this object.
-  Training(TrainingRun& run, TrainingWay& way);
+  Training(TrainingRun& run, TrainingStrategy& way);
 
   /// Returns the buffer that workers exchange before the first epoch, to learn the mean and the range of the data's
-  /// values. Call `take_facts` after the exchange.
-  [[nodiscard]] Exchange facts();
-  void take_facts();
+  /// values. Call `apply_data_facts` after the exchange.
+  [[nodiscard]] Exchange prepare_data_facts();
+  void apply_data_facts();
   /// Sets the mean and the range directly, with values from a worker that already has them.
-  void take_facts(double mean, ValueRange values);
+  void apply_data_facts(double mean, ValueRange values);
   [[nodiscard]] bool has_facts() const noexcept { return has_facts_; }
 
   /// Sets the receiver of checkpoints, and resumes from a saved state if there is one. Call this before the first
   /// epoch.
-  void tie(Continuity continuity);
+  void set_continuity(Continuity continuity);
   /// Returns the next epoch to train, or the maximum number of epochs plus one if training is over.
   [[nodiscard]] std::uint32_t next_epoch() const noexcept {
-    return (stopped_early_ || has_converged() || phase_ == Phase::kOver ? most_epochs_ : course_.epoch) + 1;
+    return (stopped_early_ || has_converged() || phase_ == Phase::kOver ? max_epochs_ : course_.epoch) + 1;
   }
   /// Replaces the history with the records of epochs that were trained elsewhere.
   void adopt_records(std::vector<EpochRecord> epochs) { course_.epochs = std::move(epochs); }
@@ -88,9 +88,10 @@ class Training {
   /// Restores the kept epoch like the other overload, and calls `before_solving` if the users are about to be solved
   /// once more.
   [[nodiscard]] bool restore_kept(const std::function<void()>& before_solving);
-  /// Computes the metrics that are still missing for the kept epoch. Then exchange `sums` and call `take_result`.
-  void measure_result();
-  void take_result();
+  /// Computes the metrics that are still missing for the kept epoch. Then exchange `sums` and call
+  /// `apply_result_metrics`.
+  void evaluate_result();
+  void apply_result_metrics();
   /// Returns the result. May be called only once.
   [[nodiscard]] TrainResult finish();
 
@@ -131,7 +132,7 @@ class Training {
   /// Leaves the user matrix with exactly those blocks of the kept epoch that this worker has. Call this before `finish`
   /// if users are partitioned.
   void collect_kept_users();
-  void go_by(TrainingWay& way) noexcept { way_ = &way; }
+  void set_strategy(TrainingStrategy& way) noexcept { strategy_ = &way; }
 
  private:
   /// Must have the same values as `Standing::Phase`.
@@ -139,23 +140,23 @@ class Training {
 
   /// The epoch that will become the result. Its factors are in the host's matrices. They are copied here if a later
   /// epoch may be worse or may never complete.
-  struct Kept {
+  struct KeptEpoch {
     std::uint32_t epoch = 0;
     double score = 0.0;       ///< The early stopping metric.
     bool is_sampled = false;  ///< True if the test ranking metrics cover only a sample of the users.
-    /// True if the factors are in `users` and `items` below, for each side for which `can_be_aside` is true.
-    bool is_aside = false;
+    /// True if the factors are in `users` and `items` below, for each side for which `can_copy_kept` is true.
+    bool is_copied = false;
     bool is_mixed = false;  ///< True if the users were solved against a different version of the items.
     FactorTable users;
     FactorTable items;
     std::optional<MetricValues> test;
     std::optional<MetricValues> validation;
 
-    /// Indexed by side. While a function is set, that side's copy is on the GPU, and `of` calls the function to
+    /// Indexed by side. While a function is set, that side's copy is on the GPU, and `factors` calls the function to
     /// download it.
     std::array<std::function<FactorTable()>, 2> downloads;
 
-    [[nodiscard]] FactorTable& of(Side side) {
+    [[nodiscard]] FactorTable& factors(Side side) {
       FactorTable& table = side == Side::kUsers ? users : items;
       if (const auto download = std::exchange(downloads[static_cast<std::size_t>(side)], {})) table = download();
       return table;
@@ -167,57 +168,57 @@ class Training {
     std::span<float> rates;
   };
 
-  [[nodiscard]] ValueRange range_of_facts(std::size_t chunks) const;
+  [[nodiscard]] ValueRange exchanged_value_range(std::size_t chunks) const;
   [[nodiscard]] bool stops_early() const { return run_.options.stop_after > 0 && run_.validation.own != nullptr; }
-  [[nodiscard]] MeasurePlan plan_of(std::uint32_t epoch) const;
-  [[nodiscard]] MeasurePlan plan_of_result() const;
+  [[nodiscard]] MeasurePlan epoch_measure_plan(std::uint32_t epoch) const;
+  [[nodiscard]] MeasurePlan result_measure_plan() const;
   [[nodiscard]] bool is_best(double score) const;
   void resume(TrainingState state);
-  void show_state();
+  void publish_state();
   /// Returns true if the checkpoint can be read from `start_` during the next epoch, so that the GPU need not wait for
   /// the copy.
   [[nodiscard]] bool can_defer_state() const;
-  void show_deferred_state();
-  void show(std::array<TableView, 2> tables);
-  [[nodiscard]] bool has_waited_in_vain() const;
+  void publish_deferred_state();
+  void publish_tables(std::array<TableView, 2> tables);
+  [[nodiscard]] bool should_stop_early() const;
   /// Sets `run_.options.epochs` so that, once the loss has converged, the next epoch is the last.
   void find_last_epoch();
   [[nodiscard]] bool has_converged() const noexcept {
-    return course_.epoch == run_.options.epochs && course_.epoch < most_epochs_;
+    return course_.epoch == run_.options.epochs && course_.epoch < max_epochs_;
   }
   /// Returns true if a copy of this side's kept factors may be made. Partitioned users are copied only for early
   /// stopping. If a worker is lost, they can be solved again or have replicas.
-  [[nodiscard]] bool can_be_aside(Side side) const { return !run_.is_partitioned(side) || stops_early(); }
-  [[nodiscard]] bool is_aside(Side side) const { return kept_.is_aside && can_be_aside(side); }
-  [[nodiscard]] bool has_others() const { return run_.sharding.ranks > 1 || run_.sharding.is_elastic; }
-  void set_kept_aside();
-  void take_kept_back();
-  [[nodiscard]] bool is_kept_unsettled() const;
+  [[nodiscard]] bool can_copy_kept(Side side) const { return !run_.is_partitioned(side) || stops_early(); }
+  [[nodiscard]] bool has_kept_copy(Side side) const { return kept_.is_copied && can_copy_kept(side); }
+  [[nodiscard]] bool is_distributed() const { return run_.sharding.ranks > 1 || run_.sharding.is_elastic; }
+  void copy_kept_factors();
+  void restore_kept_factors();
+  [[nodiscard]] bool needs_final_user_sweep() const;
   void keep(std::uint32_t epoch, double score, std::optional<MetricValues> test,
             std::optional<MetricValues> validation);
 
   // Defined in training_recovery.cpp.
   /// Abandons an undecided epoch on a GPU. Leaves the matrices and the kept epoch in the state that a CPU worker would
   /// have.
-  void leave_epoch();
+  void abandon_epoch();
   void suspend(Side side);
   void restore(Side side, std::span<const std::uint32_t> clocks);
   /// Moves the kept epoch's blocks that the host's matrix lacks from the run's `Holdings` into that matrix.
   void load_kept(Side side);
   /// Solves the users of `owner` once more, without momentum.
-  void settle_users_of(Rank owner);
+  void solve_final_users(Rank owner);
 
   void require_no_collapse() const;
 
   // Defined in adopted_course.cpp.
   /// Applies `adopted_`. Returns true if `epoch`, which has just been measured, must still be decided, and false if the
   /// adopted history already ends training.
-  [[nodiscard]] bool take_adopted_course(std::uint32_t epoch);
+  [[nodiscard]] bool apply_adopted_history(std::uint32_t epoch);
   void keep_adopted_best(AdoptedCourse& adopted);
 
   TrainingRun& run_;
-  TrainingWay* way_;
-  std::uint32_t most_epochs_ = run_.options.epochs;
+  TrainingStrategy* strategy_;
+  std::uint32_t max_epochs_ = run_.options.epochs;
   EpochMeasures measures_;
   std::vector<Metric> stop_metrics_;  ///< The first element is the early stopping metric.
   std::vector<std::byte> facts_;
@@ -230,13 +231,13 @@ class Training {
   StateTaker* taker_ = nullptr;
   bool has_facts_ = false;
   double highest_loss_ = 0.0;  ///< A loss above this that is still rising counts as divergence.
-  Kept kept_;
+  KeptEpoch kept_;
   /// The GPU copy for rolling back or for a deferred checkpoint. It is kept until the epoch is decided.
-  std::optional<EpochStart> start_;
+  std::optional<EpochStartCopy> start_;
   bool is_epoch_complete_ = false;  ///< True once the GPU has finished the epoch's steps, including all exchanges.
   bool is_state_deferred_ = false;
   std::optional<AdoptedCourse> adopted_;
-  RowIndex remade_users_ = 0;      ///< The number of users that were recomputed for the adopted best epoch.
+  RowIndex recomputed_users_ = 0;  ///< The number of users that were recomputed for the adopted best epoch.
   bool has_backend_kept_ = false;  ///< True if the backend's matrices hold the kept epoch.
   bool was_stopped_ = false;
   bool is_closed_ = false;

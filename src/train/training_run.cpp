@@ -113,7 +113,7 @@ void TrainingRun::forget_start(Side side, std::span<const RowRange> ranges) {
     return;
   TrainedTable& mine = table(side);
   for (const RowRange rows : ranges) {
-    mine.store.forget(rows);
+    mine.store.reset_to_near_zero(rows);
     if (sharding.is_transposed) mine.store.note_changed(rows);  // Tile solvers may start from the host's rows.
   }
 }
@@ -122,7 +122,7 @@ void TrainingRun::solve(RowSweep& sweep, Side side, std::span<const RowRange> ra
   const TrainedTable& mine = table(side);
   forget_start(side, ranges);
   MovedSide moved{&mine.store.buffer(), mine.ratings.get(), mine.entries, nullptr, step_momentum, true};
-  priors(side).give_to(moved, mine.own, mine.numbers);
+  priors(side).attach_to(moved, mine.own, mine.numbers);
   // Take the loss from the sweep only if that is possible. The last epoch's loss is measured directly on the model.
   if (side == Side::kItems || sharding.is_transposed || device != nullptr || !options.preconditions ||
       epoch >= options.epochs)

@@ -55,7 +55,7 @@ struct TrainedTable {
   [[nodiscard]] RowRange all_rows() const noexcept { return {0, shards->rows}; }
   /// Downloads own rows that were solved.
   void read_solved(RowRange rows) {
-    if (!store.take_changed(rows)) is_finite = false;
+    if (!store.download_and_check_finite(rows)) is_finite = false;
   }
   /// Ranges of global rows under the backend's numbers.
   [[nodiscard]] std::vector<RowRange> local(std::span<const RowRange> ranges) const;

@@ -8,15 +8,15 @@
 
 namespace concerto {
 
-class TrainingWay {
+class TrainingStrategy {
  public:
-  virtual ~TrainingWay() = default;
+  virtual ~TrainingStrategy() = default;
   virtual void begin_sweep(Side side) = 0;
   virtual void run_step(const StepId& step) = 0;
   /// Finishes the epoch's steps. Must call `TrainingRun::note_solved` for all of this worker's rows before it returns.
   virtual void end_epoch() = 0;
   /// Solves this worker's users once more, without momentum. The results are on the host when this returns.
-  virtual void settle() = 0;
+  virtual void solve_final_users() = 0;
 };
 
 }  // namespace concerto

@@ -16,20 +16,21 @@ namespace {
 bool wants_turned_table(const SolveStep& step, const RowStep& view) {
   if (view.gram == nullptr || !step.is_of_half_sweep || step.objective.nonnegative) return false;
   if (step.inner == InnerSolver::kCg) {
-    return step.prior == nullptr && is_worth_turning_for_cg(view.ratings.rows, view.fixed_rows, view.width,
-                                                            view.cg_steps, step.variant.is_preconditioned());
+    return step.prior == nullptr && should_rotate_for_cg(view.ratings.rows, view.fixed_rows, view.width, view.cg_steps,
+                                                         step.variant.is_preconditioned());
   }
-  if (!is_worth_turning(view.ratings.rows, view.fixed_rows, view.width)) return false;
+  if (!should_rotate(view.ratings.rows, view.fixed_rows, view.width)) return false;
   RowIndex row = step.rows.begin;
   while (row < step.rows.end && (view.ratings.count(row) == 0 || view.ratings.count(row) >= view.rank)) ++row;
   return row < step.rows.end;
 }
 
 /// The turned table is made once in a sweep, and kept with the Gram matrix.
-const TurnedTable& turned_table(ThreadPool& pool, const SolveStep& step, const RowStep& view, SpareMemory& memory) {
+const RotatedFactors& turned_table(ThreadPool& pool, const SolveStep& step, const RowStep& view,
+                                   FloatBufferPool& memory) {
   const bool is_rounded = view.rounded != nullptr && step.inner == InnerSolver::kCg;
-  std::optional<TurnedTable>& kept = buffer_as<GramBuffer>(step.gram).turned;
-  if (!kept || !kept->serves(view, is_rounded)) kept.emplace(pool, view, is_rounded, memory);
+  std::optional<RotatedFactors>& kept = buffer_as<GramBuffer>(step.gram).turned;
+  if (!kept || !kept->matches(view, is_rounded)) kept.emplace(pool, view, is_rounded, memory);
   return *kept;
 }
 
@@ -68,7 +69,8 @@ void CpuBackend::solve_rows(const SolveStep& step) {
                 "solver.inner");
   }
   if (step.rows.size() == 0) return;
-  const TurnedTable* const turned = wants_turned_table(step, view) ? &turned_table(pool_, step, view, spare_) : nullptr;
+  const RotatedFactors* const turned =
+      wants_turned_table(step, view) ? &turned_table(pool_, step, view, spare_) : nullptr;
   if (step.objective.nonnegative || step.inner == InnerSolver::kCholesky) {
     return solve_rows_exactly(pool_, view, step.rows, turned);
   }

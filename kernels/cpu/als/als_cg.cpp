@@ -28,13 +28,13 @@ struct RowClass {
   RowStep step;
   std::uint32_t most_steps = 0;
 
-  [[nodiscard]] bool has(RowIndex row) const {
+  [[nodiscard]] bool contains(RowIndex row) const {
     const bool is_short = step.ratings.count(row) < step.variant.single_step_entries;
     return step.cg_steps == (is_short ? most_steps : step.variant.steps(step.counted(row), most_steps));
   }
 };
 
-std::vector<RowClass> classes_of(const RowStep& step) {
+std::vector<RowClass> make_row_classes(const RowStep& step) {
   std::vector<RowClass> classes{{step, step.cg_steps}};
   if (step.cg_steps > 1 && step.variant.single_step_entries != CgVariant().single_step_entries)
     classes.emplace_back(RowClass{step, step.cg_steps}).step.cg_steps = 1;
@@ -42,9 +42,9 @@ std::vector<RowClass> classes_of(const RowStep& step) {
 }
 
 /// Solves the rows of one `RowClass` within a range of rows, on a single thread.
-class RunSolver {
+class RowRangeSolver {
  public:
-  RunSolver(const RowClass& rows, const TurnedTable* turned)
+  RowRangeSolver(const RowClass& rows, const RotatedFactors* turned)
       : class_(rows),
         step_(rows.step),
         turned_(turned),
@@ -53,15 +53,15 @@ class RunSolver {
 
   void solve(RowRange run) {
     constexpr RowIndex kSortedRows = 1024;
-    const EntryIndex most_in_lane = step_.gram == nullptr || turned_ != nullptr ? most_lane_entries(step_.width) : 0;
+    const EntryIndex most_in_lane = step_.gram == nullptr || turned_ != nullptr ? max_lane_entries(step_.width) : 0;
     while (run.size() > 0) {
       short_rows_.clear();
       for (const RowIndex end = run.begin + std::min(kSortedRows, run.size()); run.begin < end; ++run.begin) {
-        if (!class_.has(run.begin)) continue;
+        if (!class_.contains(run.begin)) continue;
         const EntryIndex count = step_.ratings.count(run.begin);
         if (count != 0 && count <= most_in_lane) {
           short_rows_.push_back(run.begin);
-        } else if (count <= most_grouped_entries(step_.width)) {
+        } else if (count <= max_grouped_entries(step_.width)) {
           add_to_group(run.begin);
         } else {
           long_rows_.solve({&run.begin, 1});
@@ -103,7 +103,7 @@ class RunSolver {
 
   const RowClass& class_;
   const RowStep& step_;
-  const TurnedTable* turned_;
+  const RotatedFactors* turned_;
   std::vector<RowIndex> short_rows_;
   std::vector<RowIndex> sorted_rows_;
   std::vector<std::uint32_t> places_;
@@ -117,13 +117,13 @@ class RunSolver {
 /// Returns the number of interactions above which all threads solve a row together. That is faster if the row would
 /// keep one thread busy for too long, if it does not fit in the cache, or if such rows read the same fixed rows many
 /// times.
-EntryIndex most_entries_of_thread(const RowStep& step, RowRange rows, const WorkModel& work, unsigned threads) {
+EntryIndex max_single_thread_entries(const RowStep& step, RowRange rows, const WorkModel& work, unsigned threads) {
   const EntryIndex cached = kSharedCacheFloats / step.gathered_stride();
   const auto balanced = static_cast<EntryIndex>(work_of_rows(step.ratings, rows, work) / (4.0 * threads));
-  const EntryIndex most = std::max(most_grouped_entries(step.width), std::min(cached, balanced));
+  const EntryIndex most = std::max(max_grouped_entries(step.width), std::min(cached, balanced));
   if (step.fixed_rows <= cached) return most;
   // A row shorter than `dense` has too few interactions in each window of the fixed matrix to gain from sharing it.
-  const EntryIndex dense = std::max<EntryIndex>(most_grouped_entries(step.width), step.fixed_rows / 256);
+  const EntryIndex dense = std::max<EntryIndex>(max_grouped_entries(step.width), step.fixed_rows / 256);
   if (dense >= most) return most;
   EntryIndex entries = 0;
   for (const RowIndex row : rows_longer_than(step.ratings, rows, dense)) entries += step.ratings.count(row);
@@ -132,26 +132,26 @@ EntryIndex most_entries_of_thread(const RowStep& step, RowRange rows, const Work
 
 }  // namespace
 
-void solve_rows_by_cg(ThreadPool& pool, RowStep step, RowRange rows, const TurnedTable* turned) {
+void solve_rows_by_cg(ThreadPool& pool, RowStep step, RowRange rows, const RotatedFactors* turned) {
   if (turned != nullptr) {
     step.fixed = turned->is_rounded() ? nullptr : turned->rows();
     step.rounded = turned->is_rounded() ? turned->rows() : nullptr;
   }
   // Costs are in units of one interaction.
   const WorkModel work{1.0, step.gram == nullptr ? 8.0 : 8.0 + static_cast<double>(step.width) / 4.0};
-  const EntryIndex most = most_entries_of_thread(step, rows, work, pool.size());
-  const std::vector<RowClass> classes = classes_of(step);
+  const EntryIndex most = max_single_thread_entries(step, rows, work, pool.size());
+  const std::vector<RowClass> classes = make_row_classes(step);
   for (const RowClass& one : classes) {
     std::vector<RowIndex> longest = rows_longer_than(step.ratings, rows, most);
-    std::erase_if(longest, [&](RowIndex row) { return !one.has(row); });
+    std::erase_if(longest, [&](RowIndex row) { return !one.contains(row); });
     LongRowSolver(one.step, turned, &pool).solve(longest);
   }
   const std::vector<RowRange> runs = schedule_rows(step.ratings, rows, work, pool.size(), most);
-  std::vector<std::unique_ptr<RunSolver>> solvers(pool.size() * classes.size());
+  std::vector<std::unique_ptr<RowRangeSolver>> solvers(pool.size() * classes.size());
   pool.parallel_for(runs.size(), 1, [&](std::size_t run, std::size_t, unsigned worker) {
     for (std::size_t k = 0; k < classes.size(); ++k) {
-      std::unique_ptr<RunSolver>& solver = solvers[worker * classes.size() + k];
-      if (!solver) solver = std::make_unique<RunSolver>(classes[k], turned);
+      std::unique_ptr<RowRangeSolver>& solver = solvers[worker * classes.size() + k];
+      if (!solver) solver = std::make_unique<RowRangeSolver>(classes[k], turned);
       solver->solve(runs[run]);
     }
   });

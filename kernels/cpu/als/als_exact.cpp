@@ -26,51 +26,53 @@
 HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {
 
-static_assert(kMostBatchedSize < 128, "batches take rows that are as far apart as they are long");
+static_assert(kMaxBatchedSize < 128, "batches take rows that are as far apart as they are long");
 
 /// Queues and solves rows. Each thread has its own instance.
 class ExactSolver {
  public:
-  ExactSolver(const RowStep& step, const TurnedTable* turned)
-      : step_(step), short_rows_(step, turned), nonnegative_(step), waiting_(step.width / ShortRows::kSizeStep) {
+  ExactSolver(const RowStep& step, const RotatedFactors* turned)
+      : step_(step), short_rows_(step, turned), nonnegative_(step), waiting_(step.width / WoodburySolver::kSizeStep) {
     allocate_system(scratch_, step);
   }
 
   void add(RowIndex row) {
     if (step_.counted(row) == 0.0) return clear_row(step_, row);
-    const std::size_t size = step_.objective.nonnegative ? 0 : short_rows_.size_of(row);
-    if (size == 0) return form(row);
-    std::vector<RowIndex>& rows = waiting_[size / ShortRows::kSizeStep];
+    const std::size_t size = step_.objective.nonnegative ? 0 : short_rows_.system_size(row);
+    if (size == 0) return queue_full_system(row);
+    std::vector<RowIndex>& rows = waiting_[size / WoodburySolver::kSizeStep];
     rows.push_back(row);
-    if (rows.size() == at_a_time(size)) solve_short(size);
+    if (rows.size() == systems_per_batch(size)) solve_short_systems(size);
   }
 
   /// Solves the rows that are still queued.
   void finish() {
-    for (std::size_t size = ShortRows::kSizeStep; size < step_.width; size += ShortRows::kSizeStep) solve_short(size);
-    solve_formed();
+    for (std::size_t size = WoodburySolver::kSizeStep; size < step_.width; size += WoodburySolver::kSizeStep)
+      solve_short_systems(size);
+    solve_full_systems();
   }
 
  private:
-  struct Formed {
+  struct QueuedSystem {
     RowIndex row = 0;
     BiasSums bias;
   };
 
-  static constexpr std::size_t at_a_time(std::size_t size) { return size <= kMostBatchedSize ? kGroup : 1; }
+  static constexpr std::size_t systems_per_batch(std::size_t size) { return size <= kMaxBatchedSize ? kGroup : 1; }
   /// Returns the floats reserved for one system: a matrix, two vectors, and a cache line of padding that maps the
   /// systems of a batch to different cache sets.
-  static constexpr std::size_t floats(std::size_t size) { return (size + 2) * system_step(size) + kLineFloats; }
-  static float* grown(AlignedVector<float>& memory, std::size_t count) {
+  static constexpr std::size_t system_floats(std::size_t size) { return (size + 2) * system_step(size) + kLineFloats; }
+  static float* ensure_size(AlignedVector<float>& memory, std::size_t count) {
     if (memory.size() < count) memory.resize(count);
     return memory.data();
   }
   [[nodiscard]] bool is_finite(const float* x) const { return dot(x, scratch_.zero_row.data(), step_.width) == 0.0F; }
 
-  /// Solves `at_a_time(size)` systems in place. The layout and the results are as in `SystemBatch::solve`.
+  /// Solves `systems_per_batch(size)` systems in place. The layout and the results are as in `SystemBatch::solve`.
   HWY_NOINLINE void solve(float* systems, std::size_t size, std::size_t sides) {
-    if (size <= kMostBatchedSize) {
-      return SystemBatch(grown(batch_, SystemBatch::floats(size, sides)), size, sides).solve(systems, floats(size));
+    if (size <= kMaxBatchedSize) {
+      return SystemBatch(ensure_size(batch_, SystemBatch::required_floats(size, sides)), size, sides)
+          .solve(systems, system_floats(size));
     }
     const std::size_t apart = system_step(size);
     if (!factor(systems, size, apart, scratch_.inverses.data())) return fill(systems + size * apart, size, NAN);
@@ -79,23 +81,24 @@ class ExactSolver {
     }
   }
 
-  void solve_short(std::size_t size) {
-    std::vector<RowIndex>& rows = waiting_[size / ShortRows::kSizeStep];
+  void solve_short_systems(std::size_t size) {
+    std::vector<RowIndex>& rows = waiting_[size / WoodburySolver::kSizeStep];
     if (rows.empty()) return;
-    float* systems = grown(short_systems_, at_a_time(size) * floats(size));
-    for (std::size_t u = 0; u < rows.size(); ++u) short_rows_.form(u, rows[u], size, systems + u * floats(size));
-    solve(systems, size, short_rows_.sides());
+    float* systems = ensure_size(short_systems_, systems_per_batch(size) * system_floats(size));
+    for (std::size_t u = 0; u < rows.size(); ++u)
+      short_rows_.build_system(u, rows[u], size, systems + u * system_floats(size));
+    solve(systems, size, short_rows_.right_side_count());
     float biases[kGroup] = {};
-    const float* x = short_rows_.finish(rows, size, systems, floats(size), biases);
+    const float* x = short_rows_.finish(rows, size, systems, system_floats(size), biases);
     for (std::size_t u = 0; u < rows.size(); ++u, x += step_.width) {
-      is_finite(x) ? store_row(step_, rows[u], x, biases[u]) : form(rows[u]);
+      is_finite(x) ? store_row(step_, rows[u], x, biases[u]) : queue_full_system(rows[u]);
     }
     rows.clear();
   }
 
   /// Initializes the upper triangle of `system` to base * Y^T Y, or to zero without a Gram matrix. SIMD vectors that
   /// cross the diagonal are written in full.
-  void start_system(float* system) const {
+  void init_system(float* system) const {
     const Tag d;
     const std::size_t width = step_.width;
     const Vec base = hn::Set(d, static_cast<float>(step_.objective.base_weight()));
@@ -109,14 +112,15 @@ class ExactSolver {
 
   /// Builds and queues the normal equations of a row: the matrix, the right side and, with biases, the sum of the fixed
   /// rows. Solves the queued systems if the batch is full.
-  HWY_NOINLINE void form(RowIndex row) {
+  HWY_NOINLINE void queue_full_system(RowIndex row) {
     const std::size_t width = step_.width;
     const std::size_t apart = system_step(width);
-    float* system = grown(scratch_.system, at_a_time(width) * floats(width)) + formed_.size() * floats(width);
+    float* system = ensure_size(scratch_.system, systems_per_batch(width) * system_floats(width)) +
+                    queued_systems_.size() * system_floats(width);
     float* right = system + width * apart;
     float* sum = step_.target_biases != nullptr ? right + apart : nullptr;
     BiasSums bias;
-    start_system(system);
+    init_system(system);
     fill(right, 2 * apart, 0.0F);
     bias.residuals = add_entries(step_, row, scratch_, system, right, sum);
     const double counted = step_.counted(row);
@@ -128,41 +132,41 @@ class ExactSolver {
     const auto penalty = static_cast<float>(step_.objective.penalty(counted, step_.fixed_rows));
     for (std::size_t i = 0; i < step_.rank; ++i) system[i * apart + i] += penalty;
     for (std::size_t i = step_.rank; i < width; ++i) system[i * apart + i] = 1.0F;
-    formed_.push_back({row, bias});
-    if (formed_.size() == at_a_time(width) || step_.objective.nonnegative) solve_formed();
+    queued_systems_.push_back({row, bias});
+    if (queued_systems_.size() == systems_per_batch(width) || step_.objective.nonnegative) solve_full_systems();
   }
 
-  void solve_formed() {
-    if (formed_.empty()) return;
+  void solve_full_systems() {
+    if (queued_systems_.empty()) return;
     const std::size_t width = step_.width;
     float* const first = scratch_.system.data();
     if (step_.objective.nonnegative) {
-      nonnegative_.solve(first, first + width * system_step(width), step_.target + formed_.front().row * width);
+      nonnegative_.solve(first, first + width * system_step(width), step_.target + queued_systems_.front().row * width);
     } else {
       solve(first, width, 1);
     }
-    for (std::size_t u = 0; u < formed_.size(); ++u) {
-      const auto& [row, bias] = formed_[u];
-      const float* x = scratch_.system.data() + u * floats(width) + width * system_step(width);
+    for (std::size_t u = 0; u < queued_systems_.size(); ++u) {
+      const auto& [row, bias] = queued_systems_[u];
+      const float* x = scratch_.system.data() + u * system_floats(width) + width * system_step(width);
       if (!is_finite(x)) throw not_positive_definite(RowSystem::kRow, row, step_.ratings.count(row), step_.objective);
       store_row(step_, row, x,
                 static_cast<float>((bias.residuals - dot(x + system_step(width), x, width)) / bias.weight));
     }
-    formed_.clear();
+    queued_systems_.clear();
   }
 
   const RowStep& step_;
-  ShortRows short_rows_;
+  WoodburySolver short_rows_;
   NonnegativeSolver nonnegative_;
   std::vector<std::vector<RowIndex>> waiting_;  ///< Queued short rows, grouped by the size of their systems.
-  std::vector<Formed> formed_;                  ///< Queued rows whose full-size systems are in `scratch_`.
+  std::vector<QueuedSystem> queued_systems_;    ///< Queued rows whose full-size systems are in `scratch_`.
   RowScratch scratch_;
   AlignedVector<float> short_systems_;
   AlignedVector<float> batch_;
 };
 
 /// Solves the rows of all `runs`. Each thread keeps its solver from one run to the next, so that its batches stay full.
-void solve_exact_runs(ThreadPool& pool, const RowStep& step, const TurnedTable* turned,
+void solve_exact_runs(ThreadPool& pool, const RowStep& step, const RotatedFactors* turned,
                       std::span<const RowRange> runs) {
   std::vector<std::unique_ptr<ExactSolver>> solvers(pool.size());
   pool.parallel_for(runs.size(), 1, [&](std::size_t run, std::size_t, unsigned worker) HWY_ATTR {
@@ -184,7 +188,7 @@ namespace concerto::cpu {
 
 HWY_EXPORT(solve_exact_runs);
 
-void solve_rows_exactly(ThreadPool& pool, const RowStep& step, RowRange rows, const TurnedTable* turned) {
+void solve_rows_exactly(ThreadPool& pool, const RowStep& step, RowRange rows, const RotatedFactors* turned) {
   const double per_row = 8.0 + static_cast<double>(step.width) / 4.0;  // The cost is in units of one interaction.
   const std::vector<RowRange> runs = schedule_rows(step.ratings, rows, {1.0, per_row}, pool.size());
   HWY_DYNAMIC_DISPATCH(solve_exact_runs)(pool, step, turned, runs);

@@ -12,12 +12,12 @@ namespace concerto::cpu {
 
 /// Systems up to this size are factored eight at a time. Eight larger systems would not fit in the cache, and a single
 /// one is large enough to fill the SIMD vectors.
-inline constexpr std::size_t kMostBatchedSize = 96;
+inline constexpr std::size_t kMaxBatchedSize = 96;
 
 /// Solves `rows` of the target. Throws Error if a system is not positive definite in single precision.
 ///
 /// A row with n interactions takes m * n * width + m^3 / 3 flops, where m = min(n, width). For implicit objectives
 /// without `turned`, m is always the width.
-void solve_rows_exactly(ThreadPool& pool, const RowStep& step, RowRange rows, const TurnedTable* turned);
+void solve_rows_exactly(ThreadPool& pool, const RowStep& step, RowRange rows, const RotatedFactors* turned);
 
 }  // namespace concerto::cpu

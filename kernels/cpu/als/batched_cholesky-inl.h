@@ -23,9 +23,10 @@ namespace concerto::cpu::HWY_NAMESPACE {
 /// `kGroup`.
 class SystemBatch {
  public:
-  static constexpr std::size_t floats(std::size_t size, std::size_t sides) { return offset(size + sides); }
+  static constexpr std::size_t required_floats(std::size_t size, std::size_t sides) { return offset(size + sides); }
 
-  /// `memory` must be aligned and hold `floats(size, sides)` floats. `sides` is the number of right sides per system.
+  /// `memory` must be aligned and hold `required_floats(size, sides)` floats. `sides` is the number of right sides per
+  /// system.
   SystemBatch(float* memory, std::size_t size, std::size_t sides) : memory_(memory), size_(size), sides_(sides) {}
 
   /// Solves the systems that start at `first` with a stride of `apart` floats. Each system consists of the upper

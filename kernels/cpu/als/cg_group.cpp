@@ -35,9 +35,9 @@ HWY_INLINE void multiply_by_strip(const float* p, std::size_t apart, const float
 
 /// Implements `CgGroup`. `kWidth` is the row width if it is known at compile time, and 0 otherwise.
 template <std::size_t kWidth>
-class CgGroupOf final : public CgGroup {
+class CgGroupImpl final : public CgGroup {
  public:
-  CgGroupOf(const RowStep& step, const TurnedTable* turned)
+  CgGroupImpl(const RowStep& step, const RotatedFactors* turned)
       : step_(step), turned_(turned), memory_(bytes(step.width) / sizeof(float)) {}
 
   [[nodiscard]] std::size_t tile_rows() const override {
@@ -49,14 +49,14 @@ class CgGroupOf final : public CgGroup {
   void begin(std::span<const RowIndex> rows) override {
     for (const RowIndex row : rows) add(row);
     if (size_ == 0) return;
-    if (turned_ != nullptr) multiply(p(0), turned_->forth(), false, x(0));
+    if (turned_ != nullptr) multiply(p(0), turned_->rotation(), false, x(0));
     form_ = ProductForm::kResidual;
     steps_left_ = step_.cg_steps;
     prepare_pass(x(0), -1.0F, r(0));
   }
 
   void advance() override {
-    form_ == ProductForm::kResidual ? take_residuals() : take_step();
+    form_ == ProductForm::kResidual ? finish_residuals() : take_step();
     if (steps_left_ == 0 || std::ranges::none_of(std::span(rows_).first(size_), &Row::is_active)) return store();
     // The last step needs no new residual, so it saves half of the work.
     form_ = --steps_left_ == 0 ? ProductForm::kCurvature : ProductForm::kProduct;
@@ -69,7 +69,7 @@ class CgGroupOf final : public CgGroup {
     float penalty = 0.0F;
     BiasSums bias;
     double squared_residual = 0.0;
-    double small_enough = 0.0;  ///< The row has converged if its squared residual is at most this.
+    double convergence_threshold = 0.0;  ///< The row has converged if its squared residual is at most this.
     double first_loss = 0.0;
     double decrease = 0.0;  ///< The total decrease of the loss so far.
     bool is_active = true;
@@ -78,8 +78,8 @@ class CgGroupOf final : public CgGroup {
   [[nodiscard]] std::size_t width() const { return kWidth != 0 ? kWidth : step_.width; }
   /// Returns the stride between vectors in floats. The extra cache line maps the same column of different vectors to
   /// different cache sets.
-  [[nodiscard]] std::size_t apart() const { return width() + 16; }
-  float* x(std::size_t u) { return memory_.data() + u * apart(); }
+  [[nodiscard]] std::size_t vector_stride() const { return width() + 16; }
+  float* x(std::size_t u) { return memory_.data() + u * vector_stride(); }
   float* r(std::size_t u) { return x(kMostRows + u); }
   float* p(std::size_t u) { return x(2 * kMostRows + u); }
   float* product(std::size_t u) { return x(3 * kMostRows + u); }
@@ -113,7 +113,8 @@ class CgGroupOf final : public CgGroup {
   HWY_NOINLINE void multiply(const float* in, const float* matrix, bool is_upper_half, float* out) {
     const auto strip = [&]<std::size_t kVectors>(std::size_t j) HWY_ATTR {
       for (std::size_t u = 0; u < size_; u += kTileRows) {
-        multiply_by_strip<kVectors>(in + u * apart(), apart(), matrix, width(), j, is_upper_half, out + u * apart());
+        multiply_by_strip<kVectors>(in + u * vector_stride(), vector_stride(), matrix, width(), j, is_upper_half,
+                                    out + u * vector_stride());
       }
       return kVectors * kLanes;
     };
@@ -156,7 +157,7 @@ class CgGroupOf final : public CgGroup {
     const bool is_dense = step_.gram != nullptr && turned_ == nullptr && !is_known;
     if (is_dense) multiply(in, step_.gram, form_ == ProductForm::kCurvature, out);
     const float base = sign * static_cast<float>(step_.objective.base_weight());
-    for (std::size_t u = 0; u < size_; ++u, in += apart(), out += apart()) {
+    for (std::size_t u = 0; u < size_; ++u, in += vector_stride(), out += vector_stride()) {
       const Row& row = rows_[u];
       const float penalty = sign * row.penalty;
       if (is_dense) {
@@ -177,7 +178,7 @@ class CgGroupOf final : public CgGroup {
   }
 
   /// Completes the initial residual r = b - A x after the first pass, and sets the direction p = M^-1 r.
-  HWY_INLINE void take_residuals() {
+  HWY_INLINE void finish_residuals() {
     const double tolerance = std::max(kCgNegligible, step_.cg_tolerance * step_.cg_tolerance);
     for (std::size_t u = 0; u < size_; ++u) {
       Row& row = rows_[u];
@@ -189,13 +190,13 @@ class CgGroupOf final : public CgGroup {
       }
     }
     const float* z = precondition();
-    for (std::size_t u = 0; u < size_; ++u, z += apart()) {
+    for (std::size_t u = 0; u < size_; ++u, z += vector_stride()) {
       Row& row = rows_[u];
       copy_row(z, width(), p(u));
       if (tracks_weighted_p()) copy_row(r(u), width(), weighted_p(u));
       row.squared_residual = dot(r(u), z, width());
-      row.small_enough = tolerance * row.squared_residual;
-      row.is_active = row.squared_residual > row.small_enough;
+      row.convergence_threshold = tolerance * row.squared_residual;
+      row.is_active = row.squared_residual > row.convergence_threshold;
     }
   }
 
@@ -223,20 +224,20 @@ class CgGroupOf final : public CgGroup {
     for (std::size_t u = 0; u < size_; ++u) {
       Row& row = rows_[u];
       if (!row.is_active) continue;
-      const double squared = dot(r(u), z + u * apart(), width());
+      const double squared = dot(r(u), z + u * vector_stride(), width());
       factors[u] = static_cast<float>(squared / row.squared_residual);
       row.squared_residual = squared;
-      row.is_active = squared > row.small_enough;
+      row.is_active = squared > row.convergence_threshold;
     }
     for (std::size_t u = 0; u < size_; ++u) {
       if (!rows_[u].is_active) continue;
-      scale_add(1.0F, z + u * apart(), factors[u], p(u), width());
+      scale_add(1.0F, z + u * vector_stride(), factors[u], p(u), width());
       if (tracks_weighted_p()) scale_add(1.0F, r(u), factors[u], weighted_p(u), width());
     }
   }
 
   HWY_INLINE void store() {
-    if (turned_ != nullptr) multiply(x(0), turned_->back(), false, r(0));
+    if (turned_ != nullptr) multiply(x(0), turned_->inverse_rotation(), false, r(0));
     for (std::size_t u = 0; u < size_; ++u) {
       store_row(step_, rows_[u].row, turned_ != nullptr ? r(u) : x(u), has_biases() ? bias(u) : 0.0F);
       step_.note_loss(rows_[u].row, rows_[u].first_loss, rows_[u].decrease);
@@ -245,7 +246,7 @@ class CgGroupOf final : public CgGroup {
   }
 
   const RowStep& step_;
-  const TurnedTable* turned_;
+  const RotatedFactors* turned_;
   AlignedVector<float> memory_;
   std::array<Row, kMostRows> rows_;
   std::array<EntryPiece, kMostRows> pieces_;
@@ -254,11 +255,11 @@ class CgGroupOf final : public CgGroup {
   std::uint32_t steps_left_ = 0;
 };
 
-std::unique_ptr<CgGroup> make_group(const RowStep& step, const TurnedTable* turned) {
+std::unique_ptr<CgGroup> make_group(const RowStep& step, const RotatedFactors* turned) {
   if constexpr (kLanes >= 8) {
-    if (step.width == 64) return std::make_unique<CgGroupOf<64>>(step, turned);
+    if (step.width == 64) return std::make_unique<CgGroupImpl<64>>(step, turned);
   }
-  return std::make_unique<CgGroupOf<0>>(step, turned);
+  return std::make_unique<CgGroupImpl<0>>(step, turned);
 }
 
 }  // namespace concerto::cpu::HWY_NAMESPACE
@@ -270,7 +271,7 @@ namespace concerto::cpu {
 
 HWY_EXPORT(make_group);
 
-std::unique_ptr<CgGroup> CgGroup::make(const RowStep& step, const TurnedTable* turned) {
+std::unique_ptr<CgGroup> CgGroup::make(const RowStep& step, const RotatedFactors* turned) {
   return HWY_DYNAMIC_DISPATCH(make_group)(step, turned);
 }
 

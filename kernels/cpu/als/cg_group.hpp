@@ -26,7 +26,7 @@ class CgGroup {
   }
 
   /// Creates a group. If `turned` is not null, `step` must read its fixed rows from it. Both must outlive the group.
-  [[nodiscard]] static std::unique_ptr<CgGroup> make(const RowStep& step, const TurnedTable* turned);
+  [[nodiscard]] static std::unique_ptr<CgGroup> make(const RowStep& step, const RotatedFactors* turned);
   virtual ~CgGroup() = default;
 
   /// Returns the number of rows in a tile. Products with Y^T Y are most efficient for a multiple of this number.

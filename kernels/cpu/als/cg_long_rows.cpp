@@ -12,7 +12,7 @@ constexpr EntryIndex kMostSegmentEntries = 16'384;
 /// The size in floats of a window, which is the part of the fixed matrix that a pass reads at a time.
 constexpr std::size_t kWindowFloats = 262'144;
 
-std::size_t segments_of(EntryIndex entries) {
+std::size_t count_row_segments(EntryIndex entries) {
   return std::max<std::size_t>(kFewestSegments, std::bit_ceil(entries / kMostSegmentEntries));
 }
 
@@ -53,7 +53,7 @@ void pass_by_windows(const RowStep& step, ProductForm form, std::span<EntryPiece
 
 std::size_t LongRowSolver::row_bytes(EntryIndex entries, std::size_t width, bool has_biases) {
   const std::size_t of_segment = (has_biases ? 2 : 1) * width * sizeof(float) + sizeof(Segment) + sizeof(double);
-  return CgGroup::bytes(width) / CgGroup::kMostRows + segments_of(entries) * of_segment;
+  return CgGroup::bytes(width) / CgGroup::kMostRows + count_row_segments(entries) * of_segment;
 }
 
 template <class Body>
@@ -81,8 +81,8 @@ void LongRowSolver::solve_batch(std::span<const RowIndex> rows) {
     const std::span<const RowIndex> rest = rows.subspan(group * group_rows_);
     groups_[group]->begin(rest.first(std::min(group_rows_, rest.size())));
   });
-  cut_segments(groups);
-  cut_tasks();
+  split_into_segments(groups);
+  split_into_tasks();
   const std::span used(groups_.data(), groups);
   for (;;) {
     const auto unfinished = std::ranges::find_if(used, [](const auto& group) { return !group->pieces().empty(); });
@@ -97,14 +97,14 @@ void LongRowSolver::solve_batch(std::span<const RowIndex> rows) {
   }
 }
 
-void LongRowSolver::cut_segments(std::size_t groups) {
+void LongRowSolver::split_into_segments(std::size_t groups) {
   std::vector<Segment> wholes(groups * group_rows_);
   first_places_.assign(wholes.size() + 1, 0);
   for (std::size_t group = 0; group < groups; ++group) {
     std::size_t row = group * group_rows_;
     for (const EntryPiece& piece : groups_[group]->pieces()) {
       wholes[row] = {row, piece.begin, piece.end};
-      first_places_[++row] = segments_of(piece.end - piece.begin);
+      first_places_[++row] = count_row_segments(piece.end - piece.begin);
     }
   }
   std::partial_sum(first_places_.begin(), first_places_.end(), first_places_.begin());
@@ -129,7 +129,7 @@ void LongRowSolver::cut_segments(std::size_t groups) {
 
 /// Divides the segments into tasks with about equal numbers of interactions. With fewer tasks, more reads of the fixed
 /// matrix are shared. With more tasks, the load is balanced better.
-void LongRowSolver::cut_tasks() {
+void LongRowSolver::split_into_tasks() {
   EntryIndex total = 0;
   for (const Segment& segment : segments_) total += segment.end - segment.begin;
   const std::size_t tasks = pool_ == nullptr ? 1 : std::max<std::size_t>(kFewestSegments, 8 * threads());

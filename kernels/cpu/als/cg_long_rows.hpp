@@ -19,7 +19,7 @@ namespace concerto::cpu {
 
 /// Returns the largest number of interactions that a `CgGroup` processes without splitting the row. Longer rows need a
 /// `LongRowSolver`.
-[[nodiscard]] constexpr EntryIndex most_grouped_entries(std::size_t width) noexcept {
+[[nodiscard]] constexpr EntryIndex max_grouped_entries(std::size_t width) noexcept {
   return std::max<EntryIndex>(512, 131'072 / width);
 }
 
@@ -31,7 +31,7 @@ class LongRowSolver {
   [[nodiscard]] static std::size_t row_bytes(EntryIndex entries, std::size_t width, bool has_biases);
 
   /// `step` and `turned` are as in `CgGroup::make`. If `pool` is null, the calling thread does all the work.
-  LongRowSolver(const RowStep& step, const TurnedTable* turned, ThreadPool* pool)
+  LongRowSolver(const RowStep& step, const RotatedFactors* turned, ThreadPool* pool)
       : step_(step), turned_(turned), pool_(pool) {}
 
   /// Solves `rows`. IDs are permuted, so the k-th segments of all rows cover about the same columns. A thread processes
@@ -49,8 +49,8 @@ class LongRowSolver {
   };
 
   void solve_batch(std::span<const RowIndex> rows);
-  void cut_segments(std::size_t groups);
-  void cut_tasks();
+  void split_into_segments(std::size_t groups);
+  void split_into_tasks();
   void sum_segments(ProductForm form, std::span<const Segment> segments);
   void add_segments(std::size_t group);
   template <class Body>
@@ -59,7 +59,7 @@ class LongRowSolver {
   [[nodiscard]] std::size_t sum_floats() const { return step_.objective.biases ? 2 * step_.width : step_.width; }
 
   const RowStep& step_;
-  const TurnedTable* turned_;
+  const RotatedFactors* turned_;
   ThreadPool* pool_;
   std::vector<std::unique_ptr<CgGroup>> groups_;
   /// The rows per group. A row's index is its group's index times this, plus its position in the group.

@@ -20,26 +20,30 @@ namespace concerto::cpu::HWY_NAMESPACE {
 
 class LaneSolver {
  public:
-  LaneSolver(const RowStep& step, const TurnedTable* turned, AlignedVector<float>& memory)
-      : step_(step), turned_(turned), width_(step.width), apart_(lane_floats(step.width)), zero_row_(step.width) {
-    const std::size_t most = most_lane_entries(width_);
-    memory.resize((kVectors + most) * apart_ + 2 * most * kLanes);
+  LaneSolver(const RowStep& step, const RotatedFactors* turned, AlignedVector<float>& memory)
+      : step_(step),
+        turned_(turned),
+        width_(step.width),
+        vector_stride_(lane_floats(step.width)),
+        zero_row_(step.width) {
+    const std::size_t most = max_lane_entries(width_);
+    memory.resize((kVectors + most) * vector_stride_ + 2 * most * kLanes);
     vectors_ = memory.data();
     weights_ = panel(most);
     rights_ = weights_ + most * kLanes;
     const Objective::EntryWeights uniform = step.objective.entry_weights(1.0F, 0.0F);
     fill(weights_, most * kLanes, uniform.gram);
     fill(rights_, most * kLanes, uniform.right);
-    of_row_.resize(2 * most);
+    weight_scratch_.resize(2 * most);
   }
 
   /// Solves at most `kLanes` rows, and meanwhile prefetches the data for the rows in `next`.
   void solve(std::span<const RowIndex> rows, std::span<const RowIndex> next) {
     ahead_.fetch(ahead_.rows.size());
     load_entries(rows);
-    look_ahead(next);
+    plan_prefetches(next);
     load_rows(rows);
-    find_residuals();
+    compute_residuals();
     const Tag d;
     if (precondition(p()) != p()) copy_row(r(), width_ * kLanes, p());
     Vec squared = lane_dot(r(), p(), width_);
@@ -73,13 +77,13 @@ class LaneSolver {
   static constexpr std::size_t kTileEntries = 6;
 
   float* x() { return vectors_; }
-  float* r() { return vectors_ + apart_; }
-  float* p() { return vectors_ + 2 * apart_; }
-  float* product() { return vectors_ + 3 * apart_; }
+  float* r() { return vectors_ + vector_stride_; }
+  float* p() { return vectors_ + 2 * vector_stride_; }
+  float* product() { return vectors_ + 3 * vector_stride_; }
   /// Returns the sum of each row's fixed rows, which is needed to eliminate the bias.
-  float* sum() { return vectors_ + 4 * apart_; }
+  float* sum() { return vectors_ + 4 * vector_stride_; }
   /// Returns the fixed row of each row's k-th interaction. It is zero in the lanes of shorter rows.
-  float* panel(std::size_t k) { return vectors_ + (kVectors + k) * apart_; }
+  float* panel(std::size_t k) { return vectors_ + (kVectors + k) * vector_stride_; }
   [[nodiscard]] bool has_biases() const { return step_.target_biases != nullptr; }
 
   HWY_INLINE void load_table(const float* table, std::span<const RowIndex> rows, float* to) {
@@ -100,7 +104,7 @@ class LaneSolver {
       columns[u] = step_.ratings.row_columns(rows[u]);
       entries_ = std::max(entries_, columns[u].size());
       right_sums_[u] = static_cast<float>(counted) * rights_[u];
-      if (!step_.ratings.values.empty() || has_biases()) weigh(u, rows[u], counted);
+      if (!step_.ratings.values.empty() || has_biases()) load_weights(u, rows[u], counted);
     }
     const float* const table = step_.gathered();
     const std::size_t stride = step_.gathered_stride();
@@ -121,12 +125,12 @@ class LaneSolver {
       copy_row(u < rows.size() ? step_.target + rows[u] * width_ : zero_row_.data(), width_, product() + u * width_);
       from[u] = r() + u * width_;
     }
-    turn(product(), turned_->forth(), r());
+    rotate(product(), turned_->rotation(), r());
     rows_to_lanes(from, width_, x());
   }
 
   /// Multiplies kLanes consecutive rows by a matrix. This is faster before they are transposed.
-  HWY_NOINLINE void turn(const float* rows, const float* matrix, float* out) {
+  HWY_NOINLINE void rotate(const float* rows, const float* matrix, float* out) {
     constexpr std::size_t kRows = std::min(kTileRows, kLanes);
     for (std::size_t j = 0; j < width_;) {
       const std::size_t left = (width_ - j) / kLanes;
@@ -142,13 +146,13 @@ class LaneSolver {
 
   /// Computes the weights and right sides of the row in lane `u`. Positions beyond the row's length keep stale values
   /// from an earlier row, which is harmless because they only multiply zeros.
-  void weigh(std::size_t u, RowIndex row, double counted) {
+  void load_weights(std::size_t u, RowIndex row, double counted) {
     const std::size_t count = step_.ratings.count(row);
-    weigh_entries(step_, step_.ratings.offsets[row], count, of_row_.data(), &of_row_[count]);
+    weigh_entries(step_, step_.ratings.offsets[row], count, weight_scratch_.data(), &weight_scratch_[count]);
     double residuals = 0.0;
     for (std::size_t k = 0; k < count; ++k) {
-      weights_[k * kLanes + u] = of_row_[k];
-      residuals += rights_[k * kLanes + u] = of_row_[count + k];
+      weights_[k * kLanes + u] = weight_scratch_[k];
+      residuals += rights_[k * kLanes + u] = weight_scratch_[count + k];
     }
     right_sums_[u] = static_cast<float>(residuals);
     if (!has_biases()) return;
@@ -158,7 +162,7 @@ class LaneSolver {
     bias_residuals_[u] = static_cast<float>(residuals);
   }
 
-  void look_ahead(std::span<const RowIndex> rows) {
+  void plan_prefetches(std::span<const RowIndex> rows) {
     ahead_rows_.clear();
     for (const RowIndex row : rows) {
       for (std::size_t j = 0; j < width_; j += step_.gathered_stride())
@@ -209,7 +213,7 @@ class LaneSolver {
   HWY_NOINLINE Vec pass_over_tile(ProductForm form, std::size_t first, const float* in, float* out, Vec total) {
     const Tag d;
     Vec scores[kCount];
-    lane_dots(panel(first), apart_, in, width_, scores);
+    lane_dots(panel(first), vector_stride_, in, width_, scores);
     Vec factors[kCount];
 #pragma GCC unroll 8
     for (std::size_t k = 0; k < kCount; ++k) {
@@ -223,7 +227,7 @@ class LaneSolver {
         total = hn::MulAdd(factors[k], scores[k], total);
       }
     }
-    if (form != ProductForm::kCurvature) add_lane_rows(panel(first), apart_, factors, width_, out);
+    if (form != ProductForm::kCurvature) add_lane_rows(panel(first), vector_stride_, factors, width_, out);
     return total;
   }
 
@@ -244,7 +248,7 @@ class LaneSolver {
   }
 
   /// Computes the initial residual r = b - A x.
-  HWY_NOINLINE void find_residuals() {
+  HWY_NOINLINE void compute_residuals() {
     const Tag d;
     multiply_base(x(), -1.0F, r());
     const Vec scores = pass_over_entries(ProductForm::kResidual, 0, x(), r(), hn::Zero(d));
@@ -275,7 +279,7 @@ class LaneSolver {
     if (has_biases()) hn::Store(biases(), Tag(), found);
     float* const solved = product();
     lanes_to_rows(x(), width_, turned_ != nullptr ? r() : solved);
-    if (turned_ != nullptr) turn(r(), turned_->back(), solved);
+    if (turned_ != nullptr) rotate(r(), turned_->inverse_rotation(), solved);
     for (std::size_t u = 0; u < rows.size(); ++u) {
       step_.note_loss(rows[u], first_losses_[u], decreases_[u]);
       is_empty_[u] ? clear_row(step_, rows[u]) : store_row(step_, rows[u], solved + u * width_, found[u]);
@@ -290,20 +294,20 @@ class LaneSolver {
   HWY_ALIGN float decreases_[kLanes] = {};  ///< The decrease of each lane's loss.
   bool is_empty_[kLanes] = {};
   const RowStep& step_;
-  const TurnedTable* turned_;
+  const RotatedFactors* turned_;
   std::size_t width_;
-  std::size_t apart_;
+  std::size_t vector_stride_;
   std::size_t entries_ = 0;  ///< The number of interactions of the longest current row.
   float* vectors_;
   float* weights_;  ///< The Gram weights, indexed by interaction and then by lane. `rights_` has the same layout.
   float* rights_;
   AlignedVector<float> zero_row_;
-  AlignedVector<float> of_row_;
+  AlignedVector<float> weight_scratch_;
   std::vector<const float*> ahead_rows_;
-  RowsAhead ahead_;
+  RowPrefetcher ahead_;
 };
 
-void solve_in_lanes(const RowStep& step, const TurnedTable* turned, std::span<const RowIndex> rows,
+void solve_in_lanes(const RowStep& step, const RotatedFactors* turned, std::span<const RowIndex> rows,
                     AlignedVector<float>& memory) {
   LaneSolver solver(step, turned, memory);
   while (!rows.empty()) {
@@ -322,7 +326,7 @@ namespace concerto::cpu {
 
 HWY_EXPORT(solve_in_lanes);
 
-void solve_short_rows_by_cg(const RowStep& step, const TurnedTable* turned, std::span<const RowIndex> rows,
+void solve_short_rows_by_cg(const RowStep& step, const RotatedFactors* turned, std::span<const RowIndex> rows,
                             AlignedVector<float>& memory) {
   if (!rows.empty()) HWY_DYNAMIC_DISPATCH(solve_in_lanes)(step, turned, rows, memory);
 }

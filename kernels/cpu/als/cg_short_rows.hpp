@@ -17,18 +17,18 @@ namespace concerto::cpu {
 
 /// Returns the largest number of interactions of a short row. The panel for longer rows would exceed the L1 cache by
 /// too much.
-[[nodiscard]] constexpr EntryIndex most_lane_entries(std::size_t width) noexcept {
+[[nodiscard]] constexpr EntryIndex max_lane_entries(std::size_t width) noexcept {
   return 2048 / width;
 }
 
 /// Returns an upper bound on the size in bytes of the `memory` argument of `solve_short_rows_by_cg`.
 [[nodiscard]] constexpr std::size_t short_cg_bytes(std::size_t width) noexcept {
-  return (most_lane_entries(width) + 6) * (width + 3) * 16 * sizeof(float);
+  return (max_lane_entries(width) + 6) * (width + 3) * 16 * sizeof(float);
 }
 
 /// Solves `rows` in the given order, which is fastest if they are sorted by length. An implicit objective requires
 /// `turned`, and `step` must then read its fixed rows from it. `memory` is scratch space.
-void solve_short_rows_by_cg(const RowStep& step, const TurnedTable* turned, std::span<const RowIndex> rows,
+void solve_short_rows_by_cg(const RowStep& step, const RotatedFactors* turned, std::span<const RowIndex> rows,
                             AlignedVector<float>& memory);
 
 }  // namespace concerto::cpu

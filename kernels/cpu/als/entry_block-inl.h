@@ -24,7 +24,7 @@ inline constexpr std::size_t kLineFloats = 16;
 template <std::size_t kWidth, bool kIsRounded = false>
 struct EntryBlock {
   const float* table;
-  std::size_t any_width;
+  std::size_t runtime_width;
   /// The indices of the rows. `group_products` reads them in whole groups of `kGroup`, even beyond `count`.
   const RowIndex* columns;
   std::size_t count;
@@ -33,7 +33,7 @@ struct EntryBlock {
 
   /// Returns the number of floats that `columns` factors occupy.
   [[nodiscard]] static constexpr std::size_t floats(std::size_t columns) { return kIsRounded ? columns / 2 : columns; }
-  [[nodiscard]] std::size_t width() const { return kWidth != 0 ? kWidth : any_width; }
+  [[nodiscard]] std::size_t width() const { return kWidth != 0 ? kWidth : runtime_width; }
   [[nodiscard]] std::size_t stride() const { return kIsRounded ? rounded_stride(width()) : width(); }
   [[nodiscard]] const float* row(RowIndex column, std::size_t first = 0) const {
     const float* begin = table + floats(first) + column * stride();

@@ -64,7 +64,7 @@ HWY_INLINE void pass_over_block(const Block& block, ProductForm form, const floa
 }
 
 template <std::size_t kWidth, bool kIsRounded>
-HWY_NOINLINE void pass_of_width(const RowStep& step, ProductForm form, std::span<EntryPiece> pieces) {
+HWY_NOINLINE void pass_with_width(const RowStep& step, ProductForm form, std::span<EntryPiece> pieces) {
   const std::span<const RowIndex> columns = step.ratings.columns;
   const std::size_t most = block_entries(kWidth != 0 ? kWidth : step.width);
   const bool has_biases = form == ProductForm::kResidual && step.objective.biases;
@@ -108,22 +108,23 @@ HWY_NOINLINE void pass_of_width(const RowStep& step, ProductForm form, std::span
 }
 
 template <bool kIsRounded>
-void pass_of_kind(const RowStep& step, ProductForm form, std::span<EntryPiece> pieces) {
+void dispatch_pass_by_width(const RowStep& step, ProductForm form, std::span<EntryPiece> pieces) {
   if constexpr (kLanes >= 8) {
-    if (step.width == 32) return pass_of_width<32, kIsRounded>(step, form, pieces);
-    if (step.width == 64) return pass_of_width<64, kIsRounded>(step, form, pieces);
-    if (step.width == 128) return pass_of_width<128, kIsRounded>(step, form, pieces);
+    if (step.width == 32) return pass_with_width<32, kIsRounded>(step, form, pieces);
+    if (step.width == 64) return pass_with_width<64, kIsRounded>(step, form, pieces);
+    if (step.width == 128) return pass_with_width<128, kIsRounded>(step, form, pieces);
   }
-  pass_of_width<0, kIsRounded>(step, form, pieces);
+  pass_with_width<0, kIsRounded>(step, form, pieces);
 }
 
 void pass_over_pieces(const RowStep& step, ProductForm form, std::span<EntryPiece> pieces) {
-  step.rounded != nullptr ? pass_of_kind<true>(step, form, pieces) : pass_of_kind<false>(step, form, pieces);
+  step.rounded != nullptr ? dispatch_pass_by_width<true>(step, form, pieces)
+                          : dispatch_pass_by_width<false>(step, form, pieces);
 }
 
 template <std::size_t kWidth>
-HWY_INLINE void multiply_of_width(const float* x, const FactorTable& table, std::span<const RowIndex> columns,
-                                  std::size_t count, float* products) {
+HWY_INLINE void multiply_with_width(const float* x, const FactorTable& table, std::span<const RowIndex> columns,
+                                    std::size_t count, float* products) {
   RowIndex copy[kMostBlockEntries];
   for (std::size_t first = 0; first < count; first += kGroup) {
     const RowIndex* const group = block_columns(columns, first, copy);
@@ -135,9 +136,9 @@ HWY_INLINE void multiply_of_width(const float* x, const FactorTable& table, std:
 void multiply_gathered(const float* x, const FactorTable& table, std::span<const RowIndex> columns, std::size_t count,
                        float* products) {
   if constexpr (kLanes >= 8) {
-    if (table.stride() == 64) return multiply_of_width<64>(x, table, columns, count, products);
+    if (table.stride() == 64) return multiply_with_width<64>(x, table, columns, count, products);
   }
-  multiply_of_width<0>(x, table, columns, count, products);
+  multiply_with_width<0>(x, table, columns, count, products);
 }
 
 }  // namespace concerto::cpu::HWY_NAMESPACE

@@ -42,8 +42,8 @@ HWY_INLINE void rounded_rows_to_lanes(const float* const (&rows)[kLanes], std::s
   for (std::size_t word = words; word-- > 0;) {
     const Vec pairs = hn::Load(d, lanes + word * kLanes);
     const std::size_t j = word / kLanes * 2 * kLanes + word % kLanes;
-    hn::Store(lower_of(pairs), d, lanes + j * kLanes);
-    if (j + kLanes < width) hn::Store(upper_of(pairs), d, lanes + (j + kLanes) * kLanes);
+    hn::Store(unpack_lower_bf16(pairs), d, lanes + j * kLanes);
+    if (j + kLanes < width) hn::Store(unpack_upper_bf16(pairs), d, lanes + (j + kLanes) * kLanes);
   }
 }
 

@@ -25,14 +25,14 @@ namespace concerto::cpu::HWY_NAMESPACE {
 /// Solves one system at a time. Each thread has its own instance, which allocates memory on first use.
 class NonnegativeSolver {
  public:
-  explicit NonnegativeSolver(const RowStep& step) : rank_(step.rank), width_(step.width), apart_(system_step(width_)) {}
+  explicit NonnegativeSolver(const RowStep& step) : rank_(step.rank), width_(step.width), stride_(system_step(width_)) {}
 
   /// Replaces `right` by the solution. The upper triangle of `system` is the input, and is mirrored into the lower
   /// triangle. `previous` is the starting point. Both vectors must be padded with zeros.
   HWY_NOINLINE void solve(float* system, float* right, const float* previous) {
     if (x_.empty()) allocate();
     for (std::size_t i = 0; i < rank_; ++i) {
-      for (std::size_t j = 0; j < i; ++j) system[i * apart_ + j] = system[j * apart_ + i];
+      for (std::size_t j = 0; j < i; ++j) system[i * stride_ + j] = system[j * stride_ + i];
     }
     system_ = system;
     right_ = right;
@@ -43,11 +43,11 @@ class NonnegativeSolver {
     }
     tolerance_ = kTolerance * largest;
     for (std::size_t c = 0; c < rank_; ++c) x_[c] = previous[c] > 0.0F ? previous[c] : 0.0F;
-    descend(kFirstSweeps);
+    run_coordinate_descent(kFirstSweeps);
     start_ = x_;
     if (!pivot()) {
       x_ = start_;
-      for (int round = 0; round < kMostRounds && !descend(kSweepsOfARound); ++round) {
+      for (int round = 0; round < kMostRounds && !run_coordinate_descent(kSweepsPerRound); ++round) {
       }
     }
     std::copy_n(x_.data(), rank_, right);
@@ -57,12 +57,12 @@ class NonnegativeSolver {
   /// A residual below this fraction of the right side's largest element is treated as rounding error.
   static constexpr float kTolerance = 1e-6F;
   static constexpr int kFirstSweeps = 3;
-  static constexpr int kSweepsOfARound = 20;
+  static constexpr int kSweepsPerRound = 20;
   static constexpr int kMostRounds = 100;
   static constexpr int kMostExchanges = 100;
   /// The number of full exchanges that may fail to reduce the number of violating factors. After that, factors are
   /// exchanged one at a time.
-  static constexpr int kPatience = 3;
+  static constexpr int kMaxFailedExchanges = 3;
 
   void allocate() {
     for (AlignedVector<float>* vector : {&x_, &residual_, &reduced_right_}) vector->assign(width_, 0.0F);
@@ -74,23 +74,23 @@ class NonnegativeSolver {
   void compute_residual() {
     std::copy_n(right_, width_, residual_.data());
     for (std::size_t c = 0; c < rank_; ++c) {
-      if (x_[c] != 0.0F) scale_add(-x_[c], system_ + c * apart_, 1.0F, residual_.data(), width_);
+      if (x_[c] != 0.0F) scale_add(-x_[c], system_ + c * stride_, 1.0F, residual_.data(), width_);
     }
   }
 
   /// Runs up to `sweeps` sweeps of coordinate descent. Returns true if x stayed optimal, within the tolerance, for a
   /// whole sweep.
-  bool descend(int sweeps) {
+  bool run_coordinate_descent(int sweeps) {
     compute_residual();
     for (int sweep = 0; sweep < sweeps; ++sweep) {
       float violation = 0.0F;
       for (std::size_t c = 0; c < rank_; ++c) {
-        const float curvature = system_[c * apart_ + c];
+        const float curvature = system_[c * stride_ + c];
         const float step = curvature > 0.0F ? std::max(residual_[c] / curvature, -x_[c]) : -x_[c];
         if (step == 0.0F) continue;
         violation = std::max(violation, std::fabs(step * curvature));
         x_[c] += step;
-        scale_add(-step, system_ + c * apart_, 1.0F, residual_.data(), width_);
+        scale_add(-step, system_ + c * stride_, 1.0F, residual_.data(), width_);
       }
       if (violation <= tolerance_) return true;
     }
@@ -111,7 +111,7 @@ class NonnegativeSolver {
     std::fill_n(reduced_.data(), size * apart, 0.0F);
     std::fill_n(reduced_right_.data(), size, 0.0F);
     for (std::size_t i = 0; i < free_.size(); ++i) {
-      const float* const from = system_ + free_[i] * apart_;
+      const float* const from = system_ + free_[i] * stride_;
       for (std::size_t j = i; j < free_.size(); ++j) reduced_[i * apart + j] = from[free_[j]];
       reduced_right_[i] = right_[free_[i]];
     }
@@ -126,7 +126,7 @@ class NonnegativeSolver {
   bool pivot() {
     for (std::size_t c = 0; c < rank_; ++c) is_free_[c] = x_[c] > 0.0F ? 1 : 0;
     std::size_t fewest = rank_ + 1;
-    int patience = kPatience;
+    int patience = kMaxFailedExchanges;
     for (int exchange = 0; exchange < kMostExchanges && solve_free(); ++exchange) {
       compute_residual();
       violating_.clear();
@@ -136,7 +136,7 @@ class NonnegativeSolver {
       if (violating_.empty()) return true;
       if (violating_.size() < fewest) {
         fewest = violating_.size();
-        patience = kPatience;
+        patience = kMaxFailedExchanges;
       } else if (patience-- <= 0) {
         violating_ = {violating_.back()};
       }
@@ -147,7 +147,7 @@ class NonnegativeSolver {
 
   std::size_t rank_;
   std::size_t width_;
-  std::size_t apart_;
+  std::size_t stride_;
   const float* system_ = nullptr;
   const float* right_ = nullptr;
   float tolerance_ = 0.0F;

@@ -18,7 +18,7 @@ HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {
 
 /// Multiplies `count` unpadded vectors by `matrix`. The rows of `products` are padded like those of `matrix`.
-void multiply_some(std::size_t count, const float* vectors, const FactorTable& matrix, float* products) {
+void multiply_vector_batch(std::size_t count, const float* vectors, const FactorTable& matrix, float* products) {
   const std::size_t width = matrix.stride();
   multiply_rows(count, vectors, matrix.rank(), matrix.rank(), matrix.data(), width, width, products, width);
 }
@@ -37,7 +37,7 @@ HWY_AFTER_NAMESPACE();
 namespace concerto::cpu {
 namespace {
 
-HWY_EXPORT(multiply_some);
+HWY_EXPORT(multiply_vector_batch);
 
 constexpr EntryIndex kSegmentEntries = 4096;
 
@@ -50,12 +50,12 @@ struct Segment {
 };
 
 /// The maximum number of segments in a task. A task processes them in one pass, so that it can prefetch across them.
-constexpr std::size_t kSegmentsOfTask = 32;
+constexpr std::size_t kSegmentsPerTask = 32;
 
 /// Returns the piece for a segment. It uses `vector` and `sums` directly, or three padded rows in `scratch` if the rank
 /// is less than the width. A row that has finished its steps has a zero vector, and gets an empty piece.
-EntryPiece piece_of(const RowStep& step, ProductForm form, const Segment& segment, const float* vector,
-                    std::span<float> sums, float* scratch) {
+EntryPiece make_segment_piece(const RowStep& step, ProductForm form, const Segment& segment, const float* vector,
+                              std::span<float> sums, float* scratch) {
   const bool is_idle =
       form != ProductForm::kResidual && std::all_of(vector, vector + step.rank, [](float x) { return x == 0.0F; });
   const EntryIndex begin = is_idle ? segment.end : segment.begin;
@@ -93,7 +93,7 @@ void CpuBackend::sum_products(const ProductStep& step, std::span<float> sums) {
       segments.push_back(
           {r - step.rows.begin, begin, std::min(end, begin + kSegmentEntries), begin == first ? 0 : ++spares});
       if (segments.back().end - segments[task_ends.back()].begin >= kSegmentEntries ||
-          segments.size() - task_ends.back() == kSegmentsOfTask)
+          segments.size() - task_ends.back() == kSegmentsPerTask)
         task_ends.push_back(segments.size());
     }
   }
@@ -105,12 +105,12 @@ void CpuBackend::sum_products(const ProductStep& step, std::span<float> sums) {
   };
   std::vector<AlignedVector<float>> scratch(pool_.size());
   pool_.parallel_for(task_ends.size() - 1, 1, [&](std::size_t task, std::size_t, unsigned worker) {
-    scratch[worker].resize(kSegmentsOfTask * 3 * view.width);
+    scratch[worker].resize(kSegmentsPerTask * 3 * view.width);
     const auto own = std::span(segments).first(task_ends[task + 1]).subspan(task_ends[task]);
-    std::array<EntryPiece, kSegmentsOfTask> pieces;
+    std::array<EntryPiece, kSegmentsPerTask> pieces;
     for (std::size_t k = 0; k < own.size(); ++k)
-      pieces[k] = piece_of(view, step.form, own[k], &step.vectors[own[k].row * view.rank], sums_of(own[k]),
-                           &scratch[worker][k * 3 * view.width]);
+      pieces[k] = make_segment_piece(view, step.form, own[k], &step.vectors[own[k].row * view.rank], sums_of(own[k]),
+                                     &scratch[worker][k * 3 * view.width]);
     pass_over_entries(view, step.form, std::span(pieces).first(own.size()));
     for (std::size_t k = 0; k < own.size(); ++k) write_sums(view, step.form, pieces[k], sums_of(own[k]));
   });
@@ -130,7 +130,7 @@ void CpuBackend::multiply_vectors(std::span<const float> matrix, std::uint32_t r
     std::ranges::copy(matrix.subspan(std::size_t{r} * rank, rank), padded.row(r).begin());
   pool_.parallel_for(vectors.size() / rank, kVectorsOfTask, [&](std::size_t begin, std::size_t end, unsigned) {
     FactorTable some = FactorTable::for_overwrite({static_cast<RowIndex>(end - begin), rank, false});
-    HWY_DYNAMIC_DISPATCH(multiply_some)(some.rows(), &vectors[begin * rank], padded, some.data());
+    HWY_DYNAMIC_DISPATCH(multiply_vector_batch)(some.rows(), &vectors[begin * rank], padded, some.data());
     for (RowIndex r = 0; r < some.rows(); ++r) std::ranges::copy(some.row(r), &products[(begin + r) * rank]);
   });
 }

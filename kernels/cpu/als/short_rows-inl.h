@@ -5,7 +5,7 @@
 //   x = B^-1 Y^T z,   (W^-1 + Y B^-1 Y^T) z = W^-1 (h - bias).
 //
 // This takes n^2 width + n^3 / 3 flops instead of n width^2 + width^3 / 3. B is a scalar for explicit objectives, and
-// is diagonal in the basis of a `TurnedTable` otherwise. Compiled once for each instruction set.
+// is diagonal in the basis of a `RotatedFactors` otherwise. Compiled once for each instruction set.
 
 #if defined(CONCERTO_KERNELS_CPU_SHORT_ROWS_INL_H_) == defined(HWY_TARGET_TOGGLE)
 #ifdef CONCERTO_KERNELS_CPU_SHORT_ROWS_INL_H_
@@ -26,13 +26,13 @@
 HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {
 
-class ShortRows {
+class WoodburySolver {
  public:
   /// The size of a system is rounded up to a multiple of this.
   static constexpr std::size_t kSizeStep = std::max(kGroup, kLanes);
 
   /// `turned` is null for explicit objectives. If it is null for an implicit objective, no row is treated as short.
-  ShortRows(const RowStep& step, const TurnedTable* turned)
+  WoodburySolver(const RowStep& step, const RotatedFactors* turned)
       : step_(step),
         turned_(turned),
         table_(turned != nullptr ? turned->rows() : step.fixed),
@@ -41,10 +41,10 @@ class ShortRows {
         vectors_(2 * kGroup * step.width) {}
 
   /// Returns the number of right sides per system: h and, with biases, a vector of ones.
-  [[nodiscard]] std::size_t sides() const { return step_.target_biases != nullptr ? 2 : 1; }
+  [[nodiscard]] std::size_t right_side_count() const { return step_.target_biases != nullptr ? 2 : 1; }
 
   /// Returns the size of a row's system, or 0 if the row cannot be solved as a short row.
-  [[nodiscard]] std::size_t size_of(RowIndex row) const {
+  [[nodiscard]] std::size_t system_size(RowIndex row) const {
     const std::size_t count = step_.ratings.count(row);
     const std::size_t size = (count + kSizeStep - 1) / kSizeStep * kSizeStep;
     if (size >= step_.width || count >= step_.rank) return 0;
@@ -59,13 +59,13 @@ class ShortRows {
 
   /// Writes the upper triangle of a row's matrix to `system`, followed by its right sides, with a row stride of
   /// `system_step(size)`. `place` is the row's position in the batch that is later passed to `finish`.
-  HWY_NOINLINE void form(std::size_t place, RowIndex row, std::size_t size, float* system) {
+  HWY_NOINLINE void build_system(std::size_t place, RowIndex row, std::size_t size, float* system) {
     constexpr float kLeastWeight = 1e-12F;  // Replaces a weight of zero. The solution is the same in single precision.
     constexpr std::size_t kDepth = 128;
     const std::size_t apart = system_step(size);
     const std::size_t count = step_.ratings.count(row);
     gather_transposed(row, size);
-    fill(system, (size + sides()) * apart, 0.0F);
+    fill(system, (size + right_side_count()) * apart, 0.0F);
     const float scale = turned_ != nullptr ? 1.0F : inverse_penalty(row);
     for (std::size_t j = 0; j < step_.rank; j += kDepth) {
       const float* part = panel_.data() + j * apart;
@@ -85,7 +85,7 @@ class ShortRows {
     }
     largest_z_[place] = kMostCancellation * largest_score / largest_product;
     for (std::size_t k = count; k < size; ++k) system[k * apart + k] = 1.0F;
-    if (sides() == 2) fill(right + apart, count, 1.0F);
+    if (right_side_count() == 2) fill(right + apart, count, 1.0F);
   }
 
   /// Computes the factors and `biases` of up to `kGroup` rows from their solved systems, which are `apart` floats
@@ -100,7 +100,7 @@ class ShortRows {
       const std::span<const RowIndex> columns = step_.ratings.row_columns(rows[u]);
       const std::span<float> z(systems + u * apart + size * system_step(size), columns.size());
       if (std::ranges::any_of(z, [&](float value) { return std::fabs(value) > largest_z_[u]; })) z[0] = NAN;
-      biases[u] = sides() == 2 ? take_out_bias(z, z.data() + system_step(size)) : 0.0F;
+      biases[u] = right_side_count() == 2 ? eliminate_bias(z, z.data() + system_step(size)) : 0.0F;
       if (turned_ == nullptr) {
         const float scale = inverse_penalty(rows[u]);
         for (float& value : z) value *= scale;
@@ -112,7 +112,7 @@ class ShortRows {
       const float* scales = turned_->scales(counted(rows[u]));
       for (std::size_t j = 0; j < width; ++j) sums[u * width + j] *= scales[j] * scales[j];
     }
-    multiply_rows(rows.size(), sums, width, step_.rank, turned_->back(), width, width, sums + kGroup * width, width);
+    multiply_rows(rows.size(), sums, width, step_.rank, turned_->inverse_rotation(), width, width, sums + kGroup * width, width);
     return sums + kGroup * width;
   }
 
@@ -156,7 +156,7 @@ class ShortRows {
 
   /// Returns the optimal bias and removes its contribution from `z`. `of_ones` is the solution for a right side of
   /// ones. The final z holds the residuals of the interactions, whose sum equals the bias times its penalty.
-  float take_out_bias(std::span<float> z, const float* of_ones) const {
+  float eliminate_bias(std::span<float> z, const float* of_ones) const {
     const double penalty = step_.objective.bias_penalty(static_cast<double>(z.size()));
     const auto bias = static_cast<float>(std::accumulate(z.begin(), z.end(), 0.0) /
                                          std::accumulate(of_ones, of_ones + z.size(), penalty));
@@ -165,7 +165,7 @@ class ShortRows {
   }
 
   const RowStep& step_;
-  const TurnedTable* turned_;
+  const RotatedFactors* turned_;
   const float* table_;
   float largest_z_[kGroup] = {};
   AlignedVector<float> weights_;

@@ -21,16 +21,16 @@ namespace concerto::cpu::HWY_NAMESPACE {
 
 using WordTag = hn::RebindToUnsigned<Tag>;
 
-HWY_INLINE Vec lower_of(Vec pairs) {
+HWY_INLINE Vec unpack_lower_bf16(Vec pairs) {
   return hn::BitCast(Tag(), hn::ShiftLeft<16>(hn::BitCast(WordTag(), pairs)));
 }
 
-HWY_INLINE Vec upper_of(Vec pairs) {
+HWY_INLINE Vec unpack_upper_bf16(Vec pairs) {
   return hn::BitCast(Tag(), hn::And(hn::BitCast(WordTag(), pairs), hn::Set(WordTag(), 0xFFFF0000U)));
 }
 
 /// Rounds both vectors to the nearest bf16 values, with ties to even, and packs them into one vector.
-HWY_INLINE Vec pair_of(Vec lower, Vec upper) {
+HWY_INLINE Vec pack_bf16_pair(Vec lower, Vec upper) {
   const WordTag d;
   const auto raised = [&](Vec value) HWY_ATTR {
     const auto bits = hn::BitCast(d, value);
@@ -44,14 +44,14 @@ template <bool kIsRounded>
 HWY_INLINE Vec load_vector(const float* row, std::size_t v) {
   if constexpr (!kIsRounded) return hn::Load(Tag(), row + v * kLanes);
   const Vec pairs = hn::Load(Tag(), row + v / 2 * kLanes);
-  return v % 2 == 0 ? lower_of(pairs) : upper_of(pairs);
+  return v % 2 == 0 ? unpack_lower_bf16(pairs) : unpack_upper_bf16(pairs);
 }
 
 HWY_INLINE void round_row(const float* HWY_RESTRICT row, std::size_t width, float* HWY_RESTRICT rounded) {
   const Tag d;
   for (std::size_t j = 0; j < width; j += 2 * kLanes) {
     const Vec upper = j + kLanes < width ? hn::Load(d, row + j + kLanes) : hn::Zero(d);
-    hn::Store(pair_of(hn::Load(d, row + j), upper), d, rounded + j / 2);
+    hn::Store(pack_bf16_pair(hn::Load(d, row + j), upper), d, rounded + j / 2);
   }
 }
 
@@ -60,8 +60,8 @@ HWY_INLINE void widen_row(const float* HWY_RESTRICT rounded, std::size_t width, 
   const Tag d;
   for (std::size_t j = 0; j < width; j += 2 * kLanes) {
     const Vec pairs = hn::Load(d, rounded + j / 2);
-    hn::Store(lower_of(pairs), d, row + j);
-    if (j + kLanes < width) hn::Store(upper_of(pairs), d, row + j + kLanes);
+    hn::Store(unpack_lower_bf16(pairs), d, row + j);
+    if (j + kLanes < width) hn::Store(unpack_upper_bf16(pairs), d, row + j + kLanes);
   }
 }
 
@@ -72,7 +72,7 @@ HWY_INLINE std::size_t pair_rows(const float* from, std::size_t count, std::size
   for (std::size_t k = 0; k < count; k += 2, from += 2 * width, to += width) {
     for (std::size_t j = 0; j < width; j += kLanes) {
       const Vec upper = k + 1 < count ? hn::Load(d, from + width + j) : hn::Zero(d);
-      hn::Store(pair_of(hn::Load(d, from + j), upper), d, to + j);
+      hn::Store(pack_bf16_pair(hn::Load(d, from + j), upper), d, to + j);
     }
   }
   return (count + 1) / 2;
@@ -87,7 +87,7 @@ struct PairProducts {
     asm("vdpbf16ps %2, %1, %0" : "+v"(sum.raw) : "v"(a.raw), "v"(b.raw));
     return sum;
 #else
-    return hn::MulAdd(lower_of(a), lower_of(b), hn::MulAdd(upper_of(a), upper_of(b), sum));
+    return hn::MulAdd(unpack_lower_bf16(a), unpack_lower_bf16(b), hn::MulAdd(unpack_upper_bf16(a), unpack_upper_bf16(b), sum));
 #endif
   }
 };

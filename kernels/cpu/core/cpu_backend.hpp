@@ -38,7 +38,7 @@ struct RatingsBuffer final : Buffer {
 /// A table in bf16, laid out as bf16-inl.h describes.
 struct RoundedTable {
   const float* source = nullptr;
-  std::shared_ptr<SpareMemory::Floats> rows;
+  std::shared_ptr<FloatBufferPool::Floats> rows;
   bool multiplies_pairs = false;
 };
 
@@ -52,7 +52,7 @@ struct GramBuffer final : Buffer {
   std::size_t stride;
   AlignedVector<float> values;
   RoundedTable rounded;
-  mutable std::optional<TurnedTable> turned;             ///< Y, from the first step on that needs it so
+  mutable std::optional<RotatedFactors> turned;          ///< Y, from the first step on that needs it so
   mutable std::optional<Preconditioner> preconditioner;  ///< Likewise, in the model's basis.
 };
 
@@ -147,7 +147,7 @@ class CpuBackend final : public Backend {
   ThreadPool& pool_;
   Gather gather_;
   bool imitates_pairs_;
-  SpareMemory spare_;
+  FloatBufferPool spare_;
 };
 
 }  // namespace concerto::cpu

@@ -121,7 +121,7 @@ namespace concerto::cpu {
 
 HWY_EXPORT(diagonalize);
 
-Eigenbasis eigenbasis_of(const float* matrix, std::size_t rank, std::size_t width) {
+Eigenbasis compute_eigenbasis(const float* matrix, std::size_t rank, std::size_t width) {
   AlignedVector<double> reduced(matrix, matrix + width * width);
   AlignedVector<double> vectors(reduced.size());
   std::vector<double> values(width);

@@ -9,7 +9,7 @@ namespace concerto::cpu {
 
 /// A queue of rows to prefetch for later work. Dense products leave the memory system idle, so they prefetch a few rows
 /// before each tile.
-struct RowsAhead {
+struct RowPrefetcher {
   std::span<const float* const> rows;
   std::size_t width = 0;
   std::size_t per_tile = 0;

@@ -13,13 +13,13 @@
 
 namespace concerto::cpu {
 
-class SpareMemory {
+class FloatBufferPool {
  public:
   using Floats = std::vector<float, UninitializedAllocator<float>>;
 
   /// Returns an uninitialized buffer of at least `count` floats. It can be reused once the caller has released the
   /// pointer.
-  [[nodiscard]] std::shared_ptr<Floats> take(std::size_t count) {
+  [[nodiscard]] std::shared_ptr<Floats> acquire(std::size_t count) {
     const auto is_free = [](const std::shared_ptr<Floats>& block) { return block.use_count() == 1; };
     for (const std::shared_ptr<Floats>& block : blocks_) {
       if (is_free(block) && block->size() >= count) return block;

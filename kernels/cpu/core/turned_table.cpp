@@ -17,8 +17,8 @@
 HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {
 
-void turn_rows(const RowStep& step, std::size_t begin, std::size_t end, const float* q, bool is_rounded,
-               float* turned) {
+void rotate_fixed_rows(const RowStep& step, std::size_t begin, std::size_t end, const float* q, bool is_rounded,
+                       float* turned) {
   const std::size_t width = step.width;
   std::vector<float, UninitializedAllocator<float>> unrounded(is_rounded ? (end - begin) * width : 0);
   float* const products = is_rounded ? unrounded.data() : turned + begin * width;
@@ -35,23 +35,23 @@ HWY_AFTER_NAMESPACE();
 
 namespace concerto::cpu {
 
-HWY_EXPORT(turn_rows);
+HWY_EXPORT(rotate_fixed_rows);
 
-TurnedTable::TurnedTable(ThreadPool& pool, const RowStep& step, bool is_rounded, SpareMemory& memory)
+RotatedFactors::RotatedFactors(ThreadPool& pool, const RowStep& step, bool is_rounded, FloatBufferPool& memory)
     : source_(step.fixed),
       objective_(step.objective),
       width_(step.width),
       is_rounded_(is_rounded),
-      rows_(memory.take(step.fixed_rows * (is_rounded ? rounded_stride(width_) : width_))),
+      rows_(memory.acquire(step.fixed_rows * (is_rounded ? rounded_stride(width_) : width_))),
       eigenvalues_(width_),
-      forth_(width_ * width_),
-      back_(width_ * width_),
+      rotation_(width_ * width_),
+      inverse_rotation_(width_ * width_),
       scales_(width_ * width_) {
-  const auto [values, vectors] = eigenbasis_of(step.gram, step.rank, width_);
+  const auto [values, vectors] = compute_eigenbasis(step.gram, step.rank, width_);
   for (std::size_t i = 0; i < width_; ++i) {
     eigenvalues_[i] = static_cast<float>(values[i]);
     for (std::size_t j = 0; j < width_; ++j) {
-      back_[i * width_ + j] = forth_[j * width_ + i] = vectors[i * width_ + j];
+      inverse_rotation_[i * width_ + j] = rotation_[j * width_ + i] = vectors[i * width_ + j];
     }
   }
   for (std::size_t counted = 1; counted < width_; ++counted) {
@@ -61,11 +61,11 @@ TurnedTable::TurnedTable(ThreadPool& pool, const RowStep& step, bool is_rounded,
           static_cast<float>(1.0 / std::sqrt(objective_.base_weight() * values[j] + penalty));
   }
   pool.parallel_for(step.fixed_rows, 128, [&](std::size_t begin, std::size_t end, unsigned) {
-    HWY_DYNAMIC_DISPATCH(turn_rows)(step, begin, end, forth_.data(), is_rounded, rows_->data());
+    HWY_DYNAMIC_DISPATCH(rotate_fixed_rows)(step, begin, end, rotation_.data(), is_rounded, rows_->data());
   });
 }
 
-bool TurnedTable::serves(const RowStep& step, bool is_rounded) const noexcept {
+bool RotatedFactors::matches(const RowStep& step, bool is_rounded) const noexcept {
   const auto weights = [](const Objective& of) {
     return std::tuple(of.kind, of.base_weight(), of.regularization, of.regularization_exponent);
   };

@@ -11,7 +11,7 @@ namespace concerto::cpu {
 namespace {
 
 /// A tile, with the number of tiles in its grid row and grid column that must finish before it starts.
-struct Turn {
+struct ScheduledTile {
   std::uint32_t row = 0;
   std::uint32_t column = 0;
   std::uint32_t earlier_in_row = 0;
@@ -20,9 +20,9 @@ struct Turn {
 
 /// Returns all tiles in starting order, one anti-diagonal of the blocks at a time. Each stratum begins when the
 /// previous one is half done.
-std::vector<Turn> order_turns(std::uint32_t tiles, std::span<const std::uint32_t> shifts) {
+std::vector<ScheduledTile> schedule_sgd_tiles(std::uint32_t tiles, std::span<const std::uint32_t> shifts) {
   const auto blocks = static_cast<std::uint32_t>(shifts.size());
-  std::vector<Turn> turns;
+  std::vector<ScheduledTile> turns;
   for (std::uint32_t diagonal = 0; diagonal + 1 < (blocks + 1) * tiles; ++diagonal) {
     for (std::uint32_t i = 0; i < std::min(tiles, diagonal + 1); ++i) {
       const std::uint32_t stratum = (diagonal - i) / tiles;
@@ -43,7 +43,7 @@ void wait_for(const std::atomic<std::uint32_t>& finished, std::uint32_t needed) 
   }
 }
 
-void count_finished(std::atomic<std::uint32_t>& finished) {
+void mark_tile_finished(std::atomic<std::uint32_t>& finished) {
   finished.fetch_add(1, std::memory_order_release);
   finished.notify_all();
 }
@@ -53,17 +53,17 @@ void count_finished(std::atomic<std::uint32_t>& finished) {
 void run_tiles(ThreadPool& pool, std::uint32_t tiles, std::span<const std::uint32_t> shifts,
                const std::function<void(std::size_t)>& run) {
   const std::size_t side = shifts.size() * tiles;
-  const std::vector<Turn> turns = order_turns(tiles, shifts);
+  const std::vector<ScheduledTile> turns = schedule_sgd_tiles(tiles, shifts);
   std::vector<std::atomic<std::uint32_t>> finished_in_row(side);
   std::vector<std::atomic<std::uint32_t>> finished_in_column(side);
   // The pool hands out the tiles in order, so any tile that a thread waits for has already been started.
   pool.parallel_for(turns.size(), 1, [&](std::size_t k, std::size_t, unsigned) {
-    const Turn& turn = turns[k];
+    const ScheduledTile& turn = turns[k];
     wait_for(finished_in_row[turn.row], turn.earlier_in_row);
     wait_for(finished_in_column[turn.column], turn.earlier_in_column);
     run(turn.row * side + turn.column);
-    count_finished(finished_in_row[turn.row]);
-    count_finished(finished_in_column[turn.column]);
+    mark_tile_finished(finished_in_row[turn.row]);
+    mark_tile_finished(finished_in_column[turn.column]);
   });
 }
 

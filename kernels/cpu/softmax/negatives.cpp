@@ -30,7 +30,7 @@ std::size_t panel_lanes() {
 
 /// Computes the affinity of each candidate to each anchor in `panel`. Writes `kPanel` values per candidate to
 /// `affinities`, and adds each anchor's sum to `totals`.
-HWY_INLINE void weigh_pool(const Proposal& proposal, const float* panel, float* affinities, Vec (&totals)[2]) {
+HWY_INLINE void compute_affinities(const Proposal& proposal, const float* panel, float* affinities, Vec (&totals)[2]) {
   const Tag d;
   const FactorTable& rows = proposal.rows;
   for (RowIndex begin = 0; begin < rows.rows(); begin += kStrip) {
@@ -62,7 +62,7 @@ void sample_pool(const Proposal& proposal, const FactorTable& anchors, RowIndex 
              scratch);
   float* const affinities = scratch + anchors.rank() * kPanel;
   Vec totals[2] = {hn::Zero(d), hn::Zero(d)};
-  weigh_pool(proposal, scratch, affinities, totals);
+  compute_affinities(proposal, scratch, affinities, totals);
   HWY_ALIGN float values[kPanel] = {};
   std::ranges::copy(draw.offsets.subspan(first, samples.size()), values);
   const Vec one = hn::Set(d, 1.0F);
@@ -127,7 +127,7 @@ FactorTable place_anchors(const FactorTable& fixed, const NegativeDraw& draw, Th
   return anchors;
 }
 
-Proposal propose(const FactorTable& fixed, const NegativeDraw& draw, ThreadPool& pool) {
+Proposal make_proposal(const FactorTable& fixed, const NegativeDraw& draw, ThreadPool& pool) {
   const std::size_t size = draw.pool.size();
   Proposal proposal{&draw, FactorTable::for_overwrite({static_cast<RowIndex>(size), fixed.rank(), false}),
                     std::vector<float>(size), std::vector<float>(size)};
@@ -164,7 +164,7 @@ std::vector<RowIndex> nearest_anchors(const FactorTable& table, std::span<const 
 std::unique_ptr<Buffer> CpuBackend::draw_negatives(const NegativeDraw& draw) {
   const FactorTable& fixed = buffer_as<TableBuffer>(draw.fixed).factors;
   NegativeSamples drawn{place_anchors(fixed, draw, pool_), {}};
-  const Proposal proposal = propose(fixed, draw, pool_);
+  const Proposal proposal = make_proposal(fixed, draw, pool_);
   std::vector<Sample> samples(drawn.anchors.rows());
   const std::size_t lanes = HWY_DYNAMIC_DISPATCH(panel_lanes)();
   std::vector<AlignedVector<float>> scratch(pool_.size());

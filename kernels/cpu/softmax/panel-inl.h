@@ -51,7 +51,7 @@ HWY_INLINE void panel_tile(std::size_t depth, const float* HWY_RESTRICT a, std::
 
 template <bool kAdds, class Multiply = Products>
 HWY_INLINE void panel_product(std::size_t rows, std::size_t depth, const float* a, std::size_t row_step,
-                              std::size_t depth_step, const float* b, float* c, RowsAhead& ahead) {
+                              std::size_t depth_step, const float* b, float* c, RowPrefetcher& ahead) {
   std::size_t i = 0;
   for (; i + 6 <= rows; i += 6) {
     ahead.fetch(ahead.per_tile);
@@ -66,20 +66,20 @@ HWY_INLINE void panel_product(std::size_t rows, std::size_t depth, const float* 
 /// Computes the dot products of a panel's rows with `count` rows that are `width` floats apart.
 template <class Multiply = Products>
 HWY_NOINLINE void score_rows(const float* panel, const float* rows, std::size_t count, std::size_t rank,
-                             std::size_t width, float* scores, RowsAhead& ahead) {
+                             std::size_t width, float* scores, RowPrefetcher& ahead) {
   panel_product<false, Multiply>(count, rank, rows, width, 1, panel, scores, ahead);
 }
 
 HWY_INLINE void score_rows(const float* panel, const float* rows, std::size_t count, std::size_t rank,
                            std::size_t width, float* scores) {
-  RowsAhead none;
+  RowPrefetcher none;
   score_rows(panel, rows, count, rank, width, scores, none);
 }
 
 /// Adds a weighted sum of `count` rows to each lane of `panel`. `weights` has one weight for each row and lane.
 template <class Multiply = Products>
 HWY_NOINLINE void add_rows_to_panel(const float* weights, const float* rows, std::size_t count, std::size_t rank,
-                                    std::size_t width, float* panel, RowsAhead& ahead) {
+                                    std::size_t width, float* panel, RowPrefetcher& ahead) {
   panel_product<true, Multiply>(rank, count, rows, 1, width, weights, panel, ahead);
 }
 
@@ -134,7 +134,7 @@ HWY_NOINLINE inline void find_anchors(const FactorTable& table, std::span<const 
   }
 }
 
-inline float dot_of(const float* a, const float* b, std::size_t size) {
+inline float dot_unaligned(const float* a, const float* b, std::size_t size) {
   const Tag d;
   Vec sums = hn::Zero(d);
   std::size_t c = 0;

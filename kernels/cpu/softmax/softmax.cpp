@@ -29,7 +29,7 @@ HWY_INLINE void prefetch_row(const FactorTable& table, RowIndex row) {
 }
 
 /// Returns the hash table slot that holds `row`, or the empty slot where it would be inserted.
-HWY_INLINE std::pair<RowIndex, std::uint32_t>& slot_of(SoftmaxScratch& scratch, RowIndex row) {
+HWY_INLINE std::pair<RowIndex, std::uint32_t>& find_negative_slot(SoftmaxScratch& scratch, RowIndex row) {
   const std::size_t mask = scratch.places.size() - 1;
   std::size_t slot = (row * std::uint64_t{0x9E3779B97F4A7C15U} >> 32U) & mask;
   while (scratch.places[slot].first != kNoRow && scratch.places[slot].first != row) slot = (slot + 1) & mask;
@@ -53,7 +53,7 @@ HWY_INLINE void gather_negatives(const SoftmaxView& view, RowIndex anchor, Softm
     scratch.exponents[j] = terms.side == Side::kUsers
                                ? std::log2(weight)
                                : std::log2(weight * terms.balance) - normalizer_of(row.back()) * kLog2OfE;
-    slot_of(scratch, rows[j]) = {rows[j], j};
+    find_negative_slot(scratch, rows[j]) = {rows[j], j};
     scratch.filter[rows[j] % scratch.filter.size()] = true;
   }
   scratch.anchor = anchor;
@@ -69,7 +69,8 @@ HWY_INLINE void gather_negatives(const SoftmaxView& view, RowIndex anchor, Softm
 /// Computes `kVectors` SIMD vectors of the weighted sum of a row's positives, starting at column `first`. The sums stay
 /// in registers.
 template <std::size_t kVectors>
-HWY_INLINE void pull_columns(const SoftmaxView& view, RowIndex row, std::size_t first, float* HWY_RESTRICT pull) {
+HWY_INLINE void sum_positive_columns(const SoftmaxView& view, RowIndex row, std::size_t first,
+                                     float* HWY_RESTRICT pull) {
   constexpr std::size_t kAhead = 16;
   const Tag d;
   const FactorTable& fixed = *view.fixed;
@@ -91,16 +92,17 @@ HWY_INLINE void pull_columns(const SoftmaxView& view, RowIndex row, std::size_t 
 
 /// Writes the weighted sum of a row's positives (the fixed rows that it interacts with) to `pull`, and returns their
 /// total weight. Positives that were also sampled as negatives are marked in `scratch.masks`.
-HWY_INLINE float pull_row(const SoftmaxView& view, RowIndex row, std::size_t lane, SoftmaxScratch& scratch,
-                          float* HWY_RESTRICT pull) {
+HWY_INLINE float sum_positives(const SoftmaxView& view, RowIndex row, std::size_t lane, SoftmaxScratch& scratch,
+                               float* HWY_RESTRICT pull) {
   constexpr std::size_t kWide = std::min<std::size_t>(8, 64 / kLanes);
   const std::size_t width = view.fixed->stride();
   std::size_t c = 0;
-  for (; c + kWide * kLanes <= width; c += kWide * kLanes) pull_columns<kWide>(view, row, c, pull);
-  for (; c < width; c += 16) pull_columns<16 / kLanes>(view, row, c, pull);
+  for (; c + kWide * kLanes <= width; c += kWide * kLanes) sum_positive_columns<kWide>(view, row, c, pull);
+  for (; c < width; c += 16) sum_positive_columns<16 / kLanes>(view, row, c, pull);
   for (const RowIndex column : view.ratings.row_columns(row)) {
     if (!scratch.filter[column % scratch.filter.size()]) continue;
-    if (const auto [found, place] = slot_of(scratch, column); found != kNoRow) scratch.masks[place] |= 1U << lane;
+    if (const auto [found, place] = find_negative_slot(scratch, column); found != kNoRow)
+      scratch.masks[place] |= 1U << lane;
   }
   const std::span<const float> values = view.ratings.row_values(row);
   return values.empty() ? static_cast<float>(view.ratings.count(row))
@@ -118,7 +120,7 @@ HWY_INLINE std::size_t pair_columns(const float* panel, std::size_t rank, float*
       return c + 1 < rank ? hn::Load(d, panel + c * kPanel + k % kPanel) : hn::Zero(d);
     };
     const std::size_t lower = word / kLanes * 2 * kLanes + word % kLanes;
-    hn::Store(pair_of(column(lower), column(lower + kLanes)), d, pairs + k);
+    hn::Store(pack_bf16_pair(column(lower), column(lower + kLanes)), d, pairs + k);
   }
   return words;
 }
@@ -126,13 +128,13 @@ HWY_INLINE std::size_t pair_columns(const float* panel, std::size_t rank, float*
 /// Computes the negatives' terms for a panel of rows. Writes the sum of e_j y_j to the panel `push` and the sum of e_j
 /// to `masses` (see `SoftmaxStep`), and clears the masks. `pairs` is scratch space for one panel.
 template <bool kPairs>
-HWY_NOINLINE void push_panel(const float* panel, float* HWY_RESTRICT pairs, std::size_t rank, std::size_t width,
-                             SoftmaxScratch& scratch, float* HWY_RESTRICT scores, float* HWY_RESTRICT push,
-                             float* HWY_RESTRICT masses) {
+HWY_NOINLINE void sum_negatives(const float* panel, float* HWY_RESTRICT pairs, std::size_t rank, std::size_t width,
+                                SoftmaxScratch& scratch, float* HWY_RESTRICT scores, float* HWY_RESTRICT push,
+                                float* HWY_RESTRICT masses) {
   const Tag d;
   std::fill_n(push, rank * kPanel, 0.0F);
   const std::size_t tiles = scratch.exponents.size() / 6 + scratch.exponents.size() / kStrip * (rank / 6);
-  RowsAhead ahead{scratch.ahead, width, scratch.ahead.size() / (tiles + 1) + 1};
+  RowPrefetcher ahead{scratch.ahead, width, scratch.ahead.size() / (tiles + 1) + 1};
   Vec sums[2] = {hn::Zero(d), hn::Zero(d)};
   const std::size_t depth = kPairs ? pair_columns(panel, rank, pairs) : rank;
   const std::size_t words = rounded_stride(width);
@@ -176,7 +178,8 @@ HWY_NOINLINE void push_panel(const float* panel, float* HWY_RESTRICT pairs, std:
 
 /// Lists the factor rows that the first panel of `rows` will read in `scratch.ahead`, and prefetches the interactions
 /// of the second panel.
-HWY_INLINE void look_ahead(const SoftmaxView& view, std::span<const RowIndex> rows, SoftmaxScratch& scratch) {
+HWY_INLINE void plan_panel_prefetches(const SoftmaxView& view, std::span<const RowIndex> rows,
+                                      SoftmaxScratch& scratch) {
   scratch.ahead.clear();
   for (std::size_t at = 0; at < std::min(kPanel, rows.size()); ++at) {
     if (at + 2 * kPanel < rows.size()) hwy::Prefetch(&view.ratings.offsets[rows[at + 2 * kPanel]]);
@@ -207,27 +210,27 @@ void step_rows(const SoftmaxView& view, RowIndex anchor, std::span<const RowInde
   float* const scores = push + width * kPanel;
   float* const pulls = scores + kStrip * kPanel;
   const std::span<float> sums(pulls + width * kPanel, softmax_sum_floats(view.fixed->rank()));
-  look_ahead(view, rows, scratch);
-  RowsAhead{scratch.ahead, width}.fetch(scratch.ahead.size());
+  plan_panel_prefetches(view, rows, scratch);
+  RowPrefetcher{scratch.ahead, width}.fetch(scratch.ahead.size());
   HWY_ALIGN float weights[kPanel] = {};
   HWY_ALIGN float masses[kPanel];
   for (std::size_t first = 0; first < rows.size(); first += kPanel) {
     const std::span<const RowIndex> some = rows.subspan(first, std::min(kPanel, rows.size() - first));
     for (std::size_t lane = 0; lane < some.size(); ++lane)
-      weights[lane] = pull_row(view, some[lane], lane, scratch, pulls + lane * width);
-    look_ahead(view, rows.subspan(first + some.size()), scratch);
+      weights[lane] = sum_positives(view, some[lane], lane, scratch, pulls + lane * width);
+    plan_panel_prefetches(view, rows.subspan(first + some.size()), scratch);
     load_panel(*view.target, some, kLog2OfE / step.terms.temperature, panel);
-    (view.multiplies_pairs ? push_panel<true> : push_panel<false>)(panel, pairs, rank, width, scratch, scores, push,
-                                                                   masses);
+    (view.multiplies_pairs ? sum_negatives<true> : sum_negatives<false>)(panel, pairs, rank, width, scratch, scores,
+                                                                         push, masses);
     for (std::size_t lane = 0; lane < some.size(); ++lane) {
       const std::span<float> row = view.target->row(some[lane]);
-      const bool is_zero = dot_of(row.data(), row.data(), rank - 1) == 0.0F;
+      const bool is_zero = dot_unaligned(row.data(), row.data(), rank - 1) == 0.0F;
       const float scale = push_scale(step.terms, is_zero, weights[lane], masses[lane]);
       for (std::size_t c = 0; c < rank; ++c) sums[c] = pulls[lane * width + c] - scale * push[c * kPanel + lane];
       sums[rank - 1] = weights[lane];
       sums[rank] = masses[lane];
       if (step.sums.empty()) {
-        move_row(step.terms, sums, row, dot_of);
+        move_row(step.terms, sums, row, dot_unaligned);
       } else {
         std::ranges::copy(sums, &step.sums[(some[lane] - step.rows.begin) * sums.size()]);
       }
@@ -249,8 +252,8 @@ namespace {
 HWY_EXPORT(step_rows);
 
 /// The number of rows that are grouped by anchor at a time, which bounds the scratch memory.
-constexpr RowIndex kRowsOfBatch = 1U << 18U;
-constexpr std::size_t kRowsOfTask = 512;
+constexpr RowIndex kSoftmaxBatchRows = 1U << 18U;
+constexpr std::size_t kSoftmaxTaskRows = 512;
 
 struct SoftmaxTask {
   RowIndex anchor = 0;
@@ -265,8 +268,8 @@ std::vector<SoftmaxTask> group_rows(std::vector<RowIndex>& rows, std::span<const
   const std::vector<RowIndex> unsorted = rows;
   std::vector<SoftmaxTask> tasks;
   for (RowIndex a = 0; a < anchors; ++a) {
-    for (std::size_t begin = next[a]; begin < next[a + 1]; begin += kRowsOfTask)
-      tasks.push_back({a, std::span(rows).subspan(begin, std::min(kRowsOfTask, next[a + 1] - begin))});
+    for (std::size_t begin = next[a]; begin < next[a + 1]; begin += kSoftmaxTaskRows)
+      tasks.push_back({a, std::span(rows).subspan(begin, std::min(kSoftmaxTaskRows, next[a + 1] - begin))});
   }
   for (std::size_t k = 0; k < unsorted.size(); ++k) rows[next[nearest[k]]++] = unsorted[k];
   return tasks;
@@ -291,7 +294,7 @@ void CpuBackend::softmax_step(const SoftmaxStep& step) {
   std::vector<RowIndex> rows;
   for (RowIndex begin = step.rows.begin; begin < step.rows.end;) {
     rows.clear();
-    for (const RowIndex end = begin + std::min(kRowsOfBatch, step.rows.end - begin); begin < end; ++begin) {
+    for (const RowIndex end = begin + std::min(kSoftmaxBatchRows, step.rows.end - begin); begin < end; ++begin) {
       if (view.ratings.count(begin) > 0 || !step.sums.empty()) {
         rows.push_back(begin);
       } else {

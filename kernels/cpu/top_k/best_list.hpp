@@ -16,15 +16,15 @@ namespace concerto::cpu {
 
 inline constexpr float kLowest = -std::numeric_limits<float>::infinity();
 
-struct Scored {
+struct ScoredCandidate {
   float score;
   RowIndex row;
 };
 
 /// Orders candidates by descending score. Ties are broken by `tie_order`, or by the lower row if it is empty.
-struct Better {
+struct CandidateOrder {
   std::span<const RowIndex> tie_order;
-  bool operator()(const Scored& a, const Scored& b) const noexcept {
+  bool operator()(const ScoredCandidate& a, const ScoredCandidate& b) const noexcept {
     if (a.score != b.score) return a.score > b.score;
     return tie_order.empty() ? a.row < b.row : tie_order[a.row] < tie_order[b.row];
   }
@@ -100,7 +100,7 @@ class BestList {
     if (kept_.size() == 2 * k_) drop_surplus();
   }
   /// Returns the best k candidates in order, or all of them if fewer were offered.
-  [[nodiscard]] std::span<const Scored> finish() {
+  [[nodiscard]] std::span<const ScoredCandidate> finish() {
     drop_surplus();
     is_short() ? sort_short() : std::sort(kept_.begin(), kept_.end(), is_better_);
     return kept_;
@@ -120,7 +120,7 @@ class BestList {
 
   void drop_surplus() {
     auto end = kept_.begin();
-    for (const Scored scored : kept_) {
+    for (const ScoredCandidate scored : kept_) {
       *end = scored;
       end += static_cast<std::ptrdiff_t>(scored.score >= threshold_);
     }
@@ -134,9 +134,9 @@ class BestList {
   /// Sorts a short list. A candidate's position follows from the number of higher scores, so only ties need
   /// comparisons.
   void sort_short() {
-    std::array<Scored, kShort> sorted;
+    std::array<ScoredCandidate, kShort> sorted;
     std::array<std::uint8_t, kShort> ties{};
-    for (const Scored& scored : kept_) {
+    for (const ScoredCandidate& scored : kept_) {
       const std::size_t first = highest_.count_above(scored.score);
       std::size_t place = first + ties[first]++;
       for (; place > first && is_better_(scored, sorted[place - 1]); --place) sorted[place] = sorted[place - 1];
@@ -146,10 +146,10 @@ class BestList {
   }
 
   std::size_t k_;
-  Better is_better_;
+  CandidateOrder is_better_;
   HighestScores highest_;
   float threshold_ = kLowest;
-  std::vector<Scored> kept_;
+  std::vector<ScoredCandidate> kept_;
 };
 
 }  // namespace concerto::cpu

@@ -28,13 +28,13 @@ namespace {
 constexpr std::size_t kBlock = 64;
 constexpr std::size_t kQuad = 4;
 /// Up to this many queries are faster to process one by one than as a group.
-constexpr std::size_t kMostAlone = 4;
+constexpr std::size_t kMaxUngroupedQueries = 4;
 /// The lower limit for scales and norms. The squares of much smaller values underflow, so their norms cannot be
 /// computed.
 constexpr float kSmallest = 1e-17F;
 
 /// Returns a bound on the relative rounding error of a sum over a row.
-float rounding(std::size_t stride) {
+float relative_rounding_error(std::size_t stride) {
   return static_cast<float>(stride + 64) * std::numeric_limits<float>::epsilon();
 }
 
@@ -45,7 +45,7 @@ float rounding(std::size_t stride) {
 HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {
 
-ByteRange measure(const float* row, std::size_t stride, const ByteForm& form) {
+Quantization choose_quantization_simd(const float* row, std::size_t stride, const QuantizationLimits& form) {
   // One 16-bit accumulator sums the first two values of each quad, and another sums the last two.
   HWY_ALIGN static constexpr float kFirst[] = {1, 1, 0, 0, 1, 1, 0, 0, 1, 1, 0, 0, 1, 1, 0, 0};
   const Tag d;
@@ -73,15 +73,16 @@ ByteRange measure(const float* row, std::size_t stride, const ByteForm& form) {
   const float peak = hn::GetLane(hn::MaxOfLanes(d, peaks));
   if (peak == 0.0F) return {};
   const float scale = std::max({peak / form.largest, std::sqrt(largest) / form.length, kSmallest});
-  return {scale, std::sqrt(total) * (1.0F + rounding(stride)) + kSmallest, 0.0F};
+  return {scale, std::sqrt(total) * (1.0F + relative_rounding_error(stride)) + kSmallest, 0.0F};
 }
 
-float write(const float* row, std::size_t stride, const ByteForm& form, const ByteRange& range, std::int8_t* bytes) {
+float quantize_row_simd(const float* row, std::size_t stride, const QuantizationLimits& form, const Quantization& range,
+                        std::int8_t* bytes) {
   const Tag d;
   const hn::Rebind<std::int8_t, Tag> d8;
   const Vec scale = hn::Set(d, range.scale);
   const hn::RebindToSigned<Tag> d32;
-  const auto raise = hn::Set(d32, form.raised_by);
+  const auto raise = hn::Set(d32, form.zero_point);
   const Vec inverse = hn::Set(d, 1.0F / range.scale);
   Vec squares = hn::Zero(d);
   for (std::size_t k = 0; k < stride; k += kLanes) {
@@ -154,8 +155,8 @@ HWY_INLINE void multiply_block(const std::int8_t* queries, std::size_t stride, c
 
 /// Sets `totals` to the dot products of `kRows` queries with the candidates of a strip.
 template <std::size_t kRows, bool kPrefetches>
-HWY_INLINE void multiply(const std::int8_t* queries, std::size_t stride, const std::int8_t* strip,
-                         hn::Vec<Sums> (&totals)[kRows][kVectors]) {
+HWY_INLINE void multiply_strip(const std::int8_t* queries, std::size_t stride, const std::int8_t* strip,
+                               hn::Vec<Sums> (&totals)[kRows][kVectors]) {
   const Sums d;
   multiply_block<kRows, kPrefetches>(queries, stride, strip, std::min(stride, kBlock) / kQuad, totals);
   for (std::size_t k = kBlock; k < stride; k += kBlock) {
@@ -177,7 +178,7 @@ HWY_INLINE void multiply(const std::int8_t* queries, std::size_t stride, const s
   }
 }
 
-HWY_INLINE std::uint32_t bits_of(hn::Mask<Tag> mask) {
+HWY_INLINE std::uint32_t mask_to_bits(hn::Mask<Tag> mask) {
   std::uint8_t bytes[8] = {};
   hn::StoreMaskBits(Tag(), mask, bytes);
   return bytes[0] | static_cast<std::uint32_t>(bytes[1]) << 8U;
@@ -185,11 +186,11 @@ HWY_INLINE std::uint32_t bits_of(hn::Mask<Tag> mask) {
 
 /// Appends the hits of `kRows` queries, starting with number `query`, at `hit`. Returns the new end of the hits.
 template <std::size_t kRows, bool kPrefetches>
-HWY_INLINE ScreenHit* find_of_tile(const std::int8_t* bytes, std::size_t stride, const float* scales,
-                                   const float* bounds, std::size_t query, const ScreenStrip& strip, ScreenHit* hit) {
+HWY_INLINE ScreenHit* find_tile_hits(const std::int8_t* bytes, std::size_t stride, const float* scales,
+                                     const float* bounds, std::size_t query, const ScreenStrip& strip, ScreenHit* hit) {
   const Tag d;
   hn::Vec<Sums> totals[kRows][kVectors];
-  multiply<kRows, kPrefetches>(bytes, stride, strip.bytes, totals);
+  multiply_strip<kRows, kPrefetches>(bytes, stride, strip.bytes, totals);
 #pragma GCC unroll 8
   for (std::size_t u = 0; u < kRows; ++u) {
     const Vec scale = hn::Set(d, scales[u]);
@@ -201,7 +202,7 @@ HWY_INLINE ScreenHit* find_of_tile(const std::int8_t* bytes, std::size_t stride,
       below[v] = hn::Le(score, bound);
     }
     if (HWY_LIKELY(hn::AllTrue(d, hn::And(below[0], below[1])))) continue;
-    std::uint32_t bits = ~(bits_of(below[0]) | bits_of(below[1]) << kLanes);
+    std::uint32_t bits = ~(mask_to_bits(below[0]) | mask_to_bits(below[1]) << kLanes);
     if constexpr (kWidth < 32) bits &= (1U << kWidth) - 1;
     for (; bits != 0; bits &= bits - 1) {
       *hit++ = {static_cast<std::uint32_t>(query + u), static_cast<std::uint32_t>(std::countr_zero(bits))};
@@ -215,8 +216,8 @@ HWY_INLINE ScreenHit* find_of_tile(const std::int8_t* bytes, std::size_t stride,
 inline constexpr std::size_t kWidth = 16;
 
 template <std::size_t kRows, bool kPrefetches>
-HWY_INLINE ScreenHit* find_of_tile(const std::int8_t* bytes, std::size_t stride, const float* scales,
-                                   const float* bounds, std::size_t query, const ScreenStrip& strip, ScreenHit* hit) {
+HWY_INLINE ScreenHit* find_tile_hits(const std::int8_t* bytes, std::size_t stride, const float* scales,
+                                     const float* bounds, std::size_t query, const ScreenStrip& strip, ScreenHit* hit) {
   for (std::size_t u = 0; u < kRows; ++u) {
     std::int32_t totals[kWidth] = {};
     const std::int8_t* quads = strip.bytes;
@@ -224,7 +225,7 @@ HWY_INLINE ScreenHit* find_of_tile(const std::int8_t* bytes, std::size_t stride,
       if (k % kBlock == 0) quads += kQuad * kWidth;
       for (std::size_t c = 0; c < kWidth; ++c) {
         for (std::size_t b = 0; b < kQuad; ++b) {
-          totals[c] += (bytes[u * stride + k + b] - kQueryForm.raised_by) * quads[c * kQuad + b];
+          totals[c] += (bytes[u * stride + k + b] - kQueryLimits.zero_point) * quads[c * kQuad + b];
         }
       }
     }
@@ -238,11 +239,11 @@ HWY_INLINE ScreenHit* find_of_tile(const std::int8_t* bytes, std::size_t stride,
 
 #endif
 
-std::size_t width() {
+std::size_t screen_width_simd() {
   return kWidth;
 }
 
-std::size_t find(const ScreenQueries& queries, const ScreenStrip& strip, ScreenHit* hits) {
+std::size_t find_hits_simd(const ScreenQueries& queries, const ScreenStrip& strip, ScreenHit* hits) {
   const Tag8 d;
   ScreenHit* hit = hits;
   const auto strip_scale = hn::Set(d, strip.range.scale);
@@ -259,18 +260,18 @@ std::size_t find(const ScreenQueries& queries, const ScreenStrip& strip, ScreenH
       error = hn::MulAdd(hn::Load(d, queries.losses + q), length, error);
       hn::Store(hn::Sub(hn::Load(d, queries.thresholds.data() + q), error), d, bounds + i);
     }
-    if (const std::size_t left = queries.count - group; left <= kMostAlone) {
+    if (const std::size_t left = queries.count - group; left <= kMaxUngroupedQueries) {
       for (std::size_t i = 0; i < left; ++i) {
-        hit = find_of_tile<1, true>(queries.bytes + (group + i) * queries.stride, queries.stride, scales + i,
-                                    bounds + i, group + i, strip, hit);
+        hit = find_tile_hits<1, true>(queries.bytes + (group + i) * queries.stride, queries.stride, scales + i,
+                                      bounds + i, group + i, strip, hit);
       }
       break;
     }
     for (std::size_t i = 0; i < kQueryGroup; i += kTileRows) {
       const std::int8_t* const bytes = queries.bytes + (group + i) * queries.stride;
-      hit = group + i == 0
-                ? find_of_tile<kTileRows, true>(bytes, queries.stride, scales, bounds, 0, strip, hit)
-                : find_of_tile<kTileRows, false>(bytes, queries.stride, scales + i, bounds + i, group + i, strip, hit);
+      hit = group + i == 0 ? find_tile_hits<kTileRows, true>(bytes, queries.stride, scales, bounds, 0, strip, hit)
+                           : find_tile_hits<kTileRows, false>(bytes, queries.stride, scales + i, bounds + i, group + i,
+                                                              strip, hit);
     }
   }
   return static_cast<std::size_t>(hit - hits);
@@ -282,27 +283,27 @@ HWY_AFTER_NAMESPACE();
 #if HWY_ONCE
 namespace concerto::cpu {
 
-HWY_EXPORT(measure);
-HWY_EXPORT(write);
-HWY_EXPORT(width);
-HWY_EXPORT(find);
+HWY_EXPORT(choose_quantization_simd);
+HWY_EXPORT(quantize_row_simd);
+HWY_EXPORT(screen_width_simd);
+HWY_EXPORT(find_hits_simd);
 
-ByteRange measure_row(const float* row, std::size_t stride, const ByteForm& form) {
-  return HWY_DYNAMIC_DISPATCH(measure)(row, stride, form);
+Quantization choose_quantization(const float* row, std::size_t stride, const QuantizationLimits& form) {
+  return HWY_DYNAMIC_DISPATCH(choose_quantization_simd)(row, stride, form);
 }
 
-float write_bytes(const float* row, std::size_t stride, const ByteForm& form, const ByteRange& range,
-                  std::int8_t* bytes) {
+float quantize_row(const float* row, std::size_t stride, const QuantizationLimits& form, const Quantization& range,
+                   std::int8_t* bytes) {
   if (range.length == 0.0F || std::isinf(range.length)) {
-    std::fill_n(bytes, stride, static_cast<std::int8_t>(form.raised_by));
+    std::fill_n(bytes, stride, static_cast<std::int8_t>(form.zero_point));
     return range.length;
   }
-  const float lost = HWY_DYNAMIC_DISPATCH(write)(row, stride, form, range, bytes);
-  return lost + rounding(stride) * range.length + kSmallest;
+  const float lost = HWY_DYNAMIC_DISPATCH(quantize_row_simd)(row, stride, form, range, bytes);
+  return lost + relative_rounding_error(stride) * range.length + kSmallest;
 }
 
 std::size_t screen_width() {
-  return HWY_DYNAMIC_DISPATCH(width)();
+  return HWY_DYNAMIC_DISPATCH(screen_width_simd)();
 }
 
 std::size_t strip_bytes(std::size_t stride) {
@@ -318,8 +319,8 @@ void pack_strip(const std::int8_t* rows, std::size_t stride, std::int8_t* strip)
       std::int16_t sums[2] = {0, 0};
       for (std::size_t k = block; k < end; k += kQuad) {
         std::memcpy(strip + ((k - block) / kQuad + 1) * kQuad * width + c * kQuad, row + k, kQuad);
-        sums[0] = static_cast<std::int16_t>(sums[0] - kQueryForm.raised_by * (row[k] + row[k + 1]));
-        sums[1] = static_cast<std::int16_t>(sums[1] - kQueryForm.raised_by * (row[k + 2] + row[k + 3]));
+        sums[0] = static_cast<std::int16_t>(sums[0] - kQueryLimits.zero_point * (row[k] + row[k + 1]));
+        sums[1] = static_cast<std::int16_t>(sums[1] - kQueryLimits.zero_point * (row[k + 2] + row[k + 3]));
       }
       std::memcpy(strip + c * kQuad, sums, kQuad);
     }
@@ -329,7 +330,7 @@ void pack_strip(const std::int8_t* rows, std::size_t stride, std::int8_t* strip)
 
 std::size_t find_hits(const ScreenQueries& queries, const ScreenStrip& strip, std::span<ScreenHit> hits) {
   CONCERTO_CHECK(hits.size() >= queries.thresholds.size() * screen_width(), "room for every pair");
-  return HWY_DYNAMIC_DISPATCH(find)(queries, strip, hits.data());
+  return HWY_DYNAMIC_DISPATCH(find_hits_simd)(queries, strip, hits.data());
 }
 
 }  // namespace concerto::cpu

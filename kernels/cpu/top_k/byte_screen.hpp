@@ -16,33 +16,33 @@ inline constexpr std::size_t kPrefetchedBytes = 4096;
 
 /// Describes the quantization of one or more vectors, whose values are approximately `scale` * byte. `length` and
 /// `loss` are upper bounds on Euclidean norms.
-struct ByteRange {
+struct Quantization {
   float scale = 1.0F;
   float length = 0.0F;
   float loss = 0.0F;  ///< The norm of the quantization error.
 };
 
 /// The parameters of a quantization. `largest` limits the magnitude of a byte, and `length` limits the norm of the
-/// bytes that share a 16-bit accumulator, so that it cannot overflow. `raised_by` is added to each byte, because the
+/// bytes that share a 16-bit accumulator, so that it cannot overflow. `zero_point` is added to each byte, because the
 /// CPU multiplies unsigned bytes by signed ones.
-struct ByteForm {
+struct QuantizationLimits {
   float largest;
   float length;
-  std::int32_t raised_by;
+  std::int32_t zero_point;
 };
-inline constexpr ByteForm kQueryForm{63.0F, 127.0F, 64};
-inline constexpr ByteForm kCandidateForm{127.0F, 240.0F, 0};
+inline constexpr QuantizationLimits kQueryLimits{63.0F, 127.0F, 64};
+inline constexpr QuantizationLimits kCandidateLimits{127.0F, 240.0F, 0};
 
 /// Returns the norm of a row and the finest scale that respects the limits of `form`. `row` has `stride` floats, padded
 /// as in a `FactorTable`.
-[[nodiscard]] ByteRange measure_row(const float* row, std::size_t stride, const ByteForm& form);
+[[nodiscard]] Quantization choose_quantization(const float* row, std::size_t stride, const QuantizationLimits& form);
 /// Quantizes a row to `stride` bytes, and returns an upper bound on the norm of the error. `range` may be shared by
 /// several rows.
-[[nodiscard]] float write_bytes(const float* row, std::size_t stride, const ByteForm& form, const ByteRange& range,
-                                std::int8_t* bytes);
+[[nodiscard]] float quantize_row(const float* row, std::size_t stride, const QuantizationLimits& form,
+                                 const Quantization& range, std::int8_t* bytes);
 
 /// A batch of `thresholds.size()` quantized queries, which must be a multiple of `kQueryGroup`. Each has `stride`
-/// bytes. `scales`, `lengths` and `losses` hold the fields of each query's `ByteRange`.
+/// bytes. `scales`, `lengths` and `losses` hold the fields of each query's `Quantization`.
 struct ScreenQueries {
   const std::int8_t* bytes = nullptr;
   std::size_t stride = 0;
@@ -58,7 +58,7 @@ struct ScreenStrip {
   const std::int8_t* bytes = nullptr;
   const float* shifts = nullptr;  ///< The offset that is added to each candidate's dot product.
   float shift_loss = 0.0F;        ///< A bound on the rounding error from adding a shift to a score.
-  ByteRange range;
+  Quantization range;
 };
 
 struct ScreenHit {

@@ -73,7 +73,8 @@ HWY_INLINE void multiply_twice(const float* const* rows, std::size_t rank, const
   hwy::CopyBytes<kHalf * sizeof(float)>(totals + kHalf, second_products);
 }
 
-void products_of(const CandidateRows& candidates, const float* query, std::span<const RowIndex> rows, float* products) {
+void multiply_candidates(const CandidateRows& candidates, const float* query, std::span<const RowIndex> rows,
+                         float* products) {
   const float* from[kScoredTogether];
   for (std::size_t k = 0; k < kScoredTogether && !rows.empty(); ++k) {
     from[k] = candidates.row(rows[std::min(k, rows.size() - 1)]);
@@ -84,7 +85,7 @@ void products_of(const CandidateRows& candidates, const float* query, std::span<
 }
 
 /// Converts squared norms to inverse norms in place. Zero stays zero.
-HWY_INLINE void invert_roots(float* squares) {
+HWY_INLINE void to_inverse_norms(float* squares) {
   const Tag d;
   for (std::size_t k = 0; k < kScoredTogether; k += kLanes) {
     const Vec square = hn::Load(d, squares + k);
@@ -118,7 +119,7 @@ void scan_rows(const CandidateRows& candidates, RowRange rows, const CandidateSc
       prefetch(k, kHalf);
       multiply_twice<true>(from + k, rank, scan.queries, nullptr, scores(0) + k, terms + k);
     }
-    invert_roots(terms);
+    to_inverse_norms(terms);
     if (scan.inverse_norms != nullptr) std::copy_n(terms, rows.size(), scan.inverse_norms);
     query = 1;
   } else if (!candidates.biases().empty()) {
@@ -160,7 +161,7 @@ HWY_AFTER_NAMESPACE();
 
 namespace concerto::cpu {
 
-HWY_EXPORT(products_of);
+HWY_EXPORT(multiply_candidates);
 HWY_EXPORT(scan_rows);
 
 CandidateRows::CandidateRows(const FactorTable& table)
@@ -201,7 +202,7 @@ void CandidateRows::find_inverse_norms(std::size_t begin, std::size_t end, std::
 }
 
 void CandidateRows::multiply(const float* query, std::span<const RowIndex> rows, float* products) const {
-  HWY_DYNAMIC_DISPATCH(products_of)(*this, query, rows, products);
+  HWY_DYNAMIC_DISPATCH(multiply_candidates)(*this, query, rows, products);
 }
 
 void CandidateRows::scan(RowRange rows, const CandidateScan& scan) const {

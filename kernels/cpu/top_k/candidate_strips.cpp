@@ -12,25 +12,25 @@ namespace {
 
 constexpr std::size_t kRowsAtATime = 1024;
 
-struct Measured {
-  ByteRange range;
+struct MeasuredCandidate {
+  Quantization range;
   RowIndex row;
   RowIndex cluster;
 };
 
-std::vector<Measured> longest_first(const CandidateRows& candidates, const CandidateTerms& terms, ThreadPool& pool,
-                                    std::span<const RowIndex> clusters) {
-  std::vector<Measured> measured(candidates.rows());
+std::vector<MeasuredCandidate> sort_candidates_by_norm(const CandidateRows& candidates, const CandidateTerms& terms,
+                                                       ThreadPool& pool, std::span<const RowIndex> clusters) {
+  std::vector<MeasuredCandidate> measured(candidates.rows());
   pool.parallel_for(measured.size(), kRowsAtATime, [&](std::size_t begin, std::size_t end, unsigned) {
     AlignedVector<float> scaled;
     for (std::size_t place = begin; place < end; ++place) {
       const auto row = static_cast<RowIndex>(place);
       const float* const values = candidates.scaled_row(row, terms, scaled);
-      measured[place] = {measure_row(values, candidates.width(), kCandidateForm), row,
+      measured[place] = {choose_quantization(values, candidates.width(), kCandidateLimits), row,
                          clusters.empty() ? 0 : clusters[row]};
     }
   });
-  std::ranges::sort(measured, [](const Measured& a, const Measured& b) {
+  std::ranges::sort(measured, [](const MeasuredCandidate& a, const MeasuredCandidate& b) {
     if (a.cluster != b.cluster) return a.cluster < b.cluster;
     return a.range.length != b.range.length ? a.range.length > b.range.length : a.row < b.row;
   });
@@ -42,8 +42,8 @@ std::vector<Measured> longest_first(const CandidateRows& candidates, const Candi
 CandidateStrips::CandidateStrips(const CandidateRows& candidates, const CandidateTerms& terms, ThreadPool& pool,
                                  std::span<const RowIndex> clusters)
     : rows_(candidates.rows()) {
-  const std::vector<Measured> measured = longest_first(candidates, terms, pool, clusters);
-  std::ranges::transform(measured, rows_.begin(), &Measured::row);
+  const std::vector<MeasuredCandidate> measured = sort_candidates_by_norm(candidates, terms, pool, clusters);
+  std::ranges::transform(measured, rows_.begin(), &MeasuredCandidate::row);
   const std::size_t width = screen_width();
   for (RowIndex place = 0; place < rows_.size(); ++place) {
     const bool begins_cluster = measured[place].cluster == first_strips_.size();
@@ -63,15 +63,15 @@ CandidateStrips::CandidateStrips(const CandidateRows& candidates, const Candidat
     AlignedVector<float> scaled;
     std::vector<std::int8_t> bytes(width * candidates.width());
     for (std::size_t strip = begin; strip < end; ++strip) {
-      ByteRange range{0.0F, measured[first_rows_[strip]].range.length, 0.0F};
+      Quantization range{0.0F, measured[first_rows_[strip]].range.length, 0.0F};
       const std::span<const RowIndex> rows = this->rows(strip);
       for (std::size_t c = 0; c < rows.size(); ++c) {
         range.scale = std::max(range.scale, measured[first_rows_[strip] + c].range.scale);
       }
       for (std::size_t c = 0; c < rows.size(); ++c) {
         const float* const values = candidates.scaled_row(rows[c], terms, scaled);
-        range.loss = std::max(range.loss, write_bytes(values, candidates.width(), kCandidateForm, range,
-                                                      bytes.data() + c * candidates.width()));
+        range.loss = std::max(range.loss, quantize_row(values, candidates.width(), kCandidateLimits, range,
+                                                       bytes.data() + c * candidates.width()));
       }
       std::int8_t* const packed = bytes_.data() + strip * strip_bytes(candidates.width());
       pack_strip(bytes.data(), candidates.width(), packed);
@@ -79,11 +79,11 @@ CandidateStrips::CandidateStrips(const CandidateRows& candidates, const Candidat
     }
   });
   for (RowIndex cluster = 0; !terms.shifts.empty() && cluster + 1 < first_strips_.size(); ++cluster)
-    take_shifts(terms.shifts, of_cluster(cluster));
+    store_shifts(terms.shifts, cluster_strips(cluster));
 }
 
 void CandidateStrips::prefetch(RowIndex cluster) const noexcept {
-  const RowRange strips = of_cluster(cluster);
+  const RowRange strips = cluster_strips(cluster);
   for (RowIndex strip = strips.begin; strip < std::min(strips.end, strips.begin + 32); strip += 2) {
     __builtin_prefetch(&strips_[strip]);
     __builtin_prefetch(&first_rows_[strip]);
@@ -91,7 +91,7 @@ void CandidateStrips::prefetch(RowIndex cluster) const noexcept {
   }
 }
 
-void CandidateStrips::take_shifts(std::span<const float> shifts, RowRange strips) {
+void CandidateStrips::store_shifts(std::span<const float> shifts, RowRange strips) {
   constexpr float kRounding = 4.0F * std::numeric_limits<float>::epsilon();
   float highest = -std::numeric_limits<float>::infinity();
   for (std::size_t strip = strips.end; strip-- > strips.begin;) {

@@ -24,7 +24,7 @@ class CandidateStrips {
   CandidateStrips(const CandidateRows& candidates, const CandidateTerms& terms, ThreadPool& pool,
                   std::span<const RowIndex> clusters = {});
 
-  [[nodiscard]] RowRange of_cluster(RowIndex cluster) const noexcept {
+  [[nodiscard]] RowRange cluster_strips(RowIndex cluster) const noexcept {
     return {first_strips_[cluster], first_strips_[cluster + 1]};
   }
   /// Prefetches what a scan of the cluster reads first.
@@ -36,12 +36,12 @@ class CandidateStrips {
   [[nodiscard]] const ScreenStrip& operator[](std::size_t strip) const noexcept { return strips_[strip]; }
   /// Returns an upper bound on the scores in this strip and the later strips of its cluster, for a query whose norm is
   /// `length`.
-  [[nodiscard]] float reach(std::size_t strip, float length) const noexcept {
+  [[nodiscard]] float score_upper_bound(std::size_t strip, float length) const noexcept {
     return length * strips_[strip].range.length + highest_shifts_[strip];
   }
 
  private:
-  void take_shifts(std::span<const float> shifts, RowRange strips);
+  void store_shifts(std::span<const float> shifts, RowRange strips);
 
   std::vector<RowIndex> rows_;
   std::vector<RowIndex> first_rows_;    ///< The index in `rows_` at which each strip begins.

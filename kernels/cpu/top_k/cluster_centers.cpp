@@ -20,7 +20,7 @@ namespace concerto::cpu::HWY_NAMESPACE {
 /// Writes the estimated best score of each cluster to `scores`, and returns the highest.
 float score_centers(const ClusterCenters& centers, const float* query, float slack, float* scores) {
   constexpr std::size_t kSums = 4;
-  constexpr std::size_t kCenters = ClusterCenters::kTogether;
+  constexpr std::size_t kCenters = ClusterCenters::kClustersPerBlock;
   const Tag d;
   const hn::Rebind<std::int8_t, Tag> d8;
   const hn::RebindToSigned<Tag> d32;
@@ -59,7 +59,7 @@ ClusterCenters::ClusterCenters(const FactorTable& means, const FactorTable& cand
                                std::span<const RowIndex> clusters)
     : count(means.rows()),
       rank(means.rank()),
-      lengths((count + kTogether - 1) / kTogether * kTogether),
+      lengths((count + kClustersPerBlock - 1) / kClustersPerBlock * kClustersPerBlock),
       biases(lengths.size(), kLowest),
       scales(lengths.size()),
       directions(lengths.size() * rank) {
@@ -76,7 +76,7 @@ ClusterCenters::ClusterCenters(const FactorTable& means, const FactorTable& cand
     float square = 0.0F;
     for (std::size_t k = 0; k < rank; ++k) {
       const auto byte = static_cast<std::int8_t>(std::lround(means.row(cluster)[k] / peak * 127.0F));
-      directions[(cluster / kTogether * rank + k) * kTogether + cluster % kTogether] = byte;
+      directions[(cluster / kClustersPerBlock * rank + k) * kClustersPerBlock + cluster % kClustersPerBlock] = byte;
       square += static_cast<float>(byte * byte);
     }
     scales[cluster] = 1.0F / std::sqrt(square);

@@ -14,7 +14,7 @@ namespace concerto::cpu {
 struct ClusterCenters {
   /// The number of clusters in a block. The arrays are padded to whole blocks. Within a block of `directions`, the
   /// bytes of the same factor are adjacent.
-  static constexpr std::size_t kTogether = 64;
+  static constexpr std::size_t kClustersPerBlock = 64;
 
   /// `clusters` gives each candidate's cluster, as a row index into `means`.
   ClusterCenters(const FactorTable& means, const FactorTable& candidates, std::span<const RowIndex> clusters);

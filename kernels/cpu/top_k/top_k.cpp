@@ -145,7 +145,7 @@ class BatchRanker {
 
   void take_lists(BatchRanker& other) {
     for (std::size_t place = 0; place < batch_size_; ++place) {
-      for (const Scored& scored : other.lists_[place].finish()) {
+      for (const ScoredCandidate& scored : other.lists_[place].finish()) {
         if (scored.score > lists_[place].threshold()) lists_[place].offer(scored.score, scored.row);
       }
     }
@@ -154,7 +154,7 @@ class BatchRanker {
   void finish_batch(TopKResult& result) {
     for (std::size_t q = 0; q < batch_size_; ++q) {
       std::size_t place = (first_query_ + q) * query_.k;
-      for (const Scored& scored : lists_[q].finish()) {
+      for (const ScoredCandidate& scored : lists_[q].finish()) {
         result.candidates[place] = scored.row;
         result.scores[place++] = scored.score;
       }
@@ -213,8 +213,8 @@ class BatchRanker {
     std::vector<std::size_t> places;
     for (std::size_t place = 0; place < count; ++place) {
       const float* const values = &values_[place * queries_.stride()];
-      ByteRange& range = ranges_[place] = measure_row(values, queries_.stride(), kQueryForm);
-      range.loss = write_bytes(values, queries_.stride(), kQueryForm, range, &rounded_[place * queries_.stride()]);
+      Quantization& range = ranges_[place] = choose_quantization(values, queries_.stride(), kQueryLimits);
+      range.loss = quantize_row(values, queries_.stride(), kQueryLimits, range, &rounded_[place * queries_.stride()]);
       const bool are_equal = range.length == 0.0F && screen_->terms.shifts.empty() && query_.tie_order.empty();
       are_equal ? rank_equal(place) : places.push_back(place);
     }
@@ -228,9 +228,9 @@ class BatchRanker {
   /// round reads a cluster once for all queries. Choices are made only between rounds, so a list does not depend on its
   /// batch.
   void probe_clusters(const ClusterCenters& centers, std::span<const std::size_t> places) {
-    std::vector<std::vector<Scored>> open(batch_size_);
+    std::vector<std::vector<ScoredCandidate>> open(batch_size_);
     std::vector<float> estimates;
-    std::vector<Scored> promising(centers.count);
+    std::vector<ScoredCandidate> promising(centers.count);
     for (const std::size_t place : places) {
       const RowIndex best =
           centers.estimate(&values_[place * queries_.stride()], margin_ * ranges_[place].length, estimates);
@@ -250,12 +250,13 @@ class BatchRanker {
       Probes probes;
       for (const std::size_t place : places) {
         score_waiting(place);
-        std::vector<Scored>& own = open[place];
-        std::erase_if(own,
-                      [threshold = lists_[place].threshold()](const Scored& one) { return one.score <= threshold; });
+        std::vector<ScoredCandidate>& own = open[place];
+        std::erase_if(own, [threshold = lists_[place].threshold()](const ScoredCandidate& one) {
+          return one.score <= threshold;
+        });
         const auto rest = own.begin() + std::min(most, std::ssize(own));
-        std::ranges::nth_element(own, rest, std::greater(), &Scored::score);
-        for (const Scored& cluster : std::span(own.begin(), rest)) probes.emplace_back(cluster.row, place);
+        std::ranges::nth_element(own, rest, std::greater(), &ScoredCandidate::score);
+        for (const ScoredCandidate& cluster : std::span(own.begin(), rest)) probes.emplace_back(cluster.row, place);
         own.erase(own.begin(), rest);
       }
       if (probes.empty()) return;
@@ -275,7 +276,7 @@ class BatchRanker {
 
   /// Works for the queries that have slots, and frees the slots.
   void screen_cluster(RowIndex cluster) {
-    const RowRange strips = screen_->strips.of_cluster(cluster);
+    const RowRange strips = screen_->strips.cluster_strips(cluster);
     for (std::size_t strip = strips.begin; strip < strips.end; ++strip) {
       if ((strip - strips.begin) % kStripsBetween == 0) drop_done(strip);
       if (slots_ == 0) break;
@@ -313,7 +314,7 @@ class BatchRanker {
   void drop_done(std::size_t strip) {
     std::size_t kept = 0;
     for (std::size_t slot = 0; slot < slots_; ++slot) {
-      if (screen_->strips.reach(strip, lengths_[slot]) <= thresholds_[slot]) continue;
+      if (screen_->strips.score_upper_bound(strip, lengths_[slot]) <= thresholds_[slot]) continue;
       if (kept != slot) {
         std::copy_n(bytes_.data() + slot * queries_.stride(), queries_.stride(),
                     bytes_.data() + kept * queries_.stride());
@@ -356,7 +357,7 @@ class BatchRanker {
   // By place:
   AlignedVector<float> values_;
   AlignedVector<std::int8_t> rounded_;
-  std::vector<ByteRange> ranges_;
+  std::vector<Quantization> ranges_;
   std::vector<std::span<const RowIndex>> excluded_;
   std::vector<BestList> lists_;
   std::vector<RowIndex> waiting_;  ///< to be scored, kScoredTogether of each

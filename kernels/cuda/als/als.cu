@@ -21,7 +21,8 @@ bool is_solved_in_eigenbasis(const DeviceFacts& facts, const SolveStep& step, co
       objective.nonnegative || fixed.shape.rank > widest_system(facts))
     return false;
   const std::uint32_t products = 1 + step.cg_steps * (step.variant.is_preconditioned() ? 2 : 1);
-  return step.short_rows.are_many || pays_to_turn(facts, {step.short_rows, fixed.shape.rows, fixed.stride, products});
+  return step.short_rows.are_many ||
+         is_rotation_faster(facts, {step.short_rows, fixed.shape.rows, fixed.stride, products});
 }
 
 }  // namespace
@@ -71,7 +72,7 @@ void CudaBackend::solve_ranges(const SolveStep& step, std::span<const RowRange> 
   if (is_turned) turn_fixed_side(step);
   const RowTerms& terms = row_terms(pool_, stream_, ratings, step.objective, step.cold_rows);
   a.penalties = terms.penalties.data();
-  a.cg = {step, terms.counts.data(), preconditioner_of(pool_, stream_, step), target.stride};
+  a.cg = {step, terms.counts.data(), cached_preconditioner(pool_, stream_, step), target.stride};
   if (step.objective.nonnegative) {  // Batches of rows are summed, and then solved from their sums.
     a.failed_row = failed_row(RowSystem::kRow, ratings, step.objective);
     const std::uint32_t most = systems_at_a_time(rank, widest_system(facts_));
@@ -107,7 +108,7 @@ void CudaBackend::solve_ranges(const SolveStep& step, std::span<const RowRange> 
   solve_planned_rows(stream_, pool_, a, is_bf16, equal_weights, plan, partials_, !is_turned);
   if (is_turned)
     solve_turned_rows(a, buffer_as<GramBuffer>(step.gram).turned,
-                      std::min(turned_batch_rows(step.short_rows.all_rows, target.stride), target.shape.rows),
+                      std::min(rotated_batch_rows(step.short_rows.all_rows, target.stride), target.shape.rows),
                       plan.light);
   clear_rows(stream_, plan.empty, target);
 }

@@ -40,12 +40,12 @@ class NonnegativeRow {
     for (unsigned c = threadIdx.x; c < rank_; c += kNonnegativeBlock) {
       float value = system[layout.right() + c] - (sum_ != nullptr ? sum_[c] * residual_sum_ * inverse_ : 0.0F);
       if (has_prior) value += penalty_ * a.prior.factors[row * a.target_stride + c];
-      right()[c] = value;
+      right_side()[c] = value;
       squares += value * value;
       positive += value > 0.0F ? 1.0F : 0.0F;
     }
-    negligible_ = kNegligibleResidual * total(squares);
-    const bool is_zero = total(positive) == 0.0F;
+    negligible_ = kNegligibleResidual * sum_over_threads(squares);
+    const bool is_zero = sum_over_threads(positive) == 0.0F;
     for (unsigned c = threadIdx.x; c < rank_; c += kNonnegativeBlock) {
       x_[c] = is_zero ? 0.0F : fmaxf(a.target[row * a.target_stride + c], 0.0F);
     }
@@ -56,7 +56,7 @@ class NonnegativeRow {
     // positive factors did not change.
     unsigned unchanged = 0;
     for (unsigned round = 0; round < kMostNonnegativeRounds && unchanged < 2 && !is_optimal(); ++round) {
-      const bool has_changed = sweep();
+      const bool has_changed = sweep_coordinates();
       const bool has_dropped = minimize_positive();
       unchanged = has_changed || has_dropped ? 0 : unchanged + 1;
     }
@@ -65,7 +65,7 @@ class NonnegativeRow {
   __device__ void write(const SystemArguments& a, RowIndex row) const {
     float product = 0.0F;
     for (unsigned c = threadIdx.x; sum_ != nullptr && c < rank_; c += kNonnegativeBlock) product += sum_[c] * x_[c];
-    product = total(product);
+    product = sum_over_threads(product);
     if (a.bias_divisors == nullptr || sum_ != nullptr) return write_row(a, row, x_, residual_sum_, product);
     SystemArguments without_bias = a;  // The row has no interactions, so its bias divisor is 0.
     without_bias.bias_divisors = nullptr;
@@ -74,13 +74,13 @@ class NonnegativeRow {
   }
 
  private:
-  [[nodiscard]] __device__ float* right() const { return x_ + rank_; }
-  [[nodiscard]] __device__ float* residual() const { return right() + rank_; }
+  [[nodiscard]] __device__ float* right_side() const { return x_ + rank_; }
+  [[nodiscard]] __device__ float* residual() const { return right_side() + rank_; }
   [[nodiscard]] __device__ float* direction() const { return residual() + rank_; }
   [[nodiscard]] __device__ float* image() const { return direction() + rank_; }
 
-  __device__ static float total(float value) { return block_sum(value, nullptr); }
-  __device__ static float least(float value) {
+  __device__ static float sum_over_threads(float value) { return block_sum(value, nullptr); }
+  __device__ static float min_over_threads(float value) {
     for (unsigned step = 16; step > 0; step /= 2) value = fminf(value, __shfl_xor_sync(0xffffffffU, value, step));
     return value;
   }
@@ -110,15 +110,15 @@ class NonnegativeRow {
     multiply(x_);
     float violation = 0.0F;
     for (unsigned c = threadIdx.x; c < rank_; c += kNonnegativeBlock) {
-      const float value = right()[c] - image()[c];
+      const float value = right_side()[c] - image()[c];
       residual()[c] = value;
       if (x_[c] > 0.0F || value > 0.0F) violation += value * value;
     }
-    return !(total(violation) > negligible_);
+    return !(sum_over_threads(violation) > negligible_);
   }
 
   /// Runs one sweep of coordinate descent. Returns true if a factor became positive or became zero.
-  [[nodiscard]] __device__ bool sweep() const {
+  [[nodiscard]] __device__ bool sweep_coordinates() const {
     bool has_changed = false;
     for (unsigned k = 0; k < rank_; ++k) {
       __syncthreads();
@@ -145,7 +145,7 @@ class NonnegativeRow {
       for (unsigned c = threadIdx.x; c < rank_; c += kNonnegativeBlock) {
         if (x_[c] > 0.0F) norm += residual()[c] * residual()[c];
       }
-      norm = total(norm);
+      norm = sum_over_threads(norm);
       if (!(norm > 0.25F * negligible_)) break;
       for (unsigned c = threadIdx.x; c < rank_; c += kNonnegativeBlock) {
         const float kept = previous_norm > 0.0F ? norm / previous_norm * direction()[c] : 0.0F;
@@ -154,7 +154,7 @@ class NonnegativeRow {
       multiply(direction());
       float curvature = 0.0F;
       for (unsigned c = threadIdx.x; c < rank_; c += kNonnegativeBlock) curvature += direction()[c] * image()[c];
-      curvature = total(curvature);
+      curvature = sum_over_threads(curvature);
       if (!(curvature > 0.0F)) break;
       const bool is_blocked = advance(norm / curvature);
       has_dropped = has_dropped || is_blocked;
@@ -170,7 +170,7 @@ class NonnegativeRow {
     for (unsigned c = threadIdx.x; c < rank_; c += kNonnegativeBlock) {
       if (direction()[c] < 0.0F) length = fminf(length, -x_[c] / direction()[c]);
     }
-    length = least(length);
+    length = min_over_threads(length);
     for (unsigned c = threadIdx.x; c < rank_; c += kNonnegativeBlock) {
       const bool reaches_zero = direction()[c] < 0.0F && -x_[c] / direction()[c] <= length;
       x_[c] = reaches_zero ? 0.0F : fmaxf(x_[c] + length * direction()[c], 0.0F);

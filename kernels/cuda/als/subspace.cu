@@ -126,8 +126,8 @@ void first_scores(const Stream& stream, ScoreArguments a, const SystemArguments&
 /// The rows of whole windows times the slice's columns of the Gram matrix, a.width floats a row.
 void multiply_windows(Dense& dense, const SystemArguments& a, std::uint32_t rank, const RowWindows& windows,
                       RowRange rows, float* products) {
-  for (RowIndex row = rows.begin; row < rows.end; row = windows.of(row).end) {
-    dense.product(windows.of(row).size(), a.width, rank,
+  for (RowIndex row = rows.begin; row < rows.end; row = windows.window_of(row).end) {
+    dense.product(windows.window_of(row).size(), a.width, rank,
                   {a.target + row * a.target_stride, Element::kFp32, a.target_stride},
                   {a.gram + a.column_begin, Element::kFp32, a.gram_stride},
                   products + std::uint64_t{row - rows.begin} * a.width, a.width);
@@ -170,7 +170,7 @@ void CudaBackend::solve_slice_batch(const SubspaceStep& step, RowRange rows, std
   const std::uint32_t rank = a.width;
   const std::uint64_t slice = std::min(step.slice, rank);
   const RowWindows windows{target.shape.rows, kSliceWindowRows};
-  const RowRange multiplied = windows.around(rows);
+  const RowRange multiplied = windows.covering(rows);
   a.is_slice = true;
   a.by_cholesky = true;
   a.failed_row = failed_row;

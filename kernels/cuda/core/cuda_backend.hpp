@@ -102,7 +102,7 @@ struct GramBuffer final : Buffer {
   std::uint32_t rank = 0;
   std::size_t stride = 0;
   DeviceArray<float> values;           ///< stride x stride
-  mutable DeviceArray<float> inverse;  ///< See preconditioner_of().
+  mutable DeviceArray<float> inverse;  ///< See cached_preconditioner().
   mutable double inverted_weight = 0.0;
   mutable TurnedSide turned;
 };
@@ -150,7 +150,7 @@ class CudaBackend final : public Backend, public Device {
   /// For benchmarks: what all of the work goes into, and where all of the memory comes from.
   [[nodiscard]] const Stream& stream() const noexcept { return stream_; }
   [[nodiscard]] MemoryPool& pool() noexcept { return pool_; }
-  [[nodiscard]] Results& results() noexcept { return results_; }
+  [[nodiscard]] KernelResults& results() noexcept { return results_; }
 
   // storage.cu
   [[nodiscard]] std::unique_ptr<Buffer> create_table(const TableShape& shape) override;
@@ -254,7 +254,7 @@ class CudaBackend final : public Backend, public Device {
   [[nodiscard]] std::unique_ptr<DeviceTile> make_system_tile() override;
   [[nodiscard]] std::unique_ptr<DeviceRidge> make_ridge(const RidgeProblem& problem) override;
   void fill_factors(Buffer& buffer, RowRange rows, float value) override;
-  void draw_factors(Buffer& buffer, std::span<const RowRun> runs, const FirstValues& values) override;
+  void draw_factors(Buffer& buffer, std::span<const RowRun> runs, const RandomInit& values) override;
   void subtract(std::span<float> values, const float* others) override;
   [[nodiscard]] std::unique_ptr<Buffer> load_test_set(const HeldOut& part) override;
   [[nodiscard]] ErrorSums test_errors(const Buffer& test_set, const Buffer& users, const Buffer& items, double mean,
@@ -300,7 +300,7 @@ class CudaBackend final : public Backend, public Device {
   Uploads uploads_;
   Downloads downloads_;
   Downloads gram_downloads_;  ///< Waiting for these does not wait for a checkpoint.
-  Results results_{pool_, stream_};
+  KernelResults results_{pool_, stream_};
 };
 
 }  // namespace concerto::cuda

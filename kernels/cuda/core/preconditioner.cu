@@ -50,7 +50,7 @@ DeviceArray<float> invert_preconditioner(MemoryPool& pool, const Stream& stream,
   return inverse;
 }
 
-const float* preconditioner_of(MemoryPool& pool, const Stream& stream, const SolveStep& step) {
+const float* cached_preconditioner(MemoryPool& pool, const Stream& stream, const SolveStep& step) {
   if (!step.variant.is_preconditioned()) return nullptr;
   const auto& gram = buffer_as<GramBuffer>(step.gram);
   if (gram.inverted_weight != step.variant.gram_weight) {

@@ -10,6 +10,6 @@ namespace concerto::cuda {
                                                        std::size_t size, const CgVariant& variant);
 
 /// Returns M^-1 for a step, or null if it has no preconditioner. The result is cached with the Gram matrix.
-[[nodiscard]] const float* preconditioner_of(MemoryPool& pool, const Stream& stream, const SolveStep& step);
+[[nodiscard]] const float* cached_preconditioner(MemoryPool& pool, const Stream& stream, const SolveStep& step);
 
 }  // namespace concerto::cuda

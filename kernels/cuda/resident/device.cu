@@ -115,7 +115,7 @@ std::unique_ptr<Buffer> CudaBackend::load_counts(std::span<const EntryIndex> cou
 }
 
 void CudaBackend::abandon() noexcept {
-  results_.forget();
+  results_.discard();
   downloads_.forget();
 }
 

@@ -8,7 +8,7 @@
 namespace concerto::cuda {
 namespace {
 
-__device__ float unscaled_value(const FirstValues& first, RowIndex row, std::uint32_t column) {
+__device__ float unscaled_value(const RandomInit& first, RowIndex row, std::uint32_t column) {
   if (first.is_positive)
     return static_cast<std::uint16_t>(rng::positive_block(first.seed, row, column - column % 4) >> 16 * (column % 4));
   const auto words = rng::normal_block(first.seed, static_cast<std::uint32_t>(first.side), row, column / 2);
@@ -17,7 +17,7 @@ __device__ float unscaled_value(const FirstValues& first, RowIndex row, std::uin
                             rng::cosine_of(is_odd ? words[3] : words[1]));
 }
 
-__global__ void draw_runs(RunList list, FirstValues first, std::uint32_t rank, std::uint64_t stride, float* master,
+__global__ void draw_runs(RunList list, RandomInit first, std::uint32_t rank, std::uint64_t stride, float* master,
                           std::uint16_t* shadow) {
   const RowRun run = list.runs[blockIdx.y];
   for_each_row(run.rows, [&](RowIndex row, std::uint64_t k) {
@@ -31,12 +31,12 @@ __global__ void draw_runs(RunList list, FirstValues first, std::uint32_t rank, s
 
 }  // namespace
 
-void CudaBackend::draw_factors(Buffer& buffer, std::span<const RowRun> runs, const FirstValues& values) {
+void CudaBackend::draw_factors(Buffer& buffer, std::span<const RowRun> runs, const RandomInit& values) {
   auto& table = buffer_as<TableBuffer>(&buffer);
   for (const RowRun& run : runs)
     CONCERTO_CHECK(run.offset + run.rows.size() <= table.shape.rows, "rows outside the table");
-  launch_over(stream_, "draw_runs", draw_runs, {.rows = kNoRow}, runs, values, table.shape.rank, table.stride,
-              table.master.data(), table.shadow.data());
+  launch_over_runs(stream_, "draw_runs", draw_runs, {.rows = kNoRow}, runs, values, table.shape.rank, table.stride,
+                   table.master.data(), table.shadow.data());
 }
 
 }  // namespace concerto::cuda

@@ -14,9 +14,9 @@ namespace {
 constexpr unsigned kTileBlock = 128;
 constexpr const char* kTileVectors = "conjugate gradient vectors";
 
-struct Recurrence {
+struct ItemCgState {
   double norm;  ///< The squared residual norm, or 0 once the item has finished its steps.
-  double small_enough;
+  double convergence_threshold;
   double ratings;  ///< The sum of the right sides h_k.
 };
 
@@ -37,7 +37,7 @@ struct SliceArguments {
   const float* totals = nullptr;
   const float* solutions = nullptr;
   const float* directions = nullptr;
-  Recurrence* recurrences = nullptr;
+  ItemCgState* recurrences = nullptr;
   float* residuals = nullptr;
   float* user_sums = nullptr;
   float* images = nullptr;
@@ -45,7 +45,7 @@ struct SliceArguments {
 };
 
 /// One item's vectors, which the lanes of a warp share. Lane l writes only the columns c with c % 32 == l.
-struct Item {
+struct ItemVectors {
   std::uint32_t rank;
   bool has_entries;
   double divisor;  ///< The bias divisor, or 0 if the item has no bias to solve for.
@@ -79,7 +79,7 @@ struct Item {
   }
   /// Writes the step length and the next direction, `image` + `beta` * `vector`, to `result`. The direction is zero
   /// unless `goes_on` is true.
-  __device__ void give_direction(float length, bool goes_on, float beta) const {
+  __device__ void write_direction(float length, bool goes_on, float beta) const {
     if (lane() == 0) result[0] = length;
     for (std::uint32_t c = lane(); c < rank; c += 32) result[1 + c] = goes_on ? image[c] + beta * vector[c] : 0.0F;
   }
@@ -87,8 +87,8 @@ struct Item {
 
 /// Sets `item.image` to the product of `item.vector` with the Gram, penalty and bias terms of the system, which need no
 /// pass over the interactions.
-__device__ void apply_rest(const SliceArguments& a, const Item& item, float penalty) {
-  for (std::uint32_t c = Item::lane(); c < a.rank; c += 32) {
+__device__ void apply_dense_terms(const SliceArguments& a, const ItemVectors& item, float penalty) {
+  for (std::uint32_t c = ItemVectors::lane(); c < a.rank; c += 32) {
     float sum = 0.0F;
     if (a.gram != nullptr) {
       for (std::uint32_t k = 0; k < a.rank; ++k) sum += item.vector[k] * a.gram[std::uint64_t{k} * a.rank + c];
@@ -98,30 +98,31 @@ __device__ void apply_rest(const SliceArguments& a, const Item& item, float pena
   if (item.divisor > 0.0) item.add(item.image, -item.dot(item.user_sum, item.vector) / item.divisor, item.user_sum);
 }
 
-__device__ Recurrence first_direction(const Item& item, double tolerance, const float* inverse) {
+__device__ ItemCgState first_direction(const ItemVectors& item, double tolerance, const float* inverse) {
   const double ratings = item.divisor > 0.0 ? item.total[std::size_t{2} * item.rank] : 0.0;
-  for (std::uint32_t c = Item::lane(); c < item.rank; c += 32) item.residual[c] = item.total[c] - item.image[c];
+  for (std::uint32_t c = ItemVectors::lane(); c < item.rank; c += 32) item.residual[c] = item.total[c] - item.image[c];
   if (item.divisor > 0.0) item.add(item.residual, -ratings / item.divisor, item.user_sum);
   const double norm = item.precondition(inverse);
   const bool goes_on = item.has_entries && norm > tolerance * norm;
-  item.give_direction(0.0F, goes_on, 0.0F);
+  item.write_direction(0.0F, goes_on, 0.0F);
   return {goes_on ? norm : 0.0, tolerance * norm, ratings};
 }
 
 /// Takes one step and writes the next direction. Returns the new squared residual norm, or 0 if the item has finished.
-__device__ double next_direction(const Item& item, const Recurrence& state, const float* inverse, bool is_only_step) {
+__device__ double next_direction(const ItemVectors& item, const ItemCgState& state, const float* inverse,
+                                 bool is_only_step) {
   item.add(item.image, 1.0, item.total);
   const double curvature = item.dot(item.vector, item.image);
   const bool steps = state.norm > 0.0 && curvature > 0.0;
   const float length = steps ? static_cast<float>(state.norm / curvature) : 0.0F;
   item.add(item.residual, -length, item.image);
   const double next = item.precondition(inverse);
-  const bool goes_on = steps && !is_only_step && next > state.small_enough;
-  item.give_direction(length, goes_on, goes_on ? static_cast<float>(next / state.norm) : 0.0F);
+  const bool goes_on = steps && !is_only_step && next > state.convergence_threshold;
+  item.write_direction(length, goes_on, goes_on ? static_cast<float>(next / state.norm) : 0.0F);
   return goes_on ? next : 0.0;
 }
 
-__device__ void last_step(const Item& item, const Recurrence& state, const float* solution, bool has_biases) {
+__device__ void last_step(const ItemVectors& item, const ItemCgState& state, const float* solution, bool has_biases) {
   const double curvature = item.total[0] + item.dot(item.vector, item.image);
   const double length = state.norm > 0.0 && curvature > 0.0 ? state.norm / curvature : 0.0;
   double bias = 0.0;
@@ -129,7 +130,7 @@ __device__ void last_step(const Item& item, const Recurrence& state, const float
     bias = (state.ratings - item.dot(item.user_sum, solution) - length * item.dot(item.user_sum, item.vector)) /
            item.divisor;
   }
-  if (Item::lane() != 0) return;
+  if (ItemVectors::lane() != 0) return;
   item.result[0] = static_cast<float>(length);
   item.result[1] = item.has_entries ? 1.0F : 0.0F;
   if (has_biases) item.result[2] = static_cast<float>(bias);
@@ -148,21 +149,21 @@ __global__ void __launch_bounds__(kTileBlock, 4) advance_items(SliceArguments a)
   const bool has_entries = a.offsets[row + 1] > a.offsets[row];
   const bool is_first = a.form == ProductForm::kResidual;
   const std::uint64_t at = k * a.rank;
-  const Item item{a.rank,
-                  has_entries,
-                  has_biases && has_entries ? a.divisors[row] : 0.0,
-                  a.totals + k * product_floats(a.form, a.rank, has_biases),
-                  (is_first ? a.solutions : a.directions) + at,
-                  a.residuals + at,
-                  a.user_sums + at,
-                  a.images + at,
-                  a.results + k * result_floats(a.form, a.rank, has_biases)};
+  const ItemVectors item{a.rank,
+                         has_entries,
+                         has_biases && has_entries ? a.divisors[row] : 0.0,
+                         a.totals + k * product_floats(a.form, a.rank, has_biases),
+                         (is_first ? a.solutions : a.directions) + at,
+                         a.residuals + at,
+                         a.user_sums + at,
+                         a.images + at,
+                         a.results + k * result_floats(a.form, a.rank, has_biases)};
   // The shuffles below keep lane 0 from overwriting this before all lanes have read it.
-  Recurrence state = a.recurrences[k];
+  ItemCgState state = a.recurrences[k];
   if (is_first && has_biases) {
-    for (std::uint32_t c = Item::lane(); c < a.rank; c += 32) item.user_sum[c] = item.total[a.rank + c];
+    for (std::uint32_t c = ItemVectors::lane(); c < a.rank; c += 32) item.user_sum[c] = item.total[a.rank + c];
   }
-  apply_rest(a, item, a.penalties[row]);
+  apply_dense_terms(a, item, a.penalties[row]);
   if (is_first) {
     state = first_direction(item, a.tolerance, a.inverse);
   } else if (a.form == ProductForm::kProduct) {
@@ -171,7 +172,7 @@ __global__ void __launch_bounds__(kTileBlock, 4) advance_items(SliceArguments a)
   } else {
     last_step(item, state, a.solutions + at, has_biases);
   }
-  if (Item::lane() == 0) a.recurrences[k] = state;
+  if (ItemVectors::lane() == 0) a.recurrences[k] = state;
 }
 
 /// The kernel arguments for a whole tile. All arrays begin at the tile's first item.
@@ -223,9 +224,9 @@ class GradientTile final : public DeviceTile {
       const auto& items = buffer_as<TableBuffer>(problem.items);
       tile_ = tile;
       rank_ = items.shape.rank;
-      pack_factors(backend_->stream(), items, tile, room(solutions_, tile));
+      pack_factors(backend_->stream(), items, tile, vector_buffer(solutions_, tile));
     }
-    const std::span<const float> vectors(room(pass == 0 ? solutions_ : directions_, tile), floats_of(tile));
+    const std::span<const float> vectors(vector_buffer(pass == 0 ? solutions_ : directions_, tile), floats_of(tile));
     backend_->sum_products_into(
         {problem.ratings, problem.users, tile, problem.objective, form_of(problem, pass), vectors}, sums);
   }
@@ -257,12 +258,12 @@ class GradientTile final : public DeviceTile {
     a.base = static_cast<float>(problem.objective.base_weight());
     a.tolerance = std::max(kCgNegligible, problem.cg_tolerance * problem.cg_tolerance);
     a.totals = totals.data();
-    a.solutions = room(solutions_, tile_) + first;
-    a.directions = room(directions_, tile_) + first;
+    a.solutions = vector_buffer(solutions_, tile_) + first;
+    a.directions = vector_buffer(directions_, tile_) + first;
     a.recurrences = recurrences_.at_least(pool, slice.size(), kTileVectors);
-    a.residuals = room(residuals_, slice);
-    a.user_sums = room(user_sums_, slice);
-    a.images = room(images_, slice);
+    a.residuals = vector_buffer(residuals_, slice);
+    a.user_sums = vector_buffer(user_sums_, slice);
+    a.images = vector_buffer(images_, slice);
     a.results = results.data();
     launch(stream, "advance_items", advance_items,
            {.grid_x = blocks_for(slice.size(), kTileBlock / 32), .block = kTileBlock}, a);
@@ -281,8 +282,8 @@ class GradientTile final : public DeviceTile {
     a.before = items.master.data() + tile_.begin * items.stride;
     a.biases_before = items.shape.biases ? items.biases.data() + tile_.begin : nullptr;
     a.stride = items.stride;
-    a.solutions = room(solutions_, tile_);
-    a.directions = room(directions_, tile_);
+    a.solutions = vector_buffer(solutions_, tile_);
+    a.directions = vector_buffer(directions_, tile_);
     a.finished = finished_.at_least(backend_->pool(), finished, kTileVectors);
     launch(backend_->stream(), "apply_results", apply_results,
            {.grid_x = blocks_for(a.values, kTileBlock), .block = kTileBlock}, a);
@@ -297,7 +298,7 @@ class GradientTile final : public DeviceTile {
   [[nodiscard]] std::size_t floats_of(RowRange rows) const { return std::size_t{rows.size()} * rank_; }
   /// Returns a buffer with one vector for each of `rows`. The size is the same in all passes over a tile, so the
   /// contents are preserved between them.
-  [[nodiscard]] float* room(Scratch<float>& vectors, RowRange rows) {
+  [[nodiscard]] float* vector_buffer(Scratch<float>& vectors, RowRange rows) {
     return vectors.at_least(backend_->pool(), floats_of(rows), kTileVectors);
   }
 
@@ -309,7 +310,7 @@ class GradientTile final : public DeviceTile {
   Scratch<float> finished_;
   Scratch<float> gram_;
   DeviceArray<float> inverse_;
-  Scratch<Recurrence> recurrences_;
+  Scratch<ItemCgState> recurrences_;
   Scratch<float> residuals_;
   Scratch<float> user_sums_;
   Scratch<float> images_;

@@ -39,9 +39,9 @@ template <class Float, class Visit>
 __device__ __forceinline__ void for_each_value(RowRange rows, const PackedTable<Float>& table, std::uint16_t* shadow,
                                                const Visit& visit) {
   const unsigned lane = threadIdx.x % 32;
-  const std::uint64_t first = (std::uint64_t{blockIdx.x} * blockDim.x + threadIdx.x) / 32 * kRowsOfWarp;
+  const std::uint64_t first = (std::uint64_t{blockIdx.x} * blockDim.x + threadIdx.x) / 32 * kRowsPerWarp;
   if (first >= rows.size()) return;
-  const unsigned count = min(kRowsOfWarp, static_cast<unsigned>(rows.size() - first));
+  const unsigned count = min(kRowsPerWarp, static_cast<unsigned>(rows.size() - first));
   for (std::uint32_t column = lane; column < table.rank; column += 32) {
     std::uint64_t at = (rows.begin + first) * table.stride + column;
     std::uint64_t place = first * table.floats + column;
@@ -93,7 +93,7 @@ __global__ void digest_runs(RunList list, PackedTable<const float> table, unsign
   if (threadIdx.x % 32 == 0 && sum != 0) atomicAdd(digests + run.offset, sum);
 }
 
-std::vector<RowRun> numbered(std::span<const RowRange> ranges) {
+std::vector<RowRun> make_indexed_runs(std::span<const RowRange> ranges) {
   std::vector<RowRun> runs;
   runs.reserve(ranges.size());
   for (const RowRange rows : ranges) runs.push_back({rows, runs.size()});
@@ -106,19 +106,19 @@ void pack_factors(const Stream& stream, const TableBuffer& table, RowRange rows,
   PackedTable<const float> factors = packed_table(table, false);
   factors.floats = factors.rank;
   const RowRun run{rows, 0};
-  launch_over(stream, "pack_runs", pack_runs, table.shape, {&run, 1}, factors, to);
+  launch_over_runs(stream, "pack_runs", pack_runs, table.shape, {&run, 1}, factors, to);
 }
 
 void CudaBackend::pack_rows(const Buffer& buffer, std::span<const RowRun> runs, bool has_rates, float* to) {
   const auto& table = buffer_as<TableBuffer>(&buffer);
-  launch_over(stream_, "pack_runs", pack_runs, table.shape, runs, packed_table(table, has_rates), to);
+  launch_over_runs(stream_, "pack_runs", pack_runs, table.shape, runs, packed_table(table, has_rates), to);
 }
 
 void CudaBackend::unpack_rows(const float* from, std::span<const RowRun> runs, bool has_rates, Buffer& buffer) {
   auto& table = buffer_as<TableBuffer>(&buffer);
   if (has_rates) require_accumulators(pool_, stream_, table);
-  launch_over(stream_, "unpack_runs", unpack_runs, table.shape, runs, packed_table(table, has_rates),
-              table.shadow.data(), from, 0.0F);
+  launch_over_runs(stream_, "unpack_runs", unpack_runs, table.shape, runs, packed_table(table, has_rates),
+                   table.shadow.data(), from, 0.0F);
 }
 
 void CudaBackend::fill_factors(Buffer& buffer, RowRange rows, float value) {
@@ -126,16 +126,16 @@ void CudaBackend::fill_factors(Buffer& buffer, RowRange rows, float value) {
   PackedTable<float> factors = packed_table(table, false);
   factors.floats = factors.rank;
   const RowRun run{rows, 0};
-  launch_over(stream_, "unpack_runs", unpack_runs, table.shape, {&run, 1}, factors, table.shadow.data(), nullptr,
-              value);
+  launch_over_runs(stream_, "unpack_runs", unpack_runs, table.shape, {&run, 1}, factors, table.shadow.data(), nullptr,
+                   value);
 }
 
 void CudaBackend::measure_finiteness(const Buffer& buffer, std::span<const RowRange> ranges, bool& is_finite) {
   const auto& table = buffer_as<TableBuffer>(&buffer);
   auto* is_found = results_.reserve<std::uint32_t>(
       1, [&is_finite](std::span<const std::uint32_t> found) { is_finite = is_finite && found.front() == 0; });
-  launch_over(stream_, "find_not_finite", find_not_finite, table.shape, numbered(ranges), packed_table(table, false),
-              is_found);
+  launch_over_runs(stream_, "find_not_finite", find_not_finite, table.shape, make_indexed_runs(ranges),
+                   packed_table(table, false), is_found);
 }
 
 void CudaBackend::measure_digests(const Buffer& buffer, std::span<const RowRange> blocks, bool has_rates,
@@ -144,7 +144,8 @@ void CudaBackend::measure_digests(const Buffer& buffer, std::span<const RowRange
   CONCERTO_CHECK(blocks.size() == digests.size(), "one digest for each block");
   auto* sums = results_.reserve<unsigned long long>(
       digests.size(), [digests](std::span<const unsigned long long> all) { std::ranges::copy(all, digests.begin()); });
-  launch_over(stream_, "digest_runs", digest_runs, table.shape, numbered(blocks), packed_table(table, has_rates), sums);
+  launch_over_runs(stream_, "digest_runs", digest_runs, table.shape, make_indexed_runs(blocks),
+                   packed_table(table, has_rates), sums);
 }
 
 }  // namespace concerto::cuda

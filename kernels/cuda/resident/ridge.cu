@@ -15,7 +15,7 @@ namespace {
 constexpr unsigned kSlice = RidgeProblem::kSliceWidth;
 constexpr std::uint32_t kFeatureSegment = 512;
 constexpr const char* kRegression = "the regression on features";
-static_assert(kSlice == 16 && kRowsOfWarp == 8, "four lanes take a row of a slice");
+static_assert(kSlice == 16 && kRowsPerWarp == 8, "four lanes take a row of a slice");
 
 struct FeatureMatrix {
   explicit FeatureMatrix(const RatingsBuffer& matrix)
@@ -276,8 +276,8 @@ class CudaRidge final : public DeviceRidge {
     DeviceArray<float> of_rows(pool_, std::size_t{shape_.rows} * kSlice, kRegression);
     DeviceArray<float> partials(pool_, plan.segments.size() * kSlice, kRegression);
     if (runs.empty() || runs.front().rows.size() < shape_.rows) fill_zero(stream_, of_rows.data(), of_rows.bytes());
-    launch_over(stream_, "weigh_feature_rows", weigh_feature_rows, shape_, runs, rows_, weights_.data(), vectors, table,
-                of_rows.data());
+    launch_over_runs(stream_, "weigh_feature_rows", weigh_feature_rows, shape_, runs, rows_, weights_.data(), vectors,
+                     table, of_rows.data());
     launch(stream_, "sum_feature_segments", sum_feature_segments,
            {.grid_x = static_cast<unsigned>(plan.segments.size())}, plan.segments.data(), FeatureMatrix(by_feature),
            of_rows.data(), partials.data());
@@ -286,8 +286,8 @@ class CudaRidge final : public DeviceRidge {
 
   void write_predictions(std::span<const RowRun> runs, const float* weights, SliceOfRows<float> table) {
     for (unsigned slice = 0; slice < slices_; ++slice, table.first_column += kSlice) {
-      launch_over(stream_, "predict_feature_rows", predict_feature_rows, shape_, runs, rows_, weights,
-                  map_.data() + slice * floats_, table);
+      launch_over_runs(stream_, "predict_feature_rows", predict_feature_rows, shape_, runs, rows_, weights,
+                       map_.data() + slice * floats_, table);
     }
   }
 

@@ -22,7 +22,7 @@ struct RoundedTable {
         biases(table.biases.data()),
         stride(table.stride),
         rank(table.shape.rank),
-        halves(1 + rank + (table.shape.biases ? 2 : 0)) {}
+        words_per_row(1 + rank + (table.shape.biases ? 2 : 0)) {}
 
   __device__ void write(RowIndex row, std::uint32_t column, float value) const {
     master[row * stride + column] = value;
@@ -34,20 +34,20 @@ struct RoundedTable {
   float* biases;
   std::uint64_t stride;
   std::uint32_t rank;
-  std::uint32_t halves;  ///< The number of 16-bit words in an encoded row.
+  std::uint32_t words_per_row;  ///< The number of 16-bit words in an encoded row.
 };
 
 __device__ float power_of_two(int exponent) {
   return __uint_as_float(static_cast<unsigned>(exponent + 127) << 23U);
 }
 
-__device__ float step_of(int exponent) {
+__device__ float quantization_step(int exponent) {
   return exponent == kNotFiniteExponent ? __uint_as_float(0x7FC0'0000U) : power_of_two(exponent - kStepBits);
 }
 
 /// Returns the smallest e >= `kLeastExponent` with |factor| < 2^e for all factors, or `kNotFiniteExponent` if one is
 /// not finite. All lanes of the warp must call this.
-__device__ int exponent_of(const float* factors, std::uint32_t rank) {
+__device__ int shared_row_exponent(const float* factors, std::uint32_t rank) {
   unsigned largest = 0;
   for (std::uint32_t c = threadIdx.x % 32; c < rank; c += 32)
     largest = max(largest, __float_as_uint(factors[c]) & 0x7FFF'FFFFU);
@@ -58,7 +58,7 @@ __device__ int exponent_of(const float* factors, std::uint32_t rank) {
 }
 
 /// Quantizes `value` to a whole number of steps, rounding ties away from zero.
-__device__ std::int16_t steps_of(float value, int exponent) {
+__device__ std::int16_t quantize_to_steps(float value, int exponent) {
   constexpr float kMost = (1 << kStepBits) - 1;
   if (exponent == kNotFiniteExponent) return 0;
   const float steps = fminf(fmaxf(value * power_of_two(kStepBits - exponent), -kMost), kMost);
@@ -71,8 +71,8 @@ __global__ void round_runs(RunList list, RoundedTable table, const float* before
   for_each_row(run.rows, [&](RowIndex row, std::uint64_t k) {
     const float* factors = table.master + row * table.stride;
     const float* old = before + (run.offset + k) * (table.rank + (table.biases != nullptr ? 1 : 0));
-    std::uint16_t* out = to + (run.offset + k) * table.halves;
-    const int exponent = exponent_of(factors, table.rank);
+    std::uint16_t* out = to + (run.offset + k) * table.words_per_row;
+    const int exponent = shared_row_exponent(factors, table.rank);
     float distance = 0.0F;
     float norm = 0.0F;
     const auto measure = [&](float value, std::uint32_t column) {
@@ -80,8 +80,8 @@ __global__ void round_runs(RunList list, RoundedTable table, const float* before
       norm += value * value;
     };
     for (std::uint32_t c = lane; c < table.rank; c += 32) {
-      const std::int16_t steps = steps_of(factors[c], exponent);
-      const float value = step_of(exponent) * static_cast<float>(steps);
+      const std::int16_t steps = quantize_to_steps(factors[c], exponent);
+      const float value = quantization_step(exponent) * static_cast<float>(steps);
       out[1 + c] = static_cast<std::uint16_t>(steps);
       table.write(row, c, value);
       measure(value, c);
@@ -104,8 +104,8 @@ __global__ void round_runs(RunList list, RoundedTable table, const float* before
 __global__ void expand_runs(RunList list, RoundedTable table, const std::uint16_t* from) {
   const RowRun run = list.runs[blockIdx.y];
   for_each_row(run.rows, [&](RowIndex row, std::uint64_t k) {
-    const std::uint16_t* in = from + (run.offset + k) * table.halves;
-    const float step = step_of(static_cast<std::int16_t>(in[0]));
+    const std::uint16_t* in = from + (run.offset + k) * table.words_per_row;
+    const float step = quantization_step(static_cast<std::int16_t>(in[0]));
     for (std::uint32_t c = threadIdx.x % 32; c < table.rank; c += 32) {
       table.write(row, c, step * static_cast<float>(static_cast<std::int16_t>(in[1 + c])));
     }
@@ -115,7 +115,7 @@ __global__ void expand_runs(RunList list, RoundedTable table, const std::uint16_
 }
 
 /// Appends a run for each range, with consecutive offsets counted in rows. Returns the total number of rows.
-std::size_t count_runs(std::span<const RowRange> ranges, std::vector<RowRun>& runs) {
+std::size_t make_consecutive_runs(std::span<const RowRange> ranges, std::vector<RowRun>& runs) {
   std::size_t rows = 0;
   for (const RowRange range : ranges) runs.push_back({range, std::exchange(rows, rows + range.size())});
   return rows;
@@ -128,11 +128,12 @@ void CudaBackend::round_rows(Buffer& buffer, std::span<const RowRange> ranges, c
   auto& table = buffer_as<TableBuffer>(&buffer);
   const RoundedTable rounded(table);
   std::vector<RowRun> runs;
-  const std::size_t rows = count_runs(ranges, runs);
-  CONCERTO_CHECK(pinned.size() == 2 * rows * rounded.halves && host_moves.size() == 2 * rows, "room for other rows");
-  std::uint16_t* const halves = rounded_.at_least(pool_, rows * rounded.halves, kRounded);
+  const std::size_t rows = make_consecutive_runs(ranges, runs);
+  CONCERTO_CHECK(pinned.size() == 2 * rows * rounded.words_per_row && host_moves.size() == 2 * rows,
+                 "room for other rows");
+  std::uint16_t* const halves = rounded_.at_least(pool_, rows * rounded.words_per_row, kRounded);
   float* const moves = moves_.at_least(pool_, 2 * rows, kRounded);
-  launch_over(stream_, "round_runs", round_runs, table.shape, runs, rounded, before, halves, moves);
+  launch_over_runs(stream_, "round_runs", round_runs, table.shape, runs, rounded, before, halves, moves);
   copy_to_pinned(stream_, pinned.data(), halves, pinned.size());
   begin_download(moves, host_moves);
 }
@@ -142,7 +143,7 @@ void CudaBackend::upload_rounded(std::span<const std::span<const std::byte>> hos
   auto& table = buffer_as<TableBuffer>(&buffer);
   const RoundedTable rounded(table);
   std::vector<RowRun> runs;
-  const std::size_t size = count_runs(ranges, runs) * rounded.halves;
+  const std::size_t size = make_consecutive_runs(ranges, runs) * rounded.words_per_row;
   std::uint16_t* const halves = arrived_.at_least(pool_, size, kRounded);
   std::size_t done = 0;
   for (const std::span<const std::byte> part : host) {
@@ -150,7 +151,7 @@ void CudaBackend::upload_rounded(std::span<const std::span<const std::byte>> hos
     uploads_.copy(stream_, halves + std::exchange(done, done + part.size() / 2), part.data(), part.size());
   }
   CONCERTO_CHECK(done == size, "fewer bytes than rows");
-  launch_over(stream_, "expand_runs", expand_runs, table.shape, runs, rounded, halves);
+  launch_over_runs(stream_, "expand_runs", expand_runs, table.shape, runs, rounded, halves);
 }
 
 }  // namespace concerto::cuda

@@ -14,27 +14,27 @@
 namespace concerto::cuda {
 
 inline constexpr unsigned kRunBlock = 128;
-inline constexpr unsigned kRowsOfWarp = 8;
-inline constexpr std::size_t kRunsOfLaunch = 192;  // Kernel arguments are limited to 4 KiB.
+inline constexpr unsigned kRowsPerWarp = 8;
+inline constexpr std::size_t kRunsPerLaunch = 192;  // Kernel arguments are limited to 4 KiB.
 
 struct RunList {
-  RowRun runs[kRunsOfLaunch];
+  RowRun runs[kRunsPerLaunch];
 };
 
 /// Calls visit(row, k) for each row of this warp, where k is the row's index within `rows`.
 template <class Visit>
 __device__ __forceinline__ void for_each_row(RowRange rows, const Visit& visit) {
-  const std::uint64_t first = (std::uint64_t{blockIdx.x} * blockDim.x + threadIdx.x) / 32 * kRowsOfWarp;
-  for (std::uint64_t k = first; k < first + kRowsOfWarp && k < rows.end - rows.begin; ++k) {
+  const std::uint64_t first = (std::uint64_t{blockIdx.x} * blockDim.x + threadIdx.x) / 32 * kRowsPerWarp;
+  for (std::uint64_t k = first; k < first + kRowsPerWarp && k < rows.end - rows.begin; ++k) {
     visit(static_cast<RowIndex>(rows.begin + k), k);
   }
 }
 
 template <class Kernel, class... Arguments>
-void launch_over(const Stream& stream, const char* name, Kernel kernel, const TableShape& table,
-                 std::span<const RowRun> runs, const Arguments&... arguments) {
-  for (std::size_t first = 0; first < runs.size(); first += kRunsOfLaunch) {
-    const std::span<const RowRun> some = runs.subspan(first, std::min(kRunsOfLaunch, runs.size() - first));
+void launch_over_runs(const Stream& stream, const char* name, Kernel kernel, const TableShape& table,
+                      std::span<const RowRun> runs, const Arguments&... arguments) {
+  for (std::size_t first = 0; first < runs.size(); first += kRunsPerLaunch) {
+    const std::span<const RowRun> some = runs.subspan(first, std::min(kRunsPerLaunch, runs.size() - first));
     RunList list{};
     RowIndex longest = 0;
     for (std::size_t k = 0; k < some.size(); ++k) {
@@ -44,7 +44,7 @@ void launch_over(const Stream& stream, const char* name, Kernel kernel, const Ta
       longest = std::max(longest, some[k].rows.size());
     }
     if (longest == 0) continue;
-    const LaunchShape shape{.grid_x = blocks_for(longest, kRunBlock / 32 * kRowsOfWarp),
+    const LaunchShape shape{.grid_x = blocks_for(longest, kRunBlock / 32 * kRowsPerWarp),
                             .grid_y = static_cast<unsigned>(some.size()),
                             .block = kRunBlock};
     launch(stream, name, kernel, shape, list, arguments...);

@@ -26,7 +26,7 @@ class SystemTile final : public DeviceTile {
     const RowRun in_copy{{0, slice.size()}, 0};
     backend_->pack_rows(*problem.items, {&in_items, 1}, false, results.data());
     backend_->unpack_rows(results.data(), {&in_copy, 1}, false, *copy);
-    const SystemRows& rows = rows_of(problem, slice);
+    const SystemRows& rows = cached_system_rows(problem, slice);
     backend_->solve_systems_from({.target = copy.get(),
                                   .rows = in_copy.rows,
                                   .systems = totals,
@@ -48,7 +48,7 @@ class SystemTile final : public DeviceTile {
   }
 
  private:
-  const SystemRows& rows_of(const TileProblem& problem, RowRange slice) {
+  const SystemRows& cached_system_rows(const TileProblem& problem, RowRange slice) {
     const std::pair key(slice.begin, slice.end);
     if (const auto known = slices_.find(key); known != slices_.end()) return known->second;
     const auto& all = buffer_as<RatingsBuffer>(problem.counts);

@@ -21,18 +21,18 @@ struct TestSetBuffer final : Buffer {
   DeviceArray<UnknownEntry> unknown;
 };
 
-LaunchShape warps_for(std::size_t threads) {
+LaunchShape warp_grid_for(std::size_t threads) {
   return {.grid_x = std::min(blocks_for(threads, 32), 512U)};
 }
 
 /// Reserves two sums per warp in device memory. `Device::finish` later adds them to `totals`.
-double* reserve_pairs(Results& results, const LaunchShape& shape, std::array<double, 2>& totals) {
+double* reserve_warp_sums(KernelResults& results, const LaunchShape& shape, std::array<double, 2>& totals) {
   return results.reserve<double>(2 * std::size_t{shape.grid_x}, [&totals](std::span<const double> sums) {
     for (std::size_t k = 0; k < sums.size(); ++k) totals[k % 2] += sums[k];
   });
 }
 
-__device__ void add_pair(const double (&own)[2], double* pairs) {
+__device__ void add_warp_sums(const double (&own)[2], double* pairs) {
   const double first = warp_sum(own[0]);
   const double second = warp_sum(own[1]);
   if (threadIdx.x < 2) pairs[2 * blockIdx.x + threadIdx.x] += threadIdx.x == 0 ? first : second;
@@ -49,7 +49,7 @@ __global__ void score_unknown(const UnknownEntry* entries, std::uint64_t count, 
     if (entries[k].item != kNoRow && item_biases != nullptr) score += item_biases[entries[k].item];
     measure.add(entries[k].value, score, sums);
   }
-  add_pair(sums, pairs);
+  add_warp_sums(sums, pairs);
 }
 
 /// The kernel arguments for one metric over a batch of top-N lists. The per-user arrays begin at the batch's first
@@ -91,7 +91,7 @@ __global__ void measure_lists(ListArguments a) {
     sums[0] += value;
     sums[1] += value * value;
   }
-  add_pair(sums, a.pairs);
+  add_warp_sums(sums, a.pairs);
 }
 
 class CudaRanking final : public DeviceRanking {
@@ -101,19 +101,19 @@ class CudaRanking final : public DeviceRanking {
         known_(known),
         host_users_(task.users),
         length_(task.length),
-        users_(copy_of(task.users)),
-        places_(copy_of(order.places)),
-        rows_by_place_(copy_of(order.rows)) {
+        users_(upload_array(task.users)),
+        places_(upload_array(order.places)),
+        rows_by_place_(upload_array(order.rows)) {
     for (const ListMetric& metric : task.metrics)
-      metrics_.push_back({metric.count, copy_of(metric.place_divisors), copy_of(metric.user_divisors)});
+      metrics_.push_back({metric.count, upload_array(metric.place_divisors), upload_array(metric.user_divisors)});
   }
 
   void measure(const Buffer& users, const Buffer& items, const Buffer* exclude, RowRange positions,
                std::span<ListTotals* const> totals) override {
-    const LaunchShape shape = warps_for(positions.size());
+    const LaunchShape shape = warp_grid_for(positions.size());
     std::vector<std::pair<double*, std::uint32_t*>> outputs;
     for (ListTotals* total : totals)
-      outputs.emplace_back(reserve_pairs(backend_.results(), shape, total->sums), reserve_bits(total->seen));
+      outputs.emplace_back(reserve_warp_sums(backend_.results(), shape, total->sums), reserve_bits(total->seen));
     ResidentQuery resident{users_.data() + positions.begin, places_.data(), rows_by_place_.data()};
     if (exclude != nullptr) {
       resident.exclude_offsets = buffer_as<RatingsBuffer>(exclude).offsets.data();
@@ -127,8 +127,8 @@ class CudaRanking final : public DeviceRanking {
         const Divisors& metric = metrics_[m];
         launch(backend_.stream(), "measure_lists", measure_lists, shape,
                ListArguments{known_.offsets.data(), known_.columns.data(), users_.data() + first, piece.size(), lists,
-                             length_, static_cast<std::uint32_t>(metric.of_places.size()), metric.count,
-                             metric.of_places.data(), metric.of_users.data() + first, outputs[m].first,
+                             length_, static_cast<std::uint32_t>(metric.place_divisors.size()), metric.count,
+                             metric.place_divisors.data(), metric.user_divisors.data() + first, outputs[m].first,
                              outputs[m].second});
       }
     });
@@ -137,12 +137,12 @@ class CudaRanking final : public DeviceRanking {
  private:
   struct Divisors {
     ListMetric::Count count;
-    DeviceArray<double> of_places;
-    DeviceArray<double> of_users;
+    DeviceArray<double> place_divisors;
+    DeviceArray<double> user_divisors;
   };
 
   template <class T>
-  [[nodiscard]] DeviceArray<T> copy_of(const std::vector<T>& values) const {
+  [[nodiscard]] DeviceArray<T> upload_array(const std::vector<T>& values) const {
     return {backend_.pool(), backend_.stream(), values, kTestSet};
   }
 
@@ -183,9 +183,9 @@ ErrorSums CudaBackend::test_errors(const Buffer& test_set, const Buffer& users, 
   std::array<double, 2> totals{};
   measure_errors(buffer_as<RatingsBuffer>(test.known.get()), x, y, mean, measure, totals);
   if (!test.unknown.empty()) {
-    const LaunchShape shape = warps_for(test.unknown.size());
+    const LaunchShape shape = warp_grid_for(test.unknown.size());
     launch(stream_, "score_unknown", score_unknown, shape, test.unknown.data(), test.unknown.size(), x.biases.data(),
-           y.biases.data(), mean, measure, reserve_pairs(results_, shape, totals));
+           y.biases.data(), mean, measure, reserve_warp_sums(results_, shape, totals));
   }
   finish();
   return {totals[0], totals[1]};

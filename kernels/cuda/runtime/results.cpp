@@ -5,7 +5,7 @@
 
 namespace concerto::cuda {
 
-Results::Place Results::reserve_bytes(std::size_t bytes) {
+KernelResults::Allocation KernelResults::reserve_bytes(std::size_t bytes) {
   constexpr std::size_t kPageBytes = std::size_t{32} << 10U;
   constexpr std::size_t kAlignment = 8;
   bytes = (std::max<std::size_t>(bytes, 1) + kAlignment - 1) / kAlignment * kAlignment;
@@ -19,17 +19,17 @@ Results::Place Results::reserve_bytes(std::size_t bytes) {
   return {page.device.data() + at, page.host.data() + at};
 }
 
-void Results::deliver(Downloads& downloads) {
+void KernelResults::deliver(Downloads& downloads) {
   if (pages_.empty()) (void)reserve_bytes(0);  // Ensure a download, because waiting for it also waits for the stream.
   std::list<Page> pages = std::exchange(pages_, {});
-  const std::vector<std::function<void()>> takers = std::exchange(takers_, {});
+  const std::vector<std::function<void()>> takers = std::exchange(callbacks_, {});
   for (Page& page : pages) downloads.begin(*stream_, page.host.data(), page.device.data(), page.used);
   downloads.finish();
   for (const std::function<void()>& take : takers) take();
 }
 
-void Results::forget() noexcept {
-  takers_.clear();
+void KernelResults::discard() noexcept {
+  callbacks_.clear();
   pages_.clear();
 }
 

@@ -13,16 +13,16 @@
 
 namespace concerto::cuda {
 
-class Results {
+class KernelResults {
  public:
   /// The pool and the stream must outlive this object.
-  Results(MemoryPool& pool, const Stream& stream) : pool_(&pool), stream_(&stream) {}
+  KernelResults(MemoryPool& pool, const Stream& stream) : pool_(&pool), stream_(&stream) {}
 
   /// Returns zero-initialized device memory for `count` values. `deliver` later passes the values to `take`.
   template <class T>
   [[nodiscard]] T* reserve(std::size_t count, std::function<void(std::span<const T>)> take) {
-    const Place place = reserve_bytes(count * sizeof(T));
-    takers_.emplace_back([take = std::move(take), values = static_cast<const T*>(place.host), count] {
+    const Allocation place = reserve_bytes(count * sizeof(T));
+    callbacks_.emplace_back([take = std::move(take), values = static_cast<const T*>(place.host), count] {
       take({values, count});
     });
     return static_cast<T*>(place.device);
@@ -31,10 +31,10 @@ class Results {
   /// Waits for all work in the stream and for `downloads`, and then runs the callbacks in order. The callbacks may
   /// throw.
   void deliver(Downloads& downloads);
-  void forget() noexcept;
+  void discard() noexcept;
 
  private:
-  struct Place {
+  struct Allocation {
     void* device;
     const void* host;
   };
@@ -43,12 +43,12 @@ class Results {
     std::vector<std::byte> host;
     std::size_t used = 0;
   };
-  [[nodiscard]] Place reserve_bytes(std::size_t bytes);
+  [[nodiscard]] Allocation reserve_bytes(std::size_t bytes);
 
   MemoryPool* pool_;
   const Stream* stream_;
   std::list<Page> pages_;
-  std::vector<std::function<void()>> takers_;
+  std::vector<std::function<void()>> callbacks_;
 };
 
 }  // namespace concerto::cuda

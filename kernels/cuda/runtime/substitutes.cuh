@@ -15,7 +15,7 @@ __device__ __forceinline__ std::uint16_t round_to_bf16(std::uint32_t bits) {
 
 /// Copies `Bytes` bytes in one access, or writes zeros without reading if `from_bytes` is 0.
 template <unsigned Bytes>
-__device__ __forceinline__ void copy_now(void* to, const void* from, unsigned from_bytes) {
+__device__ __forceinline__ void copy_synchronously(void* to, const void* from, unsigned from_bytes) {
   struct alignas(Bytes) Words {
     std::uint32_t words[Bytes / 4];
   };

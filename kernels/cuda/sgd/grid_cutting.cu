@@ -15,7 +15,7 @@ constexpr const char* kGrid = "the SGD block grid";
 /// The SGD kernels index a block's interactions with 32 bits, and compute indices slightly past its end.
 constexpr EntryIndex kMostBlockEntries = EntryIndex{1} << 31;
 
-struct CutArguments {
+struct GridBuildArguments {
   const RowRange* user_blocks = nullptr;
   const RowRange* item_blocks = nullptr;
   const unsigned* parts_used = nullptr;  ///< The number of parts in use, for each item block.
@@ -39,7 +39,7 @@ struct CutArguments {
 
 /// Counts or writes one grid block per warp. Part w of a block begins after the run that completes the fraction w /
 /// `used` of the block's interactions. Parts from index `used` on are empty.
-__global__ void cut_grid_blocks(CutArguments a) {
+__global__ void cut_grid_blocks(GridBuildArguments a) {
   const unsigned lane = threadIdx.x;
   const RowRange users = a.user_blocks[a.first_user_block + blockIdx.y];
   const RowRange items = a.item_blocks[blockIdx.x];
@@ -84,8 +84,8 @@ __global__ void cut_grid_blocks(CutArguments a) {
   if (!writes && lane == 0) a.blocks[block] = done;
 }
 
-void pass_over_users(MemoryPool& pool, const Stream& stream, const CompressedRows& by_user,
-                     std::span<const RowRange> blocks, EntryIndex batch_entries, CutArguments a) {
+void run_grid_pass(MemoryPool& pool, const Stream& stream, const CompressedRows& by_user,
+                   std::span<const RowRange> blocks, EntryIndex batch_entries, GridBuildArguments a) {
   const auto side = static_cast<std::uint32_t>(blocks.size());
   for (std::uint32_t end = 0; end < side; a.first_user_block = end) {
     a.first_entry = by_user.offsets[blocks[end++].begin];
@@ -132,9 +132,9 @@ std::unique_ptr<GridBuffer> cut_sgd_grid(MemoryPool& pool, const Stream& stream,
   const DeviceArray<EntryIndex> offsets(pool, stream, by_user.offsets, kGrid);
   std::vector<SgdPart> begins(users.size() * items.size() + 1);
   DeviceArray<SgdPart> blocks(pool, stream, begins, kGrid);
-  CutArguments a{user_blocks.data(),    item_blocks.data(), used.data(),
-                 grid->parts_per_block, offsets.data(),     blocks.data()};
-  pass_over_users(pool, stream, by_user, users, batch_entries, a);
+  GridBuildArguments a{user_blocks.data(),    item_blocks.data(), used.data(),
+                       grid->parts_per_block, offsets.data(),     blocks.data()};
+  run_grid_pass(pool, stream, by_user, users, batch_entries, a);
 
   copy_to_host(stream, begins.data(), blocks.data(), blocks.bytes());
   SgdPart end{};
@@ -151,7 +151,7 @@ std::unique_ptr<GridBuffer> cut_sgd_grid(MemoryPool& pool, const Stream& stream,
   a.runs = grid->runs.data();
   a.parts = grid->parts.data();
   copy_to_device(stream, a.parts + grid->parts.size() - 1, &end, sizeof end);
-  pass_over_users(pool, stream, by_user, users, batch_entries, a);
+  run_grid_pass(pool, stream, by_user, users, batch_entries, a);
   return grid;
 }
 

@@ -28,7 +28,7 @@ inline constexpr std::uint32_t kSoftmaxBatchWords = 1U << 23U;
 
 /// Returns true if tensor cores compute the negatives' sums for a matrix of this stride that has a bf16 copy. Wider
 /// rows do not fit in registers. Narrower rows have too few factors for their rounding errors to average out.
-[[nodiscard]] constexpr bool pushes_in_bf16(std::size_t stride) noexcept {
+[[nodiscard]] constexpr bool can_sum_negatives_in_bf16(std::size_t stride) noexcept {
   return stride > 16 && stride <= 256;
 }
 
@@ -80,17 +80,17 @@ struct SoftmaxBatch {
 void group_by_anchor(const Stream& stream, const SoftmaxBatch& batch, const NegativesBuffer& negatives,
                      const TableBuffer& target);
 /// Sums each segment's interactions into `batch.pulls`, and writes `batch.masks`.
-void pull_entries(const Stream& stream, const SoftmaxBatch& batch);
+void sum_batch_positives(const Stream& stream, const SoftmaxBatch& batch);
 /// Writes `batch.exponents`, which all batches of a step share.
 void prepare_exponents(const Stream& stream, const SoftmaxBatch& batch);
 /// Sums each row's negatives into `batch.pushes`.
-void push_negatives(const Stream& stream, const SoftmaxBatch& batch);
+void sum_batch_negatives(const Stream& stream, const SoftmaxBatch& batch);
 /// Applies the gradient step to the rows, or only writes `batch.sums` if that is not null.
 void apply_forces(const Stream& stream, const SoftmaxBatch& batch);
 
 /// Computes the updated `rows` of `table` from `sums`, and writes them to `results` without padding. `table` is not
 /// changed.
-void move_by_sums(const Stream& stream, const SoftmaxTerms& terms, const TableBuffer& table, RowRange rows,
-                  const float* sums, float* results);
+void update_rows_from_sums(const Stream& stream, const SoftmaxTerms& terms, const TableBuffer& table, RowRange rows,
+                           const float* sums, float* results);
 
 }  // namespace concerto::cuda

@@ -76,7 +76,7 @@ __device__ __forceinline__ Number sum_of_threads(Number value, unsigned threads)
 }
 
 /// Returns the factor that scales the `size` values so that they add up to `wanted`.
-__device__ __forceinline__ float scale_to(float wanted, const float* values, std::uint32_t size) {
+__device__ __forceinline__ float normalizing_scale(float wanted, const float* values, std::uint32_t size) {
   float sum = 0.0F;
   for (std::uint32_t j = threadIdx.x; j < size; j += kSampleBlock) sum += values[j];
   return wanted / fmaxf(sum_of_threads(sum, kSampleBlock), 1e-30F);
@@ -91,8 +91,8 @@ __global__ void __launch_bounds__(kSampleBlock) sample_candidates(DrawArguments 
   const std::uint64_t anchor = blockIdx.x;
   const float* affinities = a.affinities + anchor * a.pool_size;
   const auto negatives = static_cast<float>(a.negatives);
-  const float of_affinity = scale_to(negatives * (1.0F - kProposalFloor), affinities, a.pool_size);
-  const float of_mass = scale_to(negatives * kProposalFloor, a.masses, a.pool_size);
+  const float of_affinity = normalizing_scale(negatives * (1.0F - kProposalFloor), affinities, a.pool_size);
+  const float of_mass = normalizing_scale(negatives * kProposalFloor, a.masses, a.pool_size);
   const auto probability = [&](std::uint32_t j) {
     return a.pool_size <= a.negatives ? 1.0F : fminf(1.0F, fmaf(of_affinity, affinities[j], of_mass * a.masses[j]));
   };
@@ -116,8 +116,8 @@ __global__ void __launch_bounds__(kSampleBlock) sample_candidates(DrawArguments 
 
 /// Allocates a device array of `size` elements, and queues the upload of `values` into it without waiting.
 template <class T>
-DeviceArray<T> queue_array(MemoryPool& pool, const Stream& stream, Uploads& uploads, std::span<const T> values,
-                           std::size_t size) {
+DeviceArray<T> upload_array_async(MemoryPool& pool, const Stream& stream, Uploads& uploads, std::span<const T> values,
+                                  std::size_t size) {
   DeviceArray<T> array(pool, size, kNegativesName);
   uploads.copy(stream, array.data(), values.data(), values.size_bytes());
   return array;
@@ -134,13 +134,13 @@ std::unique_ptr<Buffer> CudaBackend::draw_negatives(const NegativeDraw& draw) {
   const auto size = static_cast<std::uint32_t>(draw.pool.size());
   auto negatives =
       std::make_unique<NegativesBuffer>(pool_, anchors, fixed.shape, draw.negatives < size ? draw.negatives + 1 : size);
-  place_anchors(pool_, stream_, fixed, queue_array(pool_, stream_, uploads_, draw.clustered, draw.clustered.size()),
-                *negatives);
+  place_anchors(pool_, stream_, fixed,
+                upload_array_async(pool_, stream_, uploads_, draw.clustered, draw.clustered.size()), *negatives);
   // The number of candidates varies from draw to draw. Rounding it up lets the memory pool reuse these arrays.
   const std::size_t room = std::bit_ceil(draw.pool.size());
-  const auto candidates = queue_array(pool_, stream_, uploads_, draw.pool, room);
-  const auto candidate_weights = queue_array(pool_, stream_, uploads_, draw.pool_weights, room);
-  const auto offsets = queue_array(pool_, stream_, uploads_, draw.offsets, anchors);
+  const auto candidates = upload_array_async(pool_, stream_, uploads_, draw.pool, room);
+  const auto candidate_weights = upload_array_async(pool_, stream_, uploads_, draw.pool_weights, room);
+  const auto offsets = upload_array_async(pool_, stream_, uploads_, draw.offsets, anchors);
   DeviceArray<float> masses(pool_, room, kNegativesName);
   DeviceArray<float> affinities(pool_, room * anchors, kNegativesName);
   const DrawArguments a{.fixed = fixed.master.data(),

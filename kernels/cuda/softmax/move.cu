@@ -31,8 +31,9 @@ __device__ __forceinline__ float new_last_factor(const SoftmaxTerms& terms, cons
 }
 
 /// Writes the updated row to `moved`, which may equal `row`, and its bf16 copy to `shadow` unless that is null.
-__device__ __forceinline__ void move_by_force(const SoftmaxTerms& terms, const RowForce& f, const float* row,
-                                              bool is_zero, std::uint32_t rank, float* moved, std::uint16_t* shadow) {
+__device__ __forceinline__ void apply_force_to_row(const SoftmaxTerms& terms, const RowForce& f, const float* row,
+                                                   bool is_zero, std::uint32_t rank, float* moved,
+                                                   std::uint16_t* shadow) {
   const bool has_weight = f.weight > kLeastRowWeight;
   const float step = is_zero ? 1.0F / f.weight : terms.rate * force_scale(terms, f.weight, f.mass);
   const float kept = 1.0F - step * direction_product(f.force, row, rank);
@@ -68,8 +69,8 @@ __global__ void __launch_bounds__(kMoveBlock) apply_row_forces(SoftmaxBatch b) {
   const float scale = push_scale(b.terms, is_zero, f.weight, f.mass);
   for (std::uint32_t c = threadIdx.x % 32; c + 1 < b.rank; c += 32) force[c] = pull(c) - scale * push[c];
   if (b.sums == nullptr) {
-    move_by_force(b.terms, f, b.target + at, is_zero, b.rank, b.target + at,
-                  b.target_shadow != nullptr ? b.target_shadow + at : nullptr);
+    apply_force_to_row(b.terms, f, b.target + at, is_zero, b.rank, b.target + at,
+                       b.target_shadow != nullptr ? b.target_shadow + at : nullptr);
   } else if (threadIdx.x % 32 == 0) {
     force[b.rank - 1] = f.weight;
     force[b.rank] = f.mass;
@@ -83,8 +84,8 @@ __global__ void __launch_bounds__(kMoveBlock)
   if (k >= count) return;
   const float* row = rows + k * stride;
   const float* force = sums + k * softmax_sum_floats(rank);
-  move_by_force(terms, {force, force[rank - 1], force[rank]}, row, direction_product(row, row, rank) == 0.0F, rank,
-                results + k * rank, nullptr);
+  apply_force_to_row(terms, {force, force[rank - 1], force[rank]}, row, direction_product(row, row, rank) == 0.0F, rank,
+                     results + k * rank, nullptr);
 }
 
 }  // namespace
@@ -94,8 +95,8 @@ void apply_forces(const Stream& stream, const SoftmaxBatch& batch) {
          {.grid_x = blocks_for(batch.row_count, kMoveBlock / 32), .block = kMoveBlock}, batch);
 }
 
-void move_by_sums(const Stream& stream, const SoftmaxTerms& terms, const TableBuffer& table, RowRange rows,
-                  const float* sums, float* results) {
+void update_rows_from_sums(const Stream& stream, const SoftmaxTerms& terms, const TableBuffer& table, RowRange rows,
+                           const float* sums, float* results) {
   if (rows.size() == 0) return;
   launch(stream, "move_summed_rows", move_summed_rows,
          {.grid_x = blocks_for(rows.size(), kMoveBlock / 32), .block = kMoveBlock}, terms,

@@ -14,7 +14,8 @@ constexpr unsigned kPullBlock = 128;
 
 /// Sets the mask bits of the segment's positives that are in the row's sample. Each lane looks up every 32nd
 /// interaction by binary search.
-__device__ __forceinline__ void mark_entries(const SoftmaxBatch& b, const WorkItem& segment, std::uint64_t row) {
+__device__ __forceinline__ void mask_sampled_positives(const SoftmaxBatch& b, const WorkItem& segment,
+                                                       std::uint64_t row) {
   const std::uint64_t anchor = b.nearest[row];
   const RowIndex* sample = b.sample_rows + anchor * b.capacity;
   const std::uint32_t length = b.sample_lengths[anchor];
@@ -49,7 +50,7 @@ __global__ void __launch_bounds__(kPullBlock) pull_segments(SoftmaxBatch b) {
   const std::uint64_t number = (blockIdx.x * kPullBlock + threadIdx.x) / 32;
   if (number >= b.segment_count) return;
   const WorkItem segment = b.segments[number];
-  mark_entries(b, segment, b.owners[number]);
+  mask_sampled_positives(b, segment, b.owners[number]);
   const unsigned lanes = b.stride <= 16 ? 4 : b.stride <= 32 ? 8 : b.stride <= 64 ? 16 : 32;
   const unsigned group = threadIdx.x % 32 / lanes;
   const unsigned groups = 32 / lanes;
@@ -75,7 +76,7 @@ __global__ void __launch_bounds__(kPullBlock) pull_segments(SoftmaxBatch b) {
 
 }  // namespace
 
-void pull_entries(const Stream& stream, const SoftmaxBatch& batch) {
+void sum_batch_positives(const Stream& stream, const SoftmaxBatch& batch) {
   fill_zero(stream, batch.masks, std::size_t{batch.row_count} * (batch.capacity / 32) * sizeof(std::uint32_t));
   launch(stream, "pull_segments", batch.fixed_shadow != nullptr ? pull_segments<true> : pull_segments<false>,
          {.grid_x = blocks_for(batch.segment_count, kPullBlock / 32), .block = kPullBlock}, batch);

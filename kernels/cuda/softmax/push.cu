@@ -57,15 +57,15 @@ __device__ __forceinline__ PushTile tile_of_block(const SoftmaxBatch& b) {
 }
 
 /// Returns 2^exponent, with the exponent capped, or 0 if bit `bit` of `mask` is set.
-__device__ __forceinline__ float masked_power(float exponent, std::uint32_t mask, unsigned bit) {
+__device__ __forceinline__ float masked_exp2(float exponent, std::uint32_t mask, unsigned bit) {
   return (mask >> bit & 1U) != 0 ? 0.0F : exp2f(fminf(exponent, kLargestExponent * kLog2E));
 }
 
 // The fp32 kernel.
 
 /// Writes the terms e_j (see `SoftmaxStep`) to shared memory, for the tile of negatives that starts at `first`.
-__device__ __forceinline__ void weigh_tile(const SoftmaxBatch& b, const PushTile& tile, std::uint32_t first,
-                                           ScoreTile& shared) {
+__device__ __forceinline__ void compute_tile_exponentials(const SoftmaxBatch& b, const PushTile& tile,
+                                                          std::uint32_t first, ScoreTile& shared) {
   const float* row = b.target + std::uint64_t{b.table_rows[tile.row(loaded_row())]} * b.stride;
   const std::uint32_t loaded = first + loaded_row();
   float scores[4][4] = {};
@@ -78,7 +78,7 @@ __device__ __forceinline__ void weigh_tile(const SoftmaxBatch& b, const PushTile
     const std::uint32_t mask = b.masks[std::uint64_t{tile.row(first_left() + r)} * (b.capacity / 32) + place / 32];
 #pragma unroll
     for (unsigned j = 0; j < 4; ++j)
-      scores[j][r] = masked_power(fmaf(scale, scores[j][r], tile.exponents[2 * (place + j) + 1]), mask, place % 32 + j);
+      scores[j][r] = masked_exp2(fmaf(scale, scores[j][r], tile.exponents[2 * (place + j) + 1]), mask, place % 32 + j);
   }
 #pragma unroll
   for (unsigned j = 0; j < 4; ++j) store_four(scores[j], &shared.scores[first_right() + j][first_left()]);
@@ -87,8 +87,8 @@ __device__ __forceinline__ void weigh_tile(const SoftmaxBatch& b, const PushTile
 
 /// Adds the tile of negatives that starts at `first`, weighted by e_j, to `b.pushes`. These sums stay in global memory,
 /// so any number of factors is supported. Each thread handles four columns of four rows at a time.
-__device__ __forceinline__ void add_tile(const SoftmaxBatch& b, const PushTile& tile, std::uint32_t first,
-                                         const ScoreTile& shared) {
+__device__ __forceinline__ void add_negative_tile(const SoftmaxBatch& b, const PushTile& tile, std::uint32_t first,
+                                                  const ScoreTile& shared) {
   const unsigned first_row = threadIdx.x / 16 * 4;
   if (first_row >= tile.size) return;
   const std::uint32_t count = tile.length - first < kSoftmaxTile ? tile.length - first : kSoftmaxTile;
@@ -121,8 +121,8 @@ __global__ void __launch_bounds__(kScoreTileBlock, 2) push_in_fp32(SoftmaxBatch 
   if (tile.size == 0) return;
   // An empty sample still needs one iteration, which writes zeros.
   for (std::uint32_t first = 0; first == 0 || first < tile.length; first += kSoftmaxTile) {
-    weigh_tile(b, tile, first, shared);
-    add_tile(b, tile, first, shared);
+    compute_tile_exponentials(b, tile, first, shared);
+    add_negative_tile(b, tile, first, shared);
   }
 }
 
@@ -159,7 +159,7 @@ template <unsigned kWidth>
 struct WarpRows {
   std::uint32_t directions[kWidth / 16][4];
   float pushes[kWidth / 8][4] = {};
-  float lasts[2];  ///< The rows' last factors, multiplied by `scale`.
+  float last_factors[2];  ///< The rows' last factors, multiplied by `scale`.
   float masses[2] = {};
   std::uint32_t numbers[2];
   float scale;
@@ -174,7 +174,7 @@ struct WarpRows {
     for (unsigned half = 0; half < 2; ++half) {
       numbers[half] = tile.row(place(half));
       const float* row = b.target + std::uint64_t{b.table_rows[numbers[half]]} * b.stride;
-      lasts[half] = scale * row[b.rank - 1];
+      last_factors[half] = scale * row[b.rank - 1];
 #pragma unroll
       for (unsigned eight = 0; eight < kWidth / 8; ++eight) {
         const unsigned column = 8 * eight + threadIdx.x % 4 * 2;
@@ -205,10 +205,10 @@ struct WarpRows {
       const float4 terms = *reinterpret_cast<const float4*>(exponents + std::size_t{2} * j);
 #pragma unroll
       for (unsigned half = 0; half < 2; ++half) {
-        const float low = masked_power(
-            fmaf(scale, cosines[n][std::size_t{2} * half], fmaf(lasts[half], terms.x, terms.y)), masks[half], j);
-        const float high = masked_power(fmaf(scale, cosines[n][2 * half + 1], fmaf(lasts[half], terms.z, terms.w)),
-                                        masks[half], j + 1);
+        const float low = masked_exp2(
+            fmaf(scale, cosines[n][std::size_t{2} * half], fmaf(last_factors[half], terms.x, terms.y)), masks[half], j);
+        const float high = masked_exp2(
+            fmaf(scale, cosines[n][2 * half + 1], fmaf(last_factors[half], terms.z, terms.w)), masks[half], j + 1);
         masses[half] += low + high;
         powers[2 * n + half] = bf16_pair(low, high);
       }
@@ -276,7 +276,7 @@ void prepare_exponents(const Stream& stream, const SoftmaxBatch& batch) {
          {.grid_x = batch.capacity / kSoftmaxTile, .grid_y = batch.anchor_count, .block = kSoftmaxTile}, batch);
 }
 
-void push_negatives(const Stream& stream, const SoftmaxBatch& batch) {
+void sum_batch_negatives(const Stream& stream, const SoftmaxBatch& batch) {
   // An upper bound, because the host does not know the sizes of the anchors' groups, and each may end with a partial
   // tile.
   const unsigned tiles = batch.row_count / kSoftmaxTile + std::min(batch.anchor_count, batch.row_count);

@@ -17,8 +17,8 @@ class SoftmaxTile final : public DeviceTile {
 
   void solve(const TileProblem& problem, std::uint32_t /*pass*/, RowRange slice, std::span<const float> totals,
              std::span<float> results) override {
-    move_by_sums(backend_->stream(), problem.terms, buffer_as<TableBuffer>(problem.items), slice, totals.data(),
-                 results.data());
+    update_rows_from_sums(backend_->stream(), problem.terms, buffer_as<TableBuffer>(problem.items), slice,
+                          totals.data(), results.data());
   }
 
   std::span<const float> apply(const TileProblem& /*problem*/, std::uint32_t /*pass*/,

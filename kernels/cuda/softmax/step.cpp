@@ -23,7 +23,7 @@ void check_softmax_step(const SoftmaxStep& step, std::span<const RowRange> range
 }
 
 /// Returns a batch that has only the inputs that all batches of the step share.
-SoftmaxBatch inputs_of(const SoftmaxStep& step) {
+SoftmaxBatch make_batch_inputs(const SoftmaxStep& step) {
   const auto& ratings = buffer_as<RatingsBuffer>(step.ratings);
   const auto& fixed = buffer_as<TableBuffer>(step.fixed);
   const auto& negatives = buffer_as<NegativesBuffer>(step.negatives);
@@ -32,7 +32,7 @@ SoftmaxBatch inputs_of(const SoftmaxStep& step) {
           .rank = fixed.shape.rank,
           .stride = static_cast<std::uint32_t>(fixed.stride),
           .fixed = fixed.master.data(),
-          .fixed_shadow = pushes_in_bf16(fixed.stride) ? fixed.shadow.data() : nullptr,
+          .fixed_shadow = can_sum_negatives_in_bf16(fixed.stride) ? fixed.shadow.data() : nullptr,
           .target = target.master.data(),
           .target_shadow = target.shadow.data(),
           .columns = ratings.columns.data(),
@@ -82,7 +82,7 @@ void CudaBackend::queue_softmax(const SoftmaxStep& step, std::span<const RowRang
   check_softmax_step(step, ranges);
   const DeviceRowPlan& plan = sum_plan(pool_, stream_, buffer_as<RatingsBuffer>(step.ratings), ranges, kPullSegment);
   if (plan.giants.empty()) return;
-  SoftmaxBatch batch = inputs_of(step);
+  SoftmaxBatch batch = make_batch_inputs(step);
   const std::uint32_t most = softmax_batch_segments(batch.stride, batch.capacity);
   reserve_batch(pool_, softmax_, plan, most, batch);
   prepare_exponents(stream_, batch);
@@ -90,8 +90,8 @@ void CudaBackend::queue_softmax(const SoftmaxStep& step, std::span<const RowRang
     choose_rows(plan, first, most, batch);
     if (sums != nullptr) batch.sums = sums + first * softmax_sum_floats(batch.rank);
     group_by_anchor(stream_, batch, buffer_as<NegativesBuffer>(step.negatives), buffer_as<TableBuffer>(step.target));
-    pull_entries(stream_, batch);
-    push_negatives(stream_, batch);
+    sum_batch_positives(stream_, batch);
+    sum_batch_negatives(stream_, batch);
     apply_forces(stream_, batch);
   }
 }

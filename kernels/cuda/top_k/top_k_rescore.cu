@@ -64,7 +64,7 @@ __device__ __forceinline__ RowNorms norms_of(const RoundedRows& table, std::uint
 
 /// Atomically raises `*largest`, the bit pattern of a float, to at least `value`. The bit patterns of non-negative
 /// floats are ordered like their values, with NaN above infinity.
-__device__ __forceinline__ void raise_to(std::uint32_t* largest, double value) {
+__device__ __forceinline__ void atomic_max_float(std::uint32_t* largest, double value) {
   atomicMax(largest, __float_as_uint(static_cast<float>(value)) & 0x7fffffffU);
 }
 
@@ -74,9 +74,9 @@ __global__ void find_largest_norms(RoundedRows candidates, RowIndex count, const
   if (row >= count) return;
   const RowNorms norms = norms_of(candidates, row);
   const double scale = scales == nullptr ? 1.0 : scales[row];
-  raise_to(&largest->length, norms.length);
-  raise_to(&largest->scaled_length, norms.length * scale);
-  raise_to(&largest->scaled_error, norms.error * scale);
+  atomic_max_float(&largest->length, norms.length);
+  atomic_max_float(&largest->scaled_length, norms.length * scale);
+  atomic_max_float(&largest->scaled_error, norms.error * scale);
 }
 
 __device__ __forceinline__ float exact_score(const RankBatch& a, RowIndex candidate, float product) {

@@ -73,7 +73,7 @@ std::vector<Rank> place_along(std::span<const PlacedBlock> blocks, std::vector<R
 
 TableShards cut_and_place(const RowLengths& lengths, Side side, const WorkModel& work, std::span<const Lineup> lineups,
                           bool in_ranges, std::span<const RangeLeases> leases, ShardPlan& plan) {
-  TableShards shards = cut_table(lengths, work);
+  TableShards shards = split_into_blocks(lengths, work);
   if (lengths.rows == 0) return shards;
   std::vector<PlacedBlock> placed;
   for (std::size_t b = 0; b < shards.blocks.size(); ++b) {

@@ -63,7 +63,7 @@ Training::Progress Training::parse_progress(std::string_view bytes) {
 
 void Training::save_kept(Side side) {
   TrainedTable& mine = run_.table(side);
-  const FactorTable& table = is_aside(side) ? kept_.of(side) : mine.store.factors();
+  const FactorTable& table = has_kept_copy(side) ? kept_.factors(side) : mine.store.factors();
   for (std::uint32_t b = 0; b < mine.kept_clocks.size(); ++b) {
     const EpochBlock block{side, b, kept_.epoch};
     if (mine.kept_clocks[b] == kept_.epoch && !run_.holdings->has(block)) run_.holdings->save({block}, table, {});
@@ -71,13 +71,13 @@ void Training::save_kept(Side side) {
   mine.kept_clocks.clear();
 }
 
-void Training::leave_epoch() {
+void Training::abandon_epoch() {
   if (run_.device != nullptr) run_.device->abandon();
   have_steps_ended_ = false;
   is_state_deferred_ = false;
   if (!start_) return;
   if (!is_epoch_complete_) start_->roll_back();
-  const bool sets_aside = is_epoch_complete_ && kept_.epoch > 0 && !kept_.is_aside;
+  const bool sets_aside = is_epoch_complete_ && kept_.epoch > 0 && !kept_.is_copied;
   for (const Side side : {Side::kUsers, Side::kItems}) {
     if (run_.is_partitioned(side)) continue;
     run_.table(side).kept_clocks = start_->kept_clocks(side);
@@ -90,21 +90,21 @@ void Training::leave_epoch() {
       if (block.epoch != kNoClock && !run_.holdings->has(block))
         run_.holdings->save({block}, state.factors, state.rates);
     }
-    if (sets_aside) kept_.of(side) = std::move(state.factors);
+    if (sets_aside) kept_.factors(side) = std::move(state.factors);
   }
-  kept_.is_aside = kept_.is_aside || sets_aside;
+  kept_.is_copied = kept_.is_copied || sets_aside;
   start_.reset();
 }
 
 void Training::suspend() {
   if (is_suspended_) return;
-  leave_epoch();
+  abandon_epoch();
   run_.measured_gram.clear();
   run_.swept_loss = {};
   run_.loss_of_zeros.reset();
   suspend(Side::kUsers);
   suspend(Side::kItems);
-  kept_.is_aside = false;
+  kept_.is_copied = false;
   is_suspended_ = true;
 }
 
@@ -115,7 +115,7 @@ void Training::suspend(Side side) {
   Holdings& holdings = *run_.holdings;
   FactorTable& table = mine.store.factors();
   // If the kept epoch is not set aside, the backend has the same rows as `table`.
-  FactorTable& kept = is_aside(side) ? kept_.of(side) : table;
+  FactorTable& kept = has_kept_copy(side) ? kept_.factors(side) : table;
   for (std::uint32_t b = 0; b < mine.clocks.size(); ++b) {
     const RowRange rows = mine.shards->blocks[b];
     // Save the newest version first. If it is also the best one, the copy with learning rates is then the one kept.
@@ -133,7 +133,7 @@ void Training::suspend(Side side) {
   }
   mine.stamp(mine.all_rows(), kNoClock);
   mine.kept_clocks.clear();
-  kept_.of(side) = {};
+  kept_.factors(side) = {};
 }
 
 void Training::recompute(std::span<const EpochBlock> users) {
@@ -152,8 +152,8 @@ void Training::recompute(std::span<const EpochBlock> users) {
       holdings.load({Side::kItems, b, held}, items.factors(), items.rates());
     }
     items.upload();
-    const LostRows solver(run_.backend, run_.data, run_.settled_options(), run_.model_side(Side::kUsers), items,
-                          run_.priors(Side::kUsers));
+    const LostRowSolver solver(run_.backend, run_.data, run_.settled_options(), run_.model_side(Side::kUsers), items,
+                               run_.priors(Side::kUsers));
     for (; next != ordered.end() && next->epoch == epoch; ++next) {
       const auto rows = std::span(run_.plan.users.blocks).subspan(next->block, 1);
       scratch.factors().hold(rows.front());
@@ -179,8 +179,8 @@ void Training::restore(const RecoveryPlan& plan, Rank place, Progress progress) 
   kept_.epoch = standing.best_epoch;
   kept_.score = course_.best_score;
   kept_.is_mixed = course_.is_unsettled;
-  kept_.is_aside = phase_ == Phase::kTraining && kept_.epoch > 0;
-  stopped_early_ = has_waited_in_vain();
+  kept_.is_copied = phase_ == Phase::kTraining && kept_.epoch > 0;
+  stopped_early_ = should_stop_early();
   run_.holdings->drop([&](const EpochBlock& block) { return !std::ranges::binary_search(plan.needs[place], block); });
   restore(Side::kUsers, plan.user_clocks);
   restore(Side::kItems, plan.item_clocks);
@@ -196,7 +196,7 @@ void Training::restore(Side side, std::span<const std::uint32_t> clocks) {
   // Afterwards, the holdings contain only what `ShardedTrainer::save_epoch()` would have saved, and the replicas.
   const bool is_saved =
       is_training && run_.are_users_apart && (side == Side::kItems || !run_.options.traits().solves_rows);
-  if (is_aside(side)) kept_.of(side) = run_.blank_table(side);
+  if (has_kept_copy(side)) kept_.factors(side) = run_.blank_table(side);
   mine.kept_clocks.assign(clocks.size(), kNoClock);
   for (std::uint32_t b = 0; b < clocks.size(); ++b) {
     const EpochBlock newest{side, b, clocks[b]};
@@ -204,10 +204,10 @@ void Training::restore(Side side, std::span<const std::uint32_t> clocks) {
     const bool is_wanted = !run_.is_partitioned(side) || !is_training || mine.shards->owners[b] == run_.sharding.rank;
     mine.clocks[b] = is_wanted && holdings.has(newest) ? newest.epoch : kNoClock;
     if (mine.clocks[b] != kNoClock) holdings.load(newest, table, mine.store.rates());
-    if (!is_aside(side)) {
+    if (!has_kept_copy(side)) {
       mine.kept_clocks[b] = mine.clocks[b];
     } else if (is_wanted && holdings.has(best)) {
-      holdings.load(best, kept_.of(side), {});
+      holdings.load(best, kept_.factors(side), {});
       mine.kept_clocks[b] = best.epoch;
     }
     if (!is_saved || newest.epoch > course_.epoch) holdings.drop_block(newest);
@@ -244,7 +244,7 @@ void Training::collect_kept_users() {
   release_freed_memory();
 }
 
-void Training::settle_users_of(Rank owner) {
+void Training::solve_final_users(Rank owner) {
   const std::vector<RowRange> users = owned_rows(run_.plan.users, owner);
   const LocalRows& numbers = run_.users.numbers;
   const CompressedMatrix entries =
@@ -253,7 +253,7 @@ void Training::settle_users_of(Rank owner) {
   const Buffer& items = run_.items.store.buffer();
   const auto sweep = run_.solver()->begin(run_.backend, whole_side(run_.data, run_.model_side(Side::kItems), items),
                                           run_.options.epochs);
-  const FactorTable* const prior = run_.priors(Side::kUsers).of(users, numbers);
+  const FactorTable* const prior = run_.priors(Side::kUsers).priors_for(users, numbers);
   for (const RowRange rows : users) {
     sweep->solve({&run_.users.store.buffer(), ratings.get(), entries.view(), prior, 0.0, true},
                  std::array{numbers.local(rows)});
@@ -263,7 +263,7 @@ void Training::settle_users_of(Rank owner) {
 }
 
 Salvage Training::salvage() {
-  leave_epoch();
+  abandon_epoch();
   const bool is_partitioned = run_.sharding.is_partitioned;
   if (adopted_ && adopted_->best_epoch > 0) {
     course_.epochs = std::move(adopted_->epochs);
@@ -271,15 +271,15 @@ Salvage Training::salvage() {
     run_.holdings->drop([](const EpochBlock&) { return true; });
     is_suspended_ = run_.are_users_apart = false;
   }
-  take_kept_back();
+  restore_kept_factors();
   TrainedTable& users = run_.users;
   FactorTable& table = users.store.factors();
   if (is_suspended_) load_kept(Side::kItems);
   if (is_suspended_) load_kept(Side::kUsers);
   if (is_partitioned) collect_kept_users();
   run_.items.store.upload();
-  const LostRows lost(run_.backend, run_.data, run_.settled_options(), run_.model_side(Side::kUsers), run_.items.store,
-                      run_.priors(Side::kUsers));
+  const LostRowSolver lost(run_.backend, run_.data, run_.settled_options(), run_.model_side(Side::kUsers),
+                           run_.items.store, run_.priors(Side::kUsers));
   // In asynchronous training, blocks may have moved to other owners than those in the plan.
   std::vector<RowRange> lacking;
   for (std::size_t b = 0; b < users.kept_clocks.size(); ++b) {
@@ -287,7 +287,7 @@ Salvage Training::salvage() {
     if (is_own && users.kept_clocks[b] != kept_.epoch) add_rows(lacking, run_.plan.users.blocks[b]);
   }
   for (const RowRange rows : lacking) table.hold(rows);
-  RowIndex remade = remade_users_ + lost.solve(lacking, table);
+  RowIndex remade = recomputed_users_ + lost.solve(lacking, table);
   // The backend has no users if it ran out of memory for a larger share. Those on the host are then kept as they are.
   const bool has_backend_users = users.ratings != nullptr;
   if (has_backend_users) users.store.upload();
@@ -305,7 +305,7 @@ Salvage Training::salvage() {
   require_no_collapse();
   for (Rank owner = 0; owner < run_.sharding.ranks; ++owner) {
     if (owner == run_.sharding.rank || (!run_.are_users_apart && !is_partitioned)) {
-      if (has_backend_users && is_kept_unsettled()) settle_users_of(owner);
+      if (has_backend_users && needs_final_user_sweep()) solve_final_users(owner);
     } else if (!is_partitioned) {
       remade += lost.solve(owned_rows(run_.plan.users, owner), table);
     }
@@ -314,7 +314,7 @@ Salvage Training::salvage() {
   for (const RowRange rows : rows_without(std::vector{users.all_rows()}, table.held())) {
     for (RowIndex r = rows.begin; r < rows.end; ++r) remade += lengths.count(r) > 0 ? 1 : 0;
   }
-  if (remade > 0 || is_kept_unsettled() || kept_.is_sampled) {
+  if (remade > 0 || needs_final_user_sweep() || kept_.is_sampled) {
     kept_.test.reset();
     kept_.validation.reset();
   }

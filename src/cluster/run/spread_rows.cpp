@@ -17,7 +17,7 @@ std::vector<RowRange> read_rows_on_demand(Model& model, Side side, Backend& back
   options.objective = model.objective;
   FactorTable own = std::exchange(table, FactorTable::partial(table.shape()));
   (is_users ? model.read_users : model.read_items) =
-      complete_rows_of(backend, data, options, side, std::move(own), is_users ? model.items : model.users);
+      make_completing_reader(backend, data, options, side, std::move(own), is_users ? model.items : model.users);
   return held;
 }
 

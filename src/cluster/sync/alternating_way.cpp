@@ -83,7 +83,7 @@ class AlternatingWay : public ShardedWay {
     return own_rows_of_round(step);
   }
 
-  void settle() override {
+  void solve_final_users() override {
     begin_sweep(Side::kUsers);
     settle_users(*sweep_);
   }
@@ -200,7 +200,7 @@ class RoundingWay final : public AlternatingWay {
     store.upload(run.rows);
   }
 
-  RowChanges codec_{run_.options.rank, run_.options.objective, run_.options.nonnegative};
+  RowDeltaCodec codec_{run_.options.rank, run_.options.objective, run_.options.nonnegative};
   std::vector<Round> rounds_{run_.sharding.rounds};
 };
 

@@ -54,7 +54,7 @@ CollectiveBytes collective_bytes(RowIndex users, RowIndex items, const TrainOpti
 CollectiveBytes collective_bytes(RowIndex users, RowIndex items, const TrainOptions& options, Rank ranks,
                                  bool sends_changes) {
   CollectiveBytes bytes = collective_bytes(users, items, options, ranks);
-  const std::uint64_t row = RowChanges(options.rank, options.objective, options.nonnegative).row_bytes();
+  const std::uint64_t row = RowDeltaCodec(options.rank, options.objective, options.nonnegative).row_bytes();
   if (sends_changes) bytes.factors_epoch = (std::uint64_t{users} + items) * row * (ranks - 1) / ranks;
   return bytes;
 }

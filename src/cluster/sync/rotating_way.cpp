@@ -120,7 +120,7 @@ class RotatingWay final : public ShardedWay {
       release_freed_memory();  // The replicas are about to be made.
   }
 
-  void settle() override { CONCERTO_CHECK(false, "sgd has no momentum to settle"); }
+  void solve_final_users() override { CONCERTO_CHECK(false, "sgd has no momentum to settle"); }
 
   [[nodiscard]] MoveFacts facts() const override {
     // Passing on all but the last stratum's parts, and a ring all-gather: each (ranks - 1) / ranks of the items for

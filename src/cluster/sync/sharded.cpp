@@ -138,8 +138,8 @@ void ShardedTrainer::Impl::take_entries(const ShardPlan& plan, Rank place) {
   run_.items.entries = {};
   run_.items.taken = {};
   const std::vector<RowRange> users = owned_rows(plan.users, place);
-  const LocalRows numbers = run_.sharding.is_partitioned ? local_numbers(run_.backend, users, plan.users.rows,
-                                                                         run_.options.traits().has_row_rates)
+  const LocalRows numbers = run_.sharding.is_partitioned ? local_row_mapping(run_.backend, users, plan.users.rows,
+                                                                             run_.options.traits().has_row_rates)
                                                          : LocalRows();
   CompressedMatrix of_users =
       numbers.spread(run_.data.local_rows(run_.model_side(Side::kUsers), users), users, plan.users.rows);
@@ -154,7 +154,7 @@ void ShardedTrainer::Impl::take_entries(const ShardPlan& plan, Rank place) {
     if (!whole->is_there()) continue;
     part->resident = {};
     if (run_.sharding.is_transposed) {
-      take_share_of_items(run_, *whole, plan, place, numbers, *part);
+      load_item_share(run_, *whole, plan, place, numbers, *part);
     } else {
       part->taken = whole->of_users(users, place == 0, numbers);
     }
@@ -211,8 +211,8 @@ void ShardedTrainer::Impl::restore(const ShardedOptions& sharding, const Recover
   Training::Progress parsed = Training::parse_progress(progress);
   take_share(sharding);
   if (way_ == nullptr) way_ = make_way();
-  training_->go_by(*way_);
-  training_->take_facts(parsed.mean, parsed.values);
+  training_->set_strategy(*way_);
+  training_->apply_data_facts(parsed.mean, parsed.values);
   training_->restore(plan, place, std::move(parsed));
   const auto leave_out_solved = [&](TableShards& shards, std::span<const std::uint32_t> clocks) {
     std::vector<bool> is_solved(clocks.size());
@@ -258,7 +258,7 @@ ReplicaExchange ShardedTrainer::Impl::save_epoch(std::uint32_t epoch, std::span<
   const std::uint32_t best = training_->kept_epoch();
   holdings.recycle([&](const EpochBlock& block) { return block.epoch + 1 < epoch && block.epoch != best; });
   if (keeps_last_items()) return {};
-  if (run_.device == nullptr) {  // A GPU has them in its table, and then in EpochStart.
+  if (run_.device == nullptr) {  // A GPU has them in its table, and then in EpochStartCopy.
     holdings.save(blocks_of_owner(run_.plan, Side::kItems, kNoRank, epoch), run_.items.store.factors(),
                   run_.items.store.rates());
   }
@@ -285,7 +285,7 @@ std::unique_ptr<ShardedWay> ShardedTrainer::Impl::make_way() {
 
 void ShardedTrainer::Impl::adopt(FactorTable users, FactorTable items, bool are_users_apart) {
   if (way_ == nullptr) way_ = make_way();
-  training_->go_by(*way_);
+  training_->set_strategy(*way_);
   run_.are_users_apart = are_users_apart;
   make_tables();
   run_.users.store.assign(std::move(users));
@@ -327,7 +327,7 @@ void ShardedTrainer::Impl::measure_result() {
     run_.users.store.upload();
     std::ranges::fill(run_.users.kept_clocks, training_->kept_epoch());
   }
-  training_->measure_result();
+  training_->evaluate_result();
 }
 
 /// A worker that joins has drawn users of its own, which would only take the room of those that it is about to get.
@@ -393,7 +393,7 @@ void ShardedTrainer::adopt_course(std::vector<EpochRecord> epochs, std::span<con
 }
 std::uint32_t ShardedTrainer::tie(Continuity continuity) {
   impl_->make_tables();
-  impl_->training_->tie(std::move(continuity));
+  impl_->training_->set_continuity(std::move(continuity));
   return impl_->training_->next_epoch();
 }
 const ShardedWay& ShardedTrainer::exchange_through(std::function<bool()> has_link_failed, NodeOptions& node) {
@@ -403,10 +403,10 @@ const ShardedWay& ShardedTrainer::exchange_through(std::function<bool()> has_lin
   return *impl_->way_;
 }
 Exchange ShardedTrainer::facts() {
-  return impl_->training_->facts();
+  return impl_->training_->prepare_data_facts();
 }
 void ShardedTrainer::take_facts() {
-  impl_->training_->take_facts();
+  impl_->training_->apply_data_facts();
 }
 void ShardedTrainer::begin_sweep(std::uint32_t epoch, Side side) {
   impl_->timed([&] { impl_->training_->begin_sweep(epoch, side); });
@@ -446,7 +446,7 @@ void ShardedTrainer::measure_result() {
   impl_->timed([&] { impl_->measure_result(); });
 }
 void ShardedTrainer::take_result() {
-  impl_->timed([&] { impl_->training_->take_result(); });
+  impl_->timed([&] { impl_->training_->apply_result_metrics(); });
 }
 std::vector<TableRows> ShardedTrainer::own_rows() const {
   std::vector<TableRows> own;
@@ -465,7 +465,7 @@ const FactorTable& ShardedTrainer::host_table(Side side) const {
 }
 const FactorTable& ShardedTrainer::own_host_rows(Side side) const {
   const TrainedTable& table = impl_->run_.table(side);
-  return table.store.with_rows(table.own);
+  return table.store.with_current_rows(table.own);
 }
 std::vector<PartialGather> ShardedTrainer::partials(const StepId& step) {
   return impl_->way_->partials(step);
@@ -520,7 +520,7 @@ std::string ShardedTrainer::encode_progress() const {
 }
 void ShardedTrainer::take_facts(std::string_view progress) {
   const Training::Progress parsed = Training::parse_progress(progress);
-  impl_->training_->take_facts(parsed.mean, parsed.values);
+  impl_->training_->apply_data_facts(parsed.mean, parsed.values);
 }
 void ShardedTrainer::recompute(std::span<const EpochBlock> users) {
   impl_->recompute(users);

@@ -21,7 +21,7 @@ inline constexpr std::uint32_t kMostRoundsInPlace = 32;
 [[nodiscard]] CollectiveBytes collective_bytes(RowIndex users, RowIndex items, const TrainOptions& options, Rank ranks,
                                                bool sends_changes);
 
-class ShardedWay : public TrainingWay {
+class ShardedWay : public TrainingStrategy {
  public:
   explicit ShardedWay(TrainingRun& run) : run_(run) {}
 

@@ -117,7 +117,7 @@ class SummingWay final : public ShardedWay {
       totals = gram_.floats({0, totals.size()});
       inputs_.problem.gram = totals.first(gram_floats());
       add_in_worker_order(inputs_, parts, totals);
-      run_.priors(Side::kUsers).take_sums(totals.subspan(gram_floats()));
+      run_.priors(Side::kUsers).set_right_side(totals.subspan(gram_floats()));
     } else {
       add_in_worker_order(inputs_, parts, totals);
     }
@@ -163,7 +163,7 @@ class SummingWay final : public ShardedWay {
     return own;
   }
 
-  void settle() override {
+  void solve_final_users() override {
     if (run_.sharding.is_transposed) return settle_summed_side();
     begin_sweep(Side::kUsers);
     settle_users(*sweep_);
@@ -311,7 +311,7 @@ class SummingWay final : public ShardedWay {
     slot.tile = {};
     RowPriors& priors = run_.priors(Side::kUsers);
     lay_out(step, slot, gram_floats() + priors.sum_floats());
-    priors.sum_over(run_.users.own, slot.buffer.floats({gram_floats(), priors.sum_floats()}));
+    priors.compute_right_side(run_.users.own, slot.buffer.floats({gram_floats(), priors.sum_floats()}));
     if (!run_.own_users_gram) return;
     const Buffer& users = run_.users.store.buffer();
     if (run_.device != nullptr)

@@ -48,8 +48,8 @@ RawRatings with_ids(const HeldOut& test, const PreparedDirectory& files, ThreadP
 }
 
 HeldOut in_other_rows(HeldOut part, const Dataset& prepared, const IdMap& users, const IdMap& items) {
-  const std::vector<RowIndex> user_rows = rows_of_ids(prepared.users(), users);
-  const std::vector<RowIndex> item_rows = rows_of_ids(prepared.items(), items);
+  const std::vector<RowIndex> user_rows = match_rows_by_id(prepared.users(), users);
+  const std::vector<RowIndex> item_rows = match_rows_by_id(prepared.items(), items);
   for (UnknownEntry& entry : part.unknown) {
     if (entry.user != kNoRow) entry.user = user_rows[entry.user];
     if (entry.item != kNoRow) entry.item = item_rows[entry.item];
@@ -62,7 +62,8 @@ HeldOut in_other_rows(HeldOut part, const Dataset& prepared, const IdMap& users,
       if (entry.user == kNoRow || entry.item == kNoRow) part.unknown.push_back(entry);
     }
   }
-  part.known = select_columns(gather_rows(known, rows_of_ids(users, prepared.users())).view(), item_rows, items.size());
+  part.known =
+      select_columns(gather_rows(known, match_rows_by_id(users, prepared.users())).view(), item_rows, items.size());
   return part;
 }
 

@@ -90,7 +90,7 @@ UserItems with_more_ids(const UserItems& pairs, const IdMap& before, const Model
   moved.items.column_count = model.item_ids.size();
   if (pairs.other_items.size() == 0) return moved;
   moved.other_pairs = gather_rows(pairs.other_pairs.view(), sources);
-  add_pairs(moved, select_columns(moved.other_pairs.view(), rows_of_ids(pairs.other_items, model.item_ids),
+  add_pairs(moved, select_columns(moved.other_pairs.view(), match_rows_by_id(pairs.other_items, model.item_ids),
                                   model.item_ids.size())
                        .view());
   return moved;

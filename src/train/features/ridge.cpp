@@ -54,7 +54,7 @@ Slice row_product(const CompressedRows& matrix, RowIndex row, const Slice* vecto
   return product;
 }
 
-Slice ratios(const std::array<double, kSliceWidth>& above, const std::array<double, kSliceWidth>& below) {
+Slice divide_columns(const std::array<double, kSliceWidth>& above, const std::array<double, kSliceWidth>& below) {
   Slice all;
   for (std::size_t c = 0; c < kSliceWidth; ++c)
     all.at[c] = below[c] > 1e-30 ? static_cast<float>(above[c] / below[c]) : 0.0F;
@@ -135,11 +135,12 @@ void Ridge::fit(const FactorTable* rows, std::span<const float> right_side, std:
         residual[feature].at[c] = given + product.at[c] - ridge_ * map[feature].at[c];
       }
     });
-    descend(map, residual, direction, of_rows, steps);
+    run_conjugate_gradient(map, residual, direction, of_rows, steps);
   }
 }
 
-void Ridge::descend(Slices& map, Slices& residual, Slices& direction, Slices& of_rows, std::uint32_t steps) {
+void Ridge::run_conjugate_gradient(Slices& map, Slices& residual, Slices& direction, Slices& of_rows,
+                                   std::uint32_t steps) {
   const RowRange features{0, features_->by_feature.rows};
   const auto add_norm = [&](RowIndex feature, Slice& sums) {
     for (std::size_t c = 0; c < kWidth; ++c)
@@ -164,7 +165,7 @@ void Ridge::descend(Slices& map, Slices& residual, Slices& direction, Slices& of
                                     }
                                   });
     std::ranges::transform(curvature, of_data, curvature.begin(), std::plus());
-    const Slice length = ratios(norm, curvature);
+    const Slice length = divide_columns(norm, curvature);
     sum_over(features, kRidgeGrain, [&](RowIndex feature, Slice&) {
       for (std::size_t c = 0; c < kWidth; ++c) map[feature].at[c] += length.at[c] * direction[feature].at[c];
     });
@@ -178,7 +179,7 @@ void Ridge::descend(Slices& map, Slices& residual, Slices& direction, Slices& of
     if (std::ranges::equal(next, first,
                            [](double now, double then) { return now <= kRidgeTolerance * kRidgeTolerance * then; }))
       return;
-    kept = ratios(next, norm);
+    kept = divide_columns(next, norm);
     norm = next;
   }
 }

@@ -25,7 +25,7 @@ struct RowFeatures {
   CompressedMatrix by_row;
   CompressedMatrix by_feature;
   /// True if all interactions are known to be positive, so a row's length equals its count of positives.
-  bool has_only_likes = false;
+  bool has_only_positives = false;
 };
 
 class Ridge {
@@ -67,7 +67,7 @@ class Ridge {
   using Sums = std::array<double, kWidth>;
 
   void fit(const FactorTable* rows, std::span<const float> right_side, std::uint32_t steps);
-  void descend(Slices& map, Slices& residual, Slices& direction, Slices& of_rows, std::uint32_t steps);
+  void run_conjugate_gradient(Slices& map, Slices& residual, Slices& direction, Slices& of_rows, std::uint32_t steps);
   /// Calls `visit(row, product, sums)` for each of `rows` of `matrix * vectors`, and returns the total that the calls
   /// add to `sums`.
   template <class Visit>

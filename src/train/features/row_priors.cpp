@@ -24,7 +24,7 @@ constexpr std::uint64_t kLargePriorBytes = std::uint64_t{64} << 20U;
 
 std::vector<float> regression_weights(const Dataset& data, Side side, const RowFeatures& features,
                                       const TrainOptions& options) {
-  const RowRange read{0, features.has_only_likes ? 0 : data.lengths(side).rows};
+  const RowRange read{0, features.has_only_positives ? 0 : data.lengths(side).rows};
   const RowIndex others = data.lengths(side == Side::kUsers ? Side::kItems : Side::kUsers).rows;
   Objective unit = options.objective;
   unit.regularization = 1.0;
@@ -103,11 +103,11 @@ std::function<void()> RowPriors::save_map() {
     begin_fit(0);
     is_fitted_ = was_fitted;
     sums_ = {};
-    if (!pending.empty()) device_of(*gpu_)->add_in_order(pending.data(), 0, 1, new_sums(), false);
+    if (!pending.empty()) device_of(*gpu_)->add_in_order(pending.data(), 0, 1, allocate_sums(), false);
   };
 }
 
-std::span<float> RowPriors::new_sums() {
+std::span<float> RowPriors::allocate_sums() {
   if (gpu_ == nullptr) return sums_ = host_sums_ = std::vector<float>(sum_floats());
   if (!device_sums_) device_sums_ = device_of(*gpu_)->allocate(sum_floats(), "the sums of the features");
   return sums_ = device_sums_->floats();
@@ -122,17 +122,17 @@ void RowPriors::fit_to_sums(std::uint32_t epoch) {
 void RowPriors::fit(std::uint32_t epoch) {
   if (!ridge_) return;
   if (gpu_ == nullptr) return ridge_->fit(rows_(), begin_fit(epoch));
-  sum_over(rows_within(backend_rows_().numbers.ranges(), {0, shape_.rows}), new_sums());
+  compute_right_side(rows_within(backend_rows_().numbers.ranges(), {0, shape_.rows}), allocate_sums());
   fit_to_sums(epoch);
 }
 
 void RowPriors::fit_shared(std::span<const RowRange> own, Rank workers, std::uint32_t epoch) {
   // Before the first exchange, this worker's rows serve as a sample of all rows, because rows are in random order.
-  if (sums_.empty() && !is_fitted_) sum_over(own, new_sums(), static_cast<float>(workers));
+  if (sums_.empty() && !is_fitted_) compute_right_side(own, allocate_sums(), static_cast<float>(workers));
   if (!sums_.empty()) fit_to_sums(epoch);
 }
 
-void RowPriors::sum_over(std::span<const RowRange> own, std::span<float> sums, float scale) {
+void RowPriors::compute_right_side(std::span<const RowRange> own, std::span<float> sums, float scale) {
   if (sums.empty()) return;
   if (gpu_ != nullptr) return on_device().sum_right_side(backend_rows_().table, runs_of(own), scale, sums);
   std::ranges::fill(sums, 0.0F);
@@ -140,14 +140,14 @@ void RowPriors::sum_over(std::span<const RowRange> own, std::span<float> sums, f
   for (float& sum : sums) sum *= scale;
 }
 
-void RowPriors::take_sums(std::span<const float> sums) {
-  if (gpu_ != nullptr) return device_of(*gpu_)->add_in_order(sums.data(), 0, 1, new_sums(), false);
-  std::ranges::copy(sums, new_sums().begin());
+void RowPriors::set_right_side(std::span<const float> sums) {
+  if (gpu_ != nullptr) return device_of(*gpu_)->add_in_order(sums.data(), 0, 1, allocate_sums(), false);
+  std::ranges::copy(sums, allocate_sums().begin());
 }
 
-void RowPriors::give_to(MovedSide& moved, const std::vector<RowRange>& own, const LocalRows& numbers) {
+void RowPriors::attach_to(MovedSide& moved, const std::vector<RowRange>& own, const LocalRows& numbers) {
   if (gpu_ == nullptr) {
-    moved.prior = of(own, numbers);
+    moved.prior = priors_for(own, numbers);
     return;
   }
   if (device_priors_ == nullptr || predicted_on_device_ != runs_of(own)) {
@@ -157,7 +157,7 @@ void RowPriors::give_to(MovedSide& moved, const std::vector<RowRange>& own, cons
   moved.device_prior = device_priors_;
 }
 
-const FactorTable* RowPriors::of(const std::vector<RowRange>& own, const LocalRows& numbers) {
+const FactorTable* RowPriors::priors_for(const std::vector<RowRange>& own, const LocalRows& numbers) {
   if (!ridge_) return nullptr;
   if (std::exchange(is_host_map_stale_, false)) ridge_->download_map(*gpu_, on_device());
   const TableShape shape{numbers.count(shape_.rows), shape_.rank, shape_.biases};
@@ -196,7 +196,7 @@ double RowPriors::penalty_change(RowRange rows, const std::vector<RowRange>& own
     return total;
   }
   const FactorTable& factors = rows_();
-  const FactorTable& priors = *of(own, numbers);
+  const FactorTable& priors = *priors_for(own, numbers);
   const RowIndex first = numbers.local(rows).begin;
   const auto change = [this](float prior, float value) { return prior * (prior / strength_ - 2.0F * value); };
   double sum =

@@ -54,18 +54,18 @@ class RowPriors {
   /// Refits the map to all rows. `epoch` is the epoch whose sweep is about to start, or 0 outside a sweep.
   void fit(std::uint32_t epoch = 0);
   /// Refits the map in a job where each of `workers` has only its `own` rows. Uses the totals that were passed to
-  /// `take_sums`.
+  /// `set_right_side`.
   void fit_shared(std::span<const RowRange> own, Rank workers, std::uint32_t epoch);
   [[nodiscard]] std::size_t sum_floats() const noexcept { return ridge_ ? ridge_->right_side_floats() : 0; }
-  void sum_over(std::span<const RowRange> own, std::span<float> sums, float scale = 1.0F);
-  void take_sums(std::span<const float> sums);
+  void compute_right_side(std::span<const RowRange> own, std::span<float> sums, float scale = 1.0F);
+  void set_right_side(std::span<const float> sums);
 
   /// Returns a partial matrix with the priors of the rows `own`, at the local indices given by `numbers`. It is valid
   /// until the next call.
-  [[nodiscard]] const FactorTable* of(const std::vector<RowRange>& own, const LocalRows& numbers = {});
+  [[nodiscard]] const FactorTable* priors_for(const std::vector<RowRange>& own, const LocalRows& numbers = {});
 
   /// Attaches the priors of the rows `own` to `moved`. They are valid until the next call.
-  void give_to(MovedSide& moved, const std::vector<RowRange>& own, const LocalRows& numbers = {});
+  void attach_to(MovedSide& moved, const std::vector<RowRange>& own, const LocalRows& numbers = {});
   /// Adds the priors of `items` to their summed systems, which have `floats` floats each. In each system, the right
   /// side begins at offset `right`, and the right side of the bias is the last float.
   void add_to_sums(RowRange items, std::span<float> sums, std::size_t floats, std::size_t right);
@@ -80,7 +80,7 @@ class RowPriors {
   [[nodiscard]] DeviceRidge& on_device();
   [[nodiscard]] std::vector<RowRun> runs_of(std::span<const RowRange> ranges) const;
   /// Allocates and returns the buffer for the right side that `fit_to_sums` will use.
-  [[nodiscard]] std::span<float> new_sums();
+  [[nodiscard]] std::span<float> allocate_sums();
   void fit_to_sums(std::uint32_t epoch);
 
   Objective objective_;

@@ -16,7 +16,7 @@ std::uint64_t resident_bytes_of(const CompressedRows& matrix) {
 ResidentTestSet* ResidentTestSet::load(Backend& backend, const HeldOut& part, const Buffer* loaded_seen) {
   Device* const device = device_of(backend);
   if (!is_loaded() && device != nullptr &&
-      device->can_keep(resident_bytes_of(part.known.view()) + std::span(part.unknown).size_bytes()))
+      device->has_room_for(resident_bytes_of(part.known.view()) + std::span(part.unknown).size_bytes()))
     entries_ = device->load_test_set(part);
   seen_ = loaded_seen != nullptr ? loaded_seen : own_seen_.get();
   return is_loaded() ? this : nullptr;
@@ -33,7 +33,7 @@ bool ResidentTestSet::rank(const Scorer& scorer, const HeldOut& part, const Comp
   if (scorer.top_k || sums.keeps_users() || sums.includes_shown()) return false;
   if (seen_ == nullptr && !sums.includes_seen()) {
     const CompressedRows pairs{seen.rows, seen.column_count, seen.offsets, seen.columns, {}};
-    if (!device.can_keep(resident_bytes_of(pairs))) return false;
+    if (!device.has_room_for(resident_bytes_of(pairs))) return false;
     own_seen_ = scorer.backend->load_ratings(pairs);
     seen_ = own_seen_.get();
   }

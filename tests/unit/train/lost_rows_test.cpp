@@ -13,7 +13,7 @@
 namespace concerto::test {
 namespace {
 
-TEST(LostRows, AreRegularizedTowardsTheirFeatures) {
+TEST(LostRowSolver, AreRegularizedTowardsTheirFeatures) {
   constexpr RowIndex kUsers = 256;
   constexpr RowRange kHeld{0, 192};
   std::vector<Entry> clicks;
@@ -40,7 +40,7 @@ TEST(LostRows, AreRegularizedTowardsTheirFeatures) {
     held.hold(kHeld);
     held.copy_rows(trained.users, kHeld, 0);
     const FactorTable solved =
-        complete_rows_of(*backend, data, options, Side::kUsers, std::move(held), trained.items)({0, kUsers});
+        make_completing_reader(*backend, data, options, Side::kUsers, std::move(held), trained.items)({0, kUsers});
     float error = 0.0F;
     for (RowIndex user = kHeld.end; user < kUsers; ++user) {
       for (std::size_t k = 0; k < options.rank; ++k)

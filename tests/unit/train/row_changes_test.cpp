@@ -13,7 +13,7 @@
 namespace concerto {
 namespace {
 
-std::vector<float> after_transfer(const RowChanges& codec, std::size_t rows, std::vector<float> before,
+std::vector<float> after_transfer(const RowDeltaCodec& codec, std::size_t rows, std::vector<float> before,
                                   const std::vector<float>& after) {
   std::vector<std::byte> changes(rows * codec.row_bytes());
   codec.encode(before, after, changes);
@@ -21,7 +21,7 @@ std::vector<float> after_transfer(const RowChanges& codec, std::size_t rows, std
   return before;
 }
 
-TEST(RowChanges, TheErrorIsHalfAStepAndDoesNotAccumulate) {
+TEST(RowDeltaCodec, TheErrorIsHalfAStepAndDoesNotAccumulate) {
   constexpr std::size_t kRows = 3;
   for (std::uint32_t seed = 0; seed < 600; ++seed) {
     SCOPED_TRACE(seed);
@@ -33,7 +33,7 @@ TEST(RowChanges, TheErrorIsHalfAStepAndDoesNotAccumulate) {
     const std::uint32_t rank = 2 + seed % 67;
     const std::size_t floats = rank + (objective.biases ? 1 : 0);
     const std::size_t rounded = rank - (objective.is_softmax() ? 1 : 0);
-    const RowChanges codec(rank, objective, is_nonnegative);
+    const RowDeltaCodec codec(rank, objective, is_nonnegative);
     ASSERT_EQ(codec.row_bytes(), 2 + rounded + 4 * (floats - rounded));
     const double scale = std::exp2(120 * random.uniform() - 60);
     std::vector<float> held(kRows * floats);
@@ -60,10 +60,10 @@ TEST(RowChanges, TheErrorIsHalfAStepAndDoesNotAccumulate) {
   }
 }
 
-TEST(RowChanges, AChangeThatIsNotFiniteSpoilsOnlyItsRow) {
+TEST(RowDeltaCodec, AChangeThatIsNotFiniteSpoilsOnlyItsRow) {
   for (const float bad : {std::numeric_limits<float>::quiet_NaN(), -std::numeric_limits<float>::infinity()}) {
     for (const bool is_nonnegative : {false, true}) {
-      const auto rows = after_transfer(RowChanges(2, {}, is_nonnegative), 2, {1, 1, 0, 0}, {1, bad, 127, 0});
+      const auto rows = after_transfer(RowDeltaCodec(2, {}, is_nonnegative), 2, {1, 1, 0, 0}, {1, bad, 127, 0});
       EXPECT_TRUE(std::isnan(rows[0]) && std::isnan(rows[1]));
       EXPECT_EQ(rows[2], 127.0F);
       EXPECT_EQ(rows[3], 0.0F);

@@ -78,8 +78,8 @@ TEST(SoftmaxTraining, RowsHaveTheirFormAndCanBeComputedAgain) {
                 1e-5);
   }
   const FactorTable folded = fold_in_users(*backend, result.items, data.by_user(), options.objective);
-  const FactorTable solved = complete_rows_of(*backend, data, options, Side::kUsers,
-                                              FactorTable::partial(result.users.shape()), result.items)({0, 120});
+  const FactorTable solved = make_completing_reader(*backend, data, options, Side::kUsers,
+                                                    FactorTable::partial(result.users.shape()), result.items)({0, 120});
   for (const FactorTable* users : {&folded, &solved}) {
     for (RowIndex user = 0; user < 120; ++user) {
       const bool is_empty = user == 0 || user == 5;

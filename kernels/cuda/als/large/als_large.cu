@@ -97,7 +97,7 @@ __global__ void direct_rows(LargeRows a, CgVectors cg, CgArguments method, std::
   for (std::uint64_t c = threadIdx.x; c < a.stride; c += blockDim.x) {
     direction[c] = done == 0 ? z[c] : z[c] + norm / state.norm * direction[c];
   }
-  const float floor = done == 0 ? cg_floor(state.norm, norm, method.tolerance) : state.floor;
+  const float floor = done == 0 ? cg_stop_threshold(state.norm, norm, method.tolerance) : state.floor;
   const bool goes_on = norm > floor && done < method.steps(row);
   if (threadIdx.x == 0) a.states[blockIdx.x] = {norm, floor, state.residual_sum, goes_on ? 1U : 0U};
 }
@@ -190,7 +190,7 @@ void solve_by_cg(MemoryPool& pool, const Stream& stream, Dense& dense, const Bat
   constexpr const char* kWhat = "conjugate gradient vectors";
   const std::uint64_t stride = rows.stride;
   const std::size_t size = memory.plan().most_rows * stride;
-  const std::size_t window_size = rows.gram != nullptr ? windows.of(0).size() * stride : 0;
+  const std::size_t window_size = rows.gram != nullptr ? windows.window_of(0).size() * stride : 0;
   DeviceArray<float> residual(pool, size, kWhat);
   DeviceArray<float> direction(pool, size, kWhat);
   // An image lives within one kernel: between two, its memory holds the window that is multiplied.
@@ -199,7 +199,7 @@ void solve_by_cg(MemoryPool& pool, const Stream& stream, Dense& dense, const Bat
   fill_zero(stream, image.data(), product.bytes());
   for (const LargeBatch& which : memory.plan().batches) {
     const LargeRows batch = memory.batch(which);
-    const RowRange window = windows.of(memory.plan().rows[which.first_row].row);
+    const RowRange window = windows.window_of(memory.plan().rows[which.first_row].row);
     const CgVectors cg{residual.data(), direction.data(), image.data(), product.data(), window.begin};
     const LaunchShape shape{.grid_x = batch.row_count, .block = kBlock, .shared_bytes = kReductionBytes};
     const auto multiply = [&](const float* vectors, const float* matrix) {
@@ -252,7 +252,7 @@ void solve_rows_large(MemoryPool& pool, const Stream& stream, Dense& dense, cons
   if (plan.batches.empty()) return;
   if (step.inner == InnerSolver::kCg) {
     solve_by_cg(pool, stream, dense, BatchMemory(pool, stream, plan, rows), rows, {ratings.rows, limits.rows},
-                {step, terms.counts.data(), preconditioner_of(pool, stream, step), rows.stride});
+                {step, terms.counts.data(), cached_preconditioner(pool, stream, step), rows.stride});
     return;
   }
   FailedRow failed(pool, stream);

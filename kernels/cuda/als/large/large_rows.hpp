@@ -21,7 +21,7 @@ enum SumParts : unsigned { kImage = 1, kRight = 2, kSum = 4 };
 /// Where a row of the batch stands.
 struct RowState {
   float norm = 0.0F;          ///< CG: |residual|^2
-  float floor = 0.0F;         ///< CG: cg_floor
+  float floor = 0.0F;         ///< CG: cg_stop_threshold
   float residual_sum = 0.0F;  ///< q
   std::uint32_t is_active = 0;
 };

@@ -32,7 +32,7 @@ struct CgArguments {
 
 /// Returns the squared residual norm at or below which conjugate gradient stops. `right_norm` and `first_norm` are the
 /// squared norms of the right side and of the initial residual.
-__device__ inline float cg_floor(float right_norm, float first_norm, float tolerance) {
+__device__ inline float cg_stop_threshold(float right_norm, float first_norm, float tolerance) {
   const float negligible = static_cast<float>(kCgNegligible) * right_norm;
   const float enough = tolerance * tolerance * first_norm;
   return enough > negligible ? enough : negligible;

@@ -53,7 +53,7 @@ __device__ void solve_by_cg(const Apply& apply, const float* right, unsigned wid
   }
   right_norm = block_sum(right_norm, scratch);
   float norm = precondition(cg, residual, width, direction, scratch);
-  const float floor = cg_floor(right_norm, norm, cg.tolerance);
+  const float floor = cg_stop_threshold(right_norm, norm, cg.tolerance);
   for (std::uint32_t left = cg.steps(row); left > 0 && norm > floor; --left) {
     __syncthreads();  // all of the direction is written
     apply(direction, image);

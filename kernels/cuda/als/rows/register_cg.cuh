@@ -1,7 +1,7 @@
 // Conjugate gradient for one row with its vectors in registers. All sizes are known at compile time, so a product is
 // straight-line code.
 //
-// The row's system has one of two forms. `FormedSystem` keeps the Gram matrix in the registers in which it was summed.
+// The row's system has one of two forms. `GramSystem` keeps the Gram matrix in the registers in which it was summed.
 // `EntrySystem` has no Gram matrix, and passes over the interactions for each product. `light_entries` chooses between
 // them.
 #pragma once
@@ -14,31 +14,31 @@ namespace concerto::cuda {
 /// A vector of `Width` floats with zero padding, spread over a thread block of `kWarps` warps.
 template <unsigned Width, unsigned kWarps>
 struct RowVector {
-  static constexpr unsigned kOwn = (Width / 32 + kWarps - 1) / kWarps;
+  static constexpr unsigned kElementsPerThread = (Width / 32 + kWarps - 1) / kWarps;
 
   /// Calls visit(k, column) for each column of this thread.
   template <class Visit>
   __device__ __forceinline__ static void for_each(const Visit& visit) {
 #pragma unroll
-    for (unsigned k = 0; k < kOwn; ++k) {
+    for (unsigned k = 0; k < kElementsPerThread; ++k) {
       const unsigned column = k * 32 * kWarps + (kWarps == 1 ? threadIdx.x % 32 : threadIdx.x);
       if (column < Width) visit(k, column);
     }
   }
   template <class Value>
-  __device__ __forceinline__ static RowVector of(const Value& value_at) {
+  __device__ __forceinline__ static RowVector generate(const Value& value_at) {
     RowVector vector;
     for_each([&](unsigned k, unsigned column) { vector.at[k] = value_at(column); });
     return vector;
   }
   __device__ static RowVector read(const float* from, unsigned size) {
-    return of([&](unsigned column) { return column < size ? from[column] : 0.0F; });
+    return generate([&](unsigned column) { return column < size ? from[column] : 0.0F; });
   }
   /// Multiplies a vector in shared memory by a matrix in the layout of interleaved_place().
   __device__ static RowVector product(const float* matrix, const float* vector) {
     RowVector sums;
     const auto* fours = reinterpret_cast<const float4*>(matrix);
-#pragma unroll(kOwn > 2 || kWarps > 1 ? 2 : 4)
+#pragma unroll(kElementsPerThread > 2 || kWarps > 1 ? 2 : 4)
     for (unsigned j = 0; j < Width / 4; ++j, fours += Width) {
       const float4 v = reinterpret_cast<const float4*>(vector)[j];
       for_each([&](unsigned k, unsigned column) {
@@ -50,7 +50,7 @@ struct RowVector {
   }
 
   /// Copies the vector to shared memory, where the whole block can read it.
-  __device__ const float* publish(float* shared) const {
+  __device__ const float* copy_to_shared(float* shared) const {
     __syncthreads();
     for_each([&](unsigned k, unsigned column) { shared[column] = at[k]; });
     __syncthreads();
@@ -58,22 +58,22 @@ struct RowVector {
   }
   __device__ RowVector& add(float scale, const RowVector& other) {
 #pragma unroll
-    for (unsigned k = 0; k < kOwn; ++k) at[k] += scale * other.at[k];
+    for (unsigned k = 0; k < kElementsPerThread; ++k) at[k] += scale * other.at[k];
     return *this;
   }
   [[nodiscard]] __device__ float dot(const RowVector& other, float* scratch) const {
     float sum = 0.0F;
 #pragma unroll
-    for (unsigned k = 0; k < kOwn; ++k) sum += at[k] * other.at[k];
+    for (unsigned k = 0; k < kElementsPerThread; ++k) sum += at[k] * other.at[k];
     return kWarps == 1 ? warp_total(sum) : block_sum(sum, scratch);
   }
 
-  float at[kOwn] = {};
+  float at[kElementsPerThread] = {};
 };
 
 /// The initial residual and the sums that conjugate gradient starts from. The symbols are those of row_system.cuh.
 template <class Vector>
-struct FirstSums {
+struct InitialSums {
   Vector residual;
   Vector sum;                 ///< The sum of the fixed rows, s.
   float residual_sum = 0.0F;  ///< The sum of the right sides, q.
@@ -81,26 +81,26 @@ struct FirstSums {
 };
 
 template <unsigned Width, class Element>
-class FormedSystem {
+class GramSystem {
  public:
   using Shape = TileShape<Width, Element>;
   using Vector = RowVector<Width, Shape::kWarps>;
 
   /// Adds the dense term base * Y^T Y to `sums`. `store_vectors` must have filled `view`, whose matrix is used as
   /// scratch space.
-  __device__ FormedSystem(const SystemArguments& a, Accumulators<Shape>& sums, const RowSystemView& view)
+  __device__ GramSystem(const SystemArguments& a, Accumulators<Shape>& sums, const RowSystemView& view)
       : sums_(sums), view_(view), width_(a.width) {
     if (a.dense_part != nullptr) add_dense_part(a);  // Otherwise the ratings are explicit, and the scale is 1.
-    if constexpr (!kKnowsSquares) halve_diagonal();
+    if constexpr (!kHasStaticSquares) halve_diagonal();
   }
 
-  [[nodiscard]] __device__ FirstSums<Vector> start(const float* x) const {
+  [[nodiscard]] __device__ InitialSums<Vector> start(const float* x) const {
     Vector right = Vector::read(view_.right, width_);
     const float right_norm = right.dot(right, view_.scalars + 1);
     return {right.add(-1.0F, product(x)), Vector::read(view_.sum, width_), view_.scalars[0], right_norm};
   }
 
-  [[nodiscard]] __device__ static Vector times(const float* matrix, const float* p) {
+  [[nodiscard]] __device__ static Vector multiply_dense(const float* matrix, const float* p) {
     return Vector::product(matrix, p);
   }
 
@@ -112,23 +112,23 @@ class FormedSystem {
       float of_rows[4] = {};
       float2 of_columns[4] = {};
       for_each_pair(slot, square, [&](unsigned r, unsigned c, float first, float second) {
-        const float2 pair = *reinterpret_cast<const float2*>(p + square.column * 32 + 2 * t() + 8 * c);
+        const float2 pair = *reinterpret_cast<const float2*>(p + square.column * 32 + 2 * lane_in_group() + 8 * c);
         of_rows[r] = of_rows[r] + first * pair.x + second * pair.y;
         // A 16 x 16 block on the diagonal holds both triangles, so it is not applied transposed.
-        if (kKnowsSquares && square.row == square.column && r / 2 == c / 2) return;
-        const float value = (p + square.row * 32 + g())[8 * r];
+        if (kHasStaticSquares && square.row == square.column && r / 2 == c / 2) return;
+        const float value = (p + square.row * 32 + lane_group())[8 * r];
         of_columns[c] = {of_columns[c].x + first * value, of_columns[c].y + second * value};
       });
       float* const terms = view_.matrix + number * 32 * kTerms;
 #pragma unroll
       for (unsigned k = 0; k < 4; ++k) {
-        (terms + g() * kTerms + t())[8 * k * kTerms] = of_rows[k];
-        (terms + 2 * t() * kTerms + 4 + g())[8 * k * kTerms] = of_columns[k].x;
-        (terms + 2 * t() * kTerms + 4 + g())[(8 * k + 1) * kTerms] = of_columns[k].y;
+        (terms + lane_group() * kTerms + lane_in_group())[8 * k * kTerms] = of_rows[k];
+        (terms + 2 * lane_in_group() * kTerms + 4 + lane_group())[8 * k * kTerms] = of_columns[k].x;
+        (terms + 2 * lane_in_group() * kTerms + 4 + lane_group())[(8 * k + 1) * kTerms] = of_columns[k].y;
       }
     });
     __syncthreads();
-    return Vector::of([&](unsigned column) {
+    return Vector::generate([&](unsigned column) {
       const unsigned band = column / 32;
       float sum = 0.0F;
 #pragma unroll
@@ -149,12 +149,12 @@ class FormedSystem {
   static constexpr unsigned kTerms = 12;
   static_assert(Shape::kSquares * 32 * kTerms <= packed_floats(Width));
   /// True if it is known at compile time which squares lie on the diagonal, which is the case for a single warp.
-  static constexpr bool kKnowsSquares = Shape::kWarps == 1;
+  static constexpr bool kHasStaticSquares = Shape::kWarps == 1;
 
-  __device__ static unsigned g() {
+  __device__ static unsigned lane_group() {
     return threadIdx.x % 32 / 4;
   }
-  __device__ static unsigned t() {
+  __device__ static unsigned lane_in_group() {
     return threadIdx.x % 4;
   }
   __device__ static float total(const float4& four) {
@@ -175,7 +175,8 @@ class FormedSystem {
   __device__ __forceinline__ void for_each_pair(unsigned slot, Square square, const Visit& visit) const {
 #pragma unroll
     for (unsigned block = 0; block < 4; ++block) {
-      if (kKnowsSquares && block == 1 && square.row == square.column) continue;  // This block is above the diagonal.
+      if (kHasStaticSquares && block == 1 && square.row == square.column)
+        continue;  // This block is above the diagonal.
 #pragma unroll
       for (unsigned k = 0; k < 4; ++k) {
         float* const pair = sums_.squares[slot][block / 2][block % 2][k / 2] + k % 2 * 2;
@@ -186,7 +187,8 @@ class FormedSystem {
 
   __device__ void add_dense_part(const SystemArguments& a) const {
     for_each_square([&](unsigned slot, unsigned, Square square) {
-      const float* dense = a.dense_part + interleaved_place(Width, square.row * 32 + g(), square.column * 32 + 2 * t());
+      const float* dense = a.dense_part + interleaved_place(Width, square.row * 32 + lane_group(),
+                                                            square.column * 32 + 2 * lane_in_group());
       for_each_pair(slot, square, [&](unsigned r, unsigned c, float& first, float& second) {
         const float2 pair = *reinterpret_cast<const float2*>(dense + interleaved_place(Width, 8 * r, 8 * c));
         first = a.scale * first + pair.x;
@@ -223,8 +225,8 @@ class EntrySystem {
   __device__ EntrySystem(const SystemArguments& a, const WorkItem& item, float* shared)
       : a_(a), entries_(a, item, shared) {}
 
-  [[nodiscard]] __device__ FirstSums<Vector> start(const float* x) const {
-    FirstSums<Vector> first;
+  [[nodiscard]] __device__ InitialSums<Vector> start(const float* x) const {
+    InitialSums<Vector> first;
     if (a_.bias_divisors != nullptr) {
       first.residual_sum = entries_.template run<Pass::kPlainSum>(x);
       first.sum = totals();
@@ -238,18 +240,18 @@ class EntrySystem {
     return totals().add(1.0F, dense(p));
   }
   /// Multiplies `p` by the dense term or the preconditioner. In the eigenbasis, `matrix` is only the diagonal.
-  [[nodiscard]] __device__ Vector times(const float* matrix, const float* p) const {
+  [[nodiscard]] __device__ Vector multiply_dense(const float* matrix, const float* p) const {
     if (std::is_same_v<Element, float> && a_.is_turned)
-      return Vector::of([&](unsigned column) { return matrix[column] * p[column]; });
+      return Vector::generate([&](unsigned column) { return matrix[column] * p[column]; });
     return Vector::product(matrix, p);
   }
 
  private:
   [[nodiscard]] __device__ Vector totals() const {
-    return Vector::of([this](unsigned column) { return entries_.total(column); });
+    return Vector::generate([this](unsigned column) { return entries_.total(column); });
   }
   [[nodiscard]] __device__ Vector dense(const float* p) const {
-    return a_.dense_part != nullptr ? times(a_.dense_part, p) : Vector();
+    return a_.dense_part != nullptr ? multiply_dense(a_.dense_part, p) : Vector();
   }
 
   const SystemArguments& a_;
@@ -266,7 +268,7 @@ __device__ __forceinline__ void solve_in_registers(const SystemArguments& a, Row
   const float penalty = a.penalties[row];
   const float inverse = has_biases ? 1.0F / a.bias_divisors[row] : 0.0F;
   Vector x = Vector::read(a.target + row * a.target_stride, a.width);
-  FirstSums<Vector> first = system.start(x.publish(shared));
+  InitialSums<Vector> first = system.start(x.copy_to_shared(shared));
   Vector& residual = first.residual.add(-penalty, x);
   if (a.prior.factors != nullptr) {
     residual.add(penalty, Vector::read(a.prior.factors + row * a.target_stride, a.width));
@@ -279,13 +281,14 @@ __device__ __forceinline__ void solve_in_registers(const SystemArguments& a, Row
   const std::uint32_t steps = a.cg.steps(row);
 #pragma unroll 1
   for (std::uint32_t step = 0; step < steps; ++step) {
-    Vector z = a.preconditioner != nullptr ? system.times(a.preconditioner, residual.publish(shared)) : residual;
+    Vector z = a.preconditioner != nullptr ? system.multiply_dense(a.preconditioner, residual.copy_to_shared(shared))
+                                           : residual;
     const float next = residual.dot(z, scratch);
-    if (step == 0) floor = cg_floor(fmaxf(first.right_norm, next), next, a.cg.tolerance);
+    if (step == 0) floor = cg_stop_threshold(fmaxf(first.right_norm, next), next, a.cg.tolerance);
     if (!(next > floor)) break;
     direction = z.add(step == 0 ? 0.0F : next / norm, direction);
     norm = next;
-    Vector image = system.product(direction.publish(shared)).add(penalty, direction);
+    Vector image = system.product(direction.copy_to_shared(shared)).add(penalty, direction);
     if (has_biases) image.add(-first.sum.dot(direction, scratch) * inverse, first.sum);
     const float curvature = direction.dot(image, scratch);
     if (!(curvature > 0.0F)) break;
@@ -293,7 +296,7 @@ __device__ __forceinline__ void solve_in_registers(const SystemArguments& a, Row
     residual.add(-norm / curvature, image);
   }
   const float sum_product = has_biases ? first.sum.dot(x, scratch) : 0.0F;
-  write_row(a, row, x.publish(shared), first.residual_sum, sum_product);
+  write_row(a, row, x.copy_to_shared(shared), first.residual_sum, sum_product);
 }
 
 }  // namespace concerto::cuda

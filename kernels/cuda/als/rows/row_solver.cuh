@@ -103,7 +103,7 @@ __global__ void __launch_bounds__((TileShape<Width, Element>::kThreads), (TileSh
     Gatherer<Width, Element, kWeights>(a, item.begin, item.length, dynamic_shared(), Layout::facts()).run(sums);
     store_vectors<Width, Element>(sums, a, system);
     if (partials == nullptr && !a.by_cholesky) {
-      return solve_in_registers(a, item.row, FormedSystem<Width, Element>(a, sums, system), system.first,
+      return solve_in_registers(a, item.row, GramSystem<Width, Element>(a, sums, system), system.first,
                                 system.scalars + 1);
     }
     store_matrix<Width, Element>(sums, a, system);

@@ -17,13 +17,13 @@ struct RowWindows {
   RowIndex window_rows = 1;  ///< The size of every window except the last.
 
   /// Returns the window that contains `row`.
-  [[nodiscard]] constexpr RowRange of(RowIndex row) const noexcept {
+  [[nodiscard]] constexpr RowRange window_of(RowIndex row) const noexcept {
     const RowIndex begin = row - row % window_rows;
     return {begin, begin + std::min(window_rows, table_rows - begin)};
   }
   /// Returns the union of the windows that overlap `rows`, which must not be empty.
-  [[nodiscard]] constexpr RowRange around(RowRange rows) const noexcept {
-    return {of(rows.begin).begin, of(rows.end - 1).end};
+  [[nodiscard]] constexpr RowRange covering(RowRange rows) const noexcept {
+    return {window_of(rows.begin).begin, window_of(rows.end - 1).end};
   }
 };
 

@@ -6,25 +6,25 @@
 
 namespace concerto::cuda {
 
-RowIndex turned_batch_rows(RowIndex rows, std::size_t stride) noexcept {
+RowIndex rotated_batch_rows(RowIndex rows, std::size_t stride) noexcept {
   constexpr std::size_t kMostBytes = std::size_t{16} << 20U;
   constexpr RowIndex kFewestRows = 1024;
   const auto most = static_cast<RowIndex>(kMostBytes / (stride * sizeof(float)));
   return std::clamp(std::bit_floor(rows / 128), kFewestRows, most);
 }
 
-std::uint64_t turning_bytes(const SweepShape& sweep) noexcept {
+std::uint64_t rotation_bytes(const SweepShape& sweep) noexcept {
   const std::size_t row_bytes = sweep.stride * sizeof(float);
-  const std::size_t batch_bytes = turned_batch_rows(sweep.moved.all_rows, sweep.stride) * row_bytes;
+  const std::size_t batch_bytes = rotated_batch_rows(sweep.short_rows.all_rows, sweep.stride) * row_bytes;
   // The solver uses three batch buffers. A fourth covers the basis and the per-row terms, and a fifth holds fixed rows
   // converted to fp32.
   return MemoryPool::rounded(sweep.fixed_rows * row_bytes) + MemoryPool::rounded(4 * batch_bytes) +
-         MemoryPool::rounded(turned_batch_rows(sweep.fixed_rows, sweep.stride) * row_bytes);
+         MemoryPool::rounded(rotated_batch_rows(sweep.fixed_rows, sweep.stride) * row_bytes);
 }
 
 /// The rates in this cost model are per cycle of one multiprocessor. They come from data sheets, and have not been
 /// measured on a GPU.
-bool pays_to_turn(const DeviceFacts& facts, const SweepShape& sweep) noexcept {
+bool is_rotation_faster(const DeviceFacts& facts, const SweepShape& sweep) noexcept {
   constexpr double kCyclesPerSecond = 1.5e9;
   constexpr double kSecondLevelBytes = 24.0;
   constexpr double kMemoryBytes = 5.0;
@@ -35,7 +35,7 @@ bool pays_to_turn(const DeviceFacts& facts, const SweepShape& sweep) noexcept {
   const auto width = static_cast<double>(sweep.stride);
   const double row_bytes = width * sizeof(float);
   const double matrix_bytes = width * row_bytes;
-  const double batch_rows = turned_batch_rows(sweep.moved.all_rows, sweep.stride);
+  const double batch_rows = rotated_batch_rows(sweep.short_rows.all_rows, sweep.stride);
   const double multiply_adds = 0.75 * (facts.major * 10 + facts.minor > 80 ? 128 : 64);
   const double rotation = width * width / multiply_adds;
   const bool are_matrices_near = 2 * matrix_bytes <= static_cast<double>(facts.shared_bytes_per_block);
@@ -46,13 +46,13 @@ bool pays_to_turn(const DeviceFacts& facts, const SweepShape& sweep) noexcept {
   const double saved = std::min(sweep.products, SweepShape().products) * matrix_bytes / matrix_rate;
   // Each row is read from or written to a batch buffer eight times. With bf16, the fixed rows that it reads also double
   // in size, because the rotated copy is in fp32.
-  const double more_rows = 8 + (facts.major < 8 ? 0 : sweep.moved.mean_length / 2);
+  const double more_rows = 8 + (facts.major < 8 ? 0 : sweep.short_rows.mean_length / 2);
   const double spent = 2 * rotation + more_rows * row_bytes / batch_rate;
   const double cycles_per_second = kCyclesPerSecond * facts.multiprocessors;
   const double gain_of_row = (saved - spent) / cycles_per_second - kBatchSeconds / batch_rows;
   const double preparation = kWaitSeconds + 9 * width * width * width / kHostFlopsPerSecond +
                              sweep.fixed_rows * (rotation + 2 * row_bytes / kMemoryBytes) / cycles_per_second;
-  return sweep.moved.all_rows * sweep.moved.share * gain_of_row > kWorkers * preparation;
+  return sweep.short_rows.all_rows * sweep.short_rows.share * gain_of_row > kWorkers * preparation;
 }
 
 }  // namespace concerto::cuda

@@ -22,7 +22,7 @@ __global__ void widen_values(const std::uint16_t* from, unsigned count, float* t
 }
 
 /// A batch of rows to solve. `items`, `penalties` and `counts` are indexed by position in the batch.
-struct TurnedBatch {
+struct RotatedBatch {
   const WorkItem* listed = nullptr;  ///< The batch's work items, with row indices that refer to the factor matrix.
   unsigned count = 0;
   unsigned stride = 0;
@@ -33,7 +33,8 @@ struct TurnedBatch {
 };
 
 /// Fills a batch from a factor matrix. Each thread copies four values, as in `store_batch`.
-__global__ void gather_batch(const TurnedBatch batch, const float* table, const float* penalties, const float* counts) {
+__global__ void gather_batch(const RotatedBatch batch, const float* table, const float* penalties,
+                             const float* counts) {
   const unsigned at = 4 * (blockIdx.x * blockDim.x + threadIdx.x);
   const unsigned k = at / batch.stride;
   if (k >= batch.count) return;
@@ -47,7 +48,7 @@ __global__ void gather_batch(const TurnedBatch batch, const float* table, const 
   batch.counts[k] = counts[row];
 }
 
-__global__ void store_batch(const TurnedBatch batch, float* master, std::uint16_t* shadow) {
+__global__ void store_batch(const RotatedBatch batch, float* master, std::uint16_t* shadow) {
   const unsigned at = 4 * (blockIdx.x * blockDim.x + threadIdx.x);
   if (at >= batch.count * batch.stride) return;
   const std::uint64_t to = std::uint64_t{batch.listed[at / batch.stride].row} * batch.stride + at % batch.stride;
@@ -70,7 +71,7 @@ void CudaBackend::turn_fixed_side(const SolveStep& step) {
   std::vector<float> matrix(stride * stride);
   gram_downloads_.begin(stream_, matrix.data(), gram.values.data(), gram.values.bytes());
   gram_downloads_.finish();
-  const auto [values, vectors] = cpu::eigenbasis_of(matrix.data(), gram.rank, stride);
+  const auto [values, vectors] = cpu::compute_eigenbasis(matrix.data(), gram.rank, stride);
   const double weight = step.variant.weight(std::reduce(values.begin(), values.end()));
   std::vector<float> diagonals(std::size_t{2} * kMostSystemWidth);
   for (std::size_t k = 0; k < stride; ++k) {
@@ -85,8 +86,8 @@ void CudaBackend::turn_fixed_side(const SolveStep& step) {
   upload(vectors, turned.basis.data());
 
   const auto& fixed = buffer_as<TableBuffer>(step.fixed);
-  const RowWindows windows{fixed.shape.rows, turned_batch_rows(fixed.shape.rows, stride)};
-  const std::size_t window_floats = std::max(windows.of(0).size() * stride, matrix.size());
+  const RowWindows windows{fixed.shape.rows, rotated_batch_rows(fixed.shape.rows, stride)};
+  const std::size_t window_floats = std::max(windows.window_of(0).size() * stride, matrix.size());
   float* const scratch = batches_.at_least(pool_, window_floats, "rows in the eigenbasis");
   if (step.variant.is_preconditioned()) {  // The longer rows need M^-1 in the model's basis.
     gram.inverse = DeviceArray<float>(pool_, matrix.size(), "the preconditioner");
@@ -98,7 +99,7 @@ void CudaBackend::turn_fixed_side(const SolveStep& step) {
   // The rotated rows stay in fp32, because rounding them again would make them inconsistent with the Gram matrix.
   turned.rows = DeviceArray<float>(pool_, fixed.master.size(), "rows in the eigenbasis");
   for (RowRange rows; rows.end < fixed.shape.rows;) {
-    rows = windows.of(rows.end);
+    rows = windows.window_of(rows.end);
     const std::size_t first = rows.begin * stride;
     const float* from = fixed.master.data() + first;
     if (!fixed.shadow.empty()) {
@@ -121,7 +122,7 @@ void CudaBackend::solve_turned_rows(const SystemArguments& all, const TurnedSide
   float* const scratch = batches_.at_least(pool_, (all.prior.factors != nullptr ? 3 : 2) * floats, kWhat);
   DeviceArray<WorkItem> items(pool_, batch_rows, kWhat);
   DeviceArray<float> terms(pool_, std::size_t{2} * batch_rows, kWhat);
-  TurnedBatch batch{nullptr, 0, stride, scratch, items.data(), terms.data(), terms.data() + batch_rows};
+  RotatedBatch batch{nullptr, 0, stride, scratch, items.data(), terms.data(), terms.data() + batch_rows};
 
   SystemArguments a = all;
   a.is_turned = true;

@@ -14,7 +14,7 @@ namespace concerto::cuda {
 
 /// The dimensions of a sweep, counted over all workers.
 struct SweepShape {
-  ShortRows moved;
+  ShortRows short_rows;
   RowIndex fixed_rows = 0;
   std::size_t stride = 0;
   std::uint32_t products = 5;  ///< The number of times that a row is multiplied by Y^T Y or by the preconditioner.
@@ -22,14 +22,14 @@ struct SweepShape {
 
 /// Returns true if the sweep is predicted to be faster in the eigenbasis. The choice affects the last bits of the
 /// results, so all workers must decide alike. It therefore uses only shapes, not the values of the factors.
-[[nodiscard]] bool pays_to_turn(const DeviceFacts& facts, const SweepShape& sweep) noexcept;
+[[nodiscard]] bool is_rotation_faster(const DeviceFacts& facts, const SweepShape& sweep) noexcept;
 
 /// Returns the batch size for a factor matrix with `rows` rows. A batch is multiplied as a whole even if it is not
 /// full, so that all workers get the same kernel from cuBLAS. It is therefore a small fraction of the matrix, and at
 /// most 16 MiB.
-[[nodiscard]] RowIndex turned_batch_rows(RowIndex rows, std::size_t stride) noexcept;
+[[nodiscard]] RowIndex rotated_batch_rows(RowIndex rows, std::size_t stride) noexcept;
 
 /// Returns an upper bound on the extra device memory in bytes that the sweep needs in the eigenbasis.
-[[nodiscard]] std::uint64_t turning_bytes(const SweepShape& sweep) noexcept;
+[[nodiscard]] std::uint64_t rotation_bytes(const SweepShape& sweep) noexcept;
 
 }  // namespace concerto::cuda

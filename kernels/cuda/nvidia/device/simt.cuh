@@ -113,7 +113,7 @@ __device__ __forceinline__ void copy_async(void* shared, const void* global, uns
                  : "memory");
   }
 #else
-  copy_now<Bytes>(shared, global, from_bytes);
+  copy_synchronously<Bytes>(shared, global, from_bytes);
 #endif
 }
 __device__ __forceinline__ void copy_async_commit() {

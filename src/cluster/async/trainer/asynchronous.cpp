@@ -166,7 +166,7 @@ bool AsynchronousTrainer::Impl::install(BlockId block, std::span<const std::byte
   if (!is_exact && payload.size() != plan_.blocks[block].bytes) return false;
   blocks_[block].change = {};
   if (!is_exact && plan_.precision == Precision::kInt8Changes) {
-    states_of(block).decode_into(block, payload, std::bind_front(&RowChanges::apply, &changes_));
+    states_of(block).decode_into(block, payload, std::bind_front(&RowDeltaCodec::apply, &changes_));
   } else {
     blocks_[block].is_rounded = !is_exact;
     states_of(block).write_packed(block, payload, false);

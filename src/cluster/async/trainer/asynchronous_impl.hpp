@@ -171,7 +171,7 @@ class AsynchronousTrainer::Impl {
   TrainOptions options_;
   const BlockPlan& plan_;
   QuantizedRows quantized_;
-  RowChanges changes_{options_.rank, options_.objective, options_.nonnegative};
+  RowDeltaCodec changes_{options_.rank, options_.objective, options_.nonnegative};
   std::array<TableSide, 2> sides_;
   std::vector<Block> blocks_;
   Payload payload_;

@@ -166,13 +166,13 @@ void AsynchronousTrainer::Impl::solve(const BlockStep& step) {
   if (are_priors_stale(step)) fit_priors(step);
   const bool is_first_update = epochs_before_ == 0 && held_clocks_.front() == 0;
   if (step.table == Side::kUsers && is_first_update && starts_positive()) {
-    for (const RowRange rows : plan_.rows_of(step.blocks, step.table)) target.store().forget(rows);
+    for (const RowRange rows : plan_.rows_of(step.blocks, step.table)) target.store().reset_to_near_zero(rows);
   }
   MovedSide moved{&target.store().buffer(), ratings_of(step.table), mine.entries.view()};
   moved.is_whole_sweep = is_strong_ || step.has_deadline;
   if (moved.is_whole_sweep && !is_first_update)
     moved.momentum = make_row_solver(options_)->scheduled_momentum(epoch_of(step), step.table);
-  mine.priors->give_to(moved, plan_.rows_of(step.blocks, step.table));
+  mine.priors->attach_to(moved, plan_.rows_of(step.blocks, step.table));
   RowSweep& sweep = sweep_of(step);
   const auto is_rounded = [this](BlockId b) { return is_to_be_rounded(b, is_strong_); };
   if (device_of(backend_) != nullptr && std::ranges::all_of(step.blocks, is_rounded))

@@ -84,7 +84,7 @@ std::vector<RowRange> cut_for_deadlines(const RowLengths& lengths, const WorkMod
   const RowIndex shares = std::clamp<RowIndex>(workers, 4, kBlocksPerTable / kBlocksOfWorker);
   const EntryIndex count =
       shares * std::clamp<EntryIndex>(lengths.entries() / shares / kFewestEntries, 2, kBlocksOfWorker);
-  if (lengths.rows / count > kLongBlock) return cut_table(lengths, work).blocks;
+  if (lengths.rows / count > kLongBlock) return split_into_blocks(lengths, work).blocks;
   const double total = predicted_work(work, lengths.entries(), lengths.rows);
   std::vector<RowRange> blocks;
   for (RowIndex begin = 0, end = 1; end <= lengths.rows; ++end) {
@@ -98,7 +98,7 @@ std::vector<RowRange> cut_for_deadlines(const RowLengths& lengths, const WorkMod
 std::vector<CutBlock> cut_with_hot_rows(const RowLengths& lengths, const WorkModel& work, double hot_share, Rank ranks,
                                         bool has_deadlines) {
   const std::vector<RowRange> homes =
-      has_deadlines ? cut_for_deadlines(lengths, work, ranks) : cut_table(lengths, work).blocks;
+      has_deadlines ? cut_for_deadlines(lengths, work, ranks) : split_into_blocks(lengths, work).blocks;
   std::vector<CutBlock> blocks;
   if (hot_share <= 0.0) {
     for (const RowRange home : homes) blocks.push_back({home, {home}});
@@ -145,9 +145,10 @@ BlockPlan plan_blocks(const RowLengths& by_user, const RowLengths& by_item, cons
   CONCERTO_CHECK(precision == Precision::kFp32 || !is_adding, "what is added up is not rounded");
   const WorkModel work = make_row_solver(options)->work();
   const std::size_t exact_bytes = state_row_floats(options) * sizeof(float);
-  const std::size_t rounded_bytes = precision == Precision::kInt8Changes
-                                        ? RowChanges(options.rank, options.objective, options.nonnegative).row_bytes()
-                                        : QuantizedRows(options.rank, options.objective.biases).row_bytes();
+  const std::size_t rounded_bytes =
+      precision == Precision::kInt8Changes
+          ? RowDeltaCodec(options.rank, options.objective, options.nonnegative).row_bytes()
+          : QuantizedRows(options.rank, options.objective.biases).row_bytes();
   BlockPlan plan;
   // Receivers infer the precision from a payload's length. With one factor, the lengths would be equal, and rounding
   // would save nothing.

@@ -221,7 +221,7 @@ void copy_async(void* shared, const void* global, unsigned from_bytes = Bytes) {
   }
   simt::require_aligned(shared, Bytes, "the target of a copy");
   if (from_bytes > 0) simt::require_aligned(global, Bytes, "the source of a copy");
-  copy_now<Bytes>(shared, global, from_bytes);
+  copy_synchronously<Bytes>(shared, global, from_bytes);
 }
 inline void copy_async_commit() {
   simt::copy_async_commit();

@@ -22,7 +22,7 @@ void expect_the_reference_in_any_company(const SweepCase& sweep, RowIndex calls)
 
 TEST(AlsCg, ManyShortRowsInATurnedBasisEqualTheReference) {
   constexpr RowIndex kRows = 18'000, kColumns = 4'500;
-  ASSERT_TRUE(cpu::is_worth_turning_for_cg(kRows, kColumns, 32, 3, false));
+  ASSERT_TRUE(cpu::should_rotate_for_cg(kRows, kColumns, 32, 3, false));
   for (const NamedObjective& named : main_objectives()) {
     SCOPED_TRACE(named.name);
     const auto length = [](RowIndex row) { return row == 77 ? kColumns : row % 100 == 0 ? row % 130 : row % 13; };

@@ -21,14 +21,14 @@ TEST(BestList, AgreesWithSortingForAllLengthsAndTies) {
     for (const int spread : {0, 2, 40, 100'000}) {
       for (const RowIndex count : {k / 2, k, 2 * k, RowIndex{300}}) {
         list.clear();
-        std::vector<Scored> all;
+        std::vector<ScoredCandidate> all;
         for (RowIndex row = 0; row < count; ++row) {
           all.push_back({static_cast<float>(std::uniform_int_distribution(-spread, spread)(random)), row});
           if (all.back().score > list.threshold()) list.offer(all.back().score, row);
         }
-        std::ranges::sort(all, Better{order});
+        std::ranges::sort(all, CandidateOrder{order});
         all.resize(std::min(count, k));
-        ASSERT_TRUE(std::ranges::equal(list.finish(), all, {}, &Scored::row, &Scored::row))
+        ASSERT_TRUE(std::ranges::equal(list.finish(), all, {}, &ScoredCandidate::row, &ScoredCandidate::row))
             << "k " << k << ", spread " << spread << ", " << count << " offers";
       }
     }

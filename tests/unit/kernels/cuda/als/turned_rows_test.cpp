@@ -23,13 +23,15 @@ TEST(TurnedRows, PayOnlyForManyShortRows) {
                                        cuda::DeviceFacts{"H100", 9, 0, 132, 51200 * kKiB, 227 * kKiB}}) {
     SCOPED_TRACE(gpu.name);
     for (const std::size_t stride : {64, 128, 256}) {
-      EXPECT_TRUE(cuda::pays_to_turn(gpu, {{11'000'000, 0.99, 9.0}, 100'000, stride}));
-      EXPECT_FALSE(cuda::pays_to_turn(gpu, {{10'000, 0.99, 9.0}, 1000, stride})) << "the decomposition costs more";
-      EXPECT_FALSE(cuda::pays_to_turn(gpu, {{11'000'000, 0.001, 9.0}, 100'000, stride})) << "most rows are empty";
-      EXPECT_FALSE(cuda::pays_to_turn(gpu, {{1'000'000, 0.99, 9.0}, 100'000'000, stride})) << "too many fixed rows";
-      EXPECT_FALSE(cuda::pays_to_turn(gpu, {{}, 1000, stride}));
+      EXPECT_TRUE(cuda::is_rotation_faster(gpu, {{11'000'000, 0.99, 9.0}, 100'000, stride}));
+      EXPECT_FALSE(cuda::is_rotation_faster(gpu, {{10'000, 0.99, 9.0}, 1000, stride}))
+          << "the decomposition costs more";
+      EXPECT_FALSE(cuda::is_rotation_faster(gpu, {{11'000'000, 0.001, 9.0}, 100'000, stride})) << "most rows are empty";
+      EXPECT_FALSE(cuda::is_rotation_faster(gpu, {{1'000'000, 0.99, 9.0}, 100'000'000, stride}))
+          << "too many fixed rows";
+      EXPECT_FALSE(cuda::is_rotation_faster(gpu, {{}, 1000, stride}));
     }
-    EXPECT_FALSE(cuda::pays_to_turn(gpu, {{480'189, 0.39, 28.0}, 17'770, 64})) << "the users of Netflix";
+    EXPECT_FALSE(cuda::is_rotation_faster(gpu, {{480'189, 0.39, 28.0}, 17'770, 64})) << "the users of Netflix";
   }
 }
 
@@ -76,7 +78,7 @@ class TurnedBatches : public testing::Test {
 };
 
 TEST_F(TurnedBatches, GiveTheRowsOfTheModelsBasisHoweverTheyAreDivided) {
-  ASSERT_EQ(cuda::turned_batch_rows(0, 64), 1024U);
+  ASSERT_EQ(cuda::rotated_batch_rows(0, 64), 1024U);
   const FactorTable whole = solve({kRows}, true);
   EXPECT_LT(largest_row_error(whole, solve({kRows}, false)), 1e-4);
   EXPECT_EQ(largest_row_error(whole, solve({{700, kRows.end}, {kRows.begin, 700}}, true)), 0.0);
