@@ -38,7 +38,7 @@ Output<bool, 1>::Array held_out_of(const Ratings& ratings, double share, const s
 void bind_entries(nb::module_& module) {
   nb::class_<IdArray>(module, "Ids")
       .def("__init__", [](IdArray* self, const data::Cells& cells, std::size_t rows, const std::string& name) {
-        GivenIds ids(true);
+        ImportedIds ids(true);
         for (std::size_t row = 0; row < rows; ++row) ids.add(cells, row, name);
         new (self) IdArray(ids.array());
       });

@@ -110,10 +110,11 @@ class Checker {
   void support() const {
     const SolverInfo& solver = solver_of(config_);
     for (const SettingSupport& row : kSupportTable) {
-      if (row.of(solver.kind) != Support::kNo || !row.value.empty() || !given(row.key) || !is_in_use(row, config_))
+      if (row.for_solver(solver.kind) != Support::kNo || !row.value.empty() || !given(row.key) ||
+          !is_in_use(row, config_))
         continue;
       const std::string_view loss = std::ranges::find(kSolverTable, Support::kYes, [&row](const SolverInfo& one) {
-                                      return row.of(one.kind);
+                                      return row.for_solver(one.kind);
                                     })->loss;
       if (loss != solver.loss && config_.model.loss == "auto") continue;
       if (loss != solver.loss && loss == kLossTable.front().name) {

@@ -14,7 +14,7 @@ std::vector<std::string_view> keys_foreign_to(std::string_view loss) {
   std::vector<std::string_view> keys;
   for (const SettingSupport& row : kSupportTable) {
     const auto accepts = [&](const SolverInfo& solver) {
-      return solver.loss == loss && row.of(solver.kind) != Support::kNo;
+      return solver.loss == loss && row.for_solver(solver.kind) != Support::kNo;
     };
     if (loss != "auto" && row.value.empty() && std::ranges::none_of(kSolverTable, accepts)) keys.push_back(row.key);
   }
@@ -31,7 +31,7 @@ std::string solvers_that_support(const SettingSupport& row) {
   std::string text;
   std::string_view last_key;
   for (const SolverInfo& solver : kSolverTable) {
-    if (row.of(solver.kind) != Support::kYes) continue;
+    if (row.for_solver(solver.kind) != Support::kYes) continue;
     if (!text.empty()) text += " or ";
     if (std::exchange(last_key, solver.key) != solver.key) text += fmt::format("{} = ", solver.key);
     text += fmt::format(R"("{}")", solver.name);

@@ -21,12 +21,12 @@ namespace concerto {
 namespace {
 
 /// Validates and copies the user or item factors that the caller supplied.
-class GivenSide {
+class SuppliedFactors {
  public:
-  GivenSide(const GivenFactors& given, Side side) : given_(given), side_(side) {
-    if (given.rank == 0 || given.factors.empty()) refuse("factors", "there are no factors");
+  SuppliedFactors(const GivenFactors& given, Side side) : given_(given), side_(side) {
+    if (given.rank == 0 || given.factors.empty()) reject("factors", "there are no factors");
     if (given.factors.size() % given.rank != 0 || rows() > kMaxRows) {
-      refuse("factors", fmt::format("{} numbers are not a matrix with {} columns and at most {} rows",
+      reject("factors", fmt::format("{} numbers are not a matrix with {} columns and at most {} rows",
                                     given.factors.size(), given.rank, kMaxRows));
     }
     require_length("ids", given.ids.values.size());
@@ -38,13 +38,13 @@ class GivenSide {
   void require_nonnegative() const {
     const auto negative = std::ranges::find_if(given_.factors, [](float value) { return value < 0.0F; });
     if (negative == given_.factors.end()) return;
-    refuse("factors", fmt::format("row {} has the negative value {:g}, but model.nonnegative is set",
+    reject("factors", fmt::format("row {} has the negative value {:g}, but model.nonnegative is set",
                                   (negative - given_.factors.begin()) / given_.rank, *negative));
   }
 
   /// Checks that the rows have unit directions if the loss requires that. Cold rows may have other lengths, so this
   /// only detects factors of a different loss.
-  void require_form_of(const LossInfo& loss) const {
+  void require_unit_directions(const LossInfo& loss) const {
     std::size_t used = 0;
     std::size_t units = 0;
     for (std::size_t row = 0; loss.reserved_factors > 0 && row < rows(); ++row) {
@@ -55,7 +55,7 @@ class GivenSide {
       units += std::fabs(square - 1.0) < 2e-3 ? 1 : 0;
     }
     if (10 * units < used)
-      refuse(
+      reject(
           "factors",
           fmt::format(
               "the rows lack the unit length that the {} loss gives them; import other factors with the squared loss",
@@ -81,20 +81,20 @@ class GivenSide {
   /// Returns the random stream for the row order. Training uses the same streams, so the same ids get the same rows.
   [[nodiscard]] std::uint64_t stream() const { return side_ == Side::kUsers ? 0 : 1; }
 
-  [[noreturn]] void refuse(const char* array, std::string problem) const {
+  [[noreturn]] void reject(const char* array, std::string problem) const {
     throw Error(ErrorCode::kBadInput, std::move(problem),
                 fmt::format("{}_{}", side_ == Side::kUsers ? "user" : "item", array));
   }
 
   void require_length(const char* array, std::size_t length) const {
     if (length == 0 || length == rows()) return;
-    refuse(array, fmt::format("there are {} {} for {} rows of factors", length, array, rows()));
+    reject(array, fmt::format("there are {} {} for {} rows of factors", length, array, rows()));
   }
 
   void require_finite(const char* array, std::span<const float> values, std::uint32_t width) const {
     const auto bad = std::ranges::find_if(values, [](float value) { return !std::isfinite(value); });
     if (bad == values.end()) return;
-    refuse(array, fmt::format("row {} has a value that is NaN or infinite", (bad - values.begin()) / width));
+    reject(array, fmt::format("row {} has a value that is NaN or infinite", (bad - values.begin()) / width));
   }
 
   template <class IdOf>
@@ -102,7 +102,7 @@ class GivenSide {
     std::ranges::stable_sort(order, {}, id_of);
     const auto twice = std::ranges::adjacent_find(order, {}, id_of);
     if (twice == order.end()) return;
-    refuse("ids", fmt::format(R"(rows {} and {} have the same id "{}")", twice[0], twice[1], id_of(*twice)));
+    reject("ids", fmt::format(R"(rows {} and {} have the same id "{}")", twice[0], twice[1], id_of(*twice)));
   }
 
   [[nodiscard]] IdMap sort_numbers(std::vector<RowIndex>& order) const {
@@ -119,11 +119,11 @@ class GivenSide {
   [[nodiscard]] IdMap sort_names(std::vector<RowIndex>& order) const {
     const IdArray& ids = given_.ids;
     if (ids.values.empty() || std::ranges::max(ids.values) >= ids.names.size()) {
-      refuse("ids", "each row needs the index of its name");
+      reject("ids", "each row needs the index of its name");
     }
     const auto name_of = [&ids](RowIndex row) -> std::string_view { return ids.names[ids.values[row]]; };
     sort_distinct(order, name_of);
-    if (name_of(order.front()).empty()) refuse("ids", fmt::format("the id of row {} is empty", order.front()));
+    if (name_of(order.front()).empty()) reject("ids", fmt::format("the id of row {} is empty", order.front()));
     return IdMap::labels(
         rows(), [&](std::size_t place) { return name_of(order[place]); }, kRowOrderSeed, stream());
   }
@@ -169,16 +169,16 @@ Config config_of_factors(const Config& given, std::uint32_t rank, bool has_biase
 
 Recommender Recommender::from_factors(const GivenFactors& users, const GivenFactors& items, const Config& config,
                                       double mean) {
-  const GivenSide given_users(users, Side::kUsers);
-  const GivenSide given_items(items, Side::kItems);
+  const SuppliedFactors given_users(users, Side::kUsers);
+  const SuppliedFactors given_items(items, Side::kItems);
   if (users.rank != items.rank) {
     throw Error(ErrorCode::kBadInput,
                 fmt::format("the items have {} factors, but the users have {}", items.rank, users.rank),
                 "item_factors");
   }
   const Config settled = config_of_factors(config, users.rank, !users.biases.empty() || !items.biases.empty(), mean);
-  given_users.require_form_of(loss_named(settled.model.loss));
-  given_items.require_form_of(loss_named(settled.model.loss));
+  given_users.require_unit_directions(loss_named(settled.model.loss));
+  given_items.require_unit_directions(loss_named(settled.model.loss));
   if (settled.model.nonnegative) {
     given_users.require_nonnegative();
     given_items.require_nonnegative();

@@ -11,13 +11,13 @@
 
 namespace concerto {
 
-void GivenIds::add(std::string_view text) {
+void ImportedIds::add(std::string_view text) {
   std::int64_t number = 0;
   std::from_chars(text.data(), text.data() + text.size(), number);
   !keeps_type_&& std::to_string(number) == text ? add_number(number) : add_name(std::string(text));
 }
 
-void GivenIds::add(const data::Cells& cells, std::size_t row, const std::string& where) {
+void ImportedIds::add(const data::Cells& cells, std::size_t row, const std::string& where) {
   if (keeps_type_ || cells.holds_numbers()) ids_.type = cells.holds_numbers() ? IdType::kInteger : IdType::kString;
   if (std::int64_t number = 0; cells.read_integer(row, number)) return add_number(number);
   const std::string text = cells.is_text() ? std::string(cells.text(row)) : cells.written(row);
@@ -32,12 +32,12 @@ void GivenIds::add(const data::Cells& cells, std::size_t row, const std::string&
   add(text);
 }
 
-void GivenIds::add_number(std::int64_t number) {
+void ImportedIds::add_number(std::int64_t number) {
   if (!ids_.names.empty() || number < 0 || number >= kNoRow) return add_name(std::to_string(number));
   ids_.values.push_back(static_cast<std::uint32_t>(number));
 }
 
-void GivenIds::add_name(std::string name) {
+void ImportedIds::add_name(std::string name) {
   for (std::size_t row = ids_.names.size(); row < ids_.values.size(); ++row)
     ids_.names.push_back(std::to_string(std::exchange(ids_.values[row], static_cast<std::uint32_t>(row))));
   ids_.values.push_back(static_cast<std::uint32_t>(ids_.names.size()));

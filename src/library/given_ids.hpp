@@ -12,11 +12,11 @@ namespace concerto {
 
 /// The ids are stored as numbers if all are small integers, as in training data, and otherwise as names. They keep
 /// their spelling.
-class GivenIds {
+class ImportedIds {
  public:
   /// Files do not distinguish numbers from strings of digits. Set `keeps_type` for a typed table of the calling
   /// program, so that such strings stay strings.
-  explicit GivenIds(bool keeps_type = false) : keeps_type_(keeps_type) {}
+  explicit ImportedIds(bool keeps_type = false) : keeps_type_(keeps_type) {}
 
   void add(std::string_view text);
   /// Adds the id in one cell. Throws Error{kBadInput}, naming `where`, for a missing id and for a floating-point number
@@ -24,7 +24,7 @@ class GivenIds {
   void add(const data::Cells& cells, std::size_t row, const std::string& where);
 
   [[nodiscard]] const IdArray& array() const noexcept { return ids_; }
-  [[nodiscard]] bool operator==(const GivenIds& other) const {
+  [[nodiscard]] bool operator==(const ImportedIds& other) const {
     return ids_.values == other.ids_.values && ids_.names == other.ids_.names;
   }
 

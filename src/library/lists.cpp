@@ -56,8 +56,8 @@ void require_rows(std::span<const RowIndex> rows, RowIndex end, bool may_be_unkn
 }
 
 /// Returns the contribution of each interaction in a `row` of `met` to the score of `item`, largest first.
-std::vector<ScoredItem> parts_of(const Model& model, const CompressedRows& met, RowIndex row, RowIndex item,
-                                 ThreadPool& pool) {
+std::vector<ScoredItem> score_contributions(const Model& model, const CompressedRows& met, RowIndex row, RowIndex item,
+                                            ThreadPool& pool) {
   const ExplainedScore explained = explain_score(model, met.row_columns(row), met.row_values(row), item, pool);
   std::vector<ScoredItem> parts;
   parts.reserve(explained.entries.size());
@@ -74,7 +74,7 @@ RowIndex Recommender::State::known_row(Side side, std::string_view id) const {
               "Recommender");
 }
 
-const UserItems& Recommender::State::pairs_of(const RecommendOptions& options) {
+const UserItems& Recommender::State::excluded_pairs(const RecommendOptions& options) {
   const Ratings& exclude = *options.exclude;
   if (exclude.entries_->version == excluded_version) return excluded;
   excluded = {};
@@ -90,7 +90,7 @@ const UserItems& Recommender::State::pairs_of(const RecommendOptions& options) {
   return excluded;
 }
 
-FoldedUsers Recommender::State::folded_in(const Ratings& histories, bool only_unknown, const Log& warnings) {
+FoldedUsers Recommender::State::fold_in_histories(const Ratings& histories, bool only_unknown, const Log& warnings) {
   if (histories.size() == 0) return {};
   const RawRatings raw = histories.entries_->all();
   if (!model().objective.is_implicit() && raw.values.empty())
@@ -105,7 +105,8 @@ FoldedUsers Recommender::State::folded_in(const Ratings& histories, bool only_un
   return folded;
 }
 
-void Recommender::State::translate(const RecommendOptions& options, const Log& warnings, Question& question) {
+void Recommender::State::translate_options(const RecommendOptions& options, const Log& warnings,
+                                           QueryWithInputs& question) {
   auto& [query, inputs, among, recent] = question;
   require_rows(options.among, model().items.rows(), false, "among");
   among.assign(options.among.begin(), options.among.end());
@@ -132,8 +133,8 @@ void Recommender::State::translate(const RecommendOptions& options, const Log& w
   inputs.recent = &recent.emplace(*catalog, entries.all(), entries.name_or("recent"), warnings);
 }
 
-void Recommender::State::answer(Side side, ListSubjects subjects, const RecommendOptions& options, Question question,
-                                const VisitList& visit) {
+void Recommender::State::answer(Side side, ListSubjects subjects, const RecommendOptions& options,
+                                QueryWithInputs question, const VisitList& visit) {
   ListQuery& query = question.query;
   const bool has_user = side == Side::kUsers || query.viewer;
   if (!has_user && (options.exclude != nullptr || options.recent != nullptr || options.history != nullptr)) {
@@ -159,14 +160,14 @@ void Recommender::State::answer(Side side, ListSubjects subjects, const Recommen
         "interactions as exclude, or set include_seen to exclude nothing",
         "exclude");
   }
-  translate(options, options.log, question);
+  translate_options(options, options.log, question);
   if (side == Side::kUsers && question.among.empty() && !std::exchange(has_checked_rare_items, true))
     warn_of_rare_items(*factors, nullptr, options.log);
-  if (options.exclude != nullptr) question.inputs.excluded = &pairs_of(options);
+  if (options.exclude != nullptr) question.inputs.excluded = &excluded_pairs(options);
   if (side == Side::kUsers) factors->set_overlap(options.overlap, query.top + query.offset, options.log);
   const auto visit_batch = [&](std::span<const ListRequest> requests, std::span<ItemList> lists) {
     for (std::size_t k = 0; k < lists.size(); ++k) {
-      if (lists[k].lack == Lack::kUnknownId && options.recent != nullptr && !query.falls_back)
+      if (lists[k].missing_factors == MissingFactors::kUnknownId && options.recent != nullptr && !query.falls_back)
         (void)known_row(side, subject_id(requests[k], catalog->ids(side)));
       visit(query.top, requests[k], lists[k]);
     }
@@ -177,7 +178,7 @@ void Recommender::State::answer(Side side, ListSubjects subjects, const Recommen
 
 std::vector<std::vector<ScoredItem>> Recommender::State::answer_ids(Side side, const std::vector<std::string>& ids,
                                                                     const RecommendOptions& options,
-                                                                    Question question) {
+                                                                    QueryWithInputs question) {
   std::vector<RowIndex> rows;
   std::vector<std::string> other_ids;
   for (const std::string& id : ids) {
@@ -194,7 +195,7 @@ std::vector<std::vector<ScoredItem>> Recommender::State::answer_ids(Side side, c
 }
 
 RowLists Recommender::State::answer_rows(Side side, ListSubjects subjects, const RecommendOptions& options,
-                                         Question question) {
+                                         QueryWithInputs question) {
   require_rows(subjects.rows, catalog->ids(side).size(), options.popular_fallback || options.recent != nullptr,
                side == Side::kUsers ? "users" : "items");
   RowLists lists;
@@ -234,7 +235,7 @@ RowLists Recommender::recommend_rows(std::span<const RowIndex> users, std::size_
 
 CompressedMatrix Recommender::rows_of(const Ratings& entries) const {
   const std::scoped_lock lock(state_->lock);
-  if (entries.size() == 0) return nothing_seen(model());
+  if (entries.size() == 0) return empty_seen_matrix(model());
   return pairs_in_rows(entries.entries_->all(), model().user_ids, model().item_ids, state_->engine.pool()).known;
 }
 
@@ -242,7 +243,7 @@ std::vector<std::pair<std::string, std::vector<ScoredItem>>> Recommender::recomm
     const Ratings& histories, const RecommendOptions& options) const {
   const std::scoped_lock lock(state_->lock);
   if (histories.size() == 0) throw Error(ErrorCode::kBadInput, "there are no interactions", "histories");
-  const FoldedUsers folded = state_->folded_in(histories, false, options.log);
+  const FoldedUsers folded = state_->fold_in_histories(histories, false, options.log);
   std::vector<std::pair<std::string, std::vector<ScoredItem>>> named;
   state_->answer(Side::kUsers, {folded.ids.used_rows()}, options, {.inputs = {.histories = &folded}},
                  [&](std::size_t, const ListRequest& request, const ItemList& list) {
@@ -316,7 +317,7 @@ std::vector<ScoredItem> Recommender::audience(std::string_view item, std::size_t
 void Recommender::set_catalog(const std::filesystem::path& file, const Log& log) {
   const std::scoped_lock lock(state_->lock);
   state_->catalog->set_table(std::make_shared<const ItemTable>(file.string(), model(), "", log));
-  state_->factors->forget_subsets();
+  state_->factors->clear_subset_cache();
   state_->has_checked_catalog = false;
 }
 
@@ -367,7 +368,7 @@ std::vector<ScoredItem> Recommender::explain(std::string_view user, std::string_
                 "interactions",
                 "Recommender::explain");
   }
-  return parts_of(model(), stored_history(model(), row).view(), 0, of, state_->engine.pool());
+  return score_contributions(model(), stored_history(model(), row).view(), 0, of, state_->engine.pool());
 }
 
 std::vector<ScoredItem> Recommender::explain(std::string_view user, std::string_view item,
@@ -382,7 +383,7 @@ std::vector<ScoredItem> Recommender::explain(std::string_view user, std::string_
     throw Error(ErrorCode::kBadInput, fmt::format("user {} has no interactions with items that the model knows", user),
                 "Recommender::explain: entries");
   }
-  return parts_of(model(), met, *row, of, state_->engine.pool());
+  return score_contributions(model(), met, *row, of, state_->engine.pool());
 }
 
 }  // namespace concerto

@@ -33,7 +33,7 @@ namespace concerto {
 namespace {
 
 /// Returns `raw` with the model's row numbers, filtered and merged as in training.
-HeldOut in_rows_of(const Model& model, const RawRatings& raw, ThreadPool& pool, bool names_unknown = false) {
+HeldOut to_model_rows(const Model& model, const RawRatings& raw, ThreadPool& pool, bool names_unknown = false) {
   DatasetOptions rules = entry_rules(model, std::nullopt);
   rules.names_unknown = names_unknown;
   if (raw.values.empty()) rules.accept_all_values();
@@ -45,7 +45,7 @@ bool had_conditions(const Model& model) {
 }
 
 /// Returns whether `own` is an update of the model at `path`, which has already passed the publication conditions.
-bool is_change_of(const Model& own, const std::filesystem::path& path) {
+bool is_update_of(const Model& own, const std::filesystem::path& path) {
   return own.lineage->digest_at(path) &&
          json_text(own.trained_json, "/trained_at") == time_of_training(json_object(read_manifest(path), "/trained"));
 }
@@ -64,25 +64,26 @@ Recommender Recommender::open(const std::filesystem::path& model, const ComputeC
 Recommender Recommender::open_lazily(const std::filesystem::path& model, const ComputeConfig& compute) {
   const char* const what = "Recommender::open_lazily";
   // Reading a small model twice from S3 would save little.
-  if (storage::is_remote(model)) return State::of(open_model(model, what, 2, SeenPart::kPairsAndValues), compute);
+  if (storage::is_remote(model))
+    return State::make_recommender(open_model(model, what, 2, SeenPart::kPairsAndValues), compute);
   require_model(model, what);
-  return State::of(load_model_lazily(model, SeenPart::kPairsAndValues), compute);
+  return State::make_recommender(load_model_lazily(model, SeenPart::kPairsAndValues), compute);
 }
 
 Recommender Recommender::from_model(Model model, const ComputeConfig& compute) {
   load_all_users(model);
-  return State::of(std::move(model), compute);
+  return State::make_recommender(std::move(model), compute);
 }
 
-Recommender Recommender::State::of(Model model, const ComputeConfig& compute) {
+Recommender Recommender::State::make_recommender(Model model, const ComputeConfig& compute) {
   if (!model.key) model.key = AtRestKey::held_or_read("");  // save() needs the key.
   auto state = std::make_unique<State>(compute);
-  state->take(std::move(model));
+  state->set_model(std::move(model));
   return Recommender(std::move(state));
 }
 
-Recommender Recommender::State::successor(Model changed) const {
-  Recommender next = of(std::move(changed), compute);
+Recommender Recommender::State::with_model(Model changed) const {
+  Recommender next = make_recommender(std::move(changed), compute);
   next.state_->catalog->set_table(catalog->table());
   return next;
 }
@@ -100,14 +101,14 @@ Recommender Recommender::updated(const Ratings& added, const UpdateOptions& opti
   const UpdateData data{raw, added.entries_->name_or("the new interactions"), history.size() > 0 ? &history : nullptr,
                         options.again, options.backend.empty() ? state_->compute.backend : options.backend};
   ThreadPool& pool = state_->engine.pool();
-  return state_->successor(options.event_store.empty()
-                               ? updated_model(model(), data, pool, options.log)
-                               : updated_from_events(model(), options.event_store, data, pool, options.log));
+  return state_->with_model(options.event_store.empty()
+                                ? updated_model(model(), data, pool, options.log)
+                                : updated_from_events(model(), options.event_store, data, pool, options.log));
 }
 
 Recommender Recommender::without(const RemoveOptions& options) const {
   const std::scoped_lock lock(state_->lock);
-  return state_->successor(without_ids(model(), options.users, options.items, state_->engine.pool(), options.log));
+  return state_->with_model(without_ids(model(), options.users, options.items, state_->engine.pool(), options.log));
 }
 
 Recommender Recommender::with_added(const AddOptions& options) const {
@@ -115,7 +116,7 @@ Recommender Recommender::with_added(const AddOptions& options) const {
   add_feature_files(more, options.item_features, options.user_features, options.log);
   limit_added_items(more, model());
   const std::scoped_lock lock(state_->lock);
-  return state_->successor(std::move(more));
+  return state_->with_model(std::move(more));
 }
 
 FactorTable Recommender::index_vectors(Side side) const {
@@ -213,7 +214,7 @@ void Recommender::publish(const std::filesystem::path& model, const PublishOptio
   if (!options.tag.empty()) check_model_target(target);
   if (!run) {
     if (options.publish_if ? !options.publish_if->empty() : had_conditions(own)) {
-      if (options.publish_if && is_model(model) && !is_change_of(own, model)) {
+      if (options.publish_if && is_model(model) && !is_update_of(own, model)) {
         throw Error(ErrorCode::kBadInput,
                     "the conditions cannot be checked, because an opened, unpickled or updated model has no test set; "
                     "save the model directly after training, or remove the conditions",
@@ -244,15 +245,15 @@ void Recommender::publish(const std::filesystem::path& model, const PublishOptio
     const EvaluationTask task{
         *outcome.test, "the test set", trained(), {}, setup.options.metrics, setup.options.clip_to_range};
     const Log silent;
-    Evaluated again = evaluate_model(own, task, state_->engine, FitLog(silent));
+    EvaluationResult again = evaluate_model(own, task, state_->engine, FitLog(silent));
     outcome.result.final_test = std::move(again.values);
     outcome.popularity = std::move(again.baselines.popularity);
     outcome.recent_popularity = std::move(again.baselines.recent_popularity);
     outcome.own_most_frequent = std::move(again.baselines.own_most_frequent);
   }
   const Publication publication = publish_locally(setup, own, outcome, false, state_->engine, options.log);
-  if (publication.fate == Fate::kRefused) {
-    throw Error(ErrorCode::kBadInput, refusal_text(output.model, publication), "output.publish_if");
+  if (publication.status == PublicationStatus::kRefused) {
+    throw Error(ErrorCode::kBadInput, rejection_message(output.model, publication), "output.publish_if");
   }
 }
 
@@ -275,7 +276,7 @@ Evaluation Recommender::evaluate_with(const Ratings& held_out, const EvaluateOpt
                 "training interactions",
                 "exclude");
   } else if (has_pairs && !options.include_seen) {
-    given = in_rows_of(model(), options.trained->entries_->all(), pool);
+    given = to_model_rows(model(), options.trained->entries_->all(), pool);
     check_training_set(options.trained->entries_->name_or("the training set"), given, model(), metrics, pool, fit);
     training_set = given.known.view();
   }
@@ -287,12 +288,13 @@ Evaluation Recommender::evaluate_with(const Ratings& held_out, const EvaluateOpt
   const Ratings* const history = options.recommend.history;
   if (history != nullptr && options.include_seen == false)
     throw Error(ErrorCode::kBadInput, "cannot be false with a history; leave it unset", "include_seen");
-  const FoldedUsers folded = history != nullptr ? state_->folded_in(*history, true, options.log) : FoldedUsers();
+  const FoldedUsers folded =
+      history != nullptr ? state_->fold_in_histories(*history, true, options.log) : FoldedUsers();
   if (folded.ids.size() == 0) return state_->evaluate(held_out, options, metrics, training_set, nullptr);
 
   Model copy = model();
   load_all_users(copy);
-  const Recommender extended = state_->successor(with_users(std::move(copy), folded));
+  const Recommender extended = state_->with_model(with_users(std::move(copy), folded));
   CompressedMatrix seen;
   if (training_set) {
     seen = with_seen(*training_set, model().user_ids, extended.model(), folded);
@@ -318,7 +320,7 @@ Evaluation Recommender::State::evaluate(const Ratings& held_out, const EvaluateO
       held_out.entries_->has_test_set(pool)
           ? load_into_rows(file, model().user_ids, model().item_ids,
                            file_rules(model(), {}, {}, std::nullopt, options.log), PreparedPart::kTest, pool)
-          : in_rows_of(model(), raw, pool, options.other_lists != nullptr);
+          : to_model_rows(model(), raw, pool, options.other_lists != nullptr);
   const char* const trained_name = stored != nullptr ? "the training set or the history" : "the training set";
   EvaluationTask task{test, name, trained, trained_name, metrics, options.clip, options.item_to_item};
   task.lines = &raw;
@@ -326,16 +328,16 @@ Evaluation Recommender::State::evaluate(const Ratings& held_out, const EvaluateO
   std::optional<CompressedMatrix> given;
   if (options.trained != nullptr && options.include_seen) {
     given = options.trained->size() == 0
-                ? nothing_seen(model())
+                ? empty_seen_matrix(model())
                 : pairs_in_rows(options.trained->entries_->all(), model().user_ids, model().item_ids, pool).known;
   }
   set_exclusions(task, model(), options.include_seen, given ? &*given : nullptr);
   const RawRatings lists = options.other_lists != nullptr ? options.other_lists->entries_->all() : RawRatings();
   if (options.other_lists != nullptr) task.other_lists = &lists;
-  Question question;
-  translate(options.recommend, options.log, question);
-  measure_as_listed(task, *factors, question.query, question.inputs, options.recommend.overlap, pool, options.log);
-  Evaluated evaluated = evaluate_model(model(), task, engine, FitLog(options.log));
+  QueryWithInputs question;
+  translate_options(options.recommend, options.log, question);
+  apply_list_options(task, *factors, question.query, question.inputs, options.recommend.overlap, pool, options.log);
+  EvaluationResult evaluated = evaluate_model(model(), task, engine, FitLog(options.log));
   return {std::move(evaluated.values),
           std::move(evaluated.baselines.popularity),
           std::move(evaluated.baselines.item_to_item),

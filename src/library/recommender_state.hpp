@@ -23,8 +23,8 @@ struct Recommender::State {
   explicit State(const ComputeConfig& given, Log engine_log = {})
       : compute(given), log(std::move(engine_log)), engine(given, log) {}
 
-  [[nodiscard]] static Recommender of(Model model, const ComputeConfig& compute);
-  void take(Model model) {
+  [[nodiscard]] static Recommender make_recommender(Model model, const ComputeConfig& compute);
+  void set_model(Model model) {
     if (!model.lineage) model.lineage = std::make_shared<Lineage>();
     engine.settle_for_model(model.items.shape(), model.users.rows());
     const std::uint32_t rank = model.items.rank();
@@ -32,12 +32,12 @@ struct Recommender::State {
   }
   [[nodiscard]] const Model& model() const noexcept { return catalog->model(); }
   /// Returns a `Recommender` for a changed model, with the same compute settings and item table as this one.
-  [[nodiscard]] Recommender successor(Model changed) const;
+  [[nodiscard]] Recommender with_model(Model changed) const;
   /// Returns the row of an id. Throws Error{kBadInput} for an id without training interactions.
   [[nodiscard]] RowIndex known_row(Side side, std::string_view id) const;
 
   /// A query, with the data that its inputs point to.
-  struct Question {
+  struct QueryWithInputs {
     ListQuery query{};
     ListInputs inputs{};
     std::vector<RowIndex> among{};
@@ -48,19 +48,20 @@ struct Recommender::State {
   // The caller must hold `lock` for the functions below.
 
   /// Returns the pairs of `options.exclude` by user. The latest result is cached.
-  const UserItems& pairs_of(const RecommendOptions& options);
+  const UserItems& excluded_pairs(const RecommendOptions& options);
   /// Folds in the users of `histories`, or with `only_unknown` those without training interactions.
-  [[nodiscard]] FoldedUsers folded_in(const Ratings& histories, bool only_unknown, const Log& warnings);
+  [[nodiscard]] FoldedUsers fold_in_histories(const Ratings& histories, bool only_unknown, const Log& warnings);
   /// Translates all options except `exclude`, `history`, `include_seen` and `overlap` into `question`.
-  void translate(const RecommendOptions& options, const Log& warnings, Question& question);
+  void translate_options(const RecommendOptions& options, const Log& warnings, QueryWithInputs& question);
   /// Calls `visit` with the list of each subject, in order. `question` supplies the inputs that `options` cannot
   /// express.
-  void answer(Side side, ListSubjects subjects, const RecommendOptions& options, Question question,
+  void answer(Side side, ListSubjects subjects, const RecommendOptions& options, QueryWithInputs question,
               const VisitList& visit);
   [[nodiscard]] std::vector<std::vector<ScoredItem>> answer_ids(Side side, const std::vector<std::string>& ids,
-                                                                const RecommendOptions& options, Question question);
+                                                                const RecommendOptions& options,
+                                                                QueryWithInputs question);
   [[nodiscard]] RowLists answer_rows(Side side, ListSubjects subjects, const RecommendOptions& options,
-                                     Question question);
+                                     QueryWithInputs question);
 
   /// Evaluates the model on `held_out`. `trained` uses this model's row numbers. `stored` is the model from before
   /// users were folded in, or null.

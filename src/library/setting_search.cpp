@@ -69,7 +69,7 @@ class SettingSearch::TrialTrainer {
 
   /// Returns the score of these settings without features, or nothing after a stop request.
   std::optional<double> score_without_features(const Config& config, std::uint32_t epochs) {
-    if (!is_measured_in_training(&validation_, data_, config.data)) return of_cold_part_without_features_;
+    if (!is_measured_in_training(&validation_, data_, config.data)) return cold_baseline_score_;
     const TrainResult result = train(engine_.backend(), data_, nullptr, &validation_, options_of(config, epochs),
                                      std::nullopt, TrainObserver{}, stop_);
     return result.was_stopped ? std::nullopt : std::optional(score_of(result, config, options_of(config, epochs), {}));
@@ -77,8 +77,8 @@ class SettingSearch::TrialTrainer {
 
   std::optional<tune::Trial> run(const tune::Point& point, const Config& config, std::uint32_t epochs) {
     TrainOptions options = options_of(config, epochs);
-    give_priors(features_, options);
-    const Kept* const before = kept_of(point);
+    set_feature_priors(features_, options);
+    const SavedFactors* const before = find_saved_factors(point);
     std::optional<WarmStart> warm;
     if (before != nullptr) {
       options.epochs -= before->epochs;
@@ -98,7 +98,7 @@ class SettingSearch::TrialTrainer {
       const double seconds = std::chrono::duration<double>(Clock::now() - begin).count();
       epochs_ += options.epochs;
       seconds_per_epoch_ = seconds / static_cast<double>(result.epochs.size());
-      keep(point, epochs, options, result);
+      save_factors(point, epochs, options, result);
       return tune::Trial{point, epochs, score, seconds};
     } catch (const Error& error) {
       if (error.code() == ErrorCode::kCancelled) return std::nullopt;
@@ -141,31 +141,31 @@ class SettingSearch::TrialTrainer {
       throw Error(ErrorCode::kBadInput, "none of its interactions has a known user and item; add their features",
                   "the validation set");
     const PartMetrics& largest = *std::ranges::max_element(parts, {}, &PartMetrics::interactions);
-    of_cold_part_without_features_ = largest.without_features.value().values.front().second;
+    cold_baseline_score_ = largest.without_features.value().values.front().second;
     return largest.model.values.front().second;
   }
 
   /// The factors of a short trial, from which a longer trial of the same point continues. SGD and the softmax loss
   /// start over instead, because their learning rates depend on the epoch.
-  struct Kept {
+  struct SavedFactors {
     tune::Point point;
     std::uint32_t epochs;
     FactorTable users;
     FactorTable items;
   };
 
-  [[nodiscard]] const Kept* kept_of(const tune::Point& point) const {
-    const auto found = std::ranges::find(kept_, point, &Kept::point);
+  [[nodiscard]] const SavedFactors* find_saved_factors(const tune::Point& point) const {
+    const auto found = std::ranges::find(kept_, point, &SavedFactors::point);
     return found == kept_.end() ? nullptr : &*found;
   }
 
-  void keep(const tune::Point& point, std::uint32_t epochs, const TrainOptions& options, TrainResult& result) {
+  void save_factors(const tune::Point& point, std::uint32_t epochs, const TrainOptions& options, TrainResult& result) {
     constexpr std::size_t kMostKept = 8;
     const std::uint64_t bytes = FactorTable::bytes(result.users.shape()) + FactorTable::bytes(result.items.shape());
     if (!options.traits().solves_rows || loss_of(options.objective).is_annealed ||
         bytes * kMostKept > available_memory_bytes() / 2)
       return;
-    std::erase_if(kept_, [&](const Kept& one) { return one.point == point; });
+    std::erase_if(kept_, [&](const SavedFactors& one) { return one.point == point; });
     if (kept_.size() == kMostKept) kept_.pop_front();
     kept_.push_back({point, epochs, std::move(result.users), std::move(result.items)});
   }
@@ -183,14 +183,14 @@ class SettingSearch::TrialTrainer {
   const Dataset& data_;
   const HeldOut& validation_;
   const TrainingFeatures& features_;
-  std::optional<double> of_cold_part_without_features_;
+  std::optional<double> cold_baseline_score_;
   Metric metric_;
   SearchBudget budget_;
   std::stop_token stop_;
   Clock::time_point begin_ = Clock::now();
   std::uint64_t epochs_ = 0;
   double seconds_per_epoch_ = 0.0;
-  std::deque<Kept> kept_;
+  std::deque<SavedFactors> kept_;
 };
 
 SettingSearch::SettingSearch(const Config& given, Engine& engine, const SearchData& data, const Metric& metric,
@@ -208,9 +208,9 @@ SettingSearch::SettingSearch(const Config& given, Engine& engine, const SearchDa
     if (!config.data.splits_test() && !config.data.splits_validation()) config.data.split.reset();
   }
   DataShape shape = shape_of(data.train, config.model);
-  space_ = tune::space_of(config, shape);
-  if (data.is_borrowed) shape.entries += data.validation.entries();
-  whole_space_ = tune::space_of(config, shape);
+  space_ = tune::make_search_space(config, shape);
+  if (data.trains_on_validation) shape.entries += data.validation.entries();
+  whole_space_ = tune::make_search_space(config, shape);
   space_.with_cold_scale = whole_space_.with_cold_scale =
       config.model.objective != "explicit" && is_measured_in_training(&data.validation, data.train, config.data) &&
       has_cold_items(data.validation, data.train.items(), features_);
@@ -231,7 +231,7 @@ tune::Outcome SettingSearch::run(const std::function<void(const tune::Trial&)>& 
   return tune::search(space_, metric_.higher_is_better(), score);
 }
 
-std::string SettingSearch::gain_of_features(const tune::Trial& trial) {
+std::string SettingSearch::describe_feature_gain(const tune::Trial& trial) {
   if (features_.empty()) return {};
   const std::optional<double> without = trainer_->score_without_features(space_.at(trial.point), trial.epochs);
   if (!without) return {};
@@ -240,7 +240,7 @@ std::string SettingSearch::gain_of_features(const tune::Trial& trial) {
                      helps ? "the features help: " : "the features do not help on this validation set: ", *without);
 }
 
-DataConfig search_data(Config config, std::optional<bool> has_times) {
+DataConfig search_data_config(Config config, std::optional<bool> has_times) {
   config.data.test.clear();
   // Ranking metrics need more interactions than rating errors to distinguish two models.
   if (!config.data.has_validation()) config.data.validation_share = config.model.objective == "explicit" ? 0.1 : 0.2;

@@ -21,8 +21,9 @@ namespace concerto {
 struct SearchData {
   const Dataset& train;
   HeldOut& validation;
-  bool is_borrowed = true;  ///< Whether the validation set was split off the data that the final run trains on.
-  ColumnNames columns{};    ///< The columns of the training file, which help to find the ids of feature files.
+  bool trains_on_validation =
+      true;               ///< Whether the validation set was split off the data that the final run trains on.
+  ColumnNames columns{};  ///< The columns of the training file, which help to find the ids of feature files.
 };
 
 class SettingSearch {
@@ -45,7 +46,7 @@ class SettingSearch {
 
   /// Returns a sentence on how much the features help at this trial's settings, or an empty string without features. It
   /// may train once more, without them.
-  [[nodiscard]] std::string gain_of_features(const tune::Trial& trial);
+  [[nodiscard]] std::string describe_feature_gain(const tune::Trial& trial);
 
  private:
   class TrialTrainer;
@@ -58,6 +59,6 @@ class SettingSearch {
 
 /// Returns the data settings for a search, which have a validation set and no test file. `has_times` is passed to
 /// `with_data_defaults`.
-[[nodiscard]] DataConfig search_data(Config config, std::optional<bool> has_times = {});
+[[nodiscard]] DataConfig search_data_config(Config config, std::optional<bool> has_times = {});
 
 }  // namespace concerto

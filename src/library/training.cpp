@@ -96,8 +96,8 @@ std::string name_of(const RatingsOrigin& origin) {
   return origin.name.empty() ? "the data" : origin.name;
 }
 
-void check_given(const RawRatings& entries, const RatingsOrigin& origin, const DataConfig& data,
-                 const ReadingRules& rules, const Log& log) {
+void check_in_memory_data(const RawRatings& entries, const RatingsOrigin& origin, const DataConfig& data,
+                          const ReadingRules& rules, const Log& log) {
   if (entries.size() == 0) throw Error(ErrorCode::kBadInput, "there are no interactions", "ratings");
   const bool is_parsed = !entries.read_as.encoding.empty();
   if (!data.events.empty() && is_parsed && entries.read_as.columns.event.empty()) {
@@ -130,9 +130,9 @@ void check_given(const RawRatings& entries, const RatingsOrigin& origin, const D
 }
 
 /// Applies the data settings to interactions in memory.
-LoadedData load_given(RawRatings entries, const RatingsOrigin& origin, const DataConfig& data,
-                      const ReadingRules& rules, ThreadPool& pool, const Log& log) {
-  check_given(entries, origin, data, rules, log);
+LoadedData load_in_memory_data(RawRatings entries, const RatingsOrigin& origin, const DataConfig& data,
+                               const ReadingRules& rules, ThreadPool& pool, const Log& log) {
+  check_in_memory_data(entries, origin, data, rules, log);
   Loader loader{data, rules, {}, &pool, log};
   loader.data.train = name_of(origin);
   LoadedData loaded = loader.load(std::move(entries));
@@ -142,7 +142,7 @@ LoadedData load_given(RawRatings entries, const RatingsOrigin& origin, const Dat
   return loaded;
 }
 
-TrainingControl control_of(const OnEpoch& on_epoch, const std::stop_token& stop, const Log& log) {
+TrainingControl make_training_control(const OnEpoch& on_epoch, const std::stop_token& stop, const Log& log) {
   return {[&on_epoch](const EpochRecord& record, std::uint32_t epochs) {
             return !on_epoch || on_epoch(record.epoch, epochs);
           },
@@ -159,7 +159,7 @@ class Training {
     const Log& log = control.log;
     const std::stop_token& stop = control.stop;
     const RatingsOrigin& origin = ratings.entries_->origin;
-    TrainingSetup setup(completed(given, ratings));
+    TrainingSetup setup(resolve_config(given, ratings));
     warn_of_unused_settings(
         setup.config,
         [&](const std::string& key) { return why_unused_by_library(key, origin, ratings.read_as().is_frame); }, log);
@@ -180,7 +180,7 @@ class Training {
       const DataConfig& data = config.data;
       if (ratings.entries_->is_prepared()) return load_data(data, rules, setup.budget(), engine.pool(), messages);
       RawRatings entries = is_last && owned != nullptr ? owned->entries_->take() : ratings.entries_->all();
-      return load_given(std::move(entries), origin, data, rules, engine.pool(), messages);
+      return load_in_memory_data(std::move(entries), origin, data, rules, engine.pool(), messages);
     };
     std::stop_source stops;
     const std::stop_callback also_stops(stop, [&] { stops.request_stop(); });
@@ -196,15 +196,16 @@ class Training {
     hooks.reload = [&] {
       return load(setup.for_refit(0).rules, true, Log());  // Do not repeat the warnings.
     };
-    Trained trained =
+    TrainedRun trained =
         train_locally(setup, load(setup.rules, !config.solver.refit, log), hooks, engine, log, stops.get_token());
     if (implied && config.model.regularization && implied != config.model.regularization) {
       setup.effect_of_defaults =
           fmt::format("model.regularization = {} instead of {:g}", *config.model.regularization, *implied);
     }
     auto& [model, outcome] = trained;
-    review_model(model, outcome, log);
-    for (const std::string& doubt : doubts_about(TrainedFacts::of(outcome, model.trained_json), setup.options))
+    warn_of_model_problems(model, outcome, log);
+    for (const std::string& doubt :
+         find_training_problems(TrainedFacts::from_outcome(outcome, model.trained_json), setup.options))
       log.warn(doubt);
     std::optional<MetricValues> item_to_item;
     if (config.evaluate.item_to_item && outcome.test && has_ranking(setup.options.metrics)) {
@@ -212,7 +213,7 @@ class Training {
       item_to_item = evaluate_baselines(model, task, setup.budget(), engine.pool(), log, stop).item_to_item;
     }
     restore(model, ratings);
-    state->take(std::move(model));
+    state->set_model(std::move(model));
     state->run = {std::move(setup), std::move(outcome), std::move(item_to_item)};
     state->log = {};  // The caller's log need not outlive this call.
     return Recommender(std::move(state));
@@ -247,7 +248,7 @@ class Training {
   static void hand_off(Ratings& ratings, const Config& config, const std::filesystem::path& file, const Log& log) {
     require_test_set_for_conditions(config.output, config.data.splits_test() || !config.data.test.empty());
     const RawRatings entries = ratings.entries_->take();
-    check_given(entries, ratings.entries_->origin, config.data, reading_rules(config), log);
+    check_in_memory_data(entries, ratings.entries_->origin, config.data, reading_rules(config), log);
     if (!entries.read_as.event_hint.empty()) log.warn(entries.read_as.event_hint);
     data::write_handoff_file(entries, file);
   }
@@ -255,16 +256,16 @@ class Training {
   static Config search(const Ratings& ratings, const Config& given, const SearchBudget& budget,
                        const std::string& metric, const std::function<void(const SearchTrial&)>& on_trial,
                        const std::stop_token& stop, const Log& log) {
-    const Config config = with_warm_shape(completed(given, ratings));
+    const Config config = with_warm_shape(resolve_config(given, ratings));
     const bool is_prepared = ratings.entries_->is_prepared();
     const DataConfig with_validation =
-        is_prepared ? search_data(config)
-                    : search_data(config, suits_split_by_time(ratings.entries_->read, config.data));
+        is_prepared ? search_data_config(config)
+                    : search_data_config(config, suits_split_by_time(ratings.entries_->read, config.data));
     const bool is_borrowed = !config.data.has_validation();
     Engine engine(config.compute, log);
     LoadedData data = is_prepared ? load_data(with_validation, reading_rules(config), {}, engine.pool(), log)
-                                  : load_given(ratings.entries_->all(), ratings.entries_->origin, with_validation,
-                                               reading_rules(config), engine.pool(), log);
+                                  : load_in_memory_data(ratings.entries_->all(), ratings.entries_->origin,
+                                                        with_validation, reading_rules(config), engine.pool(), log);
     const Metric judge = metric.empty() ? train_options(config).metrics.front() : parse_metric(metric);
     SettingSearch search(config, engine, {data.train, *data.validation.whole, is_borrowed, data.read_as.columns}, judge,
                          budget, stop, log);
@@ -282,15 +283,15 @@ class Training {
   }
 
  private:
-  static Config completed(const Config& given, const Ratings& ratings) {
-    Config config = checked(given);
+  static Config resolve_config(const Config& given, const Ratings& ratings) {
+    Config config = validate_config(given);
     if (!ratings.entries_->is_prepared())
       return with_data_defaults(config, suits_split_by_time(ratings.entries_->read, config.data));
     config.data.train = ratings.entries_->origin.file;
     return with_data_defaults(config);
   }
 
-  static Config checked(const Config& config) {
+  static Config validate_config(const Config& config) {
     if (!config.data.validation_file.empty()) require_data(config.data.validation_file, "data.validation");
     if (!config.data.test.empty()) {
       throw Error(ErrorCode::kUnsupported,
@@ -316,12 +317,12 @@ class Training {
 
 Recommender train(const Ratings& ratings, const Config& config, const OnEpoch& on_epoch, const std::stop_token& stop,
                   const Log& log) {
-  return Training::run(ratings, nullptr, config, control_of(on_epoch, stop, log));
+  return Training::run(ratings, nullptr, config, make_training_control(on_epoch, stop, log));
 }
 
 Recommender train(Ratings&& ratings, const Config& config, const OnEpoch& on_epoch, const std::stop_token& stop,
                   const Log& log) {
-  return train_with(std::move(ratings), config, control_of(on_epoch, stop, log));
+  return train_with(std::move(ratings), config, make_training_control(on_epoch, stop, log));
 }
 
 Recommender train_with(Ratings&& ratings, const Config& config, const TrainingControl& control) {

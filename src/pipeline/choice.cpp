@@ -24,7 +24,7 @@
 namespace concerto {
 namespace {
 
-bool is_open_key(const Config& config, std::string_view key) {
+bool is_chosen_by_auto(const Config& config, std::string_view key) {
   return config.model.automatic && std::ranges::count(config.named, key) == 0;
 }
 
@@ -32,9 +32,9 @@ std::vector<std::string> usable_losses(const Config& config, const Dataset& samp
   if (config.model.loss != "auto") {
     const auto is_set = [&config](const SettingSupport& row) {
       const bool is_of_one_loss = std::ranges::count(config::keys_foreign_to(kLossTable.back().name), row.key) > 0;
-      return is_of_one_loss && !is_open_key(config, row.key) && config::is_in_use(row, config);
+      return is_of_one_loss && !is_chosen_by_auto(config, row.key) && config::is_in_use(row, config);
     };
-    if (config.model.objective == "explicit" || !is_open_key(config, "model.loss") ||
+    if (config.model.objective == "explicit" || !is_chosen_by_auto(config, "model.loss") ||
         std::ranges::any_of(kSupportTable, is_set))
       return {config.model.loss};
   }
@@ -83,15 +83,15 @@ std::vector<std::string> trends_to_try(double days, const Log& log) {
 /// Adds the repeat settings to `plan` if the model recommends repeats. They weight each user's own item counts.
 void plan_own_counts(const Config& config, const ChoiceData& data, tune::Plan& plan, const Log& log) {
   if (!config.model.automatic || !config.model.repeats || config.model.objective != "implicit") return;
-  plan.tries_repeat_weight = is_open_key(config, "model.repeat_weight");
+  plan.tries_repeat_weight = is_chosen_by_auto(config, "model.repeat_weight");
   if (plan.tries_repeat_weight && (!data.seconds || !config.output.keep_seen)) {
     log.warn(fmt::format(
         "the users' own counts are not tried, because they need {}",
         data.seconds ? "output.keep_seen = true" : "timestamps, and a split by time that leaves 30 users to score"));
     plan.tries_repeat_weight = false;
   }
-  plan.tries_bestsellers = is_open_key(config, "model.bestseller_weight");
-  if (!data.seconds || !is_open_key(config, "model.repeat_half_life")) return;
+  plan.tries_bestsellers = is_chosen_by_auto(config, "model.bestseller_weight");
+  if (!data.seconds || !is_chosen_by_auto(config, "model.repeat_half_life")) return;
   plan.repeat_half_lives = {"120d", "480d", "30d", "7d"};
   if (days_of_log(*data.seconds) <= 28.0) plan.repeat_half_lives = {"7d", "30d", "1d"};
 }
@@ -101,7 +101,7 @@ void plan_own_counts(const Config& config, const ChoiceData& data, tune::Plan& p
 Metric metric_of_choice(const Config& config) {
   std::vector<Metric> metrics = train_options(config).metrics;
   if (config.model.objective == "implicit") {
-    if (is_open_key(config, "evaluate.metrics")) metrics = {parse_metric("ndcg@20")};
+    if (is_chosen_by_auto(config, "evaluate.metrics")) metrics = {parse_metric("ndcg@20")};
     std::erase_if(metrics, [](const Metric& metric) { return !metric.is_ranking(); });
   }
   Metric metric = metrics.empty() ? parse_metric("recall@20") : metrics.front();
@@ -113,14 +113,14 @@ Metric metric_of_choice(const Config& config) {
 
 /// Assigns the chunks of users to the workers round-robin. Only the first users are evaluated, so contiguous shares
 /// would be unbalanced.
-data::OwnUsers chunks_in_turn(const data::Team& team, RowIndex users) {
+data::OwnUsers round_robin_users(const data::Team& team, RowIndex users) {
   std::vector<RowRange> rows;
   for (std::size_t chunk = team.index(); chunk < chunk_count(users); chunk += team.size())
     add_rows(rows, chunk_range(users, static_cast<RowIndex>(chunk)));
   return data::OwnUsers::of(team, std::move(rows), users);
 }
 
-DatedRows own_part(const ChoiceData& data, const data::OwnUsers& own, bool counts_days) {
+DatedRows own_training_rows(const ChoiceData& data, const data::OwnUsers& own, bool counts_days) {
   DatedRows part{own_rows(data.train, own), data.seconds, own};
   if (!data.seconds) return part;
   part.end = data::HourlyCounts(*data.seconds).end();
@@ -146,8 +146,8 @@ class CandidateScorer {
                   const Log& log, std::stop_token stop, const ChoiceTeam& workers)
       : data_(data),
         workers_(workers),
-        trained_(
-            own_part(data, chunks_in_turn(workers.team, data.train.lengths(Side::kUsers).rows), config.model.repeats)),
+        trained_(own_training_rows(data, round_robin_users(workers.team, data.train.lengths(Side::kUsers).rows),
+                                   config.model.repeats)),
         validation_{local_rows(data.validation.known.view(), trained_.own.rows(data.validation.known.rows)), {}},
         features_(std::move(features)),
         metric_(metric_of_choice(config)),
@@ -156,7 +156,8 @@ class CandidateScorer {
         log_(log),
         stop_(std::move(stop)) {}
 
-  tune::Scored operator()(const tune::Candidate& candidate, const tune::Scored* best) const try {
+  tune::EvaluatedCandidate operator()(const tune::Candidate& candidate, const tune::EvaluatedCandidate* best) const
+      try {
     Config config = fit_to_data(candidate.for_data(shape_), shape_);
     config.output = {};
     config.model.warm_start.clear();  // The warm-start model may have seen the validation set.
@@ -164,14 +165,15 @@ class CandidateScorer {
       return std::tie(one.config.model.loss, one.config.model.feature_strength);
     };
     const Model* const similar =
-        best != nullptr && training_of(best->candidate) == training_of(candidate) ? best->rows.get() : nullptr;
+        best != nullptr && training_of(best->candidate) == training_of(candidate) ? best->base_model.get() : nullptr;
     const bool is_trained = similar != nullptr && best->candidate.regularization == candidate.regularization;
-    tune::Scored scored{candidate, 0.0, {}, is_trained ? best->rows : train_rows(config, similar)};
+    tune::EvaluatedCandidate scored{
+        candidate, 0.0, {}, is_trained ? best->base_model : train_candidate(config, similar)};
     if (workers_.team.any(stop_.stop_requested()))
       throw Error(ErrorCode::kCancelled, "stopped while choosing the settings; nothing was saved");
 
     const data::OwnUsers& own = trained_.own;
-    Model model = *scored.rows;
+    Model model = *scored.base_model;
     if (candidate.has_cold_items) add_features(model, features_, data_.train, train_options(config), engine_.pool());
     const HeldOut validation = with_cold_entries(validation_, model, own);
     DatedRows seen = trained_;
@@ -200,9 +202,9 @@ class CandidateScorer {
  private:
   /// Trains a candidate. Solvers that solve linear systems adapt to a new penalty within a few epochs, so they start
   /// from the factors of a `similar` model if there is one.
-  [[nodiscard]] std::shared_ptr<const Model> train_rows(const Config& config, const Model* similar) const {
+  [[nodiscard]] std::shared_ptr<const Model> train_candidate(const Config& config, const Model* similar) const {
     TrainOptions options = trial_options(config);
-    give_priors(features_, options);
+    set_feature_priors(features_, options);
     std::optional<WarmStart> start;
     FactorTable start_users;
     if (similar != nullptr && options.traits().solves_rows && !loss_of(options.objective).is_annealed) {
@@ -239,16 +241,18 @@ class CandidateScorer {
 tune::Plan plan_for(const Config& config, const ChoiceData& data, const TrainingFeatures& features, const Log& log) {
   tune::Plan plan{usable_losses(config, data.train, log)};
   const bool is_ordered = data.seconds && config.model.objective == "implicit";
-  if (is_ordered && is_open_key(config, "model.trend")) plan.trends = trends_to_try(days_of_log(*data.seconds), log);
-  plan.tries_recency = is_ordered && is_open_key(config, "model.recency");
-  plan.tries_features = !features.empty() && is_open_key(config, "model.feature_strength") &&
+  if (is_ordered && is_chosen_by_auto(config, "model.trend"))
+    plan.trends = trends_to_try(days_of_log(*data.seconds), log);
+  plan.tries_recency = is_ordered && is_chosen_by_auto(config, "model.recency");
+  plan.tries_features = !features.empty() && is_chosen_by_auto(config, "model.feature_strength") &&
                         takes_priors(solver_named(plan.losses.front(), config.solver.kind).kind);
   plan.tries_regularization = config.model.automatic;
   plan.tries_cold_items = is_ordered && features.of(Side::kItems) && config.model.calibrate &&
-                          is_open_key(config, "model.cold_share") && !config.data.has_validation();
+                          is_chosen_by_auto(config, "model.cold_share") && !config.data.has_validation();
   plan_own_counts(config, data, plan, log);
   plan.higher_is_better = metric_of_choice(config).higher_is_better();
-  if (!config.model.automatic) plan.least_errors = 0.0;  // model.loss = "auto" takes the better loss, however close.
+  if (!config.model.automatic)
+    plan.min_standard_errors = 0.0;  // model.loss = "auto" takes the better loss, however close.
   return plan;
 }
 

@@ -171,8 +171,8 @@ HeldCounts hold_out_latest(const DatedSample& sample, const SplitOptions& split,
              : HeldCounts();
 }
 
-ChoiceData divided(const DatedSample& sample, const HeldCounts& cut, const IdMap& items, bool counts_days,
-                   ThreadPool& pool) {
+ChoiceData split_sample(const DatedSample& sample, const HeldCounts& cut, const IdMap& items, bool counts_days,
+                        ThreadPool& pool) {
   const CompressedRows& all = sample.pairs;
   CompressedMatrix kept{all.rows, all.column_count, {0}, {}, {}};
   CompressedMatrix held = kept;
@@ -269,7 +269,7 @@ ChoiceData choice_data(const Config& config, const Dataset& data, const Prepared
     cut = hold_out_at_random(sample, kMeasuredUsers, config.model.seed);
     description = "held out at random from the training data";
   }
-  ChoiceData result = divided(sample, cut, data.items(), config.model.repeats, pool);
+  ChoiceData result = split_sample(sample, cut, data.items(), config.model.repeats, pool);
   if (is_given) result.validation = validation.of_users(users, false, LocalRows(users));
   keep_measured_users(result, kMeasuredUsers);
   if (!sample.times.empty() && !sample.has_ratings)

@@ -54,16 +54,16 @@ class PartEvaluator {
       return std::ranges::binary_search(cold, task.own.numbers.global(user)) == has_cold_users;
     });
     facts_ = data::facts_of_team(test_, task.own.team);
-    const CompressedMatrix nothing = task.hidden() ? CompressedMatrix() : nothing_seen(model);
+    const CompressedMatrix nothing = task.hidden() ? CompressedMatrix() : empty_seen_matrix(model);
     seen_ = entries_among(task.hidden().value_or(nothing.view()), items_,
                           [this](RowIndex user) { return test_.known.view().count(user) > 0; });
     for (const Metric& metric : task.metrics) (metric.is_ranking() ? rankings_ : ratings_).push_back(metric);
   }
 
   [[nodiscard]] EntryIndex entries() const noexcept { return facts_.entries(); }
-  [[nodiscard]] MetricValues of_model() const { return measure(task_.metrics, std::nullopt); }
+  [[nodiscard]] MetricValues evaluate_with_features() const { return measure(task_.metrics, std::nullopt); }
 
-  [[nodiscard]] MetricValues without_features(Side cold) const {
+  [[nodiscard]] MetricValues evaluate_without_features(Side cold) const {
     MetricValues values = ratings_.empty() ? MetricValues() : measure(ratings_, cold);
     if (rankings_.empty()) return values;
     const MetricValues ranked = rank_by([&](RowIndex user, std::span<float> scores) {
@@ -79,7 +79,7 @@ class PartEvaluator {
 
   /// Evaluates the content-only baseline. An item's score is the sum of the cosine similarities between its features
   /// and those of the user's items.
-  [[nodiscard]] std::optional<MetricValues> content_only() const {
+  [[nodiscard]] std::optional<MetricValues> evaluate_content_only() const {
     if (rankings_.empty() || !task_.item_content || !task_.trained) return std::nullopt;
     CompressedMatrix content = task_.item_content();
     if (content.rows == 0) return std::nullopt;
@@ -139,7 +139,7 @@ class PartEvaluator {
     sums.number_users(task_.own.numbers);
     const IdMap order = IdMap::indices(seen_.column_count, kRowOrderSeed, 0);
     (void)sums.measure(score, order.rank_order(), test_, seen_.view(), pool_, {});
-    return values_of_team(sums, rankings_, facts_, task_.own.team);
+    return reduce_metric_values(sums, rankings_, facts_, task_.own.team);
   }
 
   const Model& model_;
@@ -177,13 +177,13 @@ struct VisitRows {
     } else if (entry.item != kNoRow) {
       given.columns.push_back(entry.item);
       given.values.push_back(has_values ? entry.value : 1.0F);
-      places.push_back(entry.place);
+      time_positions.push_back(entry.place);
     }
   }
 
   CompressedMatrix given;
   HeldOut later;
-  std::vector<double> places;  ///< The position in time of each item in `given`.
+  std::vector<double> time_positions;  ///< The position in time of each item in `given`.
 };
 
 }  // namespace
@@ -198,12 +198,12 @@ std::optional<PartMetrics> evaluate_visits(const Model& model, std::span<const V
   const VisitRows own(model, visits, rows);
   const HeldOutFacts whole = data::facts_of_team(own.later, team);
 
-  BatchMeasures measures(model, metrics, whole, false, engine.backend());
+  BatchEvaluator measures(model, metrics, whole, false, engine.backend());
   if (rows.size() > 0) {
     Backend& backend = engine.fold_in_backend(model.items.shape(), model.objective);
     CompressedMatrix weights = own.given;
     if (const double recency = adjustments_of(model).recency; recency > 0.0)
-      data::weigh_by_recency(weights, own.places, recency);
+      data::weigh_by_recency(weights, own.time_positions, recency);
     const FoldIn solve = make_row_solver(fold_in_options_of(model))->fold_in(backend, fixed_items(model));
     FactorTable users = solve(backend, weights.view(), nullptr);
     std::ranges::fill(weights.values, 1.0F);  // For the user's own item counts, each folded-in item counts once.
@@ -215,7 +215,7 @@ std::optional<PartMetrics> evaluate_visits(const Model& model, std::span<const V
     MetricSums sums(metrics, whole);
     sums.count_users_from(rows.begin);
     sums.measure(ItemPopularity(counts, model.item_ids.rank_order()), own.later, own.given.view());
-    return values_of_team(sums, metrics, whole, team);
+    return reduce_metric_values(sums, metrics, whole, team);
   };
   part.popularity = rank_by({model.item_counts.begin(), model.item_counts.end()});
   part.recent_popularity = rank_by(adjustments_of(model).recent);
@@ -234,14 +234,15 @@ std::vector<PartMetrics> evaluate_parts(const Model& model, const EvaluationTask
   std::vector<RowIndex> used = model.item_ids.used_rows();
   std::ranges::sort(used);
   if (const PartEvaluator part(model, task, std::move(cold), false, backend, pool); part.entries() > 0)
-    parts.push_back(
-        {"cold_items", part.entries(), part.of_model(), part.without_features(Side::kItems), part.content_only()});
+    parts.push_back({"cold_items", part.entries(), part.evaluate_with_features(),
+                     part.evaluate_without_features(Side::kItems), part.evaluate_content_only()});
   if (const PartEvaluator part(model, task, used, true, backend, pool); part.entries() > 0)
-    parts.push_back({"cold_users", part.entries(), part.of_model(), part.without_features(Side::kUsers)});
+    parts.push_back(
+        {"cold_users", part.entries(), part.evaluate_with_features(), part.evaluate_without_features(Side::kUsers)});
   if (parts.empty()) return parts;
   std::erase_if(used, [&model](RowIndex item) { return !is_warm(model, Side::kItems, item); });
   if (const PartEvaluator part(model, task, std::move(used), false, backend, pool); part.entries() > 0)
-    parts.insert(parts.begin(), {"warm", part.entries(), part.of_model()});
+    parts.insert(parts.begin(), {"warm", part.entries(), part.evaluate_with_features()});
   return parts;
 }
 

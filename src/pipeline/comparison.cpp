@@ -25,12 +25,12 @@ namespace concerto {
 namespace {
 
 /// The fraction of the previous training set that should still be present. Data loses a few interactions between runs.
-constexpr double kNearlyAll = 0.9;
+constexpr double kMinTrainingOverlap = 0.9;
 /// A smaller fraction of new users changes a mean by less than its noise.
-constexpr double kHardlyAny = 0.01;
+constexpr double kNegligibleNewUserShare = 0.01;
 
 /// Splits this worker's users into groups. All workers get the same number of groups, so the last ones may be empty.
-std::vector<RowRange> groups_of(const Model& old, const MeasuredRun& run) {
+std::vector<RowRange> comparison_groups(const Model& old, const ComparisonInputs& run) {
   const ComparisonSizes sizes(old.users.shape(), run.trained.rows, run.trained.entries(), run.own.team.size());
   std::vector<RowRange> groups = cut_batches(run.trained.rows, sizes.user_bytes, sizes.group_bytes);
   groups.resize(run.own.team.most(groups.size()));
@@ -39,7 +39,8 @@ std::vector<RowRange> groups_of(const Model& old, const MeasuredRun& run) {
 
 /// Returns the test pairs, without those in `trained` if the metrics score repeats. An earlier model may know such
 /// repeated pairs without any leakage.
-CompressedMatrix first_pairs(const HeldOut& test, const CompressedRows& trained, const MeasuredRun& run) {
+CompressedMatrix test_pairs_without_repeats(const HeldOut& test, const CompressedRows& trained,
+                                            const ComparisonInputs& run) {
   return run.metrics.front().includes_seen ? without_pairs(test.known.view(), trained) : test.known;
 }
 
@@ -48,9 +49,9 @@ void add_overlap(Overlap& sum, const Overlap& part) {
 }
 
 /// Evaluates the previous model on the run's test set.
-class OldMeasures {
+class PreviousModelEvaluator {
  public:
-  OldMeasures(const StoredPrevious& old, const Model& model, const MeasuredRun& run)
+  PreviousModelEvaluator(const SharedPreviousModel& old, const Model& model, const ComparisonInputs& run)
       : old_(&old),
         model_(&model),
         run_(&run),
@@ -61,8 +62,8 @@ class OldMeasures {
     facts_.items = old.model().items.rows();
     const HeldOutBatches batches(run.test);
     LongStep step = ranking_step();
-    for (const RowRange group : groups_of(old.model(), run)) {
-      add(group, batches.of(group));
+    for (const RowRange group : comparison_groups(old.model(), run)) {
+      add(group, batches.batch(group));
       if (group.size() > 0) step.reach(group.end, run.trained.rows);
     }
     const data::Team& team = run.own.team;
@@ -81,8 +82,8 @@ class OldMeasures {
   }
 
   void warn(const std::string& name, const Log& log) const {
-    if (old_->counts_otherwise()) return;  // The hashed samples of pairs are not comparable if the id bases differ.
-    if (trained_.sampled > 0 && trained_.of_sample() < kNearlyAll) {
+    if (old_->id_bases_differ()) return;  // The hashed samples of pairs are not comparable if the id bases differ.
+    if (trained_.sampled > 0 && trained_.of_sample() < kMinTrainingOverlap) {
       log.warn(fmt::format(
           "{:.0f}% of the training interactions of {} are missing from this data and cannot be excluded from its "
           "recommendations, so its metrics are too pessimistic",
@@ -106,10 +107,10 @@ class OldMeasures {
       if (entry.user != kNoRow) rows[entry.user] = old_->user_rows()[group.begin + entry.user];
     }
     CompressedMatrix seen = local_rows(run_->trained, std::span(&group, 1));
-    if (group.size() > 0) add_overlap(tested_, overlap_of(first_pairs(test, seen.view(), *run_)));
+    if (group.size() > 0) add_overlap(tested_, overlap_of(test_pairs_without_repeats(test, seen.view(), *run_)));
     if (group.size() > 0 && ranks_) add_overlap(trained_, overlap_of(seen));
     seen = known_entries(seen.view(), rows);
-    const HeldOut part = held_out(test, rows);
+    const HeldOut part = translate_held_out(test, rows);
     if (part.entries() == 0) rows.clear();
     const RowIndex any = rows.empty() ? 0 : std::min(std::ranges::min(rows), facts_.users - 1);
     std::ranges::replace(rows, kNoRow, any);  // These users have no interactions, so any row will do.
@@ -126,7 +127,7 @@ class OldMeasures {
 
   /// Translates a held-out set to the previous model's item rows, and counts the users and interactions that are
   /// unknown to that model.
-  [[nodiscard]] HeldOut held_out(const HeldOut& from, std::span<const RowIndex> old_rows) {
+  [[nodiscard]] HeldOut translate_held_out(const HeldOut& from, std::span<const RowIndex> old_rows) {
     const auto user = [&](RowIndex row) { return row == kNoRow || old_rows[row] == kNoRow ? kNoRow : row; };
     const auto item = [this](RowIndex row) { return row == kNoRow ? kNoRow : old_->item_rows()[row]; };
     const CompressedRows known = from.known.view();
@@ -147,25 +148,25 @@ class OldMeasures {
     return to;
   }
 
-  const StoredPrevious* old_;
+  const SharedPreviousModel* old_;
   const Model* model_;
-  const MeasuredRun* run_;
+  const ComparisonInputs* run_;
   bool ranks_;
   HeldOutFacts test_;
-  BatchMeasures measures_;
+  BatchEvaluator measures_;
   HeldOutFacts facts_;  ///< The counts of the test set, as the previous model sees it.
   Overlap trained_;     ///< The overlap between the training sets of the run and of the previous model.
   Overlap tested_;      ///< The overlap between the test set and the previous model's training set.
 };
 
-MetricValues measure_without_new_users(const Model& model, const MeasuredRun& run, const std::vector<Metric>& metrics,
-                                       const StoredPrevious& old) {
+MetricValues measure_without_new_users(const Model& model, const ComparisonInputs& run,
+                                       const std::vector<Metric>& metrics, const SharedPreviousModel& old) {
   const HeldOutFacts whole = data::facts_of_team(run.test, run.own.team);
   const HeldOutBatches batches(run.test);
-  BatchMeasures measures(model, metrics, whole, run.clips, run.backend);
+  BatchEvaluator measures(model, metrics, whole, run.clips, run.backend);
   for (const RowRange local : local_batches(model, run.own)) {
     const auto is_kept = [&](RowIndex row) { return row != kNoRow && old.user_rows()[local.begin + row] != kNoRow; };
-    HeldOut part = batches.of(local);
+    HeldOut part = batches.batch(local);
     part.known = select_entries(part.known.view(), model.items.rows(),
                                 [&](RowIndex row, RowIndex item) { return is_kept(row) ? item : kNoRow; });
     std::erase_if(part.unknown, [&](const UnknownEntry& entry) { return !is_kept(entry.user); });
@@ -176,10 +177,10 @@ MetricValues measure_without_new_users(const Model& model, const MeasuredRun& ru
   return measures.values(whole, run.own.team);
 }
 
-Comparison compare_models(const StoredPrevious& old, const std::string& name, const Model& model,
-                          const MeasuredRun& run, const Log& log) {
+Comparison compare_models(const SharedPreviousModel& old, const std::string& name, const Model& model,
+                          const ComparisonInputs& run, const Log& log) {
   release_freed_memory();
-  const OldMeasures measures(old, model, run);
+  const PreviousModelEvaluator measures(old, model, run);
   if (!measures.knows_a_user()) {
     log.warn("cannot compare with " + name + " because it knows no user in the test set");
     return {};
@@ -188,15 +189,16 @@ Comparison compare_models(const StoredPrevious& old, const std::string& name, co
   Comparison comparison{measures.values(), std::nullopt};
   std::vector<Metric> rankings;
   std::ranges::copy_if(run.metrics, std::back_inserter(rankings), &Metric::is_ranking);
-  if (!rankings.empty() && measures.share_of_new_users() >= kHardlyAny) {
-    comparison.now = measure_without_new_users(model, run, rankings, old);
+  if (!rankings.empty() && measures.share_of_new_users() >= kNegligibleNewUserShare) {
+    comparison.current = measure_without_new_users(model, run, rankings, old);
   }
   return comparison;
 }
 
 }  // namespace
 
-Comparison compare_with(const std::filesystem::path& path, const Model& model, const MeasuredRun& run, const Log& log) {
+Comparison compare_with_previous(const std::filesystem::path& path, const Model& model, const ComparisonInputs& run,
+                                 const Log& log) {
   constexpr EntryIndex kEnoughPairs = 500;
   constexpr double kHarmlessShare = 0.1;
   const std::string name = "the previous model " + path.string();
@@ -205,10 +207,10 @@ Comparison compare_with(const std::filesystem::path& path, const Model& model, c
     log.warn(name + " is not measured, because the test set has only new users");
     return {std::nullopt, std::nullopt, true};
   }
-  const StoredPrevious old(path, model, run.own);
+  const SharedPreviousModel old(path, model, run.own);
   if (!old.was_updated()) return compare_models(old, name, model, run, log);
 
-  HeldOut test{first_pairs(run.test, run.trained, run), run.test.unknown, run.test.unknown_users};
+  HeldOut test{test_pairs_without_repeats(run.test, run.trained, run), run.test.unknown, run.test.unknown_users};
   const EntryIndex all = team.sum(test.known.columns.size());
   const CompressedMatrix taken = old.has_seen() ? old.take_trained_pairs(test.known) : CompressedMatrix();
   const EntryIndex left = team.sum(test.known.columns.size());
@@ -233,11 +235,12 @@ Comparison compare_with(const std::filesystem::path& path, const Model& model, c
   const CompressedMatrix seen = union_of_pairs(run.trained, taken.view());
   std::vector<Metric> metrics = run.metrics;
   for (Metric& metric : metrics) metric.includes_seen = false;
-  const MeasuredRun fair{seen.view(), test, metrics, run.clips, run.backend, run.pool, run.own};
+  const ComparisonInputs fair{seen.view(), test, metrics, run.clips, run.backend, run.pool, run.own};
   Comparison comparison = compare_models(old, name, model, fair, log);
   // Lookups find the first value of a name, so rankings without the new users take precedence over these values.
-  std::ranges::copy(measure_model(model, test, seen.view(), metrics, run.clips, run.backend, run.own).values,
-                    std::back_inserter((comparison.now ? *comparison.now : comparison.now.emplace()).values));
+  std::ranges::copy(
+      measure_model(model, test, seen.view(), metrics, run.clips, run.backend, run.own).values,
+      std::back_inserter((comparison.current ? *comparison.current : comparison.current.emplace()).values));
   return comparison;
 }
 

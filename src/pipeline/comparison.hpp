@@ -9,7 +9,7 @@
 namespace concerto {
 
 /// A run's training set, test set and evaluation settings. The matrices hold only the users of `own`.
-struct MeasuredRun {
+struct ComparisonInputs {
   CompressedRows trained;
   const HeldOut& test;
   const std::vector<Metric>& metrics;
@@ -24,7 +24,7 @@ struct Comparison {
   std::optional<MetricValues> previous;  ///< The previous model's metrics, or nothing if it cannot be evaluated.
   /// The new model's metrics on the users and pairs that are fair to both models. Empty if these make up nearly the
   /// whole test set.
-  std::optional<MetricValues> now;
+  std::optional<MetricValues> current;
   bool is_waived = false;  ///< Whether the test set has nothing on which the previous model can be evaluated fairly.
 };
 
@@ -33,7 +33,7 @@ struct Comparison {
 /// is biased, because the previous model was trained on test interactions, or because some of its training interactions
 /// are no longer in the data and cannot be excluded. Throws the errors of `load_model`. All workers of the team call
 /// this together.
-[[nodiscard]] Comparison compare_with(const std::filesystem::path& path, const Model& model, const MeasuredRun& run,
-                                      const Log& log);
+[[nodiscard]] Comparison compare_with_previous(const std::filesystem::path& path, const Model& model,
+                                               const ComparisonInputs& run, const Log& log);
 
 }  // namespace concerto

@@ -25,13 +25,13 @@ namespace concerto {
 namespace {
 
 /// If the model knows more than this fraction of the test pairs, they are taken to be training data and not repeats.
-constexpr double kMoreThanRepeats = 0.95;
-constexpr std::size_t kMoreThanChance = 10;
+constexpr double kLeakedShareThreshold = 0.95;
+constexpr std::size_t kMinLeakedPairs = 10;
 
 /// Warns if the model was trained on test interactions, judging by their timestamps. With repeats, a known pair is a
 /// leak only if its test interaction is not later than the end of the training data. Returns false if the timestamps
 /// cannot decide this.
-bool check_for_early_lines(const Model& model, const EvaluationTask& task, ThreadPool& pool, const FitLog& log) try {
+bool check_leakage_by_time(const Model& model, const EvaluationTask& task, ThreadPool& pool, const FitLog& log) try {
   const Model& stored = task.stored != nullptr ? *task.stored : model;
   const double end = end_of_log(stored).seconds;
   if (task.lines == nullptr || task.lines->times.empty() || !stored.seen || end <= data::kUndated) return false;
@@ -44,7 +44,7 @@ bool check_for_early_lines(const Model& model, const EvaluationTask& task, Threa
     ++early;
     known += data::entries_of_pair(stored.seen->trained.rows, user, item).empty() ? 0 : 1;
   }
-  if (known >= kMoreThanChance && static_cast<double>(known) > kMoreThanRepeats * static_cast<double>(early)) {
+  if (known >= kMinLeakedPairs && static_cast<double>(known) > kLeakedShareThreshold * static_cast<double>(early)) {
     log.misfit(
         fmt::format("the model was trained on {} of the {} interactions in {}, so the metrics are too optimistic; "
                     "evaluate only those after the end of its log, {}",
@@ -72,7 +72,7 @@ void check_histories(const Model& model, const Model& stored, const CompressedRo
     for (const RowIndex item : test.row_columns(user))
       known += data::entries_of_pair(trained, user, item).empty() ? 0 : 1;
   }
-  if (known < kMoreThanChance || static_cast<double>(known) <= kMoreThanRepeats * static_cast<double>(all)) return;
+  if (known < kMinLeakedPairs || static_cast<double>(known) <= kLeakedShareThreshold * static_cast<double>(all)) return;
   log.misfit(fmt::format("the history contains {} of the {} pairs that its users have in {}, so the metrics may be too "
                          "optimistic; pass only earlier interactions as the history",
                          known, all, task.test_name),
@@ -110,9 +110,9 @@ void check_test_set(const Model& model, const EvaluationTask& task, ThreadPool& 
   if ((trained == 0 && !scores_repeats) || has_rating_metric(task.metrics)) {
     warn_of_trained_entries(task.test_name, test.known.view(), model.user_ids, model.item_ids, model.trained_pairs,
                             "the model", pool, log);
-  } else if (scores_repeats && trained == 0 && !check_for_early_lines(model, task, pool, log)) {
+  } else if (scores_repeats && trained == 0 && !check_leakage_by_time(model, task, pool, log)) {
     const Overlap shared = overlap(model.trained_pairs, test.known.view(), model.user_ids, model.item_ids, pool);
-    if (shared.of_entries() > kMoreThanRepeats) warn_of_trained_entries(task.test_name, shared, "the model", log);
+    if (shared.of_entries() > kLeakedShareThreshold) warn_of_trained_entries(task.test_name, shared, "the model", log);
   }
   if (scores_repeats && trained == 0 && task.stored != nullptr && task.trained)
     check_histories(model, *task.stored, *task.trained, task, log);
@@ -125,7 +125,7 @@ MetricValues measure_ranking(const ItemPopularity& popularity, const HeldOut& te
   MetricSums sums(metrics, whole);
   sums.number_users(own.numbers);
   sums.measure(popularity, test, excluded);
-  return values_of_team(sums, metrics, whole, own.team);
+  return reduce_metric_values(sums, metrics, whole, own.team);
 }
 
 /// Evaluates the popularity baseline like `evaluate_popularity`, but needs no second copy of the training set by item.
@@ -146,7 +146,7 @@ MetricValues popularity_baseline(const HeldOut& test, const CompressedRows& trai
                          own);
 }
 
-Evaluated without_empty_rankings(Evaluated evaluated, const EvaluationTask& task, const Log& log) {
+EvaluationResult without_empty_rankings(EvaluationResult evaluated, const EvaluationTask& task, const Log& log) {
   if (!drop_empty_rankings(evaluated.values)) return evaluated;
   log.warn(task.test_name +
            ": there are no ranking metrics, because the model has seen all pairs of its users; pass later "
@@ -157,13 +157,14 @@ Evaluated without_empty_rankings(Evaluated evaluated, const EvaluationTask& task
   return evaluated;
 }
 
-Evaluated evaluate_as_given(const Model& model, const EvaluationTask& task, Engine& engine, const FitLog& log) {
+EvaluationResult evaluate_unfiltered(const Model& model, const EvaluationTask& task, Engine& engine,
+                                     const FitLog& log) {
   std::optional<PartMetrics> visits;
   if (!task.measure && !task.test.visits.empty())
     visits = evaluate_visits(model, task.test.visits, task.metrics, engine);
   if (visits && !task.test.facts().has_known_user) return {{}, {}, {*std::move(visits)}};
   check_test_set(model, task, engine.pool(), log);
-  const CompressedMatrix nothing = task.trained ? CompressedMatrix() : nothing_seen(model);
+  const CompressedMatrix nothing = task.trained ? CompressedMatrix() : empty_seen_matrix(model);
   const CompressedRows hidden = task.hidden().value_or(nothing.view());
   if (task.measure) return without_empty_rankings(task.measure(task, hidden), task, log.log());
   std::vector<Metric> metrics = task.metrics;
@@ -199,7 +200,7 @@ void set_exclusions(EvaluationTask& task, const Model& model, std::optional<bool
     for (Metric& metric : task.metrics) metric.includes_seen = include_seen || rules.keeps_repeats;
     return;
   }
-  UserItems excluded{nothing_seen(model), {}};
+  UserItems excluded{empty_seen_matrix(model), {}};
   if (given != nullptr) add_pairs(excluded, given->view());
   if (!*include_seen && model.seen) {
     if (!rules.keeps_repeats && !shows_events) add_pairs(excluded, model.seen->trained.rows);
@@ -233,12 +234,12 @@ std::optional<MetricValues> evaluate_own_most_frequent(const Model& model, const
   Scorer scorer;
   scorer.user_numbers = own.numbers;
   scorer.top_k = [&](const TopKQuery& query) {
-    return merger.best(query, counts.rows, 0, std::bind_front(&CountMerger::bestsellers, &merger));
+    return merger.merged_top_k(query, counts.rows, 0, std::bind_front(&CountMerger::bestsellers, &merger));
   };
   const HeldOutFacts whole = data::facts_of_team(test, own.team);
   MetricSums sums(metrics, whole);
   sums.measure_rankings(scorer, test, excluded, 1);
-  return values_of_team(sums, metrics, whole, own.team);
+  return reduce_metric_values(sums, metrics, whole, own.team);
 }
 
 void warn_of_recent_popularity(const Model& model, const MetricValues& values,
@@ -283,14 +284,14 @@ Baselines evaluate_baselines(const Model& model, const EvaluationTask& task, con
   return baselines;
 }
 
-Evaluated evaluate_model(const Model& model, const EvaluationTask& task, Engine& engine, const FitLog& log) {
+EvaluationResult evaluate_model(const Model& model, const EvaluationTask& task, Engine& engine, const FitLog& log) {
   const Model& stored = task.stored != nullptr ? *task.stored : model;
   const bool scores_repeats = task.excluded || task.metrics.front().includes_seen;
-  if (!stored.seen || !was_updated(stored) || scores_repeats) return evaluate_as_given(model, task, engine, log);
+  if (!stored.seen || !was_updated(stored) || scores_repeats) return evaluate_unfiltered(model, task, engine, log);
   HeldOut rest = task.test;
   const CompressedMatrix taken = take_trained_pairs(rest, model, stored);
   // If no other pairs remain, the caller is evaluating the fit to the training data, and gets a warning that says so.
-  if (taken.columns.empty() || rest.known.columns.empty()) return evaluate_as_given(model, task, engine, log);
+  if (taken.columns.empty() || rest.known.columns.empty()) return evaluate_unfiltered(model, task, engine, log);
   log.misfit(
       fmt::format("{}: {} of the {} interactions are not evaluated, because the model was trained or updated with them",
                   task.test_name, taken.columns.size(), task.test.entries()),
@@ -303,7 +304,7 @@ Evaluated evaluate_model(const Model& model, const EvaluationTask& task, Engine&
       count_common(taken.view(), *fair.trained) < taken.columns.size()) {
     fair.trained = stored.seen->trained.rows;  // Exclude the updated pairs too, or they would top the lists.
   }
-  return evaluate_as_given(model, fair, engine, log);
+  return evaluate_unfiltered(model, fair, engine, log);
 }
 
 }  // namespace concerto

@@ -18,7 +18,7 @@
 
 namespace concerto {
 
-struct Evaluated;
+struct EvaluationResult;
 
 /// The inputs of an evaluation. All matrices use the model's row numbers.
 struct EvaluationTask {
@@ -39,7 +39,7 @@ struct EvaluationTask {
   /// In a job, the matrices hold only these users. Only the popularity baselines and `evaluate_parts` support that.
   data::OwnUsers own{};
   /// If this is set, it is called after the checks, and replaces the usual rankings. See lists/list_evaluation.hpp.
-  std::function<Evaluated(const EvaluationTask&, const CompressedRows& hidden)> measure{};
+  std::function<EvaluationResult(const EvaluationTask&, const CompressedRows& hidden)> measure{};
   const RawRatings* lines = nullptr;  ///< The raw test set. Its timestamps show whether the model was trained on it.
 
   [[nodiscard]] std::optional<CompressedRows> hidden() const { return excluded ? excluded->rows : trained; }
@@ -53,7 +53,7 @@ struct Baselines {
   std::optional<MetricValues> own_most_frequent;
 };
 
-struct Evaluated {
+struct EvaluationResult {
   MetricValues values;
   Baselines baselines;
   std::vector<PartMetrics> parts;  ///< Empty unless the test set has new users, cold users or cold items.
@@ -93,8 +93,8 @@ void check_training_set(const std::string& name, const HeldOut& given, const Mod
 
 /// Evaluates the model and its baselines. Warns if the test set does not match the model or overlaps with the training
 /// set. Throws Error{kBadInput} if a metric cannot be computed.
-[[nodiscard]] Evaluated evaluate_model(const Model& model, const EvaluationTask& task, Engine& engine,
-                                       const FitLog& log);
+[[nodiscard]] EvaluationResult evaluate_model(const Model& model, const EvaluationTask& task, Engine& engine,
+                                              const FitLog& log);
 
 /// Evaluates only the baselines. The item-to-item baseline is missing if a stop was requested.
 [[nodiscard]] Baselines evaluate_baselines(const Model& model, const EvaluationTask& task, const MemoryBudget& budget,

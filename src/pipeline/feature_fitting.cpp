@@ -81,7 +81,7 @@ bool is_measured_in_training(const SharedHeldOut& held_out, const Dataset& train
   return false;
 }
 
-void give_priors(const TrainingFeatures& features, TrainOptions& options) {
+void set_feature_priors(const TrainingFeatures& features, TrainOptions& options) {
   options.features = {};
   if (options.feature_strength > 0.0) features.give_to(options);
 }

@@ -31,7 +31,7 @@ void add_features(Model& model, const TrainingFeatures& features, const Dataset&
 [[nodiscard]] HeldOut with_cold_entries(const HeldOut& held_out, const Model& model, const data::OwnUsers& own = {});
 
 /// Sets `TrainOptions::features`, or clears it if the feature strength is zero.
-void give_priors(const TrainingFeatures& features, TrainOptions& options);
+void set_feature_priors(const TrainingFeatures& features, TrainOptions& options);
 
 /// Returns the features for a `sample` that consists of the first users of `all`. Items without interactions in the
 /// sample become cold.

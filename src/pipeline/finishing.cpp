@@ -81,8 +81,8 @@ SharedRows trained_rows(const Model& model, const Dataset& train, const data::Ow
   return with_more_rows(own_rows(train, own), own.numbers.count(model.users.rows()), model.items.rows());
 }
 
-void measure_finished(Model& model, const TrainingSetup& setup, const LoadedData& data, const DatedRows& trained,
-                      TrainingOutcome& outcome, Engine& engine, const Log& log) {
+void evaluate_finished_model(Model& model, const TrainingSetup& setup, const LoadedData& data, const DatedRows& trained,
+                             TrainingOutcome& outcome, Engine& engine, const Log& log) {
   const TrainOptions& options = setup.options;
   const data::OwnUsers& own = trained.own;
   const CompressedRows& seen = trained.by_user.rows;
@@ -117,7 +117,7 @@ void measure_finished(Model& model, const TrainingSetup& setup, const LoadedData
     result.final_validation = measure(*validation);
   if (!outcome.test) return;
   result.final_test = measure(*outcome.test);
-  model.metrics_json = settled_metrics(result.final_test);
+  model.metrics_json = rounded_metrics_json(result.final_test);
   if (!result.final_test) return;
   EvaluationTask task{*outcome.test, {}, seen, {}, options.metrics, options.clip_to_range};
   task.own = own;
@@ -136,7 +136,7 @@ void complete_metrics(Model& model, const TrainingSetup& setup, const LoadedData
     log.warn(
         "there are no ranking metrics, because every test interaction of a known user is also in the training set");
     if (test->values.empty()) test.reset();
-    model.metrics_json = settled_metrics(test);
+    model.metrics_json = rounded_metrics_json(test);
   }
   std::erase_if(outcome.parts, [](const PartMetrics& part) { return part.name == kNewUsersPart; });
   if (team.any(outcome.result.was_stopped || model.read_items != nullptr)) return;
@@ -167,7 +167,7 @@ void finish_model(Model& model, const TrainingSetup& setup, const LoadedData& da
     trained.seconds = nullptr;
     trained.earlier = nullptr;
     if (!data.counts.filtered_items.empty()) change_adjustments(model).filtered_items = data.counts.filtered_items;
-    if (outcome != nullptr) measure_finished(model, setup, data, trained, *outcome, engine, log);
+    if (outcome != nullptr) evaluate_finished_model(model, setup, data, trained, *outcome, engine, log);
   } else if (keeps_seen) {
     trained.by_user = trained_rows(model, data.train, own);
   }
@@ -179,7 +179,7 @@ void finish_model(Model& model, const TrainingSetup& setup, const LoadedData& da
     model.seen = std::make_shared<const SeenItems>(SeenItems{trained.by_user, std::move(hidden)});
   }
   for (const Side side : {Side::kUsers, Side::kItems}) {
-    if (const auto& features = data.features.of(side)) spell_cold_ids(model, side, features->cold.ids);
+    if (const auto& features = data.features.of(side)) restore_cold_id_spellings(model, side, features->cold.ids);
   }
 }
 

@@ -20,16 +20,16 @@ namespace concerto {
 namespace {
 
 /// Runs the first training or the refit. Frees `data`, except for what the model and its publication need.
-Trained train_once(TrainingSetup& setup, LoadedData data, const TrainingHooks& hooks, Engine& engine, const Log& log,
-                   const std::stop_token& stop) {
+TrainedRun train_once(TrainingSetup& setup, LoadedData data, const TrainingHooks& hooks, Engine& engine, const Log& log,
+                      const std::stop_token& stop) {
   const bool is_refit = setup.rules.trains_on_validation;
-  const HeldOut* const any_validation = data.validation.whole.get();  // `take_data` may set it aside as cold.
+  const HeldOut* const any_validation = data.validation.whole.get();  // `prepare_data` may set it aside as cold.
   Dataset& train = data.train;
-  setup.take_data(data, engine, is_refit ? Log() : log);
+  setup.prepare_data(data, engine, is_refit ? Log() : log);
   setup.check_times(data);
   if (!is_refit) {
-    setup.choose(data, engine, log, stop);
-    setup.settle(train, log, train.by_user().values);
+    setup.choose_auto_settings(data, engine, log, stop);
+    setup.resolve_defaults_from_data(train, log, train.by_user().values);
   }
   const Config& config = setup.config;
   const TrainOptions& options = setup.options;
@@ -37,14 +37,14 @@ Trained train_once(TrainingSetup& setup, LoadedData data, const TrainingHooks& h
   const HeldOut* const validation = data.validation.whole.get();
   require_training_memory(config, memory_shape(options, train, engine.pool().size()), engine, train.is_streamed(),
                           data.features.fitting_bytes(options), options);
-  const std::optional<WarmTables> warm = setup.load_start(data, &log);
+  const std::optional<WarmTables> warm = setup.load_warm_start_tables(data, &log);
   if (warm) setup.check_held_out_sets(*warm, data, engine.pool(), log);
   EpochControl control = hooks.begin(data, any_validation, options, is_refit);
-  Trained trained;
+  TrainedRun trained;
   auto& [model, outcome] = trained;
   outcome.result = concerto::train(engine.backend(), train, test, validation, options, start_from(warm),
                                    control.observer, stop, std::move(control.continuity));
-  model = trained_model(outcome.result, options, train, setup.kept);
+  model = trained_model(outcome.result, options, train, setup.recorded_config);
   const bool needs_seen =
       hooks.wants_seen || config.output.keep_seen || config.evaluate.item_to_item || !config.output.publish_if.empty();
   add_run_facts(setup, data, outcome.result.kept_epoch, model);
@@ -59,7 +59,7 @@ Trained train_once(TrainingSetup& setup, LoadedData data, const TrainingHooks& h
     popularity = std::async(policy | std::launch::deferred, measure);
   }
   if (config.solver.refit && !outcome.result.was_stopped) {
-    outcome.awaited_sizes_json =
+    outcome.refit_sizes_json =
         fmt::format(R"({{"users":{},"items":{},"entries":{}}})", train.users().used(), train.items().used(),
                     train.entries() + (validation != nullptr ? validation->entries() : 0));
   }
@@ -81,9 +81,9 @@ Trained train_once(TrainingSetup& setup, LoadedData data, const TrainingHooks& h
 
 }  // namespace
 
-Trained train_locally(TrainingSetup& setup, LoadedData data, const TrainingHooks& hooks, Engine& engine, const Log& log,
-                      const std::stop_token& stop) {
-  Trained first = train_once(setup, std::move(data), hooks, engine, log, stop);
+TrainedRun train_locally(TrainingSetup& setup, LoadedData data, const TrainingHooks& hooks, Engine& engine,
+                         const Log& log, const std::stop_token& stop) {
+  TrainedRun first = train_once(setup, std::move(data), hooks, engine, log, stop);
   TrainResult& result = first.outcome.result;
   if (!setup.config.solver.refit || result.was_stopped) return first;
 
@@ -92,9 +92,9 @@ Trained train_locally(TrainingSetup& setup, LoadedData data, const TrainingHooks
   try {
     LoadedData all = hooks.reload();
     const EntryIndex entries = all.train.entries();
-    Trained again = train_once(refit, std::move(all), hooks, engine, log, stop);
+    TrainedRun again = train_once(refit, std::move(all), hooks, engine, log, stop);
     if (!again.outcome.result.was_stopped) {
-      again.outcome.follow(std::move(result), entries);
+      again.outcome.mark_as_refit(std::move(result), entries);
       return again;
     }
     result.was_stopped = true;
@@ -109,10 +109,10 @@ Trained train_locally(TrainingSetup& setup, LoadedData data, const TrainingHooks
 Publication publish_locally(const TrainingSetup& setup, const Model& model, TrainingOutcome& outcome,
                             bool was_terminated, Engine& engine, const Log& log, bool keeps_on_failure) {
   const OutputConfig& output = setup.config.output;
-  const ModelWriting writing{[&model](const ModelTarget& target) { save_model(model, target); }};
+  const ModelWriteHooks writing{[&model](const ModelTarget& target) { save_model(model, target); }};
   Publication publication = judge_model(setup, model, outcome, was_terminated, writing, engine, log);
-  if (!is_written(publication.fate, output)) return publication;
-  keeps_on_failure ? publish_or_keep(model, publication.target, writing, log) : writing.write(publication.target);
+  if (!is_written(publication.status, output)) return publication;
+  keeps_on_failure ? publish_with_fallback(model, publication.target, writing, log) : writing.write(publication.target);
   return publication;
 }
 

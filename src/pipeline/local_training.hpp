@@ -40,7 +40,7 @@ struct TrainingHooks {
   bool wants_seen = false;
 };
 
-struct Trained {
+struct TrainedRun {
   Model model;
   TrainingOutcome outcome;
 };
@@ -48,11 +48,11 @@ struct Trained {
 /// Resolves the data-dependent settings, trains, and refits if solver.refit is set. If the refit fails or is stopped,
 /// the first model is returned with a warning. Throws the errors of `require_training_memory`, `load_warm_start` and
 /// `train()`.
-[[nodiscard]] Trained train_locally(TrainingSetup& setup, LoadedData data, const TrainingHooks& hooks, Engine& engine,
-                                    const Log& log, const std::stop_token& stop);
+[[nodiscard]] TrainedRun train_locally(TrainingSetup& setup, LoadedData data, const TrainingHooks& hooks,
+                                       Engine& engine, const Log& log, const std::stop_token& stop);
 
 /// Checks the model against the setup's output settings, and writes it unless `is_written` says otherwise. With
-/// `keeps_on_failure`, it uses `publish_or_keep`, which saves the model elsewhere if writing fails.
+/// `keeps_on_failure`, it uses `publish_with_fallback`, which saves the model elsewhere if writing fails.
 [[nodiscard]] Publication publish_locally(const TrainingSetup& setup, const Model& model, TrainingOutcome& outcome,
                                           bool was_terminated, Engine& engine, const Log& log,
                                           bool keeps_on_failure = false);

@@ -18,7 +18,7 @@ HeldOutBatches::HeldOutBatches(const HeldOut& held_out) : known_(held_out.known.
   std::ranges::stable_sort(unknown_, {}, &UnknownEntry::user);
 }
 
-HeldOut HeldOutBatches::of(RowRange rows) const {
+HeldOut HeldOutBatches::batch(RowRange rows) const {
   HeldOut part{local_rows(known_, std::span(&rows, 1)), {}};
   if (rows.size() == 0) return part;
   const auto from = [&](RowIndex user) { return std::ranges::lower_bound(unknown_, user, {}, &UnknownEntry::user); };
@@ -49,7 +49,8 @@ TopKResult CountMerger::bestsellers(const TopKQuery& query) const {
   return lists;
 }
 
-TopKResult CountMerger::best(TopKQuery query, const CompressedRows& counts, RowIndex first, const TopK& ranking) const {
+TopKResult CountMerger::merged_top_k(TopKQuery query, const CompressedRows& counts, RowIndex first,
+                                     const TopK& ranking) const {
   const std::uint32_t top = query.k;
   const std::uint32_t depth = query.k =
       std::max(top, std::min<std::uint32_t>(kMergedPlaces, static_cast<std::uint32_t>(order_.size())));
@@ -74,8 +75,8 @@ TopKResult CountMerger::best(TopKQuery query, const CompressedRows& counts, RowI
   return lists;
 }
 
-BatchMeasures::BatchMeasures(const Model& model, const std::vector<Metric>& metrics, HeldOutFacts whole, bool clips,
-                             Backend& backend)
+BatchEvaluator::BatchEvaluator(const Model& model, const std::vector<Metric>& metrics, HeldOutFacts whole, bool clips,
+                               Backend& backend)
     : metrics_(metrics),
       items_(backend.create_table(model.items.shape())),
       sums_(metrics, HeldOutFacts{.items = model.items.rows(), .known_users = whole.known_users}) {
@@ -93,8 +94,8 @@ BatchMeasures::BatchMeasures(const Model& model, const std::vector<Metric>& metr
     merger_.emplace(model, adjustments.repeats);
 }
 
-void BatchMeasures::add(FactorTable users, const HeldOut& part, const CompressedRows& seen, std::vector<RowRange> rows,
-                        const CompressedRows& counts, RowIndex first) {
+void BatchEvaluator::add(FactorTable users, const HeldOut& part, const CompressedRows& seen, std::vector<RowRange> rows,
+                         const CompressedRows& counts, RowIndex first) {
   const RowStore store(*scorer_.backend, std::move(users));
   Scorer scorer = scorer_;
   scorer.users = &store.buffer();
@@ -104,18 +105,18 @@ void BatchMeasures::add(FactorTable users, const HeldOut& part, const Compressed
   scorer.user_numbers = LocalRows(std::move(rows));
   if (merger_) {
     scorer.top_k = [&, &merger = *merger_](const TopKQuery& query) {
-      return merger.best(query, counts, first, std::bind_front(&Backend::top_k, scorer_.backend));
+      return merger.merged_top_k(query, counts, first, std::bind_front(&Backend::top_k, scorer_.backend));
     };
   }
   sums_.measure_rankings(scorer, part, seen, 1);
 }
 
-MetricValues BatchMeasures::values(const HeldOutFacts& whole, const data::Team& team) const {
-  return values_of_team(sums_, metrics_, whole, team);
+MetricValues BatchEvaluator::values(const HeldOutFacts& whole, const data::Team& team) const {
+  return reduce_metric_values(sums_, metrics_, whole, team);
 }
 
-MetricValues values_of_team(const MetricSums& own, const std::vector<Metric>& metrics, const HeldOutFacts& whole,
-                            const data::Team& team) {
+MetricValues reduce_metric_values(const MetricSums& own, const std::vector<Metric>& metrics, const HeldOutFacts& whole,
+                                  const data::Team& team) {
   MetricValues mine = own.values(whole);
   if (team.size() == 1) return mine;
   std::vector<std::byte> bytes(own.bytes());
@@ -147,7 +148,7 @@ MetricValues measure_model(const Model& model, const HeldOut& held_out, const Co
                            const data::OwnUsers& own) {
   const HeldOutFacts whole = data::facts_of_team(held_out, own.team);
   require_measurable(whole, metrics);
-  BatchMeasures measures(model, metrics, whole, clips, backend);
+  BatchEvaluator measures(model, metrics, whole, clips, backend);
   const CompressedRows& counts = adjustments_of(model).own_counts.rows;
   if (!model.read_users && own.has_all()) {
     measures.add(model.users, held_out, seen, {{0, model.users.rows()}}, counts);
@@ -157,7 +158,7 @@ MetricValues measure_model(const Model& model, const HeldOut& held_out, const Co
   LongStep step = ranking_step();
   for (const RowRange local : local_batches(model, own)) {
     step.reach(local.begin, seen.rows);
-    const HeldOut part = batches.of(local);
+    const HeldOut part = batches.batch(local);
     if (part.entries() == 0) continue;
     measures.add(local_user_rows(model, own, local), part, local_rows(seen, std::span(&local, 1)).view(),
                  own.rows_of(local), counts, local.begin);
@@ -173,7 +174,7 @@ void warn_of_unranked_users(const MetricValues& values, const Log& log) {
       known, known + values.unknown_users));
 }
 
-CompressedMatrix nothing_seen(const Model& model) {
+CompressedMatrix empty_seen_matrix(const Model& model) {
   return {model.users.rows(), model.items.rows(), std::vector<EntryIndex>(model.users.rows() + std::size_t{1}), {}, {}};
 }
 

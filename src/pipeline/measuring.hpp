@@ -32,8 +32,8 @@ class CountMerger {
   CountMerger(const Model& model, const RepeatSettings& settings);
   /// Returns the merged lists. Row 0 of the query corresponds to row `first` of `counts`. `ranking` computes the lists
   /// without counts.
-  [[nodiscard]] TopKResult best(TopKQuery query, const CompressedRows& counts, RowIndex first,
-                                const TopK& ranking) const;
+  [[nodiscard]] TopKResult merged_top_k(TopKQuery query, const CompressedRows& counts, RowIndex first,
+                                        const TopK& ranking) const;
   /// Returns the most popular items for each user, without those that the query excludes.
   [[nodiscard]] TopKResult bestsellers(const TopKQuery& query) const;
 
@@ -45,14 +45,14 @@ class CountMerger {
 
 /// Adds up the metric sums of all workers, and returns the metrics. `own` must have been created for `metrics` and
 /// `whole`.
-[[nodiscard]] MetricValues values_of_team(const MetricSums& own, const std::vector<Metric>& metrics,
-                                          const HeldOutFacts& whole, const data::Team& team);
+[[nodiscard]] MetricValues reduce_metric_values(const MetricSums& own, const std::vector<Metric>& metrics,
+                                                const HeldOutFacts& whole, const data::Team& team);
 
 /// Warns if ranking metrics leave out most users of the test set, because the model does not know them.
 void warn_of_unranked_users(const MetricValues& values, const Log& log);
 
 /// Returns an empty matrix of the model's users by its items, for rankings that exclude nothing.
-[[nodiscard]] CompressedMatrix nothing_seen(const Model& model);
+[[nodiscard]] CompressedMatrix empty_seen_matrix(const Model& model);
 
 /// Splits a held-out set into batches of users. The set must outlive this object.
 class HeldOutBatches {
@@ -60,7 +60,7 @@ class HeldOutBatches {
   explicit HeldOutBatches(const HeldOut& held_out);
   /// Returns the interactions of `rows`, with the users renumbered from 0. The last batch also gets the interactions of
   /// unknown users.
-  [[nodiscard]] HeldOut of(RowRange rows) const;
+  [[nodiscard]] HeldOut batch(RowRange rows) const;
 
  private:
   CompressedRows known_;
@@ -68,12 +68,12 @@ class HeldOutBatches {
 };
 
 /// Evaluates a model on users that are supplied in batches.
-class BatchMeasures {
+class BatchEvaluator {
  public:
   /// The model and the backend must outlive this object. `whole` describes the whole test set, and determines which
   /// users are sampled.
-  BatchMeasures(const Model& model, const std::vector<Metric>& metrics, HeldOutFacts whole, bool clips,
-                Backend& backend);
+  BatchEvaluator(const Model& model, const std::vector<Metric>& metrics, HeldOutFacts whole, bool clips,
+                 Backend& backend);
   /// Evaluates a batch. `users`, `part` and `seen` have one row per user of the batch, and `rows` gives these users'
   /// global row numbers. Their own item counts begin at row `first` of `counts`.
   void add(FactorTable users, const HeldOut& part, const CompressedRows& seen, std::vector<RowRange> rows,

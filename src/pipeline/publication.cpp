@@ -26,7 +26,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-std::string setting_for_loss(const TrainOptions& options) {
+std::string advice_for_rising_loss(const TrainOptions& options) {
   if (options.solver == SolverKind::kSgd)
     return fmt::format("lower solver.learning_rate ({:g})", options.learning_rate);
   if (options.momentum > 0.0) return fmt::format("lower solver.momentum ({:g})", options.momentum);
@@ -35,22 +35,22 @@ std::string setting_for_loss(const TrainOptions& options) {
 
 /// The model that is currently at the output path.
 struct PreviousModel {
-  bool is_there = false;
+  bool exists = false;
   std::string manifest;  ///< Empty unless a condition needs the previous model's size.
   Comparison comparison;
   std::string caveats;  ///< The caveats of the comparison, each preceded by "; ".
 };
 
-PreviousModel look_at_previous(const fs::path& path, const std::vector<Condition>& conditions,
-                               const TrainedFacts& facts, const Compare& compare, const Log& log) {
+PreviousModel inspect_previous_model(const fs::path& path, const std::vector<Condition>& conditions,
+                                     const TrainedFacts& facts, const CompareWithPrevious& compare, const Log& log) {
   const auto asks_for = [&](bool size) {
     return std::ranges::any_of(conditions, [size](const Condition& one) {
       return one.reference == Condition::Reference::kPrevious && one.is_of_size() == size;
     });
   };
   PreviousModel previous;
-  previous.is_there = is_model(path);
-  if (!previous.is_there) return previous;
+  previous.exists = is_model(path);
+  if (!previous.exists) return previous;
   const Log noting([&](LogLevel level, const std::string& line) {
     if (level == LogLevel::kWarning) previous.caveats += "; " + line;
     level == LogLevel::kWarning ? log.warn(line) : log.info(line);
@@ -73,7 +73,8 @@ PreviousModel look_at_previous(const fs::path& path, const std::vector<Condition
   return previous;
 }
 
-JudgedCondition judge_size(const Condition& condition, const TrainedFacts& facts, const PreviousModel& previous) {
+JudgedCondition evaluate_size_condition(const Condition& condition, const TrainedFacts& facts,
+                                        const PreviousModel& previous) {
   JudgedCondition judged{condition.text, json_number(facts.trained_json, "/" + condition.metric).value_or(0.0),
                          std::nullopt, true};
   if (condition.reference == Condition::Reference::kPrevious) {
@@ -87,8 +88,9 @@ JudgedCondition judge_size(const Condition& condition, const TrainedFacts& facts
   return judged;
 }
 
-JudgedCondition judge(const Condition& condition, const TrainedFacts& facts, const PreviousModel& previous) {
-  if (condition.is_of_size()) return judge_size(condition, facts, previous);
+JudgedCondition evaluate_publish_condition(const Condition& condition, const TrainedFacts& facts,
+                                           const PreviousModel& previous) {
+  if (condition.is_of_size()) return evaluate_size_condition(condition, facts, previous);
   const auto value_of = [&](const std::optional<MetricValues>& values) {
     return values ? values->find(condition.metric) : std::nullopt;
   };
@@ -102,23 +104,23 @@ JudgedCondition judge(const Condition& condition, const TrainedFacts& facts, con
   if (is_of_previous && previous.comparison.is_waived)  // Only ranking metrics have recent popularity.
     reference = std::max(value_of(facts.popularity), value_of(facts.recent_popularity));
   if (is_of_previous && !reference) {
-    judged.holds = !previous.is_there;
+    judged.holds = !previous.exists;
     return judged;
   }
-  if (is_of_previous) judged.value = value_of(previous.comparison.now).value_or(judged.value);
+  if (is_of_previous) judged.value = value_of(previous.comparison.current).value_or(judged.value);
   judged.limit = condition.limit(reference.value_or(std::nan("")));
   judged.holds = condition.holds(judged.value, *judged.limit);
   return judged;
 }
 
 /// Returns a sentence that explains why a condition rejects the model.
-std::string reason_of(const JudgedCondition& judged, const Condition& condition, const PreviousModel& previous) {
+std::string rejection_reason(const JudgedCondition& judged, const Condition& condition, const PreviousModel& previous) {
   const std::string caveats = condition.reference == Condition::Reference::kPrevious ? previous.caveats : "";
   if (!judged.limit) {
     return fmt::format("{} cannot be evaluated for the previous model{}", judged.text, caveats);
   }
   const auto number = [&](double value) { return fmt::format("{:.{}f}", value, condition.is_of_size() ? 0 : 4); };
-  const std::optional<MetricValues>& now = previous.comparison.now;
+  const std::optional<MetricValues>& now = previous.comparison.current;
   const bool omits_new_users =
       condition.reference == Condition::Reference::kPrevious && now && now->find(condition.metric);
   return fmt::format("{} is not satisfied: {} is {}{}, and the threshold is {}{}", judged.text, condition.metric,
@@ -128,7 +130,7 @@ std::string reason_of(const JudgedCondition& judged, const Condition& condition,
 
 }  // namespace
 
-TrainedFacts TrainedFacts::of(const TrainingOutcome& outcome, const std::string& trained_json) {
+TrainedFacts TrainedFacts::from_outcome(const TrainingOutcome& outcome, const std::string& trained_json) {
   const TrainResult& result = outcome.result;
   TrainedFacts facts{outcome.last_epochs(), result.kept_epoch, result.final_loss,         result.final_test,
                      outcome.popularity,    trained_json,      outcome.recent_popularity, outcome.own_most_frequent};
@@ -145,7 +147,7 @@ TrainedFacts TrainedFacts::of(const TrainingOutcome& outcome, const std::string&
   return facts;
 }
 
-std::vector<std::string> doubts_about(const TrainedFacts& facts, const TrainOptions& options, double errors) {
+std::vector<std::string> find_training_problems(const TrainedFacts& facts, const TrainOptions& options, double errors) {
   constexpr double kMoreThanNoise = 0.01;
   std::vector<std::string> doubts;
   const auto first = std::ranges::find_if(facts.epochs, [](const EpochRecord& one) { return one.loss.has_value(); });
@@ -153,7 +155,7 @@ std::vector<std::string> doubts_about(const TrainedFacts& facts, const TrainOpti
   if (kept && first != facts.epochs.end() && !loss_of(options.objective).is_annealed &&
       *kept > *first->loss + kMoreThanNoise * std::fabs(*first->loss)) {
     doubts.push_back(fmt::format("the loss rose from {:.6g} in epoch {} to {:.6g} in epoch {}; {}", *first->loss,
-                                 first->epoch, *kept, facts.kept_epoch, setting_for_loss(options)));
+                                 first->epoch, *kept, facts.kept_epoch, advice_for_rising_loss(options)));
   }
   if (!facts.test || facts.test->values.empty()) return doubts;
   const auto& [name, value] = facts.test->values.front();
@@ -172,8 +174,8 @@ std::vector<std::string> doubts_about(const TrainedFacts& facts, const TrainOpti
   return doubts;
 }
 
-bool is_written(Fate fate, const OutputConfig& output) {
-  return fate != Fate::kRefused || !output.tag.empty();
+bool is_written(PublicationStatus fate, const OutputConfig& output) {
+  return fate != PublicationStatus::kRefused || !output.tag.empty();
 }
 
 ModelTarget unfinished_target(const OutputConfig& output) {
@@ -182,49 +184,50 @@ ModelTarget unfinished_target(const OutputConfig& output) {
 }
 
 Publication decide_publication(const OutputConfig& output, const TrainedFacts& facts, const TrainOptions& options,
-                               bool was_terminated, const Compare& compare, const Log& log) {
+                               bool was_terminated, const CompareWithPrevious& compare, const Log& log) {
   Publication publication;
   publication.target = was_terminated ? unfinished_target(output) : ModelTarget(output.model, output.tag, true);
   publication.model = publication.target.reference();
-  const std::vector<std::string> doubts = doubts_about(facts, options);
+  const std::vector<std::string> doubts = find_training_problems(facts, options);
   if (output.publish_if.empty() || was_terminated)
     std::ranges::for_each(doubts, [&](const auto& one) { log.warn(one); });
   if (publication.target.directory != output.model) {
-    publication.fate = Fate::kPartial;
+    publication.status = PublicationStatus::kPartial;
     return publication;
   }
   if (output.publish_if.empty()) return publication;
   std::vector<Condition> conditions;
   conditions.reserve(output.publish_if.size());
   for (const std::string& text : output.publish_if) conditions.push_back(parse_condition(text));
-  PreviousModel previous = look_at_previous(output.model, conditions, facts, compare, log);
+  PreviousModel previous = inspect_previous_model(output.model, conditions, facts, compare, log);
   constexpr double kErrorsOfNoise = 1.64;
-  publication.reasons = doubts_about(facts, options, kErrorsOfNoise);
+  publication.reasons = find_training_problems(facts, options, kErrorsOfNoise);
   for (const std::string& doubt : doubts) {
     if (!was_terminated && std::ranges::count(publication.reasons, doubt) == 0) log.warn(doubt);
   }
   for (const Condition& condition : conditions) {
-    const JudgedCondition& judged = publication.conditions.emplace_back(judge(condition, facts, previous));
-    if (const auto& now = previous.comparison.now; now && now->find(condition.metric) == judged.value)
+    const JudgedCondition& judged =
+        publication.conditions.emplace_back(evaluate_publish_condition(condition, facts, previous));
+    if (const auto& now = previous.comparison.current; now && now->find(condition.metric) == judged.value)
       log.info(fmt::format("{} is {:.4f} on the part of the test set that the previous model was measured on",
                            condition.metric, judged.value));
-    if (!judged.holds) publication.reasons.push_back(reason_of(judged, condition, previous));
+    if (!judged.holds) publication.reasons.push_back(rejection_reason(judged, condition, previous));
   }
   publication.previous = std::move(previous.comparison.previous);
   if (publication.reasons.empty()) return publication;
-  publication.fate = Fate::kRefused;
+  publication.status = PublicationStatus::kRefused;
   publication.target.becomes_current = false;
-  if (!is_written(publication.fate, output)) publication.model.clear();
+  if (!is_written(publication.status, output)) publication.model.clear();
   return publication;
 }
 
-void review_model(const Model& model, const TrainingOutcome& outcome, const Log& log) {
+void warn_of_model_problems(const Model& model, const TrainingOutcome& outcome, const Log& log) {
   constexpr float kVanishing = 3e-3F;  // Training converges before such factors reach zero.
   if (const std::optional<MetricValues>& test = outcome.result.final_test) {
     warn_of_unranked_users(*test, log);
     if (!outcome.result.was_stopped) warn_of_recent_popularity(model, *test, outcome.recent_popularity, log);
   }
-  const Collapse collapse = make_row_solver(options_of(model))->collapse_of(model.items);
+  const Collapse collapse = make_row_solver(options_of(model))->detect_collapse(model.items);
   if (collapse.degree != Collapse::Degree::kNone) log.warn("training has begun to collapse: " + collapse.advice);
   constexpr RowIndex kMoreThanAnExample = 20;
   if (!model.objective.is_implicit() || model.user_ids.used() < kMoreThanAnExample) return;
@@ -238,14 +241,14 @@ void review_model(const Model& model, const TrainingOutcome& outcome, const Log&
 
 namespace {
 
-Publication judge_together(const TrainingSetup& setup, const Model& model, TrainingOutcome& outcome,
-                           bool was_terminated, Engine& engine, const Log& log, const data::OwnUsers& own) {
+Publication judge_model_in_team(const TrainingSetup& setup, const Model& model, TrainingOutcome& outcome,
+                                bool was_terminated, Engine& engine, const Log& log, const data::OwnUsers& own) {
   const OutputConfig& output = setup.config.output;
   const TrainOptions& options = setup.options;
   const data::Team& team = own.team;
   const bool is_first = team.index() == 0;  // The other workers may have no access to the model's path.
   TrainResult& result = outcome.result;
-  const bool is_before_refit = !outcome.awaited_sizes_json.empty();
+  const bool is_before_refit = !outcome.refit_sizes_json.empty();
   // The model from before a refit is complete, so conditions may make it the first one to be published.
   if (is_before_refit && !output.publish_if.empty() && !is_model(output.model)) was_terminated = false;
   const bool has_conditions = is_first && !output.publish_if.empty() && !(was_terminated && is_model(output.model));
@@ -257,14 +260,14 @@ Publication judge_together(const TrainingSetup& setup, const Model& model, Train
   const auto compare = [&](const Log& noting) {
     Comparison comparison;
     if (!outcome.test) return comparison;
-    const MeasuredRun run{model.seen->trained.rows,
-                          *outcome.test,
-                          options.metrics,
-                          options.clip_to_range,
-                          engine.backend(),
-                          engine.pool(),
-                          own};
-    team.together([&] { comparison = compare_with(output.model, model, run, noting); });
+    const ComparisonInputs run{model.seen->trained.rows,
+                               *outcome.test,
+                               options.metrics,
+                               options.clip_to_range,
+                               engine.backend(),
+                               engine.pool(),
+                               own};
+    team.together([&] { comparison = compare_with_previous(output.model, model, run, noting); });
     return comparison;
   };
   if (!is_first) {
@@ -276,8 +279,9 @@ Publication judge_together(const TrainingSetup& setup, const Model& model, Train
     }
     return {};
   }
-  review_model(model, outcome, log);
-  const auto facts = TrainedFacts::of(outcome, is_before_refit ? outcome.awaited_sizes_json : model.trained_json);
+  warn_of_model_problems(model, outcome, log);
+  const auto facts =
+      TrainedFacts::from_outcome(outcome, is_before_refit ? outcome.refit_sizes_json : model.trained_json);
   const auto ask_to_compare = [&](const Log& noting) {
     (void)team.any(true);
     return compare(noting);
@@ -291,15 +295,16 @@ Publication judge_together(const TrainingSetup& setup, const Model& model, Train
 }  // namespace
 
 Publication judge_model(const TrainingSetup& setup, const Model& model, TrainingOutcome& outcome, bool was_terminated,
-                        const ModelWriting& writing, Engine& engine, const Log& log, const data::OwnUsers& own) try {
+                        const ModelWriteHooks& writing, Engine& engine, const Log& log, const data::OwnUsers& own) try {
   const storage::Patience patience;
   Publication publication;
-  own.team.together([&] { publication = judge_together(setup, model, outcome, was_terminated, engine, log, own); });
+  own.team.together(
+      [&] { publication = judge_model_in_team(setup, model, outcome, was_terminated, engine, log, own); });
   return publication;
 } catch (const Error& error) {
   const OutputConfig& output = setup.config.output;
   if (!storage::is_remote(output.model) || !storage::is_remote(error.where())) throw;
-  ModelTarget kept(writing.ask_first([&] { return storage::folder_to_keep(output.model).string(); }));
+  ModelTarget kept(writing.run_on_first_worker([&] { return storage::folder_to_keep(output.model).string(); }));
   kept.keeps_seen = output.keep_seen;
   writing.write(kept);
   throw Error(error.code(),
@@ -308,7 +313,7 @@ Publication judge_model(const TrainingSetup& setup, const Model& model, Training
       .because(ErrorReason::kOutputKept);
 }
 
-std::string refusal_text(const std::string& model, const Publication& publication) {
+std::string rejection_message(const std::string& model, const Publication& publication) {
   if (!publication.target.tag.empty()) {
     return fmt::format("{} was saved but not made current: {}", publication.model.string(),
                        fmt::join(publication.reasons, "; "));

@@ -19,7 +19,7 @@
 
 namespace concerto {
 
-enum class Fate : std::uint8_t {
+enum class PublicationStatus : std::uint8_t {
   kPublished,
   /// The model failed the checks of output.publish_if. It is discarded, or saved as a version that is not current.
   kRefused,
@@ -35,7 +35,7 @@ struct JudgedCondition {
 };
 
 struct Publication {
-  Fate fate = Fate::kPublished;
+  PublicationStatus status = PublicationStatus::kPublished;
   std::filesystem::path model;  ///< The path for reading the new model. Empty if the model is not written.
   std::vector<JudgedCondition> conditions;
   std::optional<MetricValues> previous;  ///< The previous model's metrics, if a condition needs them.
@@ -44,7 +44,7 @@ struct Publication {
 };
 
 /// Returns whether the model is saved. A tagged version is saved even if it is rejected.
-[[nodiscard]] bool is_written(Fate fate, const OutputConfig& output);
+[[nodiscard]] bool is_written(PublicationStatus fate, const OutputConfig& output);
 
 /// Returns where to save the model of an unfinished run: MODEL.partial if a model already exists, and MODEL otherwise.
 /// In the second case, a version is named TAG.partial, which leaves the tag free for the run that finishes.
@@ -64,40 +64,40 @@ struct TrainedFacts {
 
   /// Collects the results from `outcome`. If the test set has hardly any known users, the metrics of its new users are
   /// used instead.
-  [[nodiscard]] static TrainedFacts of(const TrainingOutcome& outcome, const std::string& trained_json);
+  [[nodiscard]] static TrainedFacts from_outcome(const TrainingOutcome& outcome, const std::string& trained_json);
 };
 
 /// Compares the new model with the previous one. Warnings sent to `log` are caveats of the comparison.
-using Compare = std::function<Comparison(const Log& log)>;
+using CompareWithPrevious = std::function<Comparison(const Log& log)>;
 
 /// Returns the signs that training went wrong, each as a sentence that names a setting to change. They are a loss that
 /// rose, and a popularity baseline that wins on the first metric by more than `errors` standard errors.
-[[nodiscard]] std::vector<std::string> doubts_about(const TrainedFacts& facts, const TrainOptions& options,
-                                                    double errors = 0.0);
+[[nodiscard]] std::vector<std::string> find_training_problems(const TrainedFacts& facts, const TrainOptions& options,
+                                                              double errors = 0.0);
 
-/// Decides whether to publish a model. Each result of `doubts_about` is logged as a warning. If output.publish_if has
-/// conditions, a result that exceeds the noise rejects the model instead. A condition that refers to the previous model
-/// holds if there is no previous model. If that model is damaged or cannot be evaluated fairly, the better popularity
-/// baseline takes its place. `compare` is called only if a condition needs it. `was_terminated` says that SIGTERM ended
-/// the run.
+/// Decides whether to publish a model. Each result of `find_training_problems` is logged as a warning. If
+/// output.publish_if has conditions, a result that exceeds the noise rejects the model instead. A condition that refers
+/// to the previous model holds if there is no previous model. If that model is damaged or cannot be evaluated fairly,
+/// the better popularity baseline takes its place. `compare` is called only if a condition needs it. `was_terminated`
+/// says that SIGTERM ended the run.
 [[nodiscard]] Publication decide_publication(const OutputConfig& output, const TrainedFacts& facts,
-                                             const TrainOptions& options, bool was_terminated, const Compare& compare,
-                                             const Log& log);
+                                             const TrainOptions& options, bool was_terminated,
+                                             const CompareWithPrevious& compare, const Log& log);
 
 /// Warns of problems that the finished model and its test metrics show, whether or not it is published.
-void review_model(const Model& model, const TrainingOutcome& outcome, const Log& log);
+void warn_of_model_problems(const Model& model, const TrainingOutcome& outcome, const Log& log);
 
 /// Calls `decide_publication` for a finished run. If a stop left `outcome` with the metrics of a sample of users, and
 /// conditions depend on them, all users are evaluated first. Conditions on metrics need `Model::seen` and
 /// `outcome.test`. If the object store fails, the model is saved elsewhere with `writing`, and an error that names the
 /// place is thrown. All workers of a team call this together, and only the first gets the result.
 [[nodiscard]] Publication judge_model(const TrainingSetup& setup, const Model& model, TrainingOutcome& outcome,
-                                      bool was_terminated, const ModelWriting& writing, Engine& engine, const Log& log,
-                                      const data::OwnUsers& own = {});
+                                      bool was_terminated, const ModelWriteHooks& writing, Engine& engine,
+                                      const Log& log, const data::OwnUsers& own = {});
 
 /// Returns the message for a rejected model, such as "my.model was not replaced: " or "my.model@b was saved but not
 /// made current: ", followed by the reasons.
-[[nodiscard]] std::string refusal_text(const std::string& model, const Publication& publication);
+[[nodiscard]] std::string rejection_message(const std::string& model, const Publication& publication);
 
 /// Returns MODEL.partial, ignoring any trailing slashes of MODEL.
 [[nodiscard]] std::filesystem::path partial_path(const std::filesystem::path& model);

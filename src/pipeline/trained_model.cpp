@@ -17,7 +17,7 @@
 
 namespace concerto {
 
-std::string settled_metrics(const std::optional<MetricValues>& measured) {
+std::string rounded_metrics_json(const std::optional<MetricValues>& measured) {
   if (!measured) return "{}";
   MetricValues settled = *measured;
   for (auto& [name, value] : settled.values) value = std::stod(fmt::format("{:.9g}", value));
@@ -49,7 +49,7 @@ Model trained_model(TrainResult& result, const TrainOptions& options, const Data
   model.highest_value = result.highest_value;
   model.config_json = config_to_json(config);
   model.given_keys = model_keys(config.named);
-  model.metrics_json = settled_metrics(result.final_test);
+  model.metrics_json = rounded_metrics_json(result.final_test);
   model.key = AtRestKey::held_or_read(config.security.at_rest_key);
   return model;
 }
@@ -68,7 +68,7 @@ void add_training_facts(const DataSource& source, const Dataset& train, std::uin
   }
 }
 
-void TrainingOutcome::follow(TrainResult first, EntryIndex entries) {
+void TrainingOutcome::mark_as_refit(TrainResult first, EntryIndex entries) {
   refit = {result.epochs, entries};
   if (!first.epochs.empty()) result.epochs = std::move(first.epochs);  // A worker that joined late has no history.
   result.stopped_early = first.stopped_early;

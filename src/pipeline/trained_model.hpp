@@ -33,7 +33,7 @@ struct TrainingOutcome {
   std::optional<RefitFacts> refit;
   /// If a refit did not finish, the data sizes that its model would have had. Publication conditions on sizes apply to
   /// these.
-  std::string awaited_sizes_json;
+  std::string refit_sizes_json;
   std::vector<PartMetrics> parts;  ///< The metrics of the test set's parts, if it has cold or new users, or cold items.
   std::optional<MetricValues> recent_popularity;
   std::optional<MetricValues> own_most_frequent;
@@ -41,7 +41,7 @@ struct TrainingOutcome {
   [[nodiscard]] const std::vector<EpochRecord>& last_epochs() const { return refit ? refit->epochs : result.epochs; }
   /// Marks this as the outcome of a refit on `entries` interactions, and takes over the history of the `first`
   /// training.
-  void follow(TrainResult first, EntryIndex entries);
+  void mark_as_refit(TrainResult first, EntryIndex entries);
 };
 
 /// Returns those of `keys` that describe the model, as opposed to the files and machines of one run.
@@ -49,10 +49,11 @@ struct TrainingOutcome {
 
 /// Returns the text for `Model::metrics_json`. Values are rounded to nine digits, so that they do not depend on the
 /// number of workers that summed them.
-[[nodiscard]] std::string settled_metrics(const std::optional<MetricValues>& measured);
+[[nodiscard]] std::string rounded_metrics_json(const std::optional<MetricValues>& measured);
 
 /// Builds a model by moving the factor matrices out of `result`. The caller, which may be one of several workers, adds
-/// the id maps. The metrics are rounded by `settled_metrics`. `config` is the configuration that the model records.
+/// the id maps. The metrics are rounded by `rounded_metrics_json`. `config` is the configuration that the model
+/// records.
 [[nodiscard]] Model trained_model(TrainResult& result, const TrainOptions& options, const Dataset& train,
                                   const Config& config);
 

@@ -31,7 +31,7 @@ std::string why_unused_by_solver(const std::string& key, const Config& config, b
   const SolverConfig& solver = config.solver;
   const SolverInfo& chosen = config::solver_of(config);
   for (const SettingSupport& row : kSupportTable) {
-    const Support support = row.of(chosen.kind);
+    const Support support = row.for_solver(chosen.kind);
     const bool needs_gpu =
         !is_on_gpu && (support == Support::kOnGpu || (support == Support::kWithBf16 && !multiplies_bf16));
     if (row.key != key || !(support == Support::kIgnored || needs_gpu) || !config::is_in_use(row, config)) continue;
@@ -75,7 +75,7 @@ void sample_large_evaluation(Config& config, const Dataset& train, const Log& lo
 
 TrainingSetup::TrainingSetup(const Config& given)
     : config(given),
-      kept(given),
+      recorded_config(given),
       options(train_options(given)),
       rules(reading_rules(given)),
       source(look_at_source(given.data.train)) {
@@ -113,14 +113,14 @@ void TrainingSetup::continue_from(const std::string& json) {
   began_warm = !json_text(json, "/model/warm_start").value_or("").empty();
 }
 
-void TrainingSetup::take_data(LoadedData& data, Engine& engine, const Log& log) {
+void TrainingSetup::prepare_data(LoadedData& data, Engine& engine, const Log& log) {
   is_on_gpu = engine.backend().name() == "cuda";
   multiplies_bf16 = engine.backend().description().ends_with("bf16 gathers and products");
-  kept.data = remembered_reading(kept.data, data.format, data.read_as);
+  recorded_config.data = remembered_reading(recorded_config.data, data.format, data.read_as);
   if (!rules.use_values) log_ignored_weights(config.data, R"(set model.values = "weight")", log);
   require_test_set_for_conditions(config.output, data.test.is_there());
   load_run_features(config, data, engine.pool(), log);
-  give_priors(data.features, options);
+  set_feature_priors(data.features, options);
 }
 
 void TrainingSetup::check_times(const LoadedData& data, const data::Team& team) const {
@@ -128,7 +128,7 @@ void TrainingSetup::check_times(const LoadedData& data, const data::Team& team) 
   if (rules.keep_times) (void)training_times(config, data.train, data.stored.get(), own);
 }
 
-std::optional<WarmTables> TrainingSetup::load_start(const LoadedData& data, const Log* log) {
+std::optional<WarmTables> TrainingSetup::load_warm_start_tables(const LoadedData& data, const Log* log) {
   std::optional<WarmTables> warm = load_warm_start(config.model.warm_start, data.train, options, log);
   if (warm && !lineage) lineage = Lineage::derived_from(warm->lineage);
   return warm;
@@ -158,8 +158,8 @@ TrainingSetup TrainingSetup::for_refit(std::uint32_t epochs) const {
   return refit;
 }
 
-void TrainingSetup::choose(const LoadedData& data, Engine& engine, const Log& log, const std::stop_token& stop,
-                           ChoiceTeam workers) {
+void TrainingSetup::choose_auto_settings(const LoadedData& data, Engine& engine, const Log& log,
+                                         const std::stop_token& stop, ChoiceTeam workers) {
   workers.stored = data.stored.get();
   workers.validation_visits = data.validation_visits;
   if (!std::exchange(is_choice_open, false)) return;
@@ -167,14 +167,14 @@ void TrainingSetup::choose(const LoadedData& data, Engine& engine, const Log& lo
   release_freed_memory();  // The memory check before training must not count the sample.
 }
 
-void TrainingSetup::settle(const Dataset& train, const Log& log, std::span<const float> values) {
+void TrainingSetup::resolve_defaults_from_data(const Dataset& train, const Log& log, std::span<const float> values) {
   const DataShape shape = shape_of(train, config.model, values);
   const std::optional<Config> other = with_other_defaults(config);
   config = fit_to_data(with_warm_shape(std::move(config)), shape);
   sample_large_evaluation(config, train, log);
-  kept.evaluate.final_users = config.evaluate.final_users;
-  kept.model = config.model;
-  kept.solver = config.solver;
+  recorded_config.evaluate.final_users = config.evaluate.final_users;
+  recorded_config.model = config.model;
+  recorded_config.solver = config.solver;
   options.features = std::exchange(options, train_options(config)).features;
   if (options.feature_strength == 0.0) options.features = {};
   options.is_warm = began_warm.value_or(options.is_warm);

@@ -31,27 +31,27 @@ struct TrainingSetup {
   }
 
   /// Adopts the settings `json` of an earlier part of this run, as `with_settings_of` does. Call this before
-  /// `settle()`.
+  /// `resolve_defaults_from_data()`.
   void continue_from(const std::string& json);
   /// Fixes the position up to which data.event_store is read. Call this before the data is loaded. The position comes
   /// from the settings `json` of an earlier part of this run, or else from data.event_position, or else is the newest
   /// one.
   void pin_events(const std::string& json = {});
   /// Adds the side features to loaded data, and checks that it has the held-out sets that the settings need.
-  void take_data(LoadedData& data, Engine& engine, const Log& log);
+  void prepare_data(LoadedData& data, Engine& engine, const Log& log);
   /// Throws the errors of `training_times` now instead of after training. All workers of a team call this together.
   void check_times(const LoadedData& data, const data::Team& team = {}) const;
   /// Makes the choices of model.auto and model.loss = "auto", unless they are already made. Call this before
-  /// `settle()`. Throws the errors of `choose_settings`.
-  void choose(const LoadedData& data, Engine& engine, const Log& log, const std::stop_token& stop,
-              ChoiceTeam workers = {});
+  /// `resolve_defaults_from_data()`. Throws the errors of `choose_settings`.
+  void choose_auto_settings(const LoadedData& data, Engine& engine, const Log& log, const std::stop_token& stop,
+                            ChoiceTeam workers = {});
 
   /// Resolves the data-dependent settings, logs them, and warns of settings without effect. `values` is passed to
   /// `shape_of`.
-  void settle(const Dataset& train, const Log& log, std::span<const float> values = {});
+  void resolve_defaults_from_data(const Dataset& train, const Log& log, std::span<const float> values = {});
 
   /// Loads model.warm_start.
-  [[nodiscard]] std::optional<WarmTables> load_start(const LoadedData& data, const Log* log);
+  [[nodiscard]] std::optional<WarmTables> load_warm_start_tables(const LoadedData& data, const Log* log);
   /// Warns if the warm-start model was trained on the held-out sets. All workers of a team call this together.
   void check_held_out_sets(const WarmTables& warm, const LoadedData& data, ThreadPool& pool, const Log& log,
                            const data::Team& team = {}) const;
@@ -63,7 +63,7 @@ struct TrainingSetup {
   [[nodiscard]] TrainingSetup for_refit(std::uint32_t epochs) const;
 
   Config config;
-  Config kept;  ///< The configuration that the model and the report record.
+  Config recorded_config;  ///< The configuration that the model and the report record.
   TrainOptions options;
   ReadingRules rules;
   DataSource source;
@@ -73,7 +73,7 @@ struct TrainingSetup {
   bool is_on_gpu = false;
   bool multiplies_bf16 = false;  ///< Whether the CPU backend multiplies in bf16, which depends on the processor.
   std::pair<IdType, IdType> id_types{};  ///< The types of the user ids and of the item ids.
-  std::shared_ptr<Lineage> lineage;      ///< Set by load_start().
+  std::shared_ptr<Lineage> lineage;      ///< Set by load_warm_start_tables().
   bool is_choice_open = config.model.needs_trials();
   ChoiceReport choices;
 };

@@ -16,7 +16,7 @@ namespace concerto {
 namespace {
 
 /// Returns a fallback path next to `model` or in the temporary directory, or an empty string if there is none.
-std::string other_place(const std::filesystem::path& model, bool is_beside) {
+std::string fallback_model_path(const std::filesystem::path& model, bool is_beside) {
   try {
     if (!is_beside) return storage::folder_to_keep(std::filesystem::temp_directory_path() / "model").string();
     return storage::is_remote(model) ? "" : storage::unpublished_place(model).string();
@@ -26,9 +26,9 @@ std::string other_place(const std::filesystem::path& model, bool is_beside) {
 }
 
 /// Tries the fallback locations in turn. Returns the path where the model was saved, or an empty string.
-std::string keep_elsewhere(const ModelTarget& target, const ModelWriting& writing) {
+std::string save_to_fallback(const ModelTarget& target, const ModelWriteHooks& writing) {
   for (const bool is_beside : {true, false}) {
-    std::string place = writing.ask_first([&] { return other_place(target.directory, is_beside); });
+    std::string place = writing.run_on_first_worker([&] { return fallback_model_path(target.directory, is_beside); });
     if (place.empty()) continue;
     ModelTarget other(place);
     other.keeps_seen = target.keeps_seen;
@@ -46,17 +46,19 @@ std::string keep_elsewhere(const ModelTarget& target, const ModelWriting& writin
 
 }  // namespace
 
-void publish_or_keep(const Model& model, const ModelTarget& target, const ModelWriting& writing, const Log& log) {
+void publish_with_fallback(const Model& model, const ModelTarget& target, const ModelWriteHooks& writing,
+                           const Log& log) {
   try {
     writing.write(target);
   } catch (const Error& error) {
     if (!writing.is_shared(error)) throw;
     // In an object store, the error itself says if the model was saved but not made current.
     const bool is_remote = storage::is_remote(target.directory);
-    if (!writing.ask_first([&] { return !is_remote && is_in_place(model, target) ? "yes" : ""; }).empty())
+    if (!writing.run_on_first_worker([&] { return !is_remote && is_in_place(model, target) ? "yes" : ""; }).empty())
       return log.warn(fmt::format("the new model is in place, but may not survive a power failure: {}", error.what()));
-    if (!writing.ask_first([&] { return error.reason() == ErrorReason::kOutputKept ? "yes" : ""; }).empty()) throw;
-    const std::string place = keep_elsewhere(target, writing);
+    if (!writing.run_on_first_worker([&] { return error.reason() == ErrorReason::kOutputKept ? "yes" : ""; }).empty())
+      throw;
+    const std::string place = save_to_fallback(target, writing);
     if (place.empty()) throw;
     const Error kept(error.code(), fmt::format("{}; the new model is kept in {}", error.message(), place),
                      error.where());

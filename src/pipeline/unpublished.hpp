@@ -11,11 +11,13 @@
 
 namespace concerto {
 
-struct ModelWriting {
+struct ModelWriteHooks {
   /// Writes the model to a target. Throws Error on failure.
   std::function<void(const ModelTarget&)> write;
   /// Calls its argument on the first worker, and gives the result to all workers.
-  std::function<std::string(const std::function<std::string()>&)> ask_first = [](const auto& ask) { return ask(); };
+  std::function<std::string(const std::function<std::string()>&)> run_on_first_worker = [](const auto& ask) {
+    return ask();
+  };
   /// Returns whether all workers received an error, so that they can recover from it together.
   std::function<bool(const Error&)> is_shared = [](const Error&) { return true; };
   /// Throws the error on all workers.
@@ -26,6 +28,7 @@ struct ModelWriting {
 /// Writes the model to `target`. An error that occurs after the model is in place only causes a warning. After any
 /// other error, this tries to save the model as MODEL.unpublished and then in the temporary directory, and throws an
 /// error that says where it was saved.
-void publish_or_keep(const Model& model, const ModelTarget& target, const ModelWriting& writing, const Log& log);
+void publish_with_fallback(const Model& model, const ModelTarget& target, const ModelWriteHooks& writing,
+                           const Log& log);
 
 }  // namespace concerto

@@ -48,7 +48,7 @@ void Catalog::apply(const ListRules& rules, IdFiles& files, const Log& log, cons
 
   std::vector<RowIndex> items = choose_items(model_, rules.items, files, log);
   std::vector<std::string> warnings;
-  check(rules.where, warnings);
+  check_filter(rules.where, warnings);
   if (!rules.where.only_in_catalog) warn_of_missing_items(items, log);
   keep_passing(rules.where, items);
   if (items.empty()) {
@@ -78,7 +78,7 @@ const ItemTable& Catalog::required_table() const {
       "where, cap and only_in_catalog need a catalog; pass --catalog to the command, or call set_catalog in a program");
 }
 
-void Catalog::check(const ItemFilter& filter, std::vector<std::string>& warnings) const {
+void Catalog::check_filter(const ItemFilter& filter, std::vector<std::string>& warnings) const {
   if (filter.min_count > 1) require_item_counts(model_, "min_count");
   if (!filter.needs_catalog()) return;
   const ItemTable& table = required_table();
@@ -99,7 +99,7 @@ void Catalog::keep_passing(const ItemFilter& filter, std::vector<RowIndex>& item
   if (filter.min_count > 1)
     std::erase_if(items, [&](RowIndex item) { return model_.item_counts[item] < filter.min_count; });
   if (!filter.needs_catalog()) return;
-  const std::vector<bool> passes = required_table().passing(filter);
+  const std::vector<bool> passes = required_table().passing_rows(filter);
   std::erase_if(items, [&](RowIndex item) { return table_rows_[item] == kNoRow || !passes[table_rows_[item]]; });
 }
 
@@ -171,7 +171,7 @@ std::uint64_t Catalog::hidden_per_user() const noexcept {
 }
 
 const PopularItems& Catalog::popular() const {
-  std::call_once(ranking_popular_, [this] { popular_.emplace(model_, listed(), "fallback"); });
+  std::call_once(popular_once_, [this] { popular_.emplace(model_, listed(), "fallback"); });
   return *popular_;
 }
 

@@ -87,7 +87,7 @@ class Catalog {
   [[nodiscard]] const DatasetOptions& entry_rules() const noexcept { return entry_rules_; }
   /// Returns how a request's interactions add to the user's own item counts, or nothing if the lists do not use such
   /// counts.
-  [[nodiscard]] const std::optional<data::DayCounting>& days() const noexcept { return days_; }
+  [[nodiscard]] const std::optional<data::DayCounting>& day_counting() const noexcept { return days_; }
   /// Returns the listed items ranked by popularity. The first call sorts them.
   [[nodiscard]] const PopularItems& popular() const;
 
@@ -99,7 +99,7 @@ class Catalog {
     return table_ ? table_->title(table_rows_[item]) : "";
   }
   /// Appends warnings about the values in `filter`. Throws Error{kBadInput} if the filter cannot be applied.
-  void check(const ItemFilter& filter, std::vector<std::string>& warnings) const;
+  void check_filter(const ItemFilter& filter, std::vector<std::string>& warnings) const;
   /// Warns if the table lacks some of these items.
   void warn_of_missing_items(std::span<const RowIndex> items, const Log& log) const;
   /// Removes the items that do not pass the filter.
@@ -125,7 +125,7 @@ class Catalog {
   bool includes_seen_ = false;
   FileIdentity excluded_file_;
   FileIdentity table_file_;
-  mutable std::once_flag ranking_popular_;
+  mutable std::once_flag popular_once_;
   mutable std::optional<PopularItems> popular_;
 };
 

@@ -76,7 +76,7 @@ void add_to_trained_rows(Adjustments& adjustments, Side side, RowRange appended,
 
 }  // namespace
 
-void spell_cold_ids(Model& model, Side side, const std::vector<std::string>& spellings) {
+void restore_cold_id_spellings(Model& model, Side side, const std::vector<std::string>& spellings) {
   IdMap& ids = side == Side::kUsers ? model.user_ids : model.item_ids;
   const IdType type = side == Side::kUsers ? model.user_id_type : model.item_id_type;
   if (type == IdType::kString && ids.kind() != IdKind::kLabel && !spellings.empty())
@@ -175,7 +175,7 @@ void add_feature_file(Model& model, Side side, const std::filesystem::path& path
                  encode_rows(table, encoding, warm_rows).view());
   cold.features = encode_rows(table, encoding, rows);
   add_cold_rows(model, side, cold, table.source);
-  spell_cold_ids(model, side, cold.ids);
+  restore_cold_id_spellings(model, side, cold.ids);
   const std::size_t added = ids.used() - used;
   log.info(fmt::format("added {0} {1}s and recomputed {2}; {3} {1}s have interactions and keep their factors", added,
                        noun_of(side), rows.size() - added, warm_rows.size()));

@@ -27,7 +27,7 @@ void add_cold_rows(Model& model, Side side, const EncodedRows& rows, const std::
 
 /// Restores the original spellings of string ids that were added as numbers. This changes the order of the ids, which
 /// breaks ties in rankings, so training calls it after evaluating the model.
-void spell_cold_ids(Model& model, Side side, const std::vector<std::string>& spellings);
+void restore_cold_id_spellings(Model& model, Side side, const std::vector<std::string>& spellings);
 
 /// Reads a feature file with the columns that the model was trained with. Throws Error{kBadInput} if the model has no
 /// features for `side`, or if the file does not match them.

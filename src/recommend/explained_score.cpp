@@ -35,7 +35,7 @@ ExplainedScore explain_score(const Model& model, std::span<const RowIndex> histo
     explained.score = std::inner_product(user.row(0).begin(), user.row(0).end(), model.items.row(item).begin(), 0.0);
   explained.entries.reserve(history.size());
   for (std::size_t k = 0; k < history.size(); ++k) explained.entries.push_back({history[k], explanation.parts[k]});
-  std::ranges::stable_sort(explained.entries, std::ranges::greater(), &ExplainedScore::Entry::adds);
+  std::ranges::stable_sort(explained.entries, std::ranges::greater(), &ExplainedScore::Entry::contribution);
   return explained;
 }
 

@@ -14,7 +14,7 @@ namespace concerto {
 struct ExplainedScore {
   struct Entry {
     RowIndex item;
-    double adds;
+    double contribution;
   };
   double score = 0.0;
   double base = 0.0;           ///< The part of the score that is the same for every user.

@@ -14,14 +14,14 @@ Candidates::Candidates(std::vector<RowIndex> rows, const Catalog& catalog) : row
   for (const RowIndex item : rows_) tie_order_.push_back(order[item]);
 }
 
-std::optional<RowIndex> Candidates::place_of(RowIndex item) const noexcept {
+std::optional<RowIndex> Candidates::index_of(RowIndex item) const noexcept {
   if (rows_.empty() || item < rows_.front() || item > rows_.back()) return std::nullopt;
   if (rows_.back() - rows_.front() + std::size_t{1} == rows_.size()) return item - rows_.front();
   const auto found = std::ranges::lower_bound(rows_, item);
   return *found == item ? std::optional(static_cast<RowIndex>(found - rows_.begin())) : std::nullopt;
 }
 
-TopKResult Candidates::best(PartRanking task) const {
+TopKResult Candidates::best(CandidateQuery task) const {
   const CompressedRows exclude = task.exclude;
   if (size() == exclude.column_count) return rank(task);  // The part has all items, so its indices are the rows.
   CompressedMatrix places{exclude.rows, size(), {0}, {}, {}};
@@ -29,7 +29,7 @@ TopKResult Candidates::best(PartRanking task) const {
     const std::span<const RowIndex> items = exclude.row_columns(query);
     auto item = rows_.empty() ? items.end() : std::ranges::lower_bound(items, rows_.front());
     for (; item != items.end() && *item <= rows_.back(); ++item) {
-      if (const auto place = place_of(*item)) places.columns.push_back(*place);
+      if (const auto place = index_of(*item)) places.columns.push_back(*place);
     }
     places.offsets.push_back(places.columns.size());
   }
@@ -45,9 +45,9 @@ TopKResult Candidates::best(PartRanking task) const {
 }
 
 const Candidates& FactorSource::trained_part() const {
-  std::call_once(making_trained_part_, [this] {
+  std::call_once(trained_part_once_, [this] {
     const std::vector<RowIndex> items = catalog().listed();
-    trained_part_ = part_of(items, gather_factors(trained_items(catalog().model()), items));
+    trained_part_ = make_part(items, gather_factors(trained_items(catalog().model()), items));
   });
   return *trained_part_;
 }
@@ -66,14 +66,14 @@ std::shared_ptr<const ItemSubset> FactorSource::subset(Side side, const ItemFilt
   }
   rows.shrink_to_fit();
   std::uint64_t bytes = filter.bytes() + sizeof(RowIndex) * (4 * rows.size() + (allow != nullptr ? allow->size() : 0));
-  if (allow == nullptr && !copies(rows.size())) {
+  if (allow == nullptr && !copies_subset_factors(rows.size())) {
     made->is_listed.resize(catalog().is_listed().size());
     for (const RowIndex item : rows) made->is_listed[item] = 1;
     bytes += made->is_listed.size();
   } else if (!rows.empty()) {
     const auto& trained = adjustments_of(catalog().model()).trained_items;
     made->part =
-        part_of(rows, trained && side == Side::kItems ? gather_factors(*trained, rows) : factors(Side::kItems, rows));
+        make_part(rows, trained && side == Side::kItems ? gather_factors(*trained, rows) : factors(Side::kItems, rows));
     bytes += FactorTable::bytes(catalog().shape(rows.size())) * 5 / 4;
   }
   if (allow == nullptr || keeps_allowed_) subsets_.put(key, made, bytes);

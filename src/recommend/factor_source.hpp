@@ -21,7 +21,7 @@ namespace concerto {
 
 /// A top-k query against one `Candidates` object. Items are identified by model rows in `Candidates::best`, and by
 /// their indices among the candidates in `Candidates::rank`.
-struct PartRanking {
+struct CandidateQuery {
   const FactorTable& queries;
   CompressedRows exclude;
   std::uint32_t k = 0;
@@ -38,12 +38,12 @@ class Candidates {
   virtual ~Candidates() = default;
 
   [[nodiscard]] RowIndex size() const noexcept { return static_cast<RowIndex>(rows_.size()); }
-  [[nodiscard]] std::optional<RowIndex> place_of(RowIndex item) const noexcept;
+  [[nodiscard]] std::optional<RowIndex> index_of(RowIndex item) const noexcept;
   /// Returns the best items for each query like `Backend::top_k`, as rows of the model.
-  [[nodiscard]] TopKResult best(PartRanking task) const;
+  [[nodiscard]] TopKResult best(CandidateQuery task) const;
 
  protected:
-  [[nodiscard]] virtual TopKResult rank(const PartRanking& task) const = 0;
+  [[nodiscard]] virtual TopKResult rank(const CandidateQuery& task) const = 0;
   [[nodiscard]] const std::vector<RowIndex>& rows() const noexcept { return rows_; }
   [[nodiscard]] const std::vector<RowIndex>& tie_order() const noexcept { return tie_order_; }
 
@@ -76,8 +76,8 @@ class FactorSource {
   virtual void for_each_part(const std::function<void(const Candidates&)>& visit) const = 0;
   /// Makes a part from listed `items` in ascending order. Its time and memory grow with their number, not with the size
   /// of the model.
-  [[nodiscard]] virtual std::unique_ptr<const Candidates> part_of(std::vector<RowIndex> items,
-                                                                  FactorTable factors) const = 0;
+  [[nodiscard]] virtual std::unique_ptr<const Candidates> make_part(std::vector<RowIndex> items,
+                                                                    FactorTable factors) const = 0;
   /// Returns all listed items with their unadjusted factors. Only for a model whose item factors were adjusted after
   /// training.
   [[nodiscard]] virtual const Candidates& trained_part() const;
@@ -86,16 +86,16 @@ class FactorSource {
   /// unknown column.
   [[nodiscard]] std::shared_ptr<const ItemSubset> subset(Side side, const ItemFilter& filter,
                                                          const std::vector<RowIndex>* allow) const;
-  void forget_subsets() { subsets_.clear(); }
+  void clear_subset_cache() { subsets_.clear(); }
   /// Returns whether a subset of this many items gets its own copy of their factors.
-  [[nodiscard]] virtual bool copies(std::size_t items) const noexcept = 0;
+  [[nodiscard]] virtual bool copies_subset_factors(std::size_t items) const noexcept = 0;
   /// Returns the maximum number of queries to rank at a time.
   [[nodiscard]] virtual std::size_t batch_size() const noexcept = 0;
   /// Returns the threads that may prepare a batch and collect its lists, or null.
   [[nodiscard]] virtual ThreadPool* threads() const noexcept { return nullptr; }
 
  private:
-  mutable std::once_flag making_trained_part_;
+  mutable std::once_flag trained_part_once_;
   mutable std::unique_ptr<const Candidates> trained_part_;
   using SubsetKey = std::tuple<Side, ItemFilter, std::optional<std::vector<RowIndex>>>;
   mutable LruCache<SubsetKey, std::shared_ptr<const ItemSubset>> subsets_;

@@ -30,7 +30,7 @@ class ListFiller {
   [[nodiscard]] std::vector<ItemList> fill(const MakeLists& rank) && {
     std::vector<ItemList> first = rank(deeper_);
     for (std::size_t k = 0; k < first.size(); ++k) {
-      lists_[k] = is_capped(k) ? ItemList{first[k].lack, {}, {}, first[k].offset} : std::move(first[k]);
+      lists_[k] = is_capped(k) ? ItemList{first[k].missing_factors, {}, {}, first[k].offset} : std::move(first[k]);
       if (is_capped(k)) extend(k, std::exchange(first[k], {}));
     }
     while (!unfinished_.empty()) rank_again(rank);
@@ -50,7 +50,7 @@ class ListFiller {
 
   [[nodiscard]] CapCounter counter_of(std::size_t k) const {
     CapCounter counter(catalog_, requests_[k]);
-    for (const RowIndex item : lists_[k].items) (void)counter.take(item);
+    for (const RowIndex item : lists_[k].items) (void)counter.try_add(item);
     return counter;
   }
 
@@ -58,7 +58,7 @@ class ListFiller {
     CapCounter counter = counter_of(k);
     ItemList& list = lists_[k];
     for (std::size_t next = 0; next < ranked.items.size() && list.items.size() < requests_[k].top; ++next) {
-      if (!counter.take(ranked.items[next])) continue;
+      if (!counter.try_add(ranked.items[next])) continue;
       list.items.push_back(ranked.items[next]);
       list.scores.push_back(ranked.scores[next]);
     }
@@ -66,7 +66,7 @@ class ListFiller {
   }
 
   /// Returns, in ascending order, the items that list `k` already has or may not take.
-  [[nodiscard]] std::vector<RowIndex> closed_items(std::size_t k) const {
+  [[nodiscard]] std::vector<RowIndex> unavailable_items(std::size_t k) const {
     std::vector<bool> is_excluded(items());
     for (const RowIndex item : requests_[k].exclude) is_excluded[item] = true;
     for (const RowIndex item : lists_[k].items) is_excluded[item] = true;
@@ -87,11 +87,12 @@ class ListFiller {
     std::deque<std::vector<RowIndex>> exclusions;
     for (std::size_t places = 0; !unfinished_.empty() && places < kMostPlaces; unfinished_.pop_front()) {
       const std::size_t k = unfinished_.front();
-      std::vector<RowIndex> closed = closed_items(k);
-      if (closed.size() == items() || (catalog_.days() && deeper_[k].top >= items())) continue;
-      if (catalog_.days()) {  // Scores with own counts depend on what is excluded, so start again with a longer list.
+      std::vector<RowIndex> closed = unavailable_items(k);
+      if (closed.size() == items() || (catalog_.day_counting() && deeper_[k].top >= items())) continue;
+      if (catalog_.day_counting()) {  // Scores with own counts depend on what is excluded, so start again with a longer
+                                      // list.
         deepen(k);
-        lists_[k] = {lists_[k].lack, {}, {}, lists_[k].offset};
+        lists_[k] = {lists_[k].missing_factors, {}, {}, lists_[k].offset};
       } else {
         deeper_[k].top = std::max(deeper_[k].top, kSecondDepth);
         deeper_[k].exclude = exclusions.emplace_back(std::move(closed));

@@ -30,11 +30,11 @@ class CapCounter {
   }
 
   /// Counts an item and returns true, unless one of its values has reached its cap.
-  [[nodiscard]] bool take(RowIndex item) {
+  [[nodiscard]] bool try_add(RowIndex item) {
     bool is_full = false;
-    for_each_room(item, [&](std::uint32_t room) { is_full = is_full || room == 0; });
+    for_each_remaining_count(item, [&](std::uint32_t room) { is_full = is_full || room == 0; });
     if (is_full) return false;
-    for_each_room(item, [](std::uint32_t& room) { --room; });
+    for_each_remaining_count(item, [](std::uint32_t& room) { --room; });
     return true;
   }
 
@@ -44,7 +44,7 @@ class CapCounter {
     std::vector<std::uint32_t> room;  // The number of items that each value still allows.
   };
 
-  void for_each_room(RowIndex item, const auto& visit) {
+  void for_each_remaining_count(RowIndex item, const auto& visit) {
     if (columns_.empty() || catalog_.table_row(item) == kNoRow) return;
     for (Column& column : columns_) {
       for (const RowIndex value : column.values.row_columns(catalog_.table_row(item))) visit(column.room[value]);

@@ -41,7 +41,7 @@ class ListMaker {
         side_(side),
         requests_(requests),
         before_step_(before_step),
-        subjects_(subjects_of(source, side, requests)),
+        subjects_(gather_subject_factors(source, side, requests)),
         lists_(requests.size()),
         trained_(side == Side::kItems ? adjustments_of(catalog_.model()).trained_items.get() : nullptr) {}
 
@@ -51,8 +51,8 @@ class ListMaker {
     std::map<std::tuple<const void*, ItemFilter, unsigned>, std::vector<RowIndex>> groups;
     for (RowIndex place = 0; place < requests_.size(); ++place) {
       const ListRequest& request = requests_[place];
-      lists_[place].lack = subjects_.lacks[place];
-      if (lists_[place].lack == Lack::kNone) {
+      lists_[place].missing_factors = subjects_.missing_factors[place];
+      if (lists_[place].missing_factors == MissingFactors::kNone) {
         if (side_ == Side::kUsers)
           lists_[place].offset = catalog_.model().objective.mean + subjects_.factors.bias(place);
         if (request.top > 0) groups[{request.allow, filter_of(request), request.top}].push_back(place);
@@ -76,7 +76,7 @@ class ListMaker {
   }
 
   template <class Body>
-  void for_each_place(std::size_t count, const Body& body) const {
+  void parallel_for_each(std::size_t count, const Body& body) const {
     constexpr std::size_t kPlacesOfTask = 256;
     const auto task = [&](std::size_t begin, std::size_t end, unsigned) {
       for (; begin < end; ++begin) body(static_cast<RowIndex>(begin));
@@ -89,13 +89,13 @@ class ListMaker {
   /// result is valid until the next call.
   CompressedRows hidden_items(std::span<const RowIndex> places) {
     hidden_offsets_.assign(places.size() + 1, 0);
-    for_each_place(places.size(), [&](RowIndex k) {
+    parallel_for_each(places.size(), [&](RowIndex k) {
       for_each_hidden(catalog_, side_, requests_[places[k]],
                       [&](std::span<const RowIndex> more) { hidden_offsets_[k + 1] += more.size(); });
     });
     std::partial_sum(hidden_offsets_.begin(), hidden_offsets_.end(), hidden_offsets_.begin());
     hidden_.resize(hidden_offsets_.back());
-    for_each_place(places.size(), [&](RowIndex k) {
+    parallel_for_each(places.size(), [&](RowIndex k) {
       RowIndex* const begin = hidden_.data() + hidden_offsets_[k];
       RowIndex* end = begin;
       for_each_hidden(catalog_, side_, requests_[places[k]], [&](std::span<const RowIndex> more) {
@@ -134,25 +134,25 @@ class ListMaker {
       const auto batch = places.subspan(first, std::min(source_.batch_size(), places.size() - first));
       FactorTable queries({static_cast<RowIndex>(batch.size()), subjects_.factors.rank(), false});
       const CompressedRows hidden = hidden_items(batch);
-      for_each_place(batch.size(), [&](RowIndex k) {
+      parallel_for_each(batch.size(), [&](RowIndex k) {
         copy_factors(subjects_.factors, batch[k], queries, k);
         if (trained_ != nullptr) copy_factors(*trained_, requests_[batch[k]].row, queries, k);
       });
-      const bool merges_counts = side_ == Side::kUsers && catalog_.days();
+      const bool merges_counts = side_ == Side::kUsers && catalog_.day_counting();
       const std::uint32_t top = std::max(requests_[batch.front()].top, merges_counts ? kMergedPlaces : 0);
       const auto rank = [&](const Candidates& part) {
         if (before_step_) before_step_();
         const std::uint32_t count = std::min(top, part.size());
         const TopKResult best =
             part.best({queries, hidden, count, side_ == Side::kItems, is_listed, 2 * listed >= part.size()});
-        for_each_place(batch.size(), [&](std::size_t k) {
+        parallel_for_each(batch.size(), [&](std::size_t k) {
           lists_[batch[k]].merge(best, k * count, (k + 1) * count, top, catalog_.ids(Side::kItems).rank_order());
         });
       };
       only != nullptr ? rank(*only) : source_.for_each_part(rank);
       if (merges_counts)
-        for_each_place(batch.size(),
-                       [&](RowIndex k) { add_own_counts(batch[k], subset.get(), hidden.row_columns(k)); });
+        parallel_for_each(batch.size(),
+                          [&](RowIndex k) { add_own_counts(batch[k], subset.get(), hidden.row_columns(k)); });
     }
   }
 
@@ -187,7 +187,7 @@ class ListMaker {
   Side side_;
   std::span<const ListRequest> requests_;
   const std::function<void()>& before_step_;
-  Subjects subjects_;
+  SubjectFactors subjects_;
   std::vector<ItemList> lists_;
   std::vector<EntryIndex> hidden_offsets_;
   std::vector<RowIndex, UninitializedAllocator<RowIndex>> hidden_;
@@ -230,8 +230,9 @@ std::vector<RowIndex> hidden_items(const Catalog& catalog, Side side, const List
   return items;
 }
 
-Subjects subjects_of(const FactorSource& source, Side side, std::span<const ListRequest> requests) {
-  Subjects subjects{FactorTable(source.catalog().shape(requests.size())), std::vector<Lack>(requests.size())};
+SubjectFactors gather_subject_factors(const FactorSource& source, Side side, std::span<const ListRequest> requests) {
+  SubjectFactors subjects{FactorTable(source.catalog().shape(requests.size())),
+                          std::vector<MissingFactors>(requests.size())};
   std::vector<RowIndex> places;
   std::vector<RowIndex> rows;
   for (RowIndex place = 0; place < requests.size(); ++place) {
@@ -242,7 +243,7 @@ Subjects subjects_of(const FactorSource& source, Side side, std::span<const List
       places.push_back(place);
       rows.push_back(request.row);
     } else {
-      subjects.lacks[place] = Lack::kUnknownId;
+      subjects.missing_factors[place] = MissingFactors::kUnknownId;
     }
   }
   const FactorTable known = source.factors(side, rows);
@@ -252,7 +253,8 @@ Subjects subjects_of(const FactorSource& source, Side side, std::span<const List
     const auto is_zero = [](float value) { return value == 0.0F; };
     const bool has_none =
         is_zero(subjects.factors.bias(place)) && std::ranges::all_of(subjects.factors.row(place), is_zero);
-    if (has_none && subjects.lacks[place] == Lack::kNone) subjects.lacks[place] = Lack::kNoInteractions;
+    if (has_none && subjects.missing_factors[place] == MissingFactors::kNone)
+      subjects.missing_factors[place] = MissingFactors::kNoInteractions;
   }
   return subjects;
 }

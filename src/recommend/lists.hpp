@@ -49,17 +49,19 @@ void own_counts_of(const Model& model, const ListRequest& request, std::vector<W
 [[nodiscard]] std::vector<RowIndex> hidden_items(const Catalog& catalog, Side side, const ListRequest& request);
 
 /// Why a request has no factors.
-enum class Lack : std::uint8_t { kNone, kUnknownId, kNoInteractions };
+enum class MissingFactors : std::uint8_t { kNone, kUnknownId, kNoInteractions };
 
 /// The factors of the users or items that lists are requested for, with one row per request.
-struct Subjects {
+struct SubjectFactors {
   FactorTable factors;
-  std::vector<Lack> lacks;
+  std::vector<MissingFactors> missing_factors;
 };
-[[nodiscard]] Subjects subjects_of(const FactorSource& source, Side side, std::span<const ListRequest> requests);
+[[nodiscard]] SubjectFactors gather_subject_factors(const FactorSource& source, Side side,
+                                                    std::span<const ListRequest> requests);
 
 struct ItemList {
-  Lack lack = Lack::kNone;      ///< Unless this is `kNone`, the list is empty or the popularity fallback.
+  MissingFactors missing_factors =
+      MissingFactors::kNone;    ///< Unless this is `kNone`, the list is empty or the popularity fallback.
   std::vector<RowIndex> items;  ///< Best first. Equal scores are ordered by id.
   std::vector<float> scores;
   double offset = 0.0;  ///< The mean plus the user's bias, which must be added to every score.

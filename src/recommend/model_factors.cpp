@@ -15,7 +15,7 @@ class BackendCandidates final : public Candidates {
       : Candidates(std::move(items), catalog), backend_(backend), table_(upload_table(factors, backend)) {}
 
  private:
-  [[nodiscard]] TopKResult rank(const PartRanking& task) const override {
+  [[nodiscard]] TopKResult rank(const CandidateQuery& task) const override {
     const auto& [queries, exclude, k, cosine, is_listed, may_approximate] = task;
     const std::unique_ptr<Buffer> own = upload_table(queries, backend_);
     std::vector<RowIndex> all(queries.rows());
@@ -76,12 +76,12 @@ void ModelFactors::for_each_part(const std::function<void(const Candidates&)>& v
     const std::vector<RowIndex> items = catalog_.listed();
     const FactorTable& all = catalog_.model().items;
     listed_ = items.size() == all.rows() ? std::make_unique<const BackendCandidates>(items, all, catalog_, backend_)
-                                         : part_of(items, gather_factors(all, items));
+                                         : make_part(items, gather_factors(all, items));
   }
   visit(*listed_);
 }
 
-std::unique_ptr<const Candidates> ModelFactors::part_of(std::vector<RowIndex> items, FactorTable factors) const {
+std::unique_ptr<const Candidates> ModelFactors::make_part(std::vector<RowIndex> items, FactorTable factors) const {
   if (threads() != nullptr)
     return std::make_unique<const Segment>(std::move(items), std::move(factors), catalog_, threads());
   return std::make_unique<const BackendCandidates>(std::move(items), factors, catalog_, backend_);
@@ -100,7 +100,7 @@ Segment& ModelFactors::segment() const {
 void ModelFactors::set_overlap(double overlap, std::uint32_t top, const Log& log) {
   if (overlap == calibrated_.first && (overlap == 1.0 || top == calibrated_.second)) return;
   if (threads() != nullptr) {
-    segment().approximate(*this, overlap, top, *threads(), log);
+    segment().calibrate_approximation(*this, overlap, top, *threads(), log);
   } else {
     log.info("the lists are exact, because only the cpu backend has approximate search");
   }

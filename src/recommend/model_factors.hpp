@@ -12,16 +12,16 @@ class ModelFactors final : public FactorSource {
   ModelFactors(const Catalog& catalog, Backend& backend)
       : FactorSource(bytes_for_subsets(catalog.model().items.shape()), true), catalog_(catalog), backend_(backend) {}
 
-  /// Makes recommendations approximate, or exact again with an overlap of 1. See `Segment::approximate`. On a GPU, they
-  /// stay exact.
+  /// Makes recommendations approximate, or exact again with an overlap of 1. See `Segment::calibrate_approximation`. On
+  /// a GPU, they stay exact.
   void set_overlap(double overlap, std::uint32_t top, const Log& log);
 
   [[nodiscard]] const Catalog& catalog() const noexcept override { return catalog_; }
   [[nodiscard]] FactorTable factors(Side side, std::span<const RowIndex> rows) const override;
   void for_each_part(const std::function<void(const Candidates&)>& visit) const override;
-  [[nodiscard]] std::unique_ptr<const Candidates> part_of(std::vector<RowIndex> items,
-                                                          FactorTable factors) const override;
-  [[nodiscard]] bool copies(std::size_t items) const noexcept override {
+  [[nodiscard]] std::unique_ptr<const Candidates> make_part(std::vector<RowIndex> items,
+                                                            FactorTable factors) const override;
+  [[nodiscard]] bool copies_subset_factors(std::size_t items) const noexcept override {
     return threads() == nullptr || 2 * items < catalog_.listed_count();
   }
   [[nodiscard]] std::size_t batch_size() const noexcept override;

@@ -43,7 +43,7 @@ std::vector<float> age_weights_of(const Model& model, const std::vector<std::int
 
 }  // namespace
 
-std::vector<double> gram_without(FactorTable items, std::span<const RowIndex> cold_items, Backend& backend) {
+std::vector<double> gram_without_cold_items(FactorTable items, std::span<const RowIndex> cold_items, Backend& backend) {
   for (const RowIndex item : cold_items) std::ranges::fill(items.row(item), 0.0F);
   return gram_of_items(backend, items);
 }
@@ -91,7 +91,7 @@ FoldedUser fold_in_one(const Catalog& catalog, std::span<const HistoryEntry> his
     const bool is_return =
         counts && rules.nets_returns && rules.duplicates == Duplicates::kSum && value.value_or(0.0F) < 0.0F;
     if (hides_item(rules, value) || is_return || (!counts && rules.events.empty())) user.items.push_back(*item);
-    if (brings_back_item(rules, value)) std::erase(user.items, *item);
+    if (cancels_dislike(rules, value)) std::erase(user.items, *item);
     if (!counts) continue;
     if (is_return) returned[*item] -= *value;
     if (value.value_or(1.0F) >= 0.0F) dated.emplace_back(*item, seconds.empty() ? data::kUndated : seconds[k]);
@@ -134,7 +134,7 @@ FoldedUser fold_in_one(const Catalog& catalog, std::span<const HistoryEntry> his
     for (const auto& [item, time] : dated) data::note_time(row.view(), 0, item, time, latest);
     data::weigh_by_recency(row, latest, recency);
   }
-  if (const auto& days = catalog.days()) user.counts = count_days_of_history(std::move(dated), *days);
+  if (const auto& days = catalog.day_counting()) user.counts = count_days_of_history(std::move(dated), *days);
   user.factors = solve(backend, row.view(), nullptr);
   return user;
 }

@@ -35,12 +35,12 @@ struct FoldedUser {
 }
 
 /// Returns whether an interaction cancels an earlier dislike, so that its item may be recommended again.
-[[nodiscard]] inline bool brings_back_item(const DatasetOptions& rules, std::optional<float> value) {
+[[nodiscard]] inline bool cancels_dislike(const DatasetOptions& rules, std::optional<float> value) {
   return rules.hides_rejected() && rules.overrides_dislike(value.value_or(1.0F));
 }
 
-[[nodiscard]] std::vector<double> gram_without(FactorTable items, std::span<const RowIndex> cold_items,
-                                               Backend& backend);
+[[nodiscard]] std::vector<double> gram_without_cold_items(FactorTable items, std::span<const RowIndex> cold_items,
+                                                          Backend& backend);
 
 /// Prepares fold-in against items that are read on demand. `source` must outlive the result. `gram` is called if the
 /// loss needs the Gram matrix of the trained items, and must leave out the cold items that are passed to it.

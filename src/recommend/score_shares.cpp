@@ -17,20 +17,20 @@ float score_of(std::span<const float> user, const Model& model, RowIndex item) {
 
 }  // namespace
 
-void put_shares(const FactorSource& source, std::span<const ListRequest> requests, std::span<ItemList> lists,
-                ThreadPool& pool) {
+void convert_to_percentiles(const FactorSource& source, std::span<const ListRequest> requests,
+                            std::span<ItemList> lists, ThreadPool& pool) {
   const Model& model = source.catalog().model();
-  const FactorTable users = subjects_of(source, Side::kUsers, requests).factors;
+  const FactorTable users = gather_subject_factors(source, Side::kUsers, requests).factors;
   const std::vector<RowIndex> all = model.item_ids.used_rows();
   pool.parallel_for(lists.size(), 1, [&](std::size_t begin, std::size_t end, unsigned /*worker*/) {
     std::vector<float> listed;               // The scores of the list, in ascending order.
     std::vector<std::uint64_t> first_above;  // Counts the items by the first of these scores that exceeds theirs.
     for (std::size_t i = begin; i < end; ++i) {
-      if (lists[i].lack != Lack::kNone) continue;
+      if (lists[i].missing_factors != MissingFactors::kNone) continue;
       const std::span<const float> user = users.row(static_cast<RowIndex>(i));
       const std::size_t count = lists[i].items.size();
       lists[i].offset = 0.0;
-      if (source.catalog().days()) {  // With own counts, unlisted items have no score, so use list positions.
+      if (source.catalog().day_counting()) {  // With own counts, unlisted items have no score, so use list positions.
         for (std::size_t place = 0; place < count; ++place)
           lists[i].scores[place] =
               1.0F - static_cast<float>(requests[i].skipped + place + 1) / static_cast<float>(all.size());

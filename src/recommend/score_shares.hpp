@@ -12,7 +12,7 @@ namespace concerto {
 
 /// Replaces each score with the fraction of the model's used items that have a lower one. Fallback lists are left
 /// unchanged. Takes O(lists * items * rank) time.
-void put_shares(const FactorSource& source, std::span<const ListRequest> requests, std::span<ItemList> lists,
-                ThreadPool& pool);
+void convert_to_percentiles(const FactorSource& source, std::span<const ListRequest> requests,
+                            std::span<ItemList> lists, ThreadPool& pool);
 
 }  // namespace concerto

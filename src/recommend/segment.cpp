@@ -15,7 +15,7 @@ namespace {
 
 /// Building the quantized index costs about as much as it saves in this many queries. The blocks of a running job may
 /// be replaced before they get that many.
-constexpr std::uint64_t kQueriesWorthAScreen = 32;
+constexpr std::uint64_t kQueriesBeforeIndexing = 32;
 
 /// A sample of users with their exact lists.
 class OverlapSample {
@@ -83,12 +83,12 @@ std::shared_ptr<const RankingIndex> Segment::make_index(bool cosine, ThreadPool*
                                               pool);
 }
 
-void Segment::prepare(ThreadPool& pool, bool cosine) const {
+void Segment::build_index(ThreadPool& pool, bool cosine) const {
   Ranking& ranking = rankings_[cosine ? 1 : 0];
   const std::scoped_lock lock(ranking.mutex);
-  if (ranking.queries >= kQueriesWorthAScreen) return;
+  if (ranking.queries >= kQueriesBeforeIndexing) return;
   ranking.index = make_index(cosine, &pool);
-  ranking.queries = kQueriesWorthAScreen;
+  ranking.queries = kQueriesBeforeIndexing;
 }
 
 std::shared_ptr<const RankingIndex> Segment::index_for(std::size_t queries, bool cosine) const {
@@ -96,7 +96,7 @@ std::shared_ptr<const RankingIndex> Segment::index_for(std::size_t queries, bool
   std::unique_lock lock(ranking.mutex);
   const std::uint64_t before = std::exchange(ranking.queries, ranking.queries + queries);
   if (!ranking.index) ranking.index = make_index(cosine, nullptr);
-  if (before >= kQueriesWorthAScreen || ranking.queries < kQueriesWorthAScreen) return ranking.index;
+  if (before >= kQueriesBeforeIndexing || ranking.queries < kQueriesBeforeIndexing) return ranking.index;
   lock.unlock();  // Other threads keep using the plain index meanwhile.
   ThreadPool alone(1);
   std::shared_ptr<const RankingIndex> screened = make_index(cosine, pool_ != nullptr ? pool_ : &alone);
@@ -104,14 +104,14 @@ std::shared_ptr<const RankingIndex> Segment::index_for(std::size_t queries, bool
   return ranking.index = std::move(screened);
 }
 
-TopKResult Segment::rank(const PartRanking& task) const {
+TopKResult Segment::rank(const CandidateQuery& task) const {
   const float margin = task.may_approximate ? margin_ : RankingIndex::kExact;
   return index_for(task.queries.rows(), task.cosine)
       ->search(task.queries, {&task.exclude, task.k, task.is_listed, margin, pool_});
 }
 
-double Segment::approximate(const FactorSource& source, double overlap, std::uint32_t top, ThreadPool& pool,
-                            const Log& log) {
+double Segment::calibrate_approximation(const FactorSource& source, double overlap, std::uint32_t top, ThreadPool& pool,
+                                        const Log& log) {
   constexpr RowIndex kFewestItems = 2000;
   constexpr RowIndex kFewestUsers = 200;
   if (!(overlap > 0.0 && overlap <= 1.0))
@@ -127,7 +127,7 @@ double Segment::approximate(const FactorSource& source, double overlap, std::uin
     clusters_ = static_cast<RowIndex>(1.5 * std::sqrt(size()));
     log.info(fmt::format("dividing {} items into {} clusters for approximate search", size(), clusters_));
     rankings_.front().queries = 0;
-    prepare(pool, false);
+    build_index(pool, false);
   }
   ThreadPool* const own_pool = std::exchange(pool_, &pool);
   top = std::clamp(top, 1U, kFewestItems / 2);
@@ -148,10 +148,10 @@ double Segment::approximate(const FactorSource& source, double overlap, std::uin
 }
 
 const std::vector<double>& Segment::gram(Backend& backend, std::span<const RowIndex> cold_items) const {
-  std::call_once(summing_, [&] {
+  std::call_once(gram_once_, [&] {
     std::optional<FactorTable> warm;
     for (const RowIndex item : cold_items) {
-      const std::optional<RowIndex> place = place_of(item);
+      const std::optional<RowIndex> place = index_of(item);
       if (place) std::ranges::fill((warm ? *warm : warm.emplace(factors_)).row(*place), 0.0F);
     }
     gram_ = gram_of_items(backend, warm ? *warm : factors_);

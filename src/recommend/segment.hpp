@@ -28,11 +28,12 @@ class Segment final : public Candidates {
 
   [[nodiscard]] const FactorTable& factors() const noexcept { return factors_; }
   /// Builds the quantized index now.
-  void prepare(ThreadPool& pool, bool cosine) const;
+  void build_index(ThreadPool& pool, bool cosine) const;
   /// Clusters the items for approximate search (an inverted file). Then finds the smallest search effort at which the
   /// lists of `top` items for sampled users of `source` share the fraction `overlap` with their exact lists. Returns
   /// the overlap measured on other users. Not thread-safe.
-  double approximate(const FactorSource& source, double overlap, std::uint32_t top, ThreadPool& pool, const Log& log);
+  double calibrate_approximation(const FactorSource& source, double overlap, std::uint32_t top, ThreadPool& pool,
+                                 const Log& log);
   /// Returns the Gram matrix of the items without `cold_items`, as `gram_of_items` does. The first call computes it.
   [[nodiscard]] const std::vector<double>& gram(Backend& backend, std::span<const RowIndex> cold_items) const;
 
@@ -42,7 +43,7 @@ class Segment final : public Candidates {
     std::shared_ptr<const RankingIndex> index;
     std::uint64_t queries = 0;  ///< The number of queries so far.
   };
-  [[nodiscard]] TopKResult rank(const PartRanking& task) const override;
+  [[nodiscard]] TopKResult rank(const CandidateQuery& task) const override;
   [[nodiscard]] std::shared_ptr<const RankingIndex> make_index(bool cosine, ThreadPool* pool) const;
   [[nodiscard]] std::shared_ptr<const RankingIndex> index_for(std::size_t queries, bool cosine) const;
 
@@ -52,7 +53,7 @@ class Segment final : public Candidates {
   RowIndex clusters_ = 0;
   float margin_ = RankingIndex::kExact;
   mutable std::array<Ranking, 2> rankings_;  ///< One for dot products and one for cosines.
-  mutable std::once_flag summing_;
+  mutable std::once_flag gram_once_;
   mutable std::vector<double> gram_;
 };
 

@@ -122,7 +122,7 @@ void EpochMeasures::measure(MeasurePlan plan, bool stop, StateWish wish, bool ad
 
 bool EpochMeasures::can_use_swept_loss() {
   double sum = 0.0;
-  for (const RowRange rows : run_.users.own) sum += run_.swept_loss.of(rows);
+  for (const RowRange rows : run_.users.own) sum += run_.swept_loss.total(rows);
   if (std::isnan(sum)) return false;
   if (!run_.loss_of_zeros) run_.loss_of_zeros = loss_of_zeros(run_.users.entries, run_.objective);
   return is_swept_loss_accurate(sum, *run_.loss_of_zeros);
@@ -203,7 +203,7 @@ void EpochMeasures::measure_loss() {
     for (const RowRange rows : summed_rows(mine)) {
       const std::size_t place = rows.begin / size * sizeof(double);
       if (side == Side::kUsers) {
-        put_double(sums_, layout_.losses() + place, is_swept_ ? run_.swept_loss.of(rows) : entry_loss(rows));
+        put_double(sums_, layout_.losses() + place, is_swept_ ? run_.swept_loss.total(rows) : entry_loss(rows));
         if (is_swept_) continue;
       }
       const bool has_entries = side == Side::kUsers || !run_.sharding.is_partitioned;

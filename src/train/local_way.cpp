@@ -22,7 +22,7 @@ std::uint32_t choose_step_count(const TrainingRun& run, const CompressedRows& en
   // long rows of ALS also share more memory reads.
   const double shortest_seconds = run.options.solver == SolverKind::kAls ? 1.25 : 0.25;
   if (run.options.steps_per_half_sweep > 0) return run.options.steps_per_half_sweep;
-  const WorkModel model = run.solver()->work();
+  const WorkModel model = run.solver()->work_model();
   const double work = model.per_entry * static_cast<double>(entries.entries()) + model.per_row * entries.rows;
   const double most = std::max(1.0, work / (shortest_seconds * run.backend.work_per_second()));
   return static_cast<std::uint32_t>(std::min<double>(most, run.backend.steps_per_half_sweep()));
@@ -37,8 +37,9 @@ class LocalSweepStrategy final : public LocalStrategy {
       TrainedTable& mine = run.table(side);
       mine.ratings = run.backend.load_ratings(mine.entries);
       const std::size_t batches = run.data.is_streamed() ? streamed_batches(mine.entries) : 1;
-      steps_[index(side)] = cut_blocks(
-          mine.entries, std::max<std::size_t>(batches, choose_step_count(run, mine.entries)), run.solver()->work());
+      steps_[index(side)] =
+          cut_blocks(mine.entries, std::max<std::size_t>(batches, choose_step_count(run, mine.entries)),
+                     run.solver()->work_model());
     }
   }
 

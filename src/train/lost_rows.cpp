@@ -21,9 +21,9 @@ LostRowSolver::LostRowSolver(Backend& backend, const Dataset& data, const TrainO
       side_(side),
       fixed_(&fixed),
       priors_(&priors),
-      sweep_(solver_->begin(backend,
-                            whole_side(data, side == Side::kUsers ? Side::kItems : Side::kUsers, fixed.buffer()),
-                            options.epochs)) {}
+      sweep_(solver_->begin_sweep(
+          backend, whole_fixed_side(data, side == Side::kUsers ? Side::kItems : Side::kUsers, fixed.buffer()),
+          options.epochs)) {}
 
 RowIndex LostRowSolver::solve(std::span<const RowRange> rows, FactorTable& into, RowIndex first) const {
   const RowIndex count = data_->lengths(side_).rows;

@@ -16,8 +16,8 @@ namespace {
 
 ShardPlan plan_of_one_process(const Dataset& data, const TrainOptions& options) {
   ShardPlan plan;
-  plan.users = split_into_blocks(data.lengths(Side::kUsers), make_row_solver(options)->work());
-  plan.items = split_into_blocks(data.lengths(Side::kItems), make_row_solver(options)->work());
+  plan.users = split_into_blocks(data.lengths(Side::kUsers), make_row_solver(options)->work_model());
+  plan.items = split_into_blocks(data.lengths(Side::kItems), make_row_solver(options)->work_model());
   deal_rounds(plan.users, plan.ranks, plan.rounds);
   deal_rounds(plan.items, plan.ranks, plan.rounds);
   return plan;

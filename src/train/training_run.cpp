@@ -104,8 +104,8 @@ void TrainingRun::fit_priors(Side side) {
 std::unique_ptr<RowSweep> TrainingRun::begin_sweep(Side side) {
   fit_priors(side);
   const Side fixed = other_side(side);
-  return solver()->begin(backend, whole_side(data, model_side(fixed), table(fixed).store.buffer(), &table(fixed).ahead),
-                         epoch);
+  return solver()->begin_sweep(
+      backend, whole_fixed_side(data, model_side(fixed), table(fixed).store.buffer(), &table(fixed).ahead), epoch);
 }
 
 void TrainingRun::forget_start(Side side, std::span<const RowRange> ranges) {
@@ -131,7 +131,7 @@ void TrainingRun::solve(RowSweep& sweep, Side side, std::span<const RowRange> ra
     std::vector<float> losses(rows.size(), SweptLoss::kUnknown);
     moved.losses = losses;
     sweep.solve(moved, mine.local({&rows, 1}));
-    swept_loss.note(plan.users.rows, rows, losses);
+    swept_loss.record(plan.users.rows, rows, losses);
   }
 }
 

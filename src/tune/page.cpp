@@ -21,7 +21,7 @@ Json trial_json(const Space& space, const Trial& trial) {
 
 }  // namespace
 
-std::string page_of(const Space& space, const Outcome& outcome, const PageFacts& facts) {
+std::string render_search_page(const Space& space, const Outcome& outcome, const SearchSummary& facts) {
   Json json = {{"title", facts.title},   {"data", facts.data},
                {"metric", facts.metric}, {"higher_is_better", facts.higher_is_better},
                {"result", facts.result}, {"seconds", facts.seconds},
@@ -31,7 +31,7 @@ std::string page_of(const Space& space, const Outcome& outcome, const PageFacts&
   json["trials"] = Json::array();
   for (const Trial& trial : outcome.trials) json["trials"].push_back(trial_json(space, trial));
   json["keeps_initial"] = outcome.trials[outcome.best].point == Point{};
-  json["initial_score"] = outcome.first_settings().score;
+  json["initial_score"] = outcome.initial_trial().score;
   return page_with_data(page_skeleton(), json.dump(-1, ' ', true, Json::error_handler_t::replace));
 }
 

@@ -9,7 +9,7 @@
 namespace concerto::tune {
 
 /// What the report says about the search, apart from its trials.
-struct PageFacts {
+struct SearchSummary {
   std::string title;  ///< The path of the configuration file, or else of the training data.
   std::string data;   ///< A description of the training data and its size.
   std::string metric;
@@ -20,6 +20,6 @@ struct PageFacts {
 };
 
 /// Returns the HTML of the report. File names and settings are escaped, so they cannot inject markup.
-[[nodiscard]] std::string page_of(const Space& space, const Outcome& outcome, const PageFacts& facts);
+[[nodiscard]] std::string render_search_page(const Space& space, const Outcome& outcome, const SearchSummary& facts);
 
 }  // namespace concerto::tune

@@ -18,22 +18,22 @@ class Chooser {
  public:
   Chooser(const Config& given, const Plan& plan, const ScoreCandidate& score,
           const std::function<void(const Choice&)>& tell)
-      : given_(given), plan_(plan), score_(score), tell_(tell) {}
+      : user_config_(given), plan_(plan), score_(score), on_choice_(tell) {}
 
   Candidate run() {
-    Candidate simplest{with_loss(given_, plan_.losses.front())};
+    Candidate simplest{with_loss(user_config_, plan_.losses.front())};
     simplest.config.model.feature_strength *= plan_.tries_features ? 0.0 : 1.0;
     best_ = score_(simplest, nullptr);
-    tell_({plan_.losses.front() + " loss", best_.score, 0.0, 0.0, true});
+    on_choice_({plan_.losses.front() + " loss", best_.score, 0.0, 0.0, true});
     if (plan_.tries_repeat_weight && !try_own_counts("own counts", 1.0)) try_own_counts("weak own counts", 0.1);
-    try_times();
+    try_trend_and_recency();
     const bool has_priors = plan_.tries_features && try_change("features in training", [this](Candidate& next) {
-                              next.config.model.feature_strength = given_.model.feature_strength;
+                              next.config.model.feature_strength = user_config_.model.feature_strength;
                             });
     // The other losses train without features, which also hurts cold items. The validation set does not show that, so
     // these losses must win by twice the margin if features helped.
     for (const std::string& loss : std::span(plan_.losses).subspan(1)) {
-      if (try_loss(loss, has_priors ? 2.0 : 1.0)) try_times();
+      if (try_loss(loss, has_priors ? 2.0 : 1.0)) try_trend_and_recency();
     }
     if (plan_.tries_regularization) try_regularization();
     refine_own_counts();
@@ -42,27 +42,28 @@ class Chooser {
   }
 
  private:
-  [[nodiscard]] Choice compare(const std::string& name, const Scored& next, double margin) const {
+  [[nodiscard]] Choice compare(const std::string& name, const EvaluatedCandidate& next, double margin) const {
     constexpr double kNoiseOfErrors = 0.0005;  // Rating errors differ by about this fraction between two seeds.
     const bool is_paired = !next.by_user.empty() && !best_.by_user.empty();
     const double error =
         is_paired ? paired_difference(next.by_user, best_.by_user).standard_error : kNoiseOfErrors * best_.score;
     const double gain = plan_.higher_is_better ? next.score - best_.score : best_.score - next.score;
-    return {name, next.score, gain, error, next.rows && (!best_.rows || gain > margin * plan_.least_errors * error)};
+    return {name, next.score, gain, error,
+            next.base_model && (!best_.base_model || gain > margin * plan_.min_standard_errors * error)};
   }
 
   bool try_change(const std::string& name, const std::function<void(Candidate&)>& change, double margin = 1.0) {
     Candidate candidate = best_.candidate;
     change(candidate);
-    Scored next = score_(candidate, &best_);
+    EvaluatedCandidate next = score_(candidate, &best_);
     const Choice choice = compare(name, next, margin);
-    tell_(choice);
+    on_choice_(choice);
     if (choice.is_chosen) best_ = std::move(next);
     return choice.is_chosen;
   }
 
   /// Tries a trend and recency weighting, unless the best model already has them.
-  void try_times() {
+  void try_trend_and_recency() {
     if (best_.candidate.config.model.trend.empty()) {
       for (const std::string& trend : plan_.trends)
         try_change("trend of " + trend, [&](Candidate& next) { next.config.model.trend = trend; });
@@ -73,7 +74,7 @@ class Chooser {
 
   bool try_loss(const std::string& loss, double margin) {
     const auto change = [&](Candidate& next) {
-      const ModelConfig before = std::exchange(next.config, with_loss(given_, loss)).model;
+      const ModelConfig before = std::exchange(next.config, with_loss(user_config_, loss)).model;
       next.config.model.trend = before.trend;
       next.config.model.recency = before.recency;
       next.config.model.repeat_weight = before.repeat_weight;
@@ -148,11 +149,11 @@ class Chooser {
       try_change("fewer new items", [](Candidate& next) { next.config.model.cold_share = kSmallShare; });
   }
 
-  const Config& given_;
+  const Config& user_config_;
   const Plan& plan_;
   const ScoreCandidate& score_;
-  const std::function<void(const Choice&)>& tell_;
-  Scored best_;
+  const std::function<void(const Choice&)>& on_choice_;
+  EvaluatedCandidate best_;
 };
 
 }  // namespace
@@ -160,7 +161,7 @@ class Chooser {
 Config Candidate::for_data(const DataShape& shape) const {
   Config result = config;
   if (regularization == 1.0) return result;
-  const ModelConfig moved = space_of(config, shape).at({.regularization = regularization}).model;
+  const ModelConfig moved = make_search_space(config, shape).at({.regularization = regularization}).model;
   result.model.regularization = moved.regularization;
   result.model.temperature = moved.temperature;
   std::erase(result.unnamed, loss_named(config.model.loss).stabilizing_key);

@@ -26,15 +26,16 @@ struct Candidate {
   [[nodiscard]] Config for_data(const DataShape& shape) const;
 };
 
-struct Scored {
+struct EvaluatedCandidate {
   Candidate candidate;
   double score = 0.0;
-  std::vector<double> by_user{};        ///< Empty unless the metric is a mean over users.
-  std::shared_ptr<const Model> rows{};  ///< The model before adjustments such as a trend, or null if training diverged.
+  std::vector<double> by_user{};  ///< Empty unless the metric is a mean over users.
+  std::shared_ptr<const Model>
+      base_model{};  ///< The model before adjustments such as a trend, or null if training diverged.
 };
 
 /// Scores a candidate on the validation set. It may reuse the factors of `best`, which is null in the first call.
-using ScoreCandidate = std::function<Scored(const Candidate& candidate, const Scored* best)>;
+using ScoreCandidate = std::function<EvaluatedCandidate(const Candidate& candidate, const EvaluatedCandidate* best)>;
 
 /// The changes to try. The first loss is the simplest.
 struct Plan {
@@ -49,7 +50,7 @@ struct Plan {
   bool tries_bestsellers = false;
   bool higher_is_better = true;
   /// A gain must exceed this many standard errors. With the default, that happens by chance once in 20 times.
-  double least_errors = 1.64;
+  double min_standard_errors = 1.64;
 };
 
 /// One change that was tried.

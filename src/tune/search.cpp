@@ -37,23 +37,24 @@ struct Steps {
     features /= 2.0;
   }
   /// Returns whether the steps are long enough for their effect to exceed the noise between two random initializations.
-  [[nodiscard]] bool matter() const { return regularization > std::log(1.1); }
+  [[nodiscard]] bool are_significant() const { return regularization > std::log(1.1); }
 };
 
 /// Returns the interaction count that enters the penalty of a typical row (see objective.hpp).
-double usual_row(const Config& config, const DataShape& shape) {
+double typical_row_count(const Config& config, const DataShape& shape) {
   const auto entries = static_cast<double>(shape.entries);
   const double both = std::sqrt(static_cast<double>(shape.users) * static_cast<double>(shape.items));
   const bool has_unobserved = !is_explicit(config) && !config.model.alpha;
   return entries / both + (has_unobserved ? *config.model.unobserved_weight * both : 0.0);
 }
 
-double penalty_of_usual_row(const Config& config, const DataShape& shape) {
-  return *config.model.regularization * std::pow(usual_row(config, shape), *config.model.regularization_exponent);
+double typical_row_penalty(const Config& config, const DataShape& shape) {
+  return *config.model.regularization *
+         std::pow(typical_row_count(config, shape), *config.model.regularization_exponent);
 }
 
 /// Returns the points of a round: first the center, and then steps up and down along the searched settings.
-std::vector<Point> round_around(const Point& centre, const Space& space, const Steps& steps, bool is_first) {
+std::vector<Point> points_around(const Point& centre, const Space& space, const Steps& steps, bool is_first) {
   const Config& base = space.bases[centre.solver];
   std::vector<Point> points = {centre};
   const auto add = [&](auto change) {
@@ -96,18 +97,18 @@ std::vector<Point> round_around(const Point& centre, const Space& space, const S
 
 class Search {
  public:
-  Search(const Space& space, bool higher_is_better, const Score& score)
+  Search(const Space& space, bool higher_is_better, const ScoreTrial& score)
       : space_(space), higher_is_better_(higher_is_better), score_(score) {}
 
   Outcome run() {
     Point centre;
     Steps steps{std::log(is_explicit(space_.bases.front()) ? 1.3 : 1.5)};
-    for (bool is_first = true; steps.matter(); is_first = false) {
-      const std::optional<Point> winner = race(round_around(centre, space_, steps, is_first));
+    for (bool is_first = true; steps.are_significant(); is_first = false) {
+      const std::optional<Point> winner = run_successive_halving(points_around(centre, space_, steps, is_first));
       if (!winner) break;
       if (*winner == centre) steps.halve();
       centre = *winner;
-      outcome_.is_settled = !steps.matter();
+      outcome_.has_converged = !steps.are_significant();
     }
     choose_best();
     return std::move(outcome_);
@@ -148,7 +149,7 @@ class Search {
 
   /// Runs successive halving on `points`, of which the first is the center, and returns the winner. Returns nothing if
   /// the time runs out. The center is never eliminated, and loses only to a clearly better point.
-  std::optional<Point> race(std::vector<Point> points) {
+  std::optional<Point> run_successive_halving(std::vector<Point> points) {
     const Point centre = points.front();
     for (std::uint32_t share = 3;; --share) {
       std::vector<std::pair<double, std::size_t>> ranked;
@@ -174,7 +175,7 @@ class Search {
   void choose_best() {
     const std::vector<Trial>& trials = outcome_.trials;
     if (trials.empty()) return;
-    const Trial& first = outcome_.first_settings();
+    const Trial& first = outcome_.initial_trial();
     outcome_.best = static_cast<std::size_t>(&first - trials.data());
     if (!had_all_epochs(first)) return;
     for (std::size_t k = 0; k < trials.size(); ++k) {
@@ -187,34 +188,35 @@ class Search {
 
   const Space& space_;
   bool higher_is_better_;
-  const Score& score_;
+  const ScoreTrial& score_;
   Outcome outcome_;
 };
 
-double rounded(double value) {
+double round_setting(double value) {
   return std::stod(fmt::format("{:.3g}", value));
 }
 
-void move_softmax(const Point& point, ModelConfig& model) {
-  model.temperature = rounded(std::clamp(*model.temperature * std::sqrt(point.regularization), 0.03, 2.0));
-  model.balance = rounded(std::clamp(*model.balance * std::pow(point.weight, 0.125), 0.1, 10.0));
+void apply_softmax_point(const Point& point, ModelConfig& model) {
+  model.temperature = round_setting(std::clamp(*model.temperature * std::sqrt(point.regularization), 0.03, 2.0));
+  model.balance = round_setting(std::clamp(*model.balance * std::pow(point.weight, 0.125), 0.1, 10.0));
   model.popularity = std::round(1000.0 * std::clamp(model.popularity + point.exponent, 0.0, 1.0)) / 1000.0;
 }
 
-void move_squared(const Point& point, const DataShape& shape, Config& config) {
-  const double penalty = penalty_of_usual_row(config, shape) * point.regularization;
+void apply_squared_point(const Point& point, const DataShape& shape, Config& config) {
+  const double penalty = typical_row_penalty(config, shape) * point.regularization;
   if (config.model.alpha) {
-    config.model.alpha = rounded(*config.model.alpha * point.weight);
+    config.model.alpha = round_setting(*config.model.alpha * point.weight);
   } else if (config.model.unobserved_weight) {
-    config.model.unobserved_weight = rounded(*config.model.unobserved_weight * point.weight);
+    config.model.unobserved_weight = round_setting(*config.model.unobserved_weight * point.weight);
   }
-  config.model.regularization_exponent = rounded(std::max(0.0, *config.model.regularization_exponent + point.exponent));
+  config.model.regularization_exponent =
+      round_setting(std::max(0.0, *config.model.regularization_exponent + point.exponent));
   const double before = *config.model.regularization;
   config.model.regularization =
-      rounded(penalty / std::pow(usual_row(config, shape), *config.model.regularization_exponent));
+      round_setting(penalty / std::pow(typical_row_count(config, shape), *config.model.regularization_exponent));
   if (config.model.biases && before > 0.0) {
     config.model.bias_regularization =
-        rounded(*config.model.bias_regularization * *config.model.regularization / before);
+        round_setting(*config.model.bias_regularization * *config.model.regularization / before);
   }
 }
 
@@ -228,7 +230,7 @@ bool operator==(const Point& a, const Point& b) noexcept {
          are_near(a.cold_scale, b.cold_scale) && are_near(a.feature_strength, b.feature_strength);
 }
 
-Space space_of(const Config& config, const DataShape& shape) {
+Space make_search_space(const Config& config, const DataShape& shape) {
   Space space;
   space.shape = shape;
   const auto is_open = [&](std::string_view key) {
@@ -249,11 +251,13 @@ Space space_of(const Config& config, const DataShape& shape) {
 
 Config Space::at(const Point& point) const {
   Config config = bases[point.solver];
-  is_softmax(config) ? move_softmax(point, config.model) : move_squared(point, shape, config);
+  is_softmax(config) ? apply_softmax_point(point, config.model) : apply_squared_point(point, shape, config);
   if (with_features)
-    config.model.feature_regularization = rounded(config.model.feature_regularization * point.feature_regularization);
-  if (with_features) config.model.feature_strength = rounded(config.model.feature_strength + point.feature_strength);
-  if (with_cold_scale) config.model.cold_scale = rounded(config.model.cold_scale * point.cold_scale);
+    config.model.feature_regularization =
+        round_setting(config.model.feature_regularization * point.feature_regularization);
+  if (with_features)
+    config.model.feature_strength = round_setting(config.model.feature_strength + point.feature_strength);
+  if (with_cold_scale) config.model.cold_scale = round_setting(config.model.cold_scale * point.cold_scale);
   config.model.rank <<= point.rank_doublings;
   config.solver.epochs <<= point.epoch_doublings;
   config.unnamed.clear();           // All settings now have explicit values.
@@ -301,7 +305,7 @@ std::vector<double> Space::steps(const Point& point) const {
   return steps;
 }
 
-const Trial& Outcome::first_settings() const {
+const Trial& Outcome::initial_trial() const {
   const Trial* longest = &trials.front();
   for (const Trial& trial : trials) {
     if (trial.point == longest->point && trial.epochs > longest->epochs) longest = &trial;
@@ -309,7 +313,7 @@ const Trial& Outcome::first_settings() const {
   return *longest;
 }
 
-Outcome search(const Space& space, bool higher_is_better, const Score& score) {
+Outcome search(const Space& space, bool higher_is_better, const ScoreTrial& score) {
   return Search(space, higher_is_better, score).run();
 }
 

@@ -57,7 +57,7 @@ struct Space {
 
 /// Returns the search space for the user's `config`. The solver and the number of factors are searched only if the user
 /// did not set them.
-[[nodiscard]] Space space_of(const Config& config, const DataShape& shape);
+[[nodiscard]] Space make_search_space(const Config& config, const DataShape& shape);
 
 struct Trial {
   Point point;
@@ -67,18 +67,18 @@ struct Trial {
 };
 
 /// Trains `config`, the configuration at `point`, for `epochs` epochs and scores it. Returns nothing if the time is up.
-using Score = std::function<std::optional<Trial>(const Point& point, const Config& config, std::uint32_t epochs)>;
+using ScoreTrial = std::function<std::optional<Trial>(const Point& point, const Config& config, std::uint32_t epochs)>;
 
 struct Outcome {
   std::vector<Trial> trials;  ///< In the order in which they ran.
   std::size_t best = 0;  ///< An index into `trials`. It refers to the initial settings if no trial is clearly better.
-  bool is_settled = false;  ///< Whether the search converged before the time was up.
+  bool has_converged = false;  ///< Whether the search converged before the time was up.
   /// Returns the trial of the initial settings that has the most epochs. `trials` must not be empty.
-  [[nodiscard]] const Trial& first_settings() const;
+  [[nodiscard]] const Trial& initial_trial() const;
 };
 
 /// Searches until `score` returns nothing or the steps have become too short to matter. The result has no trials if
 /// there was no time for the first one.
-[[nodiscard]] Outcome search(const Space& space, bool higher_is_better, const Score& score);
+[[nodiscard]] Outcome search(const Space& space, bool higher_is_better, const ScoreTrial& score);
 
 }  // namespace concerto::tune

@@ -89,8 +89,8 @@ void show_results(const EvaluateReport& report, const Model& model, const Evalua
 }
 
 /// Evaluates the lists that the list options give, or the model itself if they change nothing.
-Evaluated evaluate_with_options(const EvaluateArguments& arguments, Catalog& catalog, EvaluationTask task,
-                                const FileRules& reading, Engine& engine, const FitLog& fit) {
+EvaluationResult evaluate_with_options(const EvaluateArguments& arguments, Catalog& catalog, EvaluationTask task,
+                                       const FileRules& reading, Engine& engine, const FitLog& fit) {
   const Model& model = catalog.model();
   const ListRules rules =
       arguments.catalog.added_to({.items = arguments.choice, .layout = arguments.files, .include_seen = true});
@@ -105,7 +105,7 @@ Evaluated evaluate_with_options(const EvaluateArguments& arguments, Catalog& cat
     inputs.backend = &engine.fold_in_backend(model.items.shape(), model.objective);
     inputs.solve = fold_in_of_model(source, *inputs.backend);
   }
-  measure_as_listed(task, source, {.offset = arguments.offset}, inputs, arguments.overlap, engine.pool(), fit.log());
+  apply_list_options(task, source, {.offset = arguments.offset}, inputs, arguments.overlap, engine.pool(), fit.log());
   return evaluate_model(model, task, engine, fit);
 }
 

@@ -113,9 +113,9 @@ void write_entries(ListOutput& out, const ExplainArguments& arguments, const Cat
     if (is_json) {
       text += fmt::format(R"({}{{"item": {}, "{}": {:.6g}}})", text.empty() ? "" : ", ",
                           json_quote(item) + (catalog.table() ? R"(, "title": )" + json_quote(title) : ""),
-                          name_of_parts(model), entry.adds);
+                          name_of_parts(model), entry.contribution);
     } else {
-      catalog.table() ? out.write_row({item, title}, entry.adds) : out.write_row({item}, entry.adds);
+      catalog.table() ? out.write_row({item, title}, entry.contribution) : out.write_row({item}, entry.contribution);
     }
   }
   if (is_json) {
@@ -150,11 +150,11 @@ void run_explain(const ExplainArguments& arguments, Console& console) {
   std::vector<ExplainedScore::Entry> shown;
   CapCounter caps(catalog, {});
   for (const ExplainedScore::Entry& entry : explained.entries) {
-    if (shown.size() < arguments.top && catalog.is_listed()[entry.item] != 0 && caps.take(entry.item))
+    if (shown.size() < arguments.top && catalog.is_listed()[entry.item] != 0 && caps.try_add(entry.item))
       shown.push_back(entry);
   }
   std::string own_members;
-  if (catalog.days()) {
+  if (catalog.day_counting()) {
     const float days = count_of(entries.counts, item);
     const double adds = adjustments_of(model).repeats.weight * days;
     own_members = fmt::format(R"(, "own_count": {:.6g}, "own_count_adds": {:.6g})", days, adds);
@@ -171,7 +171,7 @@ void run_explain(const ExplainArguments& arguments, Console& console) {
                     explained.score, shown.size(), count, loss.name));
   }
   double of_shown = 0.0;
-  for (const ExplainedScore::Entry& entry : shown) of_shown += entry.adds;
+  for (const ExplainedScore::Entry& entry : shown) of_shown += entry.contribution;
   console.log.info(fmt::format(
       "score {:.6g}: {}{:.6g} from these {} of {} interactions, {:.6g} from the others", explained.score,
       model.objective.is_implicit() ? std::string() : fmt::format("{:.6g} independent of the user, ", explained.base),

@@ -35,7 +35,7 @@ constexpr std::array kExportedColumns{"kind", "id", "features", "bias"};
 struct ImportedMatrix {
   std::vector<float> values;
   std::uint32_t columns = 0;
-  GivenIds ids{};
+  ImportedIds ids{};
 };
 
 [[noreturn]] void refuse_import(std::string problem, const std::filesystem::path& place) {

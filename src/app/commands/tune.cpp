@@ -172,7 +172,7 @@ void run_tune(const TuneArguments& arguments, Console& console) {
     console.log.info("output.checkpoints is ignored, because trials write no checkpoints");
   Engine engine(config.compute, console.log);
 
-  const DataConfig source = search_data(config);
+  const DataConfig source = search_data_config(config);
   LoadedData data = load_data(source, reading_rules(config), {config.compute.memory_limit_bytes}, engine.pool(),
                               console.log, signals.token());
   const bool is_borrowed = !config.data.has_validation();
@@ -194,7 +194,7 @@ void run_tune(const TuneArguments& arguments, Console& console) {
   // The prepared directory supplies the other data settings.
   if (Dataset::is_prepared(config.data.train)) tuned.data = given.config.data;
   write_file(targets.config, tuned_toml(tuned, metric, best.score));
-  tune::PageFacts facts;
+  tune::SearchSummary facts;
   facts.title = given.file.empty() ? config.data.train : given.file;
   facts.data = fmt::format("{}: {} training and {} validation interactions", config.data.train, data.train.entries(),
                            data.validation.whole->entries());
@@ -203,18 +203,19 @@ void run_tune(const TuneArguments& arguments, Console& console) {
   facts.result = targets.config;
   facts.settings = whole.settings(best.point);
   facts.seconds = std::chrono::duration<double>(Clock::now() - begin).count();
-  write_file(targets.page, tune::page_of(space, outcome, facts));
+  write_file(targets.page, tune::render_search_page(space, outcome, facts));
 
   const std::string from = best.point == tune::Point{}
                                ? std::string("no trial was clearly better than the initial settings")
-                               : fmt::format("the initial settings scored {:.5g}", outcome.first_settings().score);
-  const std::string gain = search.gain_of_features(best);
+                               : fmt::format("the initial settings scored {:.5g}", outcome.initial_trial().score);
+  const std::string gain = search.describe_feature_gain(best);
   console.begin_summary();
   console.out << fmt::format("\nbest of {} trial{} in {}: trial {}, {} {:.5g}; {}\n", outcome.trials.size(),
                              outcome.trials.size() == 1 ? "" : "s", duration_text(facts.seconds), outcome.best + 1,
                              metric.name, best.score, from);
   if (!gain.empty()) console.out << gain << '\n';
-  if (outcome.is_settled) console.out << "the search ended early, because smaller steps would be lost in the noise\n";
+  if (outcome.has_converged)
+    console.out << "the search ended early, because smaller steps would be lost in the noise\n";
   if (is_borrowed)
     console.out << "the saved settings are rescaled to the whole training set, so they differ from the trial's\n";
   print_row(console.out, "settings", targets.config);

@@ -89,7 +89,7 @@ Json condition_json(const JudgedCondition& condition) {
 
 /// What became of the model, and what it was held against.
 void add_publication(const Publication& publication, Json& json) {
-  json["published"] = publication.fate == Fate::kPublished;
+  json["published"] = publication.status == PublicationStatus::kPublished;
   json["model"] = publication.model.empty() ? Json(nullptr) : Json(publication.model.string());
   if (!publication.target.tag.empty()) json["tag"] = publication.target.tag;
   if (publication.previous) json["previous"] = pairs_json(publication.previous->values);

@@ -18,7 +18,7 @@ namespace {
 /// 0.3011), 3.2 s".
 std::string outcome(const Config& config, const TrainReport& report) {
   const Publication& publication = report.publication;
-  if (publication.fate == Fate::kRefused) return refusal_text(config.output.model, publication);
+  if (publication.status == PublicationStatus::kRefused) return rejection_message(config.output.model, publication);
   std::string line =
       fmt::format("{}: epoch {} of {}", publication.model.string(), report.kept_epoch, config.solver.epochs);
   const std::optional<MetricValues>& measured = report.test ? report.test : report.validation;
@@ -35,7 +35,7 @@ std::string outcome(const Config& config, const TrainReport& report) {
     if (!others.empty()) line += fmt::format(" ({})", others);
   }
   line += ", " + duration_text(report.total_seconds);
-  if (publication.fate == Fate::kPartial) {
+  if (publication.status == PublicationStatus::kPartial) {
     line += fmt::format("; SIGTERM ended the run, and {} is unchanged", config.output.model);
   }
   return line;
@@ -101,7 +101,7 @@ void print_summary(const Config& config, const TrainReport& report, Console& con
     return print_result(console, "summary", outcome(config, report), fields);
   }
   if (console.is_quiet) {
-    if (report.publication.fate == Fate::kPublished) out << outcome(config, report) << std::endl;
+    if (report.publication.status == PublicationStatus::kPublished) out << outcome(config, report) << std::endl;
     return;  // If the model was not published, the log already says why.
   }
   out << fmt::format(
@@ -161,7 +161,7 @@ void print_summary(const Config& config, const TrainReport& report, Console& con
   out << '\n';
   if (!report.publication.model.empty()) print_row(out, "model", report.publication.model.string());
   if (!config.output.report.empty()) print_row(out, "report", config.output.report);
-  if (report.publication.fate == Fate::kPublished) {
+  if (report.publication.status == PublicationStatus::kPublished) {
     out << "\nTo get recommendations, run:\n  " << recommend_command(config, report) << '\n';
   } else {
     out << outcome(config, report) << '\n';

@@ -251,8 +251,8 @@ void Training::solve_final_users(Rank owner) {
       numbers.spread(run_.data.local_rows(run_.model_side(Side::kUsers), users), users, run_.plan.users.rows);
   const auto ratings = run_.backend.load_ratings(entries.view());
   const Buffer& items = run_.items.store.buffer();
-  const auto sweep = run_.solver()->begin(run_.backend, whole_side(run_.data, run_.model_side(Side::kItems), items),
-                                          run_.options.epochs);
+  const auto sweep = run_.solver()->begin_sweep(
+      run_.backend, whole_fixed_side(run_.data, run_.model_side(Side::kItems), items), run_.options.epochs);
   const FactorTable* const prior = run_.priors(Side::kUsers).priors_for(users, numbers);
   for (const RowRange rows : users) {
     sweep->solve({&run_.users.store.buffer(), ratings.get(), entries.view(), prior, 0.0, true},

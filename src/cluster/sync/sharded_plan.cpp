@@ -18,7 +18,7 @@ ShardPlan shard_plan(const Dataset& data, const TrainOptions& options, const Sha
     std::iota(all.begin(), all.end(), Rank{0});
   }
   // SGD users are placed as in asynchronous training, because this plan may have to finish an asynchronous run.
-  const WorkModel work = make_row_solver(options)->work();
+  const WorkModel work = make_row_solver(options)->work_model();
   if (!sharding.is_partitioned || !options.traits().solves_rows)
     return plan_shards_after(users, items, work, lineups, sharding.rounds);
   return plan_ranges_after(users, items, work, lineups, sharding.rounds, sharding.leases);
@@ -29,7 +29,7 @@ std::uint32_t best_rounds(const TrainOptions& options, const RowLengths& users, 
   constexpr double kLeastBytes = 2e6;   // The bytes of a step's rows, or a few milliseconds at 1 to 10 Gbit/s.
   constexpr double kFewest = 4;
   constexpr double kMost = 16;
-  const WorkModel work = make_row_solver(options)->work();
+  const WorkModel work = make_row_solver(options)->work_model();
   const double rows = (static_cast<double>(users.rows) + items.rows) / 2;
   const double sweep = work.per_entry * static_cast<double>(users.entries()) + work.per_row * rows;
   const double bytes = rows * options.rank * sizeof(float);

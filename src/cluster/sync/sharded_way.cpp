@@ -56,7 +56,7 @@ const TableShards& ShardedWay::shards(Side side) const {
 void ShardedWay::solve_round(const StepId& step, RowSweep& sweep) {
   TrainedTable& mine = run_.table(step.side);
   const double most_work = run_.backend.work_per_second();
-  const WorkModel model = run_.solver()->work();
+  const WorkModel model = run_.solver()->work_model();
   const std::vector<RowRange> all = calls_of_round(shards(step.side), run_.sharding.rank, step.round, most_work);
   for (std::span<const RowRange> rest = all; !rest.empty();) {
     std::size_t count = 0;

@@ -219,7 +219,7 @@ class SummingWay final : public ShardedWay {
     if (run_.device != nullptr) counts_on_device_ = run_.device->load_counts(inputs_.counts, run_.plan.users.rows);
     slots_.clear();
     while (slots_.size() < kRoundsInFlight)
-      slots_.emplace_back(run_).solver = run_.solver()->tiles(inputs_, passes_ > 1);
+      slots_.emplace_back(run_).solver = run_.solver()->make_tile_solver(inputs_, passes_ > 1);
   }
 
   /// Takes one more sweep without momentum, a round at a time and through host memory. Its rows belong to no epoch.
@@ -342,7 +342,7 @@ class SummingWay final : public ShardedWay {
     if (slot.tile.size() == 0) return;
     slot.solver->sum(slot.pass, slot.tile, slot.buffer.floats(slot.sums));
     const auto& offsets = own_users_by_item_.offsets;
-    run_.pace(run_.solver()->work().per_entry / passes_ *
+    run_.pace(run_.solver()->work_model().per_entry / passes_ *
               static_cast<double>(offsets[slot.tile.end] - offsets[slot.tile.begin]));
   }
 

@@ -17,11 +17,11 @@ namespace {
 
 /// This value works well on data with a thousand to a hundred thousand items.
 constexpr float kEasePenalty = 500.0F;
-constexpr RowIndex kMostInverted = 30'000;
+constexpr RowIndex kMaxEaseItems = 30'000;
 constexpr std::size_t kNearest = 200;
-/// With more than `kMostInverted` items, users with more interactions than this are skipped. They say little about
+/// With more than `kMaxEaseItems` items, users with more interactions than this are skipped. They say little about
 /// similarity, and their cost is quadratic.
-constexpr EntryIndex kMostEntries = 10'000;
+constexpr EntryIndex kMaxCosineUserEntries = 10'000;
 
 }  // namespace
 
@@ -31,7 +31,7 @@ std::string name_of(ItemToItem::Kind kind) {
 
 ItemToItem::Kind ItemToItem::kind_for(RowIndex items, std::uint64_t memory_bytes) noexcept {
   const std::uint64_t needed = std::uint64_t{items} * items * sizeof(float);
-  return items <= kMostInverted && needed <= memory_bytes ? Kind::kEase : Kind::kCosine;
+  return items <= kMaxEaseItems && needed <= memory_bytes ? Kind::kEase : Kind::kCosine;
 }
 
 ItemToItem::ItemToItem(Kind kind, const CompressedRows& by_user, const CompressedRows& by_item, ThreadPool& pool)
@@ -40,9 +40,9 @@ ItemToItem::ItemToItem(Kind kind, const CompressedRows& by_user, const Compresse
 }
 
 template <class Visit>
-void ItemToItem::for_each_shared(RowIndex item, const Visit& visit) const {
+void ItemToItem::for_each_cooccurrence(RowIndex item, const Visit& visit) const {
   for (const RowIndex user : by_item_.row_columns(item)) {
-    if (by_item_.rows > kMostInverted && by_user_.count(user) > kMostEntries) continue;
+    if (by_item_.rows > kMaxEaseItems && by_user_.count(user) > kMaxCosineUserEntries) continue;
     std::ranges::for_each(by_user_.row_columns(user), visit);
   }
 }
@@ -53,7 +53,7 @@ void ItemToItem::make_ease(ThreadPool& pool) {
   pool.parallel_for(items, 16, [&](std::size_t begin, std::size_t end, unsigned /*worker*/) {
     for (std::size_t item = begin; item < end; ++item) {
       const std::span<float> row = std::span(weights_).subspan(item * items, items);
-      for_each_shared(static_cast<RowIndex>(item), [&](RowIndex other) { row[other] += 1.0F; });
+      for_each_cooccurrence(static_cast<RowIndex>(item), [&](RowIndex other) { row[other] += 1.0F; });
       row[item] += kEasePenalty;
     }
   });
@@ -71,39 +71,39 @@ void ItemToItem::make_ease(ThreadPool& pool) {
 }
 
 void ItemToItem::make_cosine(ThreadPool& pool) {
-  struct Near {
+  struct Neighbor {
     RowIndex item;
-    float likeness;
+    float similarity;
   };
   const RowIndex items = by_item_.rows;
-  std::vector<std::vector<Near>> lists(items);
+  std::vector<std::vector<Neighbor>> lists(items);
   std::vector<std::vector<float>> counts(pool.size());
   pool.parallel_for(items, 16, [&](std::size_t begin, std::size_t end, unsigned worker) {
     std::vector<float>& shared = counts[worker];
     shared.resize(items);
     for (std::size_t at = begin; at < end; ++at) {
       const auto item = static_cast<RowIndex>(at);
-      for_each_shared(item, [&](RowIndex other) { shared[other] += 1.0F; });
+      for_each_cooccurrence(item, [&](RowIndex other) { shared[other] += 1.0F; });
       const auto own = static_cast<float>(by_item_.count(item));
-      std::vector<Near>& list = lists[item];
+      std::vector<Neighbor>& list = lists[item];
       // Read and clear only the counted items, because few of all items share users with this one.
-      for_each_shared(item, [&](RowIndex other) {
+      for_each_cooccurrence(item, [&](RowIndex other) {
         const float both = std::exchange(shared[other], 0.0F);
         if (both == 0.0F || other == item) return;
         list.push_back({other, both / std::sqrt(own * static_cast<float>(by_item_.count(other)))});
       });
       const std::size_t kept = std::min(list.size(), kNearest);
       std::ranges::partial_sort(list, list.begin() + static_cast<std::ptrdiff_t>(kept), std::ranges::greater(),
-                                &Near::likeness);
+                                &Neighbor::similarity);
       list.resize(kept);
       list.shrink_to_fit();
     }
   });
   nearest_ = {items, items, {0}, {}, {}};
-  for (const std::vector<Near>& list : lists) {
-    for (const Near& one : list) {
+  for (const std::vector<Neighbor>& list : lists) {
+    for (const Neighbor& one : list) {
       nearest_.columns.push_back(one.item);
-      nearest_.values.push_back(one.likeness);
+      nearest_.values.push_back(one.similarity);
     }
     nearest_.offsets.push_back(nearest_.columns.size());
   }

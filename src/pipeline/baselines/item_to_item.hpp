@@ -42,7 +42,7 @@ class ItemToItem {
  private:
   /// Calls `visit` for each item of each user of `item`, so an item that shares n users with it is visited n times.
   template <class Visit>
-  void for_each_shared(RowIndex item, const Visit& visit) const;
+  void for_each_cooccurrence(RowIndex item, const Visit& visit) const;
   void make_ease(ThreadPool& pool);
   void make_cosine(ThreadPool& pool);
   void score(RowIndex user, std::span<float> scores) const;

@@ -17,7 +17,7 @@ namespace {
 
 /// Returns the rows in `to` of some ids of `from`. `ranks` are their ascending positions in the sorted ids of `from`.
 /// The row is `kNoRow` if `to` lacks the id or has no interactions for it.
-std::vector<RowIndex> find_ranks(const IdMap& to, const IdMap& from, std::span<const RowIndex> ranks) {
+std::vector<RowIndex> find_rows_by_position(const IdMap& to, const IdMap& from, std::span<const RowIndex> ranks) {
   std::vector<RowIndex> found;
   from.stream([&](RowRange some) {
     while (found.size() < ranks.size() && ranks[found.size()] < some.end) {
@@ -32,7 +32,7 @@ std::vector<RowIndex> find_ranks(const IdMap& to, const IdMap& from, std::span<c
 /// Sends each worker's question to the first worker, and returns its answer. The first worker handles one question at a
 /// time, so that its memory does not grow with the number of workers.
 template <class Question, class Answer>
-auto ask_first(const data::Team& team, const Question& own, const Answer& answer) {
+auto query_first_worker(const data::Team& team, const Question& own, const Answer& answer) {
   decltype(answer(own)) result;
   if (team.index() == 0) result = answer(own);
   for (std::size_t member = 1; member < team.size(); ++member) {
@@ -51,9 +51,10 @@ auto ask_first(const data::Team& team, const Question& own, const Answer& answer
   return result;
 }
 
-/// Returns the row in `to` for each of the `rows` of `from`, or `kNoRow` as in `find_ranks`. Only the first worker
-/// needs `to`.
-std::vector<RowIndex> rows_in(const IdMap& to, const IdMap& from, const LocalRows& rows, const data::Team& team) {
+/// Returns the row in `to` for each of the `rows` of `from`, or `kNoRow` as in `find_rows_by_position`. Only the first
+/// worker needs `to`.
+std::vector<RowIndex> map_rows_to_previous(const IdMap& to, const IdMap& from, const LocalRows& rows,
+                                           const data::Team& team) {
   std::vector<RowIndex> ranks;
   std::vector<RowIndex> places;
   from.stream([&](RowRange some) {
@@ -64,35 +65,37 @@ std::vector<RowIndex> rows_in(const IdMap& to, const IdMap& from, const LocalRow
       places.push_back(place);
     }
   });
-  const std::vector<RowIndex> by_rank =
-      ask_first(team, ranks, [&](const std::vector<RowIndex>& asked) { return find_ranks(to, from, asked); });
+  const std::vector<RowIndex> by_rank = query_first_worker(
+      team, ranks, [&](const std::vector<RowIndex>& asked) { return find_rows_by_position(to, from, asked); });
   std::vector<RowIndex> found(by_rank.size());
   for (std::size_t k = 0; k < by_rank.size(); ++k) found[places[k]] = by_rank[k];
   return found;
 }
 
-bool count_otherwise(const IdMap& one, const IdMap& other) {
+bool have_different_id_bases(const IdMap& one, const IdMap& other) {
   return one.kind() == IdKind::kIndex && other.kind() == IdKind::kIndex && one.base() != other.base();
 }
 
 }  // namespace
 
-StoredPrevious::StoredPrevious(const std::filesystem::path& path, const Model& model, const data::OwnUsers& own)
+SharedPreviousModel::SharedPreviousModel(const std::filesystem::path& path, const Model& model,
+                                         const data::OwnUsers& own)
     : team_(own.team) {
   if (team_.index() == 0) {
     old_ = load_model_lazily(path, SeenPart::kNone);
     if (concerto::was_updated(old_)) old_ = load_model_lazily(path, SeenPart::kPairs);
     facts_ = {concerto::was_updated(old_), old_.seen != nullptr,
-              count_otherwise(old_.user_ids, model.user_ids) || count_otherwise(old_.item_ids, model.item_ids)};
+              have_different_id_bases(old_.user_ids, model.user_ids) ||
+                  have_different_id_bases(old_.item_ids, model.item_ids)};
   }
   if (team_.size() > 1) share_items();
-  item_rows_ = rows_in(old_.item_ids, model.item_ids, {}, {});
-  user_rows_ = rows_in(old_.user_ids, model.user_ids, own.numbers, team_);
+  item_rows_ = map_rows_to_previous(old_.item_ids, model.item_ids, {}, {});
+  user_rows_ = map_rows_to_previous(old_.user_ids, model.user_ids, own.numbers, team_);
 }
 
-void StoredPrevious::share_items() {
+void SharedPreviousModel::share_items() {
   const bool is_first = team_.index() == 0;
-  const data::Message description = ask_first(team_, is_first, [this](bool) {
+  const data::Message description = query_first_worker(team_, is_first, [this](bool) {
     data::Message message;
     append_fields(message, facts_, old_.objective, old_.lowest_value, old_.highest_value, old_.trained_pairs.lowest,
                   old_.users.shape(), old_.items.shape(), old_.item_ids.serialize());
@@ -117,9 +120,9 @@ void StoredPrevious::share_items() {
   unite_rows(old_.items, team_);
 }
 
-FactorTable StoredPrevious::users(const std::vector<RowIndex>& rows) const {
+FactorTable SharedPreviousModel::users(const std::vector<RowIndex>& rows) const {
   if (team_.size() == 1) return gather_users(old_, rows);
-  const std::vector<float> packed = ask_first(team_, rows, [this](const std::vector<RowIndex>& asked) {
+  const std::vector<float> packed = query_first_worker(team_, rows, [this](const std::vector<RowIndex>& asked) {
     std::vector<float> floats(asked.size() * packed_floats(old_.users.shape(), false));
     pack_rows(gather_users(old_, asked), {}, {0, static_cast<RowIndex>(asked.size())}, floats.data());
     return floats;
@@ -129,9 +132,9 @@ FactorTable StoredPrevious::users(const std::vector<RowIndex>& rows) const {
   return table;
 }
 
-CompressedMatrix StoredPrevious::own_counts(const std::vector<RowIndex>& rows) const {
+CompressedMatrix SharedPreviousModel::own_counts(const std::vector<RowIndex>& rows) const {
   if (!adjustments_of(old_).merges_counts()) return {};
-  const data::Message answer = ask_first(team_, rows, [this](const std::vector<RowIndex>& asked) {
+  const data::Message answer = query_first_worker(team_, rows, [this](const std::vector<RowIndex>& asked) {
     const CompressedMatrix some = gather_rows(adjustments_of(old_).own_counts.rows, asked);
     data::Message message;
     append_fields(message, some.offsets, some.columns, some.values);
@@ -142,13 +145,13 @@ CompressedMatrix StoredPrevious::own_counts(const std::vector<RowIndex>& rows) c
   return counts;
 }
 
-CompressedMatrix StoredPrevious::take_trained_pairs(CompressedMatrix& pairs) const {
+CompressedMatrix SharedPreviousModel::take_trained_pairs(CompressedMatrix& pairs) const {
   using Pairs = std::vector<std::array<RowIndex, 2>>;
   Pairs asked;
   for (RowIndex user = 0; user < pairs.rows; ++user) {
     for (const RowIndex item : pairs.view().row_columns(user)) asked.push_back({user_rows_[user], item_rows_[item]});
   }
-  const std::vector<char> is_trained = ask_first(team_, asked, [this](const Pairs& question) {
+  const std::vector<char> is_trained = query_first_worker(team_, asked, [this](const Pairs& question) {
     std::vector<char> flags;
     for (const auto& [user, item] : question)
       flags.push_back(static_cast<char>(user != kNoRow &&

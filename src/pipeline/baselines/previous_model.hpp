@@ -13,10 +13,10 @@
 
 namespace concerto {
 
-class StoredPrevious {
+class SharedPreviousModel {
  public:
   /// Loads the model at `path`, and matches its ids with those of the new `model`. Throws the errors of `load_model`.
-  StoredPrevious(const std::filesystem::path& path, const Model& model, const data::OwnUsers& own);
+  SharedPreviousModel(const std::filesystem::path& path, const Model& model, const data::OwnUsers& own);
 
   /// Returns the previous model, with its items, objective and sample of training pairs. Only the first worker also has
   /// its users.
@@ -24,7 +24,7 @@ class StoredPrevious {
   [[nodiscard]] bool was_updated() const noexcept { return facts_.was_updated; }
   [[nodiscard]] bool has_seen() const noexcept { return facts_.has_seen; }
   /// Returns whether the two models use indices as ids with different bases, such as 0 and 1.
-  [[nodiscard]] bool counts_otherwise() const noexcept { return facts_.counts_otherwise; }
+  [[nodiscard]] bool id_bases_differ() const noexcept { return facts_.id_bases_differ; }
 
   /// These map each of this worker's users, and each item, to its row in the previous model. The row is `kNoRow` if
   /// that model has no interactions for it.
@@ -43,7 +43,7 @@ class StoredPrevious {
   struct Facts {
     bool was_updated = false;
     bool has_seen = false;
-    bool counts_otherwise = false;
+    bool id_bases_differ = false;
   };
   void share_items();
 

@@ -29,7 +29,7 @@ std::vector<RowIndex> popular_list(const Catalog& catalog, const ListRequest& re
   std::vector<RowIndex> list;
   std::size_t place = 0;
   for (auto item = ranking.begin(); item != ranking.end() && list.size() < request.top; ++item) {
-    if (!std::ranges::binary_search(hidden, *item) && caps.take(*item) && place++ >= request.skipped)
+    if (!std::ranges::binary_search(hidden, *item) && caps.try_add(*item) && place++ >= request.skipped)
       list.push_back(*item);
   }
   return list;
@@ -55,21 +55,21 @@ std::vector<PopularLists> popular_baselines(const Catalog& catalog, const Evalua
   return baselines;
 }
 
-MetricValues values_of(const RankingSums& sums, const EvaluationTask& task) {
+MetricValues list_metric_values(const RankingSums& sums, const EvaluationTask& task) {
   const HeldOutFacts facts = task.test.facts();
   MetricValues values{{}, sums.users(), facts.users - sums.users(), facts.unknown_entries, facts.unknown_users};
   for (std::size_t k = 0; k < task.metrics.size(); ++k) sums.append(k, values);
   return values;
 }
 
-Evaluated measure_lists(const EvaluationTask& task, const CompressedRows& hidden, ModelFactors& source,
-                        const ListQuery& query, ListInputs inputs, ThreadPool& pool, const Log& log) {
+EvaluationResult measure_lists(const EvaluationTask& task, const CompressedRows& hidden, ModelFactors& source,
+                               const ListQuery& query, ListInputs inputs, ThreadPool& pool, const Log& log) {
   const Catalog& catalog = source.catalog();
   RankingSums sums(task.metrics, catalog.ids(Side::kItems).size());
   // Discarded, because the resolver logs the same warnings later. Errors must be thrown before the baselines use the
   // filter.
   std::vector<std::string> checked;
-  if (query.where) catalog.check(*query.where, checked);
+  if (query.where) catalog.check_filter(*query.where, checked);
   std::vector<PopularLists> baselines = popular_baselines(catalog, task, query, inputs, sums);
   if (!sums.includes_seen()) inputs.seen = &hidden;
   const std::vector<std::uint32_t> unknown = unknown_items_by_user(task.test);
@@ -82,9 +82,9 @@ Evaluated measure_lists(const EvaluationTask& task, const CompressedRows& hidden
     }
   };
   answer_for_each(source, Side::kUsers, query, inputs, {sums.users_to_rank(task.test, unknown)}, log, add);
-  Evaluated evaluated{values_of(sums, task), {}, {}};
+  EvaluationResult evaluated{list_metric_values(sums, task), {}, {}};
   warn_of_unranked_users(evaluated.values, log);
-  for (const PopularLists& one : baselines) evaluated.baselines.*one.result = values_of(one.sums, task);
+  for (const PopularLists& one : baselines) evaluated.baselines.*one.result = list_metric_values(one.sums, task);
   if (task.other_lists != nullptr) {
     evaluated.baselines.other_lists =
         evaluate_other_lists(*task.other_lists, catalog.model(), task.test, hidden, task.metrics, pool, log);
@@ -94,8 +94,8 @@ Evaluated measure_lists(const EvaluationTask& task, const CompressedRows& hidden
 
 }  // namespace
 
-void measure_as_listed(EvaluationTask& task, ModelFactors& source, ListQuery query, const ListInputs& inputs,
-                       double overlap, ThreadPool& pool, const Log& log) {
+void apply_list_options(EvaluationTask& task, ModelFactors& source, ListQuery query, const ListInputs& inputs,
+                        double overlap, ThreadPool& pool, const Log& log) {
   const Catalog& catalog = source.catalog();
   const bool has_rules = catalog.listed_count() < catalog.ids(Side::kItems).used() || !catalog.caps().empty();
   if (!has_rules && !query.where && query.caps.empty() && !query.exclude && query.offset == 0 &&

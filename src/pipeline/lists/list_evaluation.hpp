@@ -13,7 +13,7 @@ namespace concerto {
 /// The test set is not filtered, so an item that the rules exclude counts as a miss. The popularity baselines follow
 /// the same rules, and the cold parts are not evaluated. Throws Error{kBadInput} for a rating metric and for the
 /// item-to-item baseline. All references, and what `inputs` points to, must outlive the task.
-void measure_as_listed(EvaluationTask& task, ModelFactors& source, ListQuery query, const ListInputs& inputs,
-                       double overlap, ThreadPool& pool, const Log& log);
+void apply_list_options(EvaluationTask& task, ModelFactors& source, ListQuery query, const ListInputs& inputs,
+                        double overlap, ThreadPool& pool, const Log& log);
 
 }  // namespace concerto

@@ -16,10 +16,10 @@ namespace concerto {
 namespace {
 
 /// Folds in the users of a model with recency weights. It copies the parts of the model that it needs.
-class RecentUsers {
+class RecencyFoldIn {
  public:
-  RecentUsers(const Model& model, DatedRows data, const RowLengths& wanted, std::shared_ptr<Backend> backend,
-              ThreadPool& pool)
+  RecencyFoldIn(const Model& model, DatedRows data, const RowLengths& wanted, std::shared_ptr<Backend> backend,
+                ThreadPool& pool)
       : data_(std::move(data)),
         wanted_(wanted),
         exponent_(adjustments_of(model).recency),
@@ -43,12 +43,12 @@ class RecentUsers {
       if (local != kNoRow && wanted_.count(local) > 0 && data_.by_user.rows.count(local) > 0) users.push_back(user);
     }
     if (users.empty()) return;
-    const FactorTable solved = of(users);
+    const FactorTable solved = solve_users(users);
     for (RowIndex k = 0; k < solved.rows(); ++k) table.copy_rows(solved, {k, k + 1}, users[k] - first);
   }
 
   /// Returns the factors of `users`, each of which must have interactions.
-  [[nodiscard]] FactorTable of(std::span<const RowIndex> users) {
+  [[nodiscard]] FactorTable solve_users(std::span<const RowIndex> users) {
     const CompressedRows& all = data_.by_user.rows;
     std::vector<double> seconds;
     std::vector<RowIndex> rows;
@@ -76,7 +76,7 @@ class RecentUsers {
 void apply_recency(Model& model, const DatedRows& data, const RowLengths& wanted, Engine& engine) {
   if (adjustments_of(model).recency == 0.0) return;
   const MemoryShape shape{.items = model.items.rows(), .rank = model.items.rank()};
-  const auto users = std::make_shared<RecentUsers>(
+  const auto users = std::make_shared<RecencyFoldIn>(
       model, data, wanted, engine.solving_backend(shape, model.objective, "recency"), engine.pool());
   if (!model.read_users && !data.own.has_all())
     model.read_users = reader_of(std::exchange(model.users, FactorTable::partial(model.users.shape())));
@@ -152,7 +152,7 @@ void adjust_update(Model& model, const Model& old, const DatedRows& data, const 
     for (RowIndex user = 0; user < added.rows; ++user) {
       if (added.count(user) > 0) users.rows.push_back(user);
     }
-    if (!users.rows.empty()) users.factors = RecentUsers(model, data, added, backend, pool).of(users.rows);
+    if (!users.rows.empty()) users.factors = RecencyFoldIn(model, data, added, backend, pool).solve_users(users.rows);
   }
   // After a pause in the log, a few new interactions must not determine the trend alone.
   const double usual_weight =

@@ -40,9 +40,9 @@ struct UserOfSample {
 };
 
 /// Returns the first trained users over all workers. Rows are in random order, so they are a random sample.
-std::vector<UserOfSample> first_users(const Model& model, std::size_t wanted,
-                                      const std::function<bool(RowIndex)>& is_trained, const CompressedRows& seen,
-                                      const data::OwnUsers& own) {
+std::vector<UserOfSample> sample_trained_users(const Model& model, std::size_t wanted,
+                                               const std::function<bool(RowIndex)>& is_trained,
+                                               const CompressedRows& seen, const data::OwnUsers& own) {
   constexpr RowIndex kReadUsers = 16'384;
   const RowIndex step = chunk_rows(model.users.rows());
   data::Message offered;
@@ -112,8 +112,8 @@ ColdExposure::ColdExposure(const Model& model, std::vector<RareItem> rare,
       top_(std::clamp<std::size_t>(count_warm_items(model) / 10, 1, kCalibratedPlaces)),
       team_(own.team) {
   constexpr std::size_t kScores = 4'000'000;
-  const std::vector<UserOfSample> sample =
-      first_users(model, std::clamp<std::size_t>(kScores / model.items.rows(), 20, 300), is_trained, seen, own);
+  const std::vector<UserOfSample> sample = sample_trained_users(
+      model, std::clamp<std::size_t>(kScores / model.items.rows(), 20, 300), is_trained, seen, own);
   sampled_ = sample.size();
   const std::size_t scaled = model.users.rank() - loss_of(model.objective).reserved_factors;
   std::vector<RowIndex> places(model.items.rows(), kNoRow);

@@ -24,13 +24,13 @@ namespace {
 
 /// Unless the user sets a share, the norm of a cold item is at most this multiple of the average norm of the warm
 /// items.
-constexpr double kLongestCold = 1.35;
+constexpr double kMaxColdNormRatio = 1.35;
 /// The minimum estimated share, so that new items get a chance even in a catalog that seems never to change.
 constexpr double kLeastColdShare = 0.01;
 
 /// Returns how well the features distinguish items. It is 1 if there are many features and no two items have the same
 /// ones, and 0 if there are only a few features.
-double resolution_of(const CompressedRows& features, const FeatureEncoding& encoding) {
+double feature_resolution(const CompressedRows& features, const FeatureEncoding& encoding) {
   const bool has_embedding = std::ranges::count(encoding.columns, FeatureRole::kEmbedding, &ColumnEncoding::role) > 0;
   std::vector<std::uint64_t> rows;
   for (RowIndex row = 0; row < features.rows; ++row) {
@@ -65,8 +65,8 @@ void match_warm_items(const Model& model, bool calibrates, FeatureMap& map) {
   const SideFeatures& features = model.features_of(Side::kItems);
   CompressedRows trained = features.rows.rows;
   trained.rows = features.trained_rows;
-  map.length = static_cast<float>(kLongestCold * lengths / items);
-  map.pull = static_cast<float>(resolution_of(trained, map.encoding));
+  map.length = static_cast<float>(kMaxColdNormRatio * lengths / items);
+  map.pull = static_cast<float>(feature_resolution(trained, map.encoding));
 }
 
 struct DemandForNewItems {
@@ -131,7 +131,7 @@ void set_cold_items(Model& model, const FeatureMap& map, std::span<const RowInde
   change_adjustments(model).trained_items = std::make_shared<const FactorTable>(std::move(trained));
 }
 
-void note_new_items(Model& model, std::span<const RowIndex> items) {
+void record_new_items(Model& model, std::span<const RowIndex> items) {
   std::vector<RowIndex> all;
   std::ranges::set_union(adjustments_of(model).new_items, items, std::back_inserter(all));
   change_adjustments(model).new_items = std::move(all);
@@ -147,8 +147,8 @@ float scale_for_share(Model& model, const Config& config, const DatedRows& data,
   const std::optional<double> given = config.model.cold_share;
   const double share = given.value_or(std::max({demand.share, held_out, kLeastColdShare}));
   change_adjustments(model).cold_share = share;
-  note_new_items(model, cold);
-  note_new_items(model, demand.young_items);
+  record_new_items(model, cold);
+  record_new_items(model, demand.young_items);
   if (!given && ColdExposure::lists_have_most_items(model)) return 1.0F;
 
   std::vector<RareItem> rare = rare_items(model);
@@ -213,7 +213,7 @@ void limit_added_items(Model& model, const Model& before) {
     all_scaled.push_back({item, 1.0F, true, true});
     added_scaled.push_back(is_added ? all_scaled.back() : RareItem{item, 0.0F, false, true, true});
   }
-  note_new_items(model, rows);
+  record_new_items(model, rows);
   if (rows.empty() || ColdExposure::lists_have_most_items(model)) return;
   const auto exposure_of = [&model](std::vector<RareItem> cold) {
     return ColdExposure(

@@ -44,11 +44,11 @@ std::vector<ItemList> make_audiences(const FactorSource& source, std::span<const
   constexpr RowIndex kUsersAtATime = 32'768;
   const Catalog& catalog = source.catalog();
   const IdMap& ids = catalog.ids(Side::kUsers);
-  const Subjects items = subjects_of(source, Side::kItems, requests);
+  const SubjectFactors items = gather_subject_factors(source, Side::kItems, requests);
   std::vector<ItemList> lists;
   std::uint32_t top = 0;
   for (RowIndex k = 0; k < requests.size(); ++k) {
-    lists.push_back({items.lacks[k], {}, {}, catalog.model().objective.mean + items.factors.bias(k)});
+    lists.push_back({items.missing_factors[k], {}, {}, catalog.model().objective.mean + items.factors.bias(k)});
     top = std::max(top, std::min({requests[k].top, ids.size(), kUsersAtATime}));
   }
   for (RowRange range{0, 0}; range.end < ids.size();) {
@@ -65,7 +65,8 @@ std::vector<ItemList> make_audiences(const FactorSource& source, std::span<const
     TopKResult best = index.search(items.factors, {.exclude = &exclude, .k = top, .pool = source.threads()});
     for (RowIndex& user : best.candidates) user += user == kNoRow ? 0 : range.begin;
     for (std::size_t k = 0; k < lists.size(); ++k) {
-      if (lists[k].lack == Lack::kNone) lists[k].merge(best, k * top, (k + 1) * top, requests[k].top, ids.rank_order());
+      if (lists[k].missing_factors == MissingFactors::kNone)
+        lists[k].merge(best, k * top, (k + 1) * top, requests[k].top, ids.rank_order());
     }
   }
   return lists;

@@ -22,26 +22,26 @@ namespace {
 
 /// Records which items `entries` hide or allow again, and adds up the user's own item counts. `entries` must be sorted
 /// by time.
-void note_recent_items(const Catalog& catalog, std::span<const RecentEntry> entries, RecentUser& blend) {
+void record_recent_items(const Catalog& catalog, std::span<const RecentEntry> entries, RecentUser& blend) {
   const DatasetOptions& rules = catalog.entry_rules();
   std::set<RowIndex> hidden(blend.user.items.begin(), blend.user.items.end());
   std::set<RowIndex> brought_back;
   std::vector<std::pair<RowIndex, double>> dated;
   for (const auto& [item, value, seconds, may_hide, is_learned, is_folded] : entries) {
     if (is_learned) continue;
-    if (brings_back_item(rules, value)) {
+    if (cancels_dislike(rules, value)) {
       hidden.erase(item);
       brought_back.insert(item);
     } else if (may_hide && hides_item(rules, value)) {
       hidden.insert(item);
     }
-    const auto& days = catalog.days();
+    const auto& days = catalog.day_counting();
     if (days && is_folded && (!value || (rules.accepts(*value) && *value >= 0.0F)))
       dated.emplace_back(item, seconds == RecentEntry::kNow ? days->end : seconds);
   }
   blend.user.items.assign(hidden.begin(), hidden.end());
-  blend.brought_back.assign(brought_back.begin(), brought_back.end());
-  if (const auto& days = catalog.days()) blend.user.counts = count_days(std::move(dated), *days);
+  blend.unhidden_items.assign(brought_back.begin(), brought_back.end());
+  if (const auto& days = catalog.day_counting()) blend.user.counts = count_days(std::move(dated), *days);
 }
 
 /// Fills in everything in `blend` except the factors and their weights.
@@ -52,7 +52,7 @@ void merge_recent(const Catalog& catalog, std::vector<RecentEntry> entries, Rece
   const bool is_implicit = catalog.model().objective.is_implicit();
   user.unknown_items = std::erase_if(entries, [](const RecentEntry& entry) { return entry.item == kNoRow; });
   std::ranges::stable_sort(entries, {}, &RecentEntry::seconds);
-  note_recent_items(catalog, entries, blend);
+  record_recent_items(catalog, entries, blend);
   std::map<RowIndex, std::pair<float, double>> merged;  // Each item's value and position in time.
   double place = 0.0;
   for (std::size_t k = entries.size(); k-- > 0;) {
@@ -100,7 +100,7 @@ RecentUser blend_recent(const Catalog& catalog, FactorTable earlier, std::span<c
   const float length = euclidean_length(own);
   if (length == 0.0F) {
     factors = solve(backend, blend.user.row.view(), nullptr);
-    blend.of_recent = 1.0F;
+    blend.recent_weight = 1.0F;
     return blend;
   }
   // Ratings are folded in with the earlier factors as the prior, which keeps the scores on the scale of the ratings.
@@ -111,11 +111,11 @@ RecentUser blend_recent(const Catalog& catalog, FactorTable earlier, std::span<c
   const float weight = objective.is_implicit() ? std::min(std::sqrt(count), kLargestWeight) * length / folded_length
                                                : count / kRatingsOfHalfWeight;
   for (std::size_t k = 0; k < own.size(); ++k) own[k] += weight * folded.row(0)[k];
-  blend.of_earlier =
+  blend.earlier_weight =
       objective.is_implicit() ? length / std::max(euclidean_length(own), 1e-6F * length) : 1.0F / (1.0F + weight);
-  blend.of_recent = weight * blend.of_earlier;
-  for (float& value : own) value *= blend.of_earlier;
-  for (float& bias : factors.biases()) bias = blend.of_earlier * bias + blend.of_recent * folded.bias(0);
+  blend.recent_weight = weight * blend.earlier_weight;
+  for (float& value : own) value *= blend.earlier_weight;
+  for (float& bias : factors.biases()) bias = blend.earlier_weight * bias + blend.recent_weight * folded.bias(0);
   return blend;
 }
 
@@ -150,7 +150,7 @@ std::optional<RowIndex> RecentByUser::find(RowIndex row, std::string_view id) co
 
 FoldIn fold_in_of_model(const FactorSource& source, Backend& backend) {
   return prepare_fold_in(source, backend, [&](std::span<const RowIndex> cold_items) {
-    return gram_without(trained_items(source.catalog().model()), cold_items, backend);
+    return gram_without_cold_items(trained_items(source.catalog().model()), cold_items, backend);
   });
 }
 

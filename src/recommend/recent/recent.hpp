@@ -26,9 +26,9 @@ struct RecentEntry {
 struct RecentUser {
   FoldedUser user;  ///< Its `items` include the request's history, and its `row` holds the recent interactions.
   /// The weights in the blend of the earlier factors and of the factors folded in from the recent interactions.
-  float of_earlier = 1.0F;
-  float of_recent = 0.0F;
-  std::vector<RowIndex> brought_back{};  ///< The sorted items whose earlier dislikes are canceled.
+  float earlier_weight = 1.0F;
+  float recent_weight = 0.0F;
+  std::vector<RowIndex> unhidden_items{};  ///< The sorted items whose earlier dislikes are canceled.
 };
 
 /// Blends a user's `earlier` factors with the recent `entries`. `earlier` has one row, which is zero for an unknown

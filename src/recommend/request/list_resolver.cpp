@@ -15,7 +15,7 @@ namespace concerto {
 namespace {
 
 /// Converts an event. The result has no item if that is unknown, and no value if the event's type is skipped.
-RecentEntry entry_of(const StoredEvent& event, RowIndex item, const EventValues& values) {
+RecentEntry to_recent_entry(const StoredEvent& event, RowIndex item, const EventValues& values) {
   return {item, values.value_of(event), event.time > 0 ? 1e-6 * static_cast<double>(event.time) : RecentEntry::kNow};
 }
 
@@ -68,7 +68,7 @@ ListRequest ListResolver::request_for(const ListQuery& query, RowIndex row, std:
 const ResolvedList& ListResolver::resolve(const ListQuery& query, RowIndex row, std::string id) {
   for (const ItemCap& cap : query.caps) (void)catalog_.required_table().values(cap.column);
   if (query.where && std::exchange(checked_filter_, query.where.get()) != query.where.get())
-    catalog_.check(*query.where, warnings_);
+    catalog_.check_filter(*query.where, warnings_);
   ResolvedList& list = lists_.emplace_back();
   list.id = std::move(id);
   list.request = {.exclude = look_up(query.exclude).rows,
@@ -167,7 +167,8 @@ void ListResolver::add_recent(const ListQuery& query, const LiveUser& live, Reso
   std::vector<RowIndex> hidden(request.history.begin(), request.history.end());
   for (std::size_t k = 0; k < live.events.size(); ++k) {
     const StoredEvent& event = live.events[k];
-    RecentEntry entry = entry_of(event, row_of_stored(catalog_, Side::kItems, event.item), *inputs_.live->values);
+    RecentEntry entry =
+        to_recent_entry(event, row_of_event_id(catalog_, Side::kItems, event.item), *inputs_.live->values);
     if (entry.item == kNoRow || !entry.value) continue;
     entry.may_hide = counts_as_seen(catalog_, query, entry.value);
     entry.is_learned = k < live.learned;
@@ -180,13 +181,15 @@ void ListResolver::add_recent(const ListQuery& query, const LiveUser& live, Reso
     for (const StoredEvent& event : *query.recent) {
       if (const std::string problem = values.problem_of(event); !problem.empty())
         throw Error(ErrorCode::kBadInput, problem, "recent");
-      const RecentEntry entry = entry_of(event, catalog_.find(Side::kItems, event.item).value_or(kNoRow), values);
+      const RecentEntry entry =
+          to_recent_entry(event, catalog_.find(Side::kItems, event.item).value_or(kNoRow), values);
       if (entry.value) entries.push_back(entry);
     }
   }
-  FactorTable earlier = side_ == Side::kItems                     ? FactorTable(catalog_.shape(1))
-                        : is_in_file && request.folded == nullptr ? inputs_.recent->stored_factors(user)
-                                                                  : subjects_of(source_, side_, {&request, 1}).factors;
+  FactorTable earlier = side_ == Side::kItems ? FactorTable(catalog_.shape(1))
+                        : is_in_file && request.folded == nullptr
+                            ? inputs_.recent->stored_factors(user)
+                            : gather_subject_factors(source_, side_, {&request, 1}).factors;
   list.recent = blend_recent(catalog_, std::move(earlier), hidden, std::move(entries), solver(), *inputs_.backend);
   request.folded = &list.recent.user.factors;
   request.folded_row = 0;
@@ -195,18 +198,18 @@ void ListResolver::add_recent(const ListQuery& query, const LiveUser& live, Reso
   request.counts = list.counts;
   if (live.older && !query.include_seen && !catalog_.includes_seen()) {
     std::vector<RowIndex> seen;
-    std::ranges::set_difference(*inputs_.live->hidden_by(live.older), list.recent.brought_back,
+    std::ranges::set_difference(*inputs_.live->hidden_by(live.older), list.recent.unhidden_items,
                                 std::back_inserter(seen));
     std::vector<RowIndex> all;
     std::ranges::set_union(request.exclude, seen, std::back_inserter(all));
     request.exclude = list.excluded = std::move(all);
   }
   const Model& model = catalog_.model();
-  if (list.recent.brought_back.empty() || request.include_seen || catalog_.includes_seen() || !model.seen) return;
+  if (list.recent.unhidden_items.empty() || request.include_seen || catalog_.includes_seen() || !model.seen) return;
   const RowIndex row = request.row != kNoRow ? request.row : model.user_ids.find(request.id).value_or(kNoRow);
   std::vector<RowIndex> disliked;
   std::ranges::set_difference(items_of(model.seen->untrained, model.user_ids, row, request.id),
-                              list.recent.brought_back, std::back_inserter(disliked));
+                              list.recent.unhidden_items, std::back_inserter(disliked));
   request.include_seen = true;  // With repeats, this only lifts the stored dislikes. The others are added back.
   if (disliked.empty()) return;
   std::ranges::copy(request.exclude, std::back_inserter(disliked));
@@ -232,8 +235,8 @@ std::size_t answer_for_each(ModelFactors& source, Side side, const ListQuery& qu
     };
     for_each_batch_of_lists(source, side, rows.size(), places, request_of,
                             [&](std::size_t, std::span<const ListRequest> requests, std::span<ItemList> lists) {
-                              without_factors += static_cast<std::size_t>(
-                                  std::ranges::count(lists, Lack::kNoInteractions, &ItemList::lack));
+                              without_factors += static_cast<std::size_t>(std::ranges::count(
+                                  lists, MissingFactors::kNoInteractions, &ItemList::missing_factors));
                               visit(requests, lists);
                               resolver.release();
                             });

@@ -16,7 +16,7 @@ const LiveUser& LiveUser::none() {
   return none;
 }
 
-RowIndex row_of_stored(const Catalog& catalog, Side side, const std::string& id) {
+RowIndex row_of_event_id(const Catalog& catalog, Side side, const std::string& id) {
   if (catalog.ids(side).kind() != IdKind::kLabel && has_leading_zero(id)) return kNoRow;
   return catalog.find(side, id).value_or(kNoRow);
 }
@@ -40,10 +40,10 @@ std::vector<RowIndex> hidden_items_of(const OlderEvents& events, EventPosition p
   // Each item's last relevant event, and whether it hides the item.
   std::map<RowIndex, std::pair<EventPosition, bool>> latest;
   for (const auto& [names, last] : events.by_item_and_type) {
-    const RowIndex item = last.position > position ? row_of_stored(catalog, Side::kItems, names.first) : kNoRow;
+    const RowIndex item = last.position > position ? row_of_event_id(catalog, Side::kItems, names.first) : kNoRow;
     const std::optional<float> value = values.value_of({"", "", names.second, last.value});
     if (item == kNoRow || !value) continue;
-    const bool brings_back = brings_back_item(catalog.entry_rules(), value);
+    const bool brings_back = cancels_dislike(catalog.entry_rules(), value);
     if (brings_back || hides_item(catalog.entry_rules(), value))
       latest[item] = std::max(latest[item], {last.position, !brings_back});
   }

@@ -45,7 +45,7 @@ struct LiveUsers {
 };
 
 /// Returns the model row for an id from the event store, or `kNoRow`.
-[[nodiscard]] RowIndex row_of_stored(const Catalog& catalog, Side side, const std::string& id);
+[[nodiscard]] RowIndex row_of_event_id(const Catalog& catalog, Side side, const std::string& id);
 
 /// Returns the largest valid magnitude of an event's value, based on the model's training values (see
 /// `limit_of_values`).

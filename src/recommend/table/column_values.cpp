@@ -31,7 +31,7 @@ std::optional<double> number_in_style(std::string_view text, const NumberStyle& 
 }
 
 /// Turns a number that has passed through single precision, such as 2.0999999046325684, back into 2.1.
-double as_written(double number) {
+double undo_float_rounding(double number) {
   if (number == std::floor(number) || static_cast<float>(number) != number) return number;
   return plain_number(fmt::to_string(static_cast<float>(number))).value_or(number);
 }
@@ -117,7 +117,7 @@ std::uint32_t ColumnValues::add_value(std::uint32_t cell, std::span<const std::s
 }
 
 const ColumnValues::Numbers& ColumnValues::numbers() const {
-  std::call_once(reading_numbers_, [this] {
+  std::call_once(numbers_once_, [this] {
     FeatureColumn elements{.name = column_.name, .is_typed = column_.is_typed};
     bool has_codes = false;  // "007" is not the same as "7".
     for_each_element([&](std::uint32_t cell, std::string_view element) {
@@ -127,7 +127,7 @@ const ColumnValues::Numbers& ColumnValues::numbers() const {
     numbers_.reading = read_column_numbers(elements, nullptr);
     for (std::size_t k = 0; k < elements.cells.size(); ++k) {
       if (const std::optional<double> number = elements.numbers[elements.cells[k]])
-        numbers_.cells.emplace_back(as_written(*number), elements.rows[k]);
+        numbers_.cells.emplace_back(undo_float_rounding(*number), elements.rows[k]);
     }
     std::ranges::sort(numbers_.cells);
     numbers_.are_amounts = !has_codes && 2 * numbers_.cells.size() > elements.cells.size();
@@ -141,7 +141,7 @@ std::optional<double> ColumnValues::number_of(const std::string& value) const {
   const NumberStyle& style = numbers().reading.style;
   std::optional<double> number = style.has_dates ? std::nullopt : plain_number(value);
   if (!number) number = number_in_style(value, style);
-  return number ? std::optional(as_written(*number)) : std::nullopt;
+  return number ? std::optional(undo_float_rounding(*number)) : std::nullopt;
 }
 
 double ColumnValues::limit_of(const ItemBound& bound) const {
@@ -198,7 +198,7 @@ void ColumnValues::check(const ItemCondition& condition, std::vector<std::string
   for (const ItemBound& bound : condition.bounds) {
     const double limit = limit_of(bound);
     std::string doubt = numbers().reading.doubt;
-    if (as_written(number_in_style(bound.value, numbers().reading.style).value_or(limit)) != limit)
+    if (undo_float_rounding(number_in_style(bound.value, numbers().reading.style).value_or(limit)) != limit)
       doubt = fmt::format("is compared with {}, in which the point is a decimal point", quoted_name(bound.value));
     const std::string warning = fmt::format("the column {} of the catalog {}", quoted_name(column_.name), doubt);
     if (!doubt.empty() && is_news(warning)) warnings.push_back(warning);

@@ -59,7 +59,7 @@ class ColumnValues {
   std::vector<std::pair<std::uint32_t, std::uint32_t>> cells_;  // Sorted pairs of a key and a cell that matches it.
   Vocabulary names_;
   CompressedMatrix groups_;
-  mutable std::once_flag reading_numbers_;
+  mutable std::once_flag numbers_once_;
   mutable Numbers numbers_;
 };
 

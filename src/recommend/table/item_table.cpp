@@ -104,7 +104,7 @@ const ColumnValues& ItemTable::values(const std::string& column) const {
   return values_[position].second.value();
 }
 
-std::vector<bool> ItemTable::passing(const ItemFilter& filter) const {
+std::vector<bool> ItemTable::passing_rows(const ItemFilter& filter) const {
   std::vector<bool> passes(table_.ids.size(), true);
   for (const ItemCondition& condition : filter.conditions) values(condition.column).keep_passing(condition, passes);
   return passes;

@@ -34,7 +34,7 @@ class ItemTable {
 
   [[nodiscard]] const ColumnValues& values(const std::string& column) const;
   /// Returns for each row whether it satisfies the conditions of the filter.
-  [[nodiscard]] std::vector<bool> passing(const ItemFilter& filter) const;
+  [[nodiscard]] std::vector<bool> passing_rows(const ItemFilter& filter) const;
 
  private:
   [[nodiscard]] std::size_t position_of(const std::string& column) const;

@@ -66,8 +66,8 @@ bool resumes_log(const data::LogEnd& log, const data::LogEnd& added, const RawRa
 }
 
 /// Returns the end of a log after new interactions, and counts the consecutive updates that lay far after it.
-UpdateEnd moved_end(const data::LogEnd& log, unsigned doubts, const RawRatings& lines,
-                    const std::vector<double>& seconds) {
+UpdateEnd advance_log_end(const data::LogEnd& log, unsigned doubts, const RawRatings& lines,
+                          const std::vector<double>& seconds) {
   constexpr unsigned kMostDoubts = 2;
   const data::LogEnd added = end_of_new_lines(log, seconds, std::numeric_limits<double>::max());
   if (added.seconds <= data::kUndated) return {log, doubts};
@@ -88,7 +88,7 @@ UpdateEnd moved_end(const data::LogEnd& log, unsigned doubts, const RawRatings& 
 }
 
 /// Returns the own counts of the earlier interactions, decayed to the new end of the log.
-std::vector<float> faded_counts(const Model& old, const CompressedRows& all, const data::DayCounting& days) {
+std::vector<float> decayed_own_counts(const Model& old, const CompressedRows& all, const data::DayCounting& days) {
   const CompressedRows& before = adjustments_of(old).own_counts.rows;
   const float faded = days.weight(end_of_log(old).seconds);
   std::vector<float> counts(all.entries());
@@ -152,7 +152,7 @@ UpdateEnd end_after_update(const Model& old, const UpdateData& data, const Log& 
     before = data::HourlyCounts(data::seconds_of(data.history->times)).end();
   const auto doubts = static_cast<unsigned>(json_number(old.trained_json, "/log_end/doubts").value_or(0.0));
   const std::vector<double> seconds = data::seconds_of(data.added.times);
-  UpdateEnd result = moved_end(before, doubts, data.added, seconds);
+  UpdateEnd result = advance_log_end(before, doubts, data.added, seconds);
   if (result.end.seconds <= data::kUndated ||
       (!adjustments_of(old).uses_times() && !weighs_times(old) && !adjustments_of(old).own_counts.owner))
     return result;
@@ -167,7 +167,7 @@ UpdateEnd end_after_update(const Model& old, const UpdateData& data, const Log& 
   log.warn(fmt::format(
       "{}: {} of the {} timestamps, such as {}, lie far after the end of the log, so they count as {}; correct them{}",
       data.name, late, seconds.size(), scale.text(std::ranges::max(seconds)), scale.text(end),
-      result.doubts > doubts
+      result.far_updates > doubts
           ? ", or ignore this if the log has paused, because the third such update in a row moves its end"
           : ""));
   // The late interactions get the latest ordinary timestamp of the update. If there is none, they all get the same one.
@@ -181,7 +181,7 @@ UpdateEnd end_after_update(const Model& old, const UpdateData& data, const Log& 
   return result;
 }
 
-Aging aging_of(const Model& old, const UpdateData& data, double end, const Log& log) {
+Aging compute_aging(const Model& old, const UpdateData& data, double end, const Log& log) {
   constexpr double kNoticeableGap = 7.0;  // In half-lives. The weights then differ by a factor of 100.
   const double half_life = history_rules(old, data.added).half_life_seconds;
   if (half_life == 0.0) return {};
@@ -242,7 +242,7 @@ std::vector<float> update_times(const Model& old, const Model& model, const Upda
   std::vector<float> counts;
   if (has_counts) {
     const data::DayCounting days{end, adjustments.repeats.half_life};
-    add_days(added, pairs, seconds, days, counts = faded_counts(old, pairs, days));
+    add_days(added, pairs, seconds, days, counts = decayed_own_counts(old, pairs, days));
   }
   if (seconds.empty()) return counts;
   if (has_undated) {

@@ -14,7 +14,7 @@ inline constexpr double kLargestAgingGap = 20.0;
 
 struct UpdateEnd {
   data::LogEnd end;
-  unsigned doubts = 0;  ///< The number of consecutive updates that lay far after the end but did not move it.
+  unsigned far_updates = 0;  ///< The number of consecutive updates that lay far after the end but did not move it.
   /// If some new interactions lie after `end`, a copy with their timestamps capped.
   std::optional<RawRatings> capped{};
 };
@@ -23,17 +23,17 @@ struct UpdateEnd {
 /// it. Warns of such outliers.
 [[nodiscard]] UpdateEnd end_after_update(const Model& old, const UpdateData& data, const Log& log);
 
-/// The earlier and the added weights are each relative to their own newest timestamp. Multiplying them by `of_earlier`
-/// and `of_added` makes both relative to `reference_time`.
+/// The earlier and the added weights are each relative to their own newest timestamp. Multiplying them by
+/// `earlier_decay` and `added_decay` makes both relative to `reference_time`.
 struct Aging {
   std::optional<double> reference_time;
-  float of_earlier = 1.0F;
-  float of_added = 1.0F;
+  float earlier_decay = 1.0F;
+  float added_decay = 1.0F;
 };
 
 /// Returns the decay factors of an update. Throws Error{kBadInput} if the new `end` is so much later that the model
 /// would forget all earlier interactions.
-[[nodiscard]] Aging aging_of(const Model& old, const UpdateData& data, double end, const Log& log);
+[[nodiscard]] Aging compute_aging(const Model& old, const UpdateData& data, double end, const Log& log);
 
 /// Sets the timestamps in `all` if the model uses them. `all` holds the interactions of the updated `model` and the end
 /// of its log. Returns the own count of each interaction, or an empty vector if the model has no own counts.

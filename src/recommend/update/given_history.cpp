@@ -12,7 +12,7 @@
 
 namespace concerto {
 
-RawRatings trained_part(RawRatings history, const Model& model, ThreadPool& pool) {
+RawRatings without_held_out(RawRatings history, const Model& model, ThreadPool& pool) {
   const std::string& config = model.config_json;
   DataConfig settings;
   if (json_text(config, "/data/split/by")) {

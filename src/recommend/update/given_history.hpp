@@ -8,6 +8,6 @@
 namespace concerto {
 
 /// Returns `history` without the interactions that the model's splits held out, unless it seems to lack them already.
-[[nodiscard]] RawRatings trained_part(RawRatings history, const Model& model, ThreadPool& pool);
+[[nodiscard]] RawRatings without_held_out(RawRatings history, const Model& model, ThreadPool& pool);
 
 }  // namespace concerto

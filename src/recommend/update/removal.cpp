@@ -23,8 +23,8 @@ namespace {
 
 /// The rows of an id map that remain after a removal. If ids are indices, a removed id keeps an unused row, so that no
 /// index changes.
-struct Remaining {
-  Remaining(const IdMap& before, std::span<const std::string> removed) : places(before.size()) {
+struct RemainingRows {
+  RemainingRows(const IdMap& before, std::span<const std::string> removed) : places(before.size()) {
     for (const std::string& id : removed) {
       if (const std::optional<RowIndex> row = before.find(id)) places[*row] = kNoRow;
     }
@@ -43,7 +43,7 @@ struct Remaining {
     ids.set_used({ids.size(), uses});
   }
 
-  [[nodiscard]] CompressedMatrix columns_of(const CompressedRows& matrix, std::span<const RowIndex> rows) const {
+  [[nodiscard]] CompressedMatrix remap_matrix(const CompressedRows& matrix, std::span<const RowIndex> rows) const {
     CompressedMatrix kept{static_cast<RowIndex>(rows.size()), ids.size(), {0}, {}, {}};
     kept.offsets.reserve(rows.size() + 1);
     kept.columns.reserve(matrix.columns.size());
@@ -61,7 +61,7 @@ struct Remaining {
   }
 
   /// Wraps a reader of the old rows in one that reads the remaining rows on demand.
-  [[nodiscard]] RowReader rows_of(RowReader read) const {
+  [[nodiscard]] RowReader remap_reader(RowReader read) const {
     const auto all = std::make_shared<const std::vector<RowIndex>>(sources);
     return [read = std::move(read), all, known = static_cast<RowIndex>(places.size())](RowRange rows) {
       std::vector<RowIndex> wanted(all->begin() + rows.begin, all->begin() + rows.end);
@@ -79,7 +79,7 @@ struct Remaining {
   std::vector<RowIndex> sources;  ///< The old row of each new one, or kNoRow.
 };
 
-Remaining remove_rows(Model& model, Side side, std::span<const std::string> removed, const Log& log) {
+RemainingRows remove_rows(Model& model, Side side, std::span<const std::string> removed, const Log& log) {
   const bool of_users = side == Side::kUsers;
   const char* const noun = of_users ? "user" : "item";
   IdMap& ids = of_users ? model.user_ids : model.item_ids;
@@ -91,25 +91,25 @@ Remaining remove_rows(Model& model, Side side, std::span<const std::string> remo
     log.warn(fmt::format(R"(the model does not know {} of the {} {}s to remove, such as "{:.100}")", unknown,
                          removed.size(), noun, *std::ranges::find_if(removed, is_unknown)));
   }
-  Remaining remaining(ids, removed);
+  RemainingRows remaining(ids, removed);
   if (remaining.ids.used() == 0)
     throw Error(ErrorCode::kBadInput, fmt::format("no {} would remain; remove fewer, or delete the model", noun));
   FactorTable& factors = of_users ? model.users : model.items;
   if (of_users && model.read_users) {
-    model.read_users = remaining.rows_of(model.read_users);
+    model.read_users = remaining.remap_reader(model.read_users);
     factors = FactorTable::partial({remaining.ids.size(), factors.rank(), factors.shape().biases});
   } else {
     factors = gather_factors(factors, remaining.sources);
   }
   ids = remaining.ids;
-  keep_features_of(model, side, remaining.sources, remaining.places);
+  renumber_features(model, side, remaining.sources, remaining.places);
   return remaining;
 }
 
-void keep_adjustments(const Model& old, const Remaining& users, const Remaining& items, Model& model) {
+void remap_adjustments(const Model& old, const RemainingRows& users, const RemainingRows& items, Model& model) {
   Adjustments& kept = change_adjustments(model);
   if (kept.trained_users)
-    kept.trained_users = old.read_users ? users.rows_of(kept.trained_users)
+    kept.trained_users = old.read_users ? users.remap_reader(kept.trained_users)
                                         : reader_of(gather_factors(trained_users(old), users.sources));
   if (kept.trained_items)
     kept.trained_items = std::make_shared<const FactorTable>(gather_factors(trained_items(old), items.sources));
@@ -120,7 +120,7 @@ void keep_adjustments(const Model& old, const Remaining& users, const Remaining&
     if (before.empty()) continue;
     for (const RowIndex item : items.sources) counts->push_back(item == kNoRow ? 0.0F : before[item]);
   }
-  if (kept.own_counts.owner) kept.own_counts = SharedRows(items.columns_of(kept.own_counts.rows, users.sources));
+  if (kept.own_counts.owner) kept.own_counts = SharedRows(items.remap_matrix(kept.own_counts.rows, users.sources));
   if (!kept.seconds || !old.seen) return;
   const CompressedRows& pairs = old.seen->trained.rows;
   std::vector<double> seconds;
@@ -143,8 +143,8 @@ Model without_ids(const Model& old, std::span<const std::string> users, std::spa
                   ThreadPool& pool, const Log& log) {
   Model model = old;
   model.lineage = Lineage::derived_from(old.lineage);
-  const Remaining of_users = remove_rows(model, Side::kUsers, users, log);
-  const Remaining of_items = remove_rows(model, Side::kItems, items, log);
+  const RemainingRows of_users = remove_rows(model, Side::kUsers, users, log);
+  const RemainingRows of_items = remove_rows(model, Side::kItems, items, log);
   log.info(fmt::format("removed {} users and {} items", old.user_ids.used() - model.user_ids.used(),
                        old.item_ids.used() - model.item_ids.used()));
   model.trained_pairs = {};
@@ -155,14 +155,14 @@ Model without_ids(const Model& old, std::span<const std::string> users, std::spa
     }
   } else {
     const UserItems& before = old.seen->untrained;
-    const Remaining other_users(before.other_users, users);
-    const Remaining other_items(before.other_items, items);
+    const RemainingRows other_users(before.other_users, users);
+    const RemainingRows other_items(before.other_items, items);
     std::vector<RowIndex> rows = of_users.sources;
     for (const RowIndex other : other_users.sources) rows.push_back(old.user_ids.size() + other);
-    SeenItems seen{SharedRows(of_items.columns_of(old.seen->trained.rows, of_users.sources)), {}};
+    SeenItems seen{SharedRows(of_items.remap_matrix(old.seen->trained.rows, of_users.sources)), {}};
     if (before.items.rows > 0) {
-      seen.untrained = {of_items.columns_of(before.items.view(), rows), other_users.ids, other_items.ids,
-                        other_items.columns_of(before.other_pairs.view(), rows)};
+      seen.untrained = {of_items.remap_matrix(before.items.view(), rows), other_users.ids, other_items.ids,
+                        other_items.remap_matrix(before.other_pairs.view(), rows)};
     }
     model.item_counts.resize(model.items.rows());
     for (const RowIndex item : seen.trained.rows.columns) ++model.item_counts[item];
@@ -170,7 +170,7 @@ Model without_ids(const Model& old, std::span<const std::string> users, std::spa
     model.seen = std::make_shared<const SeenItems>(std::move(seen));
   }
   if (old.adjustments) {
-    keep_adjustments(old, of_users, of_items, model);
+    remap_adjustments(old, of_users, of_items, model);
     const std::set<std::string_view> removed(items.begin(), items.end());
     std::erase_if(change_adjustments(model).filtered_items,
                   [&](const std::string& id) { return removed.contains(id); });

@@ -15,7 +15,7 @@ bool lacks_priors(const Model& model, Side side) {
   return model.features_of(side).map && !model.features_of(side).rows.owner && takes_priors(options_of(model).solver);
 }
 
-void hide_cold_rows(const Model& model, Side side, FactorTable& table, RowIndex first) {
+void zero_cold_rows(const Model& model, Side side, FactorTable& table, RowIndex first) {
   const std::vector<RowIndex>& cold = model.features_of(side).cold_rows;
   for (auto row = std::ranges::lower_bound(cold, first); row != cold.end() && *row - first < table.rows(); ++row)
     std::ranges::fill(table.row(*row - first), 0.0F);
@@ -50,7 +50,7 @@ void keep_cold_rows(const Model& old, const RowLengths& lengths, Side side, Chan
   features.trained_rows = std::min(features.trained_rows + appended + static_cast<RowIndex>(warmed), lengths.rows);
 }
 
-void keep_features_of(Model& model, Side side, std::span<const RowIndex> sources, std::span<const RowIndex> places) {
+void renumber_features(Model& model, Side side, std::span<const RowIndex> sources, std::span<const RowIndex> places) {
   SideFeatures& features = model.features[static_cast<std::size_t>(side)];
   if (!features.map) return;
   if (features.rows.owner) features.rows = SharedRows(gather_rows(features.rows.rows, sources));

@@ -12,7 +12,7 @@ namespace concerto {
 [[nodiscard]] bool lacks_priors(const Model& model, Side side);
 
 /// Sets the cold rows to zero in `table`, which is a copy of the model's factors that begins at row `first`.
-void hide_cold_rows(const Model& model, Side side, FactorTable& table, RowIndex first);
+void zero_cold_rows(const Model& model, Side side, FactorTable& table, RowIndex first);
 /// Returns the value for `FixedSide::cold_rows`, which is the number of rows that were added for cold ids.
 [[nodiscard]] RowIndex appended_cold_rows(const Model& model, Side side);
 /// Gives the updated `model` the features of `old`. A changed cold row becomes warm if it has enough interactions, and
@@ -22,6 +22,6 @@ void keep_cold_rows(const Model& old, const RowLengths& lengths, Side side, Chan
 
 /// Renumbers the features after a removal. `sources` has the old row of each new row, and `places` the new row of each
 /// old row.
-void keep_features_of(Model& model, Side side, std::span<const RowIndex> sources, std::span<const RowIndex> places);
+void renumber_features(Model& model, Side side, std::span<const RowIndex> sources, std::span<const RowIndex> places);
 
 }  // namespace concerto

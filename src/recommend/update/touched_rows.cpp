@@ -29,7 +29,7 @@ namespace concerto {
 namespace {
 
 /// The interactions of the touched rows, indexed like `TouchedRows::rows`.
-struct Entries {
+struct TouchedEntries {
   CompressedRows source;  ///< All interactions, by user.
   CompressedMatrix held{};
   std::optional<AbsentSums> absent{};
@@ -42,10 +42,10 @@ struct TouchedRows {
   std::vector<RowIndex> rows;
   RowIndex new_rows = 0;
   /// The rare items that are solved along with their users, but whose new factors are discarded (see `UpdatePlan`).
-  std::vector<RowIndex> followers;
+  std::vector<RowIndex> temporary_rows;
   /// First all interactions. If the rows are shifted (see `UpdatedSide::shift`), a second element has only the earlier
   /// ones.
-  std::vector<Entries> entries;
+  std::vector<TouchedEntries> entries;
   std::optional<FactorTable> priors;
   bool stopped_early = false;  ///< Whether training stopped short of the rows' exact solutions, as SGD does.
 
@@ -103,7 +103,7 @@ TouchedRows touched_rows(const Model& old, const UpdateMatrices& data, Side side
     if (added.count(user) == 0) continue;
     for (const RowIndex item : data.all.row_columns(user)) {
       if (is_touched[item] || data.item_lengths.count(item) > rare_entries || !is_warm(old, side, item)) continue;
-      is_touched[touched.followers.emplace_back(item)] = true;
+      is_touched[touched.temporary_rows.emplace_back(item)] = true;
     }
   }
   for (RowIndex row = 0; row < is_touched.size(); ++row) {
@@ -122,13 +122,13 @@ TouchedRows touched_rows(const Model& old, const UpdateMatrices& data, Side side
 /// The rows of a factor matrix that are in memory. Cold rows are zero.
 struct HeldRows {
   FactorTable factors;
-  std::vector<RowIndex> places{};  ///< See FixedSide::places.
+  std::vector<RowIndex> places{};  ///< See FixedSide::row_slots.
 
   [[nodiscard]] RowIndex place_of(RowIndex row) const { return places.empty() ? row : places[row]; }
 };
 
 /// Makes `table` available to the backend. A CPU reads it in place, and a GPU gets a copy.
-std::unique_ptr<Buffer> show_to(Backend& backend, FactorTable& table) {
+std::unique_ptr<Buffer> as_backend_buffer(Backend& backend, FactorTable& table) {
   if (device_of(backend) != nullptr) return upload_table(table, backend);
   auto shown = std::make_unique<HostTable>(TableShape{0, table.rank()});
   shown->factors = table.window({0, table.rows()});
@@ -136,8 +136,8 @@ std::unique_ptr<Buffer> show_to(Backend& backend, FactorTable& table) {
 }
 
 /// Chooses the users to keep in memory. Their factors are still zero in the result.
-HeldRows held_users(const RowSolver& solver, const TrainOptions& options, const UpdateMatrices& data,
-                    std::span<const RowIndex> touched, std::uint64_t sum_bytes) {
+HeldRows choose_held_users(const RowSolver& solver, const TrainOptions& options, const UpdateMatrices& data,
+                           std::span<const RowIndex> touched, std::uint64_t sum_bytes) {
   constexpr std::uint64_t kSmallBytes = std::uint64_t{32} << 20U;
   TableShape shape{data.all.rows, options.rank, options.objective.biases};
   std::vector<RowIndex> places;
@@ -162,7 +162,7 @@ void read_users(const Model& old, Backend& backend, const RowSolver& solver, std
   const auto count = static_cast<RowIndex>(items.rows.size());
   std::vector<RowIndex> places(all.column_count, kNoRow);
   for (RowIndex k = 0; k < count; ++k) places[items.rows[k]] = k;
-  for (Entries& entries : items.entries) {
+  for (TouchedEntries& entries : items.entries) {
     entries.held = entries_of_items(entries.source, places, count, {0, all.rows}, users.factors.rows(),
                                     [&](RowIndex user) { return users.place_of(user); });
     if (!users.places.empty()) entries.absent.emplace();
@@ -171,16 +171,16 @@ void read_users(const Model& old, Backend& backend, const RowSolver& solver, std
   const std::uint64_t batch_bytes = std::max(std::uint64_t{8} << 20U, users.places.empty() ? 0 : sum_bytes / 2);
   for (const RowRange rows : cut_batches(old.users.rows(), old.users.stride() * sizeof(float), batch_bytes)) {
     FactorTable batch = trained_users(old, rows);
-    hide_cold_rows(old, Side::kUsers, batch, rows.begin);
+    zero_cold_rows(old, Side::kUsers, batch, rows.begin);
     for (RowIndex k = 0; k < rows.size(); ++k) {
       if (users.place_of(rows.begin + k) == kNoRow) continue;
       copy_factors(batch, k, users.factors, users.place_of(rows.begin + k));
       std::ranges::fill(batch.row(k), 0.0F);
     }
     if (users.places.empty()) continue;
-    const std::unique_ptr<Buffer> shown = show_to(backend, batch);
+    const std::unique_ptr<Buffer> shown = as_backend_buffer(backend, batch);
     const auto if_absent = [&](RowIndex user) { return users.places[user] == kNoRow ? user - rows.begin : kNoRow; };
-    for (Entries& entries : items.entries) {
+    for (TouchedEntries& entries : items.entries) {
       const CompressedMatrix absent = entries_of_items(entries.source, places, count, rows, rows.size(), if_absent);
       solver.add_absent(backend, *shown, batch.shape(), absent.view(), *entries.absent);
     }
@@ -217,19 +217,19 @@ class UpdatedSide {
   }
 
   [[nodiscard]] ChangedRows result() && {
-    std::ranges::sort(touched_.followers);
-    for (RowIndex& row : touched_.rows) row = std::ranges::binary_search(touched_.followers, row) ? kNoRow : row;
+    std::ranges::sort(touched_.temporary_rows);
+    for (RowIndex& row : touched_.rows) row = std::ranges::binary_search(touched_.temporary_rows, row) ? kNoRow : row;
     return {std::move(touched_.rows), std::move(gathered_)};
   }
 
-  [[nodiscard]] RowIndex touched() const noexcept { return gathered_.rows(); }
+  [[nodiscard]] RowIndex touched_count() const noexcept { return gathered_.rows(); }
 
   /// Computes the new rows from scratch.
-  void start(UpdatedSide& fixed) {
+  void solve_new_rows(UpdatedSide& fixed) {
     const RowRange rows{0, touched_.new_rows};
     if (rows.size() == 0) return;
     solve(*begin(fixed, 1), rows, Effort::kFromScratch);
-    publish(rows);
+    store_solved_rows(rows);
   }
 
   /// Updates all touched rows. The new rows started farthest from their solutions, so the last epoch solves them from
@@ -237,21 +237,21 @@ class UpdatedSide {
   void sweep(UpdatedSide& fixed, std::uint32_t epoch, bool is_last) {
     const std::unique_ptr<RowSweep> sweep = begin(fixed, epoch);
     solve(*sweep, {0, touched_.new_rows}, is_last ? Effort::kFromScratch : Effort::kRefine);
-    const RowRange known{touched_.new_rows, touched()};
+    const RowRange known{touched_.new_rows, touched_count()};
     touched_.is_shifted() ? shift(*sweep, known) : solve(*sweep, known, Effort::kRefine);
-    publish({0, touched()});
+    store_solved_rows({0, touched_count()});
   }
 
  private:
   [[nodiscard]] std::unique_ptr<RowSweep> begin(UpdatedSide& fixed, std::uint32_t epoch) const {
     fixed.whole_.reset();  // Free the old copy before making a new one.
-    fixed.whole_ = show_to(backend_, fixed.held_.factors);
+    fixed.whole_ = as_backend_buffer(backend_, fixed.held_.factors);
     FixedSide rows{fixed.whole_.get(), fixed.side_, fixed.lengths_, lengths_.rows, fixed.cold_rows_};
-    rows.places = fixed.held_.places;
-    return solver_.begin(backend_, rows, epoch);
+    rows.row_slots = fixed.held_.places;
+    return solver_.begin_sweep(backend_, rows, epoch);
   }
 
-  void solve(RowSweep& sweep, RowRange rows, Effort effort, const Entries& entries) {
+  void solve(RowSweep& sweep, RowRange rows, Effort effort, const TouchedEntries& entries) {
     if (!entries.loaded) entries.loaded = backend_.load_ratings(entries.held.view());
     MovedSide moved{target_.get(), entries.loaded.get(), entries.held.view(),
                     touched_.priors ? &*touched_.priors : nullptr};
@@ -264,10 +264,10 @@ class UpdatedSide {
   /// Shifts each row by the change that the new interactions cause in its exact solution. This preserves what that
   /// solution lacks: the early stopping by which SGD avoids overfitting, or a prior that the model has not stored.
   void shift(RowSweep& sweep, RowRange rows) {
-    const Entries& all = touched_.entries.front();
-    const Entries& before = touched_.entries.back();
+    const TouchedEntries& all = touched_.entries.front();
+    const TouchedEntries& before = touched_.entries.back();
     FactorTable solved(gathered_.shape());
-    const auto add_solution = [&](float sign, const Entries& entries) {
+    const auto add_solution = [&](float sign, const TouchedEntries& entries) {
       solve(sweep, rows, Effort::kFromScratch, entries);
       backend_.read_rows(*target_, rows, solved);
       for (RowIndex k = rows.begin; k < rows.end; ++k) {
@@ -288,7 +288,7 @@ class UpdatedSide {
     backend_.write_rows(*target_, rows, gathered_);
   }
 
-  void publish(RowRange rows) {
+  void store_solved_rows(RowRange rows) {
     backend_.read_rows(*target_, rows, gathered_);
     if (!all_finite(gathered_, rows)) {
       throw Error(ErrorCode::kBadInput, "the updated factors are not finite; check the new values for huge numbers");
@@ -324,16 +324,16 @@ std::array<ChangedRows, 2> compute_touched_rows(const Model& old, const UpdateMa
   // A shift must be applied only once.
   options.epochs = of_users.is_shifted() || of_items.is_shifted() ? 1 : plan.epochs;
   const std::unique_ptr<RowSolver> solver = make_row_solver(options);
-  for (Entries& entries : of_users.entries)
+  for (TouchedEntries& entries : of_users.entries)
     entries.held = entries_of_users(entries.source, of_users.rows, data.all.column_count);
   const std::uint64_t sum_bytes =
       of_items.entries.size() * of_items.rows.size() * solver->summed_floats() * sizeof(float);
-  HeldRows some_users = held_users(*solver, options, data, of_users.rows, sum_bytes);
+  HeldRows some_users = choose_held_users(*solver, options, data, of_users.rows, sum_bytes);
   EntryIndex entries = of_users.entries.front().held.view().entries();
   for (const RowIndex item : of_items.rows) entries += data.item_lengths.count(item);
   const auto touched_users = static_cast<RowIndex>(of_users.rows.size());
   const auto touched_items = static_cast<RowIndex>(of_items.rows.size());
-  const WorkModel work = solver->work();
+  const WorkModel work = solver->work_model();
   // The backend holds a copy of the touched rows in addition to the others. A shift also needs the earlier
   // interactions.
   Backend& backend = backend_for({.users = some_users.factors.rows() + touched_users,
@@ -345,13 +345,13 @@ std::array<ChangedRows, 2> compute_touched_rows(const Model& old, const UpdateMa
                                                    work.per_row * (touched_users + touched_items)));
   read_users(old, backend, *solver, sum_bytes, some_users, of_items);
   HeldRows all_items{with_more_rows(trained_items(old), data.item_lengths.rows)};
-  hide_cold_rows(old, Side::kItems, all_items.factors, 0);
+  zero_cold_rows(old, Side::kItems, all_items.factors, 0);
   UpdatedSide users(backend, *solver, Side::kUsers, data.all, std::move(of_users), std::move(some_users),
                     appended_cold_rows(old, Side::kUsers));
   UpdatedSide items(backend, *solver, Side::kItems, data.item_lengths, std::move(of_items), std::move(all_items),
                     appended_cold_rows(old, Side::kItems));
-  users.start(items);
-  items.start(users);
+  users.solve_new_rows(items);
+  items.solve_new_rows(users);
   for (std::uint32_t epoch = 1; epoch <= options.epochs; ++epoch) {
     items.sweep(users, epoch, epoch == options.epochs);
     users.sweep(items, epoch, epoch == options.epochs);

@@ -83,8 +83,8 @@ void warn_of_lost_zeros(const IdMap& before, const IdMap& after, const char* nou
 
 /// Returns `raw` as a matrix in the model's rows, filtered, merged and weighted as in training. With `keeps_returns`,
 /// product returns may make the sum of a pair negative.
-CompressedMatrix in_rows(const Model& model, const RawRatings& raw, const std::string& name, ThreadPool& pool,
-                         bool keeps_returns = false) {
+CompressedMatrix to_update_matrix(const Model& model, const RawRatings& raw, const std::string& name, ThreadPool& pool,
+                                  bool keeps_returns = false) {
   if (raw.values.empty() && !model.objective.is_implicit()) {
     throw Error(ErrorCode::kBadInput, "a rating model needs ratings, but the data has no values", name);
   }
@@ -100,8 +100,8 @@ CompressedMatrix in_rows(const Model& model, const RawRatings& raw, const std::s
 
 /// Merges the earlier and the new interactions. `before` may have fewer rows and columns than `added`, whose values
 /// count as the newer ones. With `has_returns`, a pair is dropped if product returns cancel its value.
-CompressedMatrix merged(const CompressedRows& before, const CompressedRows& added, bool has_returns, const Aging& aging,
-                        const Model& old, const Model& model) {
+CompressedMatrix merge_update_interactions(const CompressedRows& before, const CompressedRows& added, bool has_returns,
+                                           const Aging& aging, const Model& old, const Model& model) {
   const DatasetOptions rules = entry_rules(model, std::nullopt);
   constexpr float kRounding = 1e-6F;
   const Duplicates duplicates = rules.duplicates;
@@ -129,9 +129,9 @@ CompressedMatrix merged(const CompressedRows& before, const CompressedRows& adde
     for (EntryIndex e = added.offsets[row]; e < added.offsets[row + 1]; ++e) {
       const EntryIndex begin = next;
       while (next < end && before.columns[next] <= added.columns[e]) ++next;
-      copy(before, begin, next, aging.of_earlier);
+      copy(before, begin, next, aging.earlier_decay);
       if (next == begin || all.columns.back() != added.columns[e] || duplicates == Duplicates::kKeep) {
-        copy(added, e, e + 1, aging.of_added);
+        copy(added, e, e + 1, aging.added_decay);
       } else if (duplicates == Duplicates::kError) {
         throw Error(ErrorCode::kBadInput,
                     fmt::format("the model already has the interaction of user {:.100} and item {:.100}; remove it",
@@ -139,7 +139,7 @@ CompressedMatrix merged(const CompressedRows& before, const CompressedRows& adde
                     R"(data.duplicates = "error")");
       } else if (has_values) {
         const float earlier = all.values.back();
-        const float value = aging.of_added * added.value(e);
+        const float value = aging.added_decay * added.value(e);
         // If values are ignored, these are time-decay weights, and the newer interaction has the larger one.
         all.values.back() = mark(rules.use_values ? value + (adds_up ? earlier : 0.0F) : std::max(value, earlier),
                                  EventWeights::is_shown(earlier) && EventWeights::is_shown(added.value(e)));
@@ -149,7 +149,7 @@ CompressedMatrix merged(const CompressedRows& before, const CompressedRows& adde
         all.values.pop_back();
       }
     }
-    copy(before, next, end, aging.of_earlier);
+    copy(before, next, end, aging.earlier_decay);
     all.offsets.push_back(all.columns.size());
   };
   stream_rows(before, [&](RowRange rows) {
@@ -214,7 +214,7 @@ CompressedMatrix earlier_interactions(const Model& old, const Model& model, cons
     return has_user && (is_added[item] || knows(old.item_ids, item)) ? item : kNoRow;
   };
   CompressedMatrix given =
-      select_entries(in_rows(model, history, "history", pool).view(), added.column_count, if_known);
+      select_entries(to_update_matrix(model, history, "history", pool).view(), added.column_count, if_known);
   const double trained = json_number(old.trained_json, "/entries").value_or(old.user_ids.used());
   if (static_cast<double>(given.columns.size()) < 0.95 * trained) {
     log.warn(
@@ -244,8 +244,8 @@ void mark_used(IdMap& ids, const IdMap& before, const RowLengths& lengths) {
 
 /// Returns `SeenItems::untrained` for the updated `model`. With repeats, a dislike also hides a `trained` pair, until
 /// the user interacts with the item again.
-UserItems only_seen_pairs(const Model& old, const Model& model, const CompressedRows& trained,
-                          const CompressedRows& added, const UpdateData& data, ThreadPool& pool) {
+UserItems updated_untrained_pairs(const Model& old, const Model& model, const CompressedRows& trained,
+                                  const CompressedRows& added, const UpdateData& data, ThreadPool& pool) {
   const DatasetOptions rules = entry_rules(old, std::nullopt);
   const bool shows_events = rules.shows_events();
   UserItems pairs = old.seen ? with_more_ids(old.seen->untrained, old.user_ids, model)
@@ -270,7 +270,7 @@ UserItems only_seen_pairs(const Model& old, const Model& model, const Compressed
 }
 
 /// Returns a model with the extended ids, and with all fields of `old` that do not depend on the interactions.
-Model settings_of(const Model& old, const RawRatings& added) {
+Model model_with_extended_ids(const Model& old, const RawRatings& added) {
   Model model;
   model.objective = old.objective;
   model.user_ids = extended_ids(old.user_ids, added.users, added.shape_users);
@@ -328,14 +328,14 @@ Model learn_interactions(const Model& old, const UpdateData& given, const std::s
   drop_file_pages(std::as_bytes(*adjustments_of(old).seconds));  // The check for known input has paged these in.
   const UpdateEnd ending = end_after_update(old, given, log);
   const UpdateData data{ending.capped ? *ending.capped : given.added, given.name, given.history};
-  Model model = settings_of(old, data.added);
+  Model model = model_with_extended_ids(old, data.added);
   require_integers(old.user_id_type, old.user_ids, model.user_ids, "user", data.name);
   require_integers(old.item_id_type, old.item_ids, model.item_ids, "item", data.name);
   warn_of_lost_zeros(old.user_ids, model.user_ids, "user", data.name, log);
   warn_of_lost_zeros(old.item_ids, model.item_ids, "item", data.name, log);
   const DatasetOptions rules = entry_rules(old, std::nullopt);
   const bool nets = rules.duplicates == Duplicates::kSum && has_returns(data.added.values, rules);
-  CompressedMatrix added = in_rows(model, data.added, data.name, pool, nets);
+  CompressedMatrix added = to_update_matrix(model, data.added, data.name, pool, nets);
   const bool has_only_new_ids = added.offsets[old.user_ids.size()] == 0 && !added.columns.empty() &&
                                 std::ranges::min(added.columns) >= old.item_ids.size();
   if (has_only_new_ids)
@@ -344,13 +344,14 @@ Model learn_interactions(const Model& old, const UpdateData& given, const std::s
              "leading zeros");
   if (old.seen && data.history != nullptr)
     log.warn("the history is ignored, because the model stores its interactions");
-  const RawRatings history = old.seen ? RawRatings() : trained_part(*data.history, old, pool);
+  const RawRatings history = old.seen ? RawRatings() : without_held_out(*data.history, old, pool);
   const CompressedMatrix earlier =
       old.seen ? CompressedMatrix{} : earlier_interactions(old, model, history, added.view(), pool, log);
   const CompressedRows before = old.seen ? old.seen->trained.rows : earlier.view();
-  const Aging aging = aging_of(old, {data.added, data.name, &history}, ending.end.seconds, log);
+  const Aging aging = compute_aging(old, {data.added, data.name, &history}, ending.end.seconds, log);
   model.reference_time = aging.reference_time;
-  const auto all = std::make_shared<CompressedMatrix>(merged(before, added.view(), nets, aging, old, model));
+  const auto all =
+      std::make_shared<CompressedMatrix>(merge_update_interactions(before, added.view(), nets, aging, old, model));
   handle_outliers(all->values, model, data.name, log);
   saturate_sums(*all, before, model, data, log);
   const CompressedRows by_user = all->view();
@@ -398,10 +399,10 @@ Model learn_interactions(const Model& old, const UpdateData& given, const std::s
   }
   model.trained_json = with_end_of_log(
       provenance_of_update(old.trained_json, look_at_source(data.name), Dataset(by_user, item_lengths), digest),
-      dated.end, ending.doubts);
+      dated.end, ending.far_updates);
 
   model.seen = std::make_shared<const SeenItems>(
-      SeenItems{{by_user, all}, only_seen_pairs(old, model, by_user, added.view(), data, pool)});
+      SeenItems{{by_user, all}, updated_untrained_pairs(old, model, by_user, added.view(), data, pool)});
   return model;
 }
 

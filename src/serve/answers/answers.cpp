@@ -62,7 +62,7 @@ class Answerer {
                     "fallback=popular requires the interaction counts of the items, which this older model does not "
                     "store; retrain the model");
     }
-    if (lists.empty()) subjects_ = subjects_of(view_, side_, requests);
+    if (lists.empty()) subjects_ = gather_subject_factors(view_, side_, requests);
     std::string warnings;
     for (const std::string& warning : resolver_.warnings()) add_element(warnings, json_quote(warning));
     if (!warnings.empty()) warnings = fmt::format(R"(,"warnings":[{}])", warnings);
@@ -82,15 +82,15 @@ class Answerer {
     std::string text = fmt::format(R"("{}":{},)", noun(), ask.id ? id_text(*ask.id) : "null");
     if (query_.kind == Query::Kind::kHistory) {
       const std::string history = history_members(reading_, ask.id.value_or(""), ask.top);
-      return text + (history.empty() ? error_for(Lack::kUnknownId, ask) : history);
+      return text + (history.empty() ? error_for(MissingFactors::kUnknownId, ask) : history);
     }
-    const Lack lack = lists.empty() ? subjects_.lacks[place] : lists[place].lack;
-    if (lack != Lack::kNone && !ask.falls_back) return text + error_for(lack, ask);
+    const MissingFactors lack = lists.empty() ? subjects_.missing_factors[place] : lists[place].missing_factors;
+    if (lack != MissingFactors::kNone && !ask.falls_back) return text + error_for(lack, ask);
     text += fmt::format(R"("{}":[{}])", query_.kind == Query::Kind::kAudience ? "users" : "items",
                         lists.empty() ? scores_of(place) : elements_of(lists[place]));
-    if (lack != Lack::kNone) text += R"(,"fallback":"popular")";
+    if (lack != MissingFactors::kNone) text += R"(,"fallback":"popular")";
     counts_.lists += query_.kind == Query::Kind::kRecommend ? 1 : 0;
-    counts_.fallbacks += query_.kind == Query::Kind::kRecommend && lack != Lack::kNone ? 1 : 0;
+    counts_.fallbacks += query_.kind == Query::Kind::kRecommend && lack != MissingFactors::kNone ? 1 : 0;
     const std::size_t unknown = resolved_[place]->unknown_items;
     return unknown > 0 ? fmt::format(R"({},"unknown_items":{})", text, unknown) : text;
   }
@@ -104,7 +104,7 @@ class Answerer {
 
   [[nodiscard]] std::span<const RowIndex> absent_users(const Ask& ask) {
     std::vector<RowIndex>& rows = absent_.emplace_back();
-    const auto add = [&](const std::string& user) { rows.push_back(row_of_stored(catalog_, Side::kUsers, user)); };
+    const auto add = [&](const std::string& user) { rows.push_back(row_of_event_id(catalog_, Side::kUsers, user)); };
     std::ranges::for_each(reading_.live.erased, add);
     const EventValues values(catalog_.entry_rules(), !catalog_.model().objective.is_implicit());
     for (const StoredEvent& event : reading_.live.user(ask.id.value_or("")).events) {
@@ -115,19 +115,19 @@ class Answerer {
   }
 
   /// Returns the JSON error member for one element of a batch. For a single query, throws the Refusal instead.
-  [[nodiscard]] std::string error_for(Lack lack, const Ask& ask) const {
+  [[nodiscard]] std::string error_for(MissingFactors lack, const Ask& ask) const {
     if (!query_.is_batch) throw refusal_for(lack, ask);
     const Refusal refusal = refusal_for(lack, ask);
     return error_member(refusal.code(), refusal.what());
   }
 
-  [[nodiscard]] Refusal refusal_for(Lack lack, const Ask& ask) const {
-    if (lack == Lack::kNoInteractions && ask.history) {
+  [[nodiscard]] Refusal refusal_for(MissingFactors lack, const Ask& ask) const {
+    if (lack == MissingFactors::kNoInteractions && ask.history) {
       return {422, "no_entries",
               "the history has no interactions that the model can use, and it replaces the stored user; pass new "
               "clicks of a known user as recent, or pass fallback=popular"};
     }
-    if (lack == Lack::kNoInteractions) {
+    if (lack == MissingFactors::kNoInteractions) {
       return {422, "no_entries",
               "this user has no interactions that the model can use; pass fallback=popular to recommend popular items"};
     }
@@ -160,7 +160,7 @@ class Answerer {
     if (query_.kind == Query::Kind::kExplain)
       reasons.emplace(view_, requests[place].row, resolved_[place]->folded.row, resolved_[place]->recent, backend_);
     std::vector<WeightedItem> own;
-    if (reasons && catalog_.days()) own_counts_of(catalog_.model(), requests[place], own);
+    if (reasons && catalog_.day_counting()) own_counts_of(catalog_.model(), requests[place], own);
     std::string text;
     for (const std::string& id : *ids) {
       std::string score = "null";
@@ -192,7 +192,7 @@ class Answerer {
   Side side_;
   ListResolver resolver_;
   std::vector<const ResolvedList*> resolved_;  ///< One for each of `Query::asks`.
-  Subjects subjects_;                          ///< The users' factors, for queries that score given items.
+  SubjectFactors subjects_;                    ///< The users' factors, for queries that score given items.
   std::vector<std::vector<RowIndex>> absent_;
 };
 

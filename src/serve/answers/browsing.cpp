@@ -93,7 +93,7 @@ std::string history_members(const Reading& reading, const std::string& id, std::
   std::string text;
   std::uint32_t room = top;
   for (auto event = events.rbegin(); event != events.rend() && room > 0; ++event, --room) {
-    std::string members = item_members(catalog, row_of_stored(catalog, Side::kItems, event->item), &event->item);
+    std::string members = item_members(catalog, row_of_event_id(catalog, Side::kItems, event->item), &event->item);
     if (!event->type.empty()) members += R"(,"type":)" + id_text(event->type);
     if (event->value) members += R"(,"value":)" + number_text(*event->value);
     add_element(text,
@@ -137,8 +137,8 @@ Reasons::Reasons(const View& view, RowIndex user, const CompressedMatrix& histor
     throw Refusal(
         422, "invalid",
         "the model does not store the interactions of its users; pass a history, or train with output.keep_seen");
-  add(is_stored ? stored_history(view.with_histories(), user) : history, recent.of_earlier);
-  add(recent.user.row, recent.of_recent);
+  add(is_stored ? stored_history(view.with_histories(), user) : history, recent.earlier_weight);
+  add(recent.user.row, recent.recent_weight);
 }
 
 std::string Reasons::member_for(RowIndex item, std::uint32_t top, Deadline deadline) const {

@@ -138,7 +138,7 @@ WriteRequest parse_merge(std::string_view parameters, std::string_view body, con
   const std::string visitor = id("visitor");
   const std::string user = id("user");
   if (visitor == user) throw unfit("visitor and user must differ");
-  if (!view->with_histories().seen && row_of_stored(view->catalog(), Side::kUsers, visitor) != kNoRow)
+  if (!view->with_histories().seen && row_of_event_id(view->catalog(), Side::kUsers, visitor) != kNoRow)
     throw unfit(
         "the model does not store the visitor's interactions, so they would be lost; train with output.keep_seen");
   // Read the model's files now, rather than later while the store is locked.

@@ -144,7 +144,7 @@ class Replica::CopyView final : public View {
         continue;
       }
       const Segment& segment = *copy_->items[copy_->layout->unit_of_item(rows[place])].segment;
-      copy_factors(segment.factors(), segment.place_of(rows[place]).value(), table, place);
+      copy_factors(segment.factors(), segment.index_of(rows[place]).value(), table, place);
     }
     return table;
   }

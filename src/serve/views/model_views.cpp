@@ -61,13 +61,15 @@ class WholeView final : public FileView {
 
   void prepare(double wanted_overlap, ThreadPool& pool, const Log& log) {
     constexpr std::uint32_t kUsualTop = 10;
-    overlap = items_.approximate(*this, wanted_overlap, kUsualTop, pool, log);
-    items_.prepare(pool, false);
+    overlap = items_.calibrate_approximation(*this, wanted_overlap, kUsualTop, pool, log);
+    items_.build_index(pool, false);
     const bool is_adjusted = adjustments_of(catalog_->model()).trained_items != nullptr;
-    (is_adjusted ? dynamic_cast<const Segment&>(trained_part()) : items_).prepare(pool, true);
+    (is_adjusted ? dynamic_cast<const Segment&>(trained_part()) : items_).build_index(pool, true);
   }
 
-  [[nodiscard]] bool copies(std::size_t items) const noexcept override { return files_ && 2 * items < items_.size(); }
+  [[nodiscard]] bool copies_subset_factors(std::size_t items) const noexcept override {
+    return files_ && 2 * items < items_.size();
+  }
   [[nodiscard]] bool is_prepared() const noexcept override { return files_ != nullptr; }
 
   [[nodiscard]] FactorTable factors(Side side, std::span<const RowIndex> rows) const override {
@@ -211,7 +213,9 @@ class RuledView final : public View {
     model_->for_each_segment(visit);
   }
   void check_files(bool only_failed) const override { model_->check_files(only_failed); }
-  [[nodiscard]] bool copies(std::size_t items) const noexcept override { return model_->copies(items); }
+  [[nodiscard]] bool copies_subset_factors(std::size_t items) const noexcept override {
+    return model_->copies_subset_factors(items);
+  }
   [[nodiscard]] bool is_prepared() const noexcept override { return model_->is_prepared(); }
   [[nodiscard]] const Candidates& trained_part() const override { return model_->trained_part(); }
   [[nodiscard]] const FoldIn& fold_in(Backend& backend) const override { return model_->fold_in(backend); }

@@ -12,7 +12,7 @@ const std::vector<double>& View::gram(Backend& backend) const {
   if (!gram_.empty()) return gram_;
   const std::span<const RowIndex> cold_items = catalog().model().features_of(Side::kItems).cold_rows;
   if (const auto& trained = adjustments_of(catalog().model()).trained_items)
-    return gram_ = gram_without(*trained, cold_items, backend);
+    return gram_ = gram_without_cold_items(*trained, cold_items, backend);
   std::vector<double> sum(SystemLayout{catalog().shape(0).rank}.gram_floats());
   for_each_segment([&](const Segment& segment) {
     const std::vector<double>& part = segment.gram(backend, cold_items);

@@ -30,14 +30,15 @@ class View : public FactorSource {
   virtual void check_files(bool /*only_failed*/) const {}
 
   void for_each_part(const std::function<void(const Candidates&)>& visit) const final { for_each_segment(visit); }
-  [[nodiscard]] std::unique_ptr<const Candidates> part_of(std::vector<RowIndex> items, FactorTable table) const final {
+  [[nodiscard]] std::unique_ptr<const Candidates> make_part(std::vector<RowIndex> items,
+                                                            FactorTable table) const final {
     return std::make_unique<const Segment>(std::move(items), std::move(table), catalog());
   }
   /// Returns the number of lists to rank together. A request's time limit is checked between batches. Approximate lists
   /// share fewer memory reads, so they need larger batches.
   [[nodiscard]] std::size_t batch_size() const noexcept final { return overlap < 1.0 ? 1024 : 256; }
 
-  [[nodiscard]] bool copies(std::size_t /*items*/) const noexcept override { return false; }
+  [[nodiscard]] bool copies_subset_factors(std::size_t /*items*/) const noexcept override { return false; }
 
   /// Returns whether all factors are in memory, along with the 8-bit copies that preselect candidate items.
   [[nodiscard]] virtual bool is_prepared() const noexcept { return false; }

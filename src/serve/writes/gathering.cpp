@@ -116,7 +116,7 @@ EventState Gathering::scan_audiences(EventStore& store) {
   std::set<std::tuple<RowIndex, std::string, std::string, std::optional<float>>> distinct;
   reading_.live.users.clear();
   EventState state = store.read_items(items, position_, head_, [&](const StoredEvent& event) {
-    const RowIndex user = row_of_stored(catalog, Side::kUsers, event.user);
+    const RowIndex user = row_of_event_id(catalog, Side::kUsers, event.user);
     if (user == kNoRow || !distinct.emplace(user, event.item, event.type, event.value).second) return;
     for (auto [item, end] = given.equal_range(event.item); item != end; ++item)
       reading_.live.users[item->second].events.push_back(event);

@@ -148,7 +148,7 @@ void check_features(Backend& backend, const SmallSweep& sweep, Recorder& recorde
 
   recorder.begin("solve_rows (priors)");
   make_row_solver(sweep.options)
-      ->begin(backend, {fixed.get(), Side::kItems, {sweep.fixed.rows(), {}}}, 1)
+      ->begin_sweep(backend, {fixed.get(), Side::kItems, {sweep.fixed.rows(), {}}}, 1)
       ->solve(moved, all);
   if (on_device) device_of(backend)->finish();
   recorder.record(backend, *target, shape);
@@ -173,7 +173,7 @@ void check_tiles(Backend& backend, const SmallSweep& sweep, bool sums_products, 
   inputs.problem = {
       ratings.get(),    counts.get(), fixed.get(), &moved.buffer(),   gram.floats(), options.objective, options.inner,
       options.cg_steps, 0.0,          0.0,         problem.negatives, problem.terms, problem.variant};
-  const std::unique_ptr<TileSolver> solver = make_row_solver(options)->tiles(inputs, sums_products);
+  const std::unique_ptr<TileSolver> solver = make_row_solver(options)->make_tile_solver(inputs, sums_products);
   const std::uint32_t last = sums_products ? options.cg_steps : 0;
   for (std::uint32_t pass = 0; pass <= last; ++pass) {
     BackendFloats sums(backend, all.size() * solver->sum_floats(pass));

@@ -47,7 +47,8 @@ std::size_t batch_size(std::uint32_t k) {
 void rank_users(const Scorer& scorer, const HeldOut& held_out, const CompressedRows& train_by_user, RowIndex one_in,
                 RankingSums& sums) {
   sums.number_users(scorer.user_numbers);
-  if (scorer.resident != nullptr && scorer.resident->rank(scorer, held_out, train_by_user, one_in, sums)) return;
+  if (scorer.resident != nullptr && scorer.resident->add_ranking_metrics(scorer, held_out, train_by_user, one_in, sums))
+    return;
   const std::vector<std::uint32_t> unknown = unknown_items_by_user(held_out);
   const std::vector<RowIndex> users = sums.users_to_rank(held_out, unknown, one_in);
   LongStep step = ranking_step();

@@ -27,8 +27,8 @@ ErrorSums ResidentTestSet::errors(const Scorer& scorer) const {
       ->test_errors(*entries_, *scorer.users, *scorer.items, scorer.mean, scorer.low, scorer.high);
 }
 
-bool ResidentTestSet::rank(const Scorer& scorer, const HeldOut& part, const CompressedRows& seen, RowIndex one_in,
-                           RankingSums& sums) {
+bool ResidentTestSet::add_ranking_metrics(const Scorer& scorer, const HeldOut& part, const CompressedRows& seen,
+                                          RowIndex one_in, RankingSums& sums) {
   Device& device = *device_of(*scorer.backend);
   if (scorer.top_k || sums.keeps_users() || sums.includes_shown()) return false;
   if (seen_ == nullptr && !sums.includes_seen()) {

@@ -17,8 +17,8 @@ class ResidentTestSet {
 
   [[nodiscard]] ErrorSums errors(const Scorer& scorer) const;
   /// Adds the ranking metrics to `sums`. Returns false, and adds nothing, if they have to be computed on the host.
-  [[nodiscard]] bool rank(const Scorer& scorer, const HeldOut& part, const CompressedRows& seen, RowIndex one_in,
-                          RankingSums& sums);
+  [[nodiscard]] bool add_ranking_metrics(const Scorer& scorer, const HeldOut& part, const CompressedRows& seen,
+                                         RowIndex one_in, RankingSums& sums);
 
  private:
   struct Ranking {

@@ -54,7 +54,7 @@ std::unique_ptr<RowSolver> make_row_solver(const TrainOptions& options) {
   return options.objective.is_softmax() ? make_softmax_solver(options) : make_squared_solver(options);
 }
 
-FixedSide whole_side(const Dataset& data, Side side, const Buffer& table, std::any* ahead) {
+FixedSide whole_fixed_side(const Dataset& data, Side side, const Buffer& table, std::any* ahead) {
   const RowLengths moved = data.lengths(side == Side::kUsers ? Side::kItems : Side::kUsers);
   return {&table, side, data.lengths(side), moved.rows, 0, ahead, {}, {}, moved};
 }

@@ -28,11 +28,11 @@ enum class Effort : std::uint8_t {
   kRefine,       ///< Adjusts trained rows after their interactions have changed.
 };
 
-/// A partial Gram matrix, in the layout of `PackedGram`. `sum` covers all rows except those in `lacking`. It is empty
-/// if no partial result is available.
-struct KnownGram {
+/// A partial Gram matrix, in the layout of `PackedGram`. `sum` covers all rows except those in `missing_rows`. It is
+/// empty if no partial result is available.
+struct PartialGram {
   std::vector<float> sum;
-  std::vector<RowRange> lacking;
+  std::vector<RowRange> missing_rows;
 };
 
 /// The factor matrix that a sweep reads and holds fixed.
@@ -44,12 +44,12 @@ struct FixedSide {
   RowIndex cold_rows = 0;   ///< The number of cold rows. They are zero, and do not count in the penalties.
   /// An optional cache in which the solver may keep work that it has prepared for later epochs. A cache must always be
   /// used with the same `lengths`.
-  std::any* ahead = nullptr;
-  KnownGram known{};
+  std::any* epoch_cache = nullptr;
+  PartialGram partial_gram{};
   /// If this is not empty, `table` holds only a subset of the rows, in their original order, and this maps each row to
   /// its index in `table` or to `kNoRow`. The columns of `MovedSide::entries` are then indices into `table`, and
   /// `MovedSide::absent` accounts for the interactions with the missing rows.
-  std::span<const RowIndex> places{};
+  std::span<const RowIndex> row_slots{};
   RowLengths moved_lengths{};  ///< The row lengths of the written matrix over all workers, if they are known.
 };
 
@@ -62,7 +62,8 @@ struct AbsentSums {
 };
 
 /// Returns a `FixedSide` for all rows of one side of `data`, indexed by global row numbers.
-[[nodiscard]] FixedSide whole_side(const Dataset& data, Side side, const Buffer& table, std::any* ahead = nullptr);
+[[nodiscard]] FixedSide whole_fixed_side(const Dataset& data, Side side, const Buffer& table,
+                                         std::any* ahead = nullptr);
 
 /// The factor matrix that a sweep writes. All members use the same row numbers.
 struct MovedSide {
@@ -75,7 +76,7 @@ struct MovedSide {
   Effort effort = Effort::kEpoch;
   std::span<float> losses = {};  ///< See `SolveStep::losses`. It may only be set if a single range of rows is solved.
   const Buffer* device_prior = nullptr;  ///< Replaces `prior` in training epochs on a GPU.
-  const AbsentSums* absent = nullptr;    ///< See FixedSide::places.
+  const AbsentSums* absent = nullptr;    ///< See FixedSide::row_slots.
 };
 
 /// Holds what all steps against one fixed matrix share, such as its Gram matrix or the sampled negatives.
@@ -139,8 +140,8 @@ class RowSolver {
   /// `is_warm` is true.
   virtual void constrain(Side side, bool is_warm, std::span<float> row) const = 0;
   /// Begins a sweep against the `fixed` matrix. `epoch` counts from 1 to `TrainOptions::epochs`.
-  [[nodiscard]] virtual std::unique_ptr<RowSweep> begin(Backend& backend, const FixedSide& fixed,
-                                                        std::uint32_t epoch) const = 0;
+  [[nodiscard]] virtual std::unique_ptr<RowSweep> begin_sweep(Backend& backend, const FixedSide& fixed,
+                                                              std::uint32_t epoch) const = 0;
   /// Returns the momentum that TrainOptions::accelerate gives the rows of `side` in an epoch.
   [[nodiscard]] virtual double scheduled_momentum(std::uint32_t /*epoch*/, Side /*side*/) const { return 0.0; }
   /// Returns whether training from scratch starts with positive user factors and zero item factors, instead of normally
@@ -149,10 +150,10 @@ class RowSolver {
   /// Returns the number of initial epochs in which no row should be skipped, because later epochs cannot make up for
   /// them.
   [[nodiscard]] virtual std::uint32_t opening_epochs() const { return 0; }
-  /// Returns whether `tiles()` can also solve the users, so that the items can be partitioned.
+  /// Returns whether `make_tile_solver()` can also solve the users, so that the items can be partitioned.
   [[nodiscard]] virtual bool is_symmetric() const = 0;
   [[nodiscard]] virtual UpdatePlan update_plan() const = 0;
-  /// Returns the fixed rows that `begin()` reads regardless of which rows are solved. They must be present in
+  /// Returns the fixed rows that `begin_sweep()` reads regardless of which rows are solved. They must be present in
   /// `FixedSide::table`.
   [[nodiscard]] virtual std::vector<RowIndex> sampled_rows(const FixedSide& /*fixed*/, std::uint32_t /*epoch*/) const {
     return {};
@@ -180,16 +181,17 @@ class RowSolver {
 
   /// Prepares a sweep over the items in a job in which each worker holds only its own users (see tile_solver.hpp).
   virtual void begin_tiles(const FixedSide& /*own_users*/, std::uint32_t /*epoch*/, TileInputs& /*inputs*/) const {}
-  [[nodiscard]] virtual std::unique_ptr<TileSolver> tiles(const TileInputs& inputs, bool sums_products) const = 0;
+  [[nodiscard]] virtual std::unique_ptr<TileSolver> make_tile_solver(const TileInputs& inputs,
+                                                                     bool sums_products) const = 0;
   /// Returns the number of floats per item that the workers sum if items are solved in one pass.
   [[nodiscard]] virtual std::size_t summed_floats() const = 0;
 
   /// Returns a cost model for training a row, which is used to divide the rows into shares of equal work.
-  [[nodiscard]] virtual WorkModel work() const = 0;
+  [[nodiscard]] virtual WorkModel work_model() const = 0;
   [[nodiscard]] virtual MemoryShape::Solver kernel() const = 0;
   [[nodiscard]] virtual Objective objective_of_epoch(std::uint32_t epoch) const = 0;
   /// Detects a collapse of the item factors, a failure of training that the loss does not reveal.
-  [[nodiscard]] virtual Collapse collapse_of(const FactorTable& /*items*/) const { return {}; }
+  [[nodiscard]] virtual Collapse detect_collapse(const FactorTable& /*items*/) const { return {}; }
   /// Returns advice on which settings to change if the model is worse than a baseline.
   [[nodiscard]] virtual std::string advice_on_quality() const = 0;
 };

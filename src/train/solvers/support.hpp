@@ -38,7 +38,9 @@ struct SettingSupport {
   std::array<Support, kSolverTable.size()> by_solver;
   std::string_view value{};  ///< If this is not empty, the row applies only to this value of the key.
 
-  [[nodiscard]] constexpr Support of(SolverKind solver) const { return by_solver.at(static_cast<std::size_t>(solver)); }
+  [[nodiscard]] constexpr Support for_solver(SolverKind solver) const {
+    return by_solver.at(static_cast<std::size_t>(solver));
+  }
 };
 
 /// Every solver supports the settings that are not listed.
@@ -79,7 +81,7 @@ inline constexpr auto kSupportTable = [] {
 
 [[nodiscard]] constexpr bool supports(SolverKind solver, std::string_view key, std::string_view value = {}) {
   return std::ranges::all_of(kSupportTable, [&](const SettingSupport& row) {
-    return row.key != key || row.value != value || row.of(solver) == Support::kYes;
+    return row.key != key || row.value != value || row.for_solver(solver) == Support::kYes;
   });
 }
 

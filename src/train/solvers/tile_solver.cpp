@@ -33,8 +33,8 @@ class DeviceSolver final : public TileSolver {
 
 }  // namespace
 
-std::unique_ptr<TileSolver> on_backend(const TileInputs& inputs, std::unique_ptr<TileSolver> on_host,
-                                       std::unique_ptr<DeviceTile> (Device::*make)()) {
+std::unique_ptr<TileSolver> tile_solver_for_backend(const TileInputs& inputs, std::unique_ptr<TileSolver> on_host,
+                                                    std::unique_ptr<DeviceTile> (Device::*make)()) {
   Device* const device = device_of(*inputs.backend);
   if (device == nullptr) return on_host;
   return std::make_unique<DeviceSolver>(inputs, std::move(on_host), (device->*make)());

@@ -63,7 +63,8 @@ void add_in_worker_order(const TileInputs& inputs, std::span<const float> parts,
 
 /// Returns `on_host` on a CPU. On a GPU, returns a solver with the same data layouts that runs the kernels which `make`
 /// creates.
-[[nodiscard]] std::unique_ptr<TileSolver> on_backend(const TileInputs& inputs, std::unique_ptr<TileSolver> on_host,
-                                                     std::unique_ptr<DeviceTile> (Device::*make)());
+[[nodiscard]] std::unique_ptr<TileSolver> tile_solver_for_backend(const TileInputs& inputs,
+                                                                  std::unique_ptr<TileSolver> on_host,
+                                                                  std::unique_ptr<DeviceTile> (Device::*make)());
 
 }  // namespace concerto

@@ -35,7 +35,7 @@ class SweptLoss {
   static constexpr float kUnknown = std::numeric_limits<float>::quiet_NaN();
 
   /// Records the losses of `rows`, which must be whole chunks of a factor matrix with `table_rows` rows.
-  void note(RowIndex table_rows, RowRange rows, std::span<const float> losses) {
+  void record(RowIndex table_rows, RowRange rows, std::span<const float> losses) {
     chunk_rows_ = chunk_rows(table_rows);
     sums_.resize(chunk_count(table_rows), kUnknown);
     for (std::size_t chunk = rows.begin / chunk_rows_; !losses.empty(); ++chunk) {
@@ -46,7 +46,7 @@ class SweptLoss {
   }
 
   /// Returns the loss of `rows`, which must be whole chunks, or NaN if the loss of any of them is unknown.
-  [[nodiscard]] double of(RowRange rows) const {
+  [[nodiscard]] double total(RowRange rows) const {
     if (sums_.empty()) return kUnknown;
     return tree_sum(std::span(sums_).subspan(rows.begin / chunk_rows_, (rows.size() + chunk_rows_ - 1) / chunk_rows_));
   }

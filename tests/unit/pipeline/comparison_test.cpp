@@ -53,19 +53,19 @@ TEST(Comparison, DoesNotDependOnRowsOrGroups) {
   Model model = model_of(kUsers, kItems, 2);
   const CompressedMatrix trained = one_each(model, 1);
   const HeldOut test{one_each(model, 0), {}};
-  const MeasuredRun run{trained.view(), test, metrics, false, *backend, pool};
-  const Comparison whole = compare_with(folder / "old", model, run, Log());
+  const ComparisonInputs run{trained.view(), test, metrics, false, *backend, pool};
+  const Comparison whole = compare_with_previous(folder / "old", model, run, Log());
   model.read_users = [held = model](RowRange rows) { return user_rows(held, rows); };
-  const Comparison grouped = compare_with(folder / "old", model, run, Log());
+  const Comparison grouped = compare_with_previous(folder / "old", model, run, Log());
   for (const Comparison& comparison : {whole, grouped}) {
     const MetricValues previous = comparison.previous.value_or(MetricValues{});
     EXPECT_NEAR(previous.at("recall@3"), expected, 1e-12);
     EXPECT_EQ(previous.users_evaluated, kUsers - 1'000);
     EXPECT_EQ(previous.unknown_users, 1'000U);
-    EXPECT_EQ(comparison.now.value_or(MetricValues{}).users_evaluated, kUsers - 1'000);
+    EXPECT_EQ(comparison.current.value_or(MetricValues{}).users_evaluated, kUsers - 1'000);
   }
-  EXPECT_NEAR(grouped.now.value_or(MetricValues{}).at("recall@3"), whole.now.value_or(MetricValues{}).at("recall@3"),
-              1e-12);
+  EXPECT_NEAR(grouped.current.value_or(MetricValues{}).at("recall@3"),
+              whole.current.value_or(MetricValues{}).at("recall@3"), 1e-12);
 }
 
 }  // namespace

@@ -36,7 +36,7 @@ class LocalTrainingTest : public testing::Test {
     config_.compute.backend = "cpu";
   }
 
-  Trained train() {
+  TrainedRun train() {
     config_.data.train = "clicks.csv";
     TrainingSetup setup(config_);
     Engine engine(config_.compute, log_);
@@ -53,7 +53,7 @@ class LocalTrainingTest : public testing::Test {
 };
 
 TEST_F(LocalTrainingTest, TheModelKnowsWhatItWasTrainedOn) {
-  const Trained trained = train();
+  const TrainedRun trained = train();
   EXPECT_EQ(trained.outcome.result.kept_epoch, 3U);
   EXPECT_EQ(trained.model.users.rank(), 4U);
   EXPECT_TRUE(trained.model.values_ignored);
@@ -64,7 +64,7 @@ TEST_F(LocalTrainingTest, TheModelKnowsWhatItWasTrainedOn) {
 
 TEST_F(LocalTrainingTest, GoesOnFromAnEarlierModel) {
   const double first = *train().outcome.result.epochs.front().loss;
-  const Trained earlier = train();
+  const TrainedRun earlier = train();
   config_.model.warm_start = (folder_ / "earlier.model").string();
   save_model(earlier.model, config_.model.warm_start);
   EXPECT_LT(*train().outcome.result.epochs.front().loss, first);

@@ -77,7 +77,7 @@ class PublicationTest : public testing::Test {
 
 TEST_F(PublicationTest, WithoutConditionsAModelIsWrittenWhateverItIs) {
   const Publication publication = decide({}, 0.05);
-  EXPECT_EQ(publication.fate, Fate::kPublished);
+  EXPECT_EQ(publication.status, PublicationStatus::kPublished);
   EXPECT_EQ(publication.model, output_.model);
   EXPECT_THAT(warnings_, ElementsAre(HasSubstr("the popularity baseline has a better recall@20")));
   EXPECT_EQ(asked_, 0);
@@ -86,10 +86,10 @@ TEST_F(PublicationTest, WithoutConditionsAModelIsWrittenWhateverItIs) {
 TEST_F(PublicationTest, AWorseModelIsRefusedWithTheReason) {
   put_model();
   previous_ = metrics(0.4);
-  EXPECT_EQ(decide({"recall@20 >= 0.95 * previous"}, 0.39).fate, Fate::kPublished);
+  EXPECT_EQ(decide({"recall@20 >= 0.95 * previous"}, 0.39).status, PublicationStatus::kPublished);
   caveat_ = "it has seen the answers";
   const Publication refused = decide({"recall@20 >= 0.95 * previous", "recall@20 > popularity"}, 0.3);
-  EXPECT_EQ(refused.fate, Fate::kRefused);
+  EXPECT_EQ(refused.status, PublicationStatus::kRefused);
   EXPECT_TRUE(refused.model.empty());
   EXPECT_THAT(refused.reasons,
               ElementsAre(HasSubstr("recall@20 is 0.3000, and the threshold is 0.3800; it has seen the answers")));
@@ -98,14 +98,15 @@ TEST_F(PublicationTest, AWorseModelIsRefusedWithTheReason) {
   EXPECT_TRUE(refused.conditions[1].holds);
   EXPECT_EQ(refused.previous->values.front().second, 0.4);
   now_ = metrics(0.41);
-  EXPECT_EQ(decide({"recall@20 >= 0.95 * previous"}, 0.3).fate, Fate::kPublished) << "for users that both know";
+  EXPECT_EQ(decide({"recall@20 >= 0.95 * previous"}, 0.3).status, PublicationStatus::kPublished)
+      << "for users that both know";
   EXPECT_THAT(decide({"recall@20 >= 2 * previous"}, 0.3).reasons,
               ElementsAre(HasSubstr("recall@20 is 0.4100 for the users that both models know, and")));
 }
 
 TEST_F(PublicationTest, TheFirstModelHasNothingToBeHeldAgainst) {
   const Publication first = decide({"recall@20 >= 0.95 * previous", "entries >= 0.9 * previous"}, 0.3);
-  EXPECT_EQ(first.fate, Fate::kPublished);
+  EXPECT_EQ(first.status, PublicationStatus::kPublished);
   EXPECT_FALSE(first.conditions[0].limit.has_value());
   EXPECT_EQ(asked_, 0);
 }
@@ -116,7 +117,8 @@ TEST_F(PublicationTest, WhatCannotBeComparedIsRefused) {
   const Publication refused = decide({"recall@20 >= 0.95 * previous"}, 0.9);
   EXPECT_THAT(refused.reasons, ElementsAre(HasSubstr("cannot be evaluated for the previous model; model knows no")));
   write_file(std::filesystem::path(output_.model) / "manifest.json", "damaged");
-  EXPECT_EQ(decide({"entries >= 0.9 * previous"}, 0.9).fate, Fate::kPublished) << "a damaged one is to be replaced";
+  EXPECT_EQ(decide({"entries >= 0.9 * previous"}, 0.9).status, PublicationStatus::kPublished)
+      << "a damaged one is to be replaced";
 }
 
 TEST_F(PublicationTest, TheBetterBaselineStandsInForAModelThatCannotBeMeasured) {
@@ -125,37 +127,37 @@ TEST_F(PublicationTest, TheBetterBaselineStandsInForAModelThatCannotBeMeasured) 
   recent_ = metrics(0.2);
   EXPECT_THAT(decide({"recall@20 >= 0.95 * previous"}, 0.18).reasons,
               ElementsAre(HasSubstr("the threshold is 0.1900; the better popularity baseline takes the place")));
-  EXPECT_EQ(decide({"recall@20 >= 0.95 * previous"}, 0.195).fate, Fate::kPublished);
+  EXPECT_EQ(decide({"recall@20 >= 0.95 * previous"}, 0.195).status, PublicationStatus::kPublished);
 }
 
 TEST_F(PublicationTest, PopularityRefusesAModelOnlyBeyondNoise) {
-  EXPECT_EQ(decide({"recall@20 > 0.05"}, 0.09).fate, Fate::kPublished);
+  EXPECT_EQ(decide({"recall@20 > 0.05"}, 0.09).status, PublicationStatus::kPublished);
   EXPECT_THAT(warnings_, ElementsAre(HasSubstr("the popularity baseline has a better recall@20")));
-  EXPECT_EQ(decide({"recall@20 > 0.05"}, 0.08).fate, Fate::kRefused);
+  EXPECT_EQ(decide({"recall@20 > 0.05"}, 0.08).status, PublicationStatus::kRefused);
 }
 
 TEST_F(PublicationTest, HalfAnExportIsRefused) {
   put_model();
   const Publication refused = decide({"entries >= 0.9 * previous"}, 0.9);
   EXPECT_THAT(refused.reasons, ElementsAre(HasSubstr("entries is 1000, and the threshold is 1800")));
-  EXPECT_EQ(decide({"entries > 999"}, 0.9).fate, Fate::kPublished);
+  EXPECT_EQ(decide({"entries > 999"}, 0.9).status, PublicationStatus::kPublished);
 }
 
 TEST_F(PublicationTest, WithConditionsADoubtRefusesToo) {
   epochs_ = {epoch(1, 10.0), epoch(2, 11.0)};
   options_.solver = SolverKind::kSgd;
   const Publication refused = decide({"recall@20 > 0.2"}, 0.3);
-  EXPECT_EQ(refused.fate, Fate::kRefused);
+  EXPECT_EQ(refused.status, PublicationStatus::kRefused);
   EXPECT_THAT(refused.reasons, ElementsAre(HasSubstr("the loss rose from 10 in epoch 1 to 11 in epoch 2; lower "
                                                      "solver.learning_rate")));
-  EXPECT_EQ(decide({}, 0.3).fate, Fate::kPublished);
+  EXPECT_EQ(decide({}, 0.3).status, PublicationStatus::kPublished);
 }
 
 TEST_F(PublicationTest, ARunThatWasTerminatedReplacesNoModel) {
-  EXPECT_EQ(decide({}, 0.3, true).fate, Fate::kPublished) << "nothing stands there";
+  EXPECT_EQ(decide({}, 0.3, true).status, PublicationStatus::kPublished) << "nothing stands there";
   put_model();
   const Publication partial = decide({"recall@20 > 0.9"}, 0.3, true);
-  EXPECT_EQ(partial.fate, Fate::kPartial);
+  EXPECT_EQ(partial.status, PublicationStatus::kPartial);
   EXPECT_EQ(partial.model, output_.model + ".partial");
   EXPECT_EQ(partial_path(output_.model + "//"), partial.model);
 }

@@ -101,10 +101,10 @@ TEST_F(ListsTest, UsersWithoutFactorsGetPopularItemsThatTheyHaveNotSeen) {
                                              {.row = 3, .top = 3, .falls_back = true},
                                              {.id = "new", .exclude = excluded, .top = 2, .falls_back = true}};
   const std::vector<ItemList> lists = make_lists(source_, Side::kUsers, requests);
-  EXPECT_EQ(lists[0].lack, Lack::kNoInteractions);
+  EXPECT_EQ(lists[0].missing_factors, MissingFactors::kNoInteractions);
   EXPECT_THAT(lists[0].items, testing::IsEmpty());
   EXPECT_THAT(lists[1].items, testing::ElementsAre(38, 37, 35)) << "39 and 36 are seen";
-  EXPECT_EQ(lists[2].lack, Lack::kUnknownId);
+  EXPECT_EQ(lists[2].missing_factors, MissingFactors::kUnknownId);
   EXPECT_THAT(lists[2].items, testing::ElementsAre(39, 37));
 }
 

@@ -47,7 +47,7 @@ void expect_same_items_without_most_users(const Objective& objective, SolverKind
     const auto ratings = backend->load_ratings(held.view());
     const RowRange all{0, kItemsOfSweep};
     fixed.table = source.get();
-    solver->begin(*backend, fixed, 2)
+    solver->begin_sweep(*backend, fixed, 2)
         ->solve({.table = target.get(),
                  .ratings = ratings.get(),
                  .entries = held.view(),
@@ -80,7 +80,7 @@ void expect_same_items_without_most_users(const Objective& objective, SolverKind
     solver->add_absent(*backend, batch, batch.factors.shape(),
                        select_columns(entries.view(), columns, rows.size()).view(), absent);
   }
-  fixed.places = places;
+  fixed.row_slots = places;
   const FactorTable found = solve(gather_factors(users, held),
                                   select_columns(entries.view(), places, static_cast<RowIndex>(held.size())), &absent);
   for (RowIndex item = 0; item < kItemsOfSweep; ++item) {

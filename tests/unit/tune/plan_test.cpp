@@ -17,9 +17,9 @@ Candidate winner_of(const Plan& plan, double noise, std::uint64_t seed,
   const Config config =
       parse_config("data.train = 'in'\noutput.model = 'out'\nmodel.objective = 'implicit'", "run.toml", {});
   Random random(seed, 0);
-  const auto score = [&](const Candidate& candidate, const Scored*) {
-    if (quality(candidate) < 0.0) return Scored{candidate};
-    Scored scored{candidate, 0.0, std::vector<double>(400), std::make_shared<const Model>()};
+  const auto score = [&](const Candidate& candidate, const EvaluatedCandidate*) {
+    if (quality(candidate) < 0.0) return EvaluatedCandidate{candidate};
+    EvaluatedCandidate scored{candidate, 0.0, std::vector<double>(400), std::make_shared<const Model>()};
     for (double& value : scored.by_user) {
       value = quality(candidate) + noise * random.uniform();
       scored.score += value / 400.0;

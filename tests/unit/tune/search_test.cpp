@@ -17,7 +17,7 @@ Config given(const std::string& text) {
 }
 
 /// Best where the penalty is `best` times the first one, and better with more epochs.
-Score peak_at(double best, std::uint64_t& epochs_left) {
+ScoreTrial peak_at(double best, std::uint64_t& epochs_left) {
   return [best, &epochs_left](const Point& point, const Config&, std::uint32_t epochs) -> std::optional<Trial> {
     if (epochs > epochs_left) return std::nullopt;
     epochs_left -= epochs;
@@ -27,18 +27,18 @@ Score peak_at(double best, std::uint64_t& epochs_left) {
 }
 
 TEST(Search, FindsABetterPenalty) {
-  const Space space = space_of(given("model.objective = \"implicit\"\nmodel.rank = 8\n"), kShape);
+  const Space space = make_search_space(given("model.objective = \"implicit\"\nmodel.rank = 8\n"), kShape);
   std::uint64_t epochs = 100'000;
   const Outcome outcome = search(space, true, peak_at(3.0, epochs));
   const Trial& best = outcome.trials[outcome.best];
   EXPECT_NEAR(std::log(best.point.regularization), std::log(3.0), 0.15);
   EXPECT_EQ(best.epochs, 15U);
-  EXPECT_EQ(outcome.first_settings().point, Point{});
-  EXPECT_LT(outcome.first_settings().score, best.score);
+  EXPECT_EQ(outcome.initial_trial().point, Point{});
+  EXPECT_LT(outcome.initial_trial().score, best.score);
 }
 
 TEST(Search, WithoutTimeForAWholeRunTheFirstSettingsStay) {
-  const Space space = space_of(given("model.objective = \"implicit\"\n"), kShape);
+  const Space space = make_search_space(given("model.objective = \"implicit\"\n"), kShape);
   std::uint64_t epochs = 20;
   const Outcome outcome = search(space, true, peak_at(3.0, epochs));
   ASSERT_GT(outcome.trials.size(), 1U);
@@ -50,9 +50,9 @@ TEST(Search, WithoutTimeForAWholeRunTheFirstSettingsStay) {
 TEST(Search, TrainsTheSoftmaxLossLongerUnlessTheEpochsAreSet) {
   const std::string softmax = "model.objective = \"implicit\"\nmodel.loss = \"softmax\"\nmodel.rank = 8\n";
   for (const auto& [more, expected] : {std::pair("", 120U), std::pair("solver.epochs = 10\n", 10U)}) {
-    const Space space = space_of(given(softmax + more), kShape);
+    const Space space = make_search_space(given(softmax + more), kShape);
     std::uint64_t epochs = 100'000;
-    const Score longer_is_better = [&](const Point& point, const Config& config, std::uint32_t wanted) {
+    const ScoreTrial longer_is_better = [&](const Point& point, const Config& config, std::uint32_t wanted) {
       EXPECT_EQ(config.solver.epochs, wanted);
       std::optional<Trial> trial = peak_at(1.0, epochs)(point, config, wanted);
       trial->score -= 1.0 / wanted;
@@ -64,16 +64,16 @@ TEST(Search, TrainsTheSoftmaxLossLongerUnlessTheEpochsAreSet) {
 }
 
 TEST(Space, WhatIsNamedIsNotSearched) {
-  EXPECT_TRUE(space_of(given(""), kShape).with_rank);
-  EXPECT_EQ(space_of(given(""), kShape).bases.size(), 2U);
-  const Space named = space_of(given("model.rank = 32\nsolver.kind = \"als\"\n"), kShape);
+  EXPECT_TRUE(make_search_space(given(""), kShape).with_rank);
+  EXPECT_EQ(make_search_space(given(""), kShape).bases.size(), 2U);
+  const Space named = make_search_space(given("model.rank = 32\nsolver.kind = \"als\"\n"), kShape);
   EXPECT_FALSE(named.with_rank);
   EXPECT_EQ(named.bases.size(), 1U);
 }
 
 /// Another exponent or weight leaves the penalty of a usual row as it is, so that they are judged by themselves.
 TEST(Space, StepsAreApart) {
-  const Space space = space_of(given("model.objective = \"implicit\"\n"), kShape);
+  const Space space = make_search_space(given("model.objective = \"implicit\"\n"), kShape);
   const auto penalty = [&](const Point& point) {
     const Config config = space.at(point);
     const double row =
@@ -87,13 +87,13 @@ TEST(Space, StepsAreApart) {
 }
 
 TEST(Page, HasTrialsAndKeepsTextAsText) {
-  const Space space = space_of(given("model.objective = \"implicit\"\n"), kShape);
+  const Space space = make_search_space(given("model.objective = \"implicit\"\n"), kShape);
   std::uint64_t epochs = 200;
   const Outcome outcome = search(space, true, peak_at(0.5, epochs));
-  PageFacts facts;
+  SearchSummary facts;
   facts.title = "</script><b>run.toml";
   facts.metric = "recall@20";
-  const std::string page = page_of(space, outcome, facts);
+  const std::string page = render_search_page(space, outcome, facts);
   EXPECT_THAT(page, testing::Not(testing::HasSubstr("</script><b>")));
   EXPECT_THAT(page, testing::HasSubstr("\\u003c/script>\\u003cb>run.toml"));
   EXPECT_THAT(page, testing::HasSubstr("model.unobserved_weight"));

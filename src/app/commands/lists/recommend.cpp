@@ -147,18 +147,19 @@ void write_recommendations(ListSession& session, Audience audience, const Recomm
     lists.clear();
   };
   const auto write_batch = [&](std::span<const ListRequest> requests, std::span<ItemList> lists) {
-    if (scores == ScoreKind::kShare) put_shares(source, requests, lists, pool);
+    if (scores == ScoreKind::kShare) convert_to_percentiles(source, requests, lists, pool);
     for (std::size_t k = 0; k < lists.size(); ++k) {
       std::string name = subject_id(requests[k], model.user_ids);
-      if (lists[k].lack == Lack::kNoInteractions) {
+      if (lists[k].missing_factors == MissingFactors::kNoInteractions) {
         if (has_fallback) postponed.push_back({std::move(name), std::move(lists[k])});
         continue;
       }
-      if (lists[k].lack == Lack::kUnknownId && !postponed.empty()) {
+      if (lists[k].missing_factors == MissingFactors::kUnknownId && !postponed.empty()) {
         write(ready);
         write(postponed);
       }
-      if (lists[k].lack == Lack::kNone && scores == ScoreKind::kRating) clip_to_ratings(model, lists[k]);
+      if (lists[k].missing_factors == MissingFactors::kNone && scores == ScoreKind::kRating)
+        clip_to_ratings(model, lists[k]);
       ready.push_back({std::move(name), std::move(lists[k])});
     }
     write(ready);

@@ -30,7 +30,7 @@ std::vector<std::string> changed_settings(TrainingSetup fresh, const Dataset& tr
   // it was stopped.
   if (json_text(earlier, "/model/warm_start").value_or("").empty()) fresh.config.model.warm_start.clear();
   fresh.config = with_iteration_of(fresh.config, earlier);
-  fresh.settle(train, Log{});
+  fresh.resolve_defaults_from_data(train, Log{});
   std::vector<std::string> changes = differing_settings(snapshot, fresh.config);
   const auto compare = [&](const std::string& key, double now) {
     const double before = json_number(earlier, "/solver/" + key).value_or(0.0);

@@ -116,7 +116,7 @@ void LastEpochKeeper::write_in_turn(RankAchievement achieved, bool may_go_on) {
   if (rewrites_rows(run_.config, data)) load_items(model);
   finish_model(model, run_, data, output.keep_seen, nullptr, run_.engine, Log());
   mark_as_salvaged(model, mark);
-  const bool is_unjudged = !output.publish_if.empty() && achieved.fate != Fate::kPublished;
+  const bool is_unjudged = !output.publish_if.empty() && achieved.fate != PublicationStatus::kPublished;
   std::string beside;
   if (is_unjudged) beside = ", because output.publish_if has not been checked";
   if (is_model(output.model)) beside = fmt::format("; {} is unchanged", output.model);
@@ -124,7 +124,7 @@ void LastEpochKeeper::write_in_turn(RankAchievement achieved, bool may_go_on) {
   if (may_go_on) {
     target = partial;
     beside = ", because other workers may continue without this one";
-  } else if (achieved.fate == Fate::kRefused) {
+  } else if (achieved.fate == PublicationStatus::kRefused) {
     target = {output.model, free_version_name(output.model, output.tag + ".partial"), false};
     beside = ", but is not current because output.publish_if rejected it";
   }
@@ -145,7 +145,7 @@ Model LastEpochKeeper::salvaged_model() {
                     "the interactions",
                     salvage.remade_users, side_name(side), side == Side::kUsers ? "item" : "user"));
   }
-  Model model = trained_model(salvage.result, run_.options, training_.inputs().data.train, run_.kept);
+  Model model = trained_model(salvage.result, run_.options, training_.inputs().data.train, run_.recorded_config);
   if (training_.is_partitioned())
     read_rows_on_demand(model, side, run_.engine.backend(), training_.inputs().data.train, run_.options);
   return model;

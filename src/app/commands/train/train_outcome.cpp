@@ -89,21 +89,21 @@ std::string ending(const TrainResult& result) {
 
 }  // namespace
 
-int exit_status(Fate fate) {
+int exit_status(PublicationStatus fate) {
   constexpr int kNotGoodEnough = 3;
   constexpr int kTerminated = 4;
-  if (fate == Fate::kRefused) return kNotGoodEnough;
-  return fate == Fate::kPartial ? kTerminated : 0;
+  if (fate == PublicationStatus::kRefused) return kNotGoodEnough;
+  return fate == PublicationStatus::kPartial ? kTerminated : 0;
 }
 
 void tell_of_publication(const std::string& model, const Publication& publication, const Log& log,
                          const std::string& writers) {
-  if (publication.fate == Fate::kRefused) {
-    log.warn(refusal_text(model, publication));
+  if (publication.status == PublicationStatus::kRefused) {
+    log.warn(rejection_message(model, publication));
     return;
   }
   log.info(fmt::format("the model is written to {}{}", publication.model.string(), writers));
-  if (publication.fate == Fate::kPublished) {
+  if (publication.status == PublicationStatus::kPublished) {
     remove_partial(model, log);
   } else {
     log.warn(fmt::format("SIGTERM ended the run; {} is unchanged, and the last complete epoch is in {}", model,
@@ -112,7 +112,7 @@ void tell_of_publication(const std::string& model, const Publication& publicatio
 }
 
 AuditEvent event_of_publication(const OutputConfig& output, const Publication& publication) {
-  if (!is_written(publication.fate, output)) return {"model", "train", "no model was written to " + output.model};
+  if (!is_written(publication.status, output)) return {"model", "train", "no model was written to " + output.model};
   return {"model", "train", publication.model.string()};
 }
 
@@ -140,7 +140,7 @@ void complete_report(TrainRun& run, const TrainingOutcome& outcome, TrainReport&
   report.choices = run.choices;
   report.parts = outcome.parts;
   report.refit = outcome.refit;
-  Config shown = run.kept;  // The report is not encrypted, and a key command may contain a secret.
+  Config shown = run.recorded_config;  // The report is not encrypted, and a key command may contain a secret.
   if (shown.security.at_rest_key.starts_with("command:")) shown.security.at_rest_key = "command:...";
   report.config_json = config_to_json(shown);
   report.machine = machine_facts(run.engine);
@@ -177,7 +177,7 @@ int report_run(TrainRun& run, const TrainingOutcome& outcome, TrainReport& repor
   write_reports(run, outcome.result, report, [] {});
   run.console.begin_summary();
   print_summary(run.config, report, run.console);
-  return exit_status(report.publication.fate);
+  return exit_status(report.publication.status);
 }
 
 }  // namespace concerto

@@ -22,7 +22,7 @@ void tell_of_publication(const std::string& model, const Publication& publicatio
 [[nodiscard]] DataFacts data_facts(const Dataset& train, const SharedHeldOut& test, const SharedHeldOut& validation,
                                    const BuildCounts& counts);
 
-[[nodiscard]] int exit_status(Fate fate);
+[[nodiscard]] int exit_status(PublicationStatus fate);
 
 /// Adds the training results, the configuration, and this process's hardware and resource usage to `report`.
 void complete_report(TrainRun& run, const TrainingOutcome& outcome, TrainReport& report);

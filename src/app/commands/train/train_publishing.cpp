@@ -43,14 +43,14 @@ std::string whereabouts(const std::string& target, const Publication& publicatio
   const auto placed = [](const std::string& path) {
     return storage::is_remote(path) ? path : machine_name() + ":" + absolute_place(path).string();
   };
-  if (publication.fate == Fate::kRefused && !publication.model.empty()) {
+  if (publication.status == PublicationStatus::kRefused && !publication.model.empty()) {
     return fmt::format("the model was saved as {}, but is not the current version: {}", placed(publication.model),
                        fmt::join(publication.reasons, "; "));
   }
-  if (publication.fate == Fate::kRefused) {
+  if (publication.status == PublicationStatus::kRefused) {
     return fmt::format("no model was written to {}: {}", placed(target), fmt::join(publication.reasons, "; "));
   }
-  if (publication.fate == Fate::kPublished) return "the model is at " + placed(publication.model);
+  if (publication.status == PublicationStatus::kPublished) return "the model is at " + placed(publication.model);
   return "the previous model is unchanged; the last complete epoch is at " + placed(publication.model);
 }
 
@@ -87,7 +87,7 @@ int RankPublisher::publish(const Roster& roster, Communicator& communicator) {
     });
   }
   measure(roster, communicator, steps);
-  const ModelWriting writing = model_writing(roster, communicator, steps);
+  const ModelWriteHooks writing = model_writing(roster, communicator, steps);
   steps.work_as_team([&](const data::Team& team) { finish_together(team, writing); });
   enter_phase(JobPhase::kPublishing);
   place_model(roster, writing, steps);
@@ -103,7 +103,7 @@ int RankPublisher::publish(const Roster& roster, Communicator& communicator) {
     advice_ = find_advice();
   }
   (void)sum_over_ranks(steps, 0);  // A barrier, so that no worker declares the run done before the report is written.
-  return exit_status(verdict_.publication.fate);
+  return exit_status(verdict_.publication.status);
 }
 
 void RankPublisher::fence_predecessor() {
@@ -112,7 +112,7 @@ void RankPublisher::fence_predecessor() {
   const OutputConfig& output = run_.config.output;
   const Publication& publication = verdict_.publication;
   std::ranges::for_each(staged_, revoke_staged);
-  if (is_written(publication.fate, output)) fence_model_writers(publication.target, kLivingWritersEndWithin);
+  if (is_written(publication.status, output)) fence_model_writers(publication.target, kLivingWritersEndWithin);
   if (!output.report.empty()) revoke_staged_for(output.report, kLivingWritersEndWithin);
   if (!run_.page.empty()) revoke_staged_for(run_.page, kLivingWritersEndWithin);
   break_survivors_turn(run_.config);
@@ -122,9 +122,9 @@ void RankPublisher::measure(const Roster& roster, Communicator& communicator, Ra
   const Side side = training_.partitioned_side();
   if (!std::exchange(has_model_, true)) {
     run_.options = training_.inputs().options;
-    model_ = trained_model(training_.result(), run_.options, data().train, run_.kept);
+    model_ = trained_model(training_.result(), run_.options, data().train, run_.recorded_config);
     outcome_.result = training_.result();
-    if (training_.is_refitting()) outcome_.follow(training_.first_result(), data().train.entries());
+    if (training_.is_refitting()) outcome_.mark_as_refit(training_.first_result(), data().train.entries());
     if (training_.is_refitting() && rewrites_rows(run_.config, data())) {
       outcome_.result.final_validation.reset();
       if (is_first_)
@@ -153,7 +153,7 @@ void RankPublisher::measure(const Roster& roster, Communicator& communicator, Ra
 
 /// Finalizes the model and shares the verdict on it among the workers. Nothing is written until all workers have the
 /// verdict, so a new coordinator that lacks it can safely decide again.
-void RankPublisher::finish_together(const data::Team& team, const ModelWriting& writing) {
+void RankPublisher::finish_together(const data::Team& team, const ModelWriteHooks& writing) {
   const OutputConfig& output = run_.config.output;
   const Log log = is_first_ ? run_.console.log : Log();
   TrainResult& result = outcome_.result;
@@ -187,7 +187,7 @@ void RankPublisher::finish_together(const data::Team& team, const ModelWriting& 
   result.final_test = verdict_.test;
 }
 
-ModelWriting RankPublisher::model_writing(const Roster& roster, Communicator& communicator, RankSteps& steps) {
+ModelWriteHooks RankPublisher::model_writing(const Roster& roster, Communicator& communicator, RankSteps& steps) {
   const auto write = [this, &communicator, formed = roster.formed](const ModelTarget& target) {
     const WritingHooks hooks{[this](const std::filesystem::path& staged) { staged_.push_back(staged); },
                              [this] { training_.confirm(); }};
@@ -202,7 +202,7 @@ ModelWriting RankPublisher::model_writing(const Roster& roster, Communicator& co
           [&steps](const Error& error) { steps.fail_together(error); }};
 }
 
-void RankPublisher::place_model(const Roster& roster, const ModelWriting& writing, RankSteps& steps) {
+void RankPublisher::place_model(const Roster& roster, const ModelWriteHooks& writing, RankSteps& steps) {
   const Publication& publication = verdict_.publication;
   const OutputConfig& output = run_.config.output;
   // This is exchanged before the model is written, so that the exchange cannot fail a run whose model is already in
@@ -214,13 +214,13 @@ void RankPublisher::place_model(const Roster& roster, const ModelWriting& writin
   std::unique_ptr<SurvivorsTurn> turn;
   bool is_missing = false;
   steps.work_together([&] {
-    if (!is_first_ || !is_written(publication.fate, output)) return;
+    if (!is_first_ || !is_written(publication.status, output)) return;
     if (steps.ranks() > 1 || roster.formed > 1) turn = hold_off_survivors(run_.config);
     is_missing = staged_.empty() || !complete_if_placed(finished(), publication.target);
   });
   if (sum_over_ranks(steps, is_missing ? 1 : 0) > 0) {
     const LongStep step("writing the model");
-    publish_or_keep(finished(), publication.target, writing, is_first_ ? run_.console.log : Log());
+    publish_with_fallback(finished(), publication.target, writing, is_first_ ? run_.console.log : Log());
     writers = fmt::format(", with rows from {} of {} workers", written_.writers, steps.ranks());
     if (!written_.is_seen_here) word += ", in a directory that is not shared with this machine";
   }
@@ -246,7 +246,7 @@ void RankPublisher::tell(const std::string& word, const std::string& writers, bo
   }
   if (job_.local_size == job_.world_size) return;
   // The coordinator has already logged a warning if the model was not published.
-  if (verdict_.publication.fate == Fate::kPublished || is_first_) {
+  if (verdict_.publication.status == PublicationStatus::kPublished || is_first_) {
     log.info(word);
   } else {
     log.warn(word);
@@ -319,13 +319,13 @@ int RankPublisher::finish() {
   run_.console.begin_summary();
   print_summary(run_.config, report_, run_.console);
   if (!advice_.empty()) run_.console.log.info(advice_);
-  return exit_status(verdict_.publication.fate);
+  return exit_status(verdict_.publication.status);
 }
 
 RankAchievement RankPublisher::take_achievement() {
   RankAchievement achieved;
   if (std::exchange(has_model_, false)) achieved.model = std::move(model_);
-  if (has_verdict_) achieved.fate = verdict_.publication.fate;
+  if (has_verdict_) achieved.fate = verdict_.publication.status;
   return achieved;
 }
 

@@ -37,11 +37,11 @@ class RankPublisher {
  private:
   void measure(const Roster& roster, Communicator& communicator, RankSteps& steps);
   void fence_predecessor();
-  void finish_together(const data::Team& team, const ModelWriting& writing);
+  void finish_together(const data::Team& team, const ModelWriteHooks& writing);
   [[nodiscard]] const LoadedData& data() const { return training_.inputs().data; }
   [[nodiscard]] Model& finished() { return changed_ ? *changed_ : model_; }
-  [[nodiscard]] ModelWriting model_writing(const Roster& roster, Communicator& communicator, RankSteps& steps);
-  void place_model(const Roster& roster, const ModelWriting& writing, RankSteps& steps);
+  [[nodiscard]] ModelWriteHooks model_writing(const Roster& roster, Communicator& communicator, RankSteps& steps);
+  void place_model(const Roster& roster, const ModelWriteHooks& writing, RankSteps& steps);
   void tell(const std::string& word, const std::string& writers, bool is_displaced);
   void finish_snapshots(const Roster& roster, RankSteps& steps);
   void write_report();

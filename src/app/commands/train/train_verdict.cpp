@@ -16,7 +16,7 @@ constexpr auto kVerdictCodec = make_codec<ModelVerdict>([](auto& fields, auto& v
   };
   auto& publication = verdict.publication;
   auto& target = publication.target;
-  fields(verdict.trained_json, publication.fate, publication.model, target.directory, target.tag,
+  fields(verdict.trained_json, publication.status, publication.model, target.directory, target.tag,
          target.becomes_current);
   fields.each(publication.conditions,
               [&](auto& condition) { fields(condition.text, condition.value, condition.holds, condition.limit); });

@@ -47,7 +47,7 @@ void place_leases(TrainingSetup& setup, const Dataset& train, Rank founders) {
   TrainingSetup trial = setup;
   if (trial.config.model.loss == "auto") trial.config = with_loss(trial.config, "squared");
   trial.config.replication.leases_between_epochs = true;
-  trial.settle(train, Log());
+  trial.resolve_defaults_from_data(train, Log());
   replication.leases_between_epochs =
       trial.options.traits().solves_rows &&
       job_layout(trial.config, trial.options, train.lengths(Side::kUsers), train.lengths(Side::kItems), founders, false)
@@ -134,7 +134,7 @@ void WorkerStart::found_under(const Roster& roster) {
   run_.signals.cuts_short("stopped while loading data; nothing was saved");
   if (std::exchange(job_.joins, false)) {
     begin_without_warm_start(run_.config, Log());
-    run_.kept.model.warm_start = run_.config.model.warm_start;
+    run_.recorded_config.model.warm_start = run_.config.model.warm_start;
   }
   RankSteps steps(assembly_->of(roster), roster.formed, Purpose::kPreparation);
   training_.reset();
@@ -257,7 +257,7 @@ void WorkerStart::load(const data::Team& team, const std::stop_token& stop) {
   };
   const bool had_data = data_ != nullptr;
   load_into(data_, run_.rules, run_.console.log);
-  if (!had_data) run_.take_data(data_->data, run_.engine, log_of_first());
+  if (!had_data) run_.prepare_data(data_->data, run_.engine, log_of_first());
   // The data of a refit is loaded now, while all workers can share the work.
   if (given_.solver.refit) load_into(refit_data_, refit_.rules, Log());
   load_seconds_ = run_.seconds();
@@ -322,7 +322,7 @@ void WorkerStart::choose_together(RankSteps& steps, const data::Team& team, cons
     return train_jointly(steps, team, run_.engine.backend(), stop, sample, options, start);
   };
   trial.is_choice_open = true;
-  trial.choose(data_->data, run_.engine, log_of_first(), stop, {team, train, sharing_workers()});
+  trial.choose_auto_settings(data_->data, run_.engine, log_of_first(), stop, {team, train, sharing_workers()});
   if (is_first_) static_cast<TrainingSetup&>(run_) = std::move(trial);
 }
 
@@ -341,12 +341,12 @@ void WorkerStart::settle_as_founders_did(const SettledRun& settled) {
       config.model.biases = settled.founder.has_biases;
   }
   settle(settled.founders, Log());
-  if (was_warm) run_.kept.model.warm_start = config.model.warm_start = start;
+  if (was_warm) run_.recorded_config.model.warm_start = config.model.warm_start = start;
 }
 
 void WorkerStart::settle(Rank founders, const Log& log) {
   place_leases(run_, data_->data.train, founders);
-  run_.settle(data_->data.train, log);
+  run_.resolve_defaults_from_data(data_->data.train, log);
   is_settled_ = true;
 }
 
@@ -354,7 +354,7 @@ void WorkerStart::load_start(bool is_replicated) {
   const LoadedData& data = data_->data;
   const Log& log = run_.console.log;
   refit_ = run_.for_refit(run_.options.epochs);
-  if (refit_data_) refit_.take_data(refit_data_->data, run_.engine, Log());
+  if (refit_data_) refit_.prepare_data(refit_data_->data, run_.engine, Log());
   const Config config = is_replicated ? with_replicated_layout(run_.config) : run_.config;
   memory_ = std::make_unique<MemoryVerdict>(require_rank_memory(
       config, run_.options, refit_data_ ? refit_data_->data : data, run_.engine, job_, sharing_workers(), gpu_link_));
@@ -362,9 +362,9 @@ void WorkerStart::load_start(bool is_replicated) {
   if (is_first_ && !storage::is_remote(run_.config.output.model))
     require_disk(predict_model_size(data.train, run_.options, run_.config), disk_of_model(run_.config.output.model),
                  log);
-  if (!job_.joins) warm_ = run_.load_start(data, is_first_ ? &log : nullptr);
+  if (!job_.joins) warm_ = run_.load_warm_start_tables(data, is_first_ ? &log : nullptr);
   try {
-    if (refit_data_) refit_warm_ = refit_.load_start(refit_data_->data, nullptr);
+    if (refit_data_) refit_warm_ = refit_.load_warm_start_tables(refit_data_->data, nullptr);
   } catch (const Error& error) {
     // A worker that joins must not end the job because the warm-start model has been removed or replaced since.
     if (!job_.joins) throw;

@@ -72,7 +72,7 @@ class WorkerStart {
   /// Data directories that this worker helped to prepare for other workers after it had loaded its own data.
   std::vector<JobDirectory> kept_for_others_;
   TrainingSetup refit_;
-  Config given_ = run_.kept;  ///< The configuration before any setting was derived from the data.
+  Config given_ = run_.recorded_config;  ///< The configuration before any setting was derived from the data.
   std::unique_ptr<MemoryVerdict> memory_;
   std::optional<WarmTables> warm_;
   std::optional<WarmTables> refit_warm_;

@@ -180,7 +180,7 @@ class AsynchronousTrainer::Impl {
   GramParts gram_parts_{plan_, options_.rank};
   GramPart own_part_;  ///< This worker's part of the Gram matrix. Has no blocks unless the last step adds to it.
   std::uint32_t half_sweep_ = 0;  ///< The half-sweep of the last step.
-  KnownGram known_gram_;          ///< The part of the Gram matrix that the next sweep need not compute.
+  PartialGram known_gram_;        ///< The part of the Gram matrix that the next sweep need not compute.
   BegunSweep begun_;
   bool starts_warm_;
   std::vector<BlockId> loaded_;          ///< The blocks whose interactions are loaded, in ascending order.

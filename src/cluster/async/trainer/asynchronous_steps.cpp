@@ -99,7 +99,7 @@ void AsynchronousTrainer::Impl::prepare_solving(const BlockStep& step, const Rep
     }
   }
   begun_.changes = fixed.changes();
-  known_gram_ = begun_.is_current || is_strong_ ? KnownGram() : gram_parts_.known(fixed.blocks(), replicator);
+  known_gram_ = begun_.is_current || is_strong_ ? PartialGram() : gram_parts_.known(fixed.blocks(), replicator);
   plan_gram_part(step, replicator);
   fixed.set_frozen(true);  // Stays frozen until the next step, for `Freshness::kAsLastRead`.
   fixed.plan_upload(fixed.blocks());
@@ -138,10 +138,10 @@ RowSweep& AsynchronousTrainer::Impl::sweep_of(const BlockStep& step) {
   const auto put_in = [this](RowRange rows) { return begun_.sweep->update(rows, 1.0F); };
   if (!begun_.is_current || !std::ranges::all_of(std::exchange(begun_.taken_out, {}), put_in)) {
     begun_.sweep.reset();  // Destroy the old sweep first, so that the new one can reuse its memory.
-    FixedSide whole = whole_side(data_, fixed, states(fixed).store().buffer(), &sides_[index(fixed)].ahead);
-    whole.known = std::exchange(known_gram_, {});
+    FixedSide whole = whole_fixed_side(data_, fixed, states(fixed).store().buffer(), &sides_[index(fixed)].ahead);
+    whole.partial_gram = std::exchange(known_gram_, {});
     const std::uint32_t epoch = epoch_of(step);
-    begun_ = {fixed, begun_.changes, epoch, make_row_solver(options_)->begin(backend_, whole, epoch), {}, true};
+    begun_ = {fixed, begun_.changes, epoch, make_row_solver(options_)->begin_sweep(backend_, whole, epoch), {}, true};
   }
   return *begun_.sweep;
 }

@@ -143,7 +143,7 @@ BlockPlan plan_blocks(const RowLengths& by_user, const RowLengths& by_item, cons
                       Precision precision, std::uint32_t steps, const std::array<HotRows, 2>& hot) {
   const bool is_adding = !options.traits().solves_rows;
   CONCERTO_CHECK(precision == Precision::kFp32 || !is_adding, "what is added up is not rounded");
-  const WorkModel work = make_row_solver(options)->work();
+  const WorkModel work = make_row_solver(options)->work_model();
   const std::size_t exact_bytes = state_row_floats(options) * sizeof(float);
   const std::size_t rounded_bytes =
       precision == Precision::kInt8Changes

@@ -35,7 +35,7 @@ bool GramParts::take(Rank from, std::span<const std::byte> bytes) {
   return true;
 }
 
-KnownGram GramParts::known(std::span<const BlockId> blocks, const Replicator& replicator) const {
+PartialGram GramParts::known(std::span<const BlockId> blocks, const Replicator& replicator) const {
   std::set<BlockId> lacking(blocks.begin(), blocks.end());
   const auto fits = [&](const auto& one) {
     return lacking.contains(one.first) && replicator.version(one.first) == one.second;

@@ -32,7 +32,7 @@ class GramParts {
   /// malformed.
   [[nodiscard]] bool take(Rank from, std::span<const std::byte> bytes);
   /// Adds up the parts that match this worker's replicas of `blocks`, which are all blocks of one matrix.
-  [[nodiscard]] KnownGram known(std::span<const BlockId> blocks, const Replicator& replicator) const;
+  [[nodiscard]] PartialGram known(std::span<const BlockId> blocks, const Replicator& replicator) const;
 
  private:
   const BlockPlan& plan_;

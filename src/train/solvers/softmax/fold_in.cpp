@@ -35,7 +35,7 @@ class SoftmaxFoldIn {
   FactorTable operator()(Backend& backend, const CompressedRows& histories, const FactorTable* prior) const;
 
  private:
-  [[nodiscard]] RowIndex anchor_of(const CompressedRows& histories, RowIndex user) const;
+  [[nodiscard]] RowIndex nearest_anchor(const CompressedRows& histories, RowIndex user) const;
   void solve_group(Backend& backend, const CompressedRows& histories, RowIndex anchor, std::span<const RowIndex> group,
                    FactorTable& users) const;
 
@@ -65,7 +65,7 @@ SoftmaxFoldIn::SoftmaxFoldIn(Backend& backend, const FixedItems& fixed, const Ob
       backend.read_negatives(*backend.draw_negatives(plan.draw(*table, Side::kItems, kNegatives, terms_.temperature)));
 }
 
-RowIndex SoftmaxFoldIn::anchor_of(const CompressedRows& histories, RowIndex user) const {
+RowIndex SoftmaxFoldIn::nearest_anchor(const CompressedRows& histories, RowIndex user) const {
   const FactorTable items = items_.rows(histories.row_columns(user));
   std::vector<float> sum(items.rank());
   for (RowIndex k = 0; k < items.rows(); ++k) {
@@ -97,7 +97,7 @@ FactorTable SoftmaxFoldIn::operator()(Backend& backend, const CompressedRows& hi
   FactorTable users({histories.rows, samples_.anchors.rank(), false});
   std::vector<std::vector<RowIndex>> groups(samples_.anchors.rows());
   for (RowIndex user = 0; user < histories.rows; ++user) {
-    if (histories.count(user) > 0) groups[anchor_of(histories, user)].push_back(user);
+    if (histories.count(user) > 0) groups[nearest_anchor(histories, user)].push_back(user);
   }
   for (RowIndex anchor = 0; anchor < groups.size(); ++anchor) {
     if (!groups[anchor].empty()) solve_group(backend, histories, anchor, groups[anchor], users);

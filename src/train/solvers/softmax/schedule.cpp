@@ -19,7 +19,7 @@ constexpr double kGrowthOfSamples = 3.0;
 constexpr std::size_t kClusteredPerAnchor = 32;
 
 /// Returns the fraction of training that remains, from 1 in the first epoch to 0 in the last.
-double share_left(const TrainOptions& options, std::uint32_t epoch) {
+double remaining_epoch_fraction(const TrainOptions& options, std::uint32_t epoch) {
   if (epoch >= options.epochs) return 0.0;
   return static_cast<double>(options.epochs - std::max(epoch, 1U)) / (options.epochs - 1);
 }
@@ -28,14 +28,17 @@ double share_left(const TrainOptions& options, std::uint32_t epoch) {
 /// take long steps and items are hardly repelled by negatives, which resembles a power iteration and finds the coarse
 /// structure in a few epochs.
 double randomness(const TrainOptions& options, std::uint32_t epoch) {
-  return options.is_warm ? 0.0 : std::pow(share_left(options, epoch), 1.5) * std::pow(0.75, std::max(epoch, 2U) - 2);
+  return options.is_warm
+             ? 0.0
+             : std::pow(remaining_epoch_fraction(options, epoch), 1.5) * std::pow(0.75, std::max(epoch, 2U) - 2);
 }
 
-double rate_of(const TrainOptions& options, std::uint32_t epoch) {
+double softmax_learning_rate(const TrainOptions& options, std::uint32_t epoch) {
   // A short warm-started run must not perturb the model more than the remaining epochs can repair.
   const double first = options.is_warm ? std::clamp(0.25 * options.epochs, 0.8, kFirstRate) : kFirstRate;
   const double last = std::max(kLastRate, first / 2.0 / options.epochs);
-  return last + (first - last) * share_left(options, epoch) + kExtraRateWhileRandom * randomness(options, epoch);
+  return last + (first - last) * remaining_epoch_fraction(options, epoch) +
+         kExtraRateWhileRandom * randomness(options, epoch);
 }
 
 void choose_pool(const RowLengths& fixed, Side side, RowIndex size, Random& random, DrawPlan& plan) {
@@ -68,18 +71,18 @@ SoftmaxTerms softmax_terms(const TrainOptions& options, Side side, std::uint32_t
   const double damping = side == Side::kItems ? std::exp2(-5.0 * randomness(options, epoch)) : 1.0;
   return {side, static_cast<float>(temperature_of(options, epoch)),
           static_cast<float>(damping * options.objective.balance), static_cast<float>(options.objective.popularity),
-          lacks_normalizers ? 0.0F : static_cast<float>(rate_of(options, epoch))};
+          lacks_normalizers ? 0.0F : static_cast<float>(softmax_learning_rate(options, epoch))};
 }
 
 double temperature_of(const TrainOptions& options, std::uint32_t epoch) {
   // A short run has too few epochs to anneal from a much higher temperature.
   const double first = options.is_warm ? 0.0 : std::min(kFirstExtraTemperature, 0.06 * options.epochs);
-  return options.objective.temperature * (1.0 + first * std::pow(share_left(options, epoch), 3.0));
+  return options.objective.temperature * (1.0 + first * std::pow(remaining_epoch_fraction(options, epoch), 3.0));
 }
 
 std::uint32_t negatives_of_epoch(const TrainOptions& options, std::uint32_t epoch) {
   return static_cast<std::uint32_t>(
-      std::ceil(options.negatives / std::pow(kGrowthOfSamples, share_left(options, epoch))));
+      std::ceil(options.negatives / std::pow(kGrowthOfSamples, remaining_epoch_fraction(options, epoch))));
 }
 
 std::span<const float> rates_from_zero() noexcept {

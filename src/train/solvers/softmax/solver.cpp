@@ -66,14 +66,14 @@ class SoftmaxSweep final : public RowSweep {
 
 /// Sampling plans for the coming epochs. A plan does not depend on the factors, so background threads compute it while
 /// a GPU trains the earlier epochs.
-struct PlansAhead {
+struct PrefetchedPlans {
   static constexpr std::uint32_t kEpochs = 2;
 
-  static PlansAhead& of(const FixedSide& fixed) {
+  static PrefetchedPlans& get_or_create(const FixedSide& fixed) {
     const std::span<const EntryIndex> offsets = fixed.lengths.offsets;
-    if (!fixed.ahead->has_value())
-      *fixed.ahead = std::make_shared<PlansAhead>(PlansAhead{{offsets.begin(), offsets.end()}, {}});
-    return *std::any_cast<std::shared_ptr<PlansAhead>&>(*fixed.ahead);
+    if (!fixed.epoch_cache->has_value())
+      *fixed.epoch_cache = std::make_shared<PrefetchedPlans>(PrefetchedPlans{{offsets.begin(), offsets.end()}, {}});
+    return *std::any_cast<std::shared_ptr<PrefetchedPlans>&>(*fixed.epoch_cache);
   }
 
   /// A copy of the row offsets for the background threads, because a worker's share of the rows can change while they
@@ -115,11 +115,12 @@ std::unique_ptr<Buffer> draw_negatives(Backend& backend, const TrainOptions& opt
                       stream_of_draw(fixed.side, of_epoch, part));
   };
   std::future<DrawPlan> planned = start_plan(std::launch::deferred, fixed.lengths, epoch);
-  if (fixed.ahead != nullptr && device_of(backend) != nullptr) {
-    PlansAhead& ahead = PlansAhead::of(fixed);
+  if (fixed.epoch_cache != nullptr && device_of(backend) != nullptr) {
+    PrefetchedPlans& ahead = PrefetchedPlans::get_or_create(fixed);
     if (auto ready = ahead.plans.extract(epoch)) planned = std::move(ready.mapped());
     ahead.plans.erase(ahead.plans.begin(), ahead.plans.lower_bound(epoch));
-    for (std::uint32_t later = epoch + 1; later <= std::min(epoch + PlansAhead::kEpochs, options.epochs); ++later) {
+    for (std::uint32_t later = epoch + 1; later <= std::min(epoch + PrefetchedPlans::kEpochs, options.epochs);
+         ++later) {
       if (!ahead.plans.contains(later))
         ahead.plans[later] =
             start_plan(std::launch::async | std::launch::deferred, {fixed.lengths.rows, ahead.offsets}, later);
@@ -127,7 +128,7 @@ std::unique_ptr<Buffer> draw_negatives(Backend& backend, const TrainOptions& opt
   }
   DrawPlan plan = planned.get();
   for (std::vector<RowIndex>* rows : {&plan.pool, &plan.clustered}) {
-    for (RowIndex& row : *rows) row = fixed.places.empty() ? row : fixed.places[row];
+    for (RowIndex& row : *rows) row = fixed.row_slots.empty() ? row : fixed.row_slots[row];
   }
   const std::uint32_t negatives = negatives_of(epoch);
   return backend.draw_negatives(
@@ -149,7 +150,8 @@ void SoftmaxSolver::constrain(Side side, bool is_warm, std::span<float> row) con
   if (!is_of_softmax) row.back() = side == Side::kUsers ? 1.0F : 0.0F;
 }
 
-std::unique_ptr<RowSweep> SoftmaxSolver::begin(Backend& backend, const FixedSide& fixed, std::uint32_t epoch) const {
+std::unique_ptr<RowSweep> SoftmaxSolver::begin_sweep(Backend& backend, const FixedSide& fixed,
+                                                     std::uint32_t epoch) const {
   return std::make_unique<SoftmaxSweep>(backend, options_, fixed, epoch);
 }
 
@@ -173,7 +175,7 @@ void SoftmaxSolver::apply_trend(float trend, float /*count*/, std::span<float> i
   item.back() = static_cast<float>(kTrendExponent * options_.objective.temperature * std::log(trend));
 }
 
-WorkModel SoftmaxSolver::work() const {
+WorkModel SoftmaxSolver::work_model() const {
   // The negatives use dense matrix products, which are several times faster.
   return {4.0 * options_.rank, 0.5 * options_.rank * options_.negatives};
 }
@@ -186,7 +188,7 @@ Objective SoftmaxSolver::objective_of_epoch(std::uint32_t epoch) const {
 
 /// With a balance above 1, the loss also falls if all items move away from all users. If that effect dominates, the
 /// items crowd around one direction and the ranking is lost.
-Collapse SoftmaxSolver::collapse_of(const FactorTable& items) const {
+Collapse SoftmaxSolver::detect_collapse(const FactorTable& items) const {
   const double concentration = concentration_of(items);
   const double drift = (options_.objective.balance - 1.0) * concentration;
   if (drift < 0.17) return {};

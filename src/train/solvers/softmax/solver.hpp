@@ -10,21 +10,22 @@ class SoftmaxSolver final : public RowSolver {
   explicit SoftmaxSolver(TrainOptions options) : options_(std::move(options)) {}
 
   void constrain(Side side, bool is_warm, std::span<float> row) const override;
-  [[nodiscard]] std::unique_ptr<RowSweep> begin(Backend& backend, const FixedSide& fixed,
-                                                std::uint32_t epoch) const override;
+  [[nodiscard]] std::unique_ptr<RowSweep> begin_sweep(Backend& backend, const FixedSide& fixed,
+                                                      std::uint32_t epoch) const override;
   [[nodiscard]] FoldIn fold_in(Backend& backend, const FixedItems& items) const override;
   [[nodiscard]] Explanation explain(const FixedItems& items, const CompressedRows& history, std::span<const float> user,
                                     RowIndex item, ThreadPool& pool) const override;
-  [[nodiscard]] std::unique_ptr<TileSolver> tiles(const TileInputs& inputs, bool sums_products) const override;
+  [[nodiscard]] std::unique_ptr<TileSolver> make_tile_solver(const TileInputs& inputs,
+                                                             bool sums_products) const override;
   [[nodiscard]] std::vector<RowIndex> sampled_rows(const FixedSide& fixed, std::uint32_t epoch) const override;
   void sum_entries(Backend& backend, const SumStep& step, const CompressedRows& entries,
                    std::span<float> sums) const override;
   void apply_trend(float trend, float count, std::span<float> item) const override;
-  [[nodiscard]] WorkModel work() const override;
+  [[nodiscard]] WorkModel work_model() const override;
   [[nodiscard]] std::string advice_on_quality() const override;
   void begin_tiles(const FixedSide& own_users, std::uint32_t epoch, TileInputs& inputs) const override;
   [[nodiscard]] Objective objective_of_epoch(std::uint32_t epoch) const override;
-  [[nodiscard]] Collapse collapse_of(const FactorTable& items) const override;
+  [[nodiscard]] Collapse detect_collapse(const FactorTable& items) const override;
   /// The first two epochs establish the users' normalizers and the coarse structure.
   [[nodiscard]] std::uint32_t opening_epochs() const override { return 2; }
   /// Users cannot be solved in tiles, because each user's negatives are sampled from all items.

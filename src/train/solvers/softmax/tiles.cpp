@@ -44,8 +44,9 @@ void SoftmaxSolver::begin_tiles(const FixedSide& own_users, std::uint32_t epoch,
   inputs.problem.terms = softmax_terms(options_, Side::kItems, epoch);
 }
 
-std::unique_ptr<TileSolver> SoftmaxSolver::tiles(const TileInputs& inputs, bool /*sums_products*/) const {
-  return on_backend(inputs, std::make_unique<SoftmaxTiles>(inputs, options_.rank), &Device::make_softmax_tile);
+std::unique_ptr<TileSolver> SoftmaxSolver::make_tile_solver(const TileInputs& inputs, bool /*sums_products*/) const {
+  return tile_solver_for_backend(inputs, std::make_unique<SoftmaxTiles>(inputs, options_.rank),
+                                 &Device::make_softmax_tile);
 }
 
 }  // namespace concerto

@@ -49,7 +49,7 @@ class SymmetricMatrix {
 
 /// Returns an item's vector in a user's linear system: its factors, followed by a 1 for the user's bias if there are
 /// biases.
-std::vector<double> vector_of(const FactorTable& items, RowIndex item) {
+std::vector<double> augmented_item_vector(const FactorTable& items, RowIndex item) {
   const std::span<const float> factors = items.row(item);
   std::vector<double> vector(factors.begin(), factors.end());
   if (items.shape().biases) vector.push_back(1.0);
@@ -83,7 +83,7 @@ Explanation SquaredSolver::explain(const FixedItems& items, const CompressedRows
                                    RowIndex item, ThreadPool& pool) const {
   const Objective objective = constrained_objective();
   const FactorTable& table = *items.table;
-  const std::vector<double> wanted = vector_of(items.scored != nullptr ? *items.scored : table, item);
+  const std::vector<double> wanted = augmented_item_vector(items.scored != nullptr ? *items.scored : table, item);
   SymmetricMatrix system(wanted.size());
   if (objective.base_weight() > 0.0 && items.gram) {
     const std::vector<double> gram = items.gram();
@@ -96,7 +96,8 @@ Explanation SquaredSolver::explain(const FixedItems& items, const CompressedRows
   double count = 0.0;
   for (std::size_t k = 0; k < history.entries(); ++k) {
     count += objective.counts(history.value(k)) ? 1.0 : 0.0;
-    system.add_outer(objective.entry_weights(history.value(k), 0.0F).gram, vector_of(table, history.columns[k]));
+    system.add_outer(objective.entry_weights(history.value(k), 0.0F).gram,
+                     augmented_item_vector(table, history.columns[k]));
   }
   const double penalty = objective.penalty(count, items.trained_rows);
   for (std::size_t c = 0; c < table.rank(); ++c) system.at(c, c) += penalty;
@@ -115,7 +116,7 @@ Explanation SquaredSolver::explain(const FixedItems& items, const CompressedRows
   explanation.parts.reserve(history.entries());
   for (std::size_t k = 0; k < history.entries(); ++k) {
     const double right = objective.entry_weights(history.value(k), table.bias(history.columns[k])).right;
-    explanation.parts.push_back(right * dot(solved, vector_of(table, history.columns[k])));
+    explanation.parts.push_back(right * dot(solved, augmented_item_vector(table, history.columns[k])));
   }
   return explanation;
 }

@@ -69,7 +69,7 @@ class GradientSolver final : public TileSolver {
     if (pass == 0) begin_slice(slice, totals);
     const std::size_t first = slice.begin - tile_.begin;
     const auto vectors = vectors_of(pass).subspan(first * rank_, residuals_.size());
-    apply_rest(vectors);
+    apply_shared_terms(vectors);
     std::ranges::fill(results, 0.0F);
     for_each_item(*inputs_, slice.size(), [&](std::size_t k) {
       const auto total = totals.subspan(k * sum_floats(pass), sum_floats(pass));
@@ -82,17 +82,17 @@ class GradientSolver final : public TileSolver {
         last_step(k, row(solutions_, first + k), row(vectors, k), total.front(), result);
       }
     });
-    if (pass < last_pass_) give_directions(pass, vectors, results);
+    if (pass < last_pass_) write_directions(pass, vectors, results);
   }
 
   std::span<const float> apply(std::uint32_t pass, std::span<const float> results) override {
     if (pass == last_pass_) return finish_tile(results);
     for_each_item(*inputs_, tile_.size(), [&](std::size_t k) {
       const auto result = results.subspan(k * result_floats(pass), result_floats(pass));
-      if (pass > 0) add_scaled(row(solutions_, k), result.front(), row(directions_, k), row(moved_, k));
+      if (pass > 0) add_scaled(row(solutions_, k), result.front(), row(directions_, k), row(updated_solutions_, k));
       std::ranges::copy(result.subspan(1), row(directions_, k).begin());
     });
-    if (pass > 0) solutions_ = moved_;
+    if (pass > 0) solutions_ = updated_solutions_;
     return {};
   }
 
@@ -103,7 +103,7 @@ class GradientSolver final : public TileSolver {
     double divisor = 0.0;  ///< d in the formula above, or 0 if the item has no interactions.
     double ratings = 0.0;  ///< The sum of the right-hand side weights h_k (see `SystemLayout`).
     double norm = 0.0;     ///< The squared norm of the residual, or 0 once the item takes no more steps.
-    double small_enough = 0.0;
+    double stop_threshold = 0.0;
     std::uint32_t steps = 0;  ///< The maximum number of steps. It becomes 0 if the item stops early.
   };
 
@@ -123,17 +123,18 @@ class GradientSolver final : public TileSolver {
   /// matrix, unless its rows are padded.
   void begin_tile(RowRange tile) {
     tile_ = tile;
-    for (std::vector<float>* rows : {&directions_, &moved_}) {
+    for (std::vector<float>* rows : {&directions_, &updated_solutions_}) {
       // Tiles differ in size by at most one row.
       if (rows->empty()) reserve_large(*rows, (std::size_t{tile.size()} + 1) * rank_);
       rows->resize(std::size_t{tile.size()} * rank_);
     }
     const FactorTable& items = inputs_->host_items();
     const bool is_padded = items.stride() != rank_;
-    solutions_ = {is_padded ? moved_.data() : items.row(tile.begin).data(), moved_.size()};
+    solutions_ = {is_padded ? updated_solutions_.data() : items.row(tile.begin).data(), updated_solutions_.size()};
     if (!is_padded) return;
-    for_each_item(*inputs_, tile.size(),
-                  [&](RowIndex k) { std::ranges::copy(items.row(tile.begin + k), row(moved_, k).begin()); });
+    for_each_item(*inputs_, tile.size(), [&](RowIndex k) {
+      std::ranges::copy(items.row(tile.begin + k), row(updated_solutions_, k).begin());
+    });
   }
 
   void begin_slice(RowRange slice, std::span<const float> totals) {
@@ -158,29 +159,29 @@ class GradientSolver final : public TileSolver {
     for (float& value : base_) value = static_cast<float>(objective.base_weight() * value);
   }
 
-  /// Stores R v in `images_` for each vector v of the slice.
-  void apply_rest(std::span<const float> vectors) {
-    images_.assign(vectors.size(), 0.0F);
-    if (!base_.empty()) inputs_->backend->multiply_vectors(base_, rank_, vectors, images_);
+  /// Stores R v in `products_` for each vector v of the slice.
+  void apply_shared_terms(std::span<const float> vectors) {
+    products_.assign(vectors.size(), 0.0F);
+    if (!base_.empty()) inputs_->backend->multiply_vectors(base_, rank_, vectors, products_);
     for_each_item(*inputs_, items_.size(), [&](std::size_t k) {
-      add_scaled(row(images_, k), items_[k].penalty, row(vectors, k));
+      add_scaled(row(products_, k), items_[k].penalty, row(vectors, k));
       if (!has_biases_ || items_[k].divisor == 0.0) return;
       const auto sum = row(user_sums_, k);
-      add_scaled(row(images_, k), -dot_of(sum, row(vectors, k)) / items_[k].divisor, sum);
+      add_scaled(row(products_, k), -dot_of(sum, row(vectors, k)) / items_[k].divisor, sum);
     });
   }
 
   void first_residual(std::size_t k, std::span<const float> total) {
     const Item& item = items_[k];
     const auto residual = row(residuals_, k);
-    add_scaled(total.first(rank_), -1.0F, row(images_, k), residual);
+    add_scaled(total.first(rank_), -1.0F, row(products_, k), residual);
     if (has_biases_ && item.divisor > 0.0) add_scaled(residual, -item.ratings / item.divisor, row(user_sums_, k));
   }
 
   /// Updates the residual, and returns the length of the step.
   float take_step(std::size_t k, std::span<const float> direction, std::span<const float> total) {
     Item& item = items_[k];
-    const auto image = row(images_, k);
+    const auto image = row(products_, k);
     add_scaled(image, 1.0, total);
     const double curvature = dot_of(direction, image);
     if (item.norm == 0.0 || !(curvature > 0.0)) {
@@ -193,17 +194,17 @@ class GradientSolver final : public TileSolver {
   }
 
   /// Writes the next direction of each item that takes another step.
-  void give_directions(std::uint32_t pass, std::span<const float> last, std::span<float> results) {
-    if (!inverse_.empty()) inputs_->backend->multiply_vectors(inverse_, rank_, residuals_, images_);
+  void write_directions(std::uint32_t pass, std::span<const float> last, std::span<float> results) {
+    if (!inverse_.empty()) inputs_->backend->multiply_vectors(inverse_, rank_, residuals_, products_);
     for_each_item(*inputs_, items_.size(), [&](std::size_t k) {
       Item& item = items_[k];
       const double before = std::exchange(item.norm, 0.0);
       if (pass >= item.steps) return;
-      const auto preconditioned = row(inverse_.empty() ? residuals_ : images_, k);
+      const auto preconditioned = row(inverse_.empty() ? residuals_ : products_, k);
       const double norm = dot_of(row(residuals_, k), preconditioned);
       if (pass == 0)
-        item.small_enough = std::max(kCgNegligible, problem_->cg_tolerance * problem_->cg_tolerance) * norm;
-      if (!(norm > item.small_enough)) return;
+        item.stop_threshold = std::max(kCgNegligible, problem_->cg_tolerance * problem_->cg_tolerance) * norm;
+      if (!(norm > item.stop_threshold)) return;
       item.norm = norm;
       const auto direction = results.subspan(k * result_floats(pass) + 1, rank_);
       std::ranges::copy(preconditioned, direction.begin());
@@ -215,7 +216,7 @@ class GradientSolver final : public TileSolver {
                  std::span<float> result) {
     const Item& item = items_[k];
     if (item.divisor == 0.0) return;
-    const double curvature = total + dot_of(direction, row(images_, k));
+    const double curvature = total + dot_of(direction, row(products_, k));
     const double length = item.norm > 0.0 && curvature > 0.0 ? item.norm / curvature : 0.0;
     result[0] = static_cast<float>(length);
     result[1] = 1.0F;
@@ -230,7 +231,7 @@ class GradientSolver final : public TileSolver {
     const auto momentum = static_cast<float>(problem_->momentum);
     const auto moved_on = [momentum](float value, float old) { return add_product(value, momentum, value - old); };
     const std::size_t floats = rank_ + (has_biases_ ? 1 : 0);
-    std::vector<float>& finished = has_biases_ ? with_biases_ : moved_;
+    std::vector<float>& finished = has_biases_ ? with_biases_ : updated_solutions_;
     finished.resize(tile_.size() * floats);
     for_each_item(*inputs_, tile_.size(), [&](RowIndex k) {
       const auto result = results.subspan(k * result_floats(last_pass_));
@@ -252,15 +253,15 @@ class GradientSolver final : public TileSolver {
 
   // State of the whole tile, which is the same on all workers.
   RowRange tile_;
-  std::span<const float> solutions_;  ///< Points into the item factor matrix or into `moved_`.
-  std::vector<float> moved_;
+  std::span<const float> solutions_;  ///< Points into the item factor matrix or into `updated_solutions_`.
+  std::vector<float> updated_solutions_;
   std::vector<float> directions_;
   std::vector<float> with_biases_;  ///< The finished rows, if the model has biases.
   // State of this worker's slice.
   std::vector<Item> items_;
   std::vector<float> residuals_;
   std::vector<float> user_sums_;  ///< s in the formula above. Empty without biases.
-  std::vector<float> images_;
+  std::vector<float> products_;
   // State of the sweep.
   std::vector<float> gram_;
   std::vector<float> base_;     ///< base * Gram, as a full square matrix.

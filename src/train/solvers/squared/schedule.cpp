@@ -26,7 +26,7 @@ double SquaredSolver::scheduled_momentum(std::uint32_t epoch, Side side) const {
   return side == Side::kItems ? 0.25 : 0.0;
 }
 
-CgVariant SquaredSolver::variant_of(std::uint32_t epoch, RowIndex fixed_rows) const {
+CgVariant SquaredSolver::cg_variant_for_epoch(std::uint32_t epoch, RowIndex fixed_rows) const {
   // A row's own interactions add curvature in the same directions as the Gram matrix, so the preconditioner uses a
   // multiple of the Gram matrix.
   constexpr double kGramMultiple = 4.0;

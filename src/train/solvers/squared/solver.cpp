@@ -35,9 +35,9 @@ class SquaredSweep final : public RowSweep {
  public:
   SquaredSweep(Backend& backend, TrainOptions options, const FixedSide& fixed, const CgVariant& variant)
       : backend_(backend), options_(std::move(options)), fixed_(fixed), variant_(variant) {
-    if (!fixed.known.sum.empty()) gram_ = backend.load_gram(options_.rank, fixed.known.sum);
+    if (!fixed.partial_gram.sum.empty()) gram_ = backend.load_gram(options_.rank, fixed.partial_gram.sum);
     const auto add = [&](RowRange rows) { return backend.update_gram(*gram_, *fixed.table, rows, 1.0F); };
-    if (gram_ != nullptr && std::ranges::all_of(fixed.known.lacking, add)) return;
+    if (gram_ != nullptr && std::ranges::all_of(fixed.partial_gram.missing_rows, add)) return;
     if (options_.solver == SolverKind::kAls) {
       gram_ = backend.prepare_fixed(*fixed.table, options_.objective);
     } else if (options_.objective.needs_gram()) {
@@ -100,7 +100,7 @@ class SquaredSweep final : public RowSweep {
   }
 
   void solve_summed(const SolveStep& step, const MovedSide& moved) {
-    const RowRange held{0, fixed_.lengths.rows - static_cast<RowIndex>(std::ranges::count(fixed_.places, kNoRow))};
+    const RowRange held{0, fixed_.lengths.rows - static_cast<RowIndex>(std::ranges::count(fixed_.row_slots, kNoRow))};
     if (packed_gram_.empty() && step.objective.needs_gram()) {
       packed_gram_ = PackedGram(backend_, {held.end, options_.rank}, {&held, 1}).of(*fixed_.table);
       for (std::size_t k = 0; moved.absent != nullptr && k < packed_gram_.size(); ++k)
@@ -138,19 +138,22 @@ void SquaredSolver::constrain(Side /*side*/, bool is_warm, std::span<float> row)
   for (float& value : row) value = is_warm ? std::max(value, 0.0F) : std::fabs(value);
 }
 
-std::unique_ptr<RowSweep> SquaredSolver::begin(Backend& backend, const FixedSide& fixed, std::uint32_t epoch) const {
+std::unique_ptr<RowSweep> SquaredSolver::begin_sweep(Backend& backend, const FixedSide& fixed,
+                                                     std::uint32_t epoch) const {
   TrainOptions options = options_;
   options.objective = constrained_objective();
-  return std::make_unique<SquaredSweep>(backend, std::move(options), fixed, variant_of(epoch, fixed.lengths.rows));
+  return std::make_unique<SquaredSweep>(backend, std::move(options), fixed,
+                                        cg_variant_for_epoch(epoch, fixed.lengths.rows));
 }
 
 void SquaredSolver::begin_tiles(const FixedSide& /*own_users*/, std::uint32_t epoch, TileInputs& inputs) const {
-  inputs.problem.variant = variant_of(epoch, inputs.users);
+  inputs.problem.variant = cg_variant_for_epoch(epoch, inputs.users);
 }
 
-std::unique_ptr<TileSolver> SquaredSolver::tiles(const TileInputs& inputs, bool sums_products) const {
-  return sums_products ? on_backend(inputs, make_gradient_tiles(inputs, options_), &Device::make_gradient_tile)
-                       : on_backend(inputs, make_system_tiles(inputs, options_), &Device::make_system_tile);
+std::unique_ptr<TileSolver> SquaredSolver::make_tile_solver(const TileInputs& inputs, bool sums_products) const {
+  return sums_products
+             ? tile_solver_for_backend(inputs, make_gradient_tiles(inputs, options_), &Device::make_gradient_tile)
+             : tile_solver_for_backend(inputs, make_system_tiles(inputs, options_), &Device::make_system_tile);
 }
 
 void SquaredSolver::apply_trend(float trend, float count, std::span<float> item) const {
@@ -158,7 +161,7 @@ void SquaredSolver::apply_trend(float trend, float count, std::span<float> item)
   for (float& value : item) value *= factor;
 }
 
-WorkModel SquaredSolver::work() const {
+WorkModel SquaredSolver::work_model() const {
   if (options_.solver == SolverKind::kSgd) return {1.0, 1.0};  // Loading and storing a row costs about one update.
   const double rank = options_.rank;
   const bool is_implicit = options_.objective.is_implicit();

@@ -10,17 +10,18 @@ class SquaredSolver final : public RowSolver {
   explicit SquaredSolver(TrainOptions options) : options_(std::move(options)) {}
 
   void constrain(Side side, bool is_warm, std::span<float> row) const override;
-  [[nodiscard]] std::unique_ptr<RowSweep> begin(Backend& backend, const FixedSide& fixed,
-                                                std::uint32_t epoch) const override;
+  [[nodiscard]] std::unique_ptr<RowSweep> begin_sweep(Backend& backend, const FixedSide& fixed,
+                                                      std::uint32_t epoch) const override;
   [[nodiscard]] FoldIn fold_in(Backend& backend, const FixedItems& items) const override;
   [[nodiscard]] Explanation explain(const FixedItems& items, const CompressedRows& history, std::span<const float> user,
                                     RowIndex item, ThreadPool& pool) const override;
-  [[nodiscard]] std::unique_ptr<TileSolver> tiles(const TileInputs& inputs, bool sums_products) const override;
+  [[nodiscard]] std::unique_ptr<TileSolver> make_tile_solver(const TileInputs& inputs,
+                                                             bool sums_products) const override;
   void begin_tiles(const FixedSide& own_users, std::uint32_t epoch, TileInputs& inputs) const override;
   [[nodiscard]] double scheduled_momentum(std::uint32_t epoch, Side side) const override;
   [[nodiscard]] bool starts_positive() const override;
   void apply_trend(float trend, float count, std::span<float> item) const override;
-  [[nodiscard]] WorkModel work() const override;
+  [[nodiscard]] WorkModel work_model() const override;
   [[nodiscard]] std::string advice_on_quality() const override;
   [[nodiscard]] MemoryShape::Solver kernel() const override;
   [[nodiscard]] bool is_symmetric() const override { return true; }
@@ -34,7 +35,7 @@ class SquaredSolver final : public RowSolver {
   /// Returns the objective, with the non-negativity constraint added if it is only set in the options, as it is for
   /// SGD.
   [[nodiscard]] Objective constrained_objective() const;
-  [[nodiscard]] CgVariant variant_of(std::uint32_t epoch, RowIndex fixed_rows) const;
+  [[nodiscard]] CgVariant cg_variant_for_epoch(std::uint32_t epoch, RowIndex fixed_rows) const;
 
   TrainOptions options_;
 };
