@@ -237,7 +237,7 @@ class Loop {
     }
   }
 
-  void say(const auto&... arguments) { notices().write_line("", events::notice(arguments...)); }
+  void say(const auto&... arguments) { notices().write_line("", events::format_notice(arguments...)); }
   void show(const PrintLine& line) {
     sink_of(line.stream).write_line(events::is_json() ? "" : fmt::format("[rank {}] ", line.rank), formatted(line));
   }

@@ -109,7 +109,7 @@ bool fails_on_sigterm(const LaunchPlan& plan) {
 std::unique_ptr<JobServices> find_job(const LaunchPlan& plan, const Machine& machine, const Descriptor& guard) {
   constexpr const char* kStopped = "stopped while waiting for the other launchers";
   StopWatcher watcher(guard, {.status = exit_status(ErrorCode::kCancelled),
-                              .line = events::notice(Error(ErrorCode::kCancelled, kStopped, "signal")) + '\n',
+                              .line = events::format_notice(Error(ErrorCode::kCancelled, kStopped, "signal")) + '\n',
                               .fails_on_sigterm = fails_on_sigterm(plan)});
   ServiceOptions serving;
   serving.assignment = plan.assignment;

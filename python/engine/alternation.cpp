@@ -33,13 +33,15 @@ Objective objective_of(const Settings& settings) {
 }
 
 /// Throws if Ctrl-C was pressed or the interpreter is shutting down, which aborts the computation.
-void look_at_signals() {
-  if (end_of_python().stop_requested()) throw Error(ErrorCode::kCancelled, "the Python interpreter is shutting down");
+void throw_if_interrupted() {
+  if (python_shutdown_token().stop_requested())
+    throw Error(ErrorCode::kCancelled, "the Python interpreter is shutting down");
   const nb::gil_scoped_acquire lock;
   if (PyErr_CheckSignals() != 0) throw nb::python_error();
 }
 
-TrainOptions options_of(const Settings& settings, std::uint32_t rank, std::uint32_t iterations, bool with_loss) {
+TrainOptions make_train_options(const Settings& settings, std::uint32_t rank, std::uint32_t iterations,
+                                bool with_loss) {
   TrainOptions options;
   options.objective = objective_of(settings);
   options.rank = rank;
@@ -84,12 +86,12 @@ class FactorCopier final : public StateTaker {
 
 }  // namespace
 
-nb::tuple alternate(const SparseRows& by_user, const FactorArray& users, const FactorArray& items,
+nb::tuple train_als(const SparseRows& by_user, const FactorArray& users, const FactorArray& items,
                     const Settings& settings, std::uint32_t iterations, bool with_loss, bool with_factors,
                     const nb::callable& on_iteration) {
-  const TrainResult result = unlocked([&] {
+  const TrainResult result = without_gil([&] {
     const TrainOptions options =
-        options_of(settings, static_cast<std::uint32_t>(users.shape(1)), iterations, with_loss);
+        make_train_options(settings, static_cast<std::uint32_t>(users.shape(1)), iterations, with_loss);
     ComputeConfig compute;
     compute.backend = settings.use_gpu ? "cuda" : "cpu";
     compute.threads = settings.threads;
@@ -101,12 +103,12 @@ nb::tuple alternate(const SparseRows& by_user, const FactorArray& users, const F
     const Dataset data(by_item.view(), entries);
     if (settings.use_gpu) engine.settle_for(memory_shape(options, data, engine.pool().size()), "training");
     const double confidences = with_loss ? sum_of_confidences(by_user.view(), options.objective) : 1.0;
-    std::array<FactorTable, 2> initial = {table_of(items), table_of(users)};
+    std::array<FactorTable, 2> initial = {to_factor_table(items), to_factor_table(users)};
     FactorCopier copier(engine.pool());
     TrainObserver observer;
     observer.on_step = [&initial](std::uint32_t, double) {
       initial = {};  // The engine has its own copy by now.
-      look_at_signals();
+      throw_if_interrupted();
     };
     observer.on_epoch = [&](const EpochRecord& record) {
       const nb::gil_scoped_acquire lock;
@@ -116,7 +118,7 @@ nb::tuple alternate(const SparseRows& by_user, const FactorArray& users, const F
     return train(engine.backend(), data, nullptr, nullptr, options, WarmStart{&initial.front(), &initial.back()},
                  observer, {}, {std::nullopt, with_factors ? &copier : nullptr});
   });
-  return nb::make_tuple(array_of(result.items).release(), array_of(result.users).release());
+  return nb::make_tuple(to_output_array(result.items).release(), to_output_array(result.users).release());
 }
 
 double mean_loss(const SparseRows& by_user, const FactorArray& users, const FactorArray& items,
@@ -140,7 +142,7 @@ double mean_loss(const SparseRows& by_user, const FactorArray& users, const Fact
 Output<float, 2> solve_rows(const SparseRows& rows, const FactorArray& fixed, const Settings& settings) {
   ThreadPool pool(rows.view().rows == 1 ? 1 : settings.threads);
   const auto backend = make_cpu_backend(pool);
-  return array_of(fold_in_users(*backend, table_of(fixed), rows.view(), objective_of(settings)));
+  return to_output_array(fold_in_users(*backend, to_factor_table(fixed), rows.view(), objective_of(settings)));
 }
 
 }  // namespace concerto::python

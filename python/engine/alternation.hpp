@@ -23,7 +23,7 @@ struct Settings {
 /// Calls `on_iteration(loss, factors)` after each iteration. `loss` is the training loss divided by the sum of the
 /// confidences of all user-item pairs, or None if `with_loss` is false. `factors` is (users, items), or None if
 /// `with_factors` is false.
-[[nodiscard]] nb::tuple alternate(const SparseRows& by_user, const FactorArray& users, const FactorArray& items,
+[[nodiscard]] nb::tuple train_als(const SparseRows& by_user, const FactorArray& users, const FactorArray& items,
                                   const Settings& settings, std::uint32_t iterations, bool with_loss, bool with_factors,
                                   const nb::callable& on_iteration);
 

@@ -64,8 +64,8 @@ struct SparseRows {
   }
 };
 
-[[nodiscard]] FactorTable table_of(const FactorArray& rows);
+[[nodiscard]] FactorTable to_factor_table(const FactorArray& rows);
 [[nodiscard]] std::unique_ptr<Buffer> upload(const FactorArray& rows, Backend& backend);
-[[nodiscard]] Output<float, 2> array_of(const FactorTable& table);
+[[nodiscard]] Output<float, 2> to_output_array(const FactorTable& table);
 
 }  // namespace concerto::python

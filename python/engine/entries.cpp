@@ -21,13 +21,13 @@ namespace {
 using namespace nb::literals;
 
 template <class T, class From>
-std::vector<T> copied(const From& array) {
+std::vector<T> copy_to_vector(const From& array) {
   return {array.data(), array.data() + array.shape(0)};
 }
 
-Output<bool, 1>::Array held_out_of(const Ratings& ratings, double share, const std::string& by, std::uint64_t seed,
-                                   const std::string& period) {
-  const std::vector<bool> is_held_out = unlocked([&] { return ratings.held_out({share, by, seed, period}); });
+Output<bool, 1>::Array held_out_mask(const Ratings& ratings, double share, const std::string& by, std::uint64_t seed,
+                                     const std::string& period) {
+  const std::vector<bool> is_held_out = without_gil([&] { return ratings.held_out({share, by, seed, period}); });
   Output<bool, 1> mask(is_held_out.size());
   std::ranges::copy(is_held_out, mask.data());
   return mask.release();
@@ -48,22 +48,22 @@ void bind_entries(nb::module_& module) {
           "read",
           [](const std::string& path, const concerto::Settings& settings) {
             const Config config = make_config(settings);
-            return unlocked([&] { return Ratings::read_for(path, config); });
+            return without_gil([&] { return Ratings::read_for(path, config); });
           },
           "path"_a, "settings"_a)
       .def_static(
           "of_matrix",
           [](const Input<std::uint32_t, 1>& users, const Input<std::uint32_t, 1>& items, const Input<float, 1>& values,
              std::pair<std::uint32_t, std::uint32_t> shape, const std::string& name) {
-            Ratings ratings = Ratings::from({copied<std::uint32_t>(users), {}, shape.first, IdType::kPosition},
-                                            {copied<std::uint32_t>(items), {}, shape.second, IdType::kPosition},
-                                            copied<float>(values));
+            Ratings ratings = Ratings::from({copy_to_vector<std::uint32_t>(users), {}, shape.first, IdType::kPosition},
+                                            {copy_to_vector<std::uint32_t>(items), {}, shape.second, IdType::kPosition},
+                                            copy_to_vector<float>(values));
             ratings.set_name(name);
             return ratings;
           })
       .def("has_values", [](const Ratings& self) { return !self.read_as().columns.value.empty(); })
       .def("has_times", [](const Ratings& self) { return !self.read_as().columns.time.empty(); })
-      .def("held_out", &held_out_of, "share"_a, "by"_a, "seed"_a, "period"_a)
+      .def("held_out", &held_out_mask, "share"_a, "by"_a, "seed"_a, "period"_a)
       .def("warning", &Ratings::warning)
       .def("__len__", &Ratings::size);
   module.def("uses_values",
@@ -71,11 +71,11 @@ void bind_entries(nb::module_& module) {
   module.def("has_ratings", [](const std::string& path, const concerto::Settings& layout) {
     Config config = make_config(layout);
     config.data.train = path;
-    return unlocked([&] { return kind_of_values(config); }) == config::ValueKind::kRatings;
+    return without_gil([&] { return kind_of_values(config); }) == config::ValueKind::kRatings;
   });
   module.def("columns_by_contents", [](const std::string& path, const concerto::Settings& layout) {
     const DataConfig data = make_config(layout).data;
-    const ReadAs found = unlocked([&] { return recognize(path, layout_options(data)); });
+    const ReadAs found = without_gil([&] { return recognize(path, layout_options(data)); });
     const auto columns =
         (found.is_by_contents ? remembered_reading(data, FileFormat::kAuto, found) : DataConfig()).columns;
     return std::vector{columns.user, columns.item, columns.value, columns.time};

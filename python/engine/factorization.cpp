@@ -53,7 +53,7 @@ IdType id_type_of(const Recommender& model, bool of_users) {
 /// those attributes. An empty result means all rows in their stored order. A model that was trained on a sparse matrix
 /// keeps the order of that matrix. String ids that consist of digits are trained as numbers, and the rows of the unused
 /// numbers between them are omitted.
-std::vector<RowIndex> shown_rows(const IdMap& ids, IdType type) {
+std::vector<RowIndex> exposed_rows(const IdMap& ids, IdType type) {
   if (type != IdType::kPosition)
     return type == IdType::kString && ids.used() < ids.size() ? ids.used_rows() : std::vector<RowIndex>();
   std::vector<RowIndex> rows(ids.row_order().begin(), ids.row_order().end());
@@ -76,17 +76,17 @@ Output<std::uint32_t, 1>::Array rows_of_ids(std::size_t count, const Find& find)
 }
 
 /// Returns a read-only NumPy view of a factor matrix, with padded rows. The view keeps the model `owner` alive.
-auto view_of(const nb::object& owner, const FactorTable& table) {
+auto numpy_factor_view(const nb::object& owner, const FactorTable& table) {
   return nb::ndarray<const float, nb::numpy, nb::ndim<2>>(table.data(), {table.rows(), table.rank()}, owner,
                                                           {static_cast<std::int64_t>(table.stride()), 1});
 }
 
-auto biases_of(const nb::object& owner, const FactorTable& table) {
+auto numpy_bias_view(const nb::object& owner, const FactorTable& table) {
   return nb::ndarray<const float, nb::numpy, nb::ndim<1>>(table.biases().data(), {table.biases().size()}, owner);
 }
 
 /// Returns the lists as a tuple of two arrays (rows, scores). Short lists are padded with -1 and NaN.
-nb::tuple arrays_of(const RowLists& lists, std::size_t queries) {
+nb::tuple lists_to_arrays(const RowLists& lists, std::size_t queries) {
   Output<std::int64_t, 2> items(queries, lists.count);
   Output<float, 2> scores(queries, lists.count);
   for (std::size_t place = 0; place < lists.items.size(); ++place) {
@@ -105,7 +105,7 @@ Side side_of(bool of_users) {
 Recommender open_recommender(const std::string& path, const concerto::Settings& settings,
                              const std::optional<const Ratings*>& trained_on) {
   const Config config = make_config(settings);
-  return unlocked([&] {
+  return without_gil([&] {
     const SharedKey key = AtRestKey::held_or_read(config.security.at_rest_key);
     Model model = open_model(path, "Recommender::open", 2, SeenPart::kPairsAndValues);
     if (trained_on) {
@@ -117,26 +117,26 @@ Recommender open_recommender(const std::string& path, const concerto::Settings& 
 }
 
 /// Wraps the arrays without copying the factors. `ids` may be absent, and `biases` may be empty.
-GivenFactors given_factors(const FactorArray& factors, const std::optional<const IdArray*>& ids,
-                           const Input<float, 1>& biases) {
+GivenFactors wrap_factor_arrays(const FactorArray& factors, const std::optional<const IdArray*>& ids,
+                                const Input<float, 1>& biases) {
   return {{factors.data(), factors.size()},
           static_cast<std::uint32_t>(factors.shape(1)),
           ids ? **ids : IdArray{.values = {}, .names = {}, .type = IdType::kInteger},
           {biases.data(), biases.size()}};
 }
 
-Recommender recommender_of(const FactorArray& user_factors, const std::optional<const IdArray*>& user_ids,
-                           const Input<float, 1>& user_biases, const FactorArray& item_factors,
-                           const std::optional<const IdArray*>& item_ids, const Input<float, 1>& item_biases,
-                           double mean, const concerto::Settings& settings) {
+Recommender recommender_from_factors(const FactorArray& user_factors, const std::optional<const IdArray*>& user_ids,
+                                     const Input<float, 1>& user_biases, const FactorArray& item_factors,
+                                     const std::optional<const IdArray*>& item_ids, const Input<float, 1>& item_biases,
+                                     double mean, const concerto::Settings& settings) {
   const Config config = make_config(settings);
-  const GivenFactors users = given_factors(user_factors, user_ids, user_biases);
-  const GivenFactors items = given_factors(item_factors, item_ids, item_biases);
-  return unlocked([&] { return Recommender::from_factors(users, items, config, mean); });
+  const GivenFactors users = wrap_factor_arrays(user_factors, user_ids, user_biases);
+  const GivenFactors items = wrap_factor_arrays(item_factors, item_ids, item_biases);
+  return without_gil([&] { return Recommender::from_factors(users, items, config, mean); });
 }
 
 /// Converts a Python `_trained.ListOptions` object, which must outlive the result.
-RecommendOptions options_of(nb::handle given) {
+RecommendOptions read_recommend_options(nb::handle given) {
   const auto ratings = [given](const char* name) {
     return given.attr(name).is_none() ? nullptr : nb::cast<const Ratings*>(given.attr(name));
   };
@@ -164,8 +164,8 @@ RecommendOptions options_of(nb::handle given) {
 /// Runs `work(options)` without the GIL, forwards its log messages to Python, and returns its result.
 template <class Work>
 auto with_options(nb::handle given, const Work& work) {
-  RecommendOptions options = options_of(given);
-  return with_messages([&](const Log& log) {
+  RecommendOptions options = read_recommend_options(given);
+  return run_with_log([&](const Log& log) {
     options.log = log;
     return work(options);
   });
@@ -173,13 +173,13 @@ auto with_options(nb::handle given, const Work& work) {
 
 using Pairs = std::vector<std::pair<std::string, double>>;
 
-Pairs pairs_of(const std::vector<ScoredItem>& list) {
+Pairs to_score_pairs(const std::vector<ScoredItem>& list) {
   Pairs pairs;
   for (const ScoredItem& one : list) pairs.emplace_back(one.item, one.score);
   return pairs;
 }
 
-nb::dict counts_of(const MetricValues& values) {
+nb::dict evaluation_counts(const MetricValues& values) {
   nb::dict counts;
   counts["users_evaluated"] = values.users_evaluated;
   counts["users_skipped"] = values.users_skipped;
@@ -196,7 +196,7 @@ constexpr std::array kBaselines{
 
 /// Returns the tuple (metrics, baselines by name, counts by name, standard errors, parts). `parts` maps the name of
 /// each part of the test set to a tuple of the first four values for that part.
-nb::tuple tuple_of(const Evaluation& evaluation) {
+nb::tuple evaluation_to_tuple(const Evaluation& evaluation) {
   nb::dict parts;
   for (const PartMetrics& part : evaluation.parts) {
     nb::dict baselines;
@@ -204,18 +204,18 @@ nb::tuple tuple_of(const Evaluation& evaluation) {
       if (const auto& baseline = part.*member) baselines[name] = baseline->values;
     }
     parts[part.name.c_str()] =
-        nb::make_tuple(part.model.values, baselines, counts_of(part.model), part.model.standard_errors);
+        nb::make_tuple(part.model.values, baselines, evaluation_counts(part.model), part.model.standard_errors);
   }
   nb::dict baselines;
   for (const auto& [name, member] : kBaselines) {
     if (const auto& baseline = evaluation.*member) baselines[name] = baseline->values;
   }
-  return nb::make_tuple(evaluation.model.values, baselines, counts_of(evaluation.model),
+  return nb::make_tuple(evaluation.model.values, baselines, evaluation_counts(evaluation.model),
                         evaluation.model.standard_errors, parts);
 }
 
-/// Evaluates the model on `held_out`. Returns a tuple of the summary (see `tuple_of`), the rows of the evaluated users,
-/// `Evaluation::user_ids`, and a dict with the per-user values of each metric.
+/// Evaluates the model on `held_out`. Returns a tuple of the summary (see `evaluation_to_tuple`), the rows of the
+/// evaluated users, `Evaluation::user_ids`, and a dict with the per-user values of each metric.
 nb::tuple evaluate_ratings(const Recommender& self, const Ratings& held_out,
                            const std::optional<const Ratings*>& trained, const std::vector<std::string>& metrics,
                            bool clip, bool item_to_item, std::optional<bool> include_seen,
@@ -233,7 +233,7 @@ nb::tuple evaluate_ratings(const Recommender& self, const Ratings& held_out,
   for (const auto& [name, member] : kBaselines) {
     if (const auto& baseline = evaluation.*member) add_columns(name + std::string("_"), *baseline);
   }
-  return nb::make_tuple(tuple_of(evaluation), evaluation.model.users, evaluation.user_ids, columns);
+  return nb::make_tuple(evaluation_to_tuple(evaluation), evaluation.model.users, evaluation.user_ids, columns);
 }
 
 void bind_lists(nb::class_<Recommender>& model) {
@@ -243,52 +243,54 @@ void bind_lists(nb::class_<Recommender>& model) {
     const auto work = [&](const RecommendOptions& options) {
       return self.recommend_rows_with({users.data(), users.size()}, options, other_ids);
     };
-    return arrays_of(with_options(given, work), users.size());
+    return lists_to_arrays(with_options(given, work), users.size());
   });
   model.def("recommend_from", [](const Recommender& self, const Ratings& histories, nb::handle given) {
     const auto work = [&](const RecommendOptions& options) { return self.recommend_from_with(histories, options); };
     std::vector<std::pair<std::string, Pairs>> lists;
-    for (const auto& [user, list] : with_options(given, work)) lists.emplace_back(user, pairs_of(list));
+    for (const auto& [user, list] : with_options(given, work)) lists.emplace_back(user, to_score_pairs(list));
     return lists;
   });
   const auto similar = [](const Recommender& self, const std::string& item, nb::handle given, const User& user) {
     const auto work = [&](const RecommendOptions& options) { return self.similar_items({item}, options, user); };
-    return pairs_of(with_options(given, work).front());
+    return to_score_pairs(with_options(given, work).front());
   };
   model.def("similar", similar, "item"_a, "options"_a, "user"_a.none());
   const auto similar_items = [](const Recommender& self, const Rows& items, nb::handle given, const User& user) {
     const auto work = [&](const RecommendOptions& options) {
       return self.similar_rows_with({items.data(), items.size()}, options, user);
     };
-    return arrays_of(with_options(given, work), items.size());
+    return lists_to_arrays(with_options(given, work), items.size());
   };
   model.def("similar_items", similar_items, "items"_a, "options"_a, "user"_a.none());
   model.def("similar_users", [](const Recommender& self, const Rows& users, std::size_t count) {
     const auto work = [&] { return self.similar_rows(Side::kUsers, {users.data(), users.size()}, count); };
-    return arrays_of(unlocked(work), users.size());
+    return lists_to_arrays(without_gil(work), users.size());
   });
 }
 
-void bind_answers(nb::class_<Recommender>& model) {
+void bind_model_operations(nb::class_<Recommender>& model) {
   model
       .def("audience",
            [](const Recommender& self, const std::string& item, std::size_t count, bool include_seen) {
-             return pairs_of(unlocked([&] { return self.audience(item, count, include_seen); }));
+             return to_score_pairs(without_gil([&] { return self.audience(item, count, include_seen); }));
            })
       .def("set_catalog",
            [](Recommender& self, const std::string& path) {
-             Messages messages;
-             unlocked([&] { self.set_catalog(path, messages.log()); });
-             messages.tell();
+             BufferedLog messages;
+             without_gil([&] { self.set_catalog(path, messages.log()); });
+             messages.forward_to_python();
            })
-      .def("has_catalog", [](const Recommender& self) { return unlocked([&] { return self.has_catalog(); }); })
-      .def("titles", [](const Recommender& self,
-                        const std::vector<std::string>& items) { return unlocked([&] { return self.titles(items); }); })
+      .def("has_catalog", [](const Recommender& self) { return without_gil([&] { return self.has_catalog(); }); })
+      .def("titles",
+           [](const Recommender& self, const std::vector<std::string>& items) {
+             return without_gil([&] { return self.titles(items); });
+           })
       .def(
           "updated",
           [](const Recommender& self, const Ratings& added, const std::optional<const Ratings*>& history,
              const std::string& store, bool again) {
-            return with_messages([&](const Log& log) {
+            return run_with_log([&](const Log& log) {
               return self.updated(added, {history.value_or(nullptr), log, store, again});
             });
           },
@@ -296,42 +298,42 @@ void bind_answers(nb::class_<Recommender>& model) {
       .def(
           "with_added",
           [](const Recommender& self, const std::string& items, const std::string& users) {
-            return with_messages([&](const Log& log) { return self.with_added({items, users, log}); });
+            return run_with_log([&](const Log& log) { return self.with_added({items, users, log}); });
           },
           "item_features"_a, "user_features"_a)
       .def("without",
            [](const Recommender& self, const std::vector<std::string>& users, const std::vector<std::string>& items) {
-             return with_messages([&](const Log& log) { return self.without({users, items, log}); });
+             return run_with_log([&](const Log& log) { return self.without({users, items, log}); });
            })
       .def(
           "explain",
           [](const Recommender& self, const std::string& user, const std::string& item,
              const std::optional<const Ratings*>& entries) {
-            return pairs_of(
-                unlocked([&] { return entries ? self.explain(user, item, **entries) : self.explain(user, item); }));
+            return to_score_pairs(
+                without_gil([&] { return entries ? self.explain(user, item, **entries) : self.explain(user, item); }));
           },
           "user"_a, "item"_a, "entries"_a.none())
       .def("own_counts",
            [](const Recommender& self, const std::string& user) {
-             return pairs_of(unlocked([&] { return self.own_counts(user); }));
+             return to_score_pairs(without_gil([&] { return self.own_counts(user); }));
            })
       .def("evaluate", &evaluate_ratings, "held_out"_a, "trained"_a.none(), "metrics"_a, "clip"_a, "item_to_item"_a,
            "include_seen"_a.none(), "lists"_a.none(), "per_user"_a, "options"_a)
       .def("read_lists", [](const Recommender& self,
-                            const std::string& path) { return unlocked([&] { return self.read_lists(path); }); })
+                            const std::string& path) { return without_gil([&] { return self.read_lists(path); }); })
       .def("choices", &Recommender::choices)
-      .def("test_evaluation", [](const Recommender& self) { return tuple_of(self.test_evaluation()); })
+      .def("test_evaluation", [](const Recommender& self) { return evaluation_to_tuple(self.test_evaluation()); })
       .def("effect_of_defaults", &Recommender::effect_of_defaults)
       .def(
           "read",
           [](const Recommender& self, const std::string& path, const concerto::Settings& layout, bool only_pairs) {
             const Config config = make_config(layout);
-            return unlocked([&] { return self.read(path, config.data, only_pairs); });
+            return without_gil([&] { return self.read(path, config.data, only_pairs); });
           },
           "path"_a, "layout"_a, "only_pairs"_a);
 }
 
-void bind_contents(nb::class_<Recommender>& type) {
+void bind_model_accessors(nb::class_<Recommender>& type) {
   type.def(
           "ids", [](const Recommender& self, bool of_users) { return ids_by_row(ids_of(self, of_users)); },
           "of_users"_a)
@@ -360,14 +362,14 @@ void bind_contents(nb::class_<Recommender>& type) {
           "factors",
           [](const nb::object& self, bool of_users) {
             const Model& model = nb::cast<const Recommender&>(self).model();
-            return view_of(self, of_users ? model.users : model.items);
+            return numpy_factor_view(self, of_users ? model.users : model.items);
           },
           "of_users"_a)
       .def(
           "biases",
           [](const nb::object& self, bool of_users) {
             const Model& model = nb::cast<const Recommender&>(self).model();
-            return biases_of(self, of_users ? model.users : model.items);
+            return numpy_bias_view(self, of_users ? model.users : model.items);
           },
           "of_users"_a)
       .def("mean", [](const Recommender& self) { return self.model().objective.mean; })
@@ -387,7 +389,7 @@ void bind_contents(nb::class_<Recommender>& type) {
           "of_users"_a)
       .def("shown_rows",
            [](const Recommender& self, bool of_users) {
-             const std::vector<RowIndex> rows = shown_rows(ids_of(self, of_users), id_type_of(self, of_users));
+             const std::vector<RowIndex> rows = exposed_rows(ids_of(self, of_users), id_type_of(self, of_users));
              return rows_of_ids(rows.size(), [&rows](std::size_t place) { return std::optional(rows[place]); });
            })
       .def("has_seen", [](const Recommender& self) { return self.model().seen != nullptr; })
@@ -403,9 +405,9 @@ void bind_contents(nb::class_<Recommender>& type) {
           "publish",
           [](const Recommender& self, const std::string& path, const std::string& tag, bool keep_seen,
              const std::vector<std::string>& conditions) {
-            Messages messages;
-            unlocked([&] { self.publish(path, {tag, keep_seen, conditions, messages.log()}); });
-            messages.tell();
+            BufferedLog messages;
+            without_gil([&] { self.publish(path, {tag, keep_seen, conditions, messages.log()}); });
+            messages.forward_to_python();
           },
           "path"_a, "tag"_a, "keep_seen"_a, "conditions"_a)
       .def(
@@ -413,7 +415,7 @@ void bind_contents(nb::class_<Recommender>& type) {
           [](const Recommender& self, const std::string& path, bool with_seen) {
             ModelTarget target(path, "", false);  // A temporary copy is not recorded in the model's lineage.
             target.keeps_seen = with_seen;
-            unlocked([&] { save_model(self.model(), target); });
+            without_gil([&] { save_model(self.model(), target); });
           },
           "path"_a, "with_seen"_a)
       .def("lineage",
@@ -428,7 +430,7 @@ void bind_contents(nb::class_<Recommender>& type) {
       .def(
           "index_vectors",
           [](const Recommender& self, bool of_users) {
-            return unlocked([&] { return array_of(self.index_vectors(side_of(of_users))); }).release();
+            return without_gil([&] { return to_output_array(self.index_vectors(side_of(of_users))); }).release();
           },
           "of_users"_a)
       .def("history",
@@ -445,9 +447,9 @@ void bind_contents(nb::class_<Recommender>& type) {
 void bind_factorization(nb::module_& module) {
   nb::class_<Recommender> model(module, "Recommender");
   bind_lists(model);
-  bind_answers(model);
-  bind_contents(model);
-  model.def_static("from_factors", &recommender_of, "user_factors"_a, "user_ids"_a.none(), "user_biases"_a,
+  bind_model_operations(model);
+  bind_model_accessors(model);
+  model.def_static("from_factors", &recommender_from_factors, "user_factors"_a, "user_ids"_a.none(), "user_biases"_a,
                    "item_factors"_a, "item_ids"_a.none(), "item_biases"_a, "mean"_a, "settings"_a);
 }
 

@@ -7,28 +7,28 @@
 namespace concerto::python {
 namespace {
 
-int at_work = 0;  // The number of live `Unlocked` objects. Guarded by the GIL.
-std::stop_source& end() {
+int active_call_count = 0;  // The number of live `GilRelease` objects. Guarded by the GIL.
+std::stop_source& shutdown_source() {
   static std::stop_source source;
   return source;
 }
 
 }  // namespace
 
-Unlocked::Unlocked() : state_((++at_work, PyEval_SaveThread())) {}
+GilRelease::GilRelease() : state_((++active_call_count, PyEval_SaveThread())) {}
 
-Unlocked::~Unlocked() {
+GilRelease::~GilRelease() {
   PyEval_RestoreThread(state_);
-  --at_work;
+  --active_call_count;
 }
 
-std::stop_token end_of_python() {
-  return end().get_token();
+std::stop_token python_shutdown_token() {
+  return shutdown_source().get_token();
 }
 
-void finish_work() {
-  end().request_stop();
-  while (at_work > 0) {
+void stop_and_await_work() {
+  shutdown_source().request_stop();
+  while (active_call_count > 0) {
     PyThreadState* const state = PyEval_SaveThread();
     std::this_thread::sleep_for(std::chrono::milliseconds(5));
     PyEval_RestoreThread(state);

@@ -8,30 +8,30 @@
 
 namespace concerto::python {
 
-/// Releases the GIL for its lifetime, and registers the thread so that `finish_work` waits for it. Without that wait,
-/// the interpreter's shutdown would terminate the thread inside C++ code, which aborts the process.
-class Unlocked {
+/// Releases the GIL for its lifetime, and registers the thread so that `stop_and_await_work` waits for it. Without that
+/// wait, the interpreter's shutdown would terminate the thread inside C++ code, which aborts the process.
+class GilRelease {
  public:
-  Unlocked();
-  ~Unlocked();
-  Unlocked(const Unlocked&) = delete;
-  Unlocked& operator=(const Unlocked&) = delete;
+  GilRelease();
+  ~GilRelease();
+  GilRelease(const GilRelease&) = delete;
+  GilRelease& operator=(const GilRelease&) = delete;
 
  private:
   PyThreadState* state_;
 };
 
 /// Returns a token on which a stop is requested when the interpreter shuts down.
-[[nodiscard]] std::stop_token end_of_python();
+[[nodiscard]] std::stop_token python_shutdown_token();
 
-/// Requests a stop on `end_of_python` and waits until no thread is inside an `Unlocked` scope. Call it once, at
-/// interpreter exit, with the GIL held.
-void finish_work();
+/// Requests a stop on `python_shutdown_token` and waits until no thread is inside an `GilRelease` scope. Call it once,
+/// at interpreter exit, with the GIL held.
+void stop_and_await_work();
 
 /// Runs `work` without the GIL.
 template <class Work>
-auto unlocked(const Work& work) {
-  const Unlocked without_lock;
+auto without_gil(const Work& work) {
+  const GilRelease without_lock;
   return work();
 }
 

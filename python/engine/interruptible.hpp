@@ -19,19 +19,19 @@ namespace concerto::python {
 
 /// Runs a function with the GIL on the thread that called `run_interruptibly`, and waits for it to finish. The function
 /// is skipped once the work has been interrupted.
-using InPython = std::function<void(const std::function<void()>&)>;
+using RunInPython = std::function<void(const std::function<void()>&)>;
 
 /// Runs `work(stop, in_python)` on a new thread, because the calling thread must stay free to handle Python's signals.
 /// The caller must hold the GIL. It is released during the work, and reacquired every 50 ms to check for signals and to
 /// call `look`. If either throws, the work is asked to stop, and the exception is rethrown once the work has ended.
-inline void run_interruptibly(const std::function<void(const std::stop_token&, const InPython&)>& work,
+inline void run_interruptibly(const std::function<void(const std::stop_token&, const RunInPython&)>& work,
                               const std::function<void()>& look) {
   using namespace std::chrono_literals;
   std::mutex mutex;
   std::condition_variable changed;
   bool has_ended = false;
   const std::function<void()>* errand = nullptr;
-  const InPython in_python = [&](const std::function<void()>& function) {
+  const RunInPython in_python = [&](const std::function<void()>& function) {
     std::unique_lock lock(mutex);
     errand = &function;
     changed.notify_all();
@@ -39,7 +39,7 @@ inline void run_interruptibly(const std::function<void(const std::stop_token&, c
   };
   std::exception_ptr failure;
   std::exception_ptr interruption;
-  const Unlocked without_lock;
+  const GilRelease without_lock;
   std::jthread worker([&](const std::stop_token& stop) {
     try {
       work(stop, in_python);
@@ -60,7 +60,7 @@ inline void run_interruptibly(const std::function<void(const std::stop_token&, c
       interruption = std::current_exception();
     }
   };
-  const std::stop_callback at_end(end_of_python(), [&] { worker.request_stop(); });
+  const std::stop_callback at_end(python_shutdown_token(), [&] { worker.request_stop(); });
   std::unique_lock lock(mutex);
   while (!has_ended) {
     changed.wait_for(lock, 50ms, [&] { return has_ended || errand != nullptr; });

@@ -14,7 +14,7 @@
 
 namespace concerto::python {
 
-class Messages {
+class BufferedLog {
  public:
   /// Returns a log that buffers its lines in this object. It may be used from any thread, without the GIL.
   [[nodiscard]] Log log() {
@@ -26,7 +26,7 @@ class Messages {
 
   /// Forwards the lines logged since the last call to Python. The caller must hold the GIL. Throws if Python's warning
   /// filter turns a warning into an error.
-  void tell() {
+  void forward_to_python() {
     std::unique_lock lock(mutex_);
     const auto lines = std::exchange(lines_, {});
     lock.unlock();
@@ -43,10 +43,10 @@ class Messages {
 
 /// Runs `work(log)` without the GIL, forwards its log messages to Python, and returns its result.
 template <class Work>
-auto with_messages(const Work& work) {
-  Messages messages;
-  auto result = unlocked([&] { return work(messages.log()); });
-  messages.tell();
+auto run_with_log(const Work& work) {
+  BufferedLog messages;
+  auto result = without_gil([&] { return work(messages.log()); });
+  messages.forward_to_python();
   return result;
 }
 

@@ -36,7 +36,7 @@ NB_MODULE(_engine, module) {
     }
   });
   module.attr("__version__") = CONCERTO_VERSION;
-  nb::module_::import_("atexit").attr("register")(nb::cpp_function(&finish_work));
+  nb::module_::import_("atexit").attr("register")(nb::cpp_function(&stop_and_await_work));
 
   nb::class_<SparseRows>(module, "SparseRows")
       .def(
@@ -56,13 +56,13 @@ NB_MODULE(_engine, module) {
           },
           "regularization"_a, "alpha"_a, "cg_steps"_a, "threads"_a, "use_gpu"_a = false);
 
-  module.def("alternate", &alternate, "by_user"_a, "users"_a, "items"_a, "settings"_a, "iterations"_a, "with_loss"_a,
+  module.def("alternate", &train_als, "by_user"_a, "users"_a, "items"_a, "settings"_a, "iterations"_a, "with_loss"_a,
              "with_factors"_a, "on_iteration"_a);
-  module.def("mean_loss", &mean_loss, "by_user"_a, "users"_a, "items"_a, "settings"_a, nb::call_guard<Unlocked>());
+  module.def("mean_loss", &mean_loss, "by_user"_a, "users"_a, "items"_a, "settings"_a, nb::call_guard<GilRelease>());
   module.def(
       "solve_rows",
       [](const SparseRows& rows, const FactorArray& fixed, const Settings& settings) {
-        return unlocked([&] { return solve_rows(rows, fixed, settings); }).release();
+        return without_gil([&] { return solve_rows(rows, fixed, settings); }).release();
       },
       "rows"_a, "fixed"_a, "settings"_a);
   module.def(
@@ -70,8 +70,8 @@ NB_MODULE(_engine, module) {
       [](const FactorArray& queries, const FactorArray& candidates, std::uint32_t k,
          const std::optional<SparseRows>& exclude, const std::optional<Input<std::uint8_t, 1>>& is_listed, bool cosine,
          bool reverses_ties, unsigned threads) {
-        Ranked ranked =
-            unlocked([&] { return rank(queries, candidates, k, exclude, is_listed, cosine, reverses_ties, threads); });
+        TopKArrays ranked = without_gil(
+            [&] { return rank(queries, candidates, k, exclude, is_listed, cosine, reverses_ties, threads); });
         return nb::make_tuple(ranked.candidates.release(), ranked.scores.release());
       },
       "queries"_a, "candidates"_a, "k"_a, "exclude"_a.none(), "is_listed"_a.none(), "cosine"_a, "reverses_ties"_a,

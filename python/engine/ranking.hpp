@@ -9,7 +9,7 @@
 
 namespace concerto::python {
 
-struct Ranked {
+struct TopKArrays {
   Output<std::int32_t, 2> candidates;  ///< The best rows for each query, padded with -1.
   Output<float, 2> scores;
 };
@@ -18,9 +18,9 @@ struct Ranked {
 /// if `cosine` is set. Ties are won by the lower rows. With `reverses_ties`, tied rows are listed in descending order,
 /// as in the `implicit` library. `exclude` has one row of excluded candidates for each query. `is_listed` is 0 for the
 /// candidates that are excluded for all queries.
-[[nodiscard]] Ranked rank(const FactorArray& queries, const FactorArray& candidates, std::uint32_t k,
-                          const std::optional<SparseRows>& exclude,
-                          const std::optional<Input<std::uint8_t, 1>>& is_listed, bool cosine, bool reverses_ties,
-                          unsigned threads);
+[[nodiscard]] TopKArrays rank(const FactorArray& queries, const FactorArray& candidates, std::uint32_t k,
+                              const std::optional<SparseRows>& exclude,
+                              const std::optional<Input<std::uint8_t, 1>>& is_listed, bool cosine, bool reverses_ties,
+                              unsigned threads);
 
 }  // namespace concerto::python

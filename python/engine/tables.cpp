@@ -39,12 +39,12 @@ std::optional<Cells> cells_of_objects(const nb::list& objects, Cells::Type type,
 std::optional<Cells> cells_of_stream(const nb::capsule& capsule) {
   auto* const stream = static_cast<arrow::Stream*>(PyCapsule_GetPointer(capsule.ptr(), "arrow_array_stream"));
   if (stream == nullptr) throw nb::python_error();
-  return unlocked([stream] { return Cells::of_strings(*stream); });
+  return without_gil([stream] { return Cells::of_strings(*stream); });
 }
 
 /// Returns a frame that fetches its cells by calling `read(column, first, count)`. It does not keep `read` alive.
-data::Frame frame_of(const std::string& name, const Names& names, std::size_t rows, nb::handle read,
-                     data::FrameRoles roles) {
+data::Frame make_callback_frame(const std::string& name, const Names& names, std::size_t rows, nb::handle read,
+                                data::FrameRoles roles) {
   const auto read_cells = [read](std::size_t column, std::size_t first, std::size_t count) {
     const nb::gil_scoped_acquire lock;
     return nb::cast<Cells>(read(column, first, count));
@@ -52,7 +52,7 @@ data::Frame frame_of(const std::string& name, const Names& names, std::size_t ro
   return {name, names, rows, read_cells, std::move(roles)};
 }
 
-ColumnNames columns_of(const Names& roles) {
+ColumnNames column_names_from_roles(const Names& roles) {
   return {roles.at(0), roles.at(1), roles.at(2), roles.at(3), roles.at(4)};
 }
 
@@ -113,7 +113,8 @@ void bind_tables(nb::module_& module) {
           "__init__",
           [](data::LentTable* self, const std::string& name, const Names& names, std::size_t rows, nb::handle read,
              const Names& roles, bool has_given_values, const Names& index) {
-            data::Frame frame = frame_of(name, names, rows, read, {columns_of(roles), has_given_values});
+            data::Frame frame =
+                make_callback_frame(name, names, rows, read, {column_names_from_roles(roles), has_given_values});
             frame.index.columns = index;
             new (self) data::LentTable(name, [frame] { return std::make_unique<data::Frame>(frame); });
           },
@@ -121,21 +122,21 @@ void bind_tables(nb::module_& module) {
       .def("__init__",
            [](data::LentTable* self, const std::string& path, const Names& roles) {
              new (self) data::LentTable(
-                 path, [path, columns = columns_of(roles)] { return open_parquet_path(path, columns); });
+                 path, [path, columns = column_names_from_roles(roles)] { return open_parquet_path(path, columns); });
            })
       .def_prop_ro("path", &data::LentTable::path)
       .def("id_columns", [](const data::LentTable& self) {
-        const ColumnNames found = unlocked([&] { return recognize(self.path(), {}).columns; });
+        const ColumnNames found = without_gil([&] { return recognize(self.path(), {}).columns; });
         return std::pair(found.user, found.item);
       });
   module.def("store_frame", [](const std::string& stem, const Names& names, std::size_t rows, nb::handle read) {
     std::string path = stem + std::string(data::kStoredFrameExtension);
-    frame_of(stem, names, rows, read, {}).store(path);
+    make_callback_frame(stem, names, rows, read, {}).store(path);
     return path;
   });
-  module.def("parquet_columns", &parquet_columns, nb::call_guard<Unlocked>());
+  module.def("parquet_columns", &parquet_columns, nb::call_guard<GilRelease>());
   module.def("needs_glob", [](const std::string& path) {
-    return unlocked(
+    return without_gil(
         [&] { return !why_no_parts(path).empty() && data::files_of(path, data::PartNames::kAny).at(0).path != path; });
   });
 }

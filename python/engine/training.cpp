@@ -28,9 +28,9 @@ using Callback = std::optional<nb::callable>;
 Recommender train_ratings(Ratings& ratings, const concerto::Settings& settings, const Callback& on_epoch) {
   const Config config = make_config(settings);
   std::optional<Recommender> model;
-  Messages messages;
+  BufferedLog messages;
   run_interruptibly(
-      [&](const std::stop_token& stop, const InPython& in_python) {
+      [&](const std::stop_token& stop, const RunInPython& in_python) {
         const auto tell = [&](const EpochRecord& record, std::uint32_t epochs) {
           bool stops = false;
           if (on_epoch) in_python([&] { stops = nb::cast<bool>((*on_epoch)(epoch_dict(record), epochs)); });
@@ -38,7 +38,7 @@ Recommender train_ratings(Ratings& ratings, const concerto::Settings& settings, 
         };
         model.emplace(train_with(std::move(ratings), config, {tell, stop, messages.log()}));
       },
-      [&] { messages.tell(); });
+      [&] { messages.forward_to_python(); });
   return std::move(*model);
 }
 
@@ -58,23 +58,23 @@ concerto::Settings tune_ratings(const Ratings& ratings, const concerto::Settings
                                 double seconds, const std::string& metric, const Callback& on_trial) {
   const Config config = make_config(settings);
   std::optional<Config> tuned;
-  Messages messages;
+  BufferedLog messages;
   run_interruptibly(
-      [&](const std::stop_token& stop, const InPython& in_python) {
+      [&](const std::stop_token& stop, const RunInPython& in_python) {
         const auto tell = [&](const SearchTrial& trial) {
           if (on_trial) in_python([&] { (*on_trial)(trial_dict(trial)); });
         };
         tuned = find_settings(ratings, config, {epochs, seconds}, metric, tell, stop, messages.log());
       },
-      [&] { messages.tell(); });
+      [&] { messages.forward_to_python(); });
   return config_to_settings(*tuned);
 }
 
-void hand_off(Ratings& ratings, const concerto::Settings& settings, const std::string& path) {
+void export_for_workers(Ratings& ratings, const concerto::Settings& settings, const std::string& path) {
   const Config config = make_config(settings);
-  Messages messages;
-  unlocked([&] { write_for_workers(std::move(ratings), config, path, messages.log()); });
-  messages.tell();
+  BufferedLog messages;
+  without_gil([&] { write_for_workers(std::move(ratings), config, path, messages.log()); });
+  messages.forward_to_python();
 }
 
 }  // namespace
@@ -94,7 +94,7 @@ void bind_training(nb::module_& module) {
   module.def("tune", &tune_ratings, "ratings"_a, "settings"_a, "epochs"_a, "seconds"_a, "metric"_a,
              "on_trial"_a.none());
   module.def("attach_test_set", [](Recommender& model, const concerto::Settings& settings) {
-    unlocked([&] { attach_test_set(model, make_config(settings)); });
+    without_gil([&] { attach_test_set(model, make_config(settings)); });
   });
   module.def("keys_foreign_to", &config::keys_foreign_to);
   module.def("digests_at", [](const std::string& path) {
@@ -105,7 +105,7 @@ void bind_training(nb::module_& module) {
   module.def("was_updated_since", [](const std::string& checkpoints, const std::string& start) {
     return was_updated_since(settings_of_checkpoint(checkpoints), start);
   });
-  module.def("write_for_workers", &hand_off, "ratings"_a, "settings"_a, "path"_a);
+  module.def("write_for_workers", &export_for_workers, "ratings"_a, "settings"_a, "path"_a);
 }
 
 }  // namespace concerto::python

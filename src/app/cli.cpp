@@ -213,7 +213,7 @@ int parse_and_run(const std::vector<std::string>& words, std::ostream& out, std:
     program.parse(std::vector<std::string>(words.rbegin(), words.rend()));
   } catch (const CLI::ParseError& error) {
     if (error.get_exit_code() == 0) return program.exit(error, out, err);
-    const std::string unknown = unknown_word(program, words);
+    const std::string unknown = explain_unknown_argument(program, words);
     throw Error(ErrorCode::kBadInput, (unknown.empty() ? std::string(error.what()) : unknown) + " (see --help)",
                 "command line");
   }
@@ -235,7 +235,7 @@ int run_program(const std::vector<std::string>& arguments, std::ostream& out, st
   events::choose_format("concerto", arguments);
   try {
     bool may_lose_output = false;
-    const int status = parse_and_run(with_event_store_named(arguments), out, err, may_lose_output);
+    const int status = parse_and_run(rewrite_events_option(arguments), out, err, may_lose_output);
     if (!may_lose_output && !out.flush())
       throw Error(ErrorCode::kIo, "writing failed, so the output is incomplete", "standard output");
     return status;

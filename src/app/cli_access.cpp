@@ -4,7 +4,7 @@
 namespace concerto::cli {
 namespace {
 
-void add_job_place(CLI::App& command, JobPlace& place) {
+void add_job_location_options(CLI::App& command, JobPlace& place) {
   auto* file = command.add_option("--control-file", place.control_file,
                                   "The control file that the first launcher was given. NAME is then optional");
   auto* access = command
@@ -32,7 +32,7 @@ void add_job(CLI::App& program, JobArguments& arguments) {
   CLI::App& command = *program.add_subcommand("job", "Inspect and control a running distributed job");
   command.add_option("ACTION", arguments.action, "One of the actions below")->required();
   command.add_option("NAME", arguments.words, "Name of the job, followed by the arguments of the action");
-  add_job_place(command, arguments.place);
+  add_job_location_options(command, arguments.place);
   command.add_option("--expires", arguments.expires,
                      "For token and grant: the lifetime, in seconds or as a duration such as 30d. The default is 1h "
                      "for a token and 1d for an access file");
@@ -42,7 +42,7 @@ void add_job(CLI::App& program, JobArguments& arguments) {
                    "For init: create the users and roles instead of printing the commands");
   command.add_option("--table", arguments.table, "For level: change only the level of items or of users");
   command.add_option("--max-lag", arguments.max_lag, "For level bounded: the largest staleness, in sweeps")
-      ->check(whole(0, kMost32));
+      ->check(integer_validator(0, kMaxUint32));
   command.add_flag("--json", arguments.is_json, "For list and status: print one line of JSON");
   command.footer(
       "Actions:\n"
@@ -107,20 +107,20 @@ void add_serve(CLI::App& program, ServeArguments& arguments) {
   add("--cache", arguments.cache,
       "Memory for factors, such as 1GiB; other factors are read on demand. For a running job this limits only the user "
       "factors");
-  add("--max-body", arguments.most_body, "Maximum size of a request body");
-  add("--max-list", arguments.most_list, "Maximum length of an id list or a batch, and the maximum of top")
-      ->check(whole(1, kMostCount));
-  add("--max-connections", arguments.most_connections,
+  add("--max-body", arguments.max_body, "Maximum size of a request body");
+  add("--max-list", arguments.max_list_length, "Maximum length of an id list or a batch, and the maximum of top")
+      ->check(integer_validator(1, kMostCount));
+  add("--max-connections", arguments.max_connections,
       "Maximum number of connections. Beyond it, the connection that has been idle longest is closed")
-      ->check(whole(1, kMostCount));
+      ->check(integer_validator(1, kMostCount));
   add("--rate", arguments.rate, "Maximum requests per second for each token or client address; 0 means no limit")
-      ->check(whole(0, kMostCount));
+      ->check(integer_validator(0, kMostCount));
   add("--time-limit", arguments.time_limit,
       "Timeout that applies separately to receiving a request, computing the response, and sending it");
   add("--refresh", arguments.refresh, "For a running job: how often the item factors are fetched at level eventual");
   add("--checkpoints,--snapshots", arguments.snapshots,
       "For a running job: the path of its checkpoint directory on this machine, for requests with at=");
-  add_job_place(command, arguments.job);
+  add_job_location_options(command, arguments.job);
   add_layout(command, "--input-format", arguments.files);
   add_threads(command, arguments.compute);
   command.footer(

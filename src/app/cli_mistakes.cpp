@@ -33,12 +33,12 @@ constexpr auto kOptionSynonyms = std::to_array<OptionSynonym>({{"n", "--top", ""
                                                                {"implicit", "--objective", " implicit"},
                                                                {"explicit", "--objective", " explicit"}});
 
-std::string question(std::string_view meant) {
+std::string format_did_you_mean(std::string_view meant) {
   return meant.empty() ? std::string() : fmt::format("; did you mean {}?", meant);
 }
 
 /// Returns the known word that `word` misspells, abbreviates or extends, or an empty view.
-std::string_view closest(const std::string& word, const std::vector<std::string>& known) {
+std::string_view closest_known_word(const std::string& word, const std::vector<std::string>& known) {
   constexpr std::size_t kShortestAbbreviation = 4;
   const std::vector<std::string_view> views(known.begin(), known.end());
   if (const std::string_view likely = likely_word(word, views); !likely.empty()) return likely;
@@ -49,10 +49,10 @@ std::string_view closest(const std::string& word, const std::vector<std::string>
 }
 
 std::string command_hint(const std::string& word, const std::vector<std::string>& known) {
-  if (word == "fit") return question("train");
-  if (word == "snapshots") return question("checkpoint");
-  const std::string_view meant = closest(word, known);
-  return meant.empty() ? fmt::format("; the commands are {}", fmt::join(known, ", ")) : question(meant);
+  if (word == "fit") return format_did_you_mean("train");
+  if (word == "snapshots") return format_did_you_mean("checkpoint");
+  const std::string_view meant = closest_known_word(word, known);
+  return meant.empty() ? fmt::format("; the commands are {}", fmt::join(known, ", ")) : format_did_you_mean(meant);
 }
 
 /// Returns a suggestion for the unknown option `name`, or an empty string. If the command has --set, `name` may also
@@ -60,22 +60,22 @@ std::string command_hint(const std::string& word, const std::vector<std::string>
 std::string option_hint(const CLI::App& command, const std::string& name, const std::vector<std::string>& known) {
   for (const OptionSynonym& one : kOptionSynonyms) {
     if (one.given != name || command.get_option_no_throw(std::string(one.option)) == nullptr) continue;
-    return question(fmt::format("{}{}", one.option, one.value));
+    return format_did_you_mean(fmt::format("{}{}", one.option, one.value));
   }
-  const std::string_view meant = closest(name, known);
+  const std::string_view meant = closest_known_word(name, known);
   const std::string_view key = command.get_option_no_throw("--set") != nullptr ? config::meant_key(name) : "";
   if (key.empty() || (!meant.empty() && edit_distance(name, meant) == 1)) {
-    return meant.empty() ? std::string() : question(fmt::format("--{}", meant));
+    return meant.empty() ? std::string() : format_did_you_mean(fmt::format("--{}", meant));
   }
   for (const CLI::Option* option : command.get_options()) {
-    if (option->get_description().ends_with(fmt::format("({})", key))) return question(option->get_name());
+    if (option->get_description().ends_with(fmt::format("({})", key))) return format_did_you_mean(option->get_name());
   }
-  return question(fmt::format("--set {}=VALUE", key));
+  return format_did_you_mean(fmt::format("--set {}=VALUE", key));
 }
 
 }  // namespace
 
-std::string unknown_word(const CLI::App& program, const std::vector<std::string>& words) {
+std::string explain_unknown_argument(const CLI::App& program, const std::vector<std::string>& words) {
   std::vector<std::string> commands;
   for (const CLI::App* command : program.get_subcommands({})) commands.push_back(command->get_name());
   auto named = words.begin();

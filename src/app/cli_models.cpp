@@ -15,7 +15,7 @@ CLI::Option* add_ids(CLI::App& command, const char* name, std::vector<std::strin
 }
 
 void add_top(CLI::App& command, std::uint32_t& top, const char* help) {
-  command.add_option("--top", top, help)->check(whole(1, kMost32))->capture_default_str();
+  command.add_option("--top", top, help)->check(integer_validator(1, kMaxUint32))->capture_default_str();
 }
 
 void add_list_output(CLI::App& command, ListArguments& list) {
@@ -82,7 +82,7 @@ void add_recommend(CLI::App& program, RecommendArguments& arguments) {
   command
       .add_option("--min-value", arguments.min_value,
                   "Fold in only interactions with at least this value. The default is the one used in training")
-      ->check(any_number());
+      ->check(finite_number_validator());
   add_item_lists(command, arguments, "users");
   command.footer(
       "Each line of the output has a user, an item and a score. If no users are given, they are those of\n"
@@ -271,7 +271,7 @@ void add_versions(CLI::App& program, VersionsArguments& arguments) {
   command.add_option("ACTION", arguments.action, "One of the actions below. The default is list");
   command.add_option("NAME", arguments.names, "Version names");
   command.add_option("--ids", arguments.ids, "For diff: the number of added and of removed ids to show")
-      ->check(whole(0, kMost32))
+      ->check(integer_validator(0, kMaxUint32))
       ->capture_default_str();
   command.add_flag("--json", arguments.is_json, "Print one line of JSON");
   command.footer(

@@ -58,7 +58,7 @@ void add_columns(CLI::App& command, const std::function<void(const ColumnsConfig
 
 }  // namespace
 
-CLI::Validator whole(std::uint64_t lowest, std::uint64_t highest) {
+CLI::Validator integer_validator(std::uint64_t lowest, std::uint64_t highest) {
   const auto problem = [lowest, highest](const std::string& text) -> std::string {
     std::uint64_t number = 0;
     const char* const end = text.data() + text.size();
@@ -69,7 +69,7 @@ CLI::Validator whole(std::uint64_t lowest, std::uint64_t highest) {
   return {problem, ""};
 }
 
-CLI::Validator real(bool (*holds)(double), const char* limits) {
+CLI::Validator real_validator(bool (*holds)(double), const char* limits) {
   const auto problem = [holds, limits](const std::string& text) -> std::string {
     char* end = nullptr;
     const double number = std::strtod(text.c_str(), &end);
@@ -79,8 +79,8 @@ CLI::Validator real(bool (*holds)(double), const char* limits) {
   return {problem, ""};
 }
 
-CLI::Validator any_number() {
-  return real([](double) { return true; }, "");
+CLI::Validator finite_number_validator() {
+  return real_validator([](double) { return true; }, "");
 }
 
 void add_layout(CLI::App& command, const char* format_option, DataConfig& files) {
@@ -126,7 +126,7 @@ void add_overrides(CLI::App& command, std::vector<std::string>& overrides) {
 
 void add_threads(CLI::App& command, ComputeConfig& compute) {
   command.add_option("--threads", compute.threads, "Number of threads. The default, 0, uses all available cores")
-      ->check(whole(0, kMost32));
+      ->check(integer_validator(0, kMaxUint32));
 }
 
 void add_backend(CLI::App& command, ComputeConfig& compute) {
@@ -138,7 +138,7 @@ void add_backend(CLI::App& command, ComputeConfig& compute) {
 
 void add_min_count(CLI::App& command, std::uint32_t& count) {
   command.add_option("--min-count", count, "List only items with at least this many training interactions")
-      ->check(whole(1, kMost32));
+      ->check(integer_validator(1, kMaxUint32));
 }
 
 void add_strict(CLI::App& command, bool& is_strict) {
@@ -172,7 +172,7 @@ void add_list_options(CLI::App& command, ListOptions& options) {
   add_file("--recent", options.recent,
            "Interactions that are newer than the model. They are blended with their users, and not recommended");
   command.add_option("--offset", options.offset, "Skip this many of the best items, to get a later page of each list")
-      ->check(whole(0, kMost32));
+      ->check(integer_validator(0, kMaxUint32));
   add_file("--items-file", options.choice.items_file,
            "List only the items in this file, which has one id per line or an item column");
   add_file("--exclude-items-file", options.choice.exclude_items_file, "Never list the items in this file");
@@ -185,10 +185,10 @@ void add_overlap(CLI::App& command, double& overlap) {
       .add_option(
           "--overlap", overlap,
           "Search approximately, so that recommendations share this fraction, such as 0.95, with the exact ones")
-      ->check(real([](double value) { return value > 0.0 && value <= 1.0; }, " above 0 and at most 1"));
+      ->check(real_validator([](double value) { return value > 0.0 && value <= 1.0; }, " above 0 and at most 1"));
 }
 
-std::vector<std::string> with_event_store_named(std::vector<std::string> words) {
+std::vector<std::string> rewrite_events_option(std::vector<std::string> words) {
   constexpr std::string_view kOption = "--events";
   const bool serves = std::ranges::count(words, "serve") > 0;
   for (std::size_t k = 0; k < words.size(); ++k) {

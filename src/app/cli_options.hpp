@@ -14,17 +14,17 @@
 
 namespace concerto::cli {
 
-inline constexpr std::uint64_t kMost32 = std::numeric_limits<std::uint32_t>::max();
-inline constexpr std::uint64_t kMost64 = std::numeric_limits<std::uint64_t>::max();
+inline constexpr std::uint64_t kMaxUint32 = std::numeric_limits<std::uint32_t>::max();
+inline constexpr std::uint64_t kMaxUint64 = std::numeric_limits<std::uint64_t>::max();
 inline constexpr const char* kModelHelp = "Model directory, or MODEL@VERSION";
 inline constexpr const char* kMinValueHelp = "Drop interactions with a value below this number";
 
 /// Returns a validator for an unsigned integer in this range. CLI11's own check would wrap negative numbers around, and
 /// print the limits of the C++ type.
-[[nodiscard]] CLI::Validator whole(std::uint64_t lowest, std::uint64_t highest);
+[[nodiscard]] CLI::Validator integer_validator(std::uint64_t lowest, std::uint64_t highest);
 /// Returns a validator for a finite number for which `holds` is true. `limits` describes that condition in errors.
-[[nodiscard]] CLI::Validator real(bool (*holds)(double), const char* limits);
-[[nodiscard]] CLI::Validator any_number();
+[[nodiscard]] CLI::Validator real_validator(bool (*holds)(double), const char* limits);
+[[nodiscard]] CLI::Validator finite_number_validator();
 
 /// Adds the options that describe the layout of input files, for cases in which it is not detected automatically.
 void add_layout(CLI::App& command, const char* format_option, DataConfig& files);
@@ -43,7 +43,7 @@ void add_list_options(CLI::App& command, ListOptions& options);
 void add_overlap(CLI::App& command, double& overlap);
 /// Rewrites --events to --event-store if its value looks like an event store. --events accepts either that or event
 /// weights.
-[[nodiscard]] std::vector<std::string> with_event_store_named(std::vector<std::string> words);
+[[nodiscard]] std::vector<std::string> rewrite_events_option(std::vector<std::string> words);
 void add_strict(CLI::App& command, bool& is_strict);
 
 // These are defined in cli_training.cpp.

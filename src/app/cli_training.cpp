@@ -19,8 +19,8 @@ constexpr const char* kMaxValueHelp = "Drop interactions with a value above this
 
 /// Replaces a size such as "1GiB" by its number of bytes. Returns an error message, or an empty string on success.
 std::string size_to_bytes(std::string& text) {
-  if (whole(0, kMost64)(text).empty()) return {};
-  const std::optional<std::uint64_t> bytes = bytes_of_size(text);
+  if (integer_validator(0, kMaxUint64)(text).empty()) return {};
+  const std::optional<std::uint64_t> bytes = parse_byte_size(text);
   if (!bytes) return "must be a size, such as 500MB or 1GiB, not " + text;
   text = std::to_string(*bytes);
   return {};
@@ -114,8 +114,8 @@ void add_prepare(CLI::App& program, PrepareArguments& arguments) {
   command.add_option("--duplicates", arguments.data.duplicates,
                      "How to combine repeated interactions: sum, last, last_line, keep or error. The default is sum "
                      "with --implicit, and otherwise last");
-  command.add_option("--min-value", arguments.data.min_value, kMinValueHelp)->check(any_number());
-  command.add_option("--max-value", arguments.data.max_value, kMaxValueHelp)->check(any_number());
+  command.add_option("--min-value", arguments.data.min_value, kMinValueHelp)->check(finite_number_validator());
+  command.add_option("--max-value", arguments.data.max_value, kMaxValueHelp)->check(finite_number_validator());
   command
       .add_option("--outliers", arguments.data.outliers,
                   "What to do with values far outside all others. The default is cap")
@@ -123,7 +123,7 @@ void add_prepare(CLI::App& program, PrepareArguments& arguments) {
   command.add_option("--ids", arguments.data.ids, "Whether integer ids are labels or row numbers. The default is auto")
       ->check(CLI::IsMember({"auto", "labels", "indices"}));
   command.add_option("--min-count", arguments.data.min_count, "Drop items with fewer interactions than this")
-      ->check(whole(1, kMost32));
+      ->check(integer_validator(1, kMaxUint32));
   command.add_flag("--keep-times", arguments.keep_times,
                    "Keep the timestamps, for splits by time, half-lives, trends and recency");
   command.add_flag("--auto", arguments.is_automatic,
@@ -131,9 +131,9 @@ void add_prepare(CLI::App& program, PrepareArguments& arguments) {
   command.add_flag("--repeats", arguments.keeps_repeats,
                    "Keep held-out pairs that are also in the training set, for train --repeats");
   command.add_option("--users", arguments.data.users, "Number of users, if ids are integers starting at 0")
-      ->check(whole(0, kMaxRows));
+      ->check(integer_validator(0, kMaxRows));
   command.add_option("--items", arguments.data.items, "Number of items, if ids are integers starting at 0")
-      ->check(whole(0, kMaxRows));
+      ->check(integer_validator(0, kMaxRows));
   command.add_option("--test", arguments.data.test, "File with a test set to store with the data")->type_name("FILE");
   const auto split = [&arguments]() -> SplitConfig& {
     if (!arguments.data.split) arguments.data.split.emplace();
@@ -161,7 +161,7 @@ void add_prepare(CLI::App& program, PrepareArguments& arguments) {
       .add_option_function<std::uint64_t>(
           "--split-seed", [split](std::uint64_t seed) { split().seed = seed; }, "Random seed of the split")
       ->needs(share)
-      ->check(whole(0, kMost64));
+      ->check(integer_validator(0, kMaxUint64));
   command
       .add_option("--memory-limit", arguments.compute.memory_limit_bytes,
                   "Memory limit, such as 4GiB; larger data is sorted on disk. The default is the available memory")
@@ -181,21 +181,21 @@ void add_synth(CLI::App& program, SynthArguments& arguments) {
   const auto add = [&command](const char* name, auto& value, const char* help, const CLI::Validator& validator) {
     command.add_option(name, value, help)->capture_default_str()->check(validator);
   };
-  const CLI::Validator not_negative = real([](double number) { return number >= 0.0; }, " of at least 0");
-  add("--users", options.users, "Number of users", whole(1, kMaxRows - 1));
-  add("--items", options.items, "Number of items", whole(1, kMaxRows - 1));
-  add("--entries", options.entries, "Number of interactions, including the test set", whole(1, kMost64));
-  add("--rank", options.rank, "Number of factors of the true model", whole(1, 8192));
+  const CLI::Validator not_negative = real_validator([](double number) { return number >= 0.0; }, " of at least 0");
+  add("--users", options.users, "Number of users", integer_validator(1, kMaxRows - 1));
+  add("--items", options.items, "Number of items", integer_validator(1, kMaxRows - 1));
+  add("--entries", options.entries, "Number of interactions, including the test set", integer_validator(1, kMaxUint64));
+  add("--rank", options.rank, "Number of factors of the true model", integer_validator(1, 8192));
   command.add_option("--out", arguments.out, "Directory to write")->type_name("DIR")->required();
   add("--zipf", options.zipf_exponent, "Exponent of the power law of item popularity", not_negative);
   add("--activity", options.activity_sigma, "Standard deviation of the logarithm of user activity", not_negative);
-  add("--mean", options.mean, "Mean rating", any_number());
+  add("--mean", options.mean, "Mean rating", finite_number_validator());
   add("--signal", options.signal_stddev, "Standard deviation of the true scores", not_negative);
   add("--noise", options.noise_stddev, "Standard deviation of the noise", not_negative);
   add("--test-share", options.test_share, "Fraction of the interactions that go into test.txt",
-      real([](double number) { return number >= 0.0 && number < 1.0; }, " of at least 0 and below 1"));
+      real_validator([](double number) { return number >= 0.0 && number < 1.0; }, " of at least 0 and below 1"));
   command.add_flag("--implicit", options.is_implicit, "Generate implicit feedback, without values");
-  add("--seed", options.seed, "Random seed", whole(0, kMost64));
+  add("--seed", options.seed, "Random seed", integer_validator(0, kMaxUint64));
   add_threads(command, arguments.compute);
   command.footer(
       "Example:\n"
@@ -223,7 +223,7 @@ void add_follow(CLI::App& command, FollowArguments& follow) {
   add("--retrain-with", "COMMAND", follow.launcher, "Retrain as a job, as in \"concerto-launch --nproc-per-node 4\"");
   add("--keep-versions", "UINT", follow.kept_versions,
       "Write versions, and keep the latest so many as well as so many retrained ones")
-      ->check(whole(2, kMost32));
+      ->check(integer_validator(2, kMaxUint32));
   add("--keep-events", "TIME", follow.kept_events,
       "Move older events from the store to an archive, which retraining reads");
   add("--keep-visitors", "TIME", follow.kept_visitors,
@@ -334,7 +334,7 @@ void add_evaluate(CLI::App& program, EvaluateArguments& arguments) {
   command
       .add_option("--min-value", arguments.min_value,
                   "Drop interactions with a value below this number. The default is the one used in training")
-      ->check(any_number());
+      ->check(finite_number_validator());
   command.add_option("--clip", arguments.clip, "Set to range to clip predictions to the range of the training ratings");
   command.add_flag("--item-to-item", arguments.item_to_item,
                    "Also evaluate an item-to-item baseline, which is harder to beat than popularity");
@@ -407,7 +407,7 @@ void add_bench(CLI::App& program, BenchArguments& arguments) {
   command.add_option("--level", arguments.levels, "Run only this level and the baseline. Can be repeated")
       ->allow_extra_args(false);
   command.add_option("--repeats", arguments.repeats, "Number of runs of each level. The default comes from the file")
-      ->check(whole(1, kMostRepeats));
+      ->check(integer_validator(1, kMostRepeats));
   add_overrides(command, arguments.overrides);
   command.footer(
       "Runs are started with concerto-launch, one at a time. The result of a run is the time it needs to\n"

@@ -33,7 +33,7 @@ std::string lower_case(std::string text) {
 }
 
 /// Returns the comma-separated elements of all headers with this name, in lower case.
-std::vector<std::string> codings_of(const http::fields& fields, http::field name) {
+std::vector<std::string> header_list_values(const http::fields& fields, http::field name) {
   std::vector<std::string> codings;
   for (auto [at, end] = fields.equal_range(name); at != end; ++at) {
     std::istringstream list(lower_case(owned_text(at->value())));
@@ -53,14 +53,14 @@ std::size_t start_of_host(std::string_view target) {
 }
 
 /// Checks the rules of RFC 9112, sections 3.2 and 6, that Beast does not enforce.
-std::optional<HttpProblem> problem_of_header(const http::request_parser<http::string_body>& parser) {
+std::optional<HttpProblem> validate_header(const http::request_parser<http::string_body>& parser) {
   const auto bad = [](const char* why) {
     return HttpProblem{400, "bad_http", std::string("the request is not valid HTTP/1.1: ") + why};
   };
   const auto& header = parser.get();
   const bool is_old = header.version() < 11;
   if (header.count(http::field::transfer_encoding) > 0) {
-    const std::vector<std::string> codings = codings_of(header, http::field::transfer_encoding);
+    const std::vector<std::string> codings = header_list_values(header, http::field::transfer_encoding);
     if (is_old || header.count(http::field::content_length) > 0)
       return bad("Transfer-Encoding cannot be combined with Content-Length or HTTP/1.0");
     if (codings.empty() || codings.back() != "chunked" || !parser.chunked())
@@ -71,7 +71,7 @@ std::optional<HttpProblem> problem_of_header(const http::request_parser<http::st
   if (hosts > 1 || (hosts == 0 && !is_old)) return bad("it must have exactly one Host header");
   if (header[http::field::host].find_first_of(" \t/?#@\\\"<>") != boost::beast::string_view::npos)
     return bad("the Host header must be HOST or HOST:PORT");
-  if (std::ranges::any_of(codings_of(header, http::field::content_encoding),
+  if (std::ranges::any_of(header_list_values(header, http::field::content_encoding),
                           [](const std::string& coding) { return coding != "identity"; })) {
     return HttpProblem{415, "bad_encoding", "compressed bodies are not supported; send the body uncompressed"};
   }
@@ -97,15 +97,15 @@ struct HttpParser::State {
         fmt::format("the request body exceeds {} bytes; send a smaller request or raise --max-body", most_body_bytes)};
   }
 
-  [[nodiscard]] HttpProblem problem_of(const boost::beast::error_code& error) const {
+  [[nodiscard]] HttpProblem to_http_problem(const boost::beast::error_code& error) const {
     if (error == http::error::body_limit) return too_large();
-    if (error == http::error::header_limit && parser->get().target().empty() && unread.find('\n') >= kMostHeaderBytes) {
+    if (error == http::error::header_limit && parser->get().target().empty() && unread.find('\n') >= kMaxHeaderBytes) {
       return {414, "url_too_long",
-              fmt::format("the URL exceeds {} bytes; send the parameters in a POST body", kMostHeaderBytes)};
+              fmt::format("the URL exceeds {} bytes; send the parameters in a POST body", kMaxHeaderBytes)};
     }
     if (error == http::error::header_limit) {
       return {431, "header_too_large",
-              fmt::format("the URL and headers exceed {} bytes; send the parameters in a POST body", kMostHeaderBytes)};
+              fmt::format("the URL and headers exceed {} bytes; send the parameters in a POST body", kMaxHeaderBytes)};
     }
     return {400, "bad_http", "the request is not valid HTTP/1.1: " + error.message()};
   }
@@ -148,7 +148,7 @@ void HttpParser::feed(std::string_view bytes) {
   state_->unread += bytes;
 }
 
-bool HttpParser::has_begun() const noexcept {
+bool HttpParser::has_partial_request() const noexcept {
   return !state_->unread.empty() || state_->parser.has_value();
 }
 
@@ -158,7 +158,7 @@ HttpParser::Step HttpParser::next() {
     if (!state.parser) {
       state.unread.erase(0, state.unread.find_first_not_of("\r\n"));  // Some clients end a body with an empty line.
       if (state.unread.empty()) break;
-      state.parser.emplace().header_limit(kMostHeaderBytes);
+      state.parser.emplace().header_limit(kMaxHeaderBytes);
       state.parser->body_limit(state.most_body_bytes);
     }
     auto& parser = *state.parser;
@@ -169,11 +169,11 @@ HttpParser::Step HttpParser::next() {
     boost::beast::error_code error;
     const std::size_t taken = parser.put(boost::asio::buffer(state.unread), error);
     state.unread.erase(0, taken);
-    if (error && error != http::error::need_more) return state.problem_of(error);
+    if (error && error != http::error::need_more) return state.to_http_problem(error);
     // Beast has no limit for the lines between the chunks of a body.
-    if (error && state.unread.size() > kMostHeaderBytes) return state.problem_of(http::error::header_limit);
+    if (error && state.unread.size() > kMaxHeaderBytes) return state.to_http_problem(http::error::header_limit);
     if (!had_header && parser.is_header_done()) {
-      if (std::optional<HttpProblem> problem = problem_of_header(parser)) return *std::move(problem);
+      if (std::optional<HttpProblem> problem = validate_header(parser)) return *std::move(problem);
       state.read_header();
     }
     if (parser.is_done()) return state.take_request();

@@ -13,7 +13,7 @@ namespace concerto::serve {
 
 class HttpParser {
  public:
-  static constexpr std::size_t kMostHeaderBytes = std::size_t{32} << 10U;
+  static constexpr std::size_t kMaxHeaderBytes = std::size_t{32} << 10U;
   struct NeedsMore {};
   /// The client waits for "100 Continue" before it sends the body.
   struct AwaitsContinue {};
@@ -28,7 +28,7 @@ class HttpParser {
   /// Parses the bytes fed so far, up to the end of the next request. Do not call it again after an `HttpProblem`.
   [[nodiscard]] Step next();
   /// Returns whether any byte of the next request has arrived.
-  [[nodiscard]] bool has_begun() const noexcept;
+  [[nodiscard]] bool has_partial_request() const noexcept;
 
  private:
   struct State;

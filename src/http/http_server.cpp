@@ -35,13 +35,13 @@ namespace asio = boost::asio;
 using tcp = asio::ip::tcp;
 using SocketError = boost::system::error_code;
 /// The completion handler of all reads and writes. Using one type means that Asio's templates are instantiated once.
-using Transferred = std::function<void(const SocketError&, std::size_t)>;
+using TransferHandler = std::function<void(const SocketError&, std::size_t)>;
 
 /// How long input is drained before closing. Closing while bytes still arrive resets the connection, and the client may
 /// then lose the response.
 constexpr std::chrono::milliseconds kLinger{1'000};
 /// The grace period of idle connections at shutdown, so that a request that is already in transit is still answered.
-constexpr std::chrono::milliseconds kLastCall{250};
+constexpr std::chrono::milliseconds kShutdownGrace{250};
 /// The limit on the total size of the responses that clients have not read yet.
 constexpr std::size_t kMostUnsentBytes = std::size_t{128} << 20U;
 
@@ -49,34 +49,34 @@ class Session;
 using Sessions = std::list<std::weak_ptr<Session>>;
 
 /// The state that all connections of a server share.
-struct Hall {
+struct HttpServerState {
   HttpOptions options;
   std::shared_ptr<asio::ssl::context> tls{};
   HttpHandler* handler = nullptr;
   bool is_ending = false;
   std::size_t unsent_bytes = 0;
   // Each open connection is in exactly one of these lists, which are ordered by the time of insertion.
-  Sessions strangers{};  ///< Connections that have not yet sent a complete request.
-  Sessions waiting{};    ///< Connections that wait for their client to read a response or send another request.
-  Sessions served{};
+  Sessions new_sessions{};  ///< Connections that have not yet sent a complete request.
+  Sessions waiting{};       ///< Connections that wait for their client to read a response or send another request.
+  Sessions busy{};
   // Declared last and so destroyed first, because its pending handlers own the sessions in the lists above.
   asio::io_context io{1};
 };
 
 class Session : public std::enable_shared_from_this<Session> {
  public:
-  Session(Hall& hall, tcp::socket socket)
-      : hall_(hall), socket_(std::move(socket)), timer_(hall.io), parser_(hall.options.most_body_bytes) {}
+  Session(HttpServerState& hall, tcp::socket socket)
+      : shared_(hall), socket_(std::move(socket)), timer_(hall.io), parser_(hall.options.max_body_bytes) {}
 
   void start() {
     SocketError ignored;
     client_ = socket_.remote_endpoint(ignored).address().to_string();
     socket_.set_option(tcp::no_delay(true), ignored);
-    list_ = &hall_.strangers;
+    list_ = &shared_.new_sessions;
     place_ = list_->insert(list_->end(), weak_from_this());
-    allow(hall_.options.transfer_limit);
-    if (!hall_.tls) return read();
-    context_ = hall_.tls;
+    set_deadline(shared_.options.transfer_limit);
+    if (!shared_.tls) return read();
+    context_ = shared_.tls;
     tls_.emplace(socket_, *context_)
         .async_handshake(asio::ssl::stream_base::server, [self = shared_from_this()](const SocketError& error) {
           error ? self->close() : self->read();
@@ -86,14 +86,14 @@ class Session : public std::enable_shared_from_this<Session> {
   void close() {
     if (list_ == nullptr) return;
     std::exchange(list_, nullptr)->erase(place_);
-    hall_.unsent_bytes -= unsent_.size();
+    shared_.unsent_bytes -= unsent_.size();
     SocketError ignored;
     socket_.close(ignored);
     timer_.cancel();
   }
 
   void end_if_idle() {
-    if (is_reading_ && !parser_.has_begun()) allow(kLastCall);
+    if (is_reading_ && !parser_.has_partial_request()) set_deadline(kShutdownGrace);
   }
 
  private:
@@ -101,7 +101,7 @@ class Session : public std::enable_shared_from_this<Session> {
 
   /// Sets the deadline to `time` from now. Setting the timer takes a system call, so it is not reset if the deadline
   /// only moves later.
-  void allow(std::chrono::milliseconds time) {
+  void set_deadline(std::chrono::milliseconds time) {
     const auto now = std::chrono::steady_clock::now();
     deadline_ = now + time;
     if (timer_.expiry() <= now || timer_.expiry() > *deadline_) set_timer(*deadline_);
@@ -109,27 +109,27 @@ class Session : public std::enable_shared_from_this<Session> {
 
   void set_timer(std::chrono::steady_clock::time_point time) {
     timer_.expires_at(time);
-    timer_.async_wait([self = shared_from_this(), turn = ++turn_](const SocketError& error) {
+    timer_.async_wait([self = shared_from_this(), turn = ++timer_generation_](const SocketError& error) {
       const auto deadline = self->deadline_;
-      if (error || turn != self->turn_ || !deadline || self->list_ == nullptr) return;
-      *deadline > self->timer_.expiry() ? self->set_timer(*deadline) : self->time_is_over();
+      if (error || turn != self->timer_generation_ || !deadline || self->list_ == nullptr) return;
+      *deadline > self->timer_.expiry() ? self->set_timer(*deadline) : self->on_timeout();
     });
   }
 
-  void time_is_over() {
+  void on_timeout() {
     if (list_ == nullptr || !std::exchange(is_reading_, false)) return close();
-    if (!parser_.has_begun()) return end_tls([](Session& session) { session.close(); });
+    if (!parser_.has_partial_request()) return end_tls([](Session& session) { session.close(); });
     refuse({408, "request_too_slow",
-            fmt::format("the complete request did not arrive within {} ms", hall_.options.transfer_limit.count())});
+            fmt::format("the complete request did not arrive within {} ms", shared_.options.transfer_limit.count())});
   }
 
   void read() {
     is_reading_ = true;
-    Transferred done = [self = shared_from_this()](const SocketError& error, std::size_t count) {
+    TransferHandler done = [self = shared_from_this()](const SocketError& error, std::size_t count) {
       if (self->list_ == nullptr || !std::exchange(self->is_reading_, false)) return;
       if (error == asio::error::eof) return self->end_tls([](Session& session) { session.close(); });
       if (error) return self->close();
-      if (!self->parser_.has_begun()) self->allow(self->hall_.options.transfer_limit);
+      if (!self->parser_.has_partial_request()) self->set_deadline(self->shared_.options.transfer_limit);
       self->parser_.feed({self->buffer_.data(), count});
       self->advance();
     };
@@ -139,26 +139,26 @@ class Session : public std::enable_shared_from_this<Session> {
 
   void advance() {
     HttpParser::Step step = parser_.next();
-    if (auto* const request = std::get_if<HttpRequest>(&step)) return hand_over(std::move(*request));
+    if (auto* const request = std::get_if<HttpRequest>(&step)) return dispatch_request(std::move(*request));
     if (const auto* const problem = std::get_if<HttpProblem>(&step)) return refuse(*problem);
     if (std::holds_alternative<HttpParser::NeedsMore>(step)) return read();
     write("HTTP/1.1 100 Continue\r\n\r\n", &Session::advance);
   }
 
-  void hand_over(HttpRequest request) {
+  void dispatch_request(HttpRequest request) {
     deadline_.reset();
-    move_to(hall_.served);
+    move_to(shared_.busy);
     request.client = client_;
     request.is_abandoned = [this] { return has_client_left(); };  // `respond` keeps the session and its socket alive.
-    request.defer = [&io = hall_.io](std::function<void()> step) { asio::post(io, std::move(step)); };
+    request.defer = [&io = shared_.io](std::function<void()> step) { asio::post(io, std::move(step)); };
     auto respond = [self = shared_from_this(), keeps_alive = request.keeps_alive, has_body = request.method != "HEAD",
-                    work = std::make_shared<Work>(hall_.io.get_executor())](HttpResponse response) {
-      asio::dispatch(self->hall_.io, [self, keeps_alive, has_body, made = std::move(response)] {
+                    work = std::make_shared<Work>(shared_.io.get_executor())](HttpResponse response) {
+      asio::dispatch(self->shared_.io, [self, keeps_alive, has_body, made = std::move(response)] {
         self->send(made, keeps_alive, has_body);
       });
       work->reset();
     };
-    hall_.handler->handle(std::move(request), std::move(respond));
+    shared_.handler->handle(std::move(request), std::move(respond));
   }
 
   /// Returns whether the client has closed the connection. A client that has only shut down its sending side still
@@ -173,42 +173,43 @@ class Session : public std::enable_shared_from_this<Session> {
     return ::poll(&state, 1, 0) > 0;
   }
 
-  void refuse(const HttpProblem& problem) { send(hall_.handler->refuse(problem), false, true); }
+  void refuse(const HttpProblem& problem) { send(shared_.handler->handle_problem(problem), false, true); }
 
   void send(const HttpResponse& response, bool keeps_alive, bool has_body) {
     if (list_ == nullptr) return;
-    if (list_ == &hall_.served) move_to(hall_.waiting);
-    allow(hall_.options.transfer_limit);
-    const bool goes_on = keeps_alive && !hall_.is_ending;
-    write(format_response(response, goes_on, has_body), goes_on ? &Session::await_request : &Session::say_goodbye);
+    if (list_ == &shared_.busy) move_to(shared_.waiting);
+    set_deadline(shared_.options.transfer_limit);
+    const bool goes_on = keeps_alive && !shared_.is_ending;
+    write(format_response(response, goes_on, has_body), goes_on ? &Session::await_request : &Session::close_gracefully);
   }
 
   void await_request() {
-    const auto idle = hall_.is_ending ? kLastCall : hall_.options.idle_limit;
-    allow(parser_.has_begun() ? hall_.options.transfer_limit : idle);
+    const auto idle = shared_.is_ending ? kShutdownGrace : shared_.options.idle_limit;
+    set_deadline(parser_.has_partial_request() ? shared_.options.transfer_limit : idle);
     advance();
   }
 
   void write(std::string bytes, void (Session::*then)()) {
-    make_room(bytes.size());
+    evict_unread_responses(bytes.size());
     unsent_ = std::move(bytes);
-    hall_.unsent_bytes += unsent_.size();
+    shared_.unsent_bytes += unsent_.size();
     write_from(std::exchange(sent_early_, 0), then);
   }
 
   /// Closes the connections with the oldest unread responses until `bytes` more fit under `kMostUnsentBytes`.
-  void make_room(std::size_t bytes) {
-    for (auto at = hall_.waiting.begin(); at != hall_.waiting.end() && hall_.unsent_bytes + bytes > kMostUnsentBytes;) {
+  void evict_unread_responses(std::size_t bytes) {
+    for (auto at = shared_.waiting.begin();
+         at != shared_.waiting.end() && shared_.unsent_bytes + bytes > kMostUnsentBytes;) {
       const std::shared_ptr<Session> other = (at++)->lock();
       if (other && other.get() != this && !other->unsent_.empty()) other->close();
     }
   }
 
   void write_from(std::size_t offset, void (Session::*then)()) {
-    Transferred done = [self = shared_from_this(), offset, then](const SocketError& error, std::size_t count) {
+    TransferHandler done = [self = shared_from_this(), offset, then](const SocketError& error, std::size_t count) {
       if (error || self->list_ == nullptr) return self->close();
       if (offset + count < self->unsent_.size()) return self->write_from(offset + count, then);
-      self->hall_.unsent_bytes -= self->unsent_.size();
+      self->shared_.unsent_bytes -= self->unsent_.size();
       std::string().swap(self->unsent_);
       ((*self).*then)();
     };
@@ -219,37 +220,37 @@ class Session : public std::enable_shared_from_this<Session> {
 
   /// Sends the TLS close_notify alert without waiting for the client's, and then calls `then`.
   void end_tls(void (*then)(Session&)) {
-    allow(kLinger);
+    set_deadline(kLinger);
     if (!tls_) return then(*this);
     SSL_set_shutdown(tls_->native_handle(), SSL_RECEIVED_SHUTDOWN);
     tls_->async_shutdown([self = shared_from_this(), then](const SocketError&) { then(*self); });
   }
 
-  void say_goodbye() {
+  void close_gracefully() {
     end_tls([](Session& session) {
       SocketError ignored;
       session.socket_.shutdown(tcp::socket::shutdown_send, ignored);
-      session.discard();
+      session.drain_input();
     });
   }
 
-  void discard() {
+  void drain_input() {
     socket_.async_read_some(asio::buffer(buffer_),
-                            Transferred([self = shared_from_this()](const SocketError& error, std::size_t) {
-                              error ? self->close() : self->discard();
+                            TransferHandler([self = shared_from_this()](const SocketError& error, std::size_t) {
+                              error ? self->close() : self->drain_input();
                             }));
   }
 
   using Work = asio::executor_work_guard<asio::io_context::executor_type>;
 
-  Hall& hall_;
+  HttpServerState& shared_;
   tcp::socket socket_;
   std::shared_ptr<asio::ssl::context> context_;
   std::optional<asio::ssl::stream<tcp::socket&>> tls_;
   asio::steady_timer timer_;
   std::optional<std::chrono::steady_clock::time_point> deadline_;  ///< Unset while a request is being handled.
   /// Counts timer settings to recognize stale ones, because an expired timer cannot be cancelled.
-  std::uint64_t turn_ = 0;
+  std::uint64_t timer_generation_ = 0;
   HttpParser parser_;
   std::string client_;
   Sessions* list_ = nullptr;  ///< The list that holds this session, or null once it is closed.
@@ -260,7 +261,7 @@ class Session : public std::enable_shared_from_this<Session> {
   std::size_t sent_early_ = 0;
 };
 
-tcp::endpoint endpoint_of(asio::io_context& io, const std::string& address, const std::string& option) {
+tcp::endpoint resolve_listen_address(asio::io_context& io, const std::string& address, const std::string& option) {
   const std::size_t colon = address.rfind(':');
   std::string host = address.substr(0, colon);
   const std::string port = colon == std::string::npos ? "" : address.substr(colon + 1);
@@ -290,13 +291,13 @@ int select_protocol(SSL* /*connection*/, const unsigned char** selected, unsigne
   return SSL_TLSEXT_ERR_NOACK;
 }
 
-std::int64_t expiry_of(asio::ssl::context& tls) {
+std::int64_t certificate_expiry_time(asio::ssl::context& tls) {
   std::tm time{};
   ASN1_TIME_to_tm(X509_get0_notAfter(SSL_CTX_get0_certificate(tls.native_handle())), &time);
   return timegm(&time);
 }
 
-asio::ssl::context tls_of(const HttpOptions& options) {
+asio::ssl::context make_tls_context(const HttpOptions& options) {
   asio::ssl::context tls(asio::ssl::context::tls_server);
   SSL_CTX_set_cipher_list(tls.native_handle(), "ECDHE+AESGCM:ECDHE+CHACHA20");
   SSL_CTX_set_alpn_select_cb(tls.native_handle(), select_protocol, nullptr);
@@ -319,7 +320,7 @@ asio::ssl::context tls_of(const HttpOptions& options) {
 
 /// Raises the limit of open files if needed and possible, and returns how many of the `wanted` connections fit under
 /// it.
-std::size_t room_for_connections(std::size_t wanted) {
+std::size_t reserve_connection_descriptors(std::size_t wanted) {
   constexpr rlim_t kOtherFiles = 128;
   rlimit limit{};
   if (::getrlimit(RLIMIT_NOFILE, &limit) != 0) return wanted;
@@ -332,16 +333,16 @@ std::size_t room_for_connections(std::size_t wanted) {
 
 class HttpServer::Impl {
  public:
-  explicit Impl(const HttpOptions& options) : hall_{options} {
+  explicit Impl(const HttpOptions& options) : shared_{options} {
     const std::string& prefix = options.option_prefix;
     if (options.certificate.empty() != options.private_key.empty()) {
       throw Error(ErrorCode::kBadInput, fmt::format("{0}certificate and {0}private-key must be used together", prefix),
                   "command line");
     }
     const std::string option = prefix + "listen " + options.address;
-    const tcp::endpoint endpoint = endpoint_of(hall_.io, options.address, option);
+    const tcp::endpoint endpoint = resolve_listen_address(shared_.io, options.address, option);
     is_loopback_ = endpoint.address().is_loopback();
-    if (!options.may_leave_machine && !is_loopback_) {
+    if (!options.allows_non_loopback && !is_loopback_) {
       throw Error(
           ErrorCode::kBadInput,
           fmt::format(
@@ -350,10 +351,10 @@ class HttpServer::Impl {
               prefix),
           option);
     }
-    if (!options.certificate.empty()) hall_.tls = load_certificate();
-    hall_.options.most_connections = room_for_connections(options.most_connections);
+    if (!options.certificate.empty()) shared_.tls = load_certificate();
+    shared_.options.max_connections = reserve_connection_descriptors(options.max_connections);
     try {
-      acceptor_ = tcp::acceptor(hall_.io, endpoint);
+      acceptor_ = tcp::acceptor(shared_.io, endpoint);
     } catch (const boost::system::system_error& error) {
       throw Error(
           ErrorCode::kIo,
@@ -362,7 +363,7 @@ class HttpServer::Impl {
     }
     const tcp::endpoint taken = acceptor_.local_endpoint();
     const std::string host = taken.address().to_string();
-    url_ = fmt::format("{}://{}:{}", hall_.tls ? "https" : "http", taken.address().is_v6() ? "[" + host + "]" : host,
+    url_ = fmt::format("{}://{}:{}", shared_.tls ? "https" : "http", taken.address().is_v6() ? "[" + host + "]" : host,
                        taken.port());
   }
 
@@ -370,42 +371,42 @@ class HttpServer::Impl {
 
   [[nodiscard]] bool is_loopback() const noexcept { return is_loopback_; }
   [[nodiscard]] std::optional<std::int64_t> certificate_expiry() const {
-    return hall_.options.certificate.empty() ? std::nullopt : std::optional(expiry_.load());
+    return shared_.options.certificate.empty() ? std::nullopt : std::optional(expiry_.load());
   }
 
   void reload_certificate(bool is_forced, const Log& log) {
-    if (hall_.options.certificate.empty() || (!is_forced && certificate_files() == loaded_files_)) return;
+    if (shared_.options.certificate.empty() || (!is_forced && certificate_files() == loaded_files_)) return;
     try {
-      asio::post(hall_.io, [this, tls = load_certificate()] { hall_.tls = tls; });
-      log.info("loaded the certificate " + hall_.options.certificate);
+      asio::post(shared_.io, [this, tls = load_certificate()] { shared_.tls = tls; });
+      log.info("loaded the certificate " + shared_.options.certificate);
     } catch (const Error& error) {
       log.warn(fmt::format("still using the previous certificate: {}", error.what()));
     }
   }
 
   void run(HttpHandler& handler, const std::stop_token& stop) {
-    hall_.handler = &handler;
+    shared_.handler = &handler;
     accept();
-    const std::stop_callback ending(stop, [this] { asio::post(hall_.io, [this] { end(); }); });
-    hall_.io.run();
+    const std::stop_callback ending(stop, [this] { asio::post(shared_.io, [this] { begin_shutdown(); }); });
+    shared_.io.run();
   }
 
  private:
   [[nodiscard]] std::array<FileIdentity, 2> certificate_files() const {
-    return {identity_of(hall_.options.certificate), identity_of(hall_.options.private_key)};
+    return {identity_of(shared_.options.certificate), identity_of(shared_.options.private_key)};
   }
 
   [[nodiscard]] std::shared_ptr<asio::ssl::context> load_certificate() {
     loaded_files_ = certificate_files();
-    auto tls = std::make_shared<asio::ssl::context>(tls_of(hall_.options));
-    expiry_ = expiry_of(*tls);
+    auto tls = std::make_shared<asio::ssl::context>(make_tls_context(shared_.options));
+    expiry_ = certificate_expiry_time(*tls);
     return tls;
   }
 
   void accept() {
     acceptor_.async_accept([this](const SocketError& error, tcp::socket socket) {
-      if (!error && make_room()) std::make_shared<Session>(hall_, std::move(socket))->start();
-      if (hall_.is_ending) return;
+      if (!error && free_connection_slot()) std::make_shared<Session>(shared_, std::move(socket))->start();
+      if (shared_.is_ending) return;
       if (!error) return accept();
       pause_.expires_after(std::chrono::milliseconds(20));  // For example, file descriptors may have run out.
       pause_.async_wait([this](const SocketError&) { accept(); });
@@ -414,34 +415,35 @@ class HttpServer::Impl {
 
   /// Closes a connection if the limit is reached, preferring clients that have never sent a request. Returns false if
   /// all connections have a request in progress.
-  bool make_room() {
-    if (hall_.strangers.size() + hall_.waiting.size() + hall_.served.size() < hall_.options.most_connections)
+  bool free_connection_slot() {
+    if (shared_.new_sessions.size() + shared_.waiting.size() + shared_.busy.size() < shared_.options.max_connections)
       return true;
     // Spare such clients if there are only a few, because their first request may be in transit.
-    const bool has_strangers = hall_.strangers.size() > hall_.options.most_connections / 8 || hall_.waiting.empty();
-    const Sessions& list = has_strangers ? hall_.strangers : hall_.waiting;
+    const bool has_strangers =
+        shared_.new_sessions.size() > shared_.options.max_connections / 8 || shared_.waiting.empty();
+    const Sessions& list = has_strangers ? shared_.new_sessions : shared_.waiting;
     if (list.empty()) return false;
     list.front().lock()->close();
     return true;
   }
 
-  void end() {
-    hall_.is_ending = true;
+  void begin_shutdown() {
+    shared_.is_ending = true;
     SocketError error;
     acceptor_.non_blocking(true, error);
     while (!error) {  // Take over the connections that the kernel has already accepted.
       tcp::socket socket = acceptor_.accept(error);
-      if (!error && make_room()) std::make_shared<Session>(hall_, std::move(socket))->start();
+      if (!error && free_connection_slot()) std::make_shared<Session>(shared_, std::move(socket))->start();
     }
     acceptor_.close(error);
-    for (const Sessions* list : {&hall_.strangers, &hall_.waiting}) {
+    for (const Sessions* list : {&shared_.new_sessions, &shared_.waiting}) {
       for (const auto& session : *list) session.lock()->end_if_idle();
     }
   }
 
-  Hall hall_;
-  tcp::acceptor acceptor_{hall_.io};
-  asio::steady_timer pause_{hall_.io};
+  HttpServerState shared_;
+  tcp::acceptor acceptor_{shared_.io};
+  asio::steady_timer pause_{shared_.io};
   std::string url_;
   bool is_loopback_ = false;
   std::array<FileIdentity, 2> loaded_files_{};

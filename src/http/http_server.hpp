@@ -20,9 +20,9 @@ struct HttpOptions {
   std::string address = "127.0.0.1:8080";  ///< "HOST:PORT". Port 0 picks a free port.
   std::string certificate{};               ///< This and `private_key` are PEM files. Both are empty to disable TLS.
   std::string private_key{};
-  bool may_leave_machine = false;  ///< Whether `address` may be other than a loopback address.
-  std::size_t most_body_bytes = std::size_t{1} << 20U;
-  std::size_t most_connections = 1024;  ///< At this limit, a new connection replaces the one that has waited longest.
+  bool allows_non_loopback = false;  ///< Whether `address` may be other than a loopback address.
+  std::size_t max_body_bytes = std::size_t{1} << 20U;
+  std::size_t max_connections = 1024;  ///< At this limit, a new connection replaces the one that has waited longest.
   /// The time a client has to send a request or to receive a response.
   std::chrono::milliseconds transfer_limit{10'000};
   std::chrono::milliseconds idle_limit{75'000};  ///< The longest idle time between two requests.
@@ -36,7 +36,7 @@ class HttpHandler {
   using Respond = std::function<void(HttpResponse)>;
   virtual ~HttpHandler() = default;
   virtual void handle(HttpRequest request, Respond respond) = 0;
-  [[nodiscard]] virtual HttpResponse refuse(const HttpProblem& problem) = 0;
+  [[nodiscard]] virtual HttpResponse handle_problem(const HttpProblem& problem) = 0;
 };
 
 class HttpServer {

@@ -17,7 +17,7 @@ inline bool sleep_unless_stopped(std::chrono::milliseconds time, const std::stop
   return !std::condition_variable_any().wait_for(lock, stop, time, [&] { return stop.stop_requested(); });
 }
 
-[[nodiscard]] inline std::jthread each_second(std::function<void()> chore) {
+[[nodiscard]] inline std::jthread run_every_second(std::function<void()> chore) {
   return std::jthread([chore = std::move(chore)](const std::stop_token& stop) {
     while (sleep_unless_stopped(std::chrono::seconds(1), stop)) chore();
   });

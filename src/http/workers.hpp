@@ -19,7 +19,7 @@ namespace concerto::serve {
 /// Runs each client's jobs in FIFO order. When jobs start to be dropped as late, the oldest ones would all be answered
 /// too late, so the order switches to newest first for a while. Thread-safe. The destructor finishes the queued jobs.
 template <class Job>
-class Workers {
+class FairThreadPool {
  public:
   /// The callbacks of the pool. Neither may throw.
   struct Handlers {
@@ -29,7 +29,7 @@ class Workers {
   };
 
   /// Starts `count` threads. Each takes up to `batch` waiting jobs at once.
-  Workers(unsigned count, std::size_t batch, Handlers handlers)
+  FairThreadPool(unsigned count, std::size_t batch, Handlers handlers)
       : handlers_(std::move(handlers)), batch_(batch), idle_(count) {
     for (unsigned worker = 0; worker < count; ++worker) {
       threads_.emplace_back([this, worker](const std::stop_token& stop) { run(worker, stop); });

@@ -11,12 +11,12 @@ constexpr std::size_t kMostCurvePoints = 600;
 constexpr std::size_t kMostTimelinePoints = 6'000;  // The total for all workers.
 constexpr std::size_t kMostFormerWorkers = 64;
 constexpr std::size_t kMostEvents = 500;
-constexpr std::size_t kSamplesAwaited = 8;
+constexpr std::size_t kMaxPendingSamples = 8;
 
 /// Downsamples `all`. Divides the range of `position` into `parts` equal intervals, and keeps the first element of each
 /// as well as the very last element.
 template <class Container, class Position>
-void thin_out(Container& all, std::size_t parts, const Position& position) {
+void downsample_history(Container& all, std::size_t parts, const Position& position) {
   const double first = position(*all.begin());
   const double width = (position(*all.rbegin()) - first) / static_cast<double>(parts);
   Container kept;
@@ -35,7 +35,7 @@ void append_bounded(std::deque<Entry>& entries, Entry entry) {
   entries.push_back(std::move(entry));
 }
 
-void compare_workers(JobState& state) {
+void compute_slowdowns(JobState& state) {
   std::vector<double> paces;
   for (const WorkerState& worker : state.workers) {
     if (worker.progress.pace > 0.0) paces.push_back(worker.progress.pace);
@@ -62,7 +62,7 @@ std::optional<double> JobState::seconds_left() const {
   return stage == "training" ? (run->epochs - std::min(run->epoch, run->epochs)) * run->epoch_seconds : 0.0;
 }
 
-void JobHistory::take(const Roster& roster, std::optional<double> time) {
+void JobHistory::record(const Roster& roster, std::optional<double> time) {
   if (roster_ && roster.epoch <= roster_->epoch) return;
   roster_ = roster;
   stage_ = to_string(roster.stage);
@@ -76,8 +76,8 @@ void JobHistory::take(const Roster& roster, std::optional<double> time) {
     append_bounded(events_, {time, roster.change, describe(roster)});
 }
 
-void JobHistory::take(WorkerProgress progress) {
-  const Life life{progress.rank, progress.incarnation};
+void JobHistory::record(WorkerProgress progress) {
+  const WorkerIncarnation life{progress.rank, progress.incarnation};
   const auto known = workers_.find(life.first);
   const bool is_known = known != workers_.end() && known->second.incarnation == life.second;
   if (known != workers_.end() &&
@@ -86,39 +86,39 @@ void JobHistory::take(WorkerProgress progress) {
   // Accept the run's progress only from a current member, because that of a replaced worker is outdated. The first
   // report is an exception, because the view that includes its worker may not have arrived yet.
   const bool may_be_first = !roster_ || !run_ || is_member(life);
-  if (progress.run && may_be_first) take_run(*std::move(progress.run), progress.time);
-  if (progress.sketch) take_sketch(life, *progress.sketch);
+  if (progress.run && may_be_first) record_run(*std::move(progress.run), progress.time);
+  if (progress.sketch) record_sketch(life, *progress.sketch);
   extend_timeline(progress);
   progress.run.reset();
   progress.sketch.reset();
   workers_[life.first] = std::move(progress);
 }
 
-void JobHistory::take(const EpochPoint& point) {
+void JobHistory::record(const EpochPoint& point) {
   curve_[point.epoch] = point;
   if (curve_.size() > kMostCurvePoints)
-    thin_out(curve_, kMostCurvePoints / 2, [](const auto& one) { return one.first; });
+    downsample_history(curve_, kMostCurvePoints / 2, [](const auto& one) { return one.first; });
 }
 
-void JobHistory::take_run(RunProgress run, double time) {
+void JobHistory::record_run(RunProgress run, double time) {
   if (run.epoch == 0 && run_) {  // A worker that has just joined has not seen an epoch yet.
     run.epoch = run_->epoch;
     run.epoch_seconds = run_->epoch_seconds;
     run.epoch_time = run_->epoch_time;
   }
   curve_.erase(curve_.upper_bound(run.epoch), curve_.end());  // Drop the epochs that a rollback has undone.
-  for (const EpochPoint& point : std::exchange(run.points, {})) take(point);
+  for (const EpochPoint& point : std::exchange(run.points, {})) record(point);
   if (!run.level.empty() && (levels_.empty() || levels_.back().second != run.level))
     append_bounded(levels_, {time, run.level});
   if (run_) run.checkpoint_time = std::max(run.checkpoint_time, run_->checkpoint_time);
   run_ = std::move(run);
 }
 
-void JobHistory::take_sketch(const Life& life, const ReplicaSketch& sketch) {
+void JobHistory::record_sketch(const WorkerIncarnation& life, const ReplicaSketch& sketch) {
   if (!roster_) return;
   // Sample numbers restart after a rollback, so drop this worker's samples with higher numbers.
   std::erase_if(sketches_, [&](const auto& one) { return one.first > sketch.sample && one.second.contains(life); });
-  std::map<Life, ReplicaSketch>& of_sample = sketches_[sketch.sample];
+  std::map<WorkerIncarnation, ReplicaSketch>& of_sample = sketches_[sketch.sample];
   of_sample[life] = sketch;
   std::vector<ReplicaSketch> all;
   for (const RosterMember& member : roster_->members) {
@@ -127,15 +127,15 @@ void JobHistory::take_sketch(const Life& life, const ReplicaSketch& sketch) {
     all.push_back(found->second);
   }
   if (all.size() == roster_->members.size() && all.size() == of_sample.size()) consistency_ = estimate_consistency(all);
-  if (sketches_.size() > kSamplesAwaited) sketches_.erase(sketches_.begin());
+  if (sketches_.size() > kMaxPendingSamples) sketches_.erase(sketches_.begin());
 }
 
 void JobHistory::extend_timeline(const WorkerProgress& progress) {
-  const Life life{progress.rank, progress.incarnation};
+  const WorkerIncarnation life{progress.rank, progress.incarnation};
   std::vector<TimelinePoint>& points = timelines_[life];
   points.push_back({progress.time, progress.compute_seconds, progress.waiting_seconds});
   const std::size_t most = std::clamp<std::size_t>(kMostTimelinePoints / timelines_.size(), 16, 400);
-  if (points.size() > most) thin_out(points, most / 2, [](const TimelinePoint& one) { return one.time; });
+  if (points.size() > most) downsample_history(points, most / 2, [](const TimelinePoint& one) { return one.time; });
   if (!roster_ || timelines_.size() <= roster_->members.size() + kMostFormerWorkers) return;
   timelines_.erase(std::ranges::min_element(timelines_, {}, [](const auto& one) { return one.second.back().time; }));
 }
@@ -151,7 +151,7 @@ JobState JobHistory::state() const {
     const auto restarts = restarts_.find(rank);
     state.workers.push_back({progress, std::nullopt, restarts == restarts_.end() ? 0 : restarts->second.first});
   }
-  compare_workers(state);
+  compute_slowdowns(state);
   if (!curve_.empty()) state.evaluated = curve_.rbegin()->second;
   if (run_ && !run_->level.empty()) state.consistency = run_->is_synchronous ? 1.0 : consistency_;
   return state;

@@ -55,28 +55,32 @@ struct JobEvent {
 /// as the run grows longer.
 class JobHistory {
  public:
-  using Life = std::pair<Rank, Incarnation>;
+  using WorkerIncarnation = std::pair<Rank, Incarnation>;
 
   /// `stage` is reported until the first membership view arrives. A single-process run never has a view.
   JobHistory(std::string job, std::string stage) : job_(std::move(job)), stage_(std::move(stage)) {}
 
   /// Adds a membership view. Views must arrive in order, and repeated ones are ignored.
-  void take(const Roster& roster, std::optional<double> time);
-  void take(WorkerProgress progress);
-  void take(const EpochPoint& point);
+  void record(const Roster& roster, std::optional<double> time);
+  void record(WorkerProgress progress);
+  void record(const EpochPoint& point);
   void set_stage(std::string stage) { stage_ = std::move(stage); }
 
   [[nodiscard]] JobState state() const;
   [[nodiscard]] const std::map<std::uint32_t, EpochPoint>& curve() const noexcept { return curve_; }
-  [[nodiscard]] const std::map<Life, std::vector<TimelinePoint>>& timelines() const noexcept { return timelines_; }
+  [[nodiscard]] const std::map<WorkerIncarnation, std::vector<TimelinePoint>>& timelines() const noexcept {
+    return timelines_;
+  }
   /// Returns each change of the consistency level, with the time at which it was first reported.
   [[nodiscard]] const std::deque<std::pair<double, std::string>>& levels() const noexcept { return levels_; }
   [[nodiscard]] const std::deque<JobEvent>& events() const noexcept { return events_; }
 
  private:
-  [[nodiscard]] bool is_member(const Life& life) const { return !roster_ || roster_->has(life.first, life.second); }
-  void take_run(RunProgress run, double time);
-  void take_sketch(const Life& life, const ReplicaSketch& sketch);
+  [[nodiscard]] bool is_member(const WorkerIncarnation& life) const {
+    return !roster_ || roster_->has(life.first, life.second);
+  }
+  void record_run(RunProgress run, double time);
+  void record_sketch(const WorkerIncarnation& life, const ReplicaSketch& sketch);
   void extend_timeline(const WorkerProgress& progress);
 
   std::string job_;
@@ -88,10 +92,10 @@ class JobHistory {
   std::map<RosterChange, std::uint32_t> changes_;
   std::optional<RunProgress> run_;
   /// The sketches of the last few samples, by sample number.
-  std::map<std::uint64_t, std::map<Life, ReplicaSketch>> sketches_;
+  std::map<std::uint64_t, std::map<WorkerIncarnation, ReplicaSketch>> sketches_;
   std::optional<double> consistency_;
   std::map<std::uint32_t, EpochPoint> curve_;
-  std::map<Life, std::vector<TimelinePoint>> timelines_;
+  std::map<WorkerIncarnation, std::vector<TimelinePoint>> timelines_;
   std::deque<std::pair<double, std::string>> levels_;
   std::deque<JobEvent> events_;
 };

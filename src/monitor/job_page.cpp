@@ -18,20 +18,20 @@ Json or_null(const std::optional<double>& value) {
   return value ? Json(*value) : Json();
 }
 
-Json object_of(const NamedValues& values) {
+Json to_json_object(const NamedValues& values) {
   Json object = Json::object();
   for (const auto& [name, value] : values) object[name] = value;
   return object;
 }
 
-Json object_of(const EpochPoint& point) {
+Json to_json_object(const EpochPoint& point) {
   return {{"epoch", point.epoch},
           {"loss", or_null(point.loss)},
-          {"test", object_of(point.test)},
-          {"validation", object_of(point.validation)}};
+          {"test", to_json_object(point.test)},
+          {"validation", to_json_object(point.validation)}};
 }
 
-Json object_of(const WorkerState& worker) {
+Json to_json_object(const WorkerState& worker) {
   const WorkerProgress& progress = worker.progress;
   return {{"rank", progress.rank},
           {"host", progress.host},
@@ -44,9 +44,9 @@ Json object_of(const WorkerState& worker) {
           {"restarts", worker.restarts}};
 }
 
-Json object_of(const JobState& state, double now) {
+Json to_json_object(const JobState& state, double now) {
   const RunProgress run = state.run.value_or(RunProgress{});
-  Json object = object_of(state.evaluated.value_or(EpochPoint{}));
+  Json object = to_json_object(state.evaluated.value_or(EpochPoint{}));
   object["epoch"] = run.epoch;
   object["epochs"] = run.epochs;
   object["interactions_per_second"] = or_null(state.interactions_per_second());
@@ -55,18 +55,18 @@ Json object_of(const JobState& state, double now) {
       run.checkpoint_time > 0.0 ? Json(std::max(now - run.checkpoint_time, 0.0)) : Json();
   object["slowest_worker"] = state.slowest ? Json(state.workers[*state.slowest].progress.rank) : Json();
   Json& workers = object["workers"] = Json::array();
-  for (const WorkerState& worker : state.workers) workers.push_back(object_of(worker));
+  for (const WorkerState& worker : state.workers) workers.push_back(to_json_object(worker));
   return object;
 }
 
-std::string text_of(const Json& json) {
+std::string dump_page_json(const Json& json) {
   return json.dump(-1, ' ', true, Json::error_handler_t::replace);
 }
 
 }  // namespace
 
 std::string state_json(const JobState& state, double now) {
-  return text_of(object_of(state, now));
+  return dump_page_json(to_json_object(state, now));
 }
 
 std::string history_json(const JobHistory& history, double now) {
@@ -76,13 +76,13 @@ std::string history_json(const JobHistory& history, double now) {
             {"now", now},
             {"interactions", state.run ? state.run->interactions : 0},
             {"consistency_index", or_null(state.consistency)},
-            {"progress", object_of(state, now)},
+            {"progress", to_json_object(state, now)},
             {"levels", history.levels()},
             {"curve", Json::array()},
             {"timelines", Json::array()},
             {"events", Json::array()}};
   for (const auto& [epoch, point] : history.curve())
-    json["curve"].emplace_back(object_of(point))["is_sampled"] = point.is_sampled;
+    json["curve"].emplace_back(to_json_object(point))["is_sampled"] = point.is_sampled;
   for (const auto& [life, timeline] : history.timelines()) {
     Json points = Json::array();
     for (const TimelinePoint& one : timeline) points.push_back({one.time, one.compute_seconds, one.waiting_seconds});
@@ -91,7 +91,7 @@ std::string history_json(const JobHistory& history, double now) {
   for (const JobEvent& event : history.events())
     json["events"].push_back(
         {{"time", or_null(event.time)}, {"change", to_string(event.change)}, {"description", event.description}});
-  return text_of(json);
+  return dump_page_json(json);
 }
 
 std::string page_html(const JobHistory& history, double now, bool is_live, const std::string& report) {

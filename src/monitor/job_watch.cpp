@@ -23,19 +23,19 @@ void JobWatch::catch_up(Store& store) {
   for (const std::string_view prefix : {run_keys::kRosters, kProgressFolder}) {
     const Result<Store::Listing> listing = store.list(prefix);
     if (!listing) return;
-    for (const StoreEntry& entry : listing.value().entries) take(entry, true);
+    for (const StoreEntry& entry : listing.value().entries) apply_entry(entry, true);
   }
 }
 
-void JobWatch::take(const StoreEntry& entry, bool is_news) {
+void JobWatch::apply_entry(const StoreEntry& entry, bool is_news) {
   if (entry.key.starts_with(run_keys::kRosters)) {
     const std::optional<Roster> roster = parse_roster(entry.value);
     const std::scoped_lock lock(mutex_);
-    if (roster) history_.take(*roster, is_news ? std::optional(seconds_since_1970()) : std::nullopt);
+    if (roster) history_.record(*roster, is_news ? std::optional(seconds_since_1970()) : std::nullopt);
   } else if (entry.key.ends_with(kProgressName)) {
     std::optional<WorkerProgress> progress = parse_progress(entry.value);
     const std::scoped_lock lock(mutex_);
-    if (progress && entry.key == progress_key(progress->rank)) history_.take(*std::move(progress));
+    if (progress && entry.key == progress_key(progress->rank)) history_.record(*std::move(progress));
   }
 }
 
@@ -43,7 +43,7 @@ void JobWatch::take(const StoreEntry& entry, bool is_news) {
 bool JobWatch::follow_keys(Store& store, std::string_view prefix, const std::stop_token& stop) {
   const Result<Store::Listing> listing = store.list(prefix);
   if (!listing) return false;
-  for (const StoreEntry& entry : listing.value().entries) take(entry, false);
+  for (const StoreEntry& entry : listing.value().entries) apply_entry(entry, false);
   const auto watch = store.watch(prefix, listing.value().revision);
   if (!watch) return false;
   const std::stop_callback wake(stop, [&watch] { watch.value()->interrupt(); });
@@ -51,7 +51,7 @@ bool JobWatch::follow_keys(Store& store, std::string_view prefix, const std::sto
     const Result<StoreWatch::Batch> batch = watch.value()->next(std::chrono::minutes(1));
     if (!batch) return false;
     for (const StoreEvent& event : batch.value().events) {
-      if (!event.is_deletion) take(event.entry, true);
+      if (!event.is_deletion) apply_entry(event.entry, true);
     }
   }
   return true;

@@ -19,7 +19,7 @@ class JobWatch {
 
   /// Calls `use` with the history while holding the lock, and returns its result.
   template <class Use>
-  auto with(const Use& use) {
+  auto with_history(const Use& use) {
     const std::scoped_lock lock(mutex_);
     return use(history_);
   }
@@ -32,7 +32,7 @@ class JobWatch {
   void catch_up(Store& store);
 
  private:
-  void take(const StoreEntry& entry, bool is_news);
+  void apply_entry(const StoreEntry& entry, bool is_news);
   [[nodiscard]] bool follow_keys(Store& store, std::string_view prefix, const std::stop_token& stop);
 
   std::mutex mutex_;

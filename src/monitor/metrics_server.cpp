@@ -26,9 +26,9 @@ serve::HttpOptions http_options(const MetricsOptions& options) {
   return {.address = address,
           .certificate = options.certificate,
           .private_key = options.private_key,
-          .may_leave_machine = !options.certificate.empty() && !options.tokens.empty(),
-          .most_body_bytes = 0,
-          .most_connections = kMostConnections,
+          .allows_non_loopback = !options.certificate.empty() && !options.tokens.empty(),
+          .max_body_bytes = 0,
+          .max_connections = kMostConnections,
           .option_prefix = "--metrics-"};
 }
 
@@ -62,14 +62,14 @@ class MetricsServer::Impl final : public serve::HttpHandler {
         log_.warn(fmt::format("metrics are no longer served: {}", error.what()));
       }
     });
-    reloading_ = serve::each_second([this] {
+    reloading_ = serve::run_every_second([this] {
       server_.reload_certificate(false, log_);
       if (tokens_) tokens_->reload();
     });
   }
 
   void handle(serve::HttpRequest request, Respond respond) override { respond(answer(request)); }
-  serve::HttpResponse refuse(const serve::HttpProblem& problem) override {
+  serve::HttpResponse handle_problem(const serve::HttpProblem& problem) override {
     return plain_response(problem.status, problem.message);
   }
 
@@ -86,15 +86,16 @@ class MetricsServer::Impl final : public serve::HttpHandler {
       return response;
     }
     if (const serve::Admission admission = gate_.admit(request, Privilege::kReadMetrics); admission.status != 200) {
-      serve::HttpResponse response = plain_response(admission.status, admission.words);
+      serve::HttpResponse response = plain_response(admission.status, admission.client_or_reason);
       if (!admission.challenge.empty()) response.headers.emplace_back("WWW-Authenticate", admission.challenge);
       return response;
     }
     const double now = seconds_since_1970();
     if (path == "/")
-      return {200, watch_->with([now](const JobHistory& history) { return page_html(history, now, true); }),
+      return {200, watch_->with_history([now](const JobHistory& history) { return page_html(history, now, true); }),
               "text/html; charset=utf-8"};
-    if (is_page) return {200, watch_->with([now](const JobHistory& history) { return history_json(history, now); })};
+    if (is_page)
+      return {200, watch_->with_history([now](const JobHistory& history) { return history_json(history, now); })};
     serve::PrometheusText text;
     write_(text);
     gate_.add_metrics(text);
@@ -117,7 +118,8 @@ MetricsServer::~MetricsServer() = default;
 
 void MetricsServer::serve(JobWatch& watch) {
   impl_->serve(&watch, [&watch](serve::PrometheusText& text) {
-    write_metrics(watch.with([](const JobHistory& history) { return history.state(); }), seconds_since_1970(), text);
+    write_metrics(watch.with_history([](const JobHistory& history) { return history.state(); }), seconds_since_1970(),
+                  text);
   });
 }
 

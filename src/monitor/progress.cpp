@@ -38,14 +38,14 @@ constexpr bool kHasFields = std::is_same_v<T, EpochPoint> || std::is_same_v<T, R
                             std::is_same_v<T, RunProgress> || std::is_same_v<T, WorkerProgress>;
 
 template <class T>
-Record record_of(T& value) {
+Record to_msgpack_record(T& value) {
   Record record = Record::array();
   if constexpr (kHasFields<T>) {
-    visit_fields(value, [&](auto&... field) { (record.push_back(record_of(field)), ...); });
+    visit_fields(value, [&](auto&... field) { (record.push_back(to_msgpack_record(field)), ...); });
   } else if constexpr (requires { value.has_value(); }) {
-    record = value ? record_of(*value) : Record();
+    record = value ? to_msgpack_record(*value) : Record();
   } else if constexpr (std::is_same_v<T, std::vector<EpochPoint>>) {
-    for (EpochPoint& point : value) record.push_back(record_of(point));
+    for (EpochPoint& point : value) record.push_back(to_msgpack_record(point));
   } else {
     record = value;
   }
@@ -76,7 +76,7 @@ std::string progress_key(Rank rank) {
 std::string encode_progress(const WorkerProgress& progress) {
   WorkerProgress fields = progress;
   std::string bytes;
-  Record::to_msgpack(record_of(fields), bytes);
+  Record::to_msgpack(to_msgpack_record(fields), bytes);
   return bytes;
 }
 

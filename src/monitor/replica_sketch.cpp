@@ -8,8 +8,8 @@
 
 namespace concerto::monitor {
 
-ReplicaSketch sketch_of(std::uint64_t sample, std::span<const float> values, std::span<const std::uint32_t> owners,
-                        std::uint32_t self) {
+ReplicaSketch make_replica_sketch(std::uint64_t sample, std::span<const float> values,
+                                  std::span<const std::uint32_t> owners, std::uint32_t self) {
   ReplicaSketch sketch{sample};
   std::mt19937_64 random(sample);
   for (std::size_t k = 0; k < values.size(); ++k) {

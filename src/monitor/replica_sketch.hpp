@@ -25,8 +25,8 @@ struct ReplicaSketch {
 
 /// Sketches one worker's copy of the sampled rows. `values` holds rows of equal length, `owners` gives the owner of
 /// each row, and `self` is this worker.
-[[nodiscard]] ReplicaSketch sketch_of(std::uint64_t sample, std::span<const float> values,
-                                      std::span<const std::uint32_t> owners, std::uint32_t self);
+[[nodiscard]] ReplicaSketch make_replica_sketch(std::uint64_t sample, std::span<const float> values,
+                                                std::span<const std::uint32_t> owners, std::uint32_t self);
 
 /// Returns the consistency index from all workers' sketches of one sample. Each worker has the same weight.
 [[nodiscard]] double estimate_consistency(std::span<const ReplicaSketch> sketches);

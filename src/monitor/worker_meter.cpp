@@ -10,7 +10,7 @@ constexpr std::size_t kPassesInWindow = 4;
 constexpr std::size_t kEpochsInWindow = 10;
 constexpr std::size_t kMostPointsInReport = 16;
 constexpr std::chrono::milliseconds kLongestPause{2'000};
-constexpr std::chrono::milliseconds kWithoutNews{3'000};
+constexpr std::chrono::milliseconds kIdleReportInterval{3'000};
 
 double seconds_of(std::chrono::steady_clock::duration time) {
   return std::chrono::duration<double>(time).count();
@@ -21,11 +21,11 @@ double seconds_of(std::chrono::steady_clock::duration time) {
 WorkerMeter::WorkerMeter(std::uint32_t epochs, std::uint64_t interactions)
     : run_{.epochs = epochs, .interactions = interactions, .epoch_time = seconds_since_1970()} {}
 
-void WorkerMeter::announce() {
-  if (!std::exchange(has_news_, true)) changed_.notify_all();
+void WorkerMeter::wake_reporter() {
+  if (!std::exchange(has_update_, true)) changed_.notify_all();
 }
 
-void WorkerMeter::computed(double seconds) {
+void WorkerMeter::record_step(double seconds) {
   const std::scoped_lock lock(mutex_);
   const Clock::time_point now = Clock::now();
   progress_.compute_seconds += seconds;
@@ -36,33 +36,33 @@ void WorkerMeter::computed(double seconds) {
   }
 }
 
-void WorkerMeter::passed(double work) {
+void WorkerMeter::record_pass(double work) {
   const std::scoped_lock lock(mutex_);
   work_ += work;
   passes_.emplace_back(progress_.compute_seconds, work_);
   if (passes_.size() > kPassesInWindow + 1) passes_.pop_front();
   const auto [seconds_before, work_before] = passes_.front();
   if (work_ > work_before) progress_.pace = (progress_.compute_seconds - seconds_before) / (work_ - work_before);
-  announce();
+  wake_reporter();
 }
 
-void WorkerMeter::sent(std::uint64_t bytes) {
+void WorkerMeter::record_bytes_sent(std::uint64_t bytes) {
   const std::scoped_lock lock(mutex_);
   progress_.bytes_sent += bytes;
 }
 
-void WorkerMeter::read_with_staleness(std::uint32_t sweeps) {
+void WorkerMeter::record_staleness(std::uint32_t sweeps) {
   const std::scoped_lock lock(mutex_);
   progress_.staleness = sweeps;
 }
 
-void WorkerMeter::sampled(const ReplicaSketch& sketch) {
+void WorkerMeter::record_sketch(const ReplicaSketch& sketch) {
   const std::scoped_lock lock(mutex_);
   progress_.sketch = sketch;
-  announce();
+  wake_reporter();
 }
 
-void WorkerMeter::finished_epoch(EpochPoint point, std::uint32_t last_epoch) {
+void WorkerMeter::record_epoch(EpochPoint point, std::uint32_t last_epoch) {
   const std::scoped_lock lock(mutex_);
   const Clock::time_point now = Clock::now();
   if (point.epoch <= run_.epoch) {  // The run was rolled back.
@@ -81,10 +81,10 @@ void WorkerMeter::finished_epoch(EpochPoint point, std::uint32_t last_epoch) {
     if (run_.points.size() == kMostPointsInReport) run_.points.pop_back();
     run_.points.push_back(std::move(point));
   }
-  announce();
+  wake_reporter();
 }
 
-WorkerProgress WorkerMeter::take() {
+WorkerProgress WorkerMeter::take_report() {
   const std::scoped_lock lock(mutex_);
   WorkerProgress progress = progress_;
   progress.time = seconds_since_1970();
@@ -99,8 +99,8 @@ void WorkerMeter::report_until(const std::stop_token& stop, std::chrono::millise
   constexpr int kShareOfAge = 200;
   const Clock::time_point began = Clock::now();
   std::unique_lock lock(mutex_);
-  while (changed_.wait_for(lock, stop, kWithoutNews, [this] { return has_news_; }), !stop.stop_requested()) {
-    has_news_ = false;
+  while (changed_.wait_for(lock, stop, kIdleReportInterval, [this] { return has_update_; }), !stop.stop_requested()) {
+    has_update_ = false;
     lock.unlock();
     report();
     lock.lock();

@@ -22,18 +22,18 @@ class WorkerMeter {
   WorkerMeter(std::uint32_t epochs, std::uint64_t interactions);
 
   /// Records a step that computed for `seconds`. The rest of the time since the previous step counts as waiting.
-  void computed(double seconds);
+  void record_step(double seconds);
   /// Records the end of a pass over this worker's rows. `work` is its size, in a unit that all workers share.
-  void passed(double work);
-  void sent(std::uint64_t bytes);
-  void read_with_staleness(std::uint32_t sweeps);
-  void sampled(const ReplicaSketch& sketch);
+  void record_pass(double work);
+  void record_bytes_sent(std::uint64_t bytes);
+  void record_staleness(std::uint32_t sweeps);
+  void record_sketch(const ReplicaSketch& sketch);
   /// Records the end of an epoch. A nonzero `last_epoch` replaces the planned number of epochs.
-  void finished_epoch(EpochPoint point, std::uint32_t last_epoch = 0);
+  void record_epoch(EpochPoint point, std::uint32_t last_epoch = 0);
 
   /// Returns the current report, in which `run` is always set. Each evaluated epoch appears in only one report, except
   /// that the latest one is repeated.
-  [[nodiscard]] WorkerProgress take();
+  [[nodiscard]] WorkerProgress take_report();
   /// Until `stop` is requested, calls `report` after each pass, epoch or sample, and otherwise every few seconds. The
   /// calls are at least `shortest_pause` apart. That minimum grows with the age of the run, up to two seconds.
   void report_until(const std::stop_token& stop, std::chrono::milliseconds shortest_pause,
@@ -41,11 +41,11 @@ class WorkerMeter {
 
  private:
   using Clock = std::chrono::steady_clock;
-  void announce();
+  void wake_reporter();
 
   std::mutex mutex_;
   std::condition_variable_any changed_;
-  bool has_news_ = true;
+  bool has_update_ = true;
   WorkerProgress progress_;
   RunProgress run_;
   std::optional<Clock::time_point> last_step_;

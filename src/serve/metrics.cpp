@@ -8,15 +8,15 @@
 
 namespace concerto::serve {
 
-void ServerMetrics::count(std::string_view path, unsigned status, double seconds) {
+void ServerMetrics::record_request(std::string_view path, unsigned status, double seconds) {
   const std::scoped_lock lock(mutex_);
   ++requests_[{path, status}];
   Durations& durations = durations_[path];
-  ++durations.counts[std::ranges::lower_bound(kBounds, seconds) - kBounds.begin()];
+  ++durations.counts[std::ranges::lower_bound(kBucketBounds, seconds) - kBucketBounds.begin()];
   durations.sum += seconds;
 }
 
-void ServerMetrics::count_lists(std::size_t lists, std::size_t fallbacks) {
+void ServerMetrics::record_lists(std::size_t lists, std::size_t fallbacks) {
   const std::scoped_lock lock(mutex_);
   lists_ += lists;
   fallbacks_ += fallbacks;
@@ -34,7 +34,8 @@ void ServerMetrics::write(PrometheusText& text, const SourceStatus& source, std:
     std::uint64_t count = 0;
     for (std::size_t k = 0; k < durations.counts.size(); ++k) {
       count += durations.counts[k];
-      text.add(count, {{"path", path}, {"le", k < kBounds.size() ? fmt::format("{}", kBounds[k]) : "+Inf"}}, "_bucket");
+      text.add(count, {{"path", path}, {"le", k < kBucketBounds.size() ? fmt::format("{}", kBucketBounds[k]) : "+Inf"}},
+               "_bucket");
     }
     text.add(durations.sum, {{"path", path}}, "_sum");
     text.add(count, {{"path", path}}, "_count");
@@ -55,7 +56,7 @@ void ServerMetrics::write(PrometheusText& text, const SourceStatus& source, std:
       .add(source.overlap);
   text.family("source_up",
               "1 if the latest model, or every worker that owns item factors of the job, can be read; otherwise 0.")
-      .add(source.trouble.empty());
+      .add(source.error.empty());
   text.family("loads_total", "Number of models loaded, or of chunks of item factors fetched from a job.")
       .add(source.loads);
   text.family("load_failures_total",

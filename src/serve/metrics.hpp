@@ -18,15 +18,15 @@ namespace concerto::serve {
 class ServerMetrics {
  public:
   /// Records a finished request. `path` must come from a small fixed set of strings that outlive this object.
-  void count(std::string_view path, unsigned status, double seconds);
-  void count_lists(std::size_t lists, std::size_t fallbacks);
+  void record_request(std::string_view path, unsigned status, double seconds);
+  void record_lists(std::size_t lists, std::size_t fallbacks);
   void write(PrometheusText& text, const SourceStatus& source, std::size_t in_flight, bool is_ready) const;
 
  private:
-  static constexpr std::array kBounds = {0.0005, 0.001, 0.0025, 0.005, 0.01, 0.02, 0.03,
-                                         0.05,   0.1,   0.25,   0.5,   1.0,  2.5,  10.0};
+  static constexpr std::array kBucketBounds = {0.0005, 0.001, 0.0025, 0.005, 0.01, 0.02, 0.03,
+                                               0.05,   0.1,   0.25,   0.5,   1.0,  2.5,  10.0};
   struct Durations {
-    std::array<std::uint64_t, kBounds.size() + 1> counts{};  ///< The requests in each bucket, not cumulative.
+    std::array<std::uint64_t, kBucketBounds.size() + 1> counts{};  ///< The requests in each bucket, not cumulative.
     double sum = 0.0;
   };
 

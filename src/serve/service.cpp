@@ -30,12 +30,12 @@ namespace {
 
 using ServiceClock = std::chrono::steady_clock;
 
-constexpr unsigned kThreadsThatWait = 16;
+constexpr unsigned kWaitingThreads = 16;
 /// The most pending requests that one client may have, per compute thread.
-constexpr std::size_t kInFlightOfThread = 256;
-constexpr std::size_t kRankedTogether = 64;
+constexpr std::size_t kMaxPendingPerThread = 256;
+constexpr std::size_t kRankingBatchSize = 64;
 /// The largest combined size of the URL and the body for which a request counts as small.
-constexpr std::size_t kMostSmallBytes = std::size_t{16} << 10U;
+constexpr std::size_t kMaxSmallRequestBytes = std::size_t{16} << 10U;
 
 struct Route {
   std::string_view path;
@@ -68,18 +68,18 @@ constexpr std::array kRoutes = std::to_array<Route>({
 });
 constexpr std::string_view kOtherPath = "other";
 
-HttpResponse response_of(const Refusal& refusal) {
+HttpResponse refusal_response(const Refusal& refusal) {
   HttpResponse response{refusal.status(), "{" + error_member(refusal.code(), refusal.what()) + "}\n"};
   if (refusal.status() == 429 || refusal.status() == 503) response.headers.emplace_back("Retry-After", "1");
   return response;
 }
 
 /// Describes a query for the audit log by its first few ids and its consistency level.
-std::string words_for(const Query& query) {
+std::string describe_query(const Query& query) {
   constexpr std::size_t kMostNamed = 8;
   std::vector<std::string_view> ids(query.users.begin(), query.users.end());
   ids.insert(ids.end(), query.items.begin(), query.items.end());
-  for (const Ask& ask : query.asks) ids.push_back(ask.id ? std::string_view(*ask.id) : "a history");
+  for (const Subquery& ask : query.subqueries) ids.push_back(ask.id ? std::string_view(*ask.id) : "a history");
   return fmt::format("{}{}, at {}", fmt::join(std::span(ids).first(std::min(ids.size(), kMostNamed)), ", "),
                      ids.size() > kMostNamed ? fmt::format(" and {} more", ids.size() - kMostNamed) : "",
                      to_string(query.level));
@@ -91,27 +91,27 @@ class Service final : public HttpHandler {
       : source_(source),
         options_(std::move(options)),
         rates_(options_.rate),
-        small_(*this, kRankedTogether),
+        small_(*this, kRankingBatchSize),
         large_(*this, 1) {}
 
-  HttpResponse refuse(const HttpProblem& problem) override {
-    metrics_.count(kOtherPath, problem.status, 0.0);
-    return response_of({problem.status, problem.code, problem.message});
+  HttpResponse handle_problem(const HttpProblem& problem) override {
+    metrics_.record_request(kOtherPath, problem.status, 0.0);
+    return refusal_response({problem.status, problem.code, problem.message});
   }
 
   void handle(HttpRequest request, Respond respond) override {
     const auto call = std::make_shared<Call>(Call{std::move(request), std::move(respond)});
     call->deadline = call->began + options_.time_limit;
     ++in_flight_;
-    attempt(*call, [&] {
+    run_or_reject(*call, [&] {
       admit(*call);
       if (!call->route->kind && call->route->privilege != Privilege::kWriteEvents)
-        return finish(*call, page_of(call->route->path));
-      take_place(*call);
-      const bool is_small = call->request.target.size() + call->request.body.size() <= kMostSmallBytes;
+        return finish(*call, builtin_response(call->route->path));
+      reserve_client_slot(*call);
+      const bool is_small = call->request.target.size() + call->request.body.size() <= kMaxSmallRequestBytes;
       if (is_small && !call->route->kind) return write(call);  // Queuing a write does not block this thread.
       if (is_small && in_flight_ == 1 && plain_time_.is_short() && !is_audited(*call))
-        return call->request.defer([this, call] { answer_here_if_alone(call); });
+        return call->request.defer([this, call] { answer_inline_if_idle(call); });
       (is_small ? small_ : large_).workers.push(call->client, call);
     });
   }
@@ -123,10 +123,10 @@ class Service final : public HttpHandler {
     ServiceClock::time_point began = ServiceClock::now();
     Deadline deadline{};
     const Route* route = nullptr;
-    std::string client{};      ///< The token name or address, for rate limits and fair scheduling.
-    bool has_place = false;    ///< Whether the call is counted in `places_`.
-    std::string audited_as{};  ///< The name for the audit log if the client is an operator, or else empty.
-    std::string challenge{};   ///< The WWW-Authenticate header if access is denied.
+    std::string client{};          ///< The token name or address, for rate limits and fair scheduling.
+    bool has_client_slot = false;  ///< Whether the call is counted in `pending_by_client_`.
+    std::string audited_as{};      ///< The name for the audit log if the client is an operator, or else empty.
+    std::string challenge{};       ///< The WWW-Authenticate header if access is denied.
     Query query{};
     bool is_parsed = false;
     std::optional<Reading> reading{};  ///< The data to answer from. Once it is set, only the computation remains.
@@ -139,28 +139,28 @@ class Service final : public HttpHandler {
     }
   };
   using SharedCall = std::shared_ptr<Call>;
-  using Queue = Workers<SharedCall>;
-  struct Engine {
+  using Queue = FairThreadPool<SharedCall>;
+  struct ThreadBackend {
     ThreadPool pool{1};
     std::unique_ptr<Backend> backend = make_cpu_backend(pool);
   };
-  struct Lane {
-    Lane(Service& service, std::size_t batch)
+  struct ComputePool {
+    ComputePool(Service& service, std::size_t batch)
         : engines(service.options_.threads),
-          workers(
-              service.options_.threads, batch,
-              {std::bind_front(&Service::drop_if_late, &service), std::bind_front(&Service::work, &service, this)}) {}
-    std::vector<Engine> engines;  ///< One for each thread of `workers`.
+          workers(service.options_.threads, batch,
+                  {std::bind_front(&Service::drop_if_late, &service),
+                   std::bind_front(&Service::process_batch, &service, this)}) {}
+    std::vector<ThreadBackend> engines;  ///< One for each thread of `workers`.
     Queue workers;
   };
 
-  void take_place(Call& call) {
-    const std::scoped_lock lock(placing_);
-    std::size_t& taken = places_[call.client];
-    if (taken >= kInFlightOfThread * options_.threads)
+  void reserve_client_slot(Call& call) {
+    const std::scoped_lock lock(pending_mutex_);
+    std::size_t& taken = pending_by_client_[call.client];
+    if (taken >= kMaxPendingPerThread * options_.threads)
       throw Refusal(429, "overloaded", "this client has too many pending requests; retry later");
     ++taken;
-    call.has_place = true;
+    call.has_client_slot = true;
   }
 
   /// Sets the route of the call. Throws Refusal for an unknown path, a wrong method, a missing privilege or an exceeded
@@ -181,7 +181,7 @@ class Service final : public HttpHandler {
       throw Refusal(405, "bad_method", fmt::format("method not allowed; use {}", route->methods));
     if (!route->privilege) return;
     call.client = authorize(call, *route->privilege);
-    if (!rates_.admits(call.client, call.began)) {
+    if (!rates_.try_acquire(call.client, call.began)) {
       throw Refusal(
           429, "rate_limit",
           fmt::format("the limit of {} requests per second is exceeded; send batches or raise --rate", options_.rate));
@@ -193,24 +193,26 @@ class Service final : public HttpHandler {
   std::string authorize(Call& call, Privilege privilege) {
     Admission admission = options_.gate.admit(call.request, privilege);
     if (admission.status != 200) {
-      const std::string what = fmt::format("{} from {}: {}", call.route->path, call.request.client, admission.words);
+      const std::string what =
+          fmt::format("{} from {}: {}", call.route->path, call.request.client, admission.client_or_reason);
       if (options_.audit) options_.audit({"refused", "serve", what});
       warn("denied " + what);
       call.challenge = std::move(admission.challenge);
-      throw Refusal(admission.status, admission.status == 401 ? "unauthorized" : "forbidden", admission.words);
+      throw Refusal(admission.status, admission.status == 401 ? "unauthorized" : "forbidden",
+                    admission.client_or_reason);
     }
     if (admission.role == Role::kOperator)
-      call.audited_as = options_.gate.tokens != nullptr ? admission.words : "somebody on this machine";
-    return std::move(admission.words);
+      call.audited_as = options_.gate.tokens != nullptr ? admission.client_or_reason : "somebody on this machine";
+    return std::move(admission.client_or_reason);
   }
 
   /// Logs a warning at a limited rate, so that clients cannot fill the disk through the log.
   void warn(const std::string& line) {
-    const std::scoped_lock lock(warning_);
-    if (warnings_.admits("", ServiceClock::now())) options_.log.warn(line);
+    const std::scoped_lock lock(warning_mutex_);
+    if (warnings_.try_acquire("", ServiceClock::now())) options_.log.warn(line);
   }
 
-  [[nodiscard]] HttpResponse page_of(std::string_view path) const {
+  [[nodiscard]] HttpResponse builtin_response(std::string_view path) const {
     if (path == "/" || path == "/docs")
       return {200, std::string(path == "/" ? model_page() : api_page()), "text/html; charset=utf-8"};
     if (path == "/openapi.json") return {200, std::string(api_description())};
@@ -224,13 +226,13 @@ class Service final : public HttpHandler {
       metrics_.write(text, status, in_flight_ - 1, !obstacle);
       options_.gate.add_metrics(text);
       if (options_.events != nullptr) {
-        const std::optional<Reading> served = status.version.empty() ? std::nullopt : source_.at_once({});
+        const std::optional<Reading> served = status.version.empty() ? std::nullopt : source_.try_read({});
         options_.events->add_metrics(text, served ? served->view.get() : nullptr);
       }
       return std::move(text).response();
     }
     if (obstacle) throw Refusal(*obstacle);
-    const bool is_stale = !status.trouble.empty() || (options_.events != nullptr && options_.events->is_stale());
+    const bool is_stale = !status.error.empty() || (options_.events != nullptr && options_.events->is_stale());
     return {200, fmt::format(R"({{"status":"{}"}})", is_stale ? "stale" : "ok") + '\n'};
   }
 
@@ -241,7 +243,7 @@ class Service final : public HttpHandler {
     if (status.version.empty()) return still_starting();
     if (status.is_unreadable)
       return Refusal(503, "failing", "the files of the model can no longer be read; see the server's log");
-    const std::string closed = options_.gate.why_closed(Privilege::kQuery);
+    const std::string closed = options_.gate.why_unavailable(Privilege::kQuery);
     return closed.empty() ? std::nullopt : std::optional(Refusal(503, "failing", closed));
   }
 
@@ -249,47 +251,48 @@ class Service final : public HttpHandler {
   /// is recorded even if its client has left.
   bool drop_if_late(const SharedCall& call) {
     if (ServiceClock::now() >= call->deadline) {
-      finish(*call, response_of({503, "busy", "the server is busy; the request timed out in the queue"}));
+      finish(*call, refusal_response({503, "busy", "the server is busy; the request timed out in the queue"}));
     } else if (call->route->kind && call->request.is_abandoned()) {
-      finish(*call, response_of({499, "abandoned", "the client has closed the connection"}));
+      finish(*call, refusal_response({499, "abandoned", "the client has closed the connection"}));
     }
     return !call->respond;
   }
 
   /// Answers a simple recommendation on the server's own thread if no other request is pending, because the handoff to
   /// a pool and back would take longer than the ranking. All other requests go to the pools.
-  void answer_here_if_alone(const SharedCall& call) {
-    attempt(*call, [&] {
-      if (in_flight_ > 1 || !is_plain_query(query_of(*call))) return small_.workers.push(call->client, call);
-      if (begin(call)) is_plain_list(call->query, *call->reading) ? compute({call.get()}, own_engine_) : queue(call);
+  void answer_inline_if_idle(const SharedCall& call) {
+    run_or_reject(*call, [&] {
+      if (in_flight_ > 1 || !is_simple_query(parsed_query(*call))) return small_.workers.push(call->client, call);
+      if (acquire_reading(call))
+        is_fast_list(call->query, *call->reading) ? compute({call.get()}, inline_backend_) : queue(call);
     });
   }
 
-  void work(Lane* lane, const std::vector<SharedCall>& calls, unsigned worker) {
+  void process_batch(ComputePool* lane, const std::vector<SharedCall>& calls, unsigned worker) {
     std::vector<Call*> ready;
     for (const SharedCall& call : calls) {
-      attempt(*call, [&] {
+      run_or_reject(*call, [&] {
         if (!call->route->kind) return write(call);
-        if (!call->reading && !begin(call)) return;
-        if (lane == &small_ && is_large(call->query)) return queue(call);
+        if (!call->reading && !acquire_reading(call)) return;
+        if (lane == &small_ && is_large_query(call->query)) return queue(call);
         ready.push_back(call.get());
       });
     }
     compute(ready, lane->engines[worker]);
   }
 
-  void compute(const std::vector<Call*>& ready, Engine& engine) {
+  void compute(const std::vector<Call*>& ready, ThreadBackend& engine) {
     std::vector<Question> questions;
     questions.reserve(ready.size());
     for (const Call* call : ready) questions.push_back({call->query, *call->reading, call->deadline});
     const ServiceClock::time_point began = ServiceClock::now();
-    std::vector<Answer> answers = answer(questions, *engine.backend);
-    if (questions.size() == 1 && is_plain_list(questions[0].query, questions[0].reading))
+    std::vector<Answer> answers = answer_questions(questions, *engine.backend);
+    if (questions.size() == 1 && is_fast_list(questions[0].query, questions[0].reading))
       plain_time_.add(ServiceClock::now() - began);
     for (std::size_t k = 0; k < answers.size(); ++k) {
-      attempt(*ready[k], [&] {
+      run_or_reject(*ready[k], [&] {
         if (answers[k].error) std::rethrow_exception(answers[k].error);
-        metrics_.count_lists(answers[k].lists, answers[k].fallbacks);
+        metrics_.record_lists(answers[k].lists, answers[k].fallbacks);
         finish(*ready[k], {200, std::move(answers[k].body)});
       });
     }
@@ -297,24 +300,24 @@ class Service final : public HttpHandler {
 
   [[nodiscard]] bool is_audited(const Call& call) const { return options_.audit && !call.audited_as.empty(); }
 
-  const Query& query_of(Call& call) const {
+  const Query& parsed_query(Call& call) const {
     if (!std::exchange(call.is_parsed, true))
-      call.query = parse_query(*call.route->kind, call.parameters(), call.request.body, options_.most_list);
+      call.query = parse_query(*call.route->kind, call.parameters(), call.request.body, options_.max_list_length);
     return call.query;
   }
 
   // `begin` gets the model view for a call, and `add_events` adds the users' recent events. Both return true if the
   // call can be computed now. Otherwise the call is queued or rejected later, when the wait is over.
 
-  bool begin(const SharedCall& call) {
-    const Query& query = query_of(*call);
+  bool acquire_reading(const SharedCall& call) {
+    const Query& query = parsed_query(*call);
     if (options_.events == nullptr && (query.after || query.max_staleness))
       throw Refusal(422, "invalid",
                     "after and max_staleness need an event store; start the server with --event-store STORE");
     if (is_audited(*call))
       options_.audit({"read", call->audited_as,
-                      fmt::format("{} from {}: {}", call->route->path, call->request.client, words_for(query))});
-    if (std::optional<Reading> reading = source_.at_once(query)) return add_events(call, *std::move(reading));
+                      fmt::format("{} from {}: {}", call->route->path, call->request.client, describe_query(query))});
+    if (std::optional<Reading> reading = source_.try_read(query)) return add_events(call, *std::move(reading));
     // Separate queues keep a consistency level that is blocked from delaying the others.
     const ReadLevel::Kind kind = query.level.kind;
     (kind == ReadLevel::Kind::kEventual ? fetching_
@@ -327,24 +330,27 @@ class Service final : public HttpHandler {
   bool add_events(const SharedCall& call, Reading reading) {
     call->reading = std::move(reading);
     if (options_.events == nullptr) return true;
-    return options_.events->complete(call->query, *call->reading, call->began, call->deadline,
-                                     [this, call](const Refusal* refusal, const std::string&) {
-                                       refusal != nullptr ? finish(*call, response_of(*refusal)) : queue(call);
-                                     });
+    return options_.events->attach_events(call->query, *call->reading, call->began, call->deadline,
+                                          [this, call](const Refusal* refusal, const std::string&) {
+                                            refusal != nullptr ? finish(*call, refusal_response(*refusal))
+                                                               : queue(call);
+                                          });
   }
 
   void await_source(const std::vector<SharedCall>& calls, unsigned /*worker*/) {
     for (const SharedCall& call : calls) {
-      attempt(*call, [&] {
-        if (add_events(call, source_.awaited(call->query, call->deadline))) queue(call);
+      run_or_reject(*call, [&] {
+        if (add_events(call, source_.read_blocking(call->query, call->deadline))) queue(call);
       });
     }
   }
 
-  void queue(const SharedCall& call) { (is_large(call->query) ? large_ : small_).workers.push(call->client, call); }
+  void queue(const SharedCall& call) {
+    (is_large_query(call->query) ? large_ : small_).workers.push(call->client, call);
+  }
 
   void write(const SharedCall& call) {
-    const std::shared_ptr<const View> view = source_.at_once({}).value().view;
+    const std::shared_ptr<const View> view = source_.try_read({}).value().view;
     const std::int64_t now = std::chrono::system_clock::now().time_since_epoch() / std::chrono::microseconds(1);
     const std::string& sent = call->request.body;
     WriteRequest request =
@@ -352,8 +358,8 @@ class Service final : public HttpHandler {
             ? parse_erasure(call->path().substr(kUsersPrefix.size()), call->parameters(), view->catalog())
         : call->route->path == "/merge"
             ? parse_merge(call->parameters(), sent, view)
-            : parse_interactions(call->parameters(), sent, std::min(options_.most_list, Ledger::kMostQueuedEvents),
-                                 view->catalog(), now);
+            : parse_interactions(call->parameters(), sent,
+                                 std::min(options_.max_list_length, Ledger::kMostQueuedEvents), view->catalog(), now);
     const std::string into = request.write.merge ? " into " + request.write.merge->user : "";
     const auto audit = [this, call, user = request.write.erased_user, into](const char* erasure, const char* merge) {
       if (options_.audit && !user.empty())
@@ -362,57 +368,58 @@ class Service final : public HttpHandler {
     };
     audit("erasing", "merging");
     const unsigned status = request.is_strong ? 200 : 202;
-    options_.events->write(std::move(request), view->mark, call->deadline,
-                           [this, call, audit, status](const Refusal* refusal, const std::string& body) {
-                             if (refusal == nullptr) audit("erased", "merged");
-                             finish(*call, refusal != nullptr ? response_of(*refusal) : HttpResponse{status, body});
-                           });
+    options_.events->write(
+        std::move(request), view->mark, call->deadline,
+        [this, call, audit, status](const Refusal* refusal, const std::string& body) {
+          if (refusal == nullptr) audit("erased", "merged");
+          finish(*call, refusal != nullptr ? refusal_response(*refusal) : HttpResponse{status, body});
+        });
   }
 
   /// Runs `step`. If it throws, finishes the call with the matching error response.
   template <class Step>
-  void attempt(Call& call, const Step& step) {
+  void run_or_reject(Call& call, const Step& step) {
     try {
       step();
     } catch (const Refusal& refusal) {
-      finish(call, response_of(refusal));
+      finish(call, refusal_response(refusal));
     } catch (const std::exception& error) {
       warn(fmt::format("a request failed: {}", error.what()));
       if (const auto* const known = dynamic_cast<const Error*>(&error);
           known != nullptr && known->code() == ErrorCode::kIo)
-        return finish(call, response_of({503, "unavailable", "the storage cannot be read; see the server's log"}));
-      finish(call, response_of({500, "failed", "internal server error; see the server's log"}));
+        return finish(call, refusal_response({503, "unavailable", "the storage cannot be read; see the server's log"}));
+      finish(call, refusal_response({500, "failed", "internal server error; see the server's log"}));
     }
   }
 
   void finish(Call& call, HttpResponse response) {
     const std::chrono::duration<double> took = ServiceClock::now() - call.began;
-    metrics_.count(call.route != nullptr ? call.route->path : kOtherPath, response.status, took.count());
+    metrics_.record_request(call.route != nullptr ? call.route->path : kOtherPath, response.status, took.count());
     if (response.status == 405 && call.route != nullptr) response.headers.emplace_back("Allow", call.route->methods);
     if (!call.challenge.empty()) response.headers.emplace_back("WWW-Authenticate", call.challenge);
     --in_flight_;
-    if (const std::scoped_lock lock(placing_); call.has_place && --places_[call.client] == 0)
-      places_.erase(call.client);
+    if (const std::scoped_lock lock(pending_mutex_); call.has_client_slot && --pending_by_client_[call.client] == 0)
+      pending_by_client_.erase(call.client);
     std::exchange(call.respond, nullptr)(std::move(response));
   }
 
   Source& source_;
   ServiceOptions options_;
   RateLimit rates_;  ///< Used only by the server's thread.
-  std::mutex warning_;
+  std::mutex warning_mutex_;
   RateLimit warnings_{10};
   ServerMetrics metrics_;
   std::atomic<std::size_t> in_flight_{0};
-  std::mutex placing_;
-  std::map<std::string, std::size_t> places_;  ///< The number of pending requests of each client.
-  PlainListTime plain_time_;
-  Engine own_engine_;  ///< Used only by the server's thread.
-  Lane small_;
-  Lane large_;
+  std::mutex pending_mutex_;
+  std::map<std::string, std::size_t> pending_by_client_;  ///< The number of pending requests of each client.
+  FastListLatency plain_time_;
+  ThreadBackend inline_backend_;  ///< Used only by the server's thread.
+  ComputePool small_;
+  ComputePool large_;
   Queue::Handlers waiting_{std::bind_front(&Service::drop_if_late, this),
                            std::bind_front(&Service::await_source, this)};
-  Queue fetching_{kThreadsThatWait, 1, waiting_};
-  Queue catching_up_{2 * kThreadsThatWait, 1, waiting_};
+  Queue fetching_{kWaitingThreads, 1, waiting_};
+  Queue catching_up_{2 * kWaitingThreads, 1, waiting_};
   Queue loading_{2, 1, waiting_};
 };
 

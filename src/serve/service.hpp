@@ -19,7 +19,7 @@ namespace concerto::serve {
 
 struct ServiceOptions {
   unsigned threads = 1;  ///< The size of each of the two compute pools, for small and for large requests.
-  std::size_t most_list = 10'000;
+  std::size_t max_list_length = 10'000;
   unsigned rate = 10'000;  ///< The most requests per second for each token or address, or 0 for no limit.
   std::chrono::milliseconds time_limit{10'000};
   Gate gate{};

@@ -22,10 +22,10 @@ void must(bool holds) {
 
 void check_query(Query::Kind kind, std::string_view parameters, std::string_view body) try {
   const Query query = parse_query(kind, parameters, body, kMostList);
-  must(query.asks.size() <= kMostList && query.users.size() <= kMostList && query.items.size() <= kMostList);
-  must(kind == Query::Kind::kFactors || query.is_batch || query.asks.size() == 1);
+  must(query.subqueries.size() <= kMostList && query.users.size() <= kMostList && query.items.size() <= kMostList);
+  must(kind == Query::Kind::kFactors || query.is_batch || query.subqueries.size() == 1);
   must(to_string(query.level).find('/') == std::string::npos);  // a version is no path
-  for (const Ask& ask : query.asks) {
+  for (const Subquery& ask : query.subqueries) {
     must(ask.top >= 1 && (ask.id || ask.history || ask.recent || ask.features) &&
          (kind != Query::Kind::kScore || ask.items));
     for (const Ids& ids : {ask.allow, ask.exclude, ask.items}) must(!ids || ids->size() <= kMostList);
@@ -45,7 +45,7 @@ void check_write(std::string_view body) try {
 }
 
 void check_request(const HttpRequest& request) {
-  must(request.body.size() <= kMostBody && request.target.size() <= HttpParser::kMostHeaderBytes);
+  must(request.body.size() <= kMostBody && request.target.size() <= HttpParser::kMaxHeaderBytes);
   const std::string_view parameters = std::string_view(request.target).substr(request.target.find('?') + 1);
   for (const auto kind : {Query::Kind::kRecommend, Query::Kind::kSimilar, Query::Kind::kScore, Query::Kind::kFactors,
                           Query::Kind::kAudience, Query::Kind::kExplain, Query::Kind::kHistory})

@@ -123,7 +123,7 @@ using SnapshotTargets = std::function<std::vector<SnapshotTarget>(const Snapshot
 
 /// Loads the newest intact checkpoint that is not set aside, with a warning for each newer one that fails. Returns
 /// nothing if the folder has no checkpoints. If none can be loaded, throws Error{kIo} if one of them had an I/O error,
-/// and otherwise Error{kCorrupt}. An exception from `targets_of` ends the search.
+/// and otherwise Error{kCorrupt}. An exception from `resolve_tune_outputs` ends the search.
 [[nodiscard]] std::optional<Snapshot> restore_snapshot(const std::filesystem::path& folder,
                                                        const SnapshotTargets& targets_of, ThreadPool& pool,
                                                        const Log& log);

@@ -32,9 +32,9 @@ struct ServeArguments {
   std::string cache;
   std::string snapshots;
   std::string refresh = "1s";
-  std::string most_body = "1MiB";
-  std::uint32_t most_list = 10'000;
-  std::uint32_t most_connections = 1'024;
+  std::string max_body = "1MiB";
+  std::uint32_t max_list_length = 10'000;
+  std::uint32_t max_connections = 1'024;
   std::uint32_t rate = 10'000;
   std::string time_limit = "10s";
   std::string drain_delay;  ///< How long to keep serving after SIGTERM. Empty means no delay.
@@ -70,6 +70,6 @@ struct KeyArguments {
 };
 void run_key(const KeyArguments& arguments, Console& console);
 /// Logs a warning if a model, prepared or checkpoint directory contains unencrypted files.
-void warn_of_plain_files(const std::string& folder, const Log& log);
+void warn_of_unencrypted_files(const std::string& folder, const Log& log);
 
 }  // namespace concerto

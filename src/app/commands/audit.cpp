@@ -18,7 +18,7 @@ void require_audit_file(const std::string& path, const char* what) {
 
 /// Reads the audit log's signed head from a run's report, or from the last line of the output of `job status --json` or
 /// `serve`.
-AuditHead head_in_report(const std::string& path) {
+AuditHead read_reported_audit_head(const std::string& path) {
   require_audit_file(path, "--report");
   const std::string text = read_file(path);
   const std::string last = text.substr(text.rfind('\n', text.find_last_not_of("\r\n")) + 1);
@@ -41,7 +41,7 @@ void run_audit(const AuditArguments& arguments, Console& console) {
   require_audit_file(arguments.log, "LOG");
   std::vector<AuditHead> heads;
   heads.reserve(arguments.reports.size());
-  for (const std::string& report : arguments.reports) heads.push_back(head_in_report(report));
+  for (const std::string& report : arguments.reports) heads.push_back(read_reported_audit_head(report));
   const AuditVerdict verdict = verify_audit_log(arguments.log, heads);
   for (const std::uint64_t last : verdict.unclosed) {
     console.log.warn(fmt::format(

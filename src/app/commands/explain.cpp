@@ -32,7 +32,7 @@ namespace concerto {
 namespace {
 
 /// Returns the file with the user's interactions: `given` if it is not empty, and otherwise the model's training data.
-std::string history_of(const Model& model, const std::string& given) {
+std::string find_history_file(const Model& model, const std::string& given) {
   if (!given.empty()) {
     require_data(given, "--history");
     return given;
@@ -56,7 +56,7 @@ struct UserEntries {
   std::vector<WeightedItem> counts{};
 };
 
-UserEntries entries_of(const Model& model, const ExplainArguments& arguments, Engine& engine, const Log& log) {
+UserEntries load_user_entries(const Model& model, const ExplainArguments& arguments, Engine& engine, const Log& log) {
   const auto of_row = [](const CompressedRows& rows, RowIndex row) {
     const auto items = rows.row_columns(row);
     const auto values = rows.row_values(row);
@@ -69,7 +69,7 @@ UserEntries entries_of(const Model& model, const ExplainArguments& arguments, En
     append_counts(adjustments_of(model).own_counts.rows, user, entries.counts);
     return entries;
   }
-  const std::string file = history_of(model, arguments.history);
+  const std::string file = find_history_file(model, arguments.history);
   const FileRules rules = file_rules(model, arguments.files, {file}, std::nullopt, log);
   CompressedMatrix all;
   CompressedMatrix counts;
@@ -97,7 +97,7 @@ UserEntries entries_of(const Model& model, const ExplainArguments& arguments, En
   return entries;
 }
 
-const char* name_of_parts(const Model& model) {
+const char* contribution_column_name(const Model& model) {
   return loss_of(model.objective).explanations_add_up ? "adds" : "cosine";
 }
 
@@ -113,7 +113,7 @@ void write_entries(ListOutput& out, const ExplainArguments& arguments, const Cat
     if (is_json) {
       text += fmt::format(R"({}{{"item": {}, "{}": {:.6g}}})", text.empty() ? "" : ", ",
                           json_quote(item) + (catalog.table() ? R"(, "title": )" + json_quote(title) : ""),
-                          name_of_parts(model), entry.contribution);
+                          contribution_column_name(model), entry.contribution);
     } else {
       catalog.table() ? out.write_row({item, title}, entry.contribution) : out.write_row({item}, entry.contribution);
     }
@@ -135,7 +135,7 @@ void run_explain(const ExplainArguments& arguments, Console& console) {
   const Catalog catalog(std::move(opened), rank,
                         arguments.catalog.added_to({.layout = arguments.files, .include_seen = true}), console.log);
   const Model& model = catalog.model();
-  ListOutput out(arguments.list, with_title({"item", name_of_parts(model)}, arguments.catalog.file),
+  ListOutput out(arguments.list, with_title({"item", contribution_column_name(model)}, arguments.catalog.file),
                  {{"--catalog", arguments.catalog.file}, {"MODEL", arguments.model}, {"--history", arguments.history}},
                  console);
   out.use_id_types(model, {Side::kItems});
@@ -144,7 +144,7 @@ void run_explain(const ExplainArguments& arguments, Console& console) {
   require_memory(std::uint64_t{model.items.rank()} * model.items.rank() * sizeof(double), {},
                  fmt::format("explaining at rank {}", model.items.rank()), "");
   Engine engine(arguments.compute, console.log);
-  const UserEntries entries = entries_of(model, arguments, engine, console.log);
+  const UserEntries entries = load_user_entries(model, arguments, engine, console.log);
   const ExplainedScore explained = explain_score(model, entries.items, entries.values, item, engine.pool());
   const std::size_t count = explained.entries.size();
   std::vector<ExplainedScore::Entry> shown;

@@ -38,7 +38,7 @@ struct ImportedMatrix {
   ImportedIds ids{};
 };
 
-[[noreturn]] void refuse_import(std::string problem, const std::filesystem::path& place) {
+[[noreturn]] void throw_import_error(std::string problem, const std::filesystem::path& place) {
   throw Error(ErrorCode::kBadInput, std::move(problem), place.string());
 }
 
@@ -46,27 +46,28 @@ struct ImportedMatrix {
 void end_imported_row(ImportedMatrix& matrix, std::size_t length, const std::string& place) {
   if (matrix.columns == 0) matrix.columns = static_cast<std::uint32_t>(length);
   if (length != matrix.columns)
-    refuse_import(fmt::format("expected {} numbers after the id, found {}", matrix.columns, length), place);
+    throw_import_error(fmt::format("expected {} numbers after the id, found {}", matrix.columns, length), place);
 }
 
-float imported_number(std::string_view text, const std::string& place) {
+float parse_imported_number(std::string_view text, const std::string& place) {
   const data::ParsedFloat parsed = data::parse_value(text, data::DecimalMark::kEither);
   if (parsed.kind != data::NumberKind::kFinite && parsed.kind != data::NumberKind::kNotFinite)
-    refuse_import(text.empty() ? "a factor or a bias is missing" : data::quote(text) + " is not a number", place);
+    throw_import_error(text.empty() ? "a factor or a bias is missing" : data::quote(text) + " is not a number", place);
   return parsed.value;
 }
 
-float imported_number(const data::Cells& cells, std::size_t row, const std::string& place) {
+float parse_imported_number(const data::Cells& cells, std::size_t row, const std::string& place) {
   if (cells.is_real() && !cells.is_null(row)) return static_cast<float>(cells.real(row));
   std::int64_t number = 0;
-  return cells.read_integer(row, number) ? static_cast<float>(number) : imported_number(cells.written(row), place);
+  return cells.read_integer(row, number) ? static_cast<float>(number)
+                                         : parse_imported_number(cells.written(row), place);
 }
 
 void add_imported_row(ImportedMatrix& matrix, std::string_view id, std::span<const std::string_view> numbers,
                       const std::string& place) {
-  if (numbers.empty()) refuse_import("expected an id and its factors, separated by tabs", place);
+  if (numbers.empty()) throw_import_error("expected an id and its factors, separated by tabs", place);
   matrix.ids.add(id);
-  for (const std::string_view number : numbers) matrix.values.push_back(imported_number(number, place));
+  for (const std::string_view number : numbers) matrix.values.push_back(parse_imported_number(number, place));
   end_imported_row(matrix, numbers.size(), place);
 }
 
@@ -117,23 +118,23 @@ struct ImportedSide {
     const char* const extension = is_text ? ".txt" : ".npy";
     const auto read = is_text ? read_text_matrix : read_npy_matrix;
     const std::filesystem::path factors_file = folder / (noun + "s" + extension);
-    if (!std::filesystem::exists(factors_file)) refuse_import("the file does not exist", factors_file);
+    if (!std::filesystem::exists(factors_file)) throw_import_error("the file does not exist", factors_file);
     factors = read(factors_file);
     if (const auto file = folder / (noun + "_ids.txt"); !is_text && std::filesystem::exists(file)) {
       for (const std::string& id : read_imported_lines(file)) factors.ids.add(id);
       if (factors.ids.array().values.empty())
-        refuse_import("the file has no ids; remove it to number the rows from 0", file);
+        throw_import_error("the file has no ids; remove it to number the rows from 0", file);
     }
     const std::filesystem::path file = folder / (noun + "_biases" + extension);
     if (!std::filesystem::exists(file)) return;
     biases = read(file);
     if (biases.columns != 1 || (is_text && biases.ids != factors.ids)) {
-      refuse_import(fmt::format("expected one bias for each row of {}, in the same order", factors_file.string()),
-                    file);
+      throw_import_error(fmt::format("expected one bias for each row of {}, in the same order", factors_file.string()),
+                         file);
     }
   }
 
-  [[nodiscard]] GivenFactors given() const {
+  [[nodiscard]] GivenFactors as_given_factors() const {
     return {factors.values, factors.columns, factors.ids.array(), biases.values};
   }
 
@@ -149,10 +150,10 @@ struct ImportedFactors {
   bool may_have_lost_mean = false;
 };
 
-double imported_mean(std::string_view text, const std::filesystem::path& file) {
+double parse_imported_mean(std::string_view text, const std::filesystem::path& file) {
   double mean = 0.0;
   if (std::from_chars(text.begin(), text.end(), mean) != std::from_chars_result{text.end(), {}})
-    refuse_import("expected one number, the mean rating", file);
+    throw_import_error("expected one number, the mean rating", file);
   return mean;
 }
 
@@ -161,7 +162,7 @@ ImportedFactors read_imported_folder(const std::filesystem::path& folder) {
   ImportedFactors all{{folder, "user", is_text}, {folder, "item", is_text}, {}};
   if (const auto file = folder / "mean.txt"; std::filesystem::exists(file)) {
     const std::vector<std::string> lines = read_imported_lines(file);
-    all.mean = imported_mean(lines.empty() ? "" : lines.front(), file);
+    all.mean = parse_imported_mean(lines.empty() ? "" : lines.front(), file);
   }
   return all;
 }
@@ -173,31 +174,31 @@ ImportedFactors read_imported_table(const data::ParquetTable& table) {
     if (found != table.columns.end()) {
       places.push_back(found - table.columns.begin());
     } else if (name != "bias") {
-      refuse_import("there is no column " + data::quote(name) + "; pass a table as `concerto export` writes it",
-                    table.name);
+      throw_import_error("there is no column " + data::quote(name) + "; pass a table as `concerto export` writes it",
+                         table.name);
     }
   }
   ImportedFactors all;
   const auto file = data::open_parquet(table.files.front(), {});
   const std::string mean = file->metadata("mean");
   all.may_have_lost_mean = mean.empty() && file->metadata(model::kExportMark).empty();
-  if (!mean.empty()) all.mean = imported_mean(mean, table.name);
+  if (!mean.empty()) all.mean = parse_imported_mean(mean, table.name);
   const auto rows = table.rows({places});
   for (std::uint64_t number = 0; const data::BatchLoader load = rows->reserve();) {
     const data::RowBatch batch = load();
     for (std::size_t row = 0; row < batch.rows; ++row, ++number) {
       const std::string place = rows->place_of(number);
       const std::string kind = batch.columns[places[0]].written(row);
-      if (kind != "user" && kind != "item") refuse_import(R"(the kind must be "user" or "item")", place);
+      if (kind != "user" && kind != "item") throw_import_error(R"(the kind must be "user" or "item")", place);
       ImportedSide& side = kind == "user" ? all.users : all.items;
       side.factors.ids.add(batch.columns[places[1]], row, place);
       const data::Cells& lists = batch.columns[places[2]];
       if (!lists.is_list() || lists.is_null(row) || lists.length(row) == 0)
-        refuse_import("the features must be a list of numbers", place);
+        throw_import_error("the features must be a list of numbers", place);
       for (std::size_t k = lists.offset(row); k < lists.offset(row + 1); ++k)
-        side.factors.values.push_back(imported_number(lists.elements(), k, place));
+        side.factors.values.push_back(parse_imported_number(lists.elements(), k, place));
       end_imported_row(side.factors, lists.length(row), place);
-      if (places.size() > 3) side.biases.values.push_back(imported_number(batch.columns[places[3]], row, place));
+      if (places.size() > 3) side.biases.values.push_back(parse_imported_number(batch.columns[places[3]], row, place));
     }
   }
   return all;
@@ -209,7 +210,7 @@ void run_import(const ImportArguments& arguments, Console& console) {
   const std::filesystem::path folder = arguments.factors;
   const bool is_folder = std::filesystem::exists(folder / "users.npy") || std::filesystem::exists(folder / "users.txt");
   if (!is_folder && !(std::filesystem::is_regular_file(folder) && data::open_table(folder)))
-    refuse_import(
+    throw_import_error(
         "expected a directory that contains users.npy and items.npy, or users.txt and items.txt, or else a Parquet "
         "file",
         folder);
@@ -231,7 +232,8 @@ void run_import(const ImportArguments& arguments, Console& console) {
   overrides.insert(overrides.end(), arguments.overrides.begin(), arguments.overrides.end());
   overrides.emplace_back("compute.backend=cpu");
   const Config config = parse_config("", "command line", overrides, ConfigUse::kAny);
-  const Recommender imported = Recommender::from_factors(users.given(), items.given(), config, mean.value_or(0.0));
+  const Recommender imported =
+      Recommender::from_factors(users.as_given_factors(), items.as_given_factors(), config, mean.value_or(0.0));
   const Model& model = imported.model();
   const ModelTarget target(arguments.out, arguments.tag, true);
   save_model(model, target);

@@ -58,7 +58,7 @@ std::vector<std::filesystem::path> stored_files_under(const std::string& folder)
   return files;
 }
 
-std::string files_in_words(std::size_t count) {
+std::string format_file_count(std::size_t count) {
   return fmt::format("{} file{}", count, count == 1 ? "" : "s");
 }
 
@@ -85,20 +85,21 @@ void show_keys(const std::string& path, Console& console) {
     ++counts[keys.empty() ? "NOT encrypted" : keys];
   }
   if (counts.empty()) console.out << path << ": no files\n";
-  for (const auto& [keys, count] : counts) console.out << fmt::format("{}: {} {}\n", path, files_in_words(count), keys);
+  for (const auto& [keys, count] : counts)
+    console.out << fmt::format("{}: {} {}\n", path, format_file_count(count), keys);
 }
 
 /// Locks directories for its lifetime, and throws if a training run is using one of them.
-class UnusedDirectories {
+class DirectoryLocks {
  public:
   /// Locks `path` and the directories in it. It may be one checkpoint or one version of a model, so the enclosing
   /// checkpoint or model directory is locked too.
   void add(const std::filesystem::path& path) {
     const std::filesystem::path directory = std::filesystem::canonical(path);
     const std::filesystem::path parent = directory.parent_path();
-    if (!list_snapshots(parent).empty()) hold(parent, true);
+    if (!list_snapshots(parent).empty()) lock_directory(parent, true);
     for (const std::filesystem::path& above : {parent, parent.parent_path()}) {
-      if (has_versions(above)) hold(above, false);
+      if (has_versions(above)) lock_directory(above, false);
     }
     add_tree(directory);
   }
@@ -107,7 +108,7 @@ class UnusedDirectories {
   /// Locks a tree from the top down, because a run adds and removes entries inside its directories.
   void add_tree(const std::filesystem::path& directory) {
     const bool has_checkpoints = !list_snapshots(directory).empty();
-    hold(directory, has_checkpoints);
+    lock_directory(directory, has_checkpoints);
     if (has_checkpoints) return;
     for (const std::filesystem::directory_entry& entry : std::filesystem::directory_iterator(directory)) {
       const bool is_hidden = entry.path().filename().native().starts_with('.');
@@ -115,7 +116,7 @@ class UnusedDirectories {
     }
   }
 
-  void hold(const std::filesystem::path& directory, bool has_lock) {
+  void lock_directory(const std::filesystem::path& directory, bool has_lock) {
     if (!seen_.insert(directory).second) return;
     const bool is_free = has_lock ? locks_.emplace_back(FolderLock::take(directory)).has_value()
                                   : uses_.emplace_back(storage::DirectoryInUse::exclusively(directory)).has_value();
@@ -133,7 +134,7 @@ class UnusedDirectories {
 void change_keys(const KeyArguments& arguments, Console& console) {
   const SharedKey key = AtRestKey::read(arguments.to);
   std::vector<std::filesystem::path> encrypted;
-  UnusedDirectories unused;
+  DirectoryLocks unused;
   std::deque<EventStore> stores;
   for (const std::string& path : arguments.paths) {
     if (names_event_store(path)) {
@@ -150,23 +151,24 @@ void change_keys(const KeyArguments& arguments, Console& console) {
                   "the directory contains no encrypted files; to encrypt it, run train or prepare again with the key",
                   path);
     }
-    warn_of_plain_files(path, console.log);
+    warn_of_unencrypted_files(path, console.log);
     encrypted.insert(encrypted.end(), files.begin(), files.end());
   }
   for (EventStore& store : stores) store.change_key(*key);
   change_key(encrypted, *key);
   console.begin_summary();
   if (!console.is_quiet)
-    console.out << fmt::format("{} now encrypted under the key {}\n", files_in_words(encrypted.size() + stores.size()),
-                               checksum_text(key->id()));
+    console.out << fmt::format("{} now encrypted under the key {}\n",
+                               format_file_count(encrypted.size() + stores.size()), checksum_text(key->id()));
 }
 
 }  // namespace
 
-void warn_of_plain_files(const std::string& folder, const Log& log) {
+void warn_of_unencrypted_files(const std::string& folder, const Log& log) {
   const auto is_plain = [](const std::filesystem::path& file) { return !is_encrypted(file); };
   const auto plain = static_cast<std::size_t>(std::ranges::count_if(stored_files_under(folder), is_plain));
-  if (plain > 0) log.warn(fmt::format("{} contains {} that will remain NOT encrypted", folder, files_in_words(plain)));
+  if (plain > 0)
+    log.warn(fmt::format("{} contains {} that will remain NOT encrypted", folder, format_file_count(plain)));
 }
 
 void run_key(const KeyArguments& arguments, Console& console) {

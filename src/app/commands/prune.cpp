@@ -22,15 +22,15 @@ namespace concerto {
 namespace {
 
 /// How far the versions of the models have learned the event store, and how they interpret events.
-struct Learners {
+struct LearningProgress {
   EventPosition position = EventStore::kEnd;  ///< The lowest position that any version has learned.
   std::string oldest;                         ///< The version at that position.
   /// One for each distinct way to value events. The first belongs to a current version.
   std::vector<EventValues> values;
 };
 
-Learners learners_of(EventStore& store, const std::vector<std::string>& models) {
-  Learners learners;
+LearningProgress find_learning_progress(EventStore& store, const std::vector<std::string>& models) {
+  LearningProgress learners;
   std::set<std::string> settings;
   const auto add = [&](const std::string& model) {
     const std::string manifest = read_manifest(model);
@@ -66,7 +66,7 @@ Learners learners_of(EventStore& store, const std::vector<std::string>& models) 
 /// Writes the pruned events to the CSV file that --out names.
 class PrunedCsv {
  public:
-  PrunedCsv(const std::string& path, const EventValues& values) : file_(checked(path)), values_(values) {}
+  PrunedCsv(const std::string& path, const EventValues& values) : file_(require_new_file(path)), values_(values) {}
 
   void add(const StoredEvent& event) {
     constexpr std::size_t kBufferBytes = 1U << 20U;
@@ -83,7 +83,7 @@ class PrunedCsv {
   }
 
  private:
-  static std::string checked(const std::string& path) {
+  static std::string require_new_file(const std::string& path) {
     require_file_target(path, "--out");
     if (!storage::is_present(path)) return path;
     throw Error(ErrorCode::kBadInput,
@@ -101,7 +101,7 @@ void run_prune(const PruneArguments& arguments, Console& console) {
   const double age =
       arguments.older_than == "0" ? 0.0 : std::min(parse_duration(arguments.older_than, "--older-than"), 1e12);
   EventStore store(arguments.store);
-  const Learners learners = learners_of(store, arguments.models);
+  const LearningProgress learners = find_learning_progress(store, arguments.models);
   const EventPosition old = store.received_by(std::time(nullptr) - static_cast<std::int64_t>(age), learners.position);
   const EventState before = store.read({}, 0, {});
   std::optional<PrunedCsv> csv;

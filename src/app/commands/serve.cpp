@@ -33,7 +33,7 @@ namespace concerto {
 namespace {
 
 std::uint64_t parse_size(const std::string& text, const std::string& option) {
-  if (const std::optional<std::uint64_t> bytes = bytes_of_size(text)) return *bytes;
+  if (const std::optional<std::uint64_t> bytes = parse_byte_size(text)) return *bytes;
   throw Error(ErrorCode::kBadInput, "must be a positive size, such as 500MB or 1GiB", option + " " + text);
 }
 
@@ -49,15 +49,15 @@ serve::HttpOptions http_options_of(const ServeArguments& arguments) {
   return {.address = arguments.listen,
           .certificate = arguments.certificate,
           .private_key = arguments.private_key,
-          .may_leave_machine = !arguments.certificate.empty() && !arguments.tokens.empty(),
-          .most_body_bytes = parse_size(arguments.most_body, "--max-body"),
-          .most_connections = arguments.most_connections,
+          .allows_non_loopback = !arguments.certificate.empty() && !arguments.tokens.empty(),
+          .max_body_bytes = parse_size(arguments.max_body, "--max-body"),
+          .max_connections = arguments.max_connections,
           .transfer_limit = parse_wait(arguments.time_limit, "--time-limit")};
 }
 
 /// Returns whether the source is a running job rather than a model. An existing path is taken as a model, unless the
 /// options specify how to reach a job.
-bool is_of_job(const ServeArguments& arguments) {
+bool is_job_source(const ServeArguments& arguments) {
   if (arguments.job.is_given()) return true;
   if (arguments.source.empty())
     throw Error(ErrorCode::kBadInput, "a MODEL or the name of a JOB is required (see --help)", "command line");
@@ -73,7 +73,7 @@ bool is_of_job(const ServeArguments& arguments) {
 }
 
 /// Connects to the job. Even the job's owner connects with only the reader role.
-std::unique_ptr<JobClient> reach_as_reader(const ServeArguments& arguments) {
+std::unique_ptr<JobClient> connect_as_reader(const ServeArguments& arguments) {
   const JobPlace& place = arguments.job;
   if (!place.rendezvous.empty() || !place.access_file.empty())
     return std::make_unique<JobClient>(reach_job(place, arguments.source));
@@ -82,7 +82,7 @@ std::unique_ptr<JobClient> reach_as_reader(const ServeArguments& arguments) {
 }
 
 /// Signals that the server should shut down, and keeps the error of the first such request, if any. Thread-safe.
-class ServerEnd {
+class ShutdownRequest {
  public:
   void request(std::optional<Error> error) {
     const std::scoped_lock lock(mutex_);
@@ -100,8 +100,8 @@ class ServerEnd {
   std::optional<Error> error_;
 };
 
-std::unique_ptr<serve::Source> source_of(const ServeArguments& arguments, unsigned threads, const Log& log,
-                                         const AuditSink& audit, ServerEnd& end) {
+std::unique_ptr<serve::Source> open_serving_source(const ServeArguments& arguments, unsigned threads, const Log& log,
+                                                   const AuditSink& audit, ShutdownRequest& end) {
   const std::uint64_t cache = arguments.cache.empty() ? 0 : parse_size(arguments.cache, "--cache");
   const std::chrono::milliseconds refresh = parse_wait(arguments.refresh, "--refresh");
   for (const NamedPath& file :
@@ -117,34 +117,35 @@ std::unique_ptr<serve::Source> source_of(const ServeArguments& arguments, unsign
                                   threads,
                                   arguments.include_seen});
   rules.overlap = arguments.overlap;
-  if (!is_of_job(arguments)) {
+  if (!is_job_source(arguments)) {
     require_model(arguments.source, "MODEL");
     return serve::make_model_source({arguments.source, cache, rules, log, audit});
   }
-  constexpr std::uint64_t kCacheOfUsers = std::uint64_t{1} << 30U;
+  constexpr std::uint64_t kDefaultUserCacheBytes = std::uint64_t{1} << 30U;
   const auto on_end = [&end, &log](std::optional<Error> error) {
     if (!error) log.info("the job has finished training; restart the server with the trained model");
     end.request(std::move(error));
   };
   return serve::make_job_source(
-      reach_as_reader(arguments),
-      {{cache > 0 ? cache : kCacheOfUsers, refresh, rules, log}, refresh, arguments.snapshots, on_end});
+      connect_as_reader(arguments),
+      {{cache > 0 ? cache : kDefaultUserCacheBytes, refresh, rules, log}, refresh, arguments.snapshots, on_end});
 }
 
 /// Detects changes to the item list files and the catalog. A change is reported once the files are the same in two
 /// consecutive polls.
-class ListWatch {
+class ItemFileWatcher {
  public:
-  explicit ListWatch(const ServeArguments& arguments) : arguments_(arguments), loaded_(look()), last_(loaded_) {}
+  explicit ItemFileWatcher(const ServeArguments& arguments)
+      : arguments_(arguments), loaded_(file_identities()), last_(loaded_) {}
 
-  [[nodiscard]] bool take_change() {
-    const Identities now = look();
+  [[nodiscard]] bool poll_for_change() {
+    const Identities now = file_identities();
     return std::exchange(last_, now) == now && std::exchange(loaded_, now) != now;
   }
 
  private:
   using Identities = std::array<FileIdentity, 3>;
-  [[nodiscard]] Identities look() const {
+  [[nodiscard]] Identities file_identities() const {
     return {identity_of(arguments_.items_file), identity_of(arguments_.exclude_items_file),
             identity_of(arguments_.catalog.file)};
   }
@@ -198,18 +199,18 @@ void run_serve(const ServeArguments& arguments, Console& console) {
   std::optional<serve::TokenFile> tokens;
   if (!arguments.tokens.empty()) tokens.emplace(arguments.tokens, log, audit);
   const unsigned threads = arguments.compute.threads > 0 ? arguments.compute.threads : default_threads();
-  if ((!arguments.event_store.empty() || arguments.overlap < 1.0) && is_of_job(arguments))
+  if ((!arguments.event_store.empty() || arguments.overlap < 1.0) && is_job_source(arguments))
     throw Error(ErrorCode::kBadInput, "--event-store and --overlap need a saved model, not a running job",
                 "command line");
   std::optional<serve::LiveEvents> live;
   if (!arguments.event_store.empty())
     live.emplace(arguments.event_store, AtRestKey::held_or_read(arguments.at_rest_key),
                  parse_size(arguments.event_cache, "--event-cache"), log);
-  ServerEnd end;
+  ShutdownRequest end;
   serve::PendingSource source;
   std::atomic<bool> is_draining = false;
   const auto service = serve::make_service(source, {threads,
-                                                    arguments.most_list,
+                                                    arguments.max_list_length,
                                                     arguments.rate,
                                                     http.transfer_limit,
                                                     {&server, tokens ? &*tokens : nullptr, hosts},
@@ -226,17 +227,17 @@ void run_serve(const ServeArguments& arguments, Console& console) {
       end.request(Error(ErrorCode::kIo, error.what(), "server"));
     }
   });
-  ListWatch lists(arguments);
-  std::unique_ptr<serve::Source> loaded = source_of(arguments, threads, log, audit, end);
-  if (live) start_writes(*live, *loaded->at_once({}).value().view);
+  ItemFileWatcher lists(arguments);
+  std::unique_ptr<serve::Source> loaded = open_serving_source(arguments, threads, log, audit, end);
+  if (live) start_writes(*live, *loaded->try_read({}).value().view);
   source.set(std::move(loaded));
-  const std::jthread chores = serve::each_second([&] {
+  const std::jthread chores = serve::run_every_second([&] {
     const bool is_asked = signals.take_hangup();
     if (is_asked) log.info("SIGHUP: reloading the certificate, the tokens and the exclusions");
     server.reload_certificate(is_asked, log);
     if (tokens) tokens->reload();
-    if (lists.take_change() || is_asked) source.reload_rules();
-    if (live) live->follow(*source.at_once({}).value().view);
+    if (lists.poll_for_change() || is_asked) source.reload_rules();
+    if (live) live->track_model(*source.try_read({}).value().view);
     if (audit_log) (void)audit_log->sync();
   });
   const std::stop_callback on_signal(signals.token(), [&end] { end.request(std::nullopt); });

@@ -9,7 +9,7 @@
 
 namespace concerto {
 
-std::optional<std::uint64_t> bytes_of_size(const std::string& text) {
+std::optional<std::uint64_t> parse_byte_size(const std::string& text) {
   constexpr std::array<std::pair<std::string_view, double>, 10> kSizeUnits = {{{"", 1.0},
                                                                                {"b", 1.0},
                                                                                {"kb", 1e3},

@@ -8,6 +8,6 @@
 namespace concerto {
 
 /// Converts a positive size such as "4096", "500MB" or "1.5 GiB" to bytes. Returns nullopt for any other text.
-[[nodiscard]] std::optional<std::uint64_t> bytes_of_size(const std::string& text);
+[[nodiscard]] std::optional<std::uint64_t> parse_byte_size(const std::string& text);
 
 }  // namespace concerto

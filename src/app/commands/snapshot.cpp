@@ -30,7 +30,7 @@
 namespace concerto {
 namespace {
 
-struct SeenSnapshot {
+struct InspectedSnapshot {
   SnapshotEntry entry;
   std::optional<Snapshot> snapshot{};  ///< Unset if the manifest is invalid or a file has the wrong length.
   std::string damage{};
@@ -54,10 +54,10 @@ std::vector<SnapshotEntry> chosen_snapshots(const SnapshotArguments& arguments) 
 
 /// Reads the manifests of the selected checkpoints. If `pool` is not null, also verifies all their data. Checkpoints
 /// that a run deletes in the meantime are skipped.
-std::vector<SeenSnapshot> look_at_snapshots(const SnapshotArguments& arguments, ThreadPool* pool) {
-  std::vector<SeenSnapshot> all;
+std::vector<InspectedSnapshot> inspect_snapshots(const SnapshotArguments& arguments, ThreadPool* pool) {
+  std::vector<InspectedSnapshot> all;
   for (const SnapshotEntry& entry : chosen_snapshots(arguments)) {
-    SeenSnapshot seen{entry};
+    InspectedSnapshot seen{entry};
     try {
       seen.snapshot = read_snapshot(entry.path);
       if (pool != nullptr) load_snapshot(*seen.snapshot, {}, *pool);
@@ -78,7 +78,7 @@ std::string snapshot_time(const Snapshot& snapshot) {
   return fmt::format("{:%Y-%m-%dT%H:%M:%SZ}", fmt::gmtime(std::time_t{snapshot.finished}));
 }
 
-std::string snapshot_members(const SeenSnapshot& seen) {
+std::string snapshot_members(const InspectedSnapshot& seen) {
   std::string text =
       fmt::format(R"("name":"{}","number":{},"set_aside":{},"damage":{})", seen.entry.name, seen.entry.number,
                   seen.entry.is_set_aside, seen.damage.empty() ? "null" : json_quote(seen.damage));
@@ -90,25 +90,25 @@ std::string snapshot_members(const SeenSnapshot& seen) {
 }
 
 /// Returns the checkpoint that --resume would use, which is the first that is neither corrupt nor set aside, or null.
-const SeenSnapshot* resumed_snapshot(const std::vector<SeenSnapshot>& all) {
-  const auto found =
-      std::ranges::find_if(all, [](const SeenSnapshot& one) { return one.damage.empty() && !one.entry.is_set_aside; });
+const InspectedSnapshot* find_resume_snapshot(const std::vector<InspectedSnapshot>& all) {
+  const auto found = std::ranges::find_if(
+      all, [](const InspectedSnapshot& one) { return one.damage.empty() && !one.entry.is_set_aside; });
   return found == all.end() ? nullptr : &*found;
 }
 
-void print_snapshots_json(std::ostream& out, const std::vector<SeenSnapshot>& all, bool are_all) {
+void print_snapshots_json(std::ostream& out, const std::vector<InspectedSnapshot>& all, bool are_all) {
   std::vector<std::string> objects;
   objects.reserve(all.size());
-  for (const SeenSnapshot& seen : all) objects.push_back("{" + snapshot_members(seen) + "}");
+  for (const InspectedSnapshot& seen : all) objects.push_back("{" + snapshot_members(seen) + "}");
   out << fmt::format(R"({{"snapshots":[{}])", fmt::join(objects, ","));
-  const SeenSnapshot* const resumed = resumed_snapshot(all);
+  const InspectedSnapshot* const resumed = find_resume_snapshot(all);
   if (are_all) out << R"(,"resume":)" << (resumed != nullptr ? json_quote(resumed->entry.name) : "null");
   out << "}\n";
 }
 
-void print_snapshot_table(std::ostream& out, const std::vector<SeenSnapshot>& all) {
+void print_snapshot_table(std::ostream& out, const std::vector<InspectedSnapshot>& all) {
   out << fmt::format("{:<22}{:<22}{:>7}{:>12}\n", "checkpoint", "finished", "workers", "size");
-  for (const SeenSnapshot& seen : all) {
+  for (const InspectedSnapshot& seen : all) {
     out << fmt::format("{:<22}", seen.entry.name);
     if (const auto& one = seen.snapshot) {
       out << fmt::format("{:<22}{:>7}{:>12}", snapshot_time(*one), one->head.ranks, bytes_text(one->bytes()));
@@ -116,7 +116,7 @@ void print_snapshot_table(std::ostream& out, const std::vector<SeenSnapshot>& al
       out << "corrupt: " << seen.damage;
     }
     if (seen.entry.is_set_aside) out << "  set aside";
-    if (&seen == resumed_snapshot(all)) out << "  used by --resume";
+    if (&seen == find_resume_snapshot(all)) out << "  used by --resume";
     out << '\n';
   }
 }
@@ -169,7 +169,7 @@ void print_snapshot(std::ostream& out, const Snapshot& snapshot) {
 }  // namespace
 
 int run_snapshot_list(const SnapshotArguments& arguments, Console& console) {
-  const std::vector<SeenSnapshot> all = look_at_snapshots(arguments, nullptr);
+  const std::vector<InspectedSnapshot> all = inspect_snapshots(arguments, nullptr);
   if (arguments.is_json) {
     print_snapshots_json(console.out, all, true);
   } else if (all.empty()) {
@@ -182,10 +182,10 @@ int run_snapshot_list(const SnapshotArguments& arguments, Console& console) {
 }
 
 int run_snapshot_show(const SnapshotArguments& arguments, Console& console) {
-  const std::vector<SeenSnapshot> all = look_at_snapshots(arguments, nullptr);
+  const std::vector<InspectedSnapshot> all = inspect_snapshots(arguments, nullptr);
   if (all.empty()) throw Error(ErrorCode::kBadInput, "the directory contains no checkpoints", arguments.folder);
-  const SeenSnapshot* const resumed = resumed_snapshot(all);
-  const SeenSnapshot& seen = resumed != nullptr ? *resumed : all.front();
+  const InspectedSnapshot* const resumed = find_resume_snapshot(all);
+  const InspectedSnapshot& seen = resumed != nullptr ? *resumed : all.front();
   if (!seen.snapshot) throw Error(ErrorCode::kCorrupt, seen.damage);
   const SnapshotHead& head = seen.snapshot->head;
   const std::string config = head.config.empty() ? "{}" : head.config;
@@ -205,18 +205,18 @@ int run_snapshot_show(const SnapshotArguments& arguments, Console& console) {
 
 int run_snapshot_verify(const SnapshotArguments& arguments, Console& console) {
   ThreadPool pool;
-  const std::vector<SeenSnapshot> all = look_at_snapshots(arguments, &pool);
+  const std::vector<InspectedSnapshot> all = inspect_snapshots(arguments, &pool);
   if (all.empty()) throw Error(ErrorCode::kBadInput, "the directory contains no checkpoints", arguments.folder);
   if (arguments.is_json) {
     print_snapshots_json(console.out, all, arguments.name.empty());
   } else {
-    for (const SeenSnapshot& seen : all) {
+    for (const InspectedSnapshot& seen : all) {
       console.out << fmt::format("{:<22}{}\n", seen.entry.name,
                                  seen.damage.empty() ? "intact" : "corrupt: " + seen.damage);
     }
   }
   console.out << std::flush;
-  const bool are_whole = std::ranges::all_of(all, [](const SeenSnapshot& one) { return one.damage.empty(); });
+  const bool are_whole = std::ranges::all_of(all, [](const InspectedSnapshot& one) { return one.damage.empty(); });
   return are_whole ? 0 : exit_status(ErrorCode::kCorrupt);
 }
 

@@ -57,7 +57,7 @@ void add_token(const TokenArguments& arguments, Console& console) {
                 fmt::format("a token named {} already exists; revoke it or choose another name", arguments.name),
                 arguments.file);
   }
-  const std::string secret = serve::draw_token();
+  const std::string secret = serve::generate_token();
   tokens.push_back({arguments.name, *role, std::time(nullptr) + 1 + static_cast<std::int64_t>(life),
                     serve::digest_of_token(secret)});
   if (!arguments.out.empty()) write_secret_file(arguments.out, secret + '\n');

@@ -59,12 +59,12 @@ SearchBudget parse_budget(const std::string& text) {
 }
 
 /// The paths of the two output files: the tuned configuration and the HTML report.
-struct Targets {
+struct TuneOutputPaths {
   std::string config;
   std::string page;
 };
 
-constexpr std::string_view kFirstWords = "# Settings by `concerto tune`: ";
+constexpr std::string_view kTunedConfigHeader = "# Settings by `concerto tune`: ";
 
 bool has_contents(const std::string& file) {
   const storage::Entry entry = storage::status(file);
@@ -73,7 +73,7 @@ bool has_contents(const std::string& file) {
 
 /// Throws if an output would overwrite an unrelated file. A default path may replace only the output of an earlier
 /// search, and --out may replace only a configuration.
-void require_replaceable(const Targets& targets, const TuneArguments& arguments) {
+void require_replaceable(const TuneOutputPaths& targets, const TuneArguments& arguments) {
   const auto refuse = [](const std::string& file, const char* option) {
     throw Error(
         ErrorCode::kBadInput,
@@ -82,7 +82,7 @@ void require_replaceable(const Targets& targets, const TuneArguments& arguments)
   };
   storage::require_local(targets.config, "a configuration cannot be used", "pass a local file as --out");
   if (has_contents(targets.config)) {
-    const bool is_replaceable = arguments.out.empty() ? read_file(targets.config).starts_with(kFirstWords)
+    const bool is_replaceable = arguments.out.empty() ? read_file(targets.config).starts_with(kTunedConfigHeader)
                                                       : config::is_configuration(targets.config, true);
     if (!is_replaceable) refuse(targets.config, "--out");
   }
@@ -100,8 +100,9 @@ std::string stem_of_data(const std::string& data) {
   return (is_compressed ? name.stem() : name).stem().string();
 }
 
-Targets targets_of(const TuneArguments& arguments, const Config& config, const std::string& config_file) {
-  Targets targets{arguments.out, arguments.page};
+TuneOutputPaths resolve_tune_outputs(const TuneArguments& arguments, const Config& config,
+                                     const std::string& config_file) {
+  TuneOutputPaths targets{arguments.out, arguments.page};
   if (targets.config.empty()) {
     targets.config = config_file.empty() ? stem_of_data(config.data.train) + ".tuned.toml"
                                          : fs::path(config_file).replace_extension(".tuned.toml").string();
@@ -143,7 +144,7 @@ class TrialTable {
 
 /// Returns the tuned configuration as a TOML file for `concerto train`.
 std::string tuned_toml(const Config& config, const Metric& metric, double score) {
-  return fmt::format("{}{} {:.5g} on the validation set.\n\n{}", kFirstWords, metric.name, score,
+  return fmt::format("{}{} {:.5g} on the validation set.\n\n{}", kTunedConfigHeader, metric.name, score,
                      without_passwords(config_to_toml(config)));
 }
 
@@ -163,7 +164,7 @@ void run_tune(const TuneArguments& arguments, Console& console) {
   const Config config = with_warm_shape(with_data_defaults(given.config));
   const TrainOptions options = train_options(config);
   const Metric metric = arguments.metric.empty() ? options.metrics.front() : parse_metric(arguments.metric);
-  const Targets targets = targets_of(arguments, config, given.file);
+  const TuneOutputPaths targets = resolve_tune_outputs(arguments, config, given.file);
   if (fs::path(targets.config).extension() == ".model") {
     console.log.warn(fmt::format("--out {}: tune writes a configuration file, not a model", targets.config));
   }

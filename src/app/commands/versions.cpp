@@ -27,7 +27,7 @@ struct VersionsAction {
   std::string_view word;
   std::size_t least_names;
   std::size_t most_names;
-  std::string_view takes;
+  std::string_view usage;
 };
 constexpr std::array<VersionsAction, 5> kVersionsActions{
     {{"list", 0, 0, "no version name"},
@@ -43,7 +43,7 @@ const VersionsAction* versions_action(std::string_view word) {
 
 /// Normalizes and validates the arguments. The action may come before MODEL, as in `concerto checkpoint`, and a version
 /// may be written as MODEL@NAME.
-VersionsArguments settled_versions_arguments(VersionsArguments arguments) {
+VersionsArguments normalize_versions_arguments(VersionsArguments arguments) {
   const bool is_action_first =
       versions_action(arguments.model) != nullptr && versions_action(arguments.action) == nullptr;
   if (is_action_first) std::swap(arguments.model, arguments.action);
@@ -61,7 +61,7 @@ VersionsArguments settled_versions_arguments(VersionsArguments arguments) {
   }
   if (!named.version.empty()) arguments.names.insert(arguments.names.begin(), named.version);
   if (arguments.names.size() < action->least_names || arguments.names.size() > action->most_names) {
-    throw Error(ErrorCode::kBadInput, fmt::format("{} takes {} (see --help)", action->word, action->takes),
+    throw Error(ErrorCode::kBadInput, fmt::format("{} takes {} (see --help)", action->word, action->usage),
                 "command line");
   }
   return arguments;
@@ -107,7 +107,7 @@ std::string change_versions(const VersionsArguments& arguments) {
 }  // namespace
 
 void run_versions(const VersionsArguments& arguments, Console& console) {
-  const VersionsArguments settled = settled_versions_arguments(arguments);
+  const VersionsArguments settled = normalize_versions_arguments(arguments);
   if (settled.action == "list") {
     show_versions(settled, console);
   } else if (settled.action == "diff") {

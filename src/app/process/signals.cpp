@@ -92,8 +92,8 @@ void StopSignals::watch() {
     was_terminated_ = info.ssi_signo == SIGTERM;
     source_.request_stop();
     // SIGTERM usually comes from a program, such as a launcher that ends a failed job.
-    const std::string line = events::notice(std::string("stopping; ") + left_.load() +
-                                            (was_terminated_ ? "" : " (repeat the signal to exit immediately)"));
+    const std::string line = events::format_notice(std::string("stopping; ") + left_.load() +
+                                                   (was_terminated_ ? "" : " (repeat the signal to exit immediately)"));
     err_ << (events::is_json() ? "" : "\n") + line + '\n' << std::flush;
   }
 }

@@ -52,7 +52,7 @@ std::optional<monitor::WorkerProgress> ProgressReporter::next_report() {
   const Roster roster = group_->roster();
   const JobEnvironment& job = group_->setup().job;
   if (roster.stage == RunStage::kDone) return std::nullopt;
-  monitor::WorkerProgress progress = meter_.take();
+  monitor::WorkerProgress progress = meter_.take_report();
   progress.rank = job.rank;
   progress.incarnation = job.incarnation;
   if (roster.index_of(job.rank) != 0) progress.run.reset();

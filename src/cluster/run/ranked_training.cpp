@@ -207,7 +207,7 @@ std::string RankedTraining::refuse_rollback(const std::string& snapshot) const {
 void RankedTraining::run(const TrainObserver& shown, const Publish& publish) {
   TrainObserver observer = shown;
   observer.on_epoch = [&](const EpochRecord& record) {
-    reporter_.meter().finished_epoch(point_of(record), record.last_epoch);
+    reporter_.meter().record_epoch(point_of(record), record.last_epoch);
     if (shown.on_epoch) shown.on_epoch(record);
   };
   if (!job_.joins) {

@@ -243,7 +243,7 @@ void Driver::compute(std::function<void()> work, std::function<void()> finished)
       if (!way_.is_on_gpu()) working.emplace();
       const double before = computed_seconds();
       work();
-      if (run_.watch.meter != nullptr) run_.watch.meter->computed(computed_seconds() - before);
+      if (run_.watch.meter != nullptr) run_.watch.meter->record_step(computed_seconds() - before);
       events_.push(finished);
     } catch (const WorkAbandoned&) {
       return;
@@ -390,8 +390,8 @@ void Driver::perform(const DecideEpoch& e) {
         outcome_.bytes_sent.push_back(counters.bytes_sent - bytes_before_);
         bytes_before_ = counters.bytes_sent;
         if (monitor::WorkerMeter* const meter = run_.watch.meter) {
-          meter->sent(outcome_.bytes_sent.back());
-          meter->passed(1.0 / run_.node.ranks);
+          meter->record_bytes_sent(outcome_.bytes_sent.back());
+          meter->record_pass(1.0 / run_.node.ranks);
         }
         if (run_.on_epoch) run_.on_epoch(outcome_.epochs.back());
         gather_snapshot(outcome_.epochs.back().epoch, [this, goes_on] { end_epoch(*goes_on); });

@@ -12,7 +12,7 @@ namespace {
 
 /// Returns whether a Host header names this machine. The check defeats DNS rebinding: any site can point its own name
 /// at 127.0.0.1, but the browser then sends that name as the host.
-bool is_name_of_loopback(std::string_view name) {
+bool is_loopback_host(std::string_view name) {
   const bool is_number = name.starts_with("127.") && name.find_first_not_of("0123456789.") == std::string_view::npos;
   return name.empty() || is_number || name == "[::1]" || name == "localhost";
 }
@@ -27,7 +27,7 @@ Admission bearer_denial(unsigned status, std::string why, std::string_view error
 
 Admission Gate::admit(const HttpRequest& request, Privilege privilege) const {
   const bool checks_host = tokens == nullptr || !allowed_hosts.empty();
-  if (checks_host && !is_name_of_loopback(request.host) && std::ranges::count(allowed_hosts, request.host) == 0) {
+  if (checks_host && !is_loopback_host(request.host) && std::ranges::count(allowed_hosts, request.host) == 0) {
     constexpr std::size_t kLongestName = 100;
     std::string name = request.host.substr(0, kLongestName);
     std::ranges::replace_if(
@@ -53,7 +53,7 @@ Admission Gate::admit(const HttpRequest& request, Privilege privilege) const {
   return {200, std::move(who), {}, token->role};
 }
 
-std::string Gate::why_closed(Privilege privilege) const {
+std::string Gate::why_unavailable(Privilege privilege) const {
   const std::int64_t now = std::time(nullptr);
   if (server != nullptr && server->certificate_expiry().value_or(now) < now) return "the TLS certificate has expired";
   const auto is_good = [&](const Token& token) { return token.expires_s > now && may(token.role, privilege); };

@@ -14,9 +14,9 @@
 namespace concerto::serve {
 
 struct Admission {
-  unsigned status = 200;    ///< 200 if access is granted, or else 401 or 403.
-  std::string words{};      ///< The name of the client if access is granted, or else the reason for the denial.
-  std::string challenge{};  ///< The WWW-Authenticate header of a denial, or empty.
+  unsigned status = 200;           ///< 200 if access is granted, or else 401 or 403.
+  std::string client_or_reason{};  ///< The name of the client if access is granted, or else the reason for the denial.
+  std::string challenge{};         ///< The WWW-Authenticate header of a denial, or empty.
   Role role = Role::kOperator;
 };
 
@@ -30,7 +30,7 @@ struct Gate {
 
   [[nodiscard]] Admission admit(const HttpRequest& request, Privilege privilege) const;
   /// Returns why no client can currently get this privilege, or an empty string if some client can.
-  [[nodiscard]] std::string why_closed(Privilege privilege) const;
+  [[nodiscard]] std::string why_unavailable(Privilege privilege) const;
   /// Adds the expiry times of the tokens and of the certificate to the metrics.
   void add_metrics(PrometheusText& text) const;
 };

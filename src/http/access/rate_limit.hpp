@@ -16,7 +16,7 @@ class RateLimit {
   /// `rate` is in requests per second, and 0 means no limit.
   explicit RateLimit(unsigned rate) : interval_(rate == 0 ? Time::duration::zero() : Time::duration(kBurst) / rate) {}
 
-  [[nodiscard]] bool admits(const std::string& client, Time now) {
+  [[nodiscard]] bool try_acquire(const std::string& client, Time now) {
     if (now >= forget_at_) {
       std::erase_if(due_, [now](const auto& one) { return one.second <= now; });
       forget_at_ = now + kBurst;

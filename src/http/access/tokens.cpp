@@ -24,7 +24,7 @@ namespace {
 /// The end of the year 9999.
 constexpr std::int64_t kLatestExpiry = 253'402'300'799;
 
-std::optional<Token> token_of_line(const std::string& line) {
+std::optional<Token> parse_token_line(const std::string& line) {
   Token token;
   std::string role;
   std::string expires;
@@ -41,7 +41,7 @@ std::optional<Token> token_of_line(const std::string& line) {
 
 }  // namespace
 
-std::string draw_token() {
+std::string generate_token() {
   return "concerto-serve-" + draw_join_secret();
 }
 
@@ -65,7 +65,7 @@ std::vector<Token> parse_tokens(std::string_view text, const std::string& where)
   std::size_t number = 0;
   for (std::string line; ++number, std::getline(lines, line);) {
     if (line.starts_with('#') || line.find_first_not_of(" \t\r") == std::string::npos) continue;
-    std::optional<Token> token = token_of_line(line);
+    std::optional<Token> token = parse_token_line(line);
     if (!token) {
       throw Error(ErrorCode::kBadInput, "expected NAME ROLE EXPIRES SHA-256; add tokens with `concerto token new`",
                   fmt::format("{}:{}", where, number));
@@ -91,21 +91,22 @@ std::vector<Token> read_tokens(const std::filesystem::path& file) {
 
 TokenFile::TokenFile(std::filesystem::path file, Log log, AuditSink audit)
     : file_(std::move(file)), log_(std::move(log)), audit_(std::move(audit)) {
-  take(read_tokens(file_));
+  replace_tokens(read_tokens(file_));
 }
 
 void TokenFile::reload() {
   try {
-    take(read_tokens(file_));
-    if (!std::exchange(trouble_, "").empty()) log_.info(file_.string() + " is readable again; its tokens are accepted");
+    replace_tokens(read_tokens(file_));
+    if (!std::exchange(last_error_, "").empty())
+      log_.info(file_.string() + " is readable again; its tokens are accepted");
   } catch (const Error& error) {
-    if (std::exchange(trouble_, error.what()) != error.what())
-      log_.warn("ALL tokens are rejected until the token file is fixed: " + trouble_);
-    take({});
+    if (std::exchange(last_error_, error.what()) != error.what())
+      log_.warn("ALL tokens are rejected until the token file is fixed: " + last_error_);
+    replace_tokens({});
   }
 }
 
-void TokenFile::take(std::vector<Token> tokens) {
+void TokenFile::replace_tokens(std::vector<Token> tokens) {
   std::ranges::sort(tokens, {}, &Token::digest);
   if (tokens == tokens_) return;
   const auto tell_of_those_only_in = [this](const auto& these, const auto& others, const char* kind) {

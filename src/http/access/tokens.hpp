@@ -28,7 +28,7 @@ struct Token {
 };
 
 /// Generates a new secret token from 256 random bits, as a string without spaces.
-[[nodiscard]] std::string draw_token();
+[[nodiscard]] std::string generate_token();
 [[nodiscard]] std::string digest_of_token(std::string_view secret);
 
 [[nodiscard]] std::string format_tokens(const std::vector<Token>& tokens);
@@ -52,12 +52,12 @@ class TokenFile {
   [[nodiscard]] std::vector<Token> tokens() const;
 
  private:
-  void take(std::vector<Token> tokens);
+  void replace_tokens(std::vector<Token> tokens);
 
   std::filesystem::path file_;
   Log log_;
   AuditSink audit_;
-  std::string trouble_;
+  std::string last_error_;
   mutable std::mutex mutex_;
   std::vector<Token> tokens_;  ///< Sorted by digest.
 };

@@ -30,23 +30,23 @@ Format& format_of_process() {
   return format;
 }
 
-std::string time_now() {
+std::string utc_timestamp_now() {
   const auto now = std::chrono::system_clock::now();
   const auto milliseconds = std::chrono::floor<std::chrono::milliseconds>(now.time_since_epoch()).count();
   return fmt::format("{:%Y-%m-%dT%H:%M:%S}.{:03}Z", fmt::gmtime(milliseconds / 1000), milliseconds % 1000);
 }
 
-std::string line_of(const Event& event) {
+std::string dump_log_event(const Event& event) {
   return event.dump(-1, ' ', false, Event::error_handler_t::replace);
 }
 
-Event value_of(const Numbers& numbers) {
+Event to_event_value(const Numbers& numbers) {
   Event object = Event::object();
   for (const auto& [name, number] : numbers) object[name] = number;
   return object;
 }
 
-Event value_of(const auto& value) {
+Event to_event_value(const auto& value) {
   return value;
 }
 
@@ -69,26 +69,26 @@ bool is_json() noexcept {
 }
 
 std::string json_line(Level level, std::string_view event, std::string_view message, const Fields& fields) {
-  Event line{{"time", time_now()},
+  Event line{{"time", utc_timestamp_now()},
              {"level", kLevels.at(static_cast<std::size_t>(level))},
              {"program", format_of_process().program.load()},
              {"event", event},
              {"message", message}};
   for (const auto& [name, value] : fields)
-    line[name] = std::visit([](const auto& one) { return value_of(one); }, value);
-  return line_of(line);
+    line[name] = std::visit([](const auto& one) { return to_event_value(one); }, value);
+  return dump_log_event(line);
 }
 
-std::string notice(std::string text, Level level, const Fields& fields) {
+std::string format_notice(std::string text, Level level, const Fields& fields) {
   std::ranges::replace(text, '\n', ' ');
   if (is_json()) return json_line(level, "log", text, fields);
   if (level != Level::kInfo) text = fmt::format("{}: {}", kLevels.at(static_cast<std::size_t>(level)), text);
   return fmt::format("{}: {}", format_of_process().program.load(), text);
 }
 
-std::string notice(const Error& error) {
+std::string format_notice(const Error& error) {
   const char* const code = kCodes.at(static_cast<std::size_t>(error.code()));
-  return notice(error.what(), Level::kError, {{"code", code}, {"reason", name_of(error.reason())}});
+  return format_notice(error.what(), Level::kError, {{"code", code}, {"reason", name_of(error.reason())}});
 }
 
 bool is_error_line(std::string_view line) {

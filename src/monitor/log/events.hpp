@@ -35,8 +35,8 @@ void choose_format(const char* program, std::span<const std::string> words);
 [[nodiscard]] std::string json_line(Level level, std::string_view event, std::string_view message,
                                     const Fields& fields = {});
 /// Formats a one-line message such as "concerto: error: TEXT". `fields` appear only in the JSON format.
-[[nodiscard]] std::string notice(std::string text, Level level = Level::kInfo, const Fields& fields = {});
-[[nodiscard]] std::string notice(const Error& error);
+[[nodiscard]] std::string format_notice(std::string text, Level level = Level::kInfo, const Fields& fields = {});
+[[nodiscard]] std::string format_notice(const Error& error);
 /// Returns whether a line of output of the program `concerto` has the level `kError`, in either format.
 [[nodiscard]] bool is_error_line(std::string_view line);
 /// Adds the rank to a JSON event in a worker's output, or wraps any other line in a new event.
@@ -44,9 +44,9 @@ void choose_format(const char* program, std::span<const std::string> words);
 
 /// Returns the name of the reason as it appears in JSON events and in Python.
 [[nodiscard]] const char* name_of(ErrorReason reason);
-/// Prints a `notice` in a single write, because processes may share a log and may be killed at any moment.
+/// Prints a `format_notice` in a single write, because processes may share a log and may be killed at any moment.
 void print(std::ostream& err, const auto&... arguments) {
-  err << notice(arguments...) + '\n' << std::flush;
+  err << format_notice(arguments...) + '\n' << std::flush;
 }
 /// Asks the launcher, if there is one, for more time to save the last epoch.
 void announce_saving(std::ostream& err);

@@ -20,15 +20,15 @@
 namespace concerto::serve {
 namespace {
 
-bool lists_items(const Query& query) {
+bool returns_item_lists(const Query& query) {
   return query.kind == Query::Kind::kRecommend || query.kind == Query::Kind::kSimilar;
 }
 
 /// Builds the response to one query that asks for lists, scores, explanations or histories.
-class Answerer {
+class ResponseBuilder {
  public:
   /// Resolves the ids of the query. Recommendation lists and fallbacks are later counted in `counts`.
-  Answerer(const Question& question, Backend& backend, Answer& counts)
+  ResponseBuilder(const Question& question, Backend& backend, Answer& counts)
       : counts_(counts),
         query_(question.query),
         reading_(question.reading),
@@ -37,12 +37,12 @@ class Answerer {
         backend_(backend),
         deadline_(question.deadline),
         side_(query_.side()),
-        resolver_(view_, side_, {std::bind_front(&Answerer::fold_in, this), &backend, &reading_.live}) {
+        resolver_(view_, side_, {std::bind_front(&ResponseBuilder::fold_in, this), &backend, &reading_.live}) {
     if (query_.kind == Query::Kind::kHistory) return;
     try {
-      for (const Ask& ask : query_.asks) {
+      for (const Subquery& ask : query_.subqueries) {
         requests.push_back(resolved_.emplace_back(&resolver_.resolve(ask))->request);
-        if (query_.kind == Query::Kind::kAudience) requests.back().exclude = absent_users(ask);
+        if (query_.kind == Query::Kind::kAudience) requests.back().exclude = excluded_audience_users(ask);
       }
     } catch (const Error& error) {
       if (error.code() != ErrorCode::kBadInput) throw;
@@ -51,11 +51,11 @@ class Answerer {
   }
 
   /// Returns the JSON members of the response. Computes `lists` first, unless the caller has already set it.
-  [[nodiscard]] std::string members() {
-    const auto check_time = [this] { require_time(deadline_); };
+  [[nodiscard]] std::string json_members() {
+    const auto check_time = [this] { check_request_deadline(deadline_); };
     try {
       if (query_.kind == Query::Kind::kAudience) lists = make_audiences(view_, requests, check_time);
-      if (lists.empty() && lists_items(query_)) lists = make_lists(view_, side_, requests, check_time);
+      if (lists.empty() && returns_item_lists(query_)) lists = make_lists(view_, side_, requests, check_time);
     } catch (const Error& error) {
       if (error.where() != "fallback") throw;
       throw Refusal(422, "invalid",
@@ -66,20 +66,21 @@ class Answerer {
     std::string warnings;
     for (const std::string& warning : resolver_.warnings()) add_element(warnings, json_quote(warning));
     if (!warnings.empty()) warnings = fmt::format(R"(,"warnings":[{}])", warnings);
-    if (!query_.is_batch) return result(0) + warnings;
+    if (!query_.is_batch) return result_members(0) + warnings;
     std::string results;
-    for (RowIndex place = 0; place < query_.asks.size(); ++place) add_element(results, "{" + result(place) + "}");
+    for (RowIndex place = 0; place < query_.subqueries.size(); ++place)
+      add_element(results, "{" + result_members(place) + "}");
     return fmt::format(R"("results":[{}]{})", results, warnings);
   }
 
-  std::vector<ListRequest> requests;  ///< This and `lists` have one element for each of `Query::asks`.
+  std::vector<ListRequest> requests;  ///< This and `lists` have one element for each of `Query::subqueries`.
   std::vector<ItemList> lists;
 
  private:
   /// Returns the JSON members of the result for the subquery at index `place`.
-  [[nodiscard]] std::string result(RowIndex place) {
-    const Ask& ask = query_.asks[place];
-    std::string text = fmt::format(R"("{}":{},)", noun(), ask.id ? id_text(*ask.id) : "null");
+  [[nodiscard]] std::string result_members(RowIndex place) {
+    const Subquery& ask = query_.subqueries[place];
+    std::string text = fmt::format(R"("{}":{},)", subject_key(), ask.id ? quote_json_id(*ask.id) : "null");
     if (query_.kind == Query::Kind::kHistory) {
       const std::string history = history_members(reading_, ask.id.value_or(""), ask.top);
       return text + (history.empty() ? error_for(MissingFactors::kUnknownId, ask) : history);
@@ -87,7 +88,7 @@ class Answerer {
     const MissingFactors lack = lists.empty() ? subjects_.missing_factors[place] : lists[place].missing_factors;
     if (lack != MissingFactors::kNone && !ask.falls_back) return text + error_for(lack, ask);
     text += fmt::format(R"("{}":[{}])", query_.kind == Query::Kind::kAudience ? "users" : "items",
-                        lists.empty() ? scores_of(place) : elements_of(lists[place]));
+                        lists.empty() ? format_scores(place) : format_list(lists[place]));
     if (lack != MissingFactors::kNone) text += R"(,"fallback":"popular")";
     counts_.lists += query_.kind == Query::Kind::kRecommend ? 1 : 0;
     counts_.fallbacks += query_.kind == Query::Kind::kRecommend && lack != MissingFactors::kNone ? 1 : 0;
@@ -95,14 +96,14 @@ class Answerer {
     return unknown > 0 ? fmt::format(R"({},"unknown_items":{})", text, unknown) : text;
   }
 
-  [[nodiscard]] const char* noun() const { return side_ == Side::kItems ? "item" : "user"; }
+  [[nodiscard]] const char* subject_key() const { return side_ == Side::kItems ? "item" : "user"; }
 
   [[nodiscard]] FactorTable fold_in(Backend& backend, const CompressedRows& history, const FactorTable* prior) const {
-    require_time(deadline_);
+    check_request_deadline(deadline_);
     return view_.fold_in(backend)(backend, history, prior);
   }
 
-  [[nodiscard]] std::span<const RowIndex> absent_users(const Ask& ask) {
+  [[nodiscard]] std::span<const RowIndex> excluded_audience_users(const Subquery& ask) {
     std::vector<RowIndex>& rows = absent_.emplace_back();
     const auto add = [&](const std::string& user) { rows.push_back(row_of_event_id(catalog_, Side::kUsers, user)); };
     std::ranges::for_each(reading_.live.erased, add);
@@ -115,13 +116,13 @@ class Answerer {
   }
 
   /// Returns the JSON error member for one element of a batch. For a single query, throws the Refusal instead.
-  [[nodiscard]] std::string error_for(MissingFactors lack, const Ask& ask) const {
+  [[nodiscard]] std::string error_for(MissingFactors lack, const Subquery& ask) const {
     if (!query_.is_batch) throw refusal_for(lack, ask);
     const Refusal refusal = refusal_for(lack, ask);
     return error_member(refusal.code(), refusal.what());
   }
 
-  [[nodiscard]] Refusal refusal_for(MissingFactors lack, const Ask& ask) const {
+  [[nodiscard]] Refusal refusal_for(MissingFactors lack, const Subquery& ask) const {
     if (lack == MissingFactors::kNoInteractions && ask.history) {
       return {422, "no_entries",
               "the history has no interactions that the model can use, and it replaces the stored user; pass new "
@@ -134,29 +135,30 @@ class Answerer {
     const char* const remedy = side_ == Side::kUsers && query_.kind != Query::Kind::kHistory
                                    ? "; pass the user's history, or fallback=popular to recommend popular items"
                                    : "";
-    return {404, fmt::format("unknown_{}", noun()), fmt::format("the model does not know this {}{}", noun(), remedy)};
+    return {404, fmt::format("unknown_{}", subject_key()),
+            fmt::format("the model does not know this {}{}", subject_key(), remedy)};
   }
 
-  [[nodiscard]] std::string elements_of(const ItemList& list) const {
+  [[nodiscard]] std::string format_list(const ItemList& list) const {
     std::string text;
     for (std::size_t k = 0; k < list.items.size(); ++k) {
       const std::string name = query_.kind == Query::Kind::kAudience
-                                   ? R"("user":)" + id_text(catalog_.ids(Side::kUsers).text(list.items[k]))
+                                   ? R"("user":)" + quote_json_id(catalog_.ids(Side::kUsers).text(list.items[k]))
                                    : item_members(catalog_, list.items[k]);
       text.append(k == 0 ? "{" : ",{").append(name).append(R"(,"score":)");
-      text.append(number_text(static_cast<float>(list.scores[k] + list.offset))).append("}");
+      text.append(format_json_float(static_cast<float>(list.scores[k] + list.offset))).append("}");
     }
     return text;
   }
 
-  [[nodiscard]] std::string scores_of(RowIndex place) {
-    require_time(deadline_);
+  [[nodiscard]] std::string format_scores(RowIndex place) {
+    check_request_deadline(deadline_);
     const double offset = catalog_.model().objective.mean + subjects_.factors.bias(place);
-    const Ids& ids = query_.asks[place].items;
+    const Ids& ids = query_.subqueries[place].items;
     const std::vector<RowIndex>& rows = resolver_.look_up(ids).rows;
     const FactorTable items = view_.factors(Side::kItems, rows);
     const std::span<const float> user = subjects_.factors.row(place);
-    std::optional<Reasons> reasons;
+    std::optional<ScoreExplainer> reasons;
     if (query_.kind == Query::Kind::kExplain)
       reasons.emplace(view_, requests[place].row, resolved_[place]->folded.row, resolved_[place]->recent, backend_);
     std::vector<WeightedItem> own;
@@ -169,13 +171,13 @@ class Answerer {
         const auto at = static_cast<RowIndex>(std::ranges::lower_bound(rows, *row) - rows.begin());
         double sum = offset + items.bias(at);
         for (std::size_t k = 0; k < user.size(); ++k) sum += static_cast<double>(user[k]) * items.row(at)[k];
-        score = number_text(static_cast<float>(sum));
+        score = format_json_float(static_cast<float>(sum));
         if (const float count = reasons ? count_of(own, *row) : 0.0F; count > 0.0F) {
           const double adds = adjustments_of(catalog_.model()).repeats.weight * count;
-          score += fmt::format(R"(,"own_count":{},"own_count_adds":{})", number_text(count),
-                               number_text(static_cast<float>(adds)));
+          score += fmt::format(R"(,"own_count":{},"own_count_adds":{})", format_json_float(count),
+                               format_json_float(static_cast<float>(adds)));
         }
-        if (reasons) score += reasons->member_for(*row, query_.asks[place].top, deadline_);
+        if (reasons) score += reasons->explanation_member(*row, query_.subqueries[place].top, deadline_);
       }
       add_element(text, fmt::format(R"({{{},"score":{}}})", item_members(catalog_, row.value_or(kNoRow), &id), score));
     }
@@ -191,7 +193,7 @@ class Answerer {
   Deadline deadline_;
   Side side_;
   ListResolver resolver_;
-  std::vector<const ResolvedList*> resolved_;  ///< One for each of `Query::asks`.
+  std::vector<const ResolvedList*> resolved_;  ///< One for each of `Query::subqueries`.
   SubjectFactors subjects_;                    ///< The users' factors, for queries that score given items.
   std::vector<std::vector<RowIndex>> absent_;
 };
@@ -213,19 +215,20 @@ std::string factors_member(const Reading& reading, Side side, const std::vector<
     std::string rest = R"("factors":null,"bias":null)";
     if (find(id)) {
       std::string values;
-      for (const float value : table.row(next)) add_element(values, number_text(value));
-      rest = fmt::format(R"("factors":[{}],"bias":{})", values, number_text(table.bias(next++)));
+      for (const float value : table.row(next)) add_element(values, format_json_float(value));
+      rest = fmt::format(R"("factors":[{}],"bias":{})", values, format_json_float(table.bias(next++)));
     }
-    add_element(elements, fmt::format(R"({{"{}":{},{}}})", word, id_text(id), rest));
+    add_element(elements, fmt::format(R"({{"{}":{},{}}})", word, quote_json_id(id), rest));
   }
   return fmt::format(R"("{}s":[{}])", word, elements);
 }
 
-/// Returns the JSON members for /model, /items and /factors, or an empty string for a query that needs an `Answerer`.
-std::string plain_members(const Query& query, const Reading& reading) {
+/// Returns the JSON members for /model, /items and /factors, or an empty string for a query that needs an
+/// `ResponseBuilder`.
+std::string direct_response_members(const Query& query, const Reading& reading) {
   if (query.kind == Query::Kind::kModel) return model_members(reading);
   if (query.kind == Query::Kind::kItems)
-    return found_items(reading.view->catalog(), query.search, query.asks.front().top);
+    return item_search_members(reading.view->catalog(), query.search, query.subqueries.front().top);
   if (query.kind != Query::Kind::kFactors) return {};
   return fmt::format(R"({},{},"mean":{})", factors_member(reading, Side::kUsers, query.users),
                      factors_member(reading, Side::kItems, query.items),
@@ -234,17 +237,18 @@ std::string plain_members(const Query& query, const Reading& reading) {
 
 /// Ranks the lists of several answerers in one batch. If this fails, each answerer later ranks alone and gets its own
 /// error.
-void rank_for_all(const View& view, Side side, std::span<Answerer* const> answerers, Deadline deadline) try {
+void rank_jointly(const View& view, Side side, std::span<ResponseBuilder* const> answerers, Deadline deadline) try {
   std::vector<ListRequest> requests;
-  for (const Answerer* one : answerers) requests.insert(requests.end(), one->requests.begin(), one->requests.end());
-  std::vector<ItemList> lists = make_lists(view, side, requests, [deadline] { require_time(deadline); });
+  for (const ResponseBuilder* one : answerers)
+    requests.insert(requests.end(), one->requests.begin(), one->requests.end());
+  std::vector<ItemList> lists = make_lists(view, side, requests, [deadline] { check_request_deadline(deadline); });
   auto next = std::make_move_iterator(lists.begin());
-  for (Answerer* one : answerers) {
+  for (ResponseBuilder* one : answerers) {
     one->lists.assign(next, next + std::ssize(one->requests));
     next += std::ssize(one->requests);
   }
 } catch (const std::exception&) {
-  for (Answerer* one : answerers) one->lists.clear();
+  for (ResponseBuilder* one : answerers) one->lists.clear();
 }
 
 }  // namespace
@@ -253,9 +257,9 @@ std::string error_member(const std::string& code, const std::string& message) {
   return fmt::format(R"("error":{{"code":"{}","message":{}}})", code, json_quote(message));
 }
 
-std::vector<Answer> answer(std::span<const Question> questions, Backend& backend) {
+std::vector<Answer> answer_questions(std::span<const Question> questions, Backend& backend) {
   std::vector<Answer> answers(questions.size());
-  std::vector<std::optional<Answerer>> answerers(questions.size());
+  std::vector<std::optional<ResponseBuilder>> answerers(questions.size());
   const auto for_each_open = [&](const auto& step) {
     for (std::size_t k = 0; k < questions.size(); ++k) {
       try {
@@ -265,23 +269,24 @@ std::vector<Answer> answer(std::span<const Question> questions, Backend& backend
       }
     }
   };
-  std::map<std::pair<const View*, Side>, std::vector<Answerer*>> groups;
+  std::map<std::pair<const View*, Side>, std::vector<ResponseBuilder*>> groups;
   Deadline last{};
-  for_each_open([&](const Question& question, std::optional<Answerer>& answerer, Answer& made) {
-    made.body = plain_members(question.query, question.reading);
+  for_each_open([&](const Question& question, std::optional<ResponseBuilder>& answerer, Answer& made) {
+    made.body = direct_response_members(question.query, question.reading);
     if (!made.body.empty()) return;
     answerer.emplace(question, backend, made);
-    if (lists_items(question.query)) groups[{question.reading.view.get(), question.query.side()}].push_back(&*answerer);
+    if (returns_item_lists(question.query))
+      groups[{question.reading.view.get(), question.query.side()}].push_back(&*answerer);
     last = std::max(last, question.deadline);
   });
   for (const auto& [key, group] : groups) {
-    if (group.size() > 1) rank_for_all(*key.first, key.second, group, last);
+    if (group.size() > 1) rank_jointly(*key.first, key.second, group, last);
   }
-  for_each_open([](const Question& question, std::optional<Answerer>& answerer, Answer& made) {
+  for_each_open([](const Question& question, std::optional<ResponseBuilder>& answerer, Answer& made) {
     const Reading& reading = question.reading;
     made.body = fmt::format(R"({{{},"level":"{}","version":{},"lag":{},"age_seconds":{:.3f}}})",
-                            answerer ? answerer->members() : made.body, to_string(question.query.level),
-                            id_text(reading.version), reading.lag, reading.age_seconds) +
+                            answerer ? answerer->json_members() : made.body, to_string(question.query.level),
+                            quote_json_id(reading.version), reading.lag, reading.age_seconds) +
                 '\n';
   });
   return answers;

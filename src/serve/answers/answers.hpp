@@ -24,7 +24,7 @@ struct Question {
 
 /// Returns one answer for each question, and ranks their lists together. `backend` must belong to the calling thread.
 /// An answer's `error` is a Refusal if its deadline has passed, or if it is a single query that cannot be answered.
-[[nodiscard]] std::vector<Answer> answer(std::span<const Question> questions, Backend& backend);
+[[nodiscard]] std::vector<Answer> answer_questions(std::span<const Question> questions, Backend& backend);
 
 /// Returns the JSON member `"error":{"code":...,"message":...}`.
 [[nodiscard]] std::string error_member(const std::string& code, const std::string& message);

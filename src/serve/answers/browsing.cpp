@@ -23,7 +23,7 @@ std::string example_ids(const IdMap& ids, const std::set<std::string>& erased) {
   constexpr std::size_t kExamples = 8;
   std::vector<std::string> examples;
   for (RowIndex row = 0; row < ids.size() && examples.size() < kExamples; ++row) {
-    if (ids.is_used(row) && !erased.contains(ids.text(row))) examples.push_back(id_text(ids.text(row)));
+    if (ids.is_used(row) && !erased.contains(ids.text(row))) examples.push_back(quote_json_id(ids.text(row)));
   }
   return fmt::format("[{}]", fmt::join(examples, ","));
 }
@@ -49,18 +49,18 @@ std::string model_members(const Reading& reading) {
     };
     if (2 * std::ranges::count_if(texts, is_amount) > std::ssize(texts)) continue;
     std::string values;
-    for (const std::string& text : texts) add_element(values, id_text(text));
-    add_element(categories, fmt::format("{}:[{}]", id_text(column), values));
+    for (const std::string& text : texts) add_element(values, quote_json_id(text));
+    add_element(categories, fmt::format("{}:[{}]", quote_json_id(column), values));
   }
   return fmt::format(
       R"("users":{},"items":{},"factors":{},"loss":"{}","highest_rating":{},"event_weights":{},"overlap":{:.4g},"example_users":{},"example_items":{},"categories":{{{}}})",
       model.user_ids.used(), model.item_ids.used(), catalog.shape(0).rank, loss_of(model.objective).name,
-      model.objective.is_implicit() ? "null" : number_text(model.highest_value), id_text(catalog.entry_rules().events),
-      reading.view->overlap, example_ids(model.user_ids, reading.live.erased), example_ids(model.item_ids, {}),
-      categories);
+      model.objective.is_implicit() ? "null" : format_json_float(model.highest_value),
+      quote_json_id(catalog.entry_rules().events), reading.view->overlap,
+      example_ids(model.user_ids, reading.live.erased), example_ids(model.item_ids, {}), categories);
 }
 
-std::string found_items(const Catalog& catalog, const std::string& search, std::uint32_t top) {
+std::string item_search_members(const Catalog& catalog, const std::string& search, std::uint32_t top) {
   const IdMap& ids = catalog.ids(Side::kItems);
   const std::string lowered = caseless_token(search.substr(0, 200));
   CellSplitter splitter;
@@ -94,8 +94,8 @@ std::string history_members(const Reading& reading, const std::string& id, std::
   std::uint32_t room = top;
   for (auto event = events.rbegin(); event != events.rend() && room > 0; ++event, --room) {
     std::string members = item_members(catalog, row_of_event_id(catalog, Side::kItems, event->item), &event->item);
-    if (!event->type.empty()) members += R"(,"type":)" + id_text(event->type);
-    if (event->value) members += R"(,"value":)" + number_text(*event->value);
+    if (!event->type.empty()) members += R"(,"type":)" + quote_json_id(event->type);
+    if (event->value) members += R"(,"value":)" + format_json_float(*event->value);
     add_element(text,
                 fmt::format(R"({{{},"time":{},"recent":true}})", members, static_cast<double>(event->time) / 1e6));
   }
@@ -109,7 +109,7 @@ std::string history_members(const Reading& reading, const std::string& id, std::
   std::ranges::stable_sort(entries, std::greater(), [&](EntryIndex e) { return std::pair(time_of(e), all.value(e)); });
   for (const EntryIndex e : std::span(entries).first(std::min<std::size_t>(room, entries.size()))) {
     std::string members = item_members(catalog, all.columns[e]);
-    if (!model.values_ignored) members += R"(,"value":)" + number_text(all.value(e));
+    if (!model.values_ignored) members += R"(,"value":)" + format_json_float(all.value(e));
     if (time_of(e) > data::kUndated) members += fmt::format(R"(,"time":{})", time_of(e));
     add_element(text, '{' + members + '}');
   }
@@ -126,8 +126,8 @@ std::string history_members(const Reading& reading, const std::string& id, std::
                      events.size() + live.left_out + entries.size(), model.seen != nullptr, fmt::join(untrained, ","));
 }
 
-Reasons::Reasons(const View& view, RowIndex user, const CompressedMatrix& history, const RecentUser& recent,
-                 Backend& backend)
+ScoreExplainer::ScoreExplainer(const View& view, RowIndex user, const CompressedMatrix& history,
+                               const RecentUser& recent, Backend& backend)
     : view_(view), backend_(backend) {
   const auto add = [&](const CompressedMatrix& row, float weight) {
     if (!row.columns.empty()) parts_.push_back({row, weight, view.fold_in(backend)(backend, row.view(), nullptr)});
@@ -141,8 +141,8 @@ Reasons::Reasons(const View& view, RowIndex user, const CompressedMatrix& histor
   add(recent.user.row, recent.recent_weight);
 }
 
-std::string Reasons::member_for(RowIndex item, std::uint32_t top, Deadline deadline) const {
-  require_time(deadline);
+std::string ScoreExplainer::explanation_member(RowIndex item, std::uint32_t top, Deadline deadline) const {
+  check_request_deadline(deadline);
   const bool adds_up = loss_of(view_.catalog().model().objective).explanations_add_up;
   std::map<RowIndex, double> by_item;
   for (const auto& [row, weight, user] : parts_) {
@@ -159,7 +159,7 @@ std::string Reasons::member_for(RowIndex item, std::uint32_t top, Deadline deadl
   std::string text;
   for (const auto& [other, part] : best)
     add_element(text, fmt::format(R"({{{},"{}":{}}})", item_members(view_.catalog(), other),
-                                  adds_up ? "adds" : "cosine", number_text(static_cast<float>(part))));
+                                  adds_up ? "adds" : "cosine", format_json_float(static_cast<float>(part))));
   return fmt::format(R"(,"because":[{}])", text);
 }
 

@@ -12,20 +12,21 @@ namespace concerto::serve {
 [[nodiscard]] std::string model_members(const Reading& reading);
 /// Returns up to `top` items: first the one whose id is `search`, then the most popular ones whose titles contain all
 /// words of `search`.
-[[nodiscard]] std::string found_items(const Catalog& catalog, const std::string& search, std::uint32_t top);
+[[nodiscard]] std::string item_search_members(const Catalog& catalog, const std::string& search, std::uint32_t top);
 /// Returns a user's events from the event store, newest first, followed by the interactions stored in the model.
 /// Returns an empty string if the user is unknown.
 [[nodiscard]] std::string history_members(const Reading& reading, const std::string& id, std::uint32_t top);
 
 /// Explains the scores of one user.
-class Reasons {
+class ScoreExplainer {
  public:
   /// If `history` has a row, that row replaces the stored interactions of `user`.
-  Reasons(const View& view, RowIndex user, const CompressedMatrix& history, const RecentUser& recent, Backend& backend);
+  ScoreExplainer(const View& view, RowIndex user, const CompressedMatrix& history, const RecentUser& recent,
+                 Backend& backend);
 
   /// Returns the member "because", preceded by a comma. It lists the `top` interactions that contribute most to the
   /// score of `item`.
-  [[nodiscard]] std::string member_for(RowIndex item, std::uint32_t top, Deadline deadline) const;
+  [[nodiscard]] std::string explanation_member(RowIndex item, std::uint32_t top, Deadline deadline) const;
 
  private:
   struct Part {

@@ -14,11 +14,11 @@
 
 namespace concerto::serve {
 
-Refusal unfit(const std::string& message) {
+Refusal invalid_request(const std::string& message) {
   return {422, "invalid", message};
 }
 
-std::string shown(std::string_view text) {
+std::string quote_for_error(std::string_view text) {
   return fmt::format("\"{}\"", text.substr(0, 80));
 }
 
@@ -53,7 +53,7 @@ void for_each_part(std::string_view text, char mark, const Visit& visit) {
 
 }  // namespace
 
-Json object_of_parameters(std::string_view parameters) {
+Json parse_query_string(std::string_view parameters) {
   const Names lists = {"users", "items", "allow", "exclude", "history", "recent"};
   Json object = Json::object();
   for_each_part(parameters, '&', [&](std::string_view pair) {
@@ -67,7 +67,7 @@ Json object_of_parameters(std::string_view parameters) {
     if (name == "where" || name == "cap") return object[name].push_back(percent_decoded(value));
     if (std::ranges::count(lists, name) == 0) {
       if (!object.emplace(name, percent_decoded(value)).second)
-        throw unfit(shown(name) + " is specified more than once");
+        throw invalid_request(quote_for_error(name) + " is specified more than once");
       return;
     }
     Json& list = *object.emplace(name, Json::array()).first;
@@ -77,7 +77,7 @@ Json object_of_parameters(std::string_view parameters) {
 }
 
 /// Throws Refusal if the body is nested more deeply than any valid request.
-void require_shallow(std::string_view body) {
+void require_shallow_json(std::string_view body) {
   constexpr int kDeepestRequest = 8;
   int depth = 0;
   bool is_text = false;
@@ -87,13 +87,13 @@ void require_shallow(std::string_view body) {
     if (letter == '"') is_text = !is_text;
     if (!is_text && (letter == ']' || letter == '}')) --depth;
     if (!is_text && (letter == '[' || letter == '{') && ++depth > kDeepestRequest)
-      throw unfit("the request body is nested too deeply");
+      throw invalid_request("the request body is nested too deeply");
   }
 }
 
-Json object_of_body(std::string_view body, const char* batch) {
+Json parse_json_body(std::string_view body, const char* batch) {
   if (body.find_first_not_of(" \t\r\n") == std::string_view::npos) return Json::object();
-  require_shallow(body);
+  require_shallow_json(body);
   Json json;
   try {
     json = Json::parse(body);
@@ -103,53 +103,54 @@ Json object_of_body(std::string_view body, const char* batch) {
     throw Refusal(400, "bad_json", "the request body contains a number that is too large");
   }
   if (json.is_array()) return {{batch, std::move(json)}};
-  if (!json.is_object()) throw unfit("the request body must be an object, or an array of objects for a batch");
+  if (!json.is_object())
+    throw invalid_request("the request body must be an object, or an array of objects for a batch");
   return json;
 }
 
-const Json* member(const Json& object, const char* name) {
+const Json* find_json_member(const Json& object, const char* name) {
   const auto found = object.find(name);
   return found == object.end() || found->is_null() ? nullptr : &*found;
 }
 
-void require_names(const Json& object, const Names& names) {
-  if (!object.is_object()) throw unfit("batch must be an array of objects");
+void require_known_members(const Json& object, const Names& names) {
+  if (!object.is_object()) throw invalid_request("batch must be an array of objects");
   for (auto at = object.begin(); at != object.end(); ++at) {
     if (std::ranges::count(names, at.key()) > 0) continue;
     const std::string_view meant = likely_word(at.key().substr(0, 80), names);
-    throw unfit(fmt::format("unknown parameter {}; {}", shown(at.key()),
-                            meant.empty() ? fmt::format("the valid parameters are {}", fmt::join(names, ", "))
-                                          : fmt::format("did you mean {}?", meant)));
+    throw invalid_request(fmt::format("unknown parameter {}; {}", quote_for_error(at.key()),
+                                      meant.empty() ? fmt::format("the valid parameters are {}", fmt::join(names, ", "))
+                                                    : fmt::format("did you mean {}?", meant)));
   }
 }
 
-std::string id_of(const Json& json, const char* name) {
+std::string parse_json_id(const Json& json, const char* name) {
   if (json.is_string()) return json.get<std::string>();
   if (json.is_number_integer()) return json.dump();
-  throw unfit(fmt::format("an id in {} must be a string or an integer", name));
+  throw invalid_request(fmt::format("an id in {} must be a string or an integer", name));
 }
 
-StoredEvent event_of(const Json& object) {
-  const Json* const item = member(object, "item");
-  if (item == nullptr) throw unfit("item is required in each interaction");
-  StoredEvent event{"", id_of(*item, "item")};
-  if (const Json* type = member(object, "type")) event.type = id_of(*type, "type");
-  if (const Json* value = member(object, "value")) {
+StoredEvent parse_json_event(const Json& object) {
+  const Json* const item = find_json_member(object, "item");
+  if (item == nullptr) throw invalid_request("item is required in each interaction");
+  StoredEvent event{"", parse_json_id(*item, "item")};
+  if (const Json* type = find_json_member(object, "type")) event.type = parse_json_id(*type, "type");
+  if (const Json* value = find_json_member(object, "value")) {
     if (!value->is_number() || !(std::fabs(value->get<double>()) <= 1e15))
-      throw unfit("value must be a number between -1e15 and 1e15");
+      throw invalid_request("value must be a number between -1e15 and 1e15");
     event.value = value->get<float>();
   }
-  const Json* const time = member(object, "time");
+  const Json* const time = find_json_member(object, "time");
   if (time == nullptr) return event;
   const std::string text = time->is_string() ? time->get<std::string>() : time->is_number() ? time->dump() : "?";
   try {
     const std::array<std::string_view, 1> texts{text};
     const double seconds = data::seconds_of(read_times(std::span<const std::string_view>(texts), "time")).at(0);
     if (seconds < 0.0 || seconds > 1e12)
-      throw unfit("time must be a date or a Unix time after 1970, not " + shown(text));
+      throw invalid_request("time must be a date or a Unix time after 1970, not " + quote_for_error(text));
     event.time = std::max<std::int64_t>(std::llround(1e6 * seconds), 1);
   } catch (const Error& error) {
-    throw unfit(error.what());
+    throw invalid_request(error.what());
   }
   return event;
 }

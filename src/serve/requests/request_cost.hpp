@@ -12,41 +12,42 @@
 namespace concerto::serve {
 
 /// Returns whether a query is expensive. Such queries run on a separate pool, so that they do not delay small ones.
-[[nodiscard]] inline bool is_large(const Query& query) {
+[[nodiscard]] inline bool is_large_query(const Query& query) {
   constexpr std::size_t kMostSmallAsks = 4;
   constexpr std::size_t kMostSmallIds = 1'000;
   std::size_t ids = query.users.size() + query.items.size();
   const auto size_of = [](const auto&... given) { return ((given ? given->size() : 0) + ...); };
-  for (const Ask& ask : query.asks)
+  for (const Subquery& ask : query.subqueries)
     ids += ask.top + ask.offset + size_of(ask.items, ask.allow, ask.history, ask.recent);
-  return query.kind >= Query::Kind::kAudience || query.asks.size() > kMostSmallAsks || ids > kMostSmallIds;
+  return query.kind >= Query::Kind::kAudience || query.subqueries.size() > kMostSmallAsks || ids > kMostSmallIds;
 }
 
 /// Returns whether a query asks for one short recommendation list without filters, at the level `eventual`. The other
 /// levels do not qualify, because they access files.
-[[nodiscard]] inline bool is_plain_query(const Query& query) {
+[[nodiscard]] inline bool is_simple_query(const Query& query) {
   constexpr std::uint32_t kLongest = 100;
-  if (query.kind != Query::Kind::kRecommend || query.level.kind != ReadLevel::Kind::kEventual || query.asks.size() != 1)
+  if (query.kind != Query::Kind::kRecommend || query.level.kind != ReadLevel::Kind::kEventual ||
+      query.subqueries.size() != 1)
     return false;
-  const Ask& ask = query.asks.front();
+  const Subquery& ask = query.subqueries.front();
   return ask.top + ask.offset <= kLongest && !ask.history && !ask.recent && !ask.allow && !ask.where &&
          ask.caps.empty();
 }
 
-/// Returns whether the query satisfies `is_plain_query` and is for a trained user of an in-memory model. Such a list
+/// Returns whether the query satisfies `is_simple_query` and is for a trained user of an in-memory model. Such a list
 /// needs no I/O, fold-in or preparation, so the durations of recent ones predict its duration.
-[[nodiscard]] inline bool is_plain_list(const Query& query, const Reading& reading) {
-  if (!is_plain_query(query)) return false;
-  const Ask& ask = query.asks.front();
+[[nodiscard]] inline bool is_fast_list(const Query& query, const Reading& reading) {
+  if (!is_simple_query(query)) return false;
+  const Subquery& ask = query.subqueries.front();
   const Catalog& catalog = reading.view->catalog();
   if (!reading.view->is_prepared() || !catalog.caps().empty() || !reading.live.erased.empty()) return false;
   return ask.id && is_warm(catalog.model(), Side::kUsers, catalog.find(Side::kUsers, *ask.id).value_or(kNoRow)) &&
          reading.live.user(*ask.id).is_empty();
 }
 
-/// A moving average of the time to compute a list for which `is_plain_list` holds. Thread-safe, but one of two
+/// A moving average of the time to compute a list for which `is_fast_list` holds. Thread-safe, but one of two
 /// simultaneous samples may be lost.
-class PlainListTime {
+class FastListLatency {
  public:
   /// Adds a sample. The first one is ignored, because it was measured with cold CPU caches.
   void add(std::chrono::duration<double> time) {

@@ -10,34 +10,34 @@
 namespace concerto::serve {
 
 ChannelLinks::~ChannelLinks() {
-  follow({});
+  set_workers({});
   network_.reset();
 }
 
-void ChannelLinks::follow(const std::vector<Door>& doors) {
-  std::vector<Door> missing;
+void ChannelLinks::set_workers(const std::vector<WorkerAddress>& doors) {
+  std::vector<WorkerAddress> missing;
   {
     const std::scoped_lock lock(mutex_);
     std::erase_if(links_, [&](const auto& one) {
       const Link& link = one.second;
       if (std::ranges::count(doors, link.door) > 0) return false;
       if (link.channel) link.channel->cut({FailureKind::kAborted, "the worker is no longer a member of the job"});
-      std::erase_if(awaited_, [&](const auto& awaited) { return awaited.second.channel == link.channel.get(); });
+      std::erase_if(pending_, [&](const auto& awaited) { return awaited.second.channel == link.channel.get(); });
       return true;
     });
-    for (const Door& door : doors) {
+    for (const WorkerAddress& door : doors) {
       Link& link = links_.try_emplace(door.rank.index, Link{door}).first->second;
       if (!link.channel && !std::exchange(link.is_connecting, true)) missing.push_back(door);
     }
   }
   changed_.notify_all();
-  for (const Door& door : missing) connect(door);
+  for (const WorkerAddress& door : missing) connect(door);
 }
 
-void ChannelLinks::connect(const Door& door) {
+void ChannelLinks::connect(const WorkerAddress& door) {
   constexpr std::chrono::milliseconds kConnectLimit{5'000};
-  const ChannelEvents events{[this](Channel& channel, const Message& message) { take(channel, message); },
-                             [this](Channel& channel, const Failure&) { forget(channel); }};
+  const ChannelEvents events{[this](Channel& channel, const Message& message) { on_message(channel, message); },
+                             [this](Channel& channel, const Failure&) { on_disconnect(channel); }};
   network_->start_connect(
       door.address, door.rank, events, kConnectLimit, [this, door](Result<std::shared_ptr<Channel>> made) {
         const std::scoped_lock lock(mutex_);
@@ -50,27 +50,27 @@ void ChannelLinks::connect(const Door& door) {
       });
 }
 
-void ChannelLinks::take(Channel& channel, const Message& message) {
+void ChannelLinks::on_message(Channel& channel, const Message& message) {
   std::optional<ReadAnswer> answer = parse_read_answer(message);
   if (!answer) return channel.cut({FailureKind::kCorrupt, "the worker sent a malformed response"});
   const std::scoped_lock lock(mutex_);
-  const auto found = awaited_.find(answer->id);
-  if (found == awaited_.end() || found->second.channel != &channel) return;
+  const auto found = pending_.find(answer->id);
+  if (found == pending_.end() || found->second.channel != &channel) return;
   *found->second.answer = *std::move(answer);
-  awaited_.erase(found);
+  pending_.erase(found);
   changed_.notify_all();
 }
 
-void ChannelLinks::forget(const Channel& channel) {
+void ChannelLinks::on_disconnect(const Channel& channel) {
   const std::scoped_lock lock(mutex_);
-  std::erase_if(awaited_, [&](const auto& awaited) { return awaited.second.channel == &channel; });
+  std::erase_if(pending_, [&](const auto& awaited) { return awaited.second.channel == &channel; });
   for (auto& [rank, link] : links_) {
     if (link.channel.get() == &channel) link.channel.reset();
   }
   changed_.notify_all();
 }
 
-std::string ChannelLinks::trouble() {
+std::string ChannelLinks::connection_error() {
   const std::scoped_lock lock(mutex_);
   const auto failed = std::ranges::find_if(links_, [](const auto& one) { return !one.second.failure.empty(); });
   return failed != links_.end() ? failed->second.failure : "";
@@ -94,11 +94,11 @@ std::vector<ReadAnswer> ChannelLinks::ask(std::vector<RankQuestion> questions, D
     question.id = ++last_id_;
     const auto link = links_.find(questions[k].rank);
     if (link == links_.end() || !link->second.channel || !link->second.channel->send(encode_read(question))) continue;
-    awaited_[question.id] = {link->second.channel.get(), &answers[k]};
+    pending_[question.id] = {link->second.channel.get(), &answers[k]};
   }
   const std::uint64_t end = last_id_ + 1;
-  changed_.wait_until(lock, deadline, [&] { return awaited_.lower_bound(first) == awaited_.lower_bound(end); });
-  awaited_.erase(awaited_.lower_bound(first), awaited_.lower_bound(end));
+  changed_.wait_until(lock, deadline, [&] { return pending_.lower_bound(first) == pending_.lower_bound(end); });
+  pending_.erase(pending_.lower_bound(first), pending_.lower_bound(end));
   return answers;
 }
 

@@ -17,10 +17,10 @@ namespace concerto::serve {
 
 class ChannelLinks final : public ReaderLinks {
  public:
-  struct Door {
+  struct WorkerAddress {
     Identity rank;
     std::string address;
-    bool operator==(const Door&) const = default;
+    bool operator==(const WorkerAddress&) const = default;
   };
 
   explicit ChannelLinks(std::unique_ptr<Network> network) : network_(std::move(network)) {}
@@ -30,32 +30,32 @@ class ChannelLinks final : public ReaderLinks {
 
   /// Sets the workers to stay connected to. Starts the missing connections and closes those to other workers. Does not
   /// block.
-  void follow(const std::vector<Door>& doors);
+  void set_workers(const std::vector<WorkerAddress>& doors);
   /// Returns the error of a worker whose last connection attempt failed, or an empty string if there is none.
-  [[nodiscard]] std::string trouble();
+  [[nodiscard]] std::string connection_error();
 
   [[nodiscard]] std::vector<Rank> ranks() override;
   [[nodiscard]] std::vector<ReadAnswer> ask(std::vector<RankQuestion> questions, Deadline deadline) override;
 
  private:
   struct Link {
-    Door door;
+    WorkerAddress door;
     std::shared_ptr<Channel> channel{};
     bool is_connecting = false;
     std::string failure{};
   };
-  struct Awaited {
+  struct PendingRequest {
     const Channel* channel = nullptr;
     ReadAnswer* answer = nullptr;
   };
-  void connect(const Door& door);
-  void take(Channel& channel, const Message& message);
-  void forget(const Channel& channel);
+  void connect(const WorkerAddress& door);
+  void on_message(Channel& channel, const Message& message);
+  void on_disconnect(const Channel& channel);
 
   std::mutex mutex_;
   std::condition_variable changed_;
   std::map<Rank, Link> links_;
-  std::map<std::uint64_t, Awaited> awaited_;  ///< The pending requests, by request id.
+  std::map<std::uint64_t, PendingRequest> pending_;  ///< The pending requests, by request id.
   std::uint64_t last_id_ = 0;
   std::unique_ptr<Network> network_;
 };

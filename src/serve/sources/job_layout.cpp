@@ -36,7 +36,8 @@ JobLayout::JobLayout(std::uint64_t its_digest, JobDescription description, std::
 void JobLayout::add_units(std::uint32_t block, const BlockRows& rows) {
   for (const RowRange piece : rows.pieces) {
     for (RowIndex row = piece.begin; row < piece.end; ++row) {
-      const bool begins_unit = units.empty() || units.back().block != block || units.back().rows.size() == most_rows();
+      const bool begins_unit =
+          units.empty() || units.back().block != block || units.back().rows.size() == max_rows_per_fetch();
       if (begins_unit) units.push_back({block});
       if (begins_unit || row == piece.begin) {
         runs_[static_cast<std::size_t>(Side::kItems)].emplace_back(row, static_cast<std::uint32_t>(units.size() - 1));
@@ -46,11 +47,11 @@ void JobLayout::add_units(std::uint32_t block, const BlockRows& rows) {
   }
 }
 
-std::size_t JobLayout::most_rows() const noexcept {
+std::size_t JobLayout::max_rows_per_fetch() const noexcept {
   return std::max<std::size_t>(kMostReadBytes / ((catalog->shape(0).rank + 1) * sizeof(float)), 1);
 }
 
-std::uint32_t JobLayout::holder_of(Side side, RowIndex row) const noexcept {
+std::uint32_t JobLayout::find_block_or_unit(Side side, RowIndex row) const noexcept {
   const auto& runs = runs_[static_cast<std::size_t>(side)];
   return std::prev(std::ranges::upper_bound(runs, row, {}, &std::pair<RowIndex, std::uint32_t>::first))->second;
 }

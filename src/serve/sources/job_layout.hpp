@@ -33,10 +33,14 @@ struct JobLayout {
   JobLayout(std::uint64_t its_digest, JobDescription description, std::uint64_t cache_bytes, const ListRules& rules,
             const Log& log);
 
-  [[nodiscard]] std::uint32_t block_of_user(RowIndex user) const noexcept { return holder_of(Side::kUsers, user); }
-  [[nodiscard]] std::size_t unit_of_item(RowIndex item) const noexcept { return holder_of(Side::kItems, item); }
+  [[nodiscard]] std::uint32_t block_of_user(RowIndex user) const noexcept {
+    return find_block_or_unit(Side::kUsers, user);
+  }
+  [[nodiscard]] std::size_t unit_of_item(RowIndex item) const noexcept {
+    return find_block_or_unit(Side::kItems, item);
+  }
   /// Returns the most rows that fit in one response of a worker.
-  [[nodiscard]] std::size_t most_rows() const noexcept;
+  [[nodiscard]] std::size_t max_rows_per_fetch() const noexcept;
 
   std::uint64_t digest;
   std::shared_ptr<const Catalog> catalog;
@@ -47,7 +51,7 @@ struct JobLayout {
   mutable RowCache<FetchedUser> users;
 
  private:
-  [[nodiscard]] std::uint32_t holder_of(Side side, RowIndex row) const noexcept;
+  [[nodiscard]] std::uint32_t find_block_or_unit(Side side, RowIndex row) const noexcept;
   void add_units(std::uint32_t block, const BlockRows& rows);
 
   /// For each `Side`, the sorted ranges of rows as pairs of the first row and the block (users) or unit (items) that

@@ -26,20 +26,20 @@ namespace {
 
 using JobClock = std::chrono::steady_clock;
 
-constexpr std::chrono::milliseconds kFollowEvery{250};
+constexpr std::chrono::milliseconds kStorePollInterval{250};
 /// With etcd, the workers trust a reader only as long as it keeps renewing its leased key.
 constexpr std::chrono::milliseconds kRegisterEvery{2'000};
-constexpr std::chrono::milliseconds kRegistrationLife{7'000};
+constexpr std::chrono::milliseconds kRegistrationTtl{7'000};
 /// How long a failed read is retried. This outlasts a handover of blocks, but not the recovery from a lost worker, in
 /// which case the client is told to retry.
 constexpr std::chrono::milliseconds kRetryReadFor{500};
 constexpr std::chrono::milliseconds kRetryReadAfter{20};
 /// How long the server keeps serving `eventual` reads while the job's store does not respond.
-constexpr std::chrono::seconds kJobSilence{60};
+constexpr std::chrono::seconds kJobTimeout{60};
 
 /// Creates credentials with a new certificate authority and a random reader number, for use with etcd. Sets
 /// `fingerprint` to that of the authority.
-Credentials own_credentials(const std::string& job, std::string& fingerprint) {
+Credentials make_reader_credentials(const std::string& job, std::string& fingerprint) {
   const JobAuthority authority(job);
   std::random_device draw;
   Credentials credentials = authority.issue(
@@ -54,35 +54,35 @@ class JobSource final : public Source {
   JobSource(std::unique_ptr<JobClient> client, JobSourceOptions options)
       : options_(std::move(options)),
         client_(std::move(client)),
-        keyring_(std::make_shared<Keyring>(client_->credentials() ? *client_->credentials()
-                                                                  : own_credentials(client_->job(), fingerprint_))),
+        keyring_(std::make_shared<Keyring>(
+            client_->credentials() ? *client_->credentials() : make_reader_credentials(client_->job(), fingerprint_))),
         self_(holder_of(keyring_->credentials())),
         links_(make_keyring_network(keyring_, {.linger = std::chrono::milliseconds(100)})),
         replica_(links_, options_.replica) {
     if (const Result<void> done = register_self(); !done) {
       throw Error(done.failure().kind == FailureKind::kRefused ? ErrorCode::kBadInput : ErrorCode::kIo,
-                  done.failure().message, place());
+                  done.failure().message, error_location());
     }
     options_.replica.log.info(fmt::format("reading from job {} as {}", client_->job(), to_string(self_)));
-    following_ = std::jthread([this](const std::stop_token& stop) { follow(stop); });
-    refreshing_ = std::jthread([this](const std::stop_token& stop) { refresh(stop); });
+    following_ = std::jthread([this](const std::stop_token& stop) { run_store_loop(stop); });
+    refreshing_ = std::jthread([this](const std::stop_token& stop) { run_refresh_loop(stop); });
   }
 
   ~JobSource() override {
-    client_->store().limit_calls(kFollowEvery);
+    client_->store().limit_calls(kStorePollInterval);
     refreshing_.request_stop();
     following_ = {};
-    links_.follow({});
+    links_.set_workers({});
     refreshing_ = {};
     (void)client_->store().erase(own_key());
   }
   JobSource(const JobSource&) = delete;
   JobSource& operator=(const JobSource&) = delete;
 
-  std::optional<Reading> at_once(const Query& query) override { return replica_.at_once(query); }
+  std::optional<Reading> try_read(const Query& query) override { return replica_.try_read(query); }
 
-  Reading awaited(const Query& query, Deadline deadline) override {
-    if (query.level.kind == ReadLevel::Kind::kAt) return snapshot(query.level.version, deadline);
+  Reading read_blocking(const Query& query, Deadline deadline) override {
+    if (query.level.kind == ReadLevel::Kind::kAt) return read_checkpoint(query.level.version, deadline);
     for (const Deadline last = std::min(deadline, JobClock::now() + kRetryReadFor);;) {
       try {
         Reading reading = replica_.read(query, deadline);
@@ -101,7 +101,7 @@ class JobSource final : public Source {
   [[nodiscard]] SourceStatus status() const override {
     SourceStatus status = replica_.status();
     const std::scoped_lock lock(mutex_);
-    if (!trouble_.empty()) status.trouble = trouble_;
+    if (!last_error_.empty()) status.error = last_error_;
     status.failed_loads = failed_refreshes_;
     return status;
   }
@@ -109,11 +109,11 @@ class JobSource final : public Source {
   void reload_rules() override { replica_.reload_rules(); }
 
  private:
-  [[nodiscard]] std::string place() const { return "job " + client_->job(); }
+  [[nodiscard]] std::string error_location() const { return "job " + client_->job(); }
   [[nodiscard]] std::string own_key() const { return std::string(run_keys::kReaders) + name_in_keys(self_); }
 
-  [[nodiscard]] Reading snapshot(const std::string& name, Deadline deadline) {
-    const std::optional<Replica::Facts> facts = replica_.facts();
+  [[nodiscard]] Reading read_checkpoint(const std::string& name, Deadline deadline) {
+    const std::optional<Replica::JobInfo> facts = replica_.job_info();
     if (!facts) throw Refusal(503, "starting", "the job has not described its model yet; retry later");
     const std::string folder = options_.snapshots.empty() ? facts->snapshots : options_.snapshots;
     if (folder.empty())
@@ -144,7 +144,7 @@ class JobSource final : public Source {
 
   [[nodiscard]] Result<void> register_self() {
     Store& store = client_->store();
-    const Result<LeaseId> lease = fingerprint_.empty() ? Result<LeaseId>(0) : store.grant_lease(kRegistrationLife);
+    const Result<LeaseId> lease = fingerprint_.empty() ? Result<LeaseId>(0) : store.grant_lease(kRegistrationTtl);
     if (!lease) return lease.failure();
     const Result<Revision> put = store.put(own_key(), fingerprint_, lease.value());
     if (!put) return put.failure();
@@ -154,7 +154,7 @@ class JobSource final : public Source {
 
   /// Checks that this reader is not revoked, renews its registration if due, and connects to the workers that accept
   /// readers.
-  [[nodiscard]] Result<void> look_at_store() {
+  [[nodiscard]] Result<void> sync_with_store() {
     Store& store = client_->store();
     const auto revoked = store.get(revocation_key(self_));
     if (!revoked) return revoked.failure();
@@ -168,7 +168,7 @@ class JobSource final : public Source {
     }
     const auto listing = store.list(run_keys::kReplicas);
     if (!listing) return listing.failure();
-    std::vector<ChannelLinks::Door> doors;
+    std::vector<ChannelLinks::WorkerAddress> doors;
     std::vector<std::string> authorities{fingerprint_};
     for (const StoreEntry& entry : listing.value().entries) {
       const auto rank = parse_name_in_keys(self_.job, "rank/" + entry.key.substr(run_keys::kReplicas.size()));
@@ -178,54 +178,54 @@ class JobSource final : public Source {
       authorities.push_back(entry.value.substr(std::min(address.size() + 1, entry.value.size())));
     }
     if (!fingerprint_.empty()) keyring_->trust(std::move(authorities));
-    links_.follow(doors);
+    links_.set_workers(doors);
     return {};
   }
 
-  void take_roster(const StoreEntry& entry) {
+  void adopt_roster_if_newer(const StoreEntry& entry) {
     if (auto roster = parse_roster(entry.value); roster && (roster_.members.empty() || roster->epoch > roster_.epoch))
       roster_ = *std::move(roster);
   }
 
-  /// Updates `roster_` from the store, waiting up to `kFollowEvery` for a new membership view.
-  [[nodiscard]] Result<void> follow_rosters() {
+  /// Updates `roster_` from the store, waiting up to `kStorePollInterval` for a new membership view.
+  [[nodiscard]] Result<void> poll_rosters() {
     if (!watch_) {
       const auto listing = client_->store().list(run_keys::kRosters);
       if (!listing) return listing.failure();
-      for (const StoreEntry& entry : listing.value().entries) take_roster(entry);
+      for (const StoreEntry& entry : listing.value().entries) adopt_roster_if_newer(entry);
       auto made = client_->store().watch(run_keys::kRosters, listing.value().revision);
       if (!made) return made.failure();
       watch_ = std::move(made).value();
       return {};
     }
-    const auto batch = watch_->next(kFollowEvery);
+    const auto batch = watch_->next(kStorePollInterval);
     if (!batch) return watch_.reset(), batch.failure();
-    for (const StoreEvent& event : batch.value().events) take_roster(event.entry);
+    for (const StoreEvent& event : batch.value().events) adopt_roster_if_newer(event.entry);
     return {};
   }
 
-  void follow(const std::stop_token& stop) {
+  void run_store_loop(const std::stop_token& stop) {
     for (JobClock::time_point heard = JobClock::now(); !stop.stop_requested();) {
-      Result<void> looked = follow_rosters();
+      Result<void> looked = poll_rosters();
       if (roster_.stage >= RunStage::kPublishing) return options_.on_end(std::nullopt);
-      if (looked) looked = look_at_store();
+      if (looked) looked = sync_with_store();
       if (looked) {
         heard = JobClock::now();
         continue;
       }
       const Failure& failure = looked.failure();
       if (failure.kind == FailureKind::kRefused)
-        return options_.on_end(Error(ErrorCode::kIo, failure.message, place()));
-      if (JobClock::now() - heard > kJobSilence) {
+        return options_.on_end(Error(ErrorCode::kIo, failure.message, error_location()));
+      if (JobClock::now() - heard > kJobTimeout) {
         return options_.on_end(
-            Error(ErrorCode::kIo, "the job has ended or is not responding: " + failure.message, place()));
+            Error(ErrorCode::kIo, "the job has ended or is not responding: " + failure.message, error_location()));
       }
-      rest(kFollowEvery, stop);
+      sleep_or_stop(kStorePollInterval, stop);
     }
   }
 
-  void refresh(const std::stop_token& stop) {
-    constexpr std::chrono::seconds kToldAfter{10};
+  void run_refresh_loop(const std::stop_token& stop) {
+    constexpr std::chrono::seconds kWarnAfter{10};
     bool is_ready = false;
     bool has_told = false;
     for (JobClock::time_point fine = JobClock::now(); !stop.stop_requested();) {
@@ -240,36 +240,37 @@ class JobSource final : public Source {
       } catch (const Error& error) {  // The cause is local, so a retry would only burden the workers.
         return options_.on_end(error);
       } catch (const std::exception& error) {
-        trouble = links_.trouble().empty() ? error.what() : links_.trouble();
-        if (JobClock::now() - fine > kToldAfter && !std::exchange(has_told, true)) options_.replica.log.warn(trouble);
+        trouble = links_.connection_error().empty() ? error.what() : links_.connection_error();
+        if (JobClock::now() - fine > kWarnAfter && !std::exchange(has_told, true)) options_.replica.log.warn(trouble);
       }
       std::unique_lock lock(mutex_);
       failed_refreshes_ += trouble.empty() ? 0 : 1;
-      trouble_ = trouble;
+      last_error_ = trouble;
       lock.unlock();
       // Wait at least as long as the refresh took, so that workers spend at most half their time on one reader.
-      keep_looking(
-          std::max<JobClock::duration>(trouble.empty() ? options_.refresh : kFollowEvery, JobClock::now() - began),
-          stop);
+      poll_owners_for(std::max<JobClock::duration>(trouble.empty() ? options_.refresh : kStorePollInterval,
+                                                   JobClock::now() - began),
+                      stop);
     }
   }
 
-  void keep_looking(JobClock::duration time, const std::stop_token& stop) {
+  void poll_owners_for(JobClock::duration time, const std::stop_token& stop) {
     constexpr std::chrono::seconds kSurveyEvery{1};
     const JobClock::time_point end = JobClock::now() + time;
-    while (rest(std::min<JobClock::duration>(kSurveyEvery, end - JobClock::now()), stop), JobClock::now() < end) {
+    while (sleep_or_stop(std::min<JobClock::duration>(kSurveyEvery, end - JobClock::now()), stop),
+           JobClock::now() < end) {
       if (stop.stop_requested()) return;
       try {
-        replica_.look(JobClock::now() + kSurveyEvery);
+        replica_.poll_owners(JobClock::now() + kSurveyEvery);
       } catch (const std::exception&) {  // The next refresh reports the problem.
         return;
       }
     }
   }
 
-  void rest(JobClock::duration time, const std::stop_token& stop) {
+  void sleep_or_stop(JobClock::duration time, const std::stop_token& stop) {
     std::unique_lock lock(mutex_);
-    never_.wait_for(lock, stop, time, [] { return false; });
+    sleep_condition_.wait_for(lock, stop, time, [] { return false; });
   }
 
   JobSourceOptions options_;
@@ -279,14 +280,14 @@ class JobSource final : public Source {
   Identity self_;
   ChannelLinks links_;
   Replica replica_;
-  NamedViews named_;
+  VersionCache named_;
   std::atomic<bool> is_failing_{false};  ///< While this is set, a failed read is not retried.
   Roster roster_;                        ///< This and the next two members are used only by the thread `following_`.
   std::unique_ptr<StoreWatch> watch_;
   JobClock::time_point register_at_;
   mutable std::mutex mutex_;
-  std::condition_variable_any never_;
-  std::string trouble_;
+  std::condition_variable_any sleep_condition_;
+  std::string last_error_;
   std::uint64_t failed_refreshes_ = 0;
   std::jthread following_;
   std::jthread refreshing_;

@@ -23,13 +23,13 @@ constexpr std::chrono::milliseconds kSurveyLimit{1'000};
 constexpr std::chrono::milliseconds kFetchLimit{4'000};
 constexpr std::chrono::milliseconds kEventualLimit{250};
 constexpr std::chrono::milliseconds kDescriptionLimit{60'000};
-constexpr std::size_t kQuestionsAtOnce = 16;
+constexpr std::size_t kMaxConcurrentFetches = 16;
 
-Deadline within(std::chrono::milliseconds limit, Deadline deadline) {
+Deadline capped_deadline(std::chrono::milliseconds limit, Deadline deadline) {
   return std::min(deadline, ReadClock::now() + limit);
 }
 
-Refusal no_owner() {
+Refusal factors_unavailable() {
   return {503, "unavailable",
           "some of the requested factors are unavailable: a worker was lost, blocks are moving between workers, "
           "training has not started or has finished, or this server no longer has access to the job"};
@@ -40,7 +40,7 @@ std::uint32_t epochs_behind(const BlockStamp& held, const BlockStamp& newest) {
   return held.is_before(newest) ? newest.epoch - std::min(newest.epoch, held.epoch) : 0;
 }
 
-bool keeps_level(const BlockStamp& held, const BlockStamp& newest, const ReadLevel& level) {
+bool satisfies_level(const BlockStamp& held, const BlockStamp& newest, const ReadLevel& level) {
   if (held.start == 0 || !held.is_before(newest)) return held.start != 0;
   return level.kind == ReadLevel::Kind::kBounded && held.start == newest.start &&
          epochs_behind(held, newest) <= level.max_lag;
@@ -48,8 +48,8 @@ bool keeps_level(const BlockStamp& held, const BlockStamp& newest, const ReadLev
 
 /// Decodes the factors in a response. Returns nullopt unless it has `rows` rows of the block `least.block`, at the
 /// version `least.stamp` or a later one.
-std::optional<FactorTable> rows_of_answer(const ReadAnswer& answer, const JobLayout& layout, std::size_t rows,
-                                          const OwnedBlock& least) {
+std::optional<FactorTable> decode_answer_rows(const ReadAnswer& answer, const JobLayout& layout, std::size_t rows,
+                                              const OwnedBlock& least) {
   FactorTable table(layout.catalog->shape(rows));
   const std::size_t factor_bytes = table.rank() * sizeof(float);
   const std::size_t row_bytes = factor_bytes + (table.shape().biases ? sizeof(float) : 0);
@@ -81,23 +81,23 @@ struct Replica::Copy {
     BlockStamp stamp{};
     std::uint64_t survey = 0;  ///< The number of the last survey that confirmed this claim.
   };
-  struct Held {
+  struct CachedUnit {
     std::shared_ptr<const Segment> segment;
     BlockStamp stamp;
   };
   std::shared_ptr<const JobLayout> layout;
-  std::vector<Claim> claims{};  ///< One for each block.
-  std::vector<Held> items{};    ///< One for each unit of the layout.
+  std::vector<Claim> claims{};      ///< One for each block.
+  std::vector<CachedUnit> items{};  ///< One for each unit of the layout.
   std::uint64_t survey = 0;
-  ReadClock::time_point heard{};  ///< The start of the last survey in which every block had an owner.
+  ReadClock::time_point last_full_survey{};  ///< The start of the last survey in which every block had an owner.
 
   [[nodiscard]] const Claim& claim_of_unit(std::size_t unit) const { return claims[layout->units[unit].block]; }
   [[nodiscard]] bool has_owner(std::uint32_t block) const { return claims[block].survey == survey; }
 };
 
 /// The users and the item units that a query reads.
-struct Replica::Needs {
-  Needs(const Query& query, const JobLayout& layout) {
+struct Replica::RequiredRows {
+  RequiredRows(const Query& query, const JobLayout& layout) {
     const auto add_user = [&](const std::string& id) {
       if (const auto row = layout.catalog->find(Side::kUsers, id)) users.push_back(*row);
     };
@@ -109,7 +109,7 @@ struct Replica::Needs {
     bool reads_all = query.kind != Query::Kind::kScore && query.kind != Query::Kind::kFactors;
     std::ranges::for_each(query.users, add_user);
     std::ranges::for_each(query.items, add_item);
-    for (const Ask& ask : query.asks) {
+    for (const Subquery& ask : query.subqueries) {
       if (ask.id && !ask.history && query.kind != Query::Kind::kSimilar) add_user(*ask.id);
       if (ask.items) std::ranges::for_each(*ask.items, add_item);
       reads_all = reads_all || ask.history || ask.recent;
@@ -149,7 +149,7 @@ class Replica::CopyView final : public View {
     return table;
   }
   void for_each_segment(const std::function<void(const Segment&)>& visit) const override {
-    for (const Copy::Held& held : copy_->items) visit(*held.segment);
+    for (const Copy::CachedUnit& held : copy_->items) visit(*held.segment);
   }
 
  private:
@@ -160,7 +160,7 @@ class Replica::CopyView final : public View {
 Replica::Replica(ReaderLinks& links, ReplicaOptions options) : links_(links), options_(std::move(options)) {}
 Replica::~Replica() = default;
 
-std::shared_ptr<const Replica::Copy> Replica::ready() const {
+std::shared_ptr<const Replica::Copy> Replica::complete_copy() const {
   const std::scoped_lock lock(mutex_);
   return ready_;
 }
@@ -170,7 +170,7 @@ std::shared_ptr<const JobLayout> Replica::fetch_layout(Rank rank, std::uint64_t 
   for (std::uint64_t total = 1; bytes.size() < total;) {
     const ReadQuestion question{.kind = ReadQuestion::Kind::kDescription, .layout = layout, .offset = bytes.size()};
     const ReadAnswer answer = links_.ask({{rank, question}}, ReadClock::now() + kDescriptionLimit).front();
-    if (!answer.is_served || answer.bytes.empty()) throw no_owner();
+    if (!answer.is_served || answer.bytes.empty()) throw factors_unavailable();
     total = answer.total;
     bytes.insert(bytes.end(), answer.bytes.begin(), answer.bytes.end());
   }
@@ -183,13 +183,13 @@ void Replica::survey(Deadline deadline) {
   const ReadClock::time_point began = ReadClock::now();
   std::vector<RankQuestion> questions;
   for (const Rank rank : links_.ranks()) questions.push_back({rank});
-  const std::vector<ReadAnswer> answers = links_.ask(questions, within(kSurveyLimit, deadline));
+  const std::vector<ReadAnswer> answers = links_.ask(questions, capped_deadline(kSurveyLimit, deadline));
   const auto start_of = [](const ReadAnswer& one) {
     return one.is_served && !one.blocks.empty() ? one.blocks.front().stamp.start : 0;
   };
   const auto latest = std::ranges::max_element(answers, {}, start_of);
   const std::uint32_t start = latest != answers.end() ? start_of(*latest) : 0;
-  if (!newest_ && start == 0) throw no_owner();
+  if (!newest_ && start == 0) throw factors_unavailable();
   Copy next = newest_ ? *newest_ : Copy{};
   const bool is_other_layout = start > 0 && (!next.layout || next.layout->digest != latest->layout);
   const bool is_retry_due = retry_rules_at_ && began >= *retry_rules_at_;
@@ -203,11 +203,11 @@ void Replica::survey(Deadline deadline) {
     } catch (const Error& error) {
       if (is_other_layout) throw;
       trouble = fmt::format("still using the previous exclusions: {}", error.what());
-      if (trouble != rules_trouble_) options_.log.warn(trouble);
+      if (trouble != rules_error_) options_.log.warn(trouble);
     }
     retry_rules_at_ = trouble.empty() ? std::nullopt : std::optional(began + std::chrono::seconds(10));
     const std::scoped_lock lock(mutex_);
-    rules_trouble_ = std::move(trouble);
+    rules_error_ = std::move(trouble);
     next.claims.resize(next.layout->blocks);
     next.items.resize(next.layout->units.size());
   }
@@ -221,24 +221,24 @@ void Replica::survey(Deadline deadline) {
     }
   }
   if (std::ranges::all_of(next.claims, [number](const Copy::Claim& claim) { return claim.survey == number; }))
-    next.heard = began;
+    next.last_full_survey = began;
   newest_ = std::make_shared<const Copy>(std::move(next));
 }
 
 bool Replica::fetch_units(Copy& copy, std::span<const std::size_t> units, Deadline deadline) {
   const JobLayout& layout = *copy.layout;
-  for (std::size_t first = 0; first < units.size(); first += kQuestionsAtOnce) {
-    const auto some = units.subspan(first, std::min(kQuestionsAtOnce, units.size() - first));
+  for (std::size_t first = 0; first < units.size(); first += kMaxConcurrentFetches) {
+    const auto some = units.subspan(first, std::min(kMaxConcurrentFetches, units.size() - first));
     std::vector<RankQuestion> questions;
     for (const std::size_t unit : some) {
       const auto& [block, rows] = layout.units[unit];
       questions.push_back({copy.claims[block].rank, {ReadQuestion::Kind::kRows, layout.digest, block, 0, rows}});
     }
-    const std::vector<ReadAnswer> answers = links_.ask(std::move(questions), within(kFetchLimit, deadline));
+    const std::vector<ReadAnswer> answers = links_.ask(std::move(questions), capped_deadline(kFetchLimit, deadline));
     bool has_all = true;
     for (std::size_t k = 0; k < some.size(); ++k) {
       const auto& [block, rows] = layout.units[some[k]];
-      auto factors = rows_of_answer(answers[k], layout, rows.size(), {block, copy.claims[block].stamp});
+      auto factors = decode_answer_rows(answers[k], layout, rows.size(), {block, copy.claims[block].stamp});
       has_all = has_all && factors;
       if (!factors) continue;
       copy.items[some[k]] = {std::make_shared<const Segment>(rows, *std::move(factors), *layout.catalog),
@@ -252,15 +252,15 @@ bool Replica::fetch_units(Copy& copy, std::span<const std::size_t> units, Deadli
 
 std::shared_ptr<const Replica::Copy> Replica::catch_up(const Query& query, Deadline deadline) {
   const std::uint64_t before = surveys_;
-  const std::unique_lock turn(working_, std::chrono::system_clock::now() + (deadline - ReadClock::now()));
+  const std::unique_lock turn(update_mutex_, std::chrono::system_clock::now() + (deadline - ReadClock::now()));
   if (!turn) throw Refusal(503, "loading", "the job's item factors are still being fetched; retry later");
   if (!newest_ || newest_->survey <= before) survey(deadline);
   std::vector<std::size_t> stale;
   bool has_all = true;
-  for (const std::size_t unit : Needs(query, *newest_->layout).units) {
+  for (const std::size_t unit : RequiredRows(query, *newest_->layout).units) {
     const bool has_owner = newest_->has_owner(newest_->layout->units[unit].block);
     has_all = has_all && has_owner;
-    if (has_owner && !keeps_level(newest_->items[unit].stamp, newest_->claim_of_unit(unit).stamp, query.level))
+    if (has_owner && !satisfies_level(newest_->items[unit].stamp, newest_->claim_of_unit(unit).stamp, query.level))
       stale.push_back(unit);
   }
   if (!stale.empty()) {
@@ -268,11 +268,11 @@ std::shared_ptr<const Replica::Copy> Replica::catch_up(const Query& query, Deadl
     has_all = fetch_units(next, stale, deadline) && has_all;
     newest_ = std::make_shared<const Copy>(std::move(next));
   }
-  if (std::ranges::all_of(newest_->items, [](const Copy::Held& held) { return held.segment != nullptr; })) {
+  if (std::ranges::all_of(newest_->items, [](const Copy::CachedUnit& held) { return held.segment != nullptr; })) {
     const std::scoped_lock lock(mutex_);
     ready_ = newest_;
   }
-  if (!has_all) throw no_owner();
+  if (!has_all) throw factors_unavailable();
   return newest_;
 }
 
@@ -280,21 +280,20 @@ void Replica::refresh(Deadline deadline) {
   (void)catch_up({.level = {ReadLevel::Kind::kStrong}}, deadline);
 }
 
-void Replica::look(Deadline deadline) {
+void Replica::poll_owners(Deadline deadline) {
   (void)catch_up({Query::Kind::kFactors}, deadline);
 }
 
-Replica::UserRows Replica::cached_users(const Copy& copy, const Needs& needs, const ReadLevel& level) const {
+Replica::UserRows Replica::cached_users(const Copy& copy, const RequiredRows& needs, const ReadLevel& level) const {
   UserRows users;
   for (const RowIndex user : needs.users) {
     const std::uint32_t block = copy.layout->block_of_user(user);
     const bool is_eventual = level.kind == ReadLevel::Kind::kEventual;
-    if (!is_eventual && !copy.has_owner(block)) throw no_owner();
+    if (!is_eventual && !copy.has_owner(block)) throw factors_unavailable();
     std::optional<FetchedUser> cached = copy.layout->users.find(Side::kUsers, user);
     const bool is_good =
-        cached &&
-        (keeps_level(cached->stamp, copy.claims[block].stamp, level) ||
-         (is_eventual && (!copy.has_owner(block) || ReadClock::now() - cached->fetched < options_.user_life)));
+        cached && (satisfies_level(cached->stamp, copy.claims[block].stamp, level) ||
+                   (is_eventual && (!copy.has_owner(block) || ReadClock::now() - cached->fetched < options_.user_ttl)));
     if (!is_good) users.wanted.push_back(user);
     if (is_good || (cached && is_eventual)) users.held.emplace(user, *std::move(cached));
   }
@@ -309,18 +308,19 @@ void Replica::fetch_users(const Copy& copy, UserRows& users, Deadline deadline) 
   for (const auto& [block, rows] : by_block) {
     if (!copy.has_owner(block)) continue;  // Do not wait for an owner that missed the last survey.
     for (std::size_t k = 0; k < rows.size(); ++k) {
-      if (k % layout.most_rows() == 0)
+      if (k % layout.max_rows_per_fetch() == 0)
         all.push_back({copy.claims[block].rank, {ReadQuestion::Kind::kRows, layout.digest, block}});
       all.back().question.rows.push_back(rows[k]);
     }
   }
-  for (std::size_t first = 0; first < all.size(); first += kQuestionsAtOnce) {
-    const auto some = std::span(all).subspan(first, std::min(kQuestionsAtOnce, all.size() - first));
-    const std::vector<ReadAnswer> answers = links_.ask({some.begin(), some.end()}, within(kFetchLimit, deadline));
+  for (std::size_t first = 0; first < all.size(); first += kMaxConcurrentFetches) {
+    const auto some = std::span(all).subspan(first, std::min(kMaxConcurrentFetches, all.size() - first));
+    const std::vector<ReadAnswer> answers =
+        links_.ask({some.begin(), some.end()}, capped_deadline(kFetchLimit, deadline));
     for (std::size_t k = 0; k < some.size(); ++k) {
       const ReadQuestion& asked = some[k].question;
       const auto factors =
-          rows_of_answer(answers[k], layout, asked.rows.size(), {asked.block, copy.claims[asked.block].stamp});
+          decode_answer_rows(answers[k], layout, asked.rows.size(), {asked.block, copy.claims[asked.block].stamp});
       for (RowIndex place = 0; factors && place < factors->rows(); ++place) {
         FetchedUser user{FactorTable(layout.catalog->shape(1)), answers[k].blocks.front().stamp, ReadClock::now()};
         copy_factors(*factors, place, user.factors, 0);
@@ -331,11 +331,11 @@ void Replica::fetch_users(const Copy& copy, UserRows& users, Deadline deadline) 
   }
 }
 
-Reading Replica::reading_of(std::shared_ptr<const Copy> copy, const Needs& needs, UserRows users) {
+Reading Replica::make_reading(std::shared_ptr<const Copy> copy, const RequiredRows& needs, UserRows users) {
   counts_.misses += users.wanted.size();
   counts_.hits += needs.users.size() - users.wanted.size();
-  if (users.held.size() < needs.users.size()) throw no_owner();
-  Reading reading{nullptr, "", 0, std::chrono::duration<double>(ReadClock::now() - copy->heard).count()};
+  if (users.held.size() < needs.users.size()) throw factors_unavailable();
+  Reading reading{nullptr, "", 0, std::chrono::duration<double>(ReadClock::now() - copy->last_full_survey).count()};
   std::optional<std::uint32_t> oldest;
   const auto count = [&](const BlockStamp& held, const Copy::Claim& claim) {
     oldest = std::min(oldest.value_or(held.epoch), held.epoch);
@@ -349,46 +349,47 @@ Reading Replica::reading_of(std::shared_ptr<const Copy> copy, const Needs& needs
   return reading;
 }
 
-std::optional<Reading> Replica::at_once(const Query& query) {
+std::optional<Reading> Replica::try_read(const Query& query) {
   if (query.level.kind != ReadLevel::Kind::kEventual) return std::nullopt;
-  std::shared_ptr<const Copy> copy = ready();
+  std::shared_ptr<const Copy> copy = complete_copy();
   if (!copy)
     throw Refusal(503, "starting",
                   "the job's item factors have not been fetched yet; a job at the level strong provides them at the "
                   "end of an epoch");
-  const Needs needs(query, *copy->layout);
+  const RequiredRows needs(query, *copy->layout);
   UserRows users = cached_users(*copy, needs, query.level);
   if (!users.wanted.empty()) return std::nullopt;
-  return reading_of(std::move(copy), needs, std::move(users));
+  return make_reading(std::move(copy), needs, std::move(users));
 }
 
 Reading Replica::read(const Query& query, Deadline deadline) {
   const bool is_eventual = query.level.kind == ReadLevel::Kind::kEventual;
-  std::shared_ptr<const Copy> copy = is_eventual ? ready() : catch_up(query, deadline);
-  if (!copy) throw no_owner();
-  const Needs needs(query, *copy->layout);
+  std::shared_ptr<const Copy> copy = is_eventual ? complete_copy() : catch_up(query, deadline);
+  if (!copy) throw factors_unavailable();
+  const RequiredRows needs(query, *copy->layout);
   UserRows users = cached_users(*copy, needs, query.level);
   const bool can_do_without = users.held.size() == needs.users.size();
-  fetch_users(*copy, users, can_do_without ? within(kEventualLimit, deadline) : deadline);
-  Reading reading = reading_of(std::move(copy), needs, std::move(users));
+  fetch_users(*copy, users, can_do_without ? capped_deadline(kEventualLimit, deadline) : deadline);
+  Reading reading = make_reading(std::move(copy), needs, std::move(users));
   if (!is_eventual) reading.age_seconds = 0.0;
   return reading;
 }
 
-std::optional<Replica::Facts> Replica::facts() const {
-  const std::shared_ptr<const Copy> copy = ready();
-  return copy ? std::optional(Facts{copy->layout->catalog, copy->layout->snapshots, copy->layout->data}) : std::nullopt;
+std::optional<Replica::JobInfo> Replica::job_info() const {
+  const std::shared_ptr<const Copy> copy = complete_copy();
+  return copy ? std::optional(JobInfo{copy->layout->catalog, copy->layout->snapshots, copy->layout->data})
+              : std::nullopt;
 }
 
 SourceStatus Replica::status() const {
   SourceStatus status{"", "", loads_, 0, counts_.hits, counts_.misses};
-  const std::shared_ptr<const Copy> copy = ready();
+  const std::shared_ptr<const Copy> copy = complete_copy();
   if (!copy) return status;
   std::uint32_t oldest = std::numeric_limits<std::uint32_t>::max();
-  for (const Copy::Held& held : copy->items) oldest = std::min(oldest, held.stamp.epoch);
+  for (const Copy::CachedUnit& held : copy->items) oldest = std::min(oldest, held.stamp.epoch);
   status.epoch = oldest;
   const std::scoped_lock lock(mutex_);
-  status.trouble = rules_trouble_;
+  status.error = rules_error_;
   status.version = fmt::format("epoch-{}", oldest);
   return status;
 }

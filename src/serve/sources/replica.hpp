@@ -47,7 +47,7 @@ class ReaderLinks {
 struct ReplicaOptions {
   std::uint64_t cache_bytes = 0;  ///< The size of the cache of user factors.
   /// For this long after a user was fetched, `eventual` reads use it even if a newer version is known.
-  std::chrono::milliseconds user_life{1'000};
+  std::chrono::milliseconds user_ttl{1'000};
   ListRules rules{};
   Log log{};
 };
@@ -66,43 +66,43 @@ class Replica {
   Replica& operator=(const Replica&) = delete;
 
   /// Returns a reading if the level is `eventual` and no worker needs to be contacted, and nullopt otherwise.
-  [[nodiscard]] std::optional<Reading> at_once(const Query& query);
+  [[nodiscard]] std::optional<Reading> try_read(const Query& query);
   /// Makes one attempt to get a reading at the query's level, which must not be `kAt`.
   [[nodiscard]] Reading read(const Query& query, Deadline deadline);
   /// Fetches the item factors that have changed. If some owner does not respond, keeps what has arrived and throws.
   void refresh(Deadline deadline);
   /// Runs a survey without fetching factors, which updates the known owners and the staleness that `eventual` reads
   /// report.
-  void look(Deadline deadline);
+  void poll_owners(Deadline deadline);
 
   /// Makes the next survey reload the files of the list rules. All item factors are then fetched again.
   void reload_rules() noexcept { are_rules_stale_ = true; }
 
-  struct Facts {
+  struct JobInfo {
     std::shared_ptr<const Catalog> catalog;
     std::string snapshots;  ///< The job's checkpoint directory. This and `data` are copied from `JobDescription`.
     std::string data;
   };
   /// Returns the job's catalog and checkpoint details, or nullopt until all item factors have been fetched.
-  [[nodiscard]] std::optional<Facts> facts() const;
+  [[nodiscard]] std::optional<JobInfo> job_info() const;
   [[nodiscard]] SourceStatus status() const;
 
  private:
   struct Copy;
-  struct Needs;
+  struct RequiredRows;
   struct UserRows;
   class CopyView;
 
-  [[nodiscard]] std::shared_ptr<const Copy> ready() const;
+  [[nodiscard]] std::shared_ptr<const Copy> complete_copy() const;
   /// Returns a copy that is based on a survey started after this call, and whose items satisfy the level of `query`.
   [[nodiscard]] std::shared_ptr<const Copy> catch_up(const Query& query, Deadline deadline);
   void survey(Deadline deadline);
   [[nodiscard]] std::shared_ptr<const JobLayout> fetch_layout(Rank rank, std::uint64_t layout);
   /// Fetches these units of item factors into `copy`. Returns false if some could not be fetched.
   [[nodiscard]] bool fetch_units(Copy& copy, std::span<const std::size_t> units, Deadline deadline);
-  [[nodiscard]] UserRows cached_users(const Copy& copy, const Needs& needs, const ReadLevel& level) const;
+  [[nodiscard]] UserRows cached_users(const Copy& copy, const RequiredRows& needs, const ReadLevel& level) const;
   void fetch_users(const Copy& copy, UserRows& users, Deadline deadline);
-  [[nodiscard]] Reading reading_of(std::shared_ptr<const Copy> copy, const Needs& needs, UserRows users);
+  [[nodiscard]] Reading make_reading(std::shared_ptr<const Copy> copy, const RequiredRows& needs, UserRows users);
 
   ReaderLinks& links_;
   ReplicaOptions options_;
@@ -110,11 +110,11 @@ class Replica {
   std::atomic<std::uint64_t> surveys_{0};  ///< The number of surveys started.
   std::atomic<std::uint64_t> loads_{0};
   std::atomic<bool> are_rules_stale_{false};
-  std::timed_mutex working_;            // Held during a survey and while items are fetched.
+  std::timed_mutex update_mutex_;       // Held during a survey and while items are fetched.
   std::shared_ptr<const Copy> newest_;  ///< The latest copy, which may still lack some items.
   std::optional<Deadline> retry_rules_at_;
   mutable std::mutex mutex_;
-  std::string rules_trouble_;
+  std::string rules_error_;
   std::shared_ptr<const Copy> ready_;  ///< The latest copy that has all items.
 };
 

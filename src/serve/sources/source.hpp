@@ -19,7 +19,7 @@ namespace concerto::serve {
 
 struct SourceStatus {
   std::string version;      ///< The version that `eventual` reads get, or empty if there is none yet.
-  std::string trouble;      ///< Why newer versions cannot be loaded, or empty if all is well.
+  std::string error;        ///< Why newer versions cannot be loaded, or empty if all is well.
   std::uint64_t loads = 0;  ///< The number of models loaded, or of item units fetched from a job.
   std::uint64_t failed_loads = 0;
   std::uint64_t cache_hits = 0;
@@ -34,14 +34,14 @@ struct SourceStatus {
   return {503, "starting", "the server is starting and has no model yet"};
 }
 
-/// A saved model or a running job to serve from. Thread-safe. `at_once` and `awaited` throw Refusal, or Error if a file
-/// cannot be read.
+/// A saved model or a running job to serve from. Thread-safe. `try_read` and `read_blocking` throw Refusal, or Error if
+/// a file cannot be read.
 class Source {
  public:
   virtual ~Source() = default;
   /// Returns a reading for the query, or nullopt if that would require waiting for storage or another process.
-  [[nodiscard]] virtual std::optional<Reading> at_once(const Query& query) = 0;
-  [[nodiscard]] virtual Reading awaited(const Query& query, Deadline deadline) = 0;
+  [[nodiscard]] virtual std::optional<Reading> try_read(const Query& query) = 0;
+  [[nodiscard]] virtual Reading read_blocking(const Query& query, Deadline deadline) = 0;
   [[nodiscard]] virtual SourceStatus status() const = 0;
   /// Reloads the files of the `ListRules` in the background.
   virtual void reload_rules() = 0;
@@ -57,9 +57,9 @@ class PendingSource final : public Source {
     is_set_ = true;
   }
 
-  [[nodiscard]] std::optional<Reading> at_once(const Query& query) override { return loaded().at_once(query); }
-  [[nodiscard]] Reading awaited(const Query& query, Deadline deadline) override {
-    return loaded().awaited(query, deadline);
+  [[nodiscard]] std::optional<Reading> try_read(const Query& query) override { return loaded().try_read(query); }
+  [[nodiscard]] Reading read_blocking(const Query& query, Deadline deadline) override {
+    return loaded().read_blocking(query, deadline);
   }
   [[nodiscard]] SourceStatus status() const override {
     return is_set_ ? source_->status() : SourceStatus{"", "the model is being loaded"};
@@ -77,7 +77,7 @@ class PendingSource final : public Source {
 };
 
 /// A small LRU cache of the versions that clients requested with the level `at=VERSION`. Thread-safe.
-class NamedViews {
+class VersionCache {
  public:
   /// Returns the cached view, or null if there is none.
   [[nodiscard]] std::shared_ptr<const View> find(const std::string& key) {
@@ -100,7 +100,7 @@ class NamedViews {
     if (!turn) throw Refusal(503, "loading", "another version is being loaded");
     if (auto view = find(key)) return view;
     std::unique_lock lock(mutex_);
-    if (views_.size() == kMost) views_.pop_back();
+    if (views_.size() == kMaxVersions) views_.pop_back();
     lock.unlock();
     std::shared_ptr<const View> view = load();
     lock.lock();
@@ -109,7 +109,7 @@ class NamedViews {
   }
 
  private:
-  static constexpr std::size_t kMost = 2;
+  static constexpr std::size_t kMaxVersions = 2;
   std::timed_mutex loading_;
   std::mutex mutex_;
   std::list<std::pair<std::string, std::shared_ptr<const View>>> views_;

@@ -51,10 +51,10 @@ class FileView : public View {
   mutable std::optional<Model> histories_;
 };
 
-class WholeView final : public FileView {
+class InMemoryView final : public FileView {
  public:
-  WholeView(std::shared_ptr<const Catalog> catalog, FactorTable users, FactorTable items,
-            std::shared_ptr<const ModelReader> files = nullptr)
+  InMemoryView(std::shared_ptr<const Catalog> catalog, FactorTable users, FactorTable items,
+               std::shared_ptr<const ModelReader> files = nullptr)
       : FileView(std::move(catalog), std::move(files)),
         users_(std::move(users)),
         items_(rows_in({0, catalog_->ids(Side::kItems).size()}), std::move(items), *catalog_) {}
@@ -91,7 +91,7 @@ class PagedView final : public FileView {
       : FileView(std::move(catalog), std::move(files)),
         reader_(*files_),
         counts_(counts),
-        hot_(cache_bytes / 4, FactorTable::bytes(catalog_->shape(1)) + 2 * kAlignmentBytes) {
+        row_cache_(cache_bytes / 4, FactorTable::bytes(catalog_->shape(1)) + 2 * kAlignmentBytes) {
     // Small enough to stay in the CPU cache after the checksum pass.
     constexpr std::uint64_t kSegmentBytes = std::uint64_t{2} << 20U;
     const RowIndex piece = reader_.piece_rows(Side::kItems);
@@ -99,9 +99,9 @@ class PagedView final : public FileView {
     segment_rows_ = piece * std::max<std::uint64_t>(pieces, 1);
     const std::uint64_t room = cache_bytes / 4 * 3 / Segment::bytes(catalog_->shape(segment_rows_));
     // Read everything once, so that damage is detected now, while the previous model is still served.
-    for (std::uint64_t s = 0; s < count_of(Side::kItems, segment_rows_); ++s) {
+    for (std::uint64_t s = 0; s < row_chunk_count(Side::kItems, segment_rows_); ++s) {
       auto segment = read_segment(s);
-      if (s < room) held_.push_back(std::move(segment));
+      if (s < room) resident_segments_.push_back(std::move(segment));
     }
     // The row cache is still empty, so its memory is free for this check.
     constexpr std::uint64_t kMostCheckedBytes = std::uint64_t{128} << 20U;
@@ -109,8 +109,8 @@ class PagedView final : public FileView {
     const std::uint64_t step =
         users * std::max<std::uint64_t>(
                     std::min(kMostCheckedBytes, cache_bytes / 4) / FactorTable::bytes(catalog_->shape(users)), 1);
-    for (std::uint64_t p = 0; p < count_of(Side::kUsers, step); ++p)
-      (void)reader_.rows(Side::kUsers, range_of(Side::kUsers, step, p));
+    for (std::uint64_t p = 0; p < row_chunk_count(Side::kUsers, step); ++p)
+      (void)reader_.rows(Side::kUsers, row_chunk_range(Side::kUsers, step, p));
   }
 
   [[nodiscard]] FactorTable factors(Side side, std::span<const RowIndex> rows) const override {
@@ -118,9 +118,10 @@ class PagedView final : public FileView {
     std::map<RowIndex, std::vector<RowIndex>> missing;  // The indices into `rows` that must be read, by file piece.
     for (RowIndex place = 0; place < table.rows(); ++place) {
       const RowIndex row = rows[place];
-      if (side == Side::kItems && row / segment_rows_ < held_.size()) {
-        copy_factors(held_[row / segment_rows_]->factors(), static_cast<RowIndex>(row % segment_rows_), table, place);
-      } else if (const auto cached = hot_.find(side, row)) {
+      if (side == Side::kItems && row / segment_rows_ < resident_segments_.size()) {
+        copy_factors(resident_segments_[row / segment_rows_]->factors(), static_cast<RowIndex>(row % segment_rows_),
+                     table, place);
+      } else if (const auto cached = row_cache_.find(side, row)) {
         ++counts_.hits;
         copy_factors(*cached, 0, table, place);
       } else {
@@ -129,21 +130,22 @@ class PagedView final : public FileView {
       }
     }
     for (const auto& [piece, places] : missing) {
-      const RowRange range = range_of(side, reader_.piece_rows(side), piece);
+      const RowRange range = row_chunk_range(side, reader_.piece_rows(side), piece);
       const FactorTable read = read_rows(side, range);
       for (const RowIndex place : places) {
         FactorTable one(catalog_->shape(1));
         copy_factors(read, rows[place] - range.begin, one, 0);
         copy_factors(one, 0, table, place);
-        hot_.put(side, rows[place], std::move(one));
+        row_cache_.put(side, rows[place], std::move(one));
       }
     }
     return table;
   }
 
   void for_each_segment(const std::function<void(const Segment&)>& visit) const override {
-    for (const auto& segment : held_) visit(*segment);
-    for (std::uint64_t s = held_.size(); s < count_of(Side::kItems, segment_rows_); ++s) visit(*read_segment(s));
+    for (const auto& segment : resident_segments_) visit(*segment);
+    for (std::uint64_t s = resident_segments_.size(); s < row_chunk_count(Side::kItems, segment_rows_); ++s)
+      visit(*read_segment(s));
   }
 
   /// Reads the last rows of each matrix, which detects a truncated file. Other damage is detected only after a request
@@ -151,7 +153,7 @@ class PagedView final : public FileView {
   void check_files(bool only_failed) const override {
     for (const Side side : {Side::kUsers, Side::kItems}) {
       const RowIndex piece = reader_.piece_rows(side);
-      if (!only_failed) (void)reader_.rows(side, range_of(side, piece, count_of(side, piece) - 1));
+      if (!only_failed) (void)reader_.rows(side, row_chunk_range(side, piece, row_chunk_count(side, piece) - 1));
     }
     std::unique_lock lock(mutex_);
     const auto failed = std::exchange(failed_, std::nullopt);
@@ -172,30 +174,30 @@ class PagedView final : public FileView {
     }
   }
 
-  [[nodiscard]] std::uint64_t count_of(Side side, std::uint64_t step) const {
+  [[nodiscard]] std::uint64_t row_chunk_count(Side side, std::uint64_t step) const {
     return (reader_.shape(side).rows + step - 1) / step;
   }
-  [[nodiscard]] RowRange range_of(Side side, std::uint64_t step, std::uint64_t number) const {
+  [[nodiscard]] RowRange row_chunk_range(Side side, std::uint64_t step, std::uint64_t number) const {
     return {static_cast<RowIndex>(number * step),
             static_cast<RowIndex>(std::min<std::uint64_t>((number + 1) * step, reader_.shape(side).rows))};
   }
   [[nodiscard]] std::unique_ptr<const Segment> read_segment(std::uint64_t number) const {
-    const RowRange range = range_of(Side::kItems, segment_rows_, number);
+    const RowRange range = row_chunk_range(Side::kItems, segment_rows_, number);
     return std::make_unique<const Segment>(rows_in(range), read_rows(Side::kItems, range), *catalog_);
   }
 
   const ModelReader& reader_;
   CacheCounts& counts_;
   std::uint64_t segment_rows_ = 1;
-  std::vector<std::unique_ptr<const Segment>> held_;
-  mutable RowCache<FactorTable> hot_;
+  std::vector<std::unique_ptr<const Segment>> resident_segments_;
+  mutable RowCache<FactorTable> row_cache_;
   mutable std::mutex mutex_;  // Guards `failed_`.
   mutable std::optional<std::pair<Side, RowRange>> failed_;
 };
 
-class RuledView final : public View {
+class FilteredView final : public View {
  public:
-  RuledView(std::shared_ptr<const View> model, const ListRules& rules, const Log& log, const Catalog* before)
+  FilteredView(std::shared_ptr<const View> model, const ListRules& rules, const Log& log, const Catalog* before)
       : View(bytes_for_subsets(model->catalog().shape(model->is_prepared() ? model->catalog().listed_count() : 0))),
         model_(std::move(model)),
         catalog_(model_->catalog().model(), model_->catalog().shape(0).rank, rules, log, before) {
@@ -261,8 +263,8 @@ std::shared_ptr<const View> view_of_model(const std::shared_ptr<const ModelReade
       log.warn("the lists are exact, because approximate search needs all factors in memory; raise --cache");
     return std::make_shared<const PagedView>(std::move(catalog), files, cache_bytes, counts);
   }
-  auto view = std::make_shared<WholeView>(std::move(catalog), reader.rows(Side::kUsers, {0, users.rows}),
-                                          reader.rows(Side::kItems, {0, items.rows}), files);
+  auto view = std::make_shared<InMemoryView>(std::move(catalog), reader.rows(Side::kUsers, {0, users.rows}),
+                                             reader.rows(Side::kItems, {0, items.rows}), files);
   ThreadPool pool(rules.threads);
   view->prepare(rules.overlap, pool, log);
   (void)view->fold_in(*make_cpu_backend(pool));
@@ -271,7 +273,7 @@ std::shared_ptr<const View> view_of_model(const std::shared_ptr<const ModelReade
 
 std::shared_ptr<const View> with_rules(std::shared_ptr<const View> model, const ListRules& rules, const Log& log,
                                        const Catalog* before) {
-  return std::make_shared<const RuledView>(std::move(model), rules, log, before);
+  return std::make_shared<const FilteredView>(std::move(model), rules, log, before);
 }
 
 std::shared_ptr<const View> view_of_snapshot(const Snapshot& snapshot, std::shared_ptr<const Catalog> catalog) {
@@ -287,7 +289,7 @@ std::shared_ptr<const View> view_of_snapshot(const Snapshot& snapshot, std::shar
   }
   ThreadPool alone(1);
   load_snapshot(snapshot, targets, alone);
-  return std::make_shared<const WholeView>(std::move(catalog), std::move(users), std::move(items));
+  return std::make_shared<const InMemoryView>(std::move(catalog), std::move(users), std::move(items));
 }
 
 }  // namespace concerto::serve

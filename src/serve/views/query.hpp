@@ -30,7 +30,7 @@ class Refusal : public std::runtime_error {
 };
 
 /// Throws Refusal if the deadline has passed.
-inline void require_time(Deadline deadline) {
+inline void check_request_deadline(Deadline deadline) {
   if (std::chrono::steady_clock::now() < deadline) return;
   throw Refusal(504, "time_limit", "the request exceeded the time limit; send a smaller request or raise --time-limit");
 }
@@ -44,7 +44,7 @@ struct ReadLevel {
 };
 
 /// A subquery for one list, or for the scores of one user. A batch has several.
-struct Ask : ListQuery {
+struct Subquery : ListQuery {
   Ids items{};  ///< The items to score.
 };
 
@@ -64,14 +64,14 @@ struct Query {
   Kind kind = Kind::kRecommend;
   ReadLevel level{};
   bool is_batch = false;
-  std::vector<Ask> asks{};
+  std::vector<Subquery> subqueries{};
   std::vector<std::string> users{};  ///< This and `items` are the ids whose factors `kFactors` returns.
   std::vector<std::string> items{};
   std::string search{};  ///< The search text for `kItems`.
   std::optional<WriteToken> after{};
   std::optional<double> max_staleness{};  ///< The largest allowed staleness of the stored events, in seconds.
 
-  /// Returns whether the ids of `asks` refer to users or to items.
+  /// Returns whether the ids of `subqueries` refer to users or to items.
   [[nodiscard]] Side side() const noexcept {
     return kind == Kind::kSimilar || kind == Kind::kAudience ? Side::kItems : Side::kUsers;
   }

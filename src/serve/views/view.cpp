@@ -8,7 +8,7 @@
 namespace concerto::serve {
 
 const std::vector<double>& View::gram(Backend& backend) const {
-  const std::scoped_lock lock(summing_);
+  const std::scoped_lock lock(gram_mutex_);
   if (!gram_.empty()) return gram_;
   const std::span<const RowIndex> cold_items = catalog().model().features_of(Side::kItems).cold_rows;
   if (const auto& trained = adjustments_of(catalog().model()).trained_items)
@@ -21,8 +21,8 @@ const std::vector<double>& View::gram(Backend& backend) const {
   return gram_ = std::move(sum);
 }
 
-SharedItems View::hidden_by(const std::shared_ptr<const OlderEvents>& events, EventPosition position) const {
-  const std::scoped_lock lock(hiding_);
+SharedItems View::cached_hidden_items(const std::shared_ptr<const OlderEvents>& events, EventPosition position) const {
+  const std::scoped_lock lock(hidden_mutex_);
   if (const auto found = hidden_.find(events); found != hidden_.end()) return found->second;
   std::erase_if(hidden_, [](const auto& one) { return one.first.expired(); });
   return hidden_[events] = std::make_shared<const std::vector<RowIndex>>(hidden_items_of(*events, position, catalog()));
@@ -30,7 +30,7 @@ SharedItems View::hidden_by(const std::shared_ptr<const OlderEvents>& events, Ev
 
 const FoldIn& View::fold_in(Backend& backend) const {
   constexpr std::uint64_t kFoldedBytes = std::uint64_t{32} << 20U;
-  const std::scoped_lock lock(preparing_);
+  const std::scoped_lock lock(fold_in_mutex_);
   if (fold_in_) return fold_in_;
   using History = std::pair<std::vector<RowIndex>, std::vector<float>>;
   const auto cache = std::make_shared<LruCache<History, FactorTable>>(kFoldedBytes);

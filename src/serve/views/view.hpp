@@ -50,18 +50,19 @@ class View : public FactorSource {
   /// Returns the Gram matrix of the trained item factors, excluding cold items.
   [[nodiscard]] virtual const std::vector<double>& gram(Backend& backend) const;
   /// Returns `hidden_items_of(events)` for this model, which has learned the event store up to `position`.
-  [[nodiscard]] SharedItems hidden_by(const std::shared_ptr<const OlderEvents>& events, EventPosition position) const;
+  [[nodiscard]] SharedItems cached_hidden_items(const std::shared_ptr<const OlderEvents>& events,
+                                                EventPosition position) const;
 
   double overlap = 1.0;  ///< The fraction of the exact lists that the search finds, measured on sampled users.
   EventMark mark;
   std::optional<EventValues> event_values;  ///< Converts stored events to interaction values. Unset for a running job.
 
  private:
-  mutable std::mutex preparing_;
+  mutable std::mutex fold_in_mutex_;
   mutable FoldIn fold_in_;
-  mutable std::mutex summing_;
+  mutable std::mutex gram_mutex_;
   mutable std::vector<double> gram_;
-  mutable std::mutex hiding_;
+  mutable std::mutex hidden_mutex_;
   mutable std::map<std::weak_ptr<const OlderEvents>, SharedItems, std::owner_less<>> hidden_;
 };
 

@@ -18,11 +18,11 @@ namespace concerto::serve {
 /// The events of one user. The latest are kept individually and the older ones are summarized, which bounds the size.
 class UserEvents {
  public:
-  /// Adds an event. Events may be added in any order, as long as `settle` is called afterwards.
+  /// Adds an event. Events may be added in any order, as long as `sort_and_compact` is called afterwards.
   void add(StoredEvent event) { latest_.push_back(std::move(event)); }
   /// Sorts the events by position. If their number exceeds the limit by more than `slack`, moves the earliest ones to
   /// `older`.
-  void settle(std::size_t slack);
+  void sort_and_compact(std::size_t slack);
 
   [[nodiscard]] const std::vector<StoredEvent>& latest() const noexcept { return latest_; }
   [[nodiscard]] const std::shared_ptr<const OlderEvents>& older() const noexcept { return older_; }
@@ -46,7 +46,7 @@ class EventCache {
     EventPosition after = kNoModel;
     EventPosition pruned = 0;  ///< The store had pruned the events up to this position, so the entry may lack them.
     EventPosition wanted = kNoModel;
-    bool is_fetched_now = false;
+    bool is_being_fetched = false;
     std::size_t bytes = 0;
   };
   /// A reference to an entry. The entry is not evicted while a `Pin` exists outside the cache.
@@ -66,7 +66,7 @@ class EventCache {
   /// Returns the entry of a user, creating an empty one if necessary.
   [[nodiscard]] Pin pin(const std::string& user);
   /// Schedules a fetch of the events that a model at the position `model` lacks for this entry.
-  void want(const Pin& entry, EventPosition model);
+  void request_fetch(const Pin& entry, EventPosition model);
   [[nodiscard]] bool wants_fetch() const noexcept { return !wanted_.empty(); }
   /// Starts a fetch of scheduled entries, up to the position `head`. Only one fetch may run at a time.
   [[nodiscard]] Fetch begin_fetch(const EventPlace& head);
@@ -75,16 +75,17 @@ class EventCache {
   bool finish_fetch(Fetch fetch);
 
   /// Applies the erasures and events that were committed after the position `known` to the cached entries.
-  void take(EventPosition known, const std::map<std::string, Erasure>& erasures, std::vector<StoredEvent> events);
+  void apply_changes(EventPosition known, const std::map<std::string, Erasure>& erasures,
+                     std::vector<StoredEvent> events);
   /// Makes all entries incomplete, including those of a running fetch.
   void clear();
 
   [[nodiscard]] std::size_t bytes() const noexcept { return bytes_; }
 
  private:
-  [[nodiscard]] Entry* following(const std::string& user);
-  void empty(Entry& entry);
-  void weigh(Entry& entry);
+  [[nodiscard]] Entry* find_tracked_entry(const std::string& user);
+  void reset_entry(Entry& entry);
+  void update_size(Entry& entry);
   void evict();
 
   std::size_t most_bytes_;
@@ -92,7 +93,7 @@ class EventCache {
   std::list<Pin> entries_;  // Ordered from most to least recently used.
   std::unordered_map<std::string_view, std::list<Pin>::iterator> by_user_;
   std::deque<Pin> wanted_;
-  std::vector<Pin> fetched_now_;
+  std::vector<Pin> being_fetched_;
 };
 
 }  // namespace concerto::serve

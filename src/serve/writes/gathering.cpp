@@ -41,29 +41,29 @@ LiveUser live_user(const UserEvents& events, EventPosition position, std::option
   return user;
 }
 
-Gathering::Gathering(const Query& query, Reading& reading) : query_(query), reading_(reading) {
+EventCollector::EventCollector(const Query& query, Reading& reading) : query_(query), reading_(reading) {
   const IdMap& ids = reading.view->catalog().ids(Side::kUsers);
   const auto add = [&](const std::string& given) { users_.push_back({given, stored_id(ids, given)}); };
   std::ranges::for_each(query.users, add);
-  for (const Ask& ask : query.asks) {
+  for (const Subquery& ask : query.subqueries) {
     if (ask.id && query.side() == Side::kUsers) add(*ask.id);
     if (ask.viewer) add(*ask.viewer);
   }
 }
 
-void Gathering::pin_users(Ledger& ledger, Ledger::Need& need) {
+void EventCollector::pin_users(Ledger& ledger, Ledger::ReadRequirement& need) {
   // Users are pinned even if their events are not wanted, because merges always apply.
   wants_events_ = need.is_strict() || query_.level.kind != ReadLevel::Kind::kAt;
   for (User& user : users_) need.users.push_back(user.entry = ledger.pin(user.stored));
 }
 
-bool Gathering::take_from(const Ledger& ledger, const EventPlace& model, std::int64_t now) {
+bool EventCollector::collect_from(const Ledger& ledger, const EventPlace& model, std::int64_t now) {
   position_ = ledger.position_of(model);
   head_ = ledger.state().place();
   LiveUsers& live = reading_.live;
   live.values = &reading_.view->event_values.value();
   live.hidden_by = [view = reading_.view.get(), position = position_](const auto& events) {
-    return view->hidden_by(events, position);
+    return view->cached_hidden_items(events, position);
   };
   // A model update gives explicit ratings their full weight, so they need no extra weight during a visit.
   const bool has_visits = reading_.view->catalog().model().objective.is_implicit();
@@ -87,13 +87,13 @@ bool Gathering::take_from(const Ledger& ledger, const EventPlace& model, std::in
   return is_complete;
 }
 
-bool Gathering::needs_scan() const {
+bool EventCollector::needs_scan() const {
   if (query_.kind == Query::Kind::kAudience) return wants_events_ && position_ < head_.position;
   return query_.kind == Query::Kind::kHistory &&
          std::ranges::any_of(reading_.live.users, [](const auto& user) { return user.second.older != nullptr; });
 }
 
-Ledger::Verdict Gathering::scan(EventStore& store) {
+Ledger::Verdict EventCollector::scan(EventStore& store) {
   EventState state{.common = head_.position};
   if (query_.kind == Query::Kind::kAudience) state = scan_audiences(store);
   for (const User& user : users_) {
@@ -104,11 +104,11 @@ Ledger::Verdict Gathering::scan(EventStore& store) {
   return position_ > 0 && position_ < state.pruned ? Ledger::Verdict::kPruned : Ledger::Verdict::kDone;
 }
 
-EventState Gathering::scan_audiences(EventStore& store) {
+EventState EventCollector::scan_audiences(EventStore& store) {
   const Catalog& catalog = reading_.view->catalog();
   std::multimap<std::string, std::string> given;
   std::set<std::string> items;
-  for (const Ask& ask : query_.asks) {
+  for (const Subquery& ask : query_.subqueries) {
     if (ask.include_seen || catalog.includes_seen()) continue;
     const std::string id = ask.id.value_or("");
     given.emplace(*items.insert(stored_id(catalog.ids(Side::kItems), id)).first, id);
@@ -127,8 +127,8 @@ EventState Gathering::scan_audiences(EventStore& store) {
   return state;
 }
 
-EventState Gathering::scan_history(EventStore& store, const User& user) {
-  const std::size_t top = std::ranges::max(query_.asks, {}, &Ask::top).top;
+EventState EventCollector::scan_history(EventStore& store, const User& user) {
+  const std::size_t top = std::ranges::max(query_.subqueries, {}, &Subquery::top).top;
   LiveUser whole;
   const auto keep_latest = [&] {
     std::ranges::sort(whole.events, {}, &StoredEvent::position);

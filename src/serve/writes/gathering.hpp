@@ -17,18 +17,18 @@ inline constexpr std::int64_t kLongestVisitSeconds = 86'400;
 [[nodiscard]] LiveUser live_user(const UserEvents& events, EventPosition position, std::optional<std::int64_t> now);
 
 /// Collects the events and erasures of the users in one query. Of the reading, it modifies only `live`.
-class Gathering {
+class EventCollector {
  public:
-  Gathering(const Query& query, Reading& reading);
+  EventCollector(const Query& query, Reading& reading);
 
   /// Pins the cache entries of the query's users and adds them to `need`, so that the ledger fetches their events.
-  void pin_users(Ledger& ledger, Ledger::Need& need);
+  void pin_users(Ledger& ledger, Ledger::ReadRequirement& need);
   /// Copies the users' events and erasures from the ledger. Returns false if the ledger lacks the events of some user.
-  bool take_from(const Ledger& ledger, const EventPlace& model, std::int64_t now);
+  bool collect_from(const Ledger& ledger, const EventPlace& model, std::int64_t now);
   /// Returns whether the query needs events that the cache does not hold. This applies to audiences, and to the
   /// histories of very active users.
   [[nodiscard]] bool needs_scan() const;
-  /// Reads from the database what `take_from` could not provide. Throws the errors of the store.
+  /// Reads from the database what `collect_from` could not provide. Throws the errors of the store.
   [[nodiscard]] Ledger::Verdict scan(EventStore& store);
 
  private:

@@ -41,7 +41,7 @@ std::optional<Erasure> Ledger::erasure_of(const std::string& user, const EventCa
   return is_cached ? entry->erasure : std::nullopt;
 }
 
-bool Ledger::may_lack_events(const Need& need) const {
+bool Ledger::may_lack_events(const ReadRequirement& need) const {
   return !need.is_strict() ||
          (!need.write && need.since < quiet_at_ && quiet_head_ <= std::max<EventPosition>(position_of(need.model), 1));
 }
@@ -51,7 +51,7 @@ bool Ledger::is_down() const noexcept {
   return has_failed_ || last_round_ < write_failed_at_ + kMemoryOfFailure;
 }
 
-std::optional<Ledger::Verdict> Ledger::judge_token(const WriteToken& token) const {
+std::optional<Ledger::Verdict> Ledger::check_token(const WriteToken& token) const {
   const auto writer = state_.writers.find(token.writer);
   if (writer == state_.writers.end() || writer->second.sequence < token.sequence) return std::nullopt;
   const auto has_token = [&](const auto& lost) {
@@ -60,7 +60,7 @@ std::optional<Ledger::Verdict> Ledger::judge_token(const WriteToken& token) cons
   return std::ranges::any_of(writer->second.lost, has_token) ? Verdict::kLost : Verdict::kDone;
 }
 
-std::optional<Ledger::Verdict> Ledger::judge(const Need& need) {
+std::optional<Ledger::Verdict> Ledger::check_read(const ReadRequirement& need) {
   if (need.model.stamp && !models_.contains(need.model)) {
     new_models_.insert(need.model);
     if (need.is_strict() && (can_read_ || !may_lack_events(need))) return std::nullopt;
@@ -73,23 +73,23 @@ std::optional<Ledger::Verdict> Ledger::judge(const Need& need) {
     if (user->after <= model) {
       lacks_pruned = lacks_pruned || model < user->pruned;
     } else if (can_read() || !may_lack_events(need)) {
-      if (can_read_) cache_.want(user, model);
+      if (can_read_) cache_.request_fetch(user, model);
       is_complete = false;
     }
   }
   if (fresh_at_ <= need.since) return std::nullopt;
-  if (const auto verdict = need.write ? judge_token(*need.write) : Verdict::kDone; verdict != Verdict::kDone)
+  if (const auto verdict = need.write ? check_token(*need.write) : Verdict::kDone; verdict != Verdict::kDone)
     return verdict;
   if (!is_complete) return std::nullopt;
   return need.is_strict() && model > 0 && lacks_pruned ? Verdict::kPruned : Verdict::kDone;
 }
 
-Ledger::Ticket Ledger::await(Need need, double deadline) {
+Ledger::Ticket Ledger::enqueue_read(ReadRequirement need, double deadline) {
   waiting_.emplace(++last_ticket_, Waiting{deadline, std::move(need)});
   return last_ticket_;
 }
 
-double Ledger::next_round() const {
+double Ledger::next_round_time() const {
   constexpr double kIdleInterval = 0.1;
   constexpr double kTokenInterval = 0.005;
   if (has_failed_) return last_round_ + kIdleInterval;
@@ -102,7 +102,7 @@ double Ledger::next_round() const {
   return last_round_ + interval;
 }
 
-Ledger::Round Ledger::begin(double now) {
+Ledger::Round Ledger::begin_round(double now) {
   constexpr std::size_t kEventsOfRound = 5'000;
   last_round_ = now;
   ++rounds_;
@@ -114,7 +114,7 @@ Ledger::Round Ledger::begin(double now) {
 
 /// Adopts the store's state after the database has lost commits. Users whose erasure was lost stay hidden, and their
 /// erasure is queued again.
-void Ledger::take_loss(const EventState& state, double now) {
+void Ledger::handle_lost_commits(const EventState& state, double now) {
   ++losses_;
   models_.clear();
   newest_model_ = 1;
@@ -130,16 +130,16 @@ void Ledger::take_loss(const EventState& state, double now) {
   }
 }
 
-void Ledger::take_news(Round& round) {
+void Ledger::apply_store_changes(Round& round) {
   constexpr std::size_t kMostModels = 100;
   EventNews& news = *round.news;
   const EventState& state = news.state;
   if (news.events)
-    cache_.take(state_.head, state.erasures, *std::move(news.events));
+    cache_.apply_changes(state_.head, state.erasures, *std::move(news.events));
   else
     cache_.clear();
   if (state.common < state_.head) {
-    take_loss(state, round.began);
+    handle_lost_commits(state, round.began);
   } else {
     for (const auto& [user, erasure] : state.erasures) {
       if (!erasure.is_merge) state_.erasures[user] = erasure;
@@ -159,7 +159,7 @@ void Ledger::take_news(Round& round) {
   quiet_head_ = state_.head;
 }
 
-std::vector<Ledger::Outcome> Ledger::finish(Round round) {
+std::vector<Ledger::Outcome> Ledger::finish_round(Round round) {
   std::vector<Outcome> outcomes;
   for (std::size_t k = 0; round.counts && k < round.writes.size(); ++k, queue_.pop_front()) {
     const EventWrite& write = *round.writes[k];
@@ -180,8 +180,8 @@ std::vector<Ledger::Outcome> Ledger::finish(Round round) {
       return one.is_strong;
     });
   }
-  if (round.news) take_news(round);
-  judge_waiting(!can_read_, outcomes);
+  if (round.news) apply_store_changes(round);
+  resolve_waiting_reads(!can_read_, outcomes);
   return outcomes;
 }
 
@@ -196,15 +196,15 @@ std::vector<Ledger::Outcome> Ledger::finish_fetch(Fetch fetch) {
   fetch_began_.reset();
   is_stalled_ = false;
   std::vector<Outcome> outcomes;
-  judge_waiting(has_failed, outcomes);
+  resolve_waiting_reads(has_failed, outcomes);
   return outcomes;
 }
 
-void Ledger::judge_waiting(bool has_failed, std::vector<Outcome>& outcomes) {
+void Ledger::resolve_waiting_reads(bool has_failed, std::vector<Outcome>& outcomes) {
   std::erase_if(waiting_, [&](const auto& one) {
-    const std::optional<Need>& need = one.second.need;
+    const std::optional<ReadRequirement>& need = one.second.need;
     if (!need) return false;
-    std::optional<Verdict> verdict = judge(*need);
+    std::optional<Verdict> verdict = check_read(*need);
     if (!verdict && has_failed) verdict = may_lack_events(*need) ? Verdict::kDone : Verdict::kUnavailable;
     if (verdict) outcomes.push_back({one.first, *verdict});
     return verdict.has_value();
@@ -214,11 +214,11 @@ void Ledger::judge_waiting(bool has_failed, std::vector<Outcome>& outcomes) {
 std::vector<Ledger::Outcome> Ledger::expire(double now) {
   std::vector<Outcome> outcomes;
   is_stalled_ = fetch_began_ && now >= *fetch_began_ + kFetchWait;
-  if (is_stalled_) judge_waiting(false, outcomes);
+  if (is_stalled_) resolve_waiting_reads(false, outcomes);
   std::erase_if(waiting_, [&](const auto& one) {
     const auto& [deadline, need] = one.second;
     if (deadline > now) return false;
-    const bool lacks_write = need && need->write && !judge_token(*need->write);
+    const bool lacks_write = need && need->write && !check_token(*need->write);
     const Verdict failure = lacks_write ? Verdict::kNotVisible : Verdict::kUnavailable;
     outcomes.push_back({one.first, need && may_lack_events(*need) ? Verdict::kDone : failure});
     return true;

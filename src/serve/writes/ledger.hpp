@@ -27,7 +27,7 @@ class Ledger {
   using Ticket = std::uint64_t;
   using Fetch = EventCache::Fetch;
 
-  struct Need {
+  struct ReadRequirement {
     EventPlace model{};       ///< The model's position in the store. The read needs the events after it.
     double since = kAnyTime;  ///< The read must see everything that was committed by this time.
     std::optional<WriteToken> write{};
@@ -59,13 +59,13 @@ class Ledger {
   [[nodiscard]] EventCache::Pin pin(const std::string& user) { return cache_.pin(user); }
   /// Decides whether a read can proceed, and schedules the fetches it needs. Returns nullopt if it must wait. After
   /// `kDone`, users with incomplete cache entries are treated as having no events.
-  [[nodiscard]] std::optional<Verdict> judge(const Need& need);
-  [[nodiscard]] Ticket await(Need need, double deadline);
+  [[nodiscard]] std::optional<Verdict> check_read(const ReadRequirement& need);
+  [[nodiscard]] Ticket enqueue_read(ReadRequirement need, double deadline);
 
   /// Returns the time at which the next round is due.
-  [[nodiscard]] double next_round() const;
-  [[nodiscard]] Round begin(double now);
-  [[nodiscard]] std::vector<Outcome> finish(Round round);
+  [[nodiscard]] double next_round_time() const;
+  [[nodiscard]] Round begin_round(double now);
+  [[nodiscard]] std::vector<Outcome> finish_round(Round round);
   /// A fetch may start and finish while a round is running.
   [[nodiscard]] bool wants_fetch() const noexcept { return cache_.wants_fetch() && fetch_round_ == 0; }
   [[nodiscard]] Fetch begin_fetch(double now);
@@ -79,7 +79,7 @@ class Ledger {
   [[nodiscard]] std::optional<Erasure> erasure_of(const std::string& user, const EventCache::Entry* entry) const;
   /// Returns whether a read may proceed if the store does not deliver events, because it has no freshness requirement
   /// or its model is known to lack none.
-  [[nodiscard]] bool may_lack_events(const Need& need) const;
+  [[nodiscard]] bool may_lack_events(const ReadRequirement& need) const;
   /// Returns the last known state of the store. It includes all erasures except merges.
   [[nodiscard]] const EventState& state() const noexcept { return state_; }
   [[nodiscard]] std::size_t cached_bytes() const noexcept { return cache_.bytes(); }
@@ -98,15 +98,15 @@ class Ledger {
   };
   struct Waiting {
     double deadline;
-    std::optional<Need> need{};  // Unset for a write.
+    std::optional<ReadRequirement> need{};  // Unset for a write.
   };
 
   Ticket enqueue(EventWrite write, bool is_strong);
-  [[nodiscard]] std::optional<Verdict> judge_token(const WriteToken& token) const;
-  void take_loss(const EventState& state, double now);
-  void take_news(Round& round);
+  [[nodiscard]] std::optional<Verdict> check_token(const WriteToken& token) const;
+  void handle_lost_commits(const EventState& state, double now);
+  void apply_store_changes(Round& round);
   /// Appends an outcome for each waiting read that can be decided. With `has_failed`, it also ends all other reads.
-  void judge_waiting(bool has_failed, std::vector<Outcome>& outcomes);
+  void resolve_waiting_reads(bool has_failed, std::vector<Outcome>& outcomes);
 
   Ticket last_ticket_ = 0;
   std::deque<Queued> queue_;

@@ -39,7 +39,7 @@ Refusal refusal_of_verdict(Verdict verdict, bool is_write) {
           "the event store does not answer; retry later, or use level=eventual without after and max_staleness"};
 }
 
-std::function<void()> notice_of(LiveEvents::Done done, Verdict verdict, bool is_write, std::string body) {
+std::function<void()> bind_completion(LiveEvents::Done done, Verdict verdict, bool is_write, std::string body) {
   if (verdict == Verdict::kDone) return [tell = std::move(done), text = std::move(body)] { tell(nullptr, text); };
   return [tell = std::move(done), refusal = refusal_of_verdict(verdict, is_write)] { tell(&refusal, ""); };
 }
@@ -88,18 +88,18 @@ std::string perform_fetch(EventStore& store, Ledger::Fetch& fetch) {
     const auto add = [&fetch](StoredEvent event) {
       UserEvents& events = fetch.events[std::exchange(event.user, {})];
       events.add(std::move(event));
-      if (events.latest().size() > kSlack) events.settle(0);
+      if (events.latest().size() > kSlack) events.sort_and_compact(0);
     };
     fetch.state =
         store.read_users(fetch.users, fetch.after, fetch.last, std::time(nullptr) - kLongestVisitSeconds, add);
-    for (auto& [user, events] : fetch.events) events.settle(0);
+    for (auto& [user, events] : fetch.events) events.sort_and_compact(0);
   });
 }
 
 LiveEvents::LiveEvents(const std::string& address, const SharedKey& key, std::size_t cache_bytes, Log log)
     : store_(address, true, key), log_(std::move(log)), ledger_(cache_bytes) {}
 
-void LiveEvents::warn_of_other_shop(const View& view) {
+void LiveEvents::warn_if_foreign_store(const View& view) {
   constexpr EventPosition kSample = 100;
   constexpr std::size_t kMoreThanChance = 5;
   if (view.mark.contains(store_.name())) return;
@@ -125,16 +125,16 @@ void LiveEvents::start(const View& first) {
     if (!model.stamp) store_.skip_to(model.position);
   }
   store_.warn_of_gaps(first.mark, log_);
-  warn_of_other_shop(first);
-  follow(first);
+  warn_if_foreign_store(first);
+  track_model(first);
   std::unique_lock lock(mutex_);
-  Ledger::Round round = ledger_.begin(seconds_now());
+  Ledger::Round round = ledger_.begin_round(seconds_now());
   if (const std::string trouble = perform_round(store_, writer_, round, seconds_now); !trouble.empty())
     throw Error(ErrorCode::kIo, trouble);
-  (void)ledger_.finish(std::move(round));
-  scans_.emplace(
-      1, 1,
-      Workers<SharedRead>::Handlers{[](const SharedRead&) { return false; }, std::bind_front(&LiveEvents::scan, this)});
+  (void)ledger_.finish_round(std::move(round));
+  scans_.emplace(1, 1,
+                 FairThreadPool<SharedRead>::Handlers{[](const SharedRead&) { return false; },
+                                                      std::bind_front(&LiveEvents::scan, this)});
   rounds_ = std::jthread([this](const std::stop_token& stop) { run_rounds(stop); });
   fetches_ = std::jthread([this](const std::stop_token& stop) { run_fetches(stop); });
   expiring_ = std::jthread([this](const std::stop_token& stop) {
@@ -145,27 +145,27 @@ void LiveEvents::start(const View& first) {
   });
 }
 
-void LiveEvents::follow(const View& served) {
+void LiveEvents::track_model(const View& served) {
   const std::scoped_lock lock(mutex_);
-  (void)ledger_.judge({store_.place_of(served.mark)});
+  (void)ledger_.check_read({store_.place_of(served.mark)});
 }
 
 void LiveEvents::wake_threads() {
-  if (round_due_ > Ledger::kAnyTime && ledger_.next_round() < round_due_) round_wanted_.notify_one();
+  if (round_due_ > Ledger::kAnyTime && ledger_.next_round_time() < round_due_) round_wanted_.notify_one();
   if (ledger_.wants_fetch()) fetch_wanted_.notify_one();
 }
 
 void LiveEvents::run_rounds(const std::stop_token& stop) {
   std::set<std::string> troubles;  // The errors already logged during the current outage.
   for (std::unique_lock lock(mutex_); !stop.stop_requested();) {
-    if (const double due = ledger_.next_round(); due > seconds_now()) {
+    if (const double due = ledger_.next_round_time(); due > seconds_now()) {
       round_due_ = due;
       round_wanted_.wait_for(lock, stop, std::chrono::duration<double>(due - seconds_now()),
-                             [&] { return ledger_.next_round() < due; });
+                             [&] { return ledger_.next_round_time() < due; });
       round_due_ = Ledger::kAnyTime;
       continue;
     }
-    Ledger::Round round = ledger_.begin(seconds_now());
+    Ledger::Round round = ledger_.begin_round(seconds_now());
     lock.unlock();
     constexpr std::size_t kMostTroubles = 10;
     const std::string trouble = perform_round(store_, writer_, round, seconds_now);
@@ -186,7 +186,7 @@ void LiveEvents::run_rounds(const std::stop_token& stop) {
       (write.merge ? counts_.merges : counts_.erasures) +=
           write.erased_user.empty() || (*round.counts)[k] == EventStore::kNotMerged ? 0 : 1;
     }
-    deliver(ledger_.finish(std::move(round)), lock);
+    deliver(ledger_.finish_round(std::move(round)), lock);
     if (!ledger_.is_down() && !std::exchange(troubles, {}).empty()) log_.info("the event store answers again");
   }
 }
@@ -259,25 +259,25 @@ void LiveEvents::write(WriteRequest request, const EventMark& model, Deadline de
   }
   waiters_[*ticket] = [tell = std::move(done), count, end, is_merge,
                        is_in_model = request.is_of_known_user](const Ledger::Outcome& outcome) {
-    if (outcome.count == EventStore::kNotMerged) return notice_of(tell, Verdict::kPruned, false, "");
+    if (outcome.count == EventStore::kNotMerged) return bind_completion(tell, Verdict::kPruned, false, "");
     const std::string start =
         is_merge     ? fmt::format(R"({{"merged":true,"moved":{},)", outcome.count)
         : count == 0 ? fmt::format(R"({{"erased":true,"was_known":{},)", is_in_model || outcome.count > 0)
                      : fmt::format(R"({{"recorded":{},"duplicates":{},)", count - outcome.count, outcome.count);
-    return notice_of(tell, outcome.verdict, true, start + end);
+    return bind_completion(tell, outcome.verdict, true, start + end);
   };
 }
 
-bool LiveEvents::complete(const Query& query, Reading& reading, Deadline began, Deadline deadline, Done done) {
+bool LiveEvents::attach_events(const Query& query, Reading& reading, Deadline began, Deadline deadline, Done done) {
   constexpr double kTokenWait = 2.0;
-  Ledger::Need need{store_.place_of(reading.view->mark), Ledger::kAnyTime, query.after};
+  Ledger::ReadRequirement need{store_.place_of(reading.view->mark), Ledger::kAnyTime, query.after};
   if (query.max_staleness) need.since = seconds_at(began) - *query.max_staleness;
   if (query.level.kind == ReadLevel::Kind::kStrong) need.since = seconds_at(began);
   const auto read = std::make_shared<Read>(Read{{query, reading}, std::move(need), deadline, std::move(done)});
   const bool is_strict = read->need.is_strict();
   const std::scoped_lock lock(mutex_);
   read->gathering.pin_users(ledger_, read->need);
-  if (const std::optional<Verdict> verdict = ledger_.judge(read->need)) {
+  if (const std::optional<Verdict> verdict = ledger_.check_read(read->need)) {
     if (verdict != Verdict::kDone) throw refusal_of_verdict(*verdict, false);
     if (!gather(*read)) return true;
     scans_->push("", read);
@@ -286,16 +286,17 @@ bool LiveEvents::complete(const Query& query, Reading& reading, Deadline began, 
   double until = seconds_at(deadline);
   if (query.after || !is_strict)
     until = std::min(until, seconds_now() + (query.after ? kTokenWait : Ledger::kFetchWait));
-  waiters_[ledger_.await(read->need, until)] = [this, read](const Ledger::Outcome& outcome) -> std::function<void()> {
+  waiters_[ledger_.enqueue_read(read->need, until)] = [this,
+                                                       read](const Ledger::Outcome& outcome) -> std::function<void()> {
     if (outcome.verdict == Verdict::kDone && gather(*read)) return [this, read] { scans_->push("", read); };
-    return notice_of(read->done, outcome.verdict, false, "");
+    return bind_completion(read->done, outcome.verdict, false, "");
   };
   wake_threads();
   return false;
 }
 
 bool LiveEvents::gather(Read& read) {
-  if (!read.gathering.take_from(ledger_, read.need.model, std::time(nullptr))) ++counts_.incomplete_reads;
+  if (!read.gathering.collect_from(ledger_, read.need.model, std::time(nullptr))) ++counts_.incomplete_reads;
   read.need.users.clear();
   read.may_lack_events = ledger_.may_lack_events(read.need);
   const bool is_silent = !ledger_.can_read() || seconds_now() - ledger_.fresh_at() > Ledger::kFetchWait;
@@ -307,7 +308,7 @@ void LiveEvents::scan(const std::vector<SharedRead>& reads, unsigned /*worker*/)
     Verdict verdict = Verdict::kUnavailable;
     if (std::chrono::steady_clock::now() < read->deadline)
       (void)try_twice([&] { verdict = read->gathering.scan(scanning_store_); });
-    notice_of(read->done, read->may_lack_events ? Verdict::kDone : verdict, false, "")();
+    bind_completion(read->done, read->may_lack_events ? Verdict::kDone : verdict, false, "")();
   }
 }
 

@@ -32,7 +32,7 @@ class LiveEvents {
   void start(const View& first);
   /// Makes the next round look up the served model's position in the store, which the metrics need even if there are no
   /// reads.
-  void follow(const View& served);
+  void track_model(const View& served);
   /// Waits until all queued writes are committed, and stops the threads. Throws Error{kIo} if the queue makes no
   /// progress for `patience`.
   void flush(std::chrono::milliseconds patience);
@@ -42,7 +42,7 @@ class LiveEvents {
   void write(WriteRequest request, const EventMark& model, Deadline deadline, Done done);
   /// Fills `reading.live` for a query that arrived at `began`. Returns true if that is done. Returns false if it
   /// requires waiting, and then calls `done` later.
-  [[nodiscard]] bool complete(const Query& query, Reading& reading, Deadline began, Deadline deadline, Done done);
+  [[nodiscard]] bool attach_events(const Query& query, Reading& reading, Deadline began, Deadline deadline, Done done);
 
   [[nodiscard]] bool is_stale() const;
   /// Adds the metrics of the event store to `text`. `served` is null while the model is being loaded.
@@ -53,15 +53,15 @@ class LiveEvents {
   /// it.
   using Waiter = std::function<std::function<void()>(const Ledger::Outcome&)>;
   struct Read {
-    Gathering gathering;
-    Ledger::Need need;
+    EventCollector gathering;
+    Ledger::ReadRequirement need;
     Deadline deadline;
     Done done;
     bool may_lack_events = false;
   };
   using SharedRead = std::shared_ptr<Read>;
 
-  void warn_of_other_shop(const View& view);
+  void warn_if_foreign_store(const View& view);
   void run_rounds(const std::stop_token& stop);
   void run_fetches(const std::stop_token& stop);
   void deliver(const std::vector<Ledger::Outcome>& outcomes, std::unique_lock<std::mutex>& lock);
@@ -91,7 +91,7 @@ class LiveEvents {
     std::uint64_t fetched_users = 0;
     std::uint64_t incomplete_reads = 0;
   } counts_;
-  std::optional<Workers<SharedRead>> scans_;
+  std::optional<FairThreadPool<SharedRead>> scans_;
   std::jthread rounds_;
   std::jthread fetches_;
   std::jthread expiring_;

@@ -55,7 +55,7 @@ TEST(Progress, IsReadAsItWasWrittenAndDamageIsNeverFatal) {
     std::mt19937 random(seed);
     std::string damaged = bytes;
     damaged[random() % bytes.size()] = static_cast<char>(random());
-    if (auto parsed = parse_progress(damaged)) history.take(*std::move(parsed));
+    if (auto parsed = parse_progress(damaged)) history.record(*std::move(parsed));
   }
   EXPECT_THAT(history_json(history, 0.0), HasSubstr(R"("job":"job")"));
 }
@@ -63,7 +63,7 @@ TEST(Progress, IsReadAsItWasWrittenAndDamageIsNeverFatal) {
 TEST(JobHistory, ComparesEachWorkerWithTheOthers) {
   for (const std::vector<double>& paces : {std::vector{2.0, 6.0}, {2.0, 6.0, 2.0}, {1.0, 6.0, 2.0, 2.5}}) {
     JobHistory history("job", "");
-    for (Rank rank = 0; rank < paces.size(); ++rank) history.take(WorkerProgress{.rank = rank, .pace = paces[rank]});
+    for (Rank rank = 0; rank < paces.size(); ++rank) history.record(WorkerProgress{.rank = rank, .pace = paces[rank]});
     const JobState state = history.state();
     EXPECT_EQ(state.slowest, 1U);
     EXPECT_EQ(state.workers[1].slowdown, 3.0);
@@ -73,16 +73,16 @@ TEST(JobHistory, ComparesEachWorkerWithTheOthers) {
 
 TEST(JobHistory, CountsOnlyMembersAndOnlyReturnsAfterALoss) {
   JobHistory history("job", "");
-  history.take(view_of(1, {{0, 1}, {1, 1}}), 0.0);
-  history.take(WorkerProgress{.rank = 1, .pace = 9.0});
-  history.take(view_of(2, {{0, 1}}, RosterChange::kLost, 1), 1.0);
-  history.take(view_of(3, {{0, 1}, {1, 2}}, RosterChange::kJoined, 1), 2.0);
+  history.record(view_of(1, {{0, 1}, {1, 1}}), 0.0);
+  history.record(WorkerProgress{.rank = 1, .pace = 9.0});
+  history.record(view_of(2, {{0, 1}}, RosterChange::kLost, 1), 1.0);
+  history.record(view_of(3, {{0, 1}, {1, 2}}, RosterChange::kJoined, 1), 2.0);
   EXPECT_TRUE(history.state().workers.empty());
-  history.take(view_of(4, {{0, 1}}, RosterChange::kLeft, 1), 3.0);
-  history.take(view_of(5, {{0, 1}, {1, 3}}, RosterChange::kJoined, 1), 4.0);
-  history.take(view_of(2, {{0, 1}}, RosterChange::kLost, 1), 5.0);  // listed again
-  history.take(WorkerProgress{.rank = 1, .incarnation = 3});
-  history.take(WorkerProgress{.rank = 1, .incarnation = 2, .time = 9.0});
+  history.record(view_of(4, {{0, 1}}, RosterChange::kLeft, 1), 3.0);
+  history.record(view_of(5, {{0, 1}, {1, 3}}, RosterChange::kJoined, 1), 4.0);
+  history.record(view_of(2, {{0, 1}}, RosterChange::kLost, 1), 5.0);  // listed again
+  history.record(WorkerProgress{.rank = 1, .incarnation = 3});
+  history.record(WorkerProgress{.rank = 1, .incarnation = 2, .time = 9.0});
   ASSERT_EQ(history.state().workers.size(), 1U);
   EXPECT_EQ(history.state().workers[0].restarts, 1U);
   EXPECT_EQ(history.events().size(), 4U);
@@ -90,18 +90,18 @@ TEST(JobHistory, CountsOnlyMembersAndOnlyReturnsAfterALoss) {
 
 TEST(JobHistory, StaysSmallAndForgetsWhatWasRolledBack) {
   JobHistory history("job", "");
-  for (std::uint32_t epoch = 1; epoch <= 20'000; ++epoch) history.take(report_of_epoch(epoch, epoch));
+  for (std::uint32_t epoch = 1; epoch <= 20'000; ++epoch) history.record(report_of_epoch(epoch, epoch));
   EXPECT_LE(history.curve().size(), 600U);
   EXPECT_LE(history.timelines().begin()->second.size(), 400U);
   EXPECT_EQ(history.curve().begin()->first, 1U);
   EXPECT_GT(std::distance(history.curve().begin(), history.curve().lower_bound(10'000)), 100);
-  history.take(report_of_epoch(50, 30'000.0));
+  history.record(report_of_epoch(50, 30'000.0));
   EXPECT_EQ(history.curve().rbegin()->first, 50U);
 }
 
 TEST(JobHistory, NamesStayText) {
   JobHistory history("</script><b>", "");
-  history.take(WorkerProgress{.host = "a\"\\\n"});
+  history.record(WorkerProgress{.host = "a\"\\\n"});
   EXPECT_THAT(page_html(history, 0.0, false), Not(HasSubstr("</script><b>")));
   serve::PrometheusText text;
   write_metrics(history.state(), 0.0, text);
@@ -112,10 +112,10 @@ TEST(WorkerMeter, FollowsAWorkerThatSlowsDown) {
   WorkerMeter meter(100, 1);
   const auto pace_after = [&meter](int passes, double seconds) {
     for (int pass = 0; pass < passes; ++pass) {
-      meter.computed(seconds);
-      meter.passed(0.5);
+      meter.record_step(seconds);
+      meter.record_pass(0.5);
     }
-    return meter.take().pace;
+    return meter.take_report().pace;
   };
   EXPECT_DOUBLE_EQ(pace_after(50, 1.0), 2.0);
   EXPECT_DOUBLE_EQ(pace_after(4, 3.0), 6.0);
@@ -136,7 +136,7 @@ TEST(ReplicaSketch, EstimatesTheConsistencyIndex) {
       std::vector<float> replica = truth;
       for (std::size_t k = 0; k < replica.size(); ++k)
         replica[k] += owners[k / kWidth] == worker ? 0.0F : 0.1F * normal(random);
-      sketches.push_back(sketch_of(seed, replica, owners, worker));
+      sketches.push_back(make_replica_sketch(seed, replica, owners, worker));
       exact += agreement(replica, truth) / 4;
     }
     EXPECT_NEAR(estimate_consistency(sketches), exact, 0.25 * (1.0 - exact)) << seed;

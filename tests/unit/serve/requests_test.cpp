@@ -24,10 +24,10 @@ Query recommend_query(std::string_view parameters, std::string_view body = "") {
 
 TEST(Requests, UrlAndBodyHaveTheSameNamesAndTheBodyWins) {
   const Query query = recommend_query("user=a%2Cb+c&top=2&exclude=x,y%2Cz&exclude=w&bounded=3", R"({"top": 3})");
-  ASSERT_EQ(query.asks.size(), 1U);
-  EXPECT_EQ(query.asks[0].id, "a,b c");
-  EXPECT_EQ(query.asks[0].top, 3U);
-  EXPECT_THAT(*query.asks[0].exclude, ElementsAre("x", "y,z", "w"));
+  ASSERT_EQ(query.subqueries.size(), 1U);
+  EXPECT_EQ(query.subqueries[0].id, "a,b c");
+  EXPECT_EQ(query.subqueries[0].top, 3U);
+  EXPECT_THAT(*query.subqueries[0].exclude, ElementsAre("x", "y,z", "w"));
   EXPECT_EQ(query.level, (ReadLevel{ReadLevel::Kind::kBounded, 3}));
   EXPECT_FALSE(query.is_batch);
 }
@@ -36,20 +36,21 @@ TEST(Requests, ExclusionsAddUp) {
   const Query query = recommend_query(
       "exclude=url",
       R"({"exclude": ["body"], "batch": [{"user": 1, "exclude": ["own"]}, {"user": 2, "exclude": []}]})");
-  ASSERT_EQ(query.asks.size(), 2U);
-  EXPECT_THAT(*query.asks[0].exclude, ElementsAre("body", "url", "own"));
-  EXPECT_THAT(*query.asks[1].exclude, ElementsAre("body", "url"));
-  EXPECT_THAT(*recommend_query("exclude=url", R"({"user": 1, "exclude": null})").asks[0].exclude, ElementsAre("url"));
+  ASSERT_EQ(query.subqueries.size(), 2U);
+  EXPECT_THAT(*query.subqueries[0].exclude, ElementsAre("body", "url", "own"));
+  EXPECT_THAT(*query.subqueries[1].exclude, ElementsAre("body", "url"));
+  EXPECT_THAT(*recommend_query("exclude=url", R"({"user": 1, "exclude": null})").subqueries[0].exclude,
+              ElementsAre("url"));
 }
 
 TEST(Requests, ABatchSharesWhatItSaysForAll) {
   const Query query =
       recommend_query("", R"({"top": 2, "allow": [1], "batch": [{"user": 7}, {"history": [8], "top": 1}]})");
-  ASSERT_EQ(query.asks.size(), 2U);
-  EXPECT_EQ(query.asks[0].id, "7");
-  EXPECT_EQ(query.asks[0].top, 2U);
-  EXPECT_EQ(query.asks[1].top, 1U);
-  EXPECT_EQ(query.asks[0].allow, query.asks[1].allow);
+  ASSERT_EQ(query.subqueries.size(), 2U);
+  EXPECT_EQ(query.subqueries[0].id, "7");
+  EXPECT_EQ(query.subqueries[0].top, 2U);
+  EXPECT_EQ(query.subqueries[1].top, 1U);
+  EXPECT_EQ(query.subqueries[0].allow, query.subqueries[1].allow);
 }
 
 TEST(Requests, LevelsAreWrittenAsTheyAreRead) {
@@ -110,7 +111,7 @@ TEST(Http, RequestsAreTheSameHoweverTheBytesAreCut) {
       }
     }
     EXPECT_THAT(seen, ElementsAre("/a?b=c|Bearer t|", "/b||abc", "/c||def.")) << seed;
-    EXPECT_FALSE(parser.has_begun());
+    EXPECT_FALSE(parser.has_partial_request());
   }
 }
 
@@ -118,8 +119,8 @@ TEST(Http, LimitsAreKeptBeforeTheBytesAre) {
   const std::vector<std::pair<std::string, unsigned>> cases = {
       {"POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 17\r\n\r\n", 413},
       {"POST / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n11\r\n", 413},
-      {"GET /" + std::string(HttpParser::kMostHeaderBytes, 'a'), 414},
-      {"GET / HTTP/1.1\r\nA: " + std::string(HttpParser::kMostHeaderBytes, 'a'), 431},
+      {"GET /" + std::string(HttpParser::kMaxHeaderBytes, 'a'), 414},
+      {"GET / HTTP/1.1\r\nA: " + std::string(HttpParser::kMaxHeaderBytes, 'a'), 431},
       {"POST / HTTP/1.1\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\n", 400},
       {"\x16\x03\x01 hello\r\n\r\n", 400},
   };
@@ -133,9 +134,9 @@ TEST(Http, LimitsAreKeptBeforeTheBytesAre) {
 }
 
 TEST(Tokens, AFileIsReadAsItWasWrittenAndHasNoSecret) {
-  const std::string secret = draw_token();
+  const std::string secret = generate_token();
   const std::vector<Token> tokens = {{"shop", Role::kReader, 5, digest_of_token(secret)},
-                                     {"ops", Role::kOperator, 6, digest_of_token(draw_token())}};
+                                     {"ops", Role::kOperator, 6, digest_of_token(generate_token())}};
   EXPECT_EQ(parse_tokens(format_tokens(tokens), "f"), tokens);
   EXPECT_THAT(format_tokens(tokens), testing::Not(HasSubstr(secret)));
   EXPECT_THROW((void)parse_tokens("shop reader 5 " + secret, "f"), Error);
@@ -147,7 +148,7 @@ TEST(Rates, EachClientHasASecondOfItsOwn) {
   const RateLimit::Time begin{std::chrono::hours(1)};
   const auto admitted = [&](const std::string& client, int milliseconds) {
     int count = 0;
-    while (limit.admits(client, begin + std::chrono::milliseconds(milliseconds))) ++count;
+    while (limit.try_acquire(client, begin + std::chrono::milliseconds(milliseconds))) ++count;
     return count;
   };
   EXPECT_EQ(admitted("a", 0), 10);

@@ -19,7 +19,7 @@ std::vector<std::vector<int>> batches_of(const std::vector<std::pair<std::string
     queued.get_future().wait();
   };
   {
-    Workers<int> workers(1, 3, {[](int job) { return job < 0; }, work});
+    FairThreadPool<int> workers(1, 3, {[](int job) { return job < 0; }, work});
     workers.push("", 0);
     busy.get_future().wait();
     for (const auto& [client, job] : jobs) workers.push(client, job);
@@ -28,12 +28,12 @@ std::vector<std::vector<int>> batches_of(const std::vector<std::pair<std::string
   return batches;
 }
 
-TEST(Workers, ClientsTakeTurnsInEachBatch) {
+TEST(FairThreadPool, ClientsTakeTurnsInEachBatch) {
   EXPECT_THAT(batches_of({{"a", 1}, {"a", 2}, {"a", 3}, {"b", 4}}),
               testing::ElementsAre(std::vector{1, 4, 2}, std::vector{3}));
 }
 
-TEST(Workers, TheNewestComeFirstOnceAClientHasLeft) {
+TEST(FairThreadPool, TheNewestComeFirstOnceAClientHasLeft) {
   EXPECT_THAT(batches_of({{"a", -1}, {"a", 2}, {"a", 3}, {"a", 4}, {"a", -5}}),
               testing::ElementsAre(std::vector{4, 3, 2}));
 }

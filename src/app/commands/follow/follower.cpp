@@ -30,7 +30,7 @@
 namespace concerto {
 namespace {
 
-constexpr int kRejected = 3;
+constexpr int kCandidateRejectedStatus = 3;
 constexpr std::chrono::milliseconds kFollowTick{100};
 
 double unix_now() {
@@ -63,7 +63,7 @@ class Follower {
     read_state();
     if (!is_model(plan_.model())) {
       log_.info("there is no model yet, so the first one is trained without a test");
-      if (const int status = perform("train"); status != 0) return stop_.stop_requested() ? 0 : status;
+      if (const int status = run_step("train"); status != 0) return stop_.stop_requested() ? 0 : status;
       has_trained_ = true;
     }
     if (plan_.kept_versions == 0 && has_versions(plan_.model()))
@@ -102,14 +102,14 @@ class Follower {
   }
 
  private:
-  struct Record {
+  struct StepMetrics {
     bool is_up = true;
     std::uint64_t failures = 0;
     std::optional<double> began{};
   };
 
   /// Runs `work`, records its outcome for the metrics, and returns its exit status.
-  int attempt(const std::string& step, const std::function<int()>& work) {
+  int run_and_record(const std::string& step, const std::function<int()>& work) {
     std::unique_lock lock(mutex_);
     records_[step].began = unix_now();
     lock.unlock();
@@ -121,7 +121,7 @@ class Follower {
     }
     if (status != 0 && !stop_.stop_requested()) {
       last_failure_ = status;
-      log_.warn(status == kRejected && step == "test"
+      log_.warn(status == kCandidateRejectedStatus && step == "test"
                     ? fmt::format("the candidate has failed its test, so the model is not retrained; see {}.json",
                                   plan_.candidate())
                     : fmt::format("the step {} has failed with status {}, so the model stays as it is", step, status));
@@ -145,13 +145,13 @@ class Follower {
     return run_step_process(std::move(command), stop_);
   }
 
-  int perform(const std::string& step) {
-    return attempt(step, [&] { return run_process(step); });
+  int run_step(const std::string& step) {
+    return run_and_record(step, [&] { return run_process(step); });
   }
 
   /// Runs a step, unless the fingerprint of its inputs, which `look` computes, is the same as before its last success.
-  void perform_if_changed(const std::string& step, const std::function<std::string(const std::string&)>& look) {
-    attempt(step, [&] {
+  void run_step_if_changed(const std::string& step, const std::function<std::string(const std::string&)>& look) {
+    run_and_record(step, [&] {
       const std::string inputs = look(json_object(read_manifest(plan_.model()), "/trained"));
       const int status = inputs == inputs_[step] ? 0 : run_process(step);
       if (status == 0) inputs_[step] = inputs;
@@ -163,18 +163,18 @@ class Follower {
   /// when their first events are learned.
   void refresh() {
     if (const std::string& catalog = plan_.config.data.item_features; !catalog.empty()) {
-      perform_if_changed("add", [&](const std::string& trained) {
-        return fmt::format("{} {} {}", stamp_of_files(catalog), time_of_training(trained),
+      run_step_if_changed("add", [&](const std::string& trained) {
+        return fmt::format("{} {} {}", fingerprint_files(catalog), time_of_training(trained),
                            json_number(read_manifest(plan_.model()), "/items").value_or(0.0));
       });
     }
     if (store_) {
-      perform_if_changed("update", [&](const std::string& trained) {
+      run_step_if_changed("update", [&](const std::string& trained) {
         const EventState state = store_->bounds();
         return fmt::format("{} {} {}", state.head, state.stamp, trained);
       });
     }
-    if (plan_.kept_versions > 0) attempt("remove", [&] { return remove_old_versions(plan_, log_), 0; });
+    if (plan_.kept_versions > 0) run_and_record("remove", [&] { return remove_old_versions(plan_, log_), 0; });
   }
 
   [[nodiscard]] std::string state_file() const { return plan_.folder + "/state.json"; }
@@ -182,7 +182,7 @@ class Follower {
   void read_state() {
     const std::string state = storage::is_file(state_file()) ? read_file(state_file()) : "{}";
     if (const std::optional<double> time = json_number(state, "/tested_at"); time && plan_.retrains()) {
-      retrain_due_ = plan_.retraining_after(*time);
+      retrain_due_ = plan_.next_retraining_time(*time);
       tested_data_ = json_text(state, "/data").value_or("");
       const std::scoped_lock lock(mutex_);
       records_["test"].is_up = json_flag(state, "/passed").value_or(true);
@@ -196,14 +196,14 @@ class Follower {
     const double began = unix_now();
     if (!plan_.retrains() || began < retrain_due_) return;
     const std::string accepted = tested_data_;
-    int verdict = attempt("test", [&] {
-      tested_data_ = stamp_of_files(plan_.config.data.train);
+    int verdict = run_and_record("test", [&] {
+      tested_data_ = fingerprint_files(plan_.config.data.train);
       return run_process("test");
     });
     // The test right after the first training only sets the baseline for later tests, so no retraining follows it.
-    if (verdict == 0 && !std::exchange(has_trained_, false)) verdict = perform("train");
+    if (verdict == 0 && !std::exchange(has_trained_, false)) verdict = run_step("train");
     if (verdict != 0) tested_data_ = accepted;
-    if (verdict != 0 && verdict != kRejected) {
+    if (verdict != 0 && verdict != kCandidateRejectedStatus) {
       retry_pause_ = std::min(std::max(2.0 * retry_pause_, plan_.interval.value_or(0.0)), kLongestPause);
       retrain_due_ = unix_now() + retry_pause_;
       return;
@@ -211,7 +211,7 @@ class Follower {
     has_trained_ = false;
     has_new_model_ = true;
     retry_pause_ = expiry_due_ = 0.0;
-    retrain_due_ = plan_.retraining_after(began);
+    retrain_due_ = plan_.next_retraining_time(began);
     try {
       write_file(
           state_file(),
@@ -225,7 +225,7 @@ class Follower {
     constexpr double kRunsInLifetime = 24.0;
     const std::optional<double> lifetime = plan_.kept_visitors ? plan_.kept_visitors : plan_.kept_events;
     if (!lifetime || unix_now() < expiry_due_ || stop_.stop_requested()) return;
-    perform("expire");
+    run_step("expire");
     expiry_due_ = unix_now() + std::max(plan_.interval.value_or(0.0), std::min(*lifetime / kRunsInLifetime, 86'400.0));
   }
 
@@ -238,7 +238,7 @@ class Follower {
   std::atomic<bool> has_new_model_ = false;
   std::atomic<int> last_failure_ = 0;
   mutable std::mutex mutex_;
-  std::map<std::string, Record> records_;
+  std::map<std::string, StepMetrics> records_;
   // The next two members belong to the updating thread, and those after them to the retraining thread.
   std::optional<EventStore> store_;
   std::map<std::string, std::string> inputs_;

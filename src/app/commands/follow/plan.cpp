@@ -18,7 +18,7 @@ void require_for_follow(bool holds, const char* problem, const std::string& wher
 
 constexpr const char* kRetrainRule = "must be a duration such as 1d, a time such as 03:00, or never";
 
-double duration_or(const std::string& text, const char* rule, const std::string& option) try {
+double parse_follow_duration(const std::string& text, const char* rule, const std::string& option) try {
   return parse_duration(text, option);
 } catch (const Error&) {
   throw Error(ErrorCode::kBadInput, rule, option + " " + text);
@@ -30,9 +30,10 @@ std::optional<double> duration_if_given(const std::string& text, const char* opt
 
 /// Parses the value of --follow. It is checked before the other options, because --follow may have consumed the data
 /// file's name as its value.
-std::optional<double> interval_of(const std::string& text) {
-  return text == "once" ? std::nullopt
-                        : std::optional(duration_or(text, "must be an interval such as 1m, or once", "--follow"));
+std::optional<double> parse_follow_interval(const std::string& text) {
+  return text == "once"
+             ? std::nullopt
+             : std::optional(parse_follow_duration(text, "must be an interval such as 1m, or once", "--follow"));
 }
 
 int minutes_of_day(const std::string& text) {
@@ -45,7 +46,7 @@ int minutes_of_day(const std::string& text) {
 }  // namespace
 
 FollowPlan::FollowPlan(const TrainArguments& arguments)
-    : interval(interval_of(arguments.follow.interval)),
+    : interval(parse_follow_interval(arguments.follow.interval)),
       config(config::load_run_config(arguments.settings, ConfigUse::kAny).config),
       folder(storage::normal(model()).string() + ".follow"),
       kept_versions(arguments.follow.kept_versions),
@@ -55,9 +56,10 @@ FollowPlan::FollowPlan(const TrainArguments& arguments)
   if (given.retrain.find(':') != std::string::npos) {
     retrain_at = minutes_of_day(given.retrain);
   } else if (given.retrain != "never") {
-    retrain_every = given.retrain.empty() && !interval
-                        ? 0.0
-                        : duration_or(given.retrain.empty() ? "1d" : given.retrain, kRetrainRule, "--retrain");
+    retrain_every =
+        given.retrain.empty() && !interval
+            ? 0.0
+            : parse_follow_duration(given.retrain.empty() ? "1d" : given.retrain, kRetrainRule, "--retrain");
   }
   require_for_follow(!model().empty() && split_reference(model()).version.empty(),
                      "pass --out with the model directory to keep fresh, without a version", "--follow");
@@ -79,7 +81,7 @@ FollowPlan::FollowPlan(const TrainArguments& arguments)
     config.data.event_archive = folder + "/events";
 }
 
-double FollowPlan::retraining_after(double last) const {
+double FollowPlan::next_retraining_time(double last) const {
   if (retrain_every) return last + *retrain_every;
   const auto time = static_cast<std::time_t>(last);
   for (int days = 0;; ++days) {

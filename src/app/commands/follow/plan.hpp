@@ -17,7 +17,7 @@ struct FollowPlan {
   [[nodiscard]] std::string candidate() const { return folder + "/candidate"; }
   [[nodiscard]] bool retrains() const noexcept { return retrain_every || retrain_at; }
   /// Returns when the next retraining is due if the previous one began at `last`. Both are in seconds since 1970.
-  [[nodiscard]] double retraining_after(double last) const;
+  [[nodiscard]] double next_retraining_time(double last) const;
 
   std::optional<double> interval;  ///< The time between updates. If it is unset, each step runs once.
   Config config;  ///< The training configuration. With an event store, `data.event_archive` is always set.

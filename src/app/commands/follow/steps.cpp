@@ -35,7 +35,7 @@ bool data_has_times(const DataConfig& data) {
 }
 
 /// Returns overrides with a default test split and default publishing conditions, for those that the user has not set.
-std::vector<std::string> default_gate(const TrainArguments& arguments, const FollowPlan& plan) {
+std::vector<std::string> default_test_overrides(const TrainArguments& arguments, const FollowPlan& plan) {
   SharedKey key;
   const Config config =
       config::load_run_config(arguments.settings, ConfigUse::kTraining, kind_of_values_keeping(key)).config;
@@ -66,7 +66,7 @@ int run_training(TrainArguments arguments, const FollowPlan& plan, Console& cons
   const DataConfig& data = plan.config.data;
   std::vector<std::string> settings;
   if (arguments.follow.step == "test") {
-    settings = default_gate(arguments, plan);
+    settings = default_test_overrides(arguments, plan);
     settings.insert(settings.end(), {text_override("output.model", plan.candidate()),
                                      "output.checkpoints=", "output.factor_log=", "output.keep_seen=true"});
     arguments.report = plan.candidate() + ".json";
@@ -78,7 +78,7 @@ int run_training(TrainArguments arguments, const FollowPlan& plan, Console& cons
     if (!arguments.follow.tag.empty()) settings.push_back("output.tag=" + arguments.follow.tag);
     arguments.auto_resume = true;
     if (const std::string& tested = arguments.follow.tested_data; !tested.empty()) {
-      if (tested != stamp_of_files(data.train))
+      if (tested != fingerprint_files(data.train))
         throw Error(ErrorCode::kIo, "the data has changed since its test began, so it must be tested again",
                     data.train);
       // Unlike the test, this check also works without an earlier candidate, and if the data is rewritten while it is
@@ -135,7 +135,7 @@ void expire_visitors(const FollowPlan& plan, const std::string& tag, const Log& 
 
 }  // namespace
 
-std::string stamp_of_files(const std::string& path) {
+std::string fingerprint_files(const std::string& path) {
   std::string all;
   for (const storage::Entry& entry :
        storage::is_folder(path) ? storage::list(path, true) : std::vector{storage::status(path)})
@@ -160,7 +160,7 @@ int run_follow_step(const TrainArguments& arguments, const FollowPlan& plan, Con
   } else {
     // Expire visitors only if the data has passed its test. With incomplete data, real customers would be mistaken for
     // visitors.
-    const bool trusts_data = !plan.retrains() || arguments.follow.tested_data == stamp_of_files(data.train);
+    const bool trusts_data = !plan.retrains() || arguments.follow.tested_data == fingerprint_files(data.train);
     if (plan.kept_visitors && trusts_data) expire_visitors(plan, tag, console.log);
     std::vector<std::string> models{plan.model()};
     if (plan.retrains() && is_model(plan.candidate())) models.push_back(plan.candidate());

@@ -12,7 +12,7 @@ namespace concerto {
 inline constexpr std::array<std::string_view, 6> kFollowSteps{"add", "update", "test", "train", "expire", "remove"};
 
 /// Returns a fingerprint that changes whenever the file, or any file in the directory, is written.
-[[nodiscard]] std::string stamp_of_files(const std::string& path);
+[[nodiscard]] std::string fingerprint_files(const std::string& path);
 
 /// Performs `arguments.follow.step`, and returns the exit status.
 [[nodiscard]] int run_follow_step(const TrainArguments& arguments, const FollowPlan& plan, Console& console);

@@ -78,7 +78,7 @@ void print_job_token(const JobArguments& arguments, Console& console) {
     refuse_job_words("only the job's owner can create join tokens; use the control file instead of --access-file");
   (void)reach_job(arguments.place, name);  // Fails if the job has ended, so that no token is issued for it.
   if (!arguments.place.rendezvous.empty()) {
-    console.err << events::notice(fmt::format(
+    console.err << events::format_notice(fmt::format(
                        "no token is needed with etcd; run concerto-launch --join --job {} --rendezvous {} ...", name,
                        arguments.place.rendezvous))
                 << '\n';

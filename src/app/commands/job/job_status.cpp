@@ -53,8 +53,8 @@ std::string job_dial_text(const JobDial& dial) {
 
 monitor::JobState state_of_job(const JobStatus& status) {
   monitor::JobHistory history(status.job, "");
-  for (const Roster& roster : status.rosters) history.take(roster, std::nullopt);
-  for (const monitor::WorkerProgress& progress : status.progress) history.take(progress);
+  for (const Roster& roster : status.rosters) history.record(roster, std::nullopt);
+  for (const monitor::WorkerProgress& progress : status.progress) history.record(progress);
   return history.state();
 }
 

@@ -14,7 +14,7 @@ class LocalProgress {
   LocalProgress(monitor::JobWatch& watch, std::uint32_t epochs, std::uint64_t interactions,
                 const RunSnapshots* snapshots)
       : watch_(watch), snapshots_(snapshots), meter_(epochs, interactions) {
-    watch.with([](monitor::JobHistory& history) { history.set_stage("training"); });
+    watch.with_history([](monitor::JobHistory& history) { history.set_stage("training"); });
     report();
     thread_ = std::jthread([this](const std::stop_token& stop) {
       meter_.report_until(stop, std::chrono::milliseconds(100), [this] { report(); });
@@ -28,16 +28,16 @@ class LocalProgress {
   LocalProgress& operator=(const LocalProgress&) = delete;
 
   void finished(const EpochRecord& record) {
-    meter_.computed(record.seconds + record.eval_seconds);
-    meter_.finished_epoch(point_of(record), record.last_epoch);
+    meter_.record_step(record.seconds + record.eval_seconds);
+    meter_.record_epoch(point_of(record), record.last_epoch);
   }
 
  private:
   void report() noexcept {
     try {
-      monitor::WorkerProgress progress = meter_.take();
+      monitor::WorkerProgress progress = meter_.take_report();
       complete_progress(progress, snapshots_, began_);
-      watch_.with([&](monitor::JobHistory& history) { history.take(std::move(progress)); });
+      watch_.with_history([&](monitor::JobHistory& history) { history.record(std::move(progress)); });
     } catch (const std::exception&) {  // A failed update, such as from a lack of memory, must not end training.
       return;
     }

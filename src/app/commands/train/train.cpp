@@ -49,9 +49,9 @@ void warn_of_no_place_beside(const std::string& model, const Log& log) {
 }
 
 void warn_of_what_stays_plain(const Config& config, const Log& log) {
-  if (Dataset::is_prepared(config.data.train)) warn_of_plain_files(config.data.train, log);
-  if (has_versions(config.output.model)) warn_of_plain_files(config.output.model, log);
-  if (storage::is_folder(config.output.snapshots)) warn_of_plain_files(config.output.snapshots, log);
+  if (Dataset::is_prepared(config.data.train)) warn_of_unencrypted_files(config.data.train, log);
+  if (has_versions(config.output.model)) warn_of_unencrypted_files(config.output.model, log);
+  if (storage::is_folder(config.output.snapshots)) warn_of_unencrypted_files(config.output.snapshots, log);
 }
 
 bool has_unfinished_run(const std::string& checkpoints) try {

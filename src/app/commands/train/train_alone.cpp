@@ -57,7 +57,8 @@ int train_alone(TrainRun& run) {
   std::optional<LocalProgress> progress;
   const auto enter_stage = [&](const char* stage) {
     progress.reset();
-    if (run.watch != nullptr) run.watch->with([stage](monitor::JobHistory& history) { history.set_stage(stage); });
+    if (run.watch != nullptr)
+      run.watch->with_history([stage](monitor::JobHistory& history) { history.set_stage(stage); });
   };
 
   TrainingHooks hooks;

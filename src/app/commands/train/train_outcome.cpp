@@ -74,12 +74,12 @@ std::string final_page(const TrainRun& run, const TrainResult& result, const Tra
                   json_object(report.config_json, "/model"), json_object(report.config_json, "/solver"));
   const auto page_of = [&](monitor::JobHistory history) {
     for (const EpochRecord& record : result.epochs) {
-      if (record.loss || !record.test.empty() || !record.validation.empty()) history.take(point_of(record));
+      if (record.loss || !record.test.empty() || !record.validation.empty()) history.record(point_of(record));
     }
     history.set_stage(result.was_stopped ? "stopped" : "done");
     return monitor::page_html(history, monitor::seconds_since_1970(), false, facts);
   };
-  return run.watch != nullptr ? run.watch->with(page_of) : page_of({run.config.output.model, ""});
+  return run.watch != nullptr ? run.watch->with_history(page_of) : page_of({run.config.output.model, ""});
 }
 
 std::string ending(const TrainResult& result) {

@@ -302,7 +302,7 @@ std::string RankPublisher::find_advice() const {
   const double cores =
       std::min<double>(run_.engine.pool().size(), processors.quota.value_or(processors.present) / job_.local_size);
   return waiting_advice(
-      inputs.config, watch.with([](const monitor::JobHistory& history) { return history.state(); }),
+      inputs.config, watch.with_history([](const monitor::JobHistory& history) { return history.state(); }),
       {.has_network = job_.local_size < facts.ranks || !inputs.config.cluster.channel_reached_at.empty(),
        .is_partitioned = facts.is_partitioned,
        .can_send_changes = !layout.is_partitioned && (layout.only_concludes || facts.collectives != "nccl"),

@@ -67,7 +67,7 @@ void AsynchronousMeter::published(BlockId block, const Version& version) {
 
 void AsynchronousMeter::sent(ReplicaMessageKind kind, std::size_t bytes) {
   outcome_.bytes_sent[static_cast<std::size_t>(kind)] += bytes;
-  if (run_.watch.meter != nullptr) run_.watch.meter->sent(bytes);
+  if (run_.watch.meter != nullptr) run_.watch.meter->record_bytes_sent(bytes);
 }
 
 void AsynchronousMeter::sent(Rank peer, const ReplicaMessage& message, std::size_t bytes) {
@@ -97,7 +97,7 @@ void AsynchronousMeter::step_begins(const AsynchronousNode& node, const BlockSte
       if (plan_.blocks[b].table == node.reads(step)) count(b);
     }
   }
-  if (run_.watch.meter != nullptr) run_.watch.meter->read_with_staleness(largest);
+  if (run_.watch.meter != nullptr) run_.watch.meter->record_staleness(largest);
 }
 
 /// An SGD step covers a block of items for the users that this worker owns, so its work is scaled by the weight of
@@ -106,7 +106,7 @@ void AsynchronousMeter::step_ended(const BlockStep& step, double seconds) {
   outcome_.compute_seconds += seconds;
   monitor::WorkerMeter* const meter = run_.watch.meter;
   if (meter == nullptr) return;
-  meter->computed(seconds);
+  meter->record_step(seconds);
   for (const BlockId b : step.blocks) work_of_sweep_ += static_cast<double>(plan_.weights[b]);
   // A worker that misses deadlines never ends a sweep, but its speed matters most.
   const bool was_cut_off = step.has_deadline && step.clock > passed_sweep_ + 1;
@@ -117,7 +117,7 @@ void AsynchronousMeter::step_ended(const BlockStep& step, double seconds) {
     if (plan_.blocks[b].table == Side::kUsers && outcome_.record.places[b].owner == run_.node.replicator.self)
       own_users += static_cast<double>(plan_.weights[b]);
   }
-  meter->passed(std::exchange(work_of_sweep_, 0.0) * (run_.node.is_adding ? own_users : 1.0));
+  meter->record_pass(std::exchange(work_of_sweep_, 0.0) * (run_.node.is_adding ? own_users : 1.0));
 }
 
 void AsynchronousMeter::set_blocked(bool is_blocked) {
@@ -159,8 +159,8 @@ void AsynchronousMeter::take_sample(std::uint64_t number, double seconds, std::i
   }
   sample->copied_us = microseconds_since_1970();
   if (run_.watch.meter != nullptr)
-    run_.watch.meter->sampled(
-        monitor::sketch_of(number, sample->values, sample->owners, places[run_.node.replicator.self]));
+    run_.watch.meter->record_sketch(
+        monitor::make_replica_sketch(number, sample->values, sample->owners, places[run_.node.replicator.self]));
 }
 
 void AsynchronousMeter::finish() {

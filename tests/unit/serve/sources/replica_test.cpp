@@ -86,7 +86,7 @@ void read_and_judge(Replica& replica, SimulatedRanks& job, const ReadLevel& leve
   const BlockStamp before = job.stamps[(side == Side::kItems ? 2 : 0) + row / 3];
   Query query{Query::Kind::kFactors, level};
   (side == Side::kUsers ? query.users : query.items).push_back(job.description.model.user_ids.text(row));
-  const std::optional<Reading> at_once = replica.at_once(query);
+  const std::optional<Reading> at_once = replica.try_read(query);
   const Reading reading = at_once ? *at_once : replica.read(query, Deadline::clock::now() + std::chrono::hours(1));
   const FactorTable table = reading.view->factors(side, std::array{row});
   const auto value = [&](std::size_t k) { return static_cast<std::uint32_t>(table.row(0)[k]); };
@@ -107,7 +107,7 @@ TEST(Replica, EveryAnswerKeepsItsLevelAndAllAreGivenOnceOwnersAnswer) {
   for (unsigned seed = 0; seed < 200 && !HasFailure(); ++seed) {
     SCOPED_TRACE(seed);
     SimulatedRanks job(seed);
-    Replica replica(job, {.cache_bytes = seed % 2 * 1'000'000, .user_life = std::chrono::hours(seed % 3)});
+    Replica replica(job, {.cache_bytes = seed % 2 * 1'000'000, .user_ttl = std::chrono::hours(seed % 3)});
     const auto refresh = [&] { replica.refresh(Deadline::clock::now() + std::chrono::hours(1)); };
     for (int step = 0; step < 100; ++step) try {
         job.go_on();

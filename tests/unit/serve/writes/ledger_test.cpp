@@ -203,7 +203,7 @@ class Simulation {
 
   void read(Server& server) {
     const Learned model = random_.below(4) == 0 ? models_[random_.below(models_.size())] : models_.back();
-    Ledger::Need need{model.place};
+    Ledger::ReadRequirement need{model.place};
     need.users = {server.ledger.pin("user"), server.ledger.pin("erasable")};
     (void)server.ledger.pin(std::to_string(++names_));  // It pushes others out of a small cache.
     std::string required;
@@ -217,8 +217,8 @@ class Simulation {
       if (verdict == Verdict::kLost) ++lost_tokens;
       ASSERT_TRUE(verdict != Verdict::kLost || lost_.contains(required)) << required;
     };
-    if (const std::optional<Verdict> verdict = server.ledger.judge(need)) return on_outcome(*verdict);
-    server.on_outcome[server.ledger.await(need, now_ + 0.9)] = on_outcome;
+    if (const std::optional<Verdict> verdict = server.ledger.check_read(need)) return on_outcome(*verdict);
+    server.on_outcome[server.ledger.enqueue_read(need, now_ + 0.9)] = on_outcome;
   }
 
   static Items unlearned(const EventCache::Entry& entry, EventPosition model) {
@@ -229,7 +229,8 @@ class Simulation {
   }
 
   /// The model and the ledger together must have each promised event once, unless the database has lost it.
-  void check(const Ledger& ledger, const Ledger::Need& need, const Learned& model, const std::string& required) {
+  void check(const Ledger& ledger, const Ledger::ReadRequirement& need, const Learned& model,
+             const std::string& required) {
     const EventPosition position = ledger.position_of(model.place);
     Items seen = model.items;
     seen.merge(unlearned(*need.users[0], position));
@@ -246,11 +247,11 @@ class Simulation {
 
   void advance(Server& server) {
     if (!server.round) {
-      if (server.ledger.next_round() <= now_) server.round = server.ledger.begin(now_);
+      if (server.ledger.next_round_time() <= now_) server.round = server.ledger.begin_round(now_);
     } else if (!std::exchange(server.has_performed, !server.has_performed)) {
       perform(server);
     } else {
-      settle(server, server.ledger.finish(*std::exchange(server.round, std::nullopt)));
+      settle(server, server.ledger.finish_round(*std::exchange(server.round, std::nullopt)));
     }
   }
 
@@ -338,13 +339,13 @@ TEST(EventCache, KeepsToItsLimitHoweverManyUsersAndEventsThereAre) {
   EventPosition head = 1;
   for (int user = 0; user < 2'000; ++user) {
     const EventCache::Pin entry = user == 0 ? bot : cache.pin(std::to_string(user));
-    cache.want(entry, 0);
+    cache.request_fetch(entry, 0);
     EventCache::Fetch fetch = cache.begin_fetch({head});
     fetch.state = {.head = head, .common = head};
     ASSERT_TRUE(cache.finish_fetch(std::move(fetch)));
     std::vector<StoredEvent> events;
     for (int k = 0; k < 20; ++k) events.emplace_back(click(head + 1 + k, 1, 1)).user = k < 5 ? entry->user : "bot";
-    cache.take(std::exchange(head, head + 20), {}, std::move(events));
+    cache.apply_changes(std::exchange(head, head + 20), {}, std::move(events));
     ASSERT_LE(cache.bytes(), kLimit);
   }
   EXPECT_EQ(bot->events.latest().back().position, head);
