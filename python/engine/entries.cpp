@@ -71,13 +71,13 @@ void bind_entries(nb::module_& module) {
   module.def("has_ratings", [](const std::string& path, const concerto::Settings& layout) {
     Config config = make_config(layout);
     config.data.train = path;
-    return without_gil([&] { return kind_of_values(config); }) == config::ValueKind::kRatings;
+    return without_gil([&] { return detect_value_kind(config); }) == config::ValueKind::kRatings;
   });
   module.def("columns_by_contents", [](const std::string& path, const concerto::Settings& layout) {
     const DataConfig data = make_config(layout).data;
     const ReadAs found = without_gil([&] { return recognize(path, layout_options(data)); });
     const auto columns =
-        (found.is_by_contents ? remembered_reading(data, FileFormat::kAuto, found) : DataConfig()).columns;
+        (found.is_by_contents ? data_config_to_store(data, FileFormat::kAuto, found) : DataConfig()).columns;
     return std::vector{columns.user, columns.item, columns.value, columns.time};
   });
   module.def("is_period", [](const std::string& text) { return config::parse_period(text).has_value(); });

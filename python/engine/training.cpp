@@ -96,10 +96,10 @@ void bind_training(nb::module_& module) {
   module.def("attach_test_set", [](Recommender& model, const concerto::Settings& settings) {
     without_gil([&] { attach_test_set(model, make_config(settings)); });
   });
-  module.def("keys_foreign_to", &config::keys_foreign_to);
+  module.def("keys_foreign_to", &config::keys_unsupported_by);
   module.def("digests_at", [](const std::string& path) {
     Lineage lineage;
-    lineage.note_current(path);
+    lineage.record_current_digest(path);
     return lineage.state().digests;
   });
   module.def("was_updated_since", [](const std::string& checkpoints, const std::string& start) {

@@ -135,7 +135,7 @@ class WrappingFormatter : public HelpFormatter {
  public:
   [[nodiscard]] std::string make_option_desc(const CLI::Option* option) const override {
     constexpr std::size_t kLineWidth = 100;
-    return wrapped(option->get_description(), kLineWidth - get_column_width());
+    return wrap_text(option->get_description(), kLineWidth - get_column_width());
   }
   [[nodiscard]] std::string make_option_name(const CLI::Option* option, bool is_positional) const override {
     return option->get_lnames().size() > 1 ? option->get_name() : Formatter::make_option_name(option, is_positional);

@@ -4,7 +4,7 @@
 namespace concerto::cli {
 namespace {
 
-void add_job_location_options(CLI::App& command, JobPlace& place) {
+void add_job_location_options(CLI::App& command, JobLocation& place) {
   auto* file = command.add_option("--control-file", place.control_file,
                                   "The control file that the first launcher was given. NAME is then optional");
   auto* access = command
@@ -31,8 +31,8 @@ void add_job_location_options(CLI::App& command, JobPlace& place) {
 void add_job(CLI::App& program, JobArguments& arguments) {
   CLI::App& command = *program.add_subcommand("job", "Inspect and control a running distributed job");
   command.add_option("ACTION", arguments.action, "One of the actions below")->required();
-  command.add_option("NAME", arguments.words, "Name of the job, followed by the arguments of the action");
-  add_job_location_options(command, arguments.place);
+  command.add_option("NAME", arguments.positionals, "Name of the job, followed by the arguments of the action");
+  add_job_location_options(command, arguments.location);
   command.add_option("--expires", arguments.expires,
                      "For token and grant: the lifetime, in seconds or as a duration such as 30d. The default is 1h "
                      "for a token and 1d for an access file");

@@ -63,7 +63,7 @@ std::string option_hint(const CLI::App& command, const std::string& name, const 
     return format_did_you_mean(fmt::format("{}{}", one.option, one.value));
   }
   const std::string_view meant = closest_known_word(name, known);
-  const std::string_view key = command.get_option_no_throw("--set") != nullptr ? config::meant_key(name) : "";
+  const std::string_view key = command.get_option_no_throw("--set") != nullptr ? config::suggest_key(name) : "";
   if (key.empty() || (!meant.empty() && edit_distance(name, meant) == 1)) {
     return meant.empty() ? std::string() : format_did_you_mean(fmt::format("--{}", meant));
   }

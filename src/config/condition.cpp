@@ -30,10 +30,10 @@ class ConditionReader {
   Condition read() {
     Condition condition;
     condition.text = std::string(text_);
-    condition.metric = std::string(word());
+    condition.metric = std::string(read_word());
     if (condition.metric.empty()) fail("expected a metric at the start");
     if (!condition.is_of_size()) (void)parse_metric(condition.metric);
-    condition.relation = relation();
+    condition.relation = read_relation();
     read_limit(condition);
     if (condition.is_of_size() && condition.reference >= Condition::Reference::kPopularity) {
       fail(fmt::format("the number of {} cannot be compared with popularity", condition.metric));
@@ -53,7 +53,7 @@ class ConditionReader {
 
   void skip_space() { rest_.remove_prefix(std::min(rest_.find_first_not_of(" \t"), rest_.size())); }
 
-  std::string_view word() {
+  std::string_view read_word() {
     skip_space();
     const std::size_t end = std::min(rest_.find_first_of(" \t<>=*+-"), rest_.size());
     const std::string_view found = rest_.substr(0, end);
@@ -61,7 +61,7 @@ class ConditionReader {
     return found;
   }
 
-  bool take(std::string_view token) {
+  bool consume(std::string_view token) {
     skip_space();
     if (!rest_.starts_with(token)) return false;
     rest_.remove_prefix(token.size());
@@ -69,14 +69,14 @@ class ConditionReader {
     return true;
   }
 
-  Condition::Relation relation() {
+  Condition::Relation read_relation() {
     for (const auto& [token, relation] : kRelations) {
-      if (take(token)) return relation;
+      if (consume(token)) return relation;
     }
     fail("expected <, <=, > or >= after the metric");
   }
 
-  std::optional<double> number() {
+  std::optional<double> read_number() {
     skip_space();
     double value = 0.0;
     const auto [end, status] = std::from_chars(rest_.data(), rest_.data() + rest_.size(), value);
@@ -86,8 +86,8 @@ class ConditionReader {
     return value;
   }
 
-  Condition::Reference reference() {
-    const std::string_view name = word();
+  Condition::Reference read_reference() {
+    const std::string_view name = read_word();
     skip_space();
     if (name == "previous") return Condition::Reference::kPrevious;
     if (name == "popularity") return Condition::Reference::kPopularity;
@@ -97,28 +97,28 @@ class ConditionReader {
                      name));
   }
 
-  double needed_number(std::string_view after) {
-    const auto value = number();
+  double require_number(std::string_view after) {
+    const auto value = read_number();
     if (!value) fail(fmt::format("expected a number after {}", after));
     return *value;
   }
 
   void read_limit(Condition& condition) {
-    if (const auto value = number()) {
-      if (!take("*")) {
+    if (const auto value = read_number()) {
+      if (!consume("*")) {
         condition.offset = *value;
         return;
       }
       condition.factor = *value;
-      condition.reference = reference();
+      condition.reference = read_reference();
     } else {
-      condition.reference = reference();
-      if (take("*")) condition.factor = needed_number("*");
+      condition.reference = read_reference();
+      if (consume("*")) condition.factor = require_number("*");
     }
-    if (take("+")) {
-      condition.offset = needed_number("+");
-    } else if (take("-")) {
-      condition.offset = -needed_number("-");
+    if (consume("+")) {
+      condition.offset = require_number("+");
+    } else if (consume("-")) {
+      condition.offset = -require_number("-");
     }
   }
 

@@ -17,7 +17,7 @@ namespace {
 using config::KeyRule;
 
 bool follows_from_data(std::string_view key) {
-  const auto fitted = config::fitted_keys();
+  const auto fitted = config::data_dependent_keys();
   return std::ranges::find(fitted, key) != fitted.end();
 }
 
@@ -46,15 +46,15 @@ SettingValue setting_of(const config::Value& value) {
 }  // namespace
 
 Config make_config(const Settings& settings, ConfigUse use) {
-  config::Given given;
+  config::ConfigBuilder given;
   for (const auto& [key, value] : settings) {
     given.add_with_table({.name = key, .value = std::visit(ToValue{}, value), .where = {}});
   }
-  return given.config(use, "settings");
+  return given.build(use, "settings");
 }
 
 Config as_given(const Config& config, const Config& defaults) {
-  config::Given given;
+  config::ConfigBuilder given;
   for (const KeyRule& rule : config::key_rules()) {
     if (rule.name.starts_with("data.split") && !config.data.split) continue;
     std::optional<config::Value> value = config::value_of(rule, config);
@@ -63,7 +63,7 @@ Config as_given(const Config& config, const Config& defaults) {
     if (!value || !(is_named || differs || rule.name == "model.objective")) continue;
     given.add_with_table({.name = std::string(rule.name), .value = std::move(*value), .where = {}});
   }
-  return given.config(ConfigUse::kAny, "config");
+  return given.build(ConfigUse::kAny, "config");
 }
 
 Settings config_to_settings(const Config& config) {

@@ -17,7 +17,7 @@ namespace concerto {
 namespace config {
 namespace {
 
-constexpr std::array<std::string_view, 16> kFitted{
+constexpr std::array<std::string_view, 16> kDataDependentKeys{
     "solver.kind",
     "model.biases",
     "model.regularization",
@@ -37,19 +37,19 @@ constexpr std::array<std::string_view, 16> kFitted{
 };
 
 /// Each of these keys selects plain conjugate gradient, unless solver.inner is set.
-constexpr std::array<std::string_view, 4> kOfPlainIteration{"solver.cg_steps", "solver.cg_tolerance", "solver.momentum",
-                                                            "solver.accelerate"};
+constexpr std::array<std::string_view, 4> kPlainCgKeys{"solver.cg_steps", "solver.cg_tolerance", "solver.momentum",
+                                                       "solver.accelerate"};
 
 /// Setting any of these keys implies a solver that solves whole rows, such as ALS, rather than SGD.
-constexpr std::array<std::string_view, 7> kOfSolvedRows{
+constexpr std::array<std::string_view, 7> kRowSolverKeys{
     "solver.inner",        "solver.cg_steps",        "solver.slice",       "solver.momentum",
     "solver.cg_tolerance", "replication.collective", "replication.rounds",
 };
 
 }  // namespace
 
-std::span<const std::string_view> fitted_keys() {
-  return kFitted;
+std::span<const std::string_view> data_dependent_keys() {
+  return kDataDependentKeys;
 }
 
 bool must_be_saved(std::string_view key, const Config& config) {
@@ -59,19 +59,19 @@ bool must_be_saved(std::string_view key, const Config& config) {
          std::ranges::count(config.unnamed, key) == 0;
 }
 
-void note_unnamed(Config& config, const Places& places) {
+void record_unset_keys(Config& config, const Places& places) {
   const auto is_named = [&](std::string_view key) { return places.contains(key); };
   if (!is_named("model.rank")) config.unnamed.emplace_back("model.rank");
   const bool is_fixed = is_named("model.regularization") && config.model.defaults == "fixed";
-  for (const std::string_view key : kFitted) {
-    const bool is_open = !is_fixed || std::ranges::count(keys_foreign_to("squared"), key) > 0;
-    const bool is_foreign = std::ranges::count(keys_foreign_to(config.model.loss), key) > 0;
+  for (const std::string_view key : kDataDependentKeys) {
+    const bool is_open = !is_fixed || std::ranges::count(keys_unsupported_by("squared"), key) > 0;
+    const bool is_foreign = std::ranges::count(keys_unsupported_by(config.model.loss), key) > 0;
     if (!is_named(key) && is_open && !is_foreign) config.unnamed.emplace_back(key);
   }
-  if (std::ranges::any_of(kOfPlainIteration, is_named)) std::erase(config.unnamed, "solver.inner");
+  if (std::ranges::any_of(kPlainCgKeys, is_named)) std::erase(config.unnamed, "solver.inner");
   if (is_fixed || config.model.objective != "explicit") return;
   if (!is_named("model.biases")) config.model.biases = !config.model.nonnegative;
-  const bool solves_rows = config.solver.accelerate || std::ranges::any_of(kOfSolvedRows, is_named);
+  const bool solves_rows = config.solver.accelerate || std::ranges::any_of(kRowSolverKeys, is_named);
   if (!is_named("solver.kind") && !solves_rows) config.solver.kind = "sgd";
 }
 
@@ -80,14 +80,14 @@ void note_unnamed(Config& config, const Places& places) {
 namespace {
 
 /// Rounds to three significant digits. More would not affect the model, and users copy these values by hand.
-double rounded(double value) {
+double round_to_three_digits(double value) {
   return std::stod(fmt::format("{:.3g}", value));
 }
 
 /// Chooses values for the keys in `config.unnamed`, and changes no others.
-class Fit {
+class HyperparameterChooser {
  public:
-  Fit(Config& config, const DataShape& shape)
+  HyperparameterChooser(Config& config, const DataShape& shape)
       : config_(config),
         shape_(shape),
         users_(static_cast<double>(shape.users)),
@@ -95,43 +95,45 @@ class Fit {
         per_user_(static_cast<double>(shape.entries) / users_),
         per_item_(static_cast<double>(shape.entries) / items_) {}
 
-  void explicit_ratings() {
+  void choose_for_ratings() {
     const double spread = shape_.value_stddev > 0.0 ? shape_.value_stddev : 1.0;
     const bool is_sgd = config_.solver.kind == "sgd";
-    set("model.regularization_exponent", config_.model.regularization_exponent, 0.6);
+    set_if_unset("model.regularization_exponent", config_.model.regularization_exponent, 0.6);
     // SGD stops short of the minimum, which regularizes implicitly, so it needs a smaller penalty.
     const double share = is_sgd ? 0.36 : 0.5;
-    set("model.regularization", config_.model.regularization, spread * share * noise_edge() / penalized(per_both()));
+    set_if_unset("model.regularization", config_.model.regularization,
+                 spread * share * noise_edge() / penalty_multiplier(typical_row_length()));
     if (config_.model.biases) {
       // Biases scale with the values, but factors scale with their square root.
-      set("model.bias_regularization", config_.model.bias_regularization, *config_.model.regularization / spread);
+      set_if_unset("model.bias_regularization", config_.model.bias_regularization,
+                   *config_.model.regularization / spread);
     }
-    set("model.init_stddev", config_.model.init_stddev, 0.1 * std::sqrt(spread));
-    set("solver.epochs", config_.solver.epochs, is_sgd ? 20U : 10U);
+    set_if_unset("model.init_stddev", config_.model.init_stddev, 0.1 * std::sqrt(spread));
+    set_if_unset("solver.epochs", config_.solver.epochs, is_sgd ? 20U : 10U);
     if (!is_sgd || (!is_unnamed("solver.learning_rate") && config_.model.defaults == "fixed")) return;
-    set("solver.value_scale", config_.solver.value_scale, spread);
+    set_if_unset("solver.value_scale", config_.solver.value_scale, spread);
     // Without a mean or biases, the large first gradients lower the adaptive rates for the rest of the training.
     const bool is_plain_nmf = config_.model.nonnegative && !config_.model.center && !config_.model.biases;
     // With few factors, all of them are needed. A higher rate lets each grow from its small initial values within the
     // epochs.
     const double rate = std::clamp(0.08 * std::pow(16.0 / config_.model.rank, 0.8), 0.08, 0.2);
-    set("solver.learning_rate", config_.solver.learning_rate, is_plain_nmf ? 0.25 : rate);
-    set("solver.decay", config_.solver.decay, 0.1);
+    set_if_unset("solver.learning_rate", config_.solver.learning_rate, is_plain_nmf ? 0.25 : rate);
+    set_if_unset("solver.decay", config_.solver.decay, 0.1);
   }
 
-  void implicit_feedback() {
+  void choose_for_implicit() {
     const double weight = typical_weight();
     if (config_.model.alpha) {
       // Unobserved pairs have weight 1 here, so the penalty grows with the weight of observed pairs. The formula was
       // tuned for weights from 1 to 300.
       const double confidence = std::pow(std::max(1.0, *config_.model.alpha * weight), 0.8);
-      set("model.regularization", config_.model.regularization,
-          0.6 * confidence * noise_edge() / penalized(per_both()));
+      set_if_unset("model.regularization", config_.model.regularization,
+                   0.6 * confidence * noise_edge() / penalty_multiplier(typical_row_length()));
       return;
     }
     // Long rows dominate the noise, so a few very popular items count as much as dense data.
-    const double length =
-        std::max({per_both() / 70.0, std::sqrt(per_user_ * shape_.item_crowd) / 130.0, per_user_ / items_ / 0.02});
+    const double length = std::max(
+        {typical_row_length() / 70.0, std::sqrt(per_user_ * shape_.item_crowd) / 130.0, per_user_ / items_ / 0.02});
     // The more items a user has, the stronger the evidence that a missing item is unwanted. On large, sparse data, the
     // unobserved pairs together must still outweigh the interactions several times.
     const double side = std::sqrt(users_ * items_);
@@ -141,52 +143,54 @@ class Fit {
     const double stronger =
         config_.solver.inner == "pcg" ? 1.0 + 0.4 * sparsity * std::clamp(side / 15'000.0 - 1.0, 0.0, 1.0) : 1.0;
     const double outweighing = stronger * std::min(10.0, 4.0 * std::pow(side / 15'000.0, 0.8)) * sparsity;
-    set("model.unobserved_weight", config_.model.unobserved_weight,
-        weight * std::min(1.0, std::max(per_user_ * per_user_ / (8.0 * items_), outweighing * per_both() / side)));
-    const double of_noise = share_of_clicks() * noise_edge();
+    set_if_unset("model.unobserved_weight", config_.model.unobserved_weight,
+                 weight * std::min(1.0, std::max(per_user_ * per_user_ / (8.0 * items_),
+                                                 outweighing * typical_row_length() / side)));
+    const double of_noise = implicit_penalty_fraction() * noise_edge();
     const double share = std::min(1.0, std::max(std::pow(length, 1.1), 2.0 * length - 0.6));
     const double penalty = std::min(stronger * std::max(1.1, share * of_noise), of_noise);
-    set("model.regularization", config_.model.regularization,
-        weight * penalty / penalized(per_both() + *config_.model.unobserved_weight * side));
+    set_if_unset("model.regularization", config_.model.regularization,
+                 weight * penalty / penalty_multiplier(typical_row_length() + *config_.model.unobserved_weight * side));
   }
 
   /// Chooses `solver.inner` and `solver.tolerance`. Preconditioned conjugate gradient is chosen only for implicit
   /// feedback. Ratings have no shared Gram matrix to precondition with, and the faster iteration gives them a higher
   /// test error.
-  void iteration() {
+  void choose_inner_solver() {
     constexpr std::uint32_t kMostFactors = 512;  // Inverting the preconditioner takes rank^3 operations.
     SolverConfig& solver = config_.solver;
     if (!can_over_relax()) return;
     if (is_unnamed("solver.inner") && config_.model.objective == "implicit" && config_.model.rank <= kMostFactors)
       solver.inner = "pcg";
-    if (solver.inner == "pcg" && is_unnamed("solver.epochs")) set("solver.tolerance", solver.tolerance, 1e-3);
+    if (solver.inner == "pcg" && is_unnamed("solver.epochs")) set_if_unset("solver.tolerance", solver.tolerance, 1e-3);
   }
 
-  void first_users() {
+  void choose_init_stddev() {
     ModelConfig& model = config_.model;
     if (!can_over_relax() || config_.solver.inner != "pcg" || !model.warm_start.empty()) return;
     // ALS corrects an imbalance between the norms of user and item factors only slowly. The imbalance is small if the
     // initial user factors contribute about as much to an item's system as its penalty does.
     const double unobserved = (model.alpha ? 1.0 : *model.unobserved_weight) * users_;
     const double observed = model.alpha.value_or(1.0) * typical_weight() * per_item_;
-    const double penalty = *model.regularization * penalized(model.alpha ? per_item_ : per_item_ + unobserved);
-    set("model.init_stddev", model.init_stddev,
-        std::clamp(3.2 * std::sqrt(penalty / (unobserved + observed)), 0.01, 3.0));
+    const double penalty = *model.regularization * penalty_multiplier(model.alpha ? per_item_ : per_item_ + unobserved);
+    set_if_unset("model.init_stddev", model.init_stddev,
+                 std::clamp(3.2 * std::sqrt(penalty / (unobserved + observed)), 0.01, 3.0));
   }
 
   /// Chooses the hyperparameters of the softmax loss. Rows with few interactions overfit at a low temperature, and
   /// users in dense data have broader tastes. A large `model.balance` helps only if there are many users and items.
-  void softmax() {
+  void choose_for_softmax() {
     // `tail` is between 0 and 1. It is 1 if a few items dominate a long tail of rare ones, whose directions are then
     // mostly noise.
     const double tail = std::clamp(std::log(shape_.item_crowd / per_item_ / 8.0 + 1e-9) / std::log(4.0), 0.0, 1.0) *
                         std::min(1.0, 20.0 / per_item_);
-    set("model.popularity", config_.model.popularity, 0.6 + 0.4 * tail);
-    set("model.temperature", config_.model.temperature,
-        std::min(0.3, 0.063 + 0.15 * tail + 0.48 / per_both() + 0.5 * std::sqrt(per_user_ / items_)));
-    set("model.balance", config_.model.balance,
-        std::clamp(1.08 + 0.03 * std::log(std::min(users_, items_) / 5000.0), 1.05, 1.15));
-    set("solver.epochs", config_.solver.epochs, 30U);
+    set_if_unset("model.popularity", config_.model.popularity, 0.6 + 0.4 * tail);
+    set_if_unset(
+        "model.temperature", config_.model.temperature,
+        std::min(0.3, 0.063 + 0.15 * tail + 0.48 / typical_row_length() + 0.5 * std::sqrt(per_user_ / items_)));
+    set_if_unset("model.balance", config_.model.balance,
+                 std::clamp(1.08 + 0.03 * std::log(std::min(users_, items_) / 5000.0), 1.05, 1.15));
+    set_if_unset("solver.epochs", config_.solver.epochs, 30U);
   }
 
  private:
@@ -202,24 +206,24 @@ class Fit {
 
   /// Returns the penalty for implicit feedback as a fraction of the noise edge. It grows slightly with the ratio of
   /// interactions per item to interactions per user.
-  [[nodiscard]] double share_of_clicks() const { return 0.42 * std::pow(per_item_ / per_user_, 0.05); }
+  [[nodiscard]] double implicit_penalty_fraction() const { return 0.42 * std::pow(per_item_ / per_user_, 0.05); }
 
   [[nodiscard]] bool is_unnamed(std::string_view key) const {
     return std::ranges::find(config_.unnamed, key) != config_.unnamed.end();
   }
   template <typename Value>
-  void set(std::string_view key, Value& place, double value) const {
-    if (is_unnamed(key)) place = rounded(value);
+  void set_if_unset(std::string_view key, Value& place, double value) const {
+    if (is_unnamed(key)) place = round_to_three_digits(value);
   }
-  void set(std::string_view key, std::uint32_t& place, std::uint32_t value) const {
+  void set_if_unset(std::string_view key, std::uint32_t& place, std::uint32_t value) const {
     if (is_unnamed(key)) place = value;
   }
 
   [[nodiscard]] double noise_edge() const { return std::sqrt(per_user_) + std::sqrt(per_item_); }
   /// Returns the geometric mean of the interactions per user and per item.
-  [[nodiscard]] double per_both() const { return std::sqrt(per_user_ * per_item_); }
+  [[nodiscard]] double typical_row_length() const { return std::sqrt(per_user_ * per_item_); }
   /// Returns the multiplier of `model.regularization` for a row with `entries` interactions.
-  [[nodiscard]] double penalized(double entries) const {
+  [[nodiscard]] double penalty_multiplier(double entries) const {
     return std::pow(entries, *config_.model.regularization_exponent);
   }
 
@@ -234,22 +238,22 @@ class Fit {
 /// Returns the fixed default of `model.regularization`. With an exponent of 1, it is 0.07 for ratings and 0.01 for
 /// implicit feedback, which did well on validation sets of two MovieLens sizes. With another exponent, it gives the
 /// same penalty for a row of 100 interactions, or of 1,000 for implicit feedback, where unobserved pairs count too.
-double usual_regularization(bool is_implicit, double exponent) {
+double default_regularization(bool is_implicit, double exponent) {
   return is_implicit ? 0.01 * std::pow(1000.0, 1.0 - exponent) : 0.07 * std::pow(100.0, 1.0 - exponent);
 }
 
 void resolve_squared_loss(ModelConfig& model) {
   const bool is_implicit = model.objective == "implicit";
   if (!model.regularization_exponent) model.regularization_exponent = model.alpha ? 0.0 : 1.0;
-  if (!model.regularization) model.regularization = usual_regularization(is_implicit, *model.regularization_exponent);
+  if (!model.regularization) model.regularization = default_regularization(is_implicit, *model.regularization_exponent);
   if (model.biases && !model.bias_regularization) model.bias_regularization = model.regularization;
   if (is_implicit && !model.alpha && !model.unobserved_weight) model.unobserved_weight = 0.1;
   if (is_implicit && model.alpha) model.values = "weight";
 }
 
-bool takes_part(std::string_view key, const Config& config) {
+bool affects_run(std::string_view key, const Config& config) {
   const bool is_implicit = config.model.objective == "implicit";
-  if (key == "model.rank" || std::ranges::count(config::keys_foreign_to(config.model.loss), key) > 0) return false;
+  if (key == "model.rank" || std::ranges::count(config::keys_unsupported_by(config.model.loss), key) > 0) return false;
   if (key == "solver.kind") return !is_implicit;
   if (key == "model.biases") return !is_implicit;
   if (key == "model.init_stddev") return !is_implicit || config.solver.inner == "pcg";
@@ -285,15 +289,15 @@ Config resolve_defaults(Config config) {
 Config fit_to_data(Config config, const DataShape& shape) {
   if (config.unnamed.empty() || shape.entries == 0) return config;
   config = resolve_defaults(std::move(config));
-  Fit fit(config, shape);
-  fit.iteration();
+  HyperparameterChooser fit(config, shape);
+  fit.choose_inner_solver();
   if (config.model.loss == "softmax") {
-    fit.softmax();
+    fit.choose_for_softmax();
   } else if (config.model.objective == "implicit") {
-    fit.implicit_feedback();
-    fit.first_users();
+    fit.choose_for_implicit();
+    fit.choose_init_stddev();
   } else {
-    fit.explicit_ratings();
+    fit.choose_for_ratings();
   }
   return config;
 }
@@ -301,7 +305,7 @@ Config fit_to_data(Config config, const DataShape& shape) {
 Config with_loss(Config config, const std::string& loss) {
   config.model.loss = loss;
   Config blank;
-  for (const std::string_view key : config::keys_foreign_to(loss)) {
+  for (const std::string_view key : config::keys_unsupported_by(loss)) {
     std::erase(config.named, key);
     std::erase(config.unnamed, key);
     std::visit(
@@ -318,7 +322,7 @@ Config with_loss(Config config, const std::string& loss) {
 }
 
 Config with_earlier_values(Config config, const std::function<std::optional<double>(std::string_view key)>& earlier) {
-  for (const std::string_view key : config::fitted_keys()) {
+  for (const std::string_view key : config::data_dependent_keys()) {
     const std::optional<double> value = earlier(key);
     const bool is_of_length = key == "solver.epochs" || key == "solver.tolerance";
     if (!value || *value < 0.0 || is_of_length || std::erase(config.unnamed, key) == 0) continue;
@@ -352,18 +356,18 @@ std::optional<Config> with_other_defaults(Config config) {
   reset("solver.epochs", &Config::solver, &SolverConfig::epochs);
   config.model.defaults = config.model.defaults == "fixed" ? "auto" : "fixed";
   config.unnamed.clear();
-  config::note_unnamed(config, places);
+  config::record_unset_keys(config, places);
   return resolve_defaults(std::move(config));
 }
 
 std::string describe_differences(const Config& config, const Config& other) {
   std::string text;
-  for (const std::string_view key : config::fitted_keys()) {
+  for (const std::string_view key : config::data_dependent_keys()) {
     const std::string own = config::toml_text(*config::find_rule(key), config);
     const std::string others = config::toml_text(*config::find_rule(key), other);
     // Not worth listing, because it only reaches the same minimum sooner.
     if (key == "solver.inner" && config.model.defaults == "auto") continue;
-    if (own == others || !takes_part(key, config) || !takes_part(key, other)) continue;
+    if (own == others || !affects_run(key, config) || !affects_run(key, other)) continue;
     text += fmt::format("{}{} = {} instead of {}", text.empty() ? "" : ", ", key, own, others);
   }
   return text;
@@ -372,7 +376,7 @@ std::string describe_differences(const Config& config, const Config& other) {
 std::string describe_unnamed(const Config& config) {
   std::string text;
   for (const std::string& key : config.unnamed) {
-    if (!takes_part(key, config)) continue;
+    if (!affects_run(key, config)) continue;
     text += fmt::format("{}{} = {}", text.empty() ? "" : ", ", key, config::toml_text(*config::find_rule(key), config));
   }
   return text;

@@ -54,7 +54,7 @@ bool is_known_table(const Entry& entry) {
 
 /// Chooses the initial consistency level for `replication.control`. The sentinel defaults to "eventual", because at
 /// "strong" it would have no drift to watch. Automatic control starts at "bounded".
-void choose_first_level(Config& config, bool is_named) {
+void choose_initial_level(Config& config, bool is_named) {
   ReplicationConfig& run = config.replication;
   if (run.control == "sentinel" && !is_named) run.level = "eventual";
   if (run.control != "auto" || run.level == "bounded") return;
@@ -84,7 +84,7 @@ void apply_events(Config& config, const Places& places) {
 
 }  // namespace
 
-void Given::add(const Entry& entry) {
+void ConfigBuilder::add(const Entry& entry) {
   if (is_known_table(entry)) {
     if (entry.name.find('.') != std::string::npos) places_.insert_or_assign(entry.name, entry.where);
     return;
@@ -96,18 +96,18 @@ void Given::add(const Entry& entry) {
     places_.insert_or_assign(std::string(documented_name(entry.name)), entry.where);
 }
 
-void Given::add_with_table(const Entry& entry) {
+void ConfigBuilder::add_with_table(const Entry& entry) {
   add(entry);
   const std::string parent = entry.name.substr(0, entry.name.rfind('.'));
   if (parent.find('.') != std::string::npos) places_.try_emplace(parent, entry.where);
 }
 
-void Given::reset(const std::string& name, const std::string& where) {
+void ConfigBuilder::reset(const std::string& name, const std::string& where) {
   if (find_rule(name) == nullptr && !is_table_name(name)) reject_unknown({.name = name, .value = {}, .where = where});
   remove(name);
 }
 
-void Given::remove(const std::string& name) {
+void ConfigBuilder::remove(const std::string& name) {
   const auto is_within = [&](const std::string& other) {
     return stored_name(other) == stored_name(name) || other.starts_with(name + ".");
   };
@@ -115,16 +115,16 @@ void Given::remove(const std::string& name) {
   std::erase_if(places_, [&](const auto& place) { return is_within(place.first); });
 }
 
-Config Given::config(ConfigUse use, std::string_view name) const {
+Config ConfigBuilder::build(ConfigUse use, std::string_view name) const {
   Config result;
   for (const Entry& entry : entries_) {
     assign(*find_rule(entry.name), entry, result);
     result.named.emplace_back(stored_name(entry.name));
   }
-  choose_first_level(result, places_.contains("replication.level"));
+  choose_initial_level(result, places_.contains("replication.level"));
   apply_events(result, places_);
   apply_periods_and_auto(result, places_);
-  note_unnamed(result, places_);
+  record_unset_keys(result, places_);
   check_consistent(result, places_);
   if (use == ConfigUse::kTraining) check_complete(result, name);
   return resolve_defaults(std::move(result));

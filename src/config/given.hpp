@@ -13,7 +13,7 @@
 namespace concerto::config {
 
 /// The keys that were set explicitly. A later value for a key replaces an earlier one.
-class Given {
+class ConfigBuilder {
  public:
   [[nodiscard]] bool has(std::string_view key) const { return places_.contains(key); }
 
@@ -27,7 +27,7 @@ class Given {
 
   /// Builds and validates the configuration, including the values that follow from other keys. `name` identifies the
   /// whole configuration in error messages.
-  [[nodiscard]] Config config(ConfigUse use, std::string_view name) const;
+  [[nodiscard]] Config build(ConfigUse use, std::string_view name) const;
 
  private:
   void remove(const std::string& name);

@@ -10,7 +10,7 @@
 
 namespace concerto::config {
 
-std::vector<std::string_view> keys_foreign_to(std::string_view loss) {
+std::vector<std::string_view> keys_unsupported_by(std::string_view loss) {
   std::vector<std::string_view> keys;
   for (const SettingSupport& row : kSupportTable) {
     const auto accepts = [&](const SolverInfo& solver) {

@@ -16,7 +16,7 @@ namespace concerto::config {
 }
 
 /// Returns the keys that no solver of a loss accepts. There are none for "auto".
-[[nodiscard]] std::vector<std::string_view> keys_foreign_to(std::string_view loss);
+[[nodiscard]] std::vector<std::string_view> keys_unsupported_by(std::string_view loss);
 
 /// Returns true if `config` uses the setting in `row`: the key has `row.value` or, if that is empty, any non-default
 /// value.

@@ -16,7 +16,7 @@
 namespace concerto::config {
 namespace {
 
-// Synonyms are separated by spaces, and spelled as `simplified` returns them.
+// Synonyms are separated by spaces, and spelled as `normalize_name` returns them.
 
 struct KeySynonyms {
   std::string_view key;
@@ -91,7 +91,7 @@ constexpr auto kValueSynonyms = std::to_array<ValueSynonyms>({
 });
 
 /// Returns `name` in lower case and without underscores, hyphens and spaces, so that regParam equals reg_param.
-std::string simplified(std::string_view name) {
+std::string normalize_name(std::string_view name) {
   std::string letters;
   for (const char letter : name) {
     if (letter == '_' || letter == '-' || letter == ' ') continue;
@@ -101,7 +101,7 @@ std::string simplified(std::string_view name) {
 }
 
 bool is_synonym(std::string_view name, std::string_view synonyms) {
-  return fmt::format(" {} ", synonyms).find(fmt::format(" {} ", simplified(name))) != std::string::npos;
+  return fmt::format(" {} ", synonyms).find(fmt::format(" {} ", normalize_name(name))) != std::string::npos;
 }
 
 std::string_view last_part(std::string_view name) {
@@ -111,8 +111,8 @@ std::string_view last_part(std::string_view name) {
 /// Returns true if `name` is within one edit per three letters of `known`. Words of the same length with at most three
 /// letters may differ only in order, because changing a letter gives another word, as with "tpu" and "gpu".
 bool is_misspelling(std::string_view name, std::string_view known) {
-  const std::string given = simplified(name);
-  const std::string meant = simplified(known);
+  const std::string given = normalize_name(name);
+  const std::string meant = normalize_name(known);
   if (given.size() <= 3 && given.size() == meant.size()) return std::ranges::is_permutation(given, meant);
   return edit_distance(given, meant) <= std::max<std::size_t>(1, given.size() / 3);
 }
@@ -124,12 +124,12 @@ std::string_view table_of(std::string_view name) {
 
 /// Returns the name in `known` that `name` misspells, or an empty view. A dotted name may have a misspelled last part
 /// or be in the wrong table, but not both.
-std::string_view misspelled(std::string_view name, std::span<const std::string_view> known) {
+std::string_view find_intended_name(std::string_view name, std::span<const std::string_view> known) {
   std::vector<std::string_view> close;
   for (const std::string_view one : known) {
     const bool is_same_table = table_of(name).empty() || is_misspelling(table_of(name), table_of(one));
     if (is_same_table ? is_misspelling(last_part(name), last_part(one))
-                      : simplified(last_part(name)) == simplified(last_part(one))) {
+                      : normalize_name(last_part(name)) == normalize_name(last_part(one))) {
       close.push_back(one);
     }
   }
@@ -151,10 +151,10 @@ std::string valid_names(std::string_view what, std::span<const std::string_view>
 
 }  // namespace
 
-std::string_view meant_key(std::string_view name) {
+std::string_view suggest_key(std::string_view name) {
   if (name == "seed") return "model.seed";  // Three tables have a seed.
   const KeySynonyms* synonyms = find_synonyms(name);
-  return synonyms != nullptr ? synonyms->key : misspelled(name, key_names());
+  return synonyms != nullptr ? synonyms->key : find_intended_name(name, key_names());
 }
 
 std::string key_hint(std::string_view name) {
@@ -163,7 +163,7 @@ std::string key_hint(std::string_view name) {
   if (const KeySynonyms* synonyms = find_synonyms(name)) {
     return fmt::format("; {} is {}", synonyms->meaning, synonyms->key);
   }
-  if (const std::string_view meant = meant_key(name); !meant.empty()) return fmt::format("; did you mean {}?", meant);
+  if (const std::string_view meant = suggest_key(name); !meant.empty()) return fmt::format("; did you mean {}?", meant);
   const std::string_view table = table_of(name);
   std::vector<std::string_view> siblings;
   for (const std::string_view key : key_names()) {
@@ -173,7 +173,7 @@ std::string key_hint(std::string_view name) {
 }
 
 std::string table_hint(std::string_view name) {
-  const std::string_view meant = misspelled(name, table_names());
+  const std::string_view meant = find_intended_name(name, table_names());
   if (!meant.empty()) return fmt::format("; did you mean [{}]?", meant);
   const std::string_view parent = table_of(name);
   std::vector<std::string_view> siblings;
@@ -186,12 +186,12 @@ std::string value_hint(std::string_view key, std::string_view value, std::span<c
   for (const ValueSynonyms& one : kValueSynonyms) {
     if (key.ends_with(one.key_suffix) && is_synonym(value, one.synonyms)) return fmt::format("; {}", one.hint);
   }
-  const std::string_view meant = misspelled(value, known);
+  const std::string_view meant = find_intended_name(value, known);
   return meant.empty() ? std::string() : fmt::format(R"(; did you mean "{}"?)", meant);
 }
 
 std::string name_hint(std::string_view name, std::span<const std::string_view> known) {
-  const std::string_view meant = misspelled(name, known);
+  const std::string_view meant = find_intended_name(name, known);
   return meant.empty() ? fmt::format("; expected one of: {}", fmt::join(known, ", "))
                        : fmt::format("; did you mean {}?", meant);
 }

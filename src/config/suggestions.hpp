@@ -9,7 +9,7 @@
 namespace concerto::config {
 
 /// Returns the key that `name` probably means, or an empty view. The name may lack its table, or have the wrong one.
-[[nodiscard]] std::string_view meant_key(std::string_view name);
+[[nodiscard]] std::string_view suggest_key(std::string_view name);
 
 // Each of the following returns the end of an error message, such as "; did you mean model.rank?". Without a likely
 // candidate, it lists the valid names or is empty.

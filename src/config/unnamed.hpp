@@ -8,7 +8,7 @@
 
 namespace concerto::config {
 
-[[nodiscard]] std::span<const std::string_view> fitted_keys();
+[[nodiscard]] std::span<const std::string_view> data_dependent_keys();
 
 /// Returns true if a saved configuration must include `key` even if it has its fixed default, because loading would
 /// otherwise derive another value. For example, the softmax loss would choose its keys from the data again.
@@ -18,6 +18,6 @@ namespace concerto::config {
 /// `model.biases`, which follow from other keys. With `model.defaults = "fixed"`, setting `model.regularization` leaves
 /// the other keys at their fixed defaults, because that value was presumably tuned with them. An unset `model.rank` is
 /// added too, because a warm start or `concerto tune` may choose it.
-void note_unnamed(Config& config, const Places& places);
+void record_unset_keys(Config& config, const Places& places);
 
 }  // namespace concerto::config

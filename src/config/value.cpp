@@ -8,7 +8,7 @@
 namespace concerto::config {
 namespace {
 
-constexpr std::size_t kMostShown = 80;  // Longer strings are truncated to this many bytes.
+constexpr std::size_t kMaxShownBytes = 80;  // Longer strings are truncated to this many bytes.
 
 }  // namespace
 
@@ -18,15 +18,15 @@ std::string type_name(const Value& value) {
     std::string operator()(std::int64_t) const { return "an integer"; }
     std::string operator()(double) const { return "a number"; }
     std::string operator()(const std::string&) const { return "a string"; }
-    std::string operator()(const Foreign& foreign) const { return foreign.type; }
+    std::string operator()(const UnsupportedValue& foreign) const { return foreign.type; }
     std::string operator()(const List&) const { return "a list"; }
     std::string operator()(const TableMark&) const { return "a table"; }
   };
   return std::visit(Namer{}, value);
 }
 
-std::string shown(const Value& value) {
-  struct Shower {
+std::string format_config_value(const Value& value) {
+  struct ValueFormatter {
     std::string operator()(bool flag) const { return flag ? "true" : "false"; }
     std::string operator()(std::int64_t number) const { return fmt::format("{}", number); }
     std::string operator()(double number) const {
@@ -34,13 +34,13 @@ std::string shown(const Value& value) {
       return text.find_first_not_of("-0123456789") == std::string::npos ? text + ".0" : text;
     }
     std::string operator()(const std::string& text) const {
-      return string_literal(text.size() > kMostShown ? text.substr(0, kMostShown) + "..." : text);
+      return string_literal(text.size() > kMaxShownBytes ? text.substr(0, kMaxShownBytes) + "..." : text);
     }
-    std::string operator()(const Foreign&) const { return {}; }
+    std::string operator()(const UnsupportedValue&) const { return {}; }
     std::string operator()(const List&) const { return {}; }
     std::string operator()(const TableMark&) const { return {}; }
   };
-  return std::visit(Shower{}, value);
+  return std::visit(ValueFormatter{}, value);
 }
 
 }  // namespace concerto::config

@@ -12,21 +12,21 @@ namespace concerto::config {
 /// Marks a TOML table. Its members are separate `Entry` objects.
 struct TableMark {};
 /// A value that no key accepts: a date, a time, or something nested more deeply than a `Record`.
-struct Foreign {
+struct UnsupportedValue {
   std::string type;  ///< The name of the type for messages, such as "a date" or "a list".
 };
 
-using Plain = std::variant<bool, std::int64_t, double, std::string, Foreign>;
+using PlainValue = std::variant<bool, std::int64_t, double, std::string, UnsupportedValue>;
 /// A table inside a list, as pairs of member name and value.
-using Record = std::vector<std::pair<std::string, Plain>>;
+using Record = std::vector<std::pair<std::string, PlainValue>>;
 
-using Scalar = std::variant<bool, std::int64_t, double, std::string, Foreign, Record>;
+using Scalar = std::variant<bool, std::int64_t, double, std::string, UnsupportedValue, Record>;
 using List = std::vector<Scalar>;
-using Value = std::variant<bool, std::int64_t, double, std::string, Foreign, List, TableMark>;
+using Value = std::variant<bool, std::int64_t, double, std::string, UnsupportedValue, List, TableMark>;
 
-/// Converts a `Plain` to a `Scalar` or a `Value`.
+/// Converts a `PlainValue` to a `Scalar` or a `Value`.
 template <class Wider>
-[[nodiscard]] Wider widened(const Plain& plain) {
+[[nodiscard]] Wider widen_value(const PlainValue& plain) {
   return std::visit([](const auto& one) -> Wider { return one; }, plain);
 }
 
@@ -39,7 +39,8 @@ struct Entry {
 
 /// Returns the name of a value's type for messages, such as "a string" or "an integer".
 [[nodiscard]] std::string type_name(const Value& value);
-/// Formats a value for messages, such as `"cg"` or `0.5`. Returns an empty string for a list, a table or a `Foreign`.
-[[nodiscard]] std::string shown(const Value& value);
+/// Formats a value for messages, such as `"cg"` or `0.5`. Returns an empty string for a list, a table or a
+/// `UnsupportedValue`.
+[[nodiscard]] std::string format_config_value(const Value& value);
 
 }  // namespace concerto::config

@@ -61,9 +61,10 @@ class Reader {
       }
     }
     if (word.starts_with("cuda:") && entry_.name == "compute.backend") {
-      fail(fmt::format(R"({} does not name a GPU; give its number, as in "cuda:0")", shown(entry_.value)));
+      fail(
+          fmt::format(R"({} does not name a GPU; give its number, as in "cuda:0")", format_config_value(entry_.value)));
     }
-    fail(fmt::format("{} is not one of {}{}", shown(entry_.value), fmt::join(key.words, ", "),
+    fail(fmt::format("{} is not one of {}{}", format_config_value(entry_.value), fmt::join(key.words, ", "),
                      value_hint(entry_.name, word, key.words)));
   }
 
@@ -150,7 +151,7 @@ class Reader {
   }
 
  private:
-  void read_of_phase(std::size_t number, const std::string& name, const Plain& value) const {
+  void read_of_phase(std::size_t number, const std::string& name, const PlainValue& value) const {
     const auto rules = phase_rules();
     const auto rule = std::ranges::find(rules, name, &KeyRule::name);
     if (rule == rules.end()) {
@@ -160,7 +161,7 @@ class Reader {
                        fmt::join(names, ", ")));
     }
     const std::string called = fmt::format("{}: {} of phase {}", rule_.name, name, number);
-    assign({called, rule->kind, {}}, {name, widened<Value>(value), entry_.where}, config_);
+    assign({called, rule->kind, {}}, {name, widen_value<Value>(value), entry_.where}, config_);
   }
 
   [[noreturn]] void fail(const std::string& problem) const {
@@ -168,7 +169,7 @@ class Reader {
   }
 
   [[noreturn]] void wrong_type(std::string_view wanted) const {
-    const std::string value = shown(entry_.value);
+    const std::string value = format_config_value(entry_.value);
     fail(fmt::format("must be {}, not {}{}", wanted, type_name(entry_.value),
                      value.empty() ? std::string() : fmt::format(" ({})", value)));
   }
@@ -222,7 +223,7 @@ class Reader {
     }
     const bool above = range.lowest_open ? number > range.lowest : number >= range.lowest;
     const bool below = range.highest_open ? number < range.highest : number <= range.highest;
-    if (!(above && below)) fail(fmt::format("must be {}, not {}", range.text, shown(entry_.value)));
+    if (!(above && below)) fail(fmt::format("must be {}, not {}", range.text, format_config_value(entry_.value)));
     return number;
   }
 
@@ -298,7 +299,7 @@ std::string element_literal(const Scalar& element, Syntax syntax) {
   std::vector<std::string> members;
   for (const auto& [name, number] : *record) {
     members.push_back((syntax == Syntax::kJson ? string_literal(name) + ": " : name + " = ") +
-                      shown(widened<Value>(number)));
+                      format_config_value(widen_value<Value>(number)));
   }
   return fmt::format("{{{}}}", fmt::join(members, ", "));
 }
@@ -307,7 +308,7 @@ std::string element_literal(const Scalar& element, Syntax syntax) {
 std::string literal(const Value& value, Syntax syntax) {
   if (const auto* text = std::get_if<std::string>(&value)) return string_literal(*text);
   const List* list = std::get_if<List>(&value);
-  if (list == nullptr) return shown(value);
+  if (list == nullptr) return format_config_value(value);
   std::string elements;
   for (const Scalar& element : *list) {
     elements += (elements.empty() ? "" : ", ") + element_literal(element, syntax);

@@ -147,7 +147,7 @@ void describe_sizing(const WorkerMemory& job, Rank ranks, std::uint64_t total, s
 }
 
 void describe_gpu_memory(WorkerMemory job, Rank ranks, Facts& facts) {
-  job.data->features.give_to(job.options);
+  job.data->features.apply_to(job.options);
   const std::uint64_t free = gpu_free_bytes(job.config.compute);
   Rank enough = 1;
   while (enough <= kBlocksPerTable && job.least_gpu_bytes(enough > 1 ? enough : 0) > free) ++enough;

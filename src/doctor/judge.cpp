@@ -449,7 +449,7 @@ class Judge {
 
   void disk(const Facts& facts) {
     if (facts.model_size.bytes() == 0) return;
-    const DiskVerdict verdict = judge_disk(facts.model_size, facts.disk);
+    const DiskVerdict verdict = check_disk_space(facts.model_size, facts.disk);
     if (verdict.remedy.empty()) {
       found_.ok("disk", facts.rank, verdict.what);
     } else if (facts.disk.may_compress) {

@@ -136,7 +136,7 @@ void show_clock(Line& line) {
 class Marker {
  public:
   Marker(const std::string& model, const std::string& job, bool is_mine)
-      : path_(absolute_place(model).parent_path() / (".concerto-doctor-" + job)), is_mine_(is_mine) {
+      : path_(normalized_absolute_path(model).parent_path() / (".concerto-doctor-" + job)), is_mine_(is_mine) {
     if (is_mine_) std::ofstream(path_) << "temporary file of concerto doctor\n";
   }
   ~Marker() {

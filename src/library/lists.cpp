@@ -83,8 +83,8 @@ const UserItems& Recommender::State::excluded_pairs(const RecommendOptions& opti
     const RawRatings raw = exclude.entries_->all();
     HeldOut pairs = pairs_in_rows(raw, model().user_ids, model().item_ids, engine.pool());
     check_excluded(exclude.entries_->name_or("exclude"), pairs, model(), options.include_seen, engine.pool(),
-                   FitLog(options.log));
-    excluded = with_other_users(std::move(pairs), raw, model().user_ids, model().item_ids, engine.pool());
+                   MismatchReporter(options.log));
+    excluded = with_unknown_users(std::move(pairs), raw, model().user_ids, model().item_ids, engine.pool());
   }
   excluded_version = exclude.entries_->version;
   return excluded;

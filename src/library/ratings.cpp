@@ -83,7 +83,7 @@ UsedColumns used_columns(const Config& config) {
   const DatasetOptions options = dataset_options(config.data, rules);
   const bool keeps_newest = options.duplicates == Duplicates::kLast && options.by_time && options.use_values;
   return {rules.use_values || options.filters_values(),
-          keeps_newest || rules.key_of_times != nullptr || rules.wants_times || splits_by_time(config.data)};
+          keeps_newest || rules.key_requiring_times != nullptr || rules.wants_times || splits_by_time(config.data)};
 }
 
 void Ratings::Entries::read_file(const std::filesystem::path& file, ReadOptions options, bool wants_times,
@@ -125,7 +125,7 @@ Ratings Ratings::read_for(const std::filesystem::path& file, const Config& confi
   ThreadPool pool(config.compute.threads);
   ReadOptions options = read_options(config.data, reading_rules(config.model));
   options.need_values = false;  // train() reports missing values, with a message for library users.
-  const bool needs_times = splits_by_time(config.data) || reading_rules(config).key_of_times != nullptr;
+  const bool needs_times = splits_by_time(config.data) || reading_rules(config).key_requiring_times != nullptr;
   options.may_lack_times = !needs_times || options.missing != MissingEntries::kSkip;
   Ratings ratings;
   ratings.entries_->read_file(file, options, used_columns(config).times, pool);

@@ -41,13 +41,13 @@ HeldOut to_model_rows(const Model& model, const RawRatings& raw, ThreadPool& poo
 }
 
 bool had_conditions(const Model& model) {
-  return json_text(model.config_json, "/output/publish_if/0").has_value();
+  return json_string_at(model.config_json, "/output/publish_if/0").has_value();
 }
 
 /// Returns whether `own` is an update of the model at `path`, which has already passed the publication conditions.
 bool is_update_of(const Model& own, const std::filesystem::path& path) {
-  return own.lineage->digest_at(path) &&
-         json_text(own.trained_json, "/trained_at") == time_of_training(json_object(read_manifest(path), "/trained"));
+  return own.lineage->digest_at(path) && json_string_at(own.trained_json, "/trained_at") ==
+                                             time_of_training(json_object(read_manifest(path), "/trained"));
 }
 
 }  // namespace
@@ -167,7 +167,7 @@ Ratings Recommender::read(const std::filesystem::path& file, const DataConfig& l
     rules.reading.keep_times = !only_pairs;
     read = source.lines_for_model(name, rules, pool);
   } else {
-    ratings.entries_->read_file(file, rules.layouts.fit(rules.reading, file), !only_pairs, pool);
+    ratings.entries_->read_file(file, rules.layouts.options_for(rules.reading, file), !only_pairs, pool);
   }
   if (!warning.empty()) read.read_as.warning = warning;
   if (read.read_as.is_frame) {
@@ -245,7 +245,7 @@ void Recommender::publish(const std::filesystem::path& model, const PublishOptio
     const EvaluationTask task{
         *outcome.test, "the test set", trained(), {}, setup.options.metrics, setup.options.clip_to_range};
     const Log silent;
-    EvaluationResult again = evaluate_model(own, task, state_->engine, FitLog(silent));
+    EvaluationResult again = evaluate_model(own, task, state_->engine, MismatchReporter(silent));
     outcome.result.final_test = std::move(again.values);
     outcome.popularity = std::move(again.baselines.popularity);
     outcome.recent_popularity = std::move(again.baselines.recent_popularity);
@@ -260,7 +260,7 @@ void Recommender::publish(const std::filesystem::path& model, const PublishOptio
 Evaluation Recommender::evaluate_with(const Ratings& held_out, const EvaluateOptions& options) const {
   const std::scoped_lock lock(state_->lock);
   ThreadPool& pool = state_->engine.pool();
-  const FitLog fit(options.log);
+  const MismatchReporter fit(options.log);
   std::vector<Metric> metrics = parse_metrics(options.metrics, model().objective.is_implicit());
   for (Metric& metric : metrics) metric.keeps_users = options.per_user;
   if (options.item_to_item) require_ranking(metrics, "item_to_item");
@@ -318,8 +318,8 @@ Evaluation Recommender::State::evaluate(const Ratings& held_out, const EvaluateO
   const std::string& file = held_out.entries_->origin.file;
   const HeldOut test =
       held_out.entries_->has_test_set(pool)
-          ? load_into_rows(file, model().user_ids, model().item_ids,
-                           file_rules(model(), {}, {}, std::nullopt, options.log), PreparedPart::kTest, pool)
+          ? load_with_id_maps(file, model().user_ids, model().item_ids,
+                              file_rules(model(), {}, {}, std::nullopt, options.log), PreparedPart::kTest, pool)
           : to_model_rows(model(), raw, pool, options.other_lists != nullptr);
   const char* const trained_name = stored != nullptr ? "the training set or the history" : "the training set";
   EvaluationTask task{test, name, trained, trained_name, metrics, options.clip, options.item_to_item};
@@ -337,7 +337,7 @@ Evaluation Recommender::State::evaluate(const Ratings& held_out, const EvaluateO
   QueryWithInputs question;
   translate_options(options.recommend, options.log, question);
   apply_list_options(task, *factors, question.query, question.inputs, options.recommend.overlap, pool, options.log);
-  EvaluationResult evaluated = evaluate_model(model(), task, engine, FitLog(options.log));
+  EvaluationResult evaluated = evaluate_model(model(), task, engine, MismatchReporter(options.log));
   return {std::move(evaluated.values),
           std::move(evaluated.baselines.popularity),
           std::move(evaluated.baselines.item_to_item),

@@ -44,7 +44,7 @@ void keep_some_users(HeldOut& part, RowIndex enough) {
 
 /// Returns whether a held-out set has cold items, which are known only from their features.
 bool has_cold_items(const HeldOut& part, const IdMap& ids, const TrainingFeatures& features) {
-  const std::optional<LoadedFeatures>& items = features.of(Side::kItems);
+  const std::optional<LoadedFeatures>& items = features.for_side(Side::kItems);
   if (!items) return false;
   if (!std::ranges::all_of(part.known.columns, [&ids](RowIndex item) { return ids.is_used(item); })) return true;
   const std::set<std::string_view> cold(items->cold.ids.begin(), items->cold.ids.end());
@@ -207,7 +207,7 @@ SettingSearch::SettingSearch(const Config& given, Engine& engine, const SearchDa
     config.model.automatic = false;
     if (!config.data.splits_test() && !config.data.splits_validation()) config.data.split.reset();
   }
-  DataShape shape = shape_of(data.train, config.model);
+  DataShape shape = measure_data_shape(data.train, config.model);
   space_ = tune::make_search_space(config, shape);
   if (data.trains_on_validation) shape.entries += data.validation.entries();
   whole_space_ = tune::make_search_space(config, shape);

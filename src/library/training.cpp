@@ -112,7 +112,7 @@ void check_in_memory_data(const RawRatings& entries, const RatingsOrigin& origin
                       "implicit feedback such as clicks",
                 "ratings");
   }
-  const bool needs_times = rules.key_of_times != nullptr || splits_by_time(data);
+  const bool needs_times = rules.key_requiring_times != nullptr || splits_by_time(data);
   if (needs_times && origin.time_error) throw Error(*origin.time_error);
   if (rules.wants_times && origin.time_error)
     log.warn(fmt::format("{}; the timestamps are ignored", origin.time_error->what()));
@@ -138,7 +138,8 @@ LoadedData load_in_memory_data(RawRatings entries, const RatingsOrigin& origin, 
   LoadedData loaded = loader.load(std::move(entries));
   const bool keeps_newest =
       loaded.merging.duplicates == Duplicates::kLast && data.duplicates != "last_line" && rules.use_values;
-  if (origin.time_error && keeps_newest && met_repeats(loaded.counts)) warn_of_unread_times(*origin.time_error, log);
+  if (origin.time_error && keeps_newest && met_repeats(loaded.counts))
+    warn_of_invalid_timestamps(*origin.time_error, log);
   return loaded;
 }
 
@@ -166,7 +167,7 @@ class Training {
     const std::optional<double> implied = implied_regularization(given, setup.config);
     setup.rules.keep_left_out = true;
     setup.id_types = {origin.user_id_type, origin.item_id_type};
-    setup.source = look_at_source(origin.file);
+    setup.source = inspect_data_source(origin.file);
     const Config& config = setup.config;
     // Keeps the key loaded until the model holds it.
     const SharedKey key = AtRestKey::read(config.security.at_rest_key);

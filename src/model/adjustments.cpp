@@ -30,7 +30,7 @@ const Adjustments& adjustments_of(const Model& model) {
   return model.adjustments ? *model.adjustments : none;
 }
 
-Adjustments& change_adjustments(Model& model) {
+Adjustments& mutable_adjustments(Model& model) {
   const auto copy = std::make_shared<Adjustments>(adjustments_of(model));
   model.adjustments = copy;
   return *copy;

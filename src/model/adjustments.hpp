@@ -69,7 +69,7 @@ struct Adjustments {
     return trend_half_life > 0.0 || recency > 0.0 || repeats.weight > 0.0;
   }
   /// Returns true if a user's scores include their repeat counts, as described in recommend/repeats/own_counts.hpp.
-  [[nodiscard]] bool merges_counts() const noexcept { return repeats.weight > 0.0 && own_counts.owner != nullptr; }
+  [[nodiscard]] bool scores_repeats() const noexcept { return repeats.weight > 0.0 && own_counts.owner != nullptr; }
   /// Sets `own_counts`. `counts` has one value for each interaction in `pairs`.
   void set_own_counts(const SharedRows& pairs, std::vector<float> counts);
 };
@@ -78,7 +78,7 @@ struct Adjustments {
 [[nodiscard]] const Adjustments& adjustments_of(const Model& model);
 
 /// Replaces the model's adjustments, which other models may share, with a copy that can be changed.
-[[nodiscard]] Adjustments& change_adjustments(Model& model);
+[[nodiscard]] Adjustments& mutable_adjustments(Model& model);
 
 [[nodiscard]] const FactorTable& trained_items(const Model& model);
 /// Returns a copy of all user factors as they were before any adjustment.

@@ -39,7 +39,7 @@ using ValueType = storage::ColumnValues::Type;
 
 /// Throws Error{kBadInput} if `path` exists and is not an earlier export. Only the end of the file is searched for the
 /// mark, because it follows the row group descriptions in the footer.
-void require_earlier_export(const std::filesystem::path& path) {
+void require_replaceable_export(const std::filesystem::path& path) {
   if (storage::is_folder(path))
     throw Error(ErrorCode::kBadInput, "the path is a directory; specify a file name", path.string());
   if (!storage::is_file(path)) return;
@@ -87,7 +87,7 @@ void write_side(const Model& model, Side side, std::size_t window_rows, std::vec
 
 void model::export_parquet(const Model& model, const std::filesystem::path& path, std::uint64_t window_bytes) {
   storage::ArrowModule& arrow = storage::arrow_module(path.string());
-  require_earlier_export(path);
+  require_replaceable_export(path);
   const bool are_integers = has_integer_ids(model, Side::kUsers) && has_integer_ids(model, Side::kItems);
   std::vector<storage::ColumnValues> columns{{"kind"},
                                              {"id", are_integers ? ValueType::kInteger : ValueType::kText},

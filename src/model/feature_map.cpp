@@ -24,7 +24,7 @@ constexpr std::array kStyleFlags{&NumberStyle::has_dates, &NumberStyle::is_day_f
                                  &NumberStyle::has_decimal_comma, &NumberStyle::has_grouping_point};
 
 template <class Values>
-void put_counted(std::vector<std::byte>& out, const Values& values) {
+void put_length_prefixed(std::vector<std::byte>& out, const Values& values) {
   append_numbers(out, std::uint64_t{values.size()});
   append_array(out, values);
 }
@@ -64,7 +64,8 @@ ColumnEncoding take_column(LittleEndianReader& in, bool is_first_version) {
 
 }  // namespace
 
-void apply_map(const FeatureMap& map, const CompressedRows& features, RowIndex row, FactorTable& to, RowIndex place) {
+void apply_feature_map(const FeatureMap& map, const CompressedRows& features, RowIndex row, FactorTable& to,
+                       RowIndex place) {
   const std::span<float> factors = to.row(place);
   std::ranges::fill(factors, 0.0F);
   float bias = 0.0F;
@@ -77,7 +78,7 @@ void apply_map(const FeatureMap& map, const CompressedRows& features, RowIndex r
   if (to.shape().biases) to.biases()[place] = bias;
 }
 
-void calibrate(const FeatureMap& map, const Objective& objective, std::span<float> factors) {
+void calibrate_cold_factors(const FeatureMap& map, const Objective& objective, std::span<float> factors) {
   if (objective.nonnegative) std::ranges::for_each(factors, [](float& value) { value = std::max(value, 0.0F); });
   const std::span<float> direction = factors.first(factors.size() - loss_of(objective).reserved_factors);
   const double length = std::sqrt(std::inner_product(direction.begin(), direction.end(), direction.begin(), 0.0));
@@ -95,20 +96,20 @@ void model::write_feature_image(const SideFeatures& features,
                  map.pull, map.scale, map.strength, map.last_factor, encoding.scale);
   for (const bool flag : {encoding.has_header, encoding.is_weighted, encoding.has_intercept})
     append_numbers(out, static_cast<std::uint8_t>(flag));
-  put_counted(out, features.cold_rows);
-  put_counted(out, encoding.id_column);
+  put_length_prefixed(out, features.cold_rows);
+  put_length_prefixed(out, encoding.id_column);
   append_numbers(out, static_cast<std::uint32_t>(encoding.columns.size()));
   for (const ColumnEncoding& column : encoding.columns) {
-    put_counted(out, column.name);
+    put_length_prefixed(out, column.name);
     append_numbers(out, column.role, column.separator, static_cast<std::uint8_t>(column.has_counts),
                    column.tokens.size());
-    for (std::uint32_t k = 0; k < column.tokens.size(); ++k) put_counted(out, column.tokens[k]);
+    for (std::uint32_t k = 0; k < column.tokens.size(); ++k) put_length_prefixed(out, column.tokens[k]);
     for (const std::vector<float>* values : {&column.knots, &column.centers, &column.weights})
-      put_counted(out, *values);
+      put_length_prefixed(out, *values);
     if (encoding.is_first_version) continue;
     for (const auto flag : kStyleFlags) append_numbers(out, static_cast<std::uint8_t>(column.style.*flag));
-    put_counted(out, column.style.unit);
-    put_counted(out, column.example);
+    put_length_prefixed(out, column.style.unit);
+    put_length_prefixed(out, column.example);
   }
   constexpr std::size_t kPieceBytes = std::size_t{1} << 20U;
   for (RowIndex feature = 0; feature < map.weights.rows(); ++feature) {

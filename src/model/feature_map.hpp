@@ -25,10 +25,11 @@ struct FeatureMap {
 };
 
 /// Applies the map to row `row` of the encoded `features`, and writes the result to row `place` of `to`.
-void apply_map(const FeatureMap& map, const CompressedRows& features, RowIndex row, FactorTable& to, RowIndex place);
+void apply_feature_map(const FeatureMap& map, const CompressedRows& features, RowIndex row, FactorTable& to,
+                       RowIndex place);
 
-/// Turns the result of apply_map into the factors of a cold row.
-void calibrate(const FeatureMap& map, const Objective& objective, std::span<float> factors);
+/// Turns the result of apply_feature_map into the factors of a cold row.
+void calibrate_cold_factors(const FeatureMap& map, const Objective& objective, std::span<float> factors);
 
 namespace model {
 

@@ -12,7 +12,8 @@ namespace concerto {
 namespace {
 
 std::string lineage_key(const std::filesystem::path& directory) {
-  return model::real_place(storage::is_remote(directory) ? directory : std::filesystem::absolute(directory)).string();
+  return model::resolved_path(storage::is_remote(directory) ? directory : std::filesystem::absolute(directory))
+      .string();
 }
 
 /// Returns the checksum of the current model's manifest, or nothing if there is no model or only a damaged one.
@@ -51,14 +52,14 @@ std::optional<std::uint64_t> Lineage::digest_at(const std::filesystem::path& dir
   return found == digests.end() ? std::nullopt : std::optional(found->second);
 }
 
-void Lineage::note(const std::filesystem::path& directory, std::uint64_t digest) {
+void Lineage::record_digest(const std::filesystem::path& directory, std::uint64_t digest) {
   const std::scoped_lock lock(mutex_);
   state_.digests[lineage_key(directory)] = digest;
 }
 
-void Lineage::note_current(const std::filesystem::path& reference) {
+void Lineage::record_current_digest(const std::filesystem::path& reference) {
   const std::filesystem::path directory = split_reference(reference).directory;
-  if (const std::optional<std::uint64_t> digest = current_digest(directory)) note(directory, *digest);
+  if (const std::optional<std::uint64_t> digest = current_digest(directory)) record_digest(directory, *digest);
 }
 
 void Lineage::require_current(const std::filesystem::path& directory) const {

@@ -30,10 +30,10 @@ class Lineage {
   [[nodiscard]] State state() const;
   void assign(State state);
   [[nodiscard]] std::optional<std::uint64_t> digest_at(const std::filesystem::path& directory) const;
-  void note(const std::filesystem::path& directory, std::uint64_t digest);
+  void record_digest(const std::filesystem::path& directory, std::uint64_t digest);
   /// Records the checksum of the current model in the directory of `reference` (MODEL or MODEL@NAME), if it is
   /// readable.
-  void note_current(const std::filesystem::path& reference);
+  void record_current_digest(const std::filesystem::path& reference);
   /// Throws Error{kIo} with `ErrorReason::kSuperseded` if the model is derived and the model in `directory` has changed
   /// since its checksum was recorded.
   void require_current(const std::filesystem::path& directory) const;

@@ -24,7 +24,7 @@ struct LossInfo {
   std::uint32_t reserved_factors = 0;
   bool is_annealed = false;  ///< The loss changes over the planned epochs, so only finished runs can be compared.
   bool is_sampled = false;   ///< Rows depend on random samples, which differ slightly between backends.
-  bool takes_dislikes = false;
+  bool accepts_dislikes = false;
   bool explanations_add_up = false;
 };
 
@@ -35,7 +35,7 @@ inline constexpr std::array kSoftmaxParameters{LossParameter{"temperature", &Obj
 /// The first loss is the default.
 inline constexpr std::array kLossTable{LossInfo{.name = "squared",
                                                 .stabilizing_key = "model.regularization",
-                                                .takes_dislikes = true,
+                                                .accepts_dislikes = true,
                                                 .explanations_add_up = true},
                                        LossInfo{.name = "softmax",
                                                 .parameters = kSoftmaxParameters,

@@ -92,12 +92,12 @@ auto read_what_is_meant(const fs::path& path, const Read& read) {
 Model load_with_lineage(const fs::path& path, SeenPart seen, decltype(read_model) read) {
   const auto lineage = std::make_shared<Lineage>();
   const bool names_version = !split_reference(path).version.empty();
-  if (names_version) lineage->note_current(path);
+  if (names_version) lineage->record_current_digest(path);
   if (const fs::path parent = storage::normal(path).parent_path(); parent.filename() == model::kVersionsFolder)
-    lineage->note_current(parent.has_parent_path() ? parent.parent_path() : ".");
+    lineage->record_current_digest(parent.has_parent_path() ? parent.parent_path() : ".");
   std::uint64_t digest = 0;
   Model model = read_what_is_meant(path, [&](const fs::path& folder) { return read(folder, seen, digest); });
-  if (!names_version) lineage->note(path, digest);
+  if (!names_version) lineage->record_digest(path, digest);
   model.lineage = lineage;
   return model;
 }

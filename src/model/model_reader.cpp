@@ -49,7 +49,7 @@ StoredInput model::open_manifest(const std::filesystem::path& folder) {
 class ModelReader::Impl {
  public:
   Impl(const std::filesystem::path& folder, Arrays arrays)
-      : folder_(storage::contents_of(folder)), maps_(arrays == Arrays::kMapped) {
+      : folder_(storage::contents_of(folder)), uses_mmap_(arrays == Arrays::kMapped) {
     const storage::ListingCache listings;
     const StoredInput file = model::open_manifest(folder_);
     const std::string text = file.text();
@@ -63,10 +63,10 @@ class ModelReader::Impl {
     open_numbers(model::kTrainedPairs, sizeof(std::uint64_t), 0, PairSample::kMost);
     open_numbers(model::kTrainedUsers, row_bytes(), manifest_.users, manifest_.users);
     for (const std::string_view name : {model::kAdjustments, model::kSeenTimes, model::kOwnCounts}) {
-      if (const model::FileRecord* const listed = record(name)) open(name, listed->bytes, 1);
+      if (const model::FileRecord* const listed = find_record(name)) open(name, listed->bytes, 1);
     }
     for (const std::string_view name : model::kSeenFiles) {
-      if (const model::FileRecord* const listed = record(name)) open(name, listed->bytes, 1);
+      if (const model::FileRecord* const listed = find_record(name)) open(name, listed->bytes, 1);
     }
   }
 
@@ -87,8 +87,8 @@ class ModelReader::Impl {
     result.trained_json = manifest_.trained_json;
     result.user_ids = ids(Side::kUsers);
     result.item_ids = ids(Side::kItems);
-    result.item_counts = whole<std::uint32_t>(model::kItemCounts);
-    result.trained_pairs.lowest = whole<std::uint64_t>(model::kTrainedPairs);
+    result.item_counts = read_array<std::uint32_t>(model::kItemCounts);
+    result.trained_pairs.lowest = read_array<std::uint64_t>(model::kTrainedPairs);
     result.key = key_;
     result.user_id_type = manifest_.user_id_type;
     result.item_id_type = manifest_.item_id_type;
@@ -96,13 +96,13 @@ class ModelReader::Impl {
     result.reference_time = manifest_.reference_time;
     if (files_.contains(model::kAdjustments)) {
       result.adjustments = std::make_shared<const Adjustments>(model::read_adjustments(
-          content(model::kAdjustments).bytes(), shape(Side::kItems), (folder_ / model::kAdjustments).string()));
+          read_content(model::kAdjustments).bytes(), shape(Side::kItems), (folder_ / model::kAdjustments).string()));
     }
     for (const Side side : {Side::kUsers, Side::kItems}) {
       const std::string_view name = model::names_of(side).features;
       if (!files_.contains(name)) continue;
       result.features[static_cast<std::size_t>(side)] =
-          model::read_feature_image(content(name).bytes(), shape(side), (folder_ / name).string());
+          model::read_feature_image(read_content(name).bytes(), shape(side), (folder_ / name).string());
     }
     return result;
   }
@@ -110,15 +110,19 @@ class ModelReader::Impl {
   [[nodiscard]] std::shared_ptr<const SeenItems> seen(SeenPart part) const {
     if (part == SeenPart::kNone || manifest_.seen_files.empty()) return nullptr;
     auto seen = std::make_shared<SeenItems>();
-    seen->trained = seen_trained(part == SeenPart::kPairsAndValues);
+    seen->trained = read_seen_trained(part == SeenPart::kPairsAndValues);
     UserItems& untrained = seen->untrained;
     const auto read_ids = [this](std::string_view name) {
-      return files_.contains(name) ? IdMap::deserialize(whole<std::byte>(name), (folder_ / name).string()) : IdMap();
+      return files_.contains(name) ? IdMap::deserialize(read_array<std::byte>(name), (folder_ / name).string())
+                                   : IdMap();
     };
     const auto read_pairs = [&](const model::MatrixNames& names, RowIndex columns) {
       const std::uint64_t rows = std::uint64_t{manifest_.users} + untrained.other_users.size();
-      CompressedMatrix pairs{
-          static_cast<RowIndex>(rows), columns, whole<EntryIndex>(names.offsets), whole<RowIndex>(names.items), {}};
+      CompressedMatrix pairs{static_cast<RowIndex>(rows),
+                             columns,
+                             read_array<EntryIndex>(names.offsets),
+                             read_array<RowIndex>(names.items),
+                             {}};
       check_seen(pairs.view(), names, rows);
       return pairs;
     };
@@ -134,7 +138,7 @@ class ModelReader::Impl {
   void read_row_features(Side side, SideFeatures& features) const {
     const std::string_view name = model::names_of(side).row_features;
     if (!files_.contains(name) || !features.map) return;
-    features.rows = SharedRows(model::read_row_features(content(name).bytes(), shape(side).rows,
+    features.rows = SharedRows(model::read_row_features(read_content(name).bytes(), shape(side).rows,
                                                         features.map->weights.rows(), (folder_ / name).string()));
   }
 
@@ -145,7 +149,7 @@ class ModelReader::Impl {
     const std::span<const double> seconds = numbers_in<double>(model::kSeenTimes, *contents);
     if (seconds.size() != seen->trained.rows.entries() ||
         !std::ranges::all_of(seconds, [](double time) { return std::isfinite(time); }))
-      corrupt(model::kSeenTimes, "file does not have a finite time for each interaction");
+      throw_corrupt(model::kSeenTimes, "file does not have a finite time for each interaction");
     drop_file_pages(std::as_bytes(seconds));
     adjustments.seconds = {seconds, contents};
   }
@@ -153,25 +157,25 @@ class ModelReader::Impl {
   void read_own_counts(Model& model) const {
     if (!files_.contains(model::kOwnCounts) || (!model.seen && adjustments_of(model).repeats.weight == 0.0)) return;
     const auto both = std::make_shared<std::pair<SharedRows, std::vector<MappedFile>>>();
-    both->first = model.seen ? model.seen->trained : seen_trained(false);
+    both->first = model.seen ? model.seen->trained : read_seen_trained(false);
     CompressedRows counts = both->first.rows;
     counts.values = numbers_in<float>(model::kOwnCounts, both->second);
     if (counts.values.size() != counts.columns.size() || !model::all_finite(counts.values))
-      corrupt(model::kOwnCounts, "file does not have a finite count for each interaction");
+      throw_corrupt(model::kOwnCounts, "file does not have a finite count for each interaction");
     drop_file_pages(std::as_bytes(counts.values));
-    change_adjustments(model).own_counts = {counts, both};
+    mutable_adjustments(model).own_counts = {counts, both};
   }
 
   [[nodiscard]] std::uint64_t seen_bytes(SeenPart part) const {
     std::uint64_t bytes = 0;
     for (const model::FileRecord& file : manifest_.adjustment_files) {
-      if (file.name == model::kOwnCounts && maps_ && !key_) continue;
-      const bool is_loaded = file.name == model::kSeenTimes ? part == SeenPart::kPairsAndValues && (!maps_ || key_)
+      if (file.name == model::kOwnCounts && uses_mmap_ && !key_) continue;
+      const bool is_loaded = file.name == model::kSeenTimes ? part == SeenPart::kPairsAndValues && (!uses_mmap_ || key_)
                                                             : file.name != model::kTrainedUsers;
       if (is_loaded) bytes += file.bytes;
     }
     for (const model::FileRecord& file : manifest_.seen_files) {
-      const bool is_mapped = maps_ && !key_ && file.name.starts_with("seen_trained");
+      const bool is_mapped = uses_mmap_ && !key_ && file.name.starts_with("seen_trained");
       if (!is_mapped && part >= (file.name == model::kSeenValues ? SeenPart::kPairsAndValues : SeenPart::kPairs))
         bytes += file.bytes;
     }
@@ -180,15 +184,15 @@ class ModelReader::Impl {
 
   [[nodiscard]] IdMap ids(Side side) const {
     const std::string_view name = model::names_of(side).ids;
-    IdMap map = IdMap::of_image(content(name), (folder_ / name).string());
+    IdMap map = IdMap::of_image(read_content(name), (folder_ / name).string());
     if (map.size() != shape(side).rows) {
-      corrupt(name, fmt::format("file contains {} ids, but the model has {} rows", map.size(), shape(side).rows));
+      throw_corrupt(name, fmt::format("file contains {} ids, but the model has {} rows", map.size(), shape(side).rows));
     }
     return map;
   }
 
   [[nodiscard]] FactorTable rows(Side side, RowRange rows) const {
-    FactorTable table = allocated({rows.size(), manifest_.rank, manifest_.objective.biases});
+    FactorTable table = allocate_table({rows.size(), manifest_.rank, manifest_.objective.biases});
     constexpr std::uint64_t kRequestBytes = std::uint64_t{8} << 20U;
     const bool is_remote = storage::is_remote(folder_);
     const std::uint64_t pieces_at_once = is_remote ? kRequestBytes / row_bytes() / piece_rows(side) : 1;
@@ -224,12 +228,12 @@ class ModelReader::Impl {
 
   [[nodiscard]] std::uint64_t row_bytes() const noexcept { return std::uint64_t{manifest_.rank} * sizeof(float); }
 
-  [[noreturn]] void corrupt(std::string_view name, const std::string& problem) const {
+  [[noreturn]] void throw_corrupt(std::string_view name, const std::string& problem) const {
     throw Error(ErrorCode::kCorrupt, problem, (folder_ / name).string());
   }
 
   /// Returns the manifest's record of a file, or null if it is not listed.
-  [[nodiscard]] const model::FileRecord* record(std::string_view name) const {
+  [[nodiscard]] const model::FileRecord* find_record(std::string_view name) const {
     const auto& files = std::ranges::count(model::kSeenFiles, name) > 0 ? manifest_.seen_files
                         : name.starts_with("adjustment")                ? manifest_.adjustment_files
                         : name.ends_with("_features.bin")               ? manifest_.feature_files
@@ -242,8 +246,8 @@ class ModelReader::Impl {
   /// because its checksummed pieces are not aligned with rows.
   [[nodiscard]] RowReader trained_users() const {
     const std::string where = (folder_ / model::kTrainedUsers).string();
-    if (!maps_) {
-      return [all = std::make_shared<const MappedFile>(content(model::kTrainedUsers)), size = row_bytes(),
+    if (!uses_mmap_) {
+      return [all = std::make_shared<const MappedFile>(read_content(model::kTrainedUsers)), size = row_bytes(),
               rank = manifest_.rank, where](RowRange rows) {
         return model::read_packed_rows(all->bytes().subspan(rows.begin * size, rows.size() * size), rank, where);
       };
@@ -262,7 +266,7 @@ class ModelReader::Impl {
         file.input->read_at(at, bytes);
         sum.update(bytes);
       }
-      if (sum.digest() != file.listed->checksums[piece]) corrupt(model::kTrainedUsers, kWrongChecksum);
+      if (sum.digest() != file.listed->checksums[piece]) throw_corrupt(model::kTrainedUsers, kWrongChecksum);
     }
     return [read, rank = manifest_.rank, where](RowRange rows) {
       return model::read_packed_rows(read(rows).bytes(), rank, where);
@@ -270,22 +274,22 @@ class ModelReader::Impl {
   }
 
   /// Returns the verified content of a file, or empty content if the model has no such file.
-  [[nodiscard]] MappedFile content(std::string_view name) const {
+  [[nodiscard]] MappedFile read_content(std::string_view name) const {
     const auto found = files_.find(name);
     if (found == files_.end()) return {};
-    MappedFile file = IdMap::image_in(*found->second.input, maps_);
+    MappedFile file = IdMap::image_in(*found->second.input, uses_mmap_);
     verify(found->second, 0, file.bytes());
     return file;
   }
 
   template <class Number>
   [[nodiscard]] std::span<const Number> numbers_in(std::string_view name, std::vector<MappedFile>& contents) const {
-    const std::span<const std::byte> bytes = contents.emplace_back(content(name)).bytes();
-    if (bytes.size() % sizeof(Number) != 0) corrupt(name, "file ends within a number");
+    const std::span<const std::byte> bytes = contents.emplace_back(read_content(name)).bytes();
+    if (bytes.size() % sizeof(Number) != 0) throw_corrupt(name, "file ends within a number");
     return {reinterpret_cast<const Number*>(bytes.data()), bytes.size() / sizeof(Number)};
   }
 
-  [[nodiscard]] SharedRows seen_trained(bool with_values) const {
+  [[nodiscard]] SharedRows read_seen_trained(bool with_values) const {
     const auto contents = std::make_shared<std::vector<MappedFile>>();
     CompressedRows rows{manifest_.users,
                         manifest_.items,
@@ -295,7 +299,7 @@ class ModelReader::Impl {
     check_seen(rows, model::kSeenTrained, manifest_.users);
     if (with_values) rows.values = numbers_in<float>(model::kSeenValues, *contents);
     if (!rows.values.empty() && (rows.values.size() != rows.columns.size() || !model::all_finite(rows.values))) {
-      corrupt(model::kSeenValues, "file does not have a finite value for each interaction");
+      throw_corrupt(model::kSeenValues, "file does not have a finite value for each interaction");
     }
     for (const MappedFile& file : *contents) drop_file_pages(file.bytes());
     return {rows, contents};
@@ -305,14 +309,14 @@ class ModelReader::Impl {
   void check_seen(const CompressedRows& matrix, const model::MatrixNames& names, std::uint64_t rows) const {
     if (rows > kMaxRows || matrix.offsets.size() != rows + 1 || matrix.offsets.front() != 0 ||
         matrix.offsets.back() != matrix.columns.size() || !std::ranges::is_sorted(matrix.offsets)) {
-      corrupt(names.offsets, "the offsets do not match the model's users and their items");
+      throw_corrupt(names.offsets, "the offsets do not match the model's users and their items");
     }
     for (RowIndex row = 0; row < matrix.rows; ++row) {
       const std::span<const RowIndex> items = matrix.row_columns(row);
       unsigned descents = 0;  // Unlike is_sorted(), this loop is vectorized.
       for (std::size_t k = 1; k < items.size(); ++k) descents |= items[k] < items[k - 1] ? 1U : 0U;
       if (items.empty() || (descents == 0 && items.back() < matrix.column_count)) continue;
-      corrupt(names.items, fmt::format("the items of row {} are out of order or out of range", row));
+      throw_corrupt(names.items, fmt::format("the items of row {} are out of order or out of range", row));
     }
   }
 
@@ -326,17 +330,17 @@ class ModelReader::Impl {
     for (const model::FileRecord& file : manifest_.files) {
       if (file.name == model::kItemCounts || file.name == model::kTrainedPairs) continue;
       if (std::erase(expected, file.name) == 0) {
-        corrupt(model::kManifestName, fmt::format("the manifest lists an unexpected file, {}", file.name));
+        throw_corrupt(model::kManifestName, fmt::format("the manifest lists an unexpected file, {}", file.name));
       }
     }
     if (!expected.empty())
-      corrupt(model::kManifestName, fmt::format("the manifest does not list {}", expected.front()));
+      throw_corrupt(model::kManifestName, fmt::format("the manifest does not list {}", expected.front()));
   }
 
   void open_ahead() const {
     std::vector<std::filesystem::path> paths;
     for (const std::string_view name : model::kModelFiles) {
-      if (record(name) != nullptr) paths.push_back(folder_ / name);
+      if (find_record(name) != nullptr) paths.push_back(folder_ / name);
     }
     storage::open_ahead(paths);
   }
@@ -349,25 +353,25 @@ class ModelReader::Impl {
     };
     const RowIndex step = rows_of_piece(open(names.factors, rows * row_bytes(), row_bytes()));
     if (manifest_.objective.biases && rows_of_piece(open(names.biases, rows * sizeof(float), sizeof(float))) != step) {
-      corrupt(model::kManifestName,
-              fmt::format("the manifest lists different chunk sizes for {} and {}", names.biases, names.factors));
+      throw_corrupt(model::kManifestName,
+                    fmt::format("the manifest lists different chunk sizes for {} and {}", names.biases, names.factors));
     }
     piece_rows_[static_cast<std::size_t>(side)] = step;
-    open(names.ids, record(names.ids)->bytes, 1);
+    open(names.ids, find_record(names.ids)->bytes, 1);
     for (const std::string_view name : {names.features, names.row_features}) {
-      if (const model::FileRecord* const listed = record(name)) open(name, listed->bytes, 1);
+      if (const model::FileRecord* const listed = find_record(name)) open(name, listed->bytes, 1);
     }
   }
 
   /// Opens a file that must hold `least` to `most` numbers of `size` bytes each. Does nothing if the manifest does not
   /// list it.
   void open_numbers(std::string_view name, std::uint64_t size, std::uint64_t least, std::uint64_t most) {
-    const model::FileRecord* const listed = record(name);
+    const model::FileRecord* const listed = find_record(name);
     if (listed == nullptr) return;
     if (listed->bytes / size < least || listed->bytes / size > most || listed->bytes % size != 0) {
-      corrupt(model::kManifestName,
-              fmt::format("the manifest lists {} bytes for {}, which does not match the model's shape", listed->bytes,
-                          name));
+      throw_corrupt(model::kManifestName,
+                    fmt::format("the manifest lists {} bytes for {}, which does not match the model's shape",
+                                listed->bytes, name));
     }
     open(name, listed->bytes, 1);
   }
@@ -375,24 +379,28 @@ class ModelReader::Impl {
   /// Opens a file, and checks its length and its number of checksums against `expected_bytes` and the manifest.
   const File& open(std::string_view name, std::uint64_t expected_bytes, std::uint64_t unit) {
     const std::filesystem::path path = folder_ / name;
-    if (!storage::is_file(path)) corrupt(name, storage::is_present(path) ? "not a regular file" : "file is missing");
+    if (!storage::is_file(path))
+      throw_corrupt(name, storage::is_present(path) ? "not a regular file" : "file is missing");
     const File& file =
-        files_.emplace(name, File{record(name), std::make_shared<const StoredInput>(path), unit}).first->second;
+        files_.emplace(name, File{find_record(name), std::make_shared<const StoredInput>(path), unit}).first->second;
     const model::FileRecord& listed = *file.listed;
     file.input->require_like(key_);
     if (listed.bytes != expected_bytes) {
-      corrupt(model::kManifestName, fmt::format("the manifest lists {} bytes for {}, but the model's shape requires {}",
-                                                listed.bytes, name, expected_bytes));
+      throw_corrupt(model::kManifestName,
+                    fmt::format("the manifest lists {} bytes for {}, but the model's shape requires {}", listed.bytes,
+                                name, expected_bytes));
     }
     if (file.input->size() != listed.bytes) {
-      corrupt(name, fmt::format("file has {} bytes, but the manifest lists {}", file.input->size(), listed.bytes));
+      throw_corrupt(name,
+                    fmt::format("file has {} bytes, but the manifest lists {}", file.input->size(), listed.bytes));
     }
     const std::uint64_t step = file.piece_bytes();
     const std::uint64_t pieces = listed.piece_bytes == 0 ? 1 : (listed.bytes + step - 1) / step;
     if (listed.checksums.size() != pieces || step % unit != 0) {
-      corrupt(model::kManifestName,
-              fmt::format("the manifest lists {} chunks of {} bytes for {}, which does not match its size of {} bytes",
-                          listed.checksums.size(), listed.piece_bytes, name, listed.bytes));
+      throw_corrupt(
+          model::kManifestName,
+          fmt::format("the manifest lists {} chunks of {} bytes for {}, which does not match its size of {} bytes",
+                      listed.checksums.size(), listed.piece_bytes, name, listed.bytes));
     }
     return file;
   }
@@ -410,20 +418,20 @@ class ModelReader::Impl {
       if ((file.unit == 1 || step == file.listed->bytes ? streamed_checksum(piece) : checksum(piece)) ==
           file.listed->checksums[(offset + at) / step])
         continue;
-      corrupt(file.listed->name,
-              file.unit == 1 || file.listed->checksums.size() == 1
-                  ? kWrongChecksum
-                  : fmt::format("file is corrupt: the checksum of rows {} to {} does not match the manifest",
-                                (offset + at) / file.unit, (offset + at + piece.size()) / file.unit));
+      throw_corrupt(file.listed->name,
+                    file.unit == 1 || file.listed->checksums.size() == 1
+                        ? kWrongChecksum
+                        : fmt::format("file is corrupt: the checksum of rows {} to {} does not match the manifest",
+                                      (offset + at) / file.unit, (offset + at + piece.size()) / file.unit));
     }
   }
 
   /// Reads and verifies a whole file as an array. Returns an empty array if the model has no such file.
   template <class Number>
-  [[nodiscard]] std::vector<Number> whole(std::string_view name) const {
+  [[nodiscard]] std::vector<Number> read_array(std::string_view name) const {
     const auto found = files_.find(name);
     if (found == files_.end()) return {};
-    if (found->second.listed->bytes % sizeof(Number) != 0) corrupt(name, "file ends within a number");
+    if (found->second.listed->bytes % sizeof(Number) != 0) throw_corrupt(name, "file ends within a number");
     std::vector<Number> numbers(found->second.listed->bytes / sizeof(Number));
     read_verified(found->second, 0, std::as_writable_bytes(std::span(numbers)));
     return numbers;
@@ -437,7 +445,7 @@ class ModelReader::Impl {
     read_verified(files_.at(names.factors), rows.begin * row_bytes(), std::as_writable_bytes(packed));
     for (RowIndex row = 0, checked = model::all_finite(packed) ? 0 : rows.size(); row < checked; ++row) {
       if (model::all_finite(packed.subspan(row * rank, rank))) continue;
-      corrupt(names.factors, fmt::format("row {} is not finite", rows.begin + row));
+      throw_corrupt(names.factors, fmt::format("row {} is not finite", rows.begin + row));
     }
     for (RowIndex row = rows.size(); table.stride() != rank && row-- > 0;) {
       float* const to = table.row(place + row).data();
@@ -447,10 +455,10 @@ class ModelReader::Impl {
     if (!table.shape().biases) return;
     const std::span<float> biases = table.biases().subspan(place, rows.size());
     read_verified(files_.at(names.biases), std::uint64_t{rows.begin} * sizeof(float), std::as_writable_bytes(biases));
-    if (!model::all_finite(biases)) corrupt(names.biases, "a bias is not finite");
+    if (!model::all_finite(biases)) throw_corrupt(names.biases, "a bias is not finite");
   }
 
-  [[nodiscard]] FactorTable allocated(const TableShape& shape) const {
+  [[nodiscard]] FactorTable allocate_table(const TableShape& shape) const {
     try {
       return FactorTable::for_overwrite(shape);
     } catch (const std::bad_alloc&) {
@@ -461,7 +469,7 @@ class ModelReader::Impl {
   }
 
   std::filesystem::path folder_;
-  bool maps_;
+  bool uses_mmap_;
   SharedKey key_;
   std::uint64_t digest_ = 0;
   model::Manifest manifest_;
@@ -494,7 +502,7 @@ void ModelReader::read_training_data(SeenPart part, Model& model) const {
   model.seen = seen(part);
   impl_->read_own_counts(model);
   if (part != SeenPart::kPairsAndValues) return;
-  if (model.adjustments) impl_->read_users_and_times(model.seen.get(), change_adjustments(model));
+  if (model.adjustments) impl_->read_users_and_times(model.seen.get(), mutable_adjustments(model));
   for (const Side side : {Side::kUsers, Side::kItems})
     impl_->read_row_features(side, model.features[static_cast<std::size_t>(side)]);
 }

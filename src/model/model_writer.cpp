@@ -340,22 +340,22 @@ void StagedModel::commit(const Model& model, const std::vector<FileRecord>& writ
   Lineage* const lineage = target_.becomes_current ? model.lineage.get() : nullptr;
   try {
     const bool is_plain = target_.tag.empty();
-    const LockFile turn(is_plain ? model::file_of_turn_to_replace(target_.directory)
-                                 : model::file_of_turn_to_change(target_.directory));
+    const LockFile turn(is_plain ? model::replacement_lock_path(target_.directory)
+                                 : model::version_lock_path(target_.directory));
     const auto check = [&] {
       if (lineage != nullptr) lineage->require_current(target_.directory);
       if (is_plain) model::require_no_versions(target_.directory);  // which another run may have put there meanwhile
     };
     check();
     if (!is_plain) {
-      model::place_version(folder(), target_, check);
+      model::commit_version(folder(), target_, check);
     } else if (storage::is_remote(target_.directory)) {
       storage::publish_directory(folder(), target_.directory, check);
       model::require_no_versions(target_.directory);  // They would hide this model.
     } else {
       directory_.commit();
     }
-    if (lineage != nullptr) lineage->note(target_.directory, checksum(std::as_bytes(std::span(text))));
+    if (lineage != nullptr) lineage->record_digest(target_.directory, checksum(std::as_bytes(std::span(text))));
   } catch (const Error& error) {
     // The workers of a job upload large files directly. They then write the model again to keep it.
     const auto is_staged = [this](const FileRecord& one) { return storage::is_file(folder() / one.name); };

@@ -22,11 +22,11 @@ class FileLister {
   void add_table(std::string_view name, const TableShape& shape, std::span<const RowRange> rows, const RowReader& read,
                  bool of_biases, bool has_chunks) {
     const std::uint64_t row_bytes = (of_biases ? 1 : shape.rank) * sizeof(float);
-    OwnFile& file = add(name, shape.rows * row_bytes);
+    FileWritePlan& file = add(name, shape.rows * row_bytes);
     if (has_chunks) file.record.piece_bytes = chunk_rows(shape.rows) * row_bytes;
     for (const RowRange bounds : cut_batches(shape.rows, shape.rank * sizeof(float), task_bytes_)) {
       for (const RowRange batch : rows_within(rows, bounds)) {
-        file.tasks.emplace_back([=](const OwnFile::Write& write) {
+        file.tasks.emplace_back([=](const FileWritePlan::Write& write) {
           const FactorTable table = read(batch);
           for (RowIndex row = 0; row < table.rows(); ++row) {
             const std::span<const float> values = of_biases ? table.biases().subspan(row, 1) : table.row(row);
@@ -43,10 +43,10 @@ class FileLister {
   std::vector<data::OwnRun> add_matrix(const MatrixNames& names, const CompressedRows& own,
                                        std::span<const RowRange> rows, RowIndex all_rows) {
     std::vector<data::OwnRun> runs = data::place_rows(rows, own, team_);
-    OwnFile& file = add(names.offsets, (std::uint64_t{all_rows} + 1) * sizeof(EntryIndex));
+    FileWritePlan& file = add(names.offsets, (std::uint64_t{all_rows} + 1) * sizeof(EntryIndex));
     for (const data::OwnRun& run : runs) {
       for (const RowRange batch : cut_batches(run.rows.size(), sizeof(EntryIndex), task_bytes_)) {
-        file.tasks.emplace_back([=](const OwnFile::Write& write) {
+        file.tasks.emplace_back([=](const FileWritePlan::Write& write) {
           const bool is_last = run.rows.begin + batch.end == all_rows;
           const auto local = own.offsets.subspan(run.local.begin + batch.begin, batch.size() + (is_last ? 1 : 0));
           std::vector<EntryIndex> offsets(local.begin(), local.end());
@@ -65,22 +65,23 @@ class FileLister {
                    std::span<const Number> numbers) {
     const std::uint64_t bytes = team_.sum(numbers.size_bytes());
     if (bytes == 0) return;
-    OwnFile& file = add(name, bytes);
+    FileWritePlan& file = add(name, bytes);
     for (const data::OwnRun& run : runs) {
       const auto all = std::as_bytes(numbers.first(own.offsets[run.local.end]).subspan(own.offsets[run.local.begin]));
       for (std::uint64_t at = 0; at < all.size(); at += task_bytes_) {
         const auto some = all.subspan(at, std::min(task_bytes_, all.size() - at));
-        file.tasks.emplace_back(
-            [some, offset = run.first * sizeof(Number) + at](const OwnFile::Write& write) { write(offset, some); });
+        file.tasks.emplace_back([some, offset = run.first * sizeof(Number) + at](const FileWritePlan::Write& write) {
+          write(offset, some);
+        });
       }
     }
   }
 
-  std::vector<OwnFile> files;
+  std::vector<FileWritePlan> files;
 
  private:
-  OwnFile& add(std::string_view name, std::uint64_t bytes) {
-    return files.emplace_back(OwnFile{{std::string(name), bytes, piece_bytes_of(bytes), {}}, {}});
+  FileWritePlan& add(std::string_view name, std::uint64_t bytes) {
+    return files.emplace_back(FileWritePlan{{std::string(name), bytes, piece_bytes_of(bytes), {}}, {}});
   }
 
   data::Team team_;
@@ -104,8 +105,8 @@ void add_seen_files(const Model& model, const data::OwnUsers& own, FileLister& l
 
 }  // namespace
 
-std::vector<OwnFile> own_files(const Model& model, bool keeps_seen, const data::OwnUsers& own,
-                               std::span<const RowRange> items, std::uint64_t task_bytes) {
+std::vector<FileWritePlan> plan_file_writes(const Model& model, bool keeps_seen, const data::OwnUsers& own,
+                                            std::span<const RowRange> items, std::uint64_t task_bytes) {
   FileLister lister(own.team, task_bytes);
   const std::vector<RowRange> users = own.rows(model.users.rows());
   for (const Side side : {Side::kUsers, Side::kItems}) {

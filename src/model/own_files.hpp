@@ -14,7 +14,7 @@
 
 namespace concerto::model {
 
-struct OwnFile {
+struct FileWritePlan {
   using Write = std::function<void(std::uint64_t offset, std::span<const std::byte> bytes)>;
 
   FileRecord record;  ///< Describes the whole file, without checksums.
@@ -26,8 +26,9 @@ struct OwnFile {
 /// Returns the files with this worker's tasks. This is a collective, and all workers get the same list of files.
 /// `items` are the item rows that this worker writes, and `Model::seen` must hold the users of `own`. Each task writes
 /// about `task_bytes`, and refers to `model`.
-[[nodiscard]] std::vector<OwnFile> own_files(const Model& model, bool keeps_seen, const data::OwnUsers& own,
-                                             std::span<const RowRange> items, std::uint64_t task_bytes);
+[[nodiscard]] std::vector<FileWritePlan> plan_file_writes(const Model& model, bool keeps_seen,
+                                                          const data::OwnUsers& own, std::span<const RowRange> items,
+                                                          std::uint64_t task_bytes);
 
 /// Returns the size of the checksummed pieces of a file that is not divided into chunks of rows, or 0 if it is a single
 /// piece.

@@ -34,7 +34,7 @@ bool has_same_rows(const FactorTable& batch, RowRange rows, const FactorTable& t
 
 /// Returns true if the model stored at `place` equals `model`. User factors that are read on demand are not compared,
 /// because they may have been lost and recomputed since.
-bool stands_at(const Model& model, const fs::path& place) {
+bool is_stored_at(const Model& model, const fs::path& place) {
   try {
     const Model there = load_model_lazily(place, SeenPart::kNone);
     const auto is_same = [&](RowRange rows) { return has_same_rows(user_rows(there, rows), rows, model.users); };
@@ -49,7 +49,7 @@ bool stands_at(const Model& model, const fs::path& place) {
 
 /// Removes the lock file `turn` of a lost writer, and the temporaries with which it was replacing `guarded`. `guarded`
 /// may be empty.
-void end_lost_turn(const fs::path& turn, const fs::path& guarded, std::chrono::milliseconds patience) {
+void break_lost_lock(const fs::path& turn, const fs::path& guarded, std::chrono::milliseconds patience) {
   std::error_code ignored;
   if (stays_locked(turn, patience)) {
     if (!guarded.empty()) revoke_staged_for(guarded, {});
@@ -77,7 +77,7 @@ void revoke_staged(const fs::path& staged) {
 void revoke_staged_for(const fs::path& target, std::chrono::milliseconds patience) {
   // Object stores have no temporaries, and a late upload is still a complete file.
   if (storage::is_remote(target)) return;
-  const fs::path real = model::real_place(fs::absolute(target));
+  const fs::path real = model::resolved_path(fs::absolute(target));
   // The prefix that `StagedFile` and `StagedDirectory` use.
   const std::string prefix = "." + real.filename().string() + ".tmp-";
   std::vector<fs::path> found;
@@ -98,16 +98,16 @@ void revoke_staged_for(const fs::path& target, std::chrono::milliseconds patienc
 void fence_model_writers(const ModelTarget& target, std::chrono::milliseconds patience) {
   const fs::path& directory = target.directory;
   // When the first version is added, the whole directory is staged and replaced.
-  end_lost_turn(model::file_of_turn_to_replace(directory), target.tag.empty() ? fs::path() : directory, patience);
-  end_lost_turn(model::file_of_turn_to_change(directory), directory / model::kPointerName, patience);
+  break_lost_lock(model::replacement_lock_path(directory), target.tag.empty() ? fs::path() : directory, patience);
+  break_lost_lock(model::version_lock_path(directory), directory / model::kCurrentVersionFile, patience);
 }
 
 bool is_in_place(const Model& model, const ModelTarget& target) {
-  return stands_at(model, target.becomes_current ? target.directory : target.reference());
+  return is_stored_at(model, target.becomes_current ? target.directory : target.reference());
 }
 
 bool complete_if_placed(const Model& model, const ModelTarget& target) {
-  if (!stands_at(model, target.reference())) return false;
+  if (!is_stored_at(model, target.reference())) return false;
   sync_directory(model_folder(target.reference()) / "..");
   if (target.tag.empty()) return true;
   sync_directory(target.directory);

@@ -36,21 +36,21 @@ constexpr const char* kUntagged = "untagged";
 /// killed run with another tag.
 constexpr const char* kIncomingVersion = "incoming";
 constexpr const char* kRemovedVersion = ".removed";
-constexpr const char* kTurnFile = ".turn";
+constexpr const char* kLockFileName = ".turn";
 
 /// Takes the lock for changing versions. The lock file is inside the directory, because two machines may share nothing
 /// else.
-LockFile turn_to_change(const fs::path& directory) {
-  return LockFile(model::file_of_turn_to_change(directory));
+LockFile lock_for_version_change(const fs::path& directory) {
+  return LockFile(model::version_lock_path(directory));
 }
 
-void require_done(const std::error_code& error, const char* action, const fs::path& path) {
+void throw_if_version_io_failed(const std::error_code& error, const char* action, const fs::path& path) {
   if (error) throw Error(ErrorCode::kIo, fmt::format("cannot {}: {}", action, error.message()), path.string());
 }
 
 /// Returns the existing version whose name equals `name`, if any. Case is ignored, because the model may be copied to a
 /// case-insensitive file system.
-std::optional<std::string> version_named_like(const fs::path& directory, const std::string& name) {
+std::optional<std::string> find_version_ignoring_case(const fs::path& directory, const std::string& name) {
   const auto is_alike = [](unsigned char a, unsigned char b) { return std::tolower(a) == std::tolower(b); };
   std::vector<std::string> names = version_names(directory);
   if (!has_versions(directory) && is_model(directory)) names.emplace_back(kUntagged);
@@ -69,9 +69,9 @@ void require_version_name(const std::string& tag) {
 /// directly.
 void require_outside_versions(const fs::path& path) {
   const ModelReference named = split_reference(path);
-  const fs::path parent = model::real_place(path).parent_path();
-  const bool is_inside =
-      parent.filename() == model::kVersionsFolder && storage::is_present(parent.parent_path() / model::kPointerName);
+  const fs::path parent = model::resolved_path(path).parent_path();
+  const bool is_inside = parent.filename() == model::kVersionsFolder &&
+                         storage::is_present(parent.parent_path() / model::kCurrentVersionFile);
   if (!is_inside && (named.version.empty() || !has_versions(named.directory))) return;
   throw Error(ErrorCode::kBadInput,
               fmt::format("cannot write directly to a version; write to {} and {}",
@@ -83,9 +83,9 @@ void require_outside_versions(const fs::path& path) {
 void duplicate_model_files(const fs::path& from, const fs::path& to) {
   std::error_code error;
   fs::create_directories(to, error);
-  require_done(error, "create", to);
+  throw_if_version_io_failed(error, "create", to);
   for (const fs::directory_entry& entry : fs::directory_iterator(from)) {
-    fs::create_hard_link(model::real_place(entry.path()), to / entry.path().filename(), error);
+    fs::create_hard_link(model::resolved_path(entry.path()), to / entry.path().filename(), error);
     if (!error) continue;
     OutputFile copy(to / entry.path().filename());
     copy.write(MappedFile(entry.path()).bytes());
@@ -96,7 +96,7 @@ void duplicate_model_files(const fs::path& from, const fs::path& to) {
 }
 
 /// Reads the history, or returns an empty one if it is damaged. This is for callers that are about to rewrite it.
-model::History history_or_none(const fs::path& directory) {
+model::History read_history_or_empty(const fs::path& directory) {
   try {
     return model::read_history(directory);
   } catch (const Error& error) {
@@ -105,7 +105,7 @@ model::History history_or_none(const fs::path& directory) {
   }
 }
 
-model::History without_removed(const fs::path& directory, model::History history) {
+model::History without_removed_versions(const fs::path& directory, model::History history) {
   const std::vector<std::string> names = version_names(directory);
   std::erase_if(history, [&](const std::string& name) { return !std::ranges::binary_search(names, name); });
   return history;
@@ -118,18 +118,20 @@ std::string switch_version(const fs::path& directory, const std::function<model:
   model::History before;
   model::History after;
   model::change_history(directory, [&] {
-    before = history_or_none(directory);
+    before = read_history_or_empty(directory);
     return after = next();
   });
-  if (!storage::is_remote(directory) || !without_removed(directory, {after.front()}).empty()) return after.front();
+  if (!storage::is_remote(directory) || !without_removed_versions(directory, {after.front()}).empty())
+    return after.front();
   model::change_history(directory, [&] {
-    return history_or_none(directory) == after ? std::optional(without_removed(directory, before)) : std::nullopt;
+    return read_history_or_empty(directory) == after ? std::optional(without_removed_versions(directory, before))
+                                                     : std::nullopt;
   });
   throw Error(ErrorCode::kIo, fmt::format("version {} was removed in the meantime", after.front()), directory.string());
 }
 
-model::History history_with(const fs::path& directory, const std::string& name) {
-  model::History history = without_removed(directory, history_or_none(directory));
+model::History history_with_current(const fs::path& directory, const std::string& name) {
+  model::History history = without_removed_versions(directory, read_history_or_empty(directory));
   std::erase(history, name);
   history.insert(history.begin(), name);
   return history;
@@ -138,7 +140,7 @@ model::History history_with(const fs::path& directory, const std::string& name) 
 /// Removes a version on S3, unless it concurrently becomes current. See `switch_version`.
 void remove_remote_version(const fs::path& directory, const fs::path& folder) {
   storage::withdraw_directory(folder, model::kModelFiles, [&] {
-    const model::History history = history_or_none(directory);
+    const model::History history = read_history_or_empty(directory);
     if (history.empty() || history.front() != folder.filename()) return;
     throw Error(ErrorCode::kIo, fmt::format("version {} has become current, so it was not removed", history.front()),
                 directory.string());
@@ -149,16 +151,16 @@ void remove_remote_version(const fs::path& directory, const fs::path& folder) {
 /// one that was once current. Removal itself does not update the history, so that it works on a full disk.
 void forget_version(const fs::path& directory, const std::string& name) {
   model::change_history(directory, [&]() -> std::optional<model::History> {
-    model::History history = history_or_none(directory);
+    model::History history = read_history_or_empty(directory);
     // Clears the history, so that no earlier version silently becomes current.
     if (!history.empty() && history.front() == name) history = {name};
-    if (std::erase(history, name) == 0 || version_named_like(directory, name)) return std::nullopt;
+    if (std::erase(history, name) == 0 || find_version_ignoring_case(directory, name)) return std::nullopt;
     return history;
   });
 }
 
 bool has_history(const fs::path& directory) {
-  return storage::is_file(directory / model::kPointerName);
+  return storage::is_file(directory / model::kCurrentVersionFile);
 }
 
 void require_no_history(const fs::path& directory) {
@@ -221,7 +223,7 @@ bool move_into_place(const fs::path& staged, const fs::path& directory, const st
     bool is_taken = false;
     try {
       storage::publish_directory(staged, version, [&] {
-        is_taken = version_named_like(directory, name).has_value();
+        is_taken = find_version_ignoring_case(directory, name).has_value();
         if (is_taken) throw Error(ErrorCode::kBadInput, "the version exists", version.string());
       });
     } catch (const Error&) {
@@ -233,15 +235,15 @@ bool move_into_place(const fs::path& staged, const fs::path& directory, const st
   }
   std::error_code error;
   fs::create_directory(version.parent_path(), error);
-  require_done(error, "create", version.parent_path());
+  throw_if_version_io_failed(error, "create", version.parent_path());
   fs::rename(staged, version, error);
-  require_done(error, "move into place", version);
+  throw_if_version_io_failed(error, "move into place", version);
   return true;
 }
 
 }  // namespace
 
-fs::path model::real_place(const fs::path& path) {
+fs::path model::resolved_path(const fs::path& path) {
   if (storage::is_remote(path)) return storage::normal(path);
   std::error_code error;
   fs::path real = fs::weakly_canonical(path, error);
@@ -249,17 +251,17 @@ fs::path model::real_place(const fs::path& path) {
   return real.has_filename() ? real : real.parent_path();
 }
 
-LockFile model::turn_to_replace(const fs::path& directory) {
-  return LockFile(file_of_turn_to_replace(directory));
+LockFile model::lock_for_replacement(const fs::path& directory) {
+  return LockFile(replacement_lock_path(directory));
 }
 
-fs::path model::file_of_turn_to_replace(const fs::path& directory) {
-  const fs::path real = real_place(directory);
-  return real.parent_path() / ("." + real.filename().string() + kTurnFile);
+fs::path model::replacement_lock_path(const fs::path& directory) {
+  const fs::path real = resolved_path(directory);
+  return real.parent_path() / ("." + real.filename().string() + kLockFileName);
 }
 
-fs::path model::file_of_turn_to_change(const fs::path& directory) {
-  return directory / kTurnFile;
+fs::path model::version_lock_path(const fs::path& directory) {
+  return directory / kLockFileName;
 }
 
 void model::require_no_versions(const fs::path& path) {
@@ -277,7 +279,7 @@ fs::path model::begin_version(const ModelTarget& target) {
   const fs::path& directory = target.directory;
   require_version_name(target.tag);
   require_outside_versions(directory);
-  const LockFile turn = turn_to_replace(directory);
+  const LockFile turn = lock_for_replacement(directory);
   if (has_versions(directory)) return directory / kIncomingVersion;
   if (storage::is_remote(directory)) {
     begin_remote_versions(directory);
@@ -296,8 +298,8 @@ fs::path model::begin_version(const ModelTarget& target) {
   return directory / kIncomingVersion;
 }
 
-void model::place_version(const fs::path& staged, const ModelTarget& target,
-                          const std::function<void()>& require_current) {
+void model::commit_version(const fs::path& staged, const ModelTarget& target,
+                           const std::function<void()>& require_current) {
   const fs::path& directory = target.directory;
   const fs::path versions = directory / kVersionsFolder;
   sync_directory(staged);
@@ -320,7 +322,7 @@ void model::place_version(const fs::path& staged, const ModelTarget& target,
   try {
     switch_version(directory, [&] {
       if (storage::is_remote(directory)) require_current();
-      return history_with(directory, name);
+      return history_with_current(directory, name);
     });
   } catch (const Error& failed) {
     if (failed.reason() == ErrorReason::kSuperseded) {
@@ -347,7 +349,7 @@ void check_model_target(const ModelTarget& target) {
     if (!has_versions(directory)) throw;
     (void)current_version(directory);
   }
-  const std::optional<std::string> taken = version_named_like(directory, target.tag);
+  const std::optional<std::string> taken = find_version_ignoring_case(directory, target.tag);
   if (!taken) return;
   if (has_versions(directory) && current_version(directory) == taken) {
     throw Error(
@@ -369,26 +371,27 @@ std::string free_version_name(const fs::path& directory, const std::string& want
   for (unsigned number = 1;; ++number) {
     const std::string end = number == 1 && wanted.size() <= kLongestVersionName ? "" : fmt::format("-{}", number);
     std::string name = wanted.substr(0, kLongestVersionName - end.size()) + end;
-    if (!version_named_like(directory, name)) return name;
+    if (!find_version_ignoring_case(directory, name)) return name;
   }
 }
 
 void use_version(const fs::path& directory, const std::string& name) {
   model::require_versions(directory);
-  const LockFile turn = turn_to_change(directory);
+  const LockFile turn = lock_for_version_change(directory);
   const fs::path folder = version_folder(directory, name);
   verify_model(folder);
-  switch_version(directory,
-                 [&] { return history_with(directory, version_folder(directory, folder.filename()).filename()); });
+  switch_version(directory, [&] {
+    return history_with_current(directory, version_folder(directory, folder.filename()).filename());
+  });
 }
 
 std::string use_earlier_version(const fs::path& directory) {
   model::require_versions(directory);
-  const LockFile turn = turn_to_change(directory);
+  const LockFile turn = lock_for_version_change(directory);
   return switch_version(directory, [&] {
     model::History history = model::read_history(directory);
     if (!history.empty()) history.erase(history.begin());
-    history = without_removed(directory, history);
+    history = without_removed_versions(directory, history);
     if (history.empty()) {
       throw Error(
           ErrorCode::kBadInput,
@@ -404,7 +407,7 @@ std::string use_earlier_version(const fs::path& directory) {
 
 void remove_versions(const fs::path& directory, const std::vector<std::string>& names) {
   model::require_versions(directory);
-  const LockFile turn = turn_to_change(directory);
+  const LockFile turn = lock_for_version_change(directory);
   const std::optional<std::string> current = current_version(directory);
   std::vector<fs::path> folders;
   for (const std::string& name : names) {
@@ -437,17 +440,17 @@ void remove_versions(const fs::path& directory, const std::vector<std::string>& 
   fs::remove_all(removed, error);
   for (const fs::path& folder : folders) {
     fs::rename(folder, removed, error);  // Rename first, so that a half-removed version never has its name.
-    require_done(error, "remove", folder);
+    throw_if_version_io_failed(error, "remove", folder);
     sync_directory(folder.parent_path());
     fs::remove_all(removed, error);
-    require_done(error, "remove", removed);
+    throw_if_version_io_failed(error, "remove", removed);
   }
 }
 
 std::vector<fs::path> remove_abandoned_versions(const fs::path& directory) {
   model::require_versions(directory);
   std::vector<fs::path> removed = remove_abandoned(directory / kIncomingVersion);
-  const LockFile turn = turn_to_change(directory);
+  const LockFile turn = lock_for_version_change(directory);
   std::error_code error;
   if (fs::remove_all(directory / kRemovedVersion, error) > 0 && !error) removed.push_back(directory / kRemovedVersion);
   return removed;

@@ -13,7 +13,7 @@
 namespace concerto::model {
 
 inline constexpr std::string_view kVersionsFolder = "versions";
-inline constexpr std::string_view kPointerName = "current_version";
+inline constexpr std::string_view kCurrentVersionFile = "current_version";
 
 /// The contents of the file current_version: the current version's name, followed by the previously current ones,
 /// newest first.
@@ -32,13 +32,13 @@ void change_history(const std::filesystem::path& directory, const std::function<
 void require_versions(const std::filesystem::path& directory);
 
 /// Returns `path` with symbolic links resolved and without a trailing slash.
-[[nodiscard]] std::filesystem::path real_place(const std::filesystem::path& path);
+[[nodiscard]] std::filesystem::path resolved_path(const std::filesystem::path& path);
 /// These functions return the lock files for replacing the whole directory, and for changing its versions.
-[[nodiscard]] std::filesystem::path file_of_turn_to_replace(const std::filesystem::path& directory);
-[[nodiscard]] std::filesystem::path file_of_turn_to_change(const std::filesystem::path& directory);
+[[nodiscard]] std::filesystem::path replacement_lock_path(const std::filesystem::path& directory);
+[[nodiscard]] std::filesystem::path version_lock_path(const std::filesystem::path& directory);
 /// Takes the lock for replacing a whole model directory. Hold it from inspecting the old directory until it is
 /// replaced.
-[[nodiscard]] LockFile turn_to_replace(const std::filesystem::path& directory);
+[[nodiscard]] LockFile lock_for_replacement(const std::filesystem::path& directory);
 /// Throws Error{kBadInput} if writing a plain model to `path` would replace, change or hide versions.
 void require_no_versions(const std::filesystem::path& path);
 
@@ -46,10 +46,10 @@ void require_no_versions(const std::filesystem::path& path);
 /// new version.
 [[nodiscard]] std::filesystem::path begin_version(const ModelTarget& target);
 /// Moves the complete model in `staged` to its version name, and makes it current if `target` asks for that. Throws the
-/// same errors as `save_model`. The caller must hold the lock on `file_of_turn_to_change`. On S3, which has no locks,
+/// same errors as `save_model`. The caller must hold the lock on `version_lock_path`. On S3, which has no locks,
 /// `require_current` is called before the version becomes current, and may throw an Error with
 /// `ErrorReason::kSuperseded`.
-void place_version(const std::filesystem::path& staged, const ModelTarget& target,
-                   const std::function<void()>& require_current);
+void commit_version(const std::filesystem::path& staged, const ModelTarget& target,
+                    const std::function<void()>& require_current);
 
 }  // namespace concerto::model

@@ -33,18 +33,18 @@ std::string history_text(const model::History& history) {
   return text + "# concerto-versions 1 " + checksum_text(checksum(std::as_bytes(std::span(text)))) + '\n';
 }
 
-Error pointer_error(const fs::path& directory, const std::string& problem) {
+Error history_file_error(const fs::path& directory, const std::string& problem) {
   return {ErrorCode::kCorrupt,
           fmt::format("{}; set the current version again with `concerto versions {} use NAME`", problem,
                       directory.string()),
-          (directory / model::kPointerName).string()};
+          (directory / model::kCurrentVersionFile).string()};
 }
 
 bool has_manifest(const fs::path& folder) {
   return storage::is_file(storage::contents_of(folder) / model::kManifestName);
 }
 
-bool is_version_there(const fs::path& directory, const std::string& name) {
+bool version_exists(const fs::path& directory, const std::string& name) {
   if (!is_version_name(name)) return false;
   const fs::path folder = directory / model::kVersionsFolder / name;
   if (!storage::is_remote(folder)) return storage::is_folder(folder);
@@ -52,7 +52,7 @@ bool is_version_there(const fs::path& directory, const std::string& name) {
 }
 
 /// Lists the versions for an error message, as "available: a, b, c". If there are many, only the last few are named.
-std::string versions_in_words(const fs::path& directory) {
+std::string format_available_versions(const fs::path& directory) {
   constexpr std::size_t kMostNamed = 8;
   const std::vector<std::string> names = version_names(directory);
   if (names.empty()) return "available: none";
@@ -65,9 +65,9 @@ std::string versions_in_words(const fs::path& directory) {
 
 model::History model::read_history(const fs::path& directory) {
   constexpr std::uintmax_t kMostBytes = std::uintmax_t{1} << 26U;
-  const fs::path file = directory / kPointerName;
+  const fs::path file = directory / kCurrentVersionFile;
   const storage::Entry entry = storage::status(file);
-  if (entry.kind != storage::Kind::kFile) throw pointer_error(directory, "file is missing");
+  if (entry.kind != storage::Kind::kFile) throw history_file_error(directory, "file is missing");
   const std::string text = entry.size <= kMostBytes ? read_file(file) : "";
   History history;
   for (std::size_t at = 0; at < text.size();) {
@@ -76,16 +76,17 @@ model::History model::read_history(const fs::path& directory) {
     at += line.size() + 1;
     history.push_back(std::move(line));
   }
-  if (text != history_text(history)) throw pointer_error(directory, "file is corrupt: its checksum does not match");
+  if (text != history_text(history))
+    throw history_file_error(directory, "file is corrupt: its checksum does not match");
   return history;
 }
 
 void model::write_history(const fs::path& directory, const History& history) {
-  write_file(directory / kPointerName, history_text(history));
+  write_file(directory / kCurrentVersionFile, history_text(history));
 }
 
 void model::change_history(const fs::path& directory, const std::function<std::optional<History>()>& next) {
-  storage::change_file(directory / kPointerName, [&] {
+  storage::change_file(directory / kCurrentVersionFile, [&] {
     const std::optional<History> history = next();
     return history ? std::optional(history_text(*history)) : std::nullopt;
   });
@@ -108,11 +109,11 @@ fs::path version_folder(const fs::path& directory, const std::string& name) {
         ErrorCode::kBadInput,
         fmt::format(
             "the model has no current version ({1}); specify one as {0}@NAME, or run `concerto versions {0} use NAME`",
-            directory.string(), versions_in_words(directory)),
+            directory.string(), format_available_versions(directory)),
         directory.string());
   }
-  if (is_version_there(directory, name)) return directory / model::kVersionsFolder / name;
-  throw Error(ErrorCode::kBadInput, fmt::format("no version named {} ({})", name, versions_in_words(directory)),
+  if (version_exists(directory, name)) return directory / model::kVersionsFolder / name;
+  throw Error(ErrorCode::kBadInput, fmt::format("no version named {} ({})", name, format_available_versions(directory)),
               directory.string());
 }
 
@@ -123,7 +124,7 @@ fs::path ModelTarget::reference() const {
 
 bool has_versions(const fs::path& directory) {
   if (directory.empty()) return false;
-  const fs::path pointer = directory / model::kPointerName;
+  const fs::path pointer = directory / model::kCurrentVersionFile;
   if (storage::is_remote(pointer) ? storage::is_file(pointer) : storage::is_present(pointer)) return true;
   if (has_manifest(directory)) return false;
   const bool has_any = std::ranges::any_of(version_names(directory), [&](const std::string& name) {
@@ -157,7 +158,7 @@ std::vector<std::string> version_names(const fs::path& directory) {
   if (!storage::is_folder(folder)) return names;  // Object stores have no empty folders.
   // On S3, this listing also serves the checks in the loop.
   for (storage::Entry& entry : storage::list(folder, storage::is_remote(folder))) {
-    if (is_version_there(directory, entry.name)) names.push_back(std::move(entry.name));
+    if (version_exists(directory, entry.name)) names.push_back(std::move(entry.name));
   }
   return names;
 }
@@ -167,11 +168,11 @@ std::optional<std::string> current_version(const fs::path& directory) {
   for (;;) {
     const model::History history = model::read_history(directory);
     if (history.empty()) return std::nullopt;
-    if (is_version_there(directory, history.front())) return history.front();
+    if (version_exists(directory, history.front())) return history.front();
     // Between the two reads, another version may have become current and this one may have been removed.
     storage::forget_listings();
-    if (model::read_history(directory) != history || is_version_there(directory, history.front())) continue;
-    throw pointer_error(directory, fmt::format("the current version, {}, does not exist", history.front()));
+    if (model::read_history(directory) != history || version_exists(directory, history.front())) continue;
+    throw history_file_error(directory, fmt::format("the current version, {}, does not exist", history.front()));
   }
 }
 

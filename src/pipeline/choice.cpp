@@ -31,7 +31,7 @@ bool is_chosen_by_auto(const Config& config, std::string_view key) {
 std::vector<std::string> usable_losses(const Config& config, const Dataset& sample, const Log& log) {
   if (config.model.loss != "auto") {
     const auto is_set = [&config](const SettingSupport& row) {
-      const bool is_of_one_loss = std::ranges::count(config::keys_foreign_to(kLossTable.back().name), row.key) > 0;
+      const bool is_of_one_loss = std::ranges::count(config::keys_unsupported_by(kLossTable.back().name), row.key) > 0;
       return is_of_one_loss && !is_chosen_by_auto(config, row.key) && config::is_in_use(row, config);
     };
     if (config.model.objective == "explicit" || !is_chosen_by_auto(config, "model.loss") ||
@@ -42,7 +42,8 @@ std::vector<std::string> usable_losses(const Config& config, const Dataset& samp
     return !config.model.nonnegative || supports(solver_named(loss, config.solver.kind).kind, "model.nonnegative");
   };
   if (const std::string& start = config.model.warm_start; !start.empty()) {
-    const std::string_view loss = loss_named(json_text(read_manifest(start), "/config/model/loss").value_or("")).name;
+    const std::string_view loss =
+        loss_named(json_string_at(read_manifest(start), "/config/model/loss").value_or("")).name;
     if (!can_train(loss))
       throw Error(ErrorCode::kBadInput,
                   fmt::format("the {} loss of the warm-start model does not support this setting; remove it", loss),
@@ -53,7 +54,7 @@ std::vector<std::string> usable_losses(const Config& config, const Dataset& samp
   const bool has_dislikes = std::ranges::any_of(sample.by_user().values, [](float value) { return value < 0.0F; });
   std::vector<std::string> losses;
   for (const LossInfo& loss : kLossTable) {
-    if (has_dislikes && !loss.takes_dislikes) {
+    if (has_dislikes && !loss.accepts_dislikes) {
       log.info(fmt::format("the {} loss does not support negative values", loss.name));
     } else if (!can_train(loss.name) || config.model.rank < loss.min_factors) {
       log.info(fmt::format("the {} loss does not support {}", loss.name,
@@ -151,7 +152,7 @@ class CandidateScorer {
         validation_{local_rows(data.validation.known.view(), trained_.own.rows(data.validation.known.rows)), {}},
         features_(std::move(features)),
         metric_(metric_of_choice(config)),
-        shape_(shape_of(data.train, config.model, data.train.by_user().values)),
+        shape_(measure_data_shape(data.train, config.model, data.train.by_user().values)),
         engine_(engine),
         log_(log),
         stop_(std::move(stop)) {}
@@ -247,7 +248,7 @@ tune::Plan plan_for(const Config& config, const ChoiceData& data, const Training
   plan.tries_features = !features.empty() && is_chosen_by_auto(config, "model.feature_strength") &&
                         takes_priors(solver_named(plan.losses.front(), config.solver.kind).kind);
   plan.tries_regularization = config.model.automatic;
-  plan.tries_cold_items = is_ordered && features.of(Side::kItems) && config.model.calibrate &&
+  plan.tries_cold_items = is_ordered && features.for_side(Side::kItems) && config.model.calibrate &&
                           is_chosen_by_auto(config, "model.cold_share") && !config.data.has_validation();
   plan_own_counts(config, data, plan, log);
   plan.higher_is_better = metric_of_choice(config).higher_is_better();
@@ -292,8 +293,8 @@ ChoiceReport choose_settings(Config& config, const Dataset& train, const SharedH
       config, data, is_automatic ? features_of_sample(features, train, data.train, engine.pool()) : TrainingFeatures(),
       engine, log, stop, workers);
   const auto tell = [&](const tune::Choice& choice) { log.info(describe(report.choices.emplace_back(choice))); };
-  config =
-      tune::follow_plan(with_warm_shape(config), plan, std::cref(scorer), tell).for_data(shape_of(train, config.model));
+  config = tune::follow_plan(with_warm_shape(config), plan, std::cref(scorer), tell)
+               .for_data(measure_data_shape(train, config.model));
   if (!is_automatic) log.info(fmt::format("the other loss is no better, so the {} loss is used", config.model.loss));
   return report;
 }

@@ -89,7 +89,7 @@ class PreviousModelEvaluator {
           "recommendations, so its metrics are too pessimistic",
           100.0 * (1.0 - trained_.of_sample()), name));
     }
-    warn_of_trained_entries("the test set", tested_, name, FitLog(log));
+    warn_of_trained_entries("the test set", tested_, name, MismatchReporter(log));
   }
 
  private:

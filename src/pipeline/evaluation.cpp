@@ -31,7 +31,8 @@ constexpr std::size_t kMinLeakedPairs = 10;
 /// Warns if the model was trained on test interactions, judging by their timestamps. With repeats, a known pair is a
 /// leak only if its test interaction is not later than the end of the training data. Returns false if the timestamps
 /// cannot decide this.
-bool check_leakage_by_time(const Model& model, const EvaluationTask& task, ThreadPool& pool, const FitLog& log) try {
+bool check_leakage_by_time(const Model& model, const EvaluationTask& task, ThreadPool& pool,
+                           const MismatchReporter& log) try {
   const Model& stored = task.stored != nullptr ? *task.stored : model;
   const double end = end_of_log(stored).seconds;
   if (task.lines == nullptr || task.lines->times.empty() || !stored.seen || end <= data::kUndated) return false;
@@ -45,7 +46,7 @@ bool check_leakage_by_time(const Model& model, const EvaluationTask& task, Threa
     known += data::entries_of_pair(stored.seen->trained.rows, user, item).empty() ? 0 : 1;
   }
   if (known >= kMinLeakedPairs && static_cast<double>(known) > kLeakedShareThreshold * static_cast<double>(early)) {
-    log.misfit(
+    log.report_mismatch(
         fmt::format("the model was trained on {} of the {} interactions in {}, so the metrics are too optimistic; "
                     "evaluate only those after the end of its log, {}",
                     known, lines.size(), task.test_name, data::TimeScale(task.lines->times).text(end)),
@@ -60,7 +61,7 @@ bool check_leakage_by_time(const Model& model, const EvaluationTask& task, Threa
 /// Warns if the histories of folded-in users contain nearly all of their test pairs. With repeats, some overlap is
 /// expected.
 void check_histories(const Model& model, const Model& stored, const CompressedRows& trained, const EvaluationTask& task,
-                     const FitLog& log) {
+                     const MismatchReporter& log) {
   const CompressedRows test = task.test.known.view();
   std::size_t all = 0;
   std::size_t known = 0;
@@ -73,13 +74,14 @@ void check_histories(const Model& model, const Model& stored, const CompressedRo
       known += data::entries_of_pair(trained, user, item).empty() ? 0 : 1;
   }
   if (known < kMinLeakedPairs || static_cast<double>(known) <= kLeakedShareThreshold * static_cast<double>(all)) return;
-  log.misfit(fmt::format("the history contains {} of the {} pairs that its users have in {}, so the metrics may be too "
-                         "optimistic; pass only earlier interactions as the history",
-                         known, all, task.test_name),
-             false);
+  log.report_mismatch(
+      fmt::format("the history contains {} of the {} pairs that its users have in {}, so the metrics may be too "
+                  "optimistic; pass only earlier interactions as the history",
+                  known, all, task.test_name),
+      false);
 }
 
-void check_test_set(const Model& model, const EvaluationTask& task, ThreadPool& pool, const FitLog& log) {
+void check_test_set(const Model& model, const EvaluationTask& task, ThreadPool& pool, const MismatchReporter& log) {
   const HeldOut& test = task.test;
   const auto is_by_user = [](const Metric& one) { return one.is_ranking() && one.kind != MetricKind::kCoverage; };
   if (std::ranges::none_of(task.metrics, is_by_user) &&
@@ -88,7 +90,7 @@ void check_test_set(const Model& model, const EvaluationTask& task, ThreadPool& 
                 "metrics");
   log_not_positive(test.not_positive, task.test_name, log.log());
   const bool has_ids = test.user_ids.ids > 0;  // A prepared directory stores row numbers instead of ids.
-  if (has_ids) log_match(task.test_name, test, "the model", log);
+  if (has_ids) log_known_fraction(task.test_name, test, "the model", log);
   if (has_rating_metric(task.metrics) && !model.objective.is_implicit()) {
     DatasetOptions warning;
     warning.outliers = OutlierAction::kCap;
@@ -101,7 +103,7 @@ void check_test_set(const Model& model, const EvaluationTask& task, ThreadPool& 
       hidden && !task.metrics.front().includes_seen ? count_common(test.known.view(), *hidden) : 0;
   const bool is_most = trained > test.entries() / 2;
   if (trained > 0 && has_ranking(task.metrics)) {
-    log.misfit(
+    log.report_mismatch(
         fmt::format(
             "{} of {} test interactions are also in {}; they are never recommended, so ranking metrics leave them out",
             trained, test.entries(), task.trained_name),
@@ -158,7 +160,7 @@ EvaluationResult without_empty_rankings(EvaluationResult evaluated, const Evalua
 }
 
 EvaluationResult evaluate_unfiltered(const Model& model, const EvaluationTask& task, Engine& engine,
-                                     const FitLog& log) {
+                                     const MismatchReporter& log) {
   std::optional<PartMetrics> visits;
   if (!task.measure && !task.test.visits.empty())
     visits = evaluate_visits(model, task.test.visits, task.metrics, engine);
@@ -257,9 +259,9 @@ void warn_of_recent_popularity(const Model& model, const MetricValues& values,
 }
 
 void check_training_set(const std::string& name, const HeldOut& given, const Model& model,
-                        const std::vector<Metric>& metrics, ThreadPool& pool, const FitLog& log) {
-  log_match(name, given, "the model", log);
-  warn_of_foreign_entries(name, given.known.view(), model, has_ranking(metrics), pool, log);
+                        const std::vector<Metric>& metrics, ThreadPool& pool, const MismatchReporter& log) {
+  log_known_fraction(name, given, "the model", log);
+  check_covers_training_data(name, given.known.view(), model, has_ranking(metrics), pool, log);
 }
 
 Baselines evaluate_baselines(const Model& model, const EvaluationTask& task, const MemoryBudget& budget,
@@ -284,7 +286,8 @@ Baselines evaluate_baselines(const Model& model, const EvaluationTask& task, con
   return baselines;
 }
 
-EvaluationResult evaluate_model(const Model& model, const EvaluationTask& task, Engine& engine, const FitLog& log) {
+EvaluationResult evaluate_model(const Model& model, const EvaluationTask& task, Engine& engine,
+                                const MismatchReporter& log) {
   const Model& stored = task.stored != nullptr ? *task.stored : model;
   const bool scores_repeats = task.excluded || task.metrics.front().includes_seen;
   if (!stored.seen || !was_updated(stored) || scores_repeats) return evaluate_unfiltered(model, task, engine, log);
@@ -292,7 +295,7 @@ EvaluationResult evaluate_model(const Model& model, const EvaluationTask& task, 
   const CompressedMatrix taken = take_trained_pairs(rest, model, stored);
   // If no other pairs remain, the caller is evaluating the fit to the training data, and gets a warning that says so.
   if (taken.columns.empty() || rest.known.columns.empty()) return evaluate_unfiltered(model, task, engine, log);
-  log.misfit(
+  log.report_mismatch(
       fmt::format("{}: {} of the {} interactions are not evaluated, because the model was trained or updated with them",
                   task.test_name, taken.columns.size(), task.test.entries()),
       false);

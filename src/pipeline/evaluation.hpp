@@ -89,12 +89,12 @@ void warn_of_recent_popularity(const Model& model, const MetricValues& values,
 /// Logs how well the interactions that were `given` as the training set match the model, and warns if the model was
 /// trained on different ones.
 void check_training_set(const std::string& name, const HeldOut& given, const Model& model,
-                        const std::vector<Metric>& metrics, ThreadPool& pool, const FitLog& log);
+                        const std::vector<Metric>& metrics, ThreadPool& pool, const MismatchReporter& log);
 
 /// Evaluates the model and its baselines. Warns if the test set does not match the model or overlaps with the training
 /// set. Throws Error{kBadInput} if a metric cannot be computed.
 [[nodiscard]] EvaluationResult evaluate_model(const Model& model, const EvaluationTask& task, Engine& engine,
-                                              const FitLog& log);
+                                              const MismatchReporter& log);
 
 /// Evaluates only the baselines. The item-to-item baseline is missing if a stop was requested.
 [[nodiscard]] Baselines evaluate_baselines(const Model& model, const EvaluationTask& task, const MemoryBudget& budget,

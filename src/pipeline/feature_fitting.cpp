@@ -83,7 +83,7 @@ bool is_measured_in_training(const SharedHeldOut& held_out, const Dataset& train
 
 void set_feature_priors(const TrainingFeatures& features, TrainOptions& options) {
   options.features = {};
-  if (options.feature_strength > 0.0) features.give_to(options);
+  if (options.feature_strength > 0.0) features.apply_to(options);
 }
 
 TrainingFeatures features_of_sample(TrainingFeatures features, const Dataset& all, const Dataset& sample,
@@ -106,7 +106,7 @@ TrainingFeatures features_of_sample(TrainingFeatures features, const Dataset& al
 void add_features(Model& model, const TrainingFeatures& features, const Dataset& train, const TrainOptions& options,
                   ThreadPool& pool, const data::OwnUsers& own) {
   for (const Side side : {Side::kUsers, Side::kItems}) {
-    const std::optional<LoadedFeatures>& loaded = features.of(side);
+    const std::optional<LoadedFeatures>& loaded = features.for_side(side);
     if (!loaded) continue;
     model.features[static_cast<std::size_t>(side)] = fit_side(model, side, *loaded, train, options, pool, own);
     add_cold_rows(model, side, loaded->cold, loaded->source);

@@ -35,8 +35,8 @@ DatedRows training_times(const Config& config, const Dataset& train, const Prepa
   const ReadingRules rules = reading_rules(config);
   const data::Team& team = own.team;
   // A job decides by the size of the whole data, as a single process does, so that both produce the same model.
-  const bool are_wanted =
-      rules.is_implicit && rules.wants_times && do_times_fit(train.entries(), {config.compute.memory_limit_bytes});
+  const bool are_wanted = rules.is_implicit && rules.wants_times &&
+                          can_fit_timestamps(train.entries(), {config.compute.memory_limit_bytes});
   DatedRows dated{{}, nullptr, own};
   if (!rules.keep_times && team.any(!are_wanted)) return dated;
   const std::vector<RowRange> users = own.rows(train.lengths(Side::kUsers).rows);
@@ -47,7 +47,7 @@ DatedRows training_times(const Config& config, const Dataset& train, const Prepa
   if (team.sum(times.size()) < train.entries()) {
     if (!rules.keep_times) return dated;
     throw Error(ErrorCode::kBadInput, "timestamps are required, but the data has none; select its time column",
-                rules.key_of_times);
+                rules.key_requiring_times);
   }
   if (!config.model.trend.empty())
     (void)data::TimeScale(data::TimeBatches::of(times, team).sample(/*with_extremes=*/false),
@@ -153,7 +153,7 @@ void complete_rows(Model& model, const Config& config, const Dataset& train, con
   adjust_model(model, config, data, engine, log);
   // Only a team caches its users. A single worker that saves a failed job lacks the memory for all users, and reads
   // them only once.
-  if (config.model.recency > 0.0 && data.own.team.size() > 1) hold_own_users(model, data.own);
+  if (config.model.recency > 0.0 && data.own.team.size() > 1) cache_own_users(model, data.own);
 }
 
 void finish_model(Model& model, const TrainingSetup& setup, const LoadedData& data, bool keeps_seen,
@@ -166,20 +166,20 @@ void finish_model(Model& model, const TrainingSetup& setup, const LoadedData& da
     complete_rows(model, setup.config, data.train, data.features, trained, engine, log);
     trained.seconds = nullptr;
     trained.earlier = nullptr;
-    if (!data.counts.filtered_items.empty()) change_adjustments(model).filtered_items = data.counts.filtered_items;
+    if (!data.counts.filtered_items.empty()) mutable_adjustments(model).filtered_items = data.counts.filtered_items;
     if (outcome != nullptr) evaluate_finished_model(model, setup, data, trained, *outcome, engine, log);
   } else if (keeps_seen) {
     trained.by_user = trained_rows(model, data.train, own);
   }
   if (outcome != nullptr) complete_metrics(model, setup, data, *outcome, engine, log, own.team);
   if (keeps_seen) {
-    UserItems hidden = data.untrained(model.user_ids, model.item_ids, own);
+    UserItems hidden = data.left_out_pairs(model.user_ids, model.item_ids, own);
     if (!setup.rules.keeps_repeats && EventWeights(setup.config.data.events).shows_some())
       add_pairs(hidden, pairs_not_shown(trained.by_user.rows).view());
     model.seen = std::make_shared<const SeenItems>(SeenItems{trained.by_user, std::move(hidden)});
   }
   for (const Side side : {Side::kUsers, Side::kItems}) {
-    if (const auto& features = data.features.of(side)) restore_cold_id_spellings(model, side, features->cold.ids);
+    if (const auto& features = data.features.for_side(side)) restore_cold_id_spellings(model, side, features->cold.ids);
   }
 }
 

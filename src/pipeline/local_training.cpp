@@ -37,12 +37,12 @@ TrainedRun train_once(TrainingSetup& setup, LoadedData data, const TrainingHooks
   const HeldOut* const validation = data.validation.whole.get();
   require_training_memory(config, memory_shape(options, train, engine.pool().size()), engine, train.is_streamed(),
                           data.features.fitting_bytes(options), options);
-  const std::optional<WarmTables> warm = setup.load_warm_start_tables(data, &log);
+  const std::optional<WarmStartFactors> warm = setup.load_warm_start_tables(data, &log);
   if (warm) setup.check_held_out_sets(*warm, data, engine.pool(), log);
   EpochControl control = hooks.begin(data, any_validation, options, is_refit);
   TrainedRun trained;
   auto& [model, outcome] = trained;
-  outcome.result = concerto::train(engine.backend(), train, test, validation, options, start_from(warm),
+  outcome.result = concerto::train(engine.backend(), train, test, validation, options, to_warm_start(warm),
                                    control.observer, stop, std::move(control.continuity));
   model = trained_model(outcome.result, options, train, setup.recorded_config);
   const bool needs_seen =
@@ -72,7 +72,7 @@ TrainedRun train_once(TrainingSetup& setup, LoadedData data, const TrainingHooks
     model.seen = std::make_shared<const SeenItems>(SeenItems{std::move(rows), model.seen->untrained});
   }
   if (const std::span<const float> counts = adjustments_of(model).own_counts.rows.values; !counts.empty()) {
-    Adjustments& adjustments = change_adjustments(model);  // The own counts also point into `data`.
+    Adjustments& adjustments = mutable_adjustments(model);  // The own counts also point into `data`.
     if (needs_seen) adjustments.set_own_counts(model.seen->trained, {counts.begin(), counts.end()});
     if (!needs_seen) adjustments.own_counts = {};
   }

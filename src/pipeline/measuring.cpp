@@ -90,7 +90,7 @@ BatchEvaluator::BatchEvaluator(const Model& model, const std::vector<Metric>& me
     scorer_.high = model.highest_value;
   }
   scorer_.item_order = model.item_ids.rank_order();
-  if (const Adjustments& adjustments = adjustments_of(model); adjustments.merges_counts())
+  if (const Adjustments& adjustments = adjustments_of(model); adjustments.scores_repeats())
     merger_.emplace(model, adjustments.repeats);
 }
 

@@ -227,7 +227,7 @@ void warn_of_model_problems(const Model& model, const TrainingOutcome& outcome, 
     warn_of_unranked_users(*test, log);
     if (!outcome.result.was_stopped) warn_of_recent_popularity(model, *test, outcome.recent_popularity, log);
   }
-  const Collapse collapse = make_row_solver(options_of(model))->detect_collapse(model.items);
+  const Collapse collapse = make_row_solver(train_options_of(model))->detect_collapse(model.items);
   if (collapse.degree != Collapse::Degree::kNone) log.warn("training has begun to collapse: " + collapse.advice);
   constexpr RowIndex kMoreThanAnExample = 20;
   if (!model.objective.is_implicit() || model.user_ids.used() < kMoreThanAnExample) return;

@@ -78,7 +78,7 @@ TrainingSetup::TrainingSetup(const Config& given)
       recorded_config(given),
       options(train_options(given)),
       rules(reading_rules(given)),
-      source(look_at_source(given.data.train)) {
+      source(inspect_data_source(given.data.train)) {
   rules.keep_left_out = given.output.keep_seen;
 }
 
@@ -95,7 +95,7 @@ void TrainingSetup::pin_events(const std::string& json) {
 bool TrainingSetup::would_undo_update(const std::string& json) const {
   if (!was_updated_since(json, config.model.warm_start)) return false;
   Lineage start;
-  start.note_current(config.model.warm_start);
+  start.record_current_digest(config.model.warm_start);
   return start.digest_at(config.output.model).has_value();
 }
 
@@ -108,15 +108,15 @@ void TrainingSetup::continue_from(const std::string& json) {
                 config.output.model)
         .because(ErrorReason::kSuperseded);
   }
-  config = with_settings_of(std::move(config), json);
+  config = with_settings_from(std::move(config), json);
   is_choice_open = config.model.loss == "auto";
-  began_warm = !json_text(json, "/model/warm_start").value_or("").empty();
+  began_warm = !json_string_at(json, "/model/warm_start").value_or("").empty();
 }
 
 void TrainingSetup::prepare_data(LoadedData& data, Engine& engine, const Log& log) {
   is_on_gpu = engine.backend().name() == "cuda";
   multiplies_bf16 = engine.backend().description().ends_with("bf16 gathers and products");
-  recorded_config.data = remembered_reading(recorded_config.data, data.format, data.read_as);
+  recorded_config.data = data_config_to_store(recorded_config.data, data.format, data.read_as);
   if (!rules.use_values) log_ignored_weights(config.data, R"(set model.values = "weight")", log);
   require_test_set_for_conditions(config.output, data.test.is_there());
   load_run_features(config, data, engine.pool(), log);
@@ -128,13 +128,13 @@ void TrainingSetup::check_times(const LoadedData& data, const data::Team& team) 
   if (rules.keep_times) (void)training_times(config, data.train, data.stored.get(), own);
 }
 
-std::optional<WarmTables> TrainingSetup::load_warm_start_tables(const LoadedData& data, const Log* log) {
-  std::optional<WarmTables> warm = load_warm_start(config.model.warm_start, data.train, options, log);
+std::optional<WarmStartFactors> TrainingSetup::load_warm_start_tables(const LoadedData& data, const Log* log) {
+  std::optional<WarmStartFactors> warm = load_warm_start(config.model.warm_start, data.train, options, log);
   if (warm && !lineage) lineage = Lineage::derived_from(warm->lineage);
   return warm;
 }
 
-void TrainingSetup::check_held_out_sets(const WarmTables& warm, const LoadedData& data, ThreadPool& pool,
+void TrainingSetup::check_held_out_sets(const WarmStartFactors& warm, const LoadedData& data, ThreadPool& pool,
                                         const Log& log, const data::Team& team) const {
   const Dataset& train = data.train;
   const data::OwnUsers own = data::OwnUsers::evenly(team, train.lengths(Side::kUsers).rows);
@@ -143,7 +143,7 @@ void TrainingSetup::check_held_out_sets(const WarmTables& warm, const LoadedData
     CompressedMatrix pairs = part->read(own).known;
     if (rules.keeps_repeats) pairs = without_pairs(pairs.view(), own_rows(train, own).rows);
     const Overlap shared = overlap(warm.trained_pairs, pairs.view(), own.numbers, train.users(), train.items(), pool);
-    warn_of_trained_entries(name, overlap_of_team(shared, team), "the warm-start model", FitLog(log));
+    warn_of_trained_entries(name, overlap_of_team(shared, team), "the warm-start model", MismatchReporter(log));
   }
 }
 
@@ -168,7 +168,7 @@ void TrainingSetup::choose_auto_settings(const LoadedData& data, Engine& engine,
 }
 
 void TrainingSetup::resolve_defaults_from_data(const Dataset& train, const Log& log, std::span<const float> values) {
-  const DataShape shape = shape_of(train, config.model, values);
+  const DataShape shape = measure_data_shape(train, config.model, values);
   const std::optional<Config> other = with_other_defaults(config);
   config = fit_to_data(with_warm_shape(std::move(config)), shape);
   sample_large_evaluation(config, train, log);

@@ -30,7 +30,7 @@ struct TrainingSetup {
     return {.configured_bytes = config.compute.memory_limit_bytes, .ranks = local_ranks};
   }
 
-  /// Adopts the settings `json` of an earlier part of this run, as `with_settings_of` does. Call this before
+  /// Adopts the settings `json` of an earlier part of this run, as `with_settings_from` does. Call this before
   /// `resolve_defaults_from_data()`.
   void continue_from(const std::string& json);
   /// Fixes the position up to which data.event_store is read. Call this before the data is loaded. The position comes
@@ -51,9 +51,9 @@ struct TrainingSetup {
   void resolve_defaults_from_data(const Dataset& train, const Log& log, std::span<const float> values = {});
 
   /// Loads model.warm_start.
-  [[nodiscard]] std::optional<WarmTables> load_warm_start_tables(const LoadedData& data, const Log* log);
+  [[nodiscard]] std::optional<WarmStartFactors> load_warm_start_tables(const LoadedData& data, const Log* log);
   /// Warns if the warm-start model was trained on the held-out sets. All workers of a team call this together.
-  void check_held_out_sets(const WarmTables& warm, const LoadedData& data, ThreadPool& pool, const Log& log,
+  void check_held_out_sets(const WarmStartFactors& warm, const LoadedData& data, ThreadPool& pool, const Log& log,
                            const data::Team& team = {}) const;
   /// Returns whether resuming from a checkpoint with the settings `json` would overwrite a model update that the
   /// checkpoint lacks.

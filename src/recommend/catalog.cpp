@@ -117,14 +117,14 @@ void Catalog::read_excluded(const ListRules& rules, IdFiles& files, const Log& l
   const FileRules reading = of_pairs(file_rules(model_, rules.layout, files.files_to_check(), std::nullopt, log));
   const auto check_pairs = [&](const HeldOut& pairs) {
     if (!rules.has_histories)
-      check_excluded(rules.exclude, pairs, model_, rules.include_seen, pool, FitLog(log, rules.is_strict));
+      check_excluded(rules.exclude, pairs, model_, rules.include_seen, pool, MismatchReporter(log, rules.is_strict));
   };
   const IdMap& users = model_.user_ids;
   const IdMap& items = model_.item_ids;
   UserItems excluded;
   if (Dataset::is_prepared(rules.exclude) && PreparedSource(rules.exclude, pool).record.dropped() == 0 &&
       has_same_ids(Dataset::open(rules.exclude, pool).dataset, users, items)) {
-    HeldOut pairs = load_into_rows(rules.exclude, users, items, reading, PreparedPart::kTraining, pool);
+    HeldOut pairs = load_with_id_maps(rules.exclude, users, items, reading, PreparedPart::kTraining, pool);
     check_pairs(pairs);
     excluded = {std::move(pairs.known), {}};
   } else if (is_large_text(rules.exclude, users, reading)) {
@@ -133,7 +133,7 @@ void Catalog::read_excluded(const ListRules& rules, IdFiles& files, const Log& l
     const RawRatings raw = read_entries(rules.exclude, reading, pool);
     HeldOut pairs = pairs_in_rows(raw, users, items, pool);
     check_pairs(pairs);
-    excluded = with_other_users(std::move(pairs), raw, users, items, pool);
+    excluded = with_unknown_users(std::move(pairs), raw, users, items, pool);
   }
   excluded_ = std::make_shared<const UserItems>(std::move(excluded));
   if (!model_.item_counts.empty()) return;
@@ -176,10 +176,10 @@ const PopularItems& Catalog::popular() const {
 }
 
 void check_excluded(const std::string& name, const HeldOut& pairs, const Model& model, bool include_seen,
-                    ThreadPool& pool, const FitLog& log) {
-  log_match(name, pairs, "the model", log);
+                    ThreadPool& pool, const MismatchReporter& log) {
+  log_known_fraction(name, pairs, "the model", log);
   if (!model.seen && !include_seen && !recommends_repeats(model))
-    warn_of_foreign_entries(name, pairs.known.view(), model, false, pool, log);
+    check_covers_training_data(name, pairs.known.view(), model, false, pool, log);
 }
 
 }  // namespace concerto

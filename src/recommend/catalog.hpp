@@ -57,8 +57,8 @@ class Catalog {
   Catalog(Model model, std::uint32_t rank, const ListRules& rules, const Log& log, const Catalog* before = nullptr);
 
   /// Reads the files that `rules` names, and applies the rules. Throws the errors of `choose_items` and
-  /// `load_into_rows`. If `before` is given, it must have the same model and rules, and large files that are unchanged
-  /// are not read again.
+  /// `load_with_id_maps`. If `before` is given, it must have the same model and rules, and large files that are
+  /// unchanged are not read again.
   void apply(const ListRules& rules, IdFiles& files, const Log& log, const Catalog* before = nullptr);
   /// Sets the table of item attributes. `table` may be null.
   void set_table(std::shared_ptr<const ItemTable> table);
@@ -132,6 +132,6 @@ class Catalog {
 /// Logs how well the excluded `pairs` match the model, using `name` in the messages. If they have to stand in for the
 /// seen items, warns unless they are the training data.
 void check_excluded(const std::string& name, const HeldOut& pairs, const Model& model, bool include_seen,
-                    ThreadPool& pool, const FitLog& log);
+                    ThreadPool& pool, const MismatchReporter& log);
 
 }  // namespace concerto

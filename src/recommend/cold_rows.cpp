@@ -91,19 +91,19 @@ void add_cold_rows(Model& model, Side side, const EncodedRows& rows, const std::
   const IdMap before = ids;
   const IdType type = of_users ? model.user_id_type : model.item_id_type;
   const std::vector<RowIndex> places = add_ids(ids, rows.ids, is_integer(type));
-  require_integers(type, before, ids, noun_of(side), source);
+  require_integer_ids(type, before, ids, noun_of(side), source);
 
   SideFeatures& features = model.features[static_cast<std::size_t>(side)];
   store_features(features, ids.size(), places, rows.features.view());
   const TableShape shape = (of_users ? model.users : model.items).shape();
   ChangedRows cold{places, FactorTable({rows.features.rows, shape.rank, shape.biases})};
   for (RowIndex k = 0; k < cold.factors.rows(); ++k) {
-    apply_map(*features.map, rows.features.view(), k, cold.factors, k);
-    calibrate(*features.map, model.objective, cold.factors.row(k));
+    apply_feature_map(*features.map, rows.features.view(), k, cold.factors, k);
+    calibrate_cold_factors(*features.map, model.objective, cold.factors.row(k));
   }
-  if (model.adjustments) add_to_trained_rows(change_adjustments(model), side, {before.size(), ids.size()}, cold);
+  if (model.adjustments) add_to_trained_rows(mutable_adjustments(model), side, {before.size(), ids.size()}, cold);
   if (of_users) {
-    change_users(model, model, cold);
+    set_updated_users(model, model, cold);
   } else {
     model.items = with_changed_rows(model.items, ids.size(), cold);
   }
@@ -134,7 +134,7 @@ FeatureTable read_model_features(const Model& model, Side side, const std::files
   options.id_names = {map->encoding.id_column};
   for (const ColumnEncoding& column : map->encoding.columns) options.column_names.push_back(column.name);
   options.column_names.push_back(map->encoding.id_column);
-  options.encoding = json_text(model.config_json, "/data/encoding").value_or("");
+  options.encoding = json_string_at(model.config_json, "/data/encoding").value_or("");
   FeatureTable table = read_feature_table(path, options);
   if (table.lines_without_id > 0)
     log.warn(fmt::format("{}: skipped {} lines without an id", table.source, table.lines_without_id));
@@ -222,9 +222,9 @@ FoldIn with_user_features(const FoldIn& solve, const Model& model, FeatureTable 
                 "features");
   if (!table.columns.empty()) match_columns(table, map->encoding, Log());
   FactorTable prior({1, map->weights.rank(), model.objective.biases});
-  apply_map(*map, encode_rows(table, map->encoding, std::array{RowIndex{0}}).view(), 0, prior, 0);
+  apply_feature_map(*map, encode_rows(table, map->encoding, std::array{RowIndex{0}}).view(), 0, prior, 0);
   FactorTable cold = prior;
-  calibrate(*map, model.objective, cold.row(0));
+  calibrate_cold_factors(*map, model.objective, cold.row(0));
   for (float& value : prior.row(0)) value *= map->strength;
   for (float& bias : prior.biases()) bias *= map->strength;
   return [&solve, prior, cold](Backend& backend, const CompressedRows& history, const FactorTable*) {
@@ -247,11 +247,11 @@ std::vector<std::pair<std::string, std::string>> describe_features(const Model& 
 
 std::optional<FactorTable> stored_priors(const Model& model, Side side, std::span<const RowIndex> rows) {
   const SideFeatures& features = model.features_of(side);
-  if (!features.rows.owner || !takes_priors(options_of(model).solver)) return std::nullopt;
+  if (!features.rows.owner || !takes_priors(train_options_of(model).solver)) return std::nullopt;
   CompressedMatrix scaled = gather_rows(features.rows.rows, rows);
   for (float& value : scaled.values) value *= features.map->strength;
   FactorTable priors({scaled.rows, features.map->weights.rank(), model.objective.biases});
-  for (RowIndex k = 0; k < scaled.rows; ++k) apply_map(*features.map, scaled.view(), k, priors, k);
+  for (RowIndex k = 0; k < scaled.rows; ++k) apply_feature_map(*features.map, scaled.view(), k, priors, k);
   return priors;
 }
 

@@ -108,12 +108,12 @@ FoldedUsers users_with(IdMap ids, const RawRatings& raw, const DatasetOptions& r
 }
 
 double half_life_of(const Model& model) {
-  const std::string half_life = json_text(model.config_json, "/model/half_life").value_or("");
+  const std::string half_life = json_string_at(model.config_json, "/model/half_life").value_or("");
   return half_life.empty() ? 0.0 : parse_duration(half_life, "model.half_life");
 }
 
 IdMap users_to_fold_in(const Model& model, const RawRatings& raw, bool only_unknown) {
-  return ids_of(raw.users, [&](const std::string& id) {
+  return id_map_of_column(raw.users, [&](const std::string& id) {
     const auto row = only_unknown ? model.user_ids.find(id) : std::nullopt;
     return row && is_warm(model, Side::kUsers, *row);
   });
@@ -142,7 +142,7 @@ void log_histories(const FoldedUsers& users, const std::string& name, const Log&
 
 RawRatings read_recent(const std::string& file, FileRules rules, ThreadPool& pool) {
   rules.reading.keep_times = rules.reading.may_lack_times =
-      !recognize(file, rules.layouts.fit(rules.reading, file)).columns.time.empty();
+      !recognize(file, rules.layouts.options_for(rules.reading, file)).columns.time.empty();
   return read_entries(file, rules, pool);
 }
 
@@ -161,12 +161,12 @@ bool recommends_repeats(const Model& model) {
 
 std::optional<data::DayCounting> day_counting_of(const Model& model) {
   const Adjustments& adjustments = adjustments_of(model);
-  if (!adjustments.merges_counts()) return std::nullopt;
+  if (!adjustments.scores_repeats()) return std::nullopt;
   return data::DayCounting{end_of_log(model).seconds, adjustments.repeats.half_life};
 }
 
 bool weighs_times(const Model& model) {
-  return half_life_of(model) > 0.0 || adjustments_of(model).recency > 0.0 || adjustments_of(model).merges_counts();
+  return half_life_of(model) > 0.0 || adjustments_of(model).recency > 0.0 || adjustments_of(model).scores_repeats();
 }
 
 CompressedMatrix stored_history(const Model& model, RowIndex user) {
@@ -180,12 +180,13 @@ CompressedMatrix stored_history(const Model& model, RowIndex user) {
 DatasetOptions entry_rules(const Model& model, std::optional<double> min_value) {
   DatasetOptions rules;
   rules.use_values = !model.values_ignored;
-  set_duplicates(rules, json_text(model.config_json, "/data/duplicates").value_or(""), model.objective.is_implicit());
+  set_duplicates(rules, json_string_at(model.config_json, "/data/duplicates").value_or(""),
+                 model.objective.is_implicit());
   rules.min_value = min_value ? min_value : json_number(model.config_json, "/data/min_value");
   rules.max_value = json_number(model.config_json, "/data/max_value");
   rules.keeps_repeats = recommends_repeats(model);
   rules.nets_returns = rules.use_values && !has_meaning(-1.0F, model.objective);
-  rules.events = json_text(model.config_json, "/data/events").value_or("");
+  rules.events = json_string_at(model.config_json, "/data/events").value_or("");
   return rules;
 }
 
@@ -195,14 +196,14 @@ FileRules file_rules(const Model& model, const DataConfig& layout, const std::ve
   rules.log = log;
   rules.reading = layout_options(layout);
   if (layout.missing.empty()) {
-    rules.reading.missing = parse_missing(json_text(model.config_json, "/data/missing").value_or("error"));
+    rules.reading.missing = parse_missing(json_string_at(model.config_json, "/data/missing").value_or("error"));
   }
   if (const double end = end_of_log(model).seconds; end > data::kUndated) rules.reading.end_of_log = end;
-  rules.reading.expects_adjacency = json_text(model.config_json, "/data/format") == "adjacency";
+  rules.reading.expects_adjacency = json_string_at(model.config_json, "/data/format") == "adjacency";
   rules.reading.need_values = !model.objective.is_implicit() || min_value.has_value();
   rules.building = entry_rules(model, min_value);
   DataConfig given = layout;
-  if (given.events.empty() && !names_values(given)) given.events = rules.building.events;
+  if (given.events.empty() && !has_value_column_setting(given)) given.events = rules.building.events;
   if (!given.events.empty()) rules.building.events = given.events;
   rules.reading.events = EventWeights(given.events);
   rules.layouts = FileLayouts(given, model, files);
@@ -220,7 +221,7 @@ DatasetOptions history_rules(const Model& model, const RawRatings& entries) {
 }
 
 FoldedUsers histories_of(const Model& model, const RawRatings& entries, ThreadPool& pool) {
-  return users_in_memory(ids_of(entries.users), model, entries, pool);
+  return users_in_memory(id_map_of_column(entries.users), model, entries, pool);
 }
 
 FoldedUsers fold_in(const Model& model, const RawRatings& entries, bool only_unknown, Backend& backend,
@@ -232,7 +233,7 @@ FoldedUsers fold_in(const Model& model, const RawRatings& entries, bool only_unk
 FileRules with_ages(const Model& model, FileRules rules, const std::filesystem::path& history) {
   rules.wants_times = rules.building.hides_rejected();  // They tell whether a purchase follows a dislike.
   if (!weighs_times(model)) return rules;
-  if (recognize(history, rules.layouts.fit(rules.reading, history)).columns.time.empty()) return rules;
+  if (recognize(history, rules.layouts.options_for(rules.reading, history)).columns.time.empty()) return rules;
   rules.reading.keep_times = true;
   rules.reading.may_lack_times = true;
   rules.building.half_life_seconds = half_life_of(model);
@@ -244,7 +245,7 @@ FoldedUsers fold_in_file(const Model& model, const std::filesystem::path& histor
   const FileRules rules = with_ages(model, given_rules, history);
   RawRatings raw = read_entries(history, rules, pool);
   const auto build = [&](const IdMap& ids) {
-    return build_in_rows(history, std::move(raw), ids, model.item_ids, rules, pool);
+    return build_with_id_maps(history, std::move(raw), ids, model.item_ids, rules, pool);
   };
   return with_factors(
       users_with(users_to_fold_in(model, raw, only_unknown), raw, rules.building, model, history.string(), pool, build),
@@ -282,7 +283,7 @@ Model with_users(Model model, const FoldedUsers& added) {
       folded ? append_row(added.counts.view(), *folded, counts)
              : append_row(before, model.user_ids.find(all.text(row)).value(), counts);
     }
-    change_adjustments(model).own_counts = SharedRows(std::move(counts));
+    mutable_adjustments(model).own_counts = SharedRows(std::move(counts));
   }
   model.users = std::move(users);
   model.user_ids = std::move(all);

@@ -15,12 +15,12 @@ namespace concerto {
 IdFiles::IdFiles(const Model& model, DataConfig layout, std::vector<std::string> interaction_files, const Log& log)
     : model_(model), layout_(std::move(layout)), interaction_files_(std::move(interaction_files)), log_(log) {
   std::erase(interaction_files_, "");
-  if (layout_.missing.empty()) layout_.missing = json_text(model.config_json, "/data/missing").value_or("");
+  if (layout_.missing.empty()) layout_.missing = json_string_at(model.config_json, "/data/missing").value_or("");
 }
 
 IdList IdFiles::read(const std::string& file, Side side, bool has_sibling, bool must_be_certain) {
   const bool is_of_users = side == Side::kUsers;
-  const data::ListOptions options{layout_options(layout_), remembered_layout(model_),
+  const data::ListOptions options{layout_options(layout_), stored_layout(model_),
                                   has_sibling || !interaction_files_.empty(),
                                   is_of_users ? &model_.item_ids : &model_.user_ids, must_be_certain};
   data::ListRead result = data::read_id_list(file, is_of_users ? model_.user_ids : model_.item_ids, side, options);

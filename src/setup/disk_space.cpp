@@ -38,7 +38,7 @@ ModelSize predict_model_size(const Dataset& train, const TrainOptions& options, 
 ModelDisk disk_of_model(const std::filesystem::path& model) {
   constexpr std::int64_t kBtrfs = 0x9123683e;
   constexpr std::int64_t kZfs = 0x2fc12fc1;
-  const std::filesystem::path named = absolute_place(model);
+  const std::filesystem::path named = normalized_absolute_path(model);
   std::error_code error;
   const std::filesystem::path real = std::filesystem::weakly_canonical(named, error);
   ModelDisk disk;
@@ -58,7 +58,7 @@ ModelDisk disk_of_model(const std::filesystem::path& model) {
   return disk;
 }
 
-DiskVerdict judge_disk(const ModelSize& size, const ModelDisk& disk) {
+DiskVerdict check_disk_space(const ModelSize& size, const ModelDisk& disk) {
   const std::string need = "the model needs " + bytes_text(size.bytes());
   if (!disk.is_known) return {fmt::format("{}; the free space in {} is unknown", need, disk.folder), ""};
   DiskVerdict verdict{fmt::format("{}, and {} is free in {}", need, bytes_text(disk.free_bytes), disk.folder), ""};
@@ -75,8 +75,8 @@ DiskVerdict judge_disk(const ModelSize& size, const ModelDisk& disk) {
   return verdict;
 }
 
-void require_disk(const ModelSize& size, const ModelDisk& disk, const Log& log) {
-  const DiskVerdict verdict = judge_disk(size, disk);
+void require_disk_space(const ModelSize& size, const ModelDisk& disk, const Log& log) {
+  const DiskVerdict verdict = check_disk_space(size, disk);
   if (verdict.remedy.empty()) return;
   if (!disk.may_compress) throw Error(ErrorCode::kBadInput, verdict.what + "; " + verdict.remedy, "output.model");
   log.warn(fmt::format("{}; unless the file system compresses the model enough, {}", verdict.what, verdict.remedy));

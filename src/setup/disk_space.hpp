@@ -47,9 +47,9 @@ struct DiskVerdict {
   std::string remedy;  ///< Advice for the user. Empty if the model fits or the free space is unknown.
 };
 /// Compares the model's size with the free space. Does no I/O.
-[[nodiscard]] DiskVerdict judge_disk(const ModelSize& size, const ModelDisk& disk);
+[[nodiscard]] DiskVerdict check_disk_space(const ModelSize& size, const ModelDisk& disk);
 
 /// Throws Error{kBadInput} naming `output.model` if the model does not fit. Only warns if the file system may compress.
-void require_disk(const ModelSize& size, const ModelDisk& disk, const Log& log);
+void require_disk_space(const ModelSize& size, const ModelDisk& disk, const Log& log);
 
 }  // namespace concerto

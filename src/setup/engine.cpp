@@ -68,7 +68,7 @@ void require_update_backend(const std::string& name, const std::string& where) {
     throw Error(ErrorCode::kUnsupported, obstacle + R"(; use "auto" or "cpu")", where);
 }
 
-std::string check_gpu(const ComputeConfig& compute, const MemoryShape& shape, const GpuUses& uses) {
+std::string check_gpu(const ComputeConfig& compute, const MemoryShape& shape, const GpuKernelNeeds& uses) {
   const std::string failure = check_gpu_ranking(cuda_options(compute));
   return failure.empty() ? check_gpu_training(cuda_options(compute), shape, uses) : failure;
 }
@@ -108,7 +108,7 @@ bool Engine::has_room_for(const MemoryShape& shape, std::uint64_t more_bytes) co
 }
 
 void Engine::settle_for(const MemoryShape& shape, const std::string& what, std::uint64_t more_bytes,
-                        const GpuUses& uses) {
+                        const GpuKernelNeeds& uses) {
   if (backend_->name() != "cuda") return;
   const std::string shortage = gpu_shortage(gpu_training_bytes(compute_, shape) + more_bytes, what);
   if (shortage.empty()) {

@@ -50,7 +50,7 @@ class Engine {
   /// with "auto", the cpu from here on, with a warning. `what` opens the sentence: "training 3 users ...". To be
   /// called before anything is kept in the backend. A training that fits is then self-checked, as in the constructor.
   void settle_for(const MemoryShape& shape, const std::string& what, std::uint64_t more_bytes = 0,
-                  const GpuUses& uses = {});
+                  const GpuKernelNeeds& uses = {});
 
   /// Does the same before a model is evaluated or used for lists. `users` are in the backend at the same time.
   void settle_for_model(const TableShape& items, RowIndex users = kUsersOfLists);
@@ -91,7 +91,7 @@ struct ChosenBackend {
 void require_update_backend(const std::string& name, const std::string& where);
 
 /// Runs all self-checks that a training run would, and returns the report of the first that fails, or nothing.
-[[nodiscard]] std::string check_gpu(const ComputeConfig& compute, const MemoryShape& shape, const GpuUses& uses);
+[[nodiscard]] std::string check_gpu(const ComputeConfig& compute, const MemoryShape& shape, const GpuKernelNeeds& uses);
 
 /// What training takes of the configured GPU, and what that has free.
 [[nodiscard]] std::uint64_t gpu_training_bytes(const ComputeConfig& compute, const MemoryShape& shape);

@@ -71,7 +71,7 @@ std::optional<bool> json_flag(const std::string& text, const std::string& pointe
   return json.is_boolean() ? std::optional(json.get<bool>()) : std::nullopt;
 }
 
-std::optional<std::string> json_text(const std::string& text, const std::string& pointer) {
+std::optional<std::string> json_string_at(const std::string& text, const std::string& pointer) {
   const Json value = json_at(text, pointer);
   return value.is_string() ? std::optional(value.get<std::string>()) : std::nullopt;
 }
@@ -84,7 +84,7 @@ std::vector<std::pair<std::string, std::string>> json_leaves(const std::string& 
   return leaves;
 }
 
-std::string with_json_text(const std::string& text, const std::string& pointer, const std::string& value) {
+std::string with_json_string(const std::string& text, const std::string& pointer, const std::string& value) {
   Json json = Json::parse(json_object(text, ""));
   json[Json::json_pointer(pointer)] = value;
   return json.dump();

@@ -17,7 +17,7 @@ namespace concerto {
 /// Returns the number at a JSON pointer such as "/data/min_value", or nothing if there is no number.
 [[nodiscard]] std::optional<double> json_number(const std::string& text, const std::string& pointer);
 /// Returns the string at a JSON pointer, or nothing if there is no string.
-[[nodiscard]] std::optional<std::string> json_text(const std::string& text, const std::string& pointer);
+[[nodiscard]] std::optional<std::string> json_string_at(const std::string& text, const std::string& pointer);
 [[nodiscard]] std::optional<bool> json_flag(const std::string& text, const std::string& pointer);
 
 /// Flattens a JSON object into pairs ("table.key", "value"). Throws Error{kCorrupt} naming `where` if `text` is not
@@ -28,7 +28,8 @@ namespace concerto {
 [[nodiscard]] std::string json_object(const std::string& text, const std::string& pointer);
 
 /// Returns the JSON object `text` with the string `value` stored at `pointer`.
-[[nodiscard]] std::string with_json_text(const std::string& text, const std::string& pointer, const std::string& value);
+[[nodiscard]] std::string with_json_string(const std::string& text, const std::string& pointer,
+                                           const std::string& value);
 
 /// A leaf value in which two JSON objects differ. `from` and `to` are JSON text, and are "null" for a missing value.
 struct JsonChange {

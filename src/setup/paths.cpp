@@ -40,7 +40,7 @@ void require_readable(const fs::path& path, const std::string& what) {
 }
 
 /// Returns true if `path` is `place` or lies below it, even if they are spelled differently or use symbolic links.
-bool lies_in(const fs::path& path, const fs::path& place) {
+bool is_within_path(const fs::path& path, const fs::path& place) {
   if (storage::is_remote(path) || storage::is_remote(place))
     return (storage::normal(path) / "").native().starts_with((storage::normal(place) / "").native());
   std::error_code ignored;
@@ -59,9 +59,9 @@ void require_remote_target(const fs::path& path, storage::Kind kind, const std::
 }
 
 bool overlaps(const fs::path& output, const fs::path& input) {
-  if (!is_glob(input)) return lies_in(output, input) || lies_in(input, output);
+  if (!is_glob(input)) return is_within_path(output, input) || is_within_path(input, output);
   return why_no_parts(input).empty() && std::ranges::any_of(data::files_of(input), [&](const data::PartFile& part) {
-           return lies_in(part.path, output);
+           return is_within_path(part.path, output);
          });
 }
 
@@ -85,7 +85,7 @@ void require_data(const fs::path& path, const std::string& what) {
               fmt::format("{} is neither a regular file nor a prepared directory: {}", path.string(), problem), what);
 }
 
-bool means_model(const fs::path& path) {
+bool refers_to_model(const fs::path& path) {
   const fs::path directory = split_reference(path).directory;
   return is_model(directory) || has_versions(directory);
 }
@@ -135,7 +135,7 @@ void require_model_target(const fs::path& path, const std::string& tag, const st
   }
 }
 
-void clear_abandoned(const fs::path& target, const Log& log) {
+void remove_stale_temporaries(const fs::path& target, const Log& log) {
   std::vector<fs::path> removed = remove_abandoned(target);
   if (has_versions(target)) std::ranges::copy(remove_abandoned_versions(target), std::back_inserter(removed));
   for (const fs::path& path : removed) {
@@ -143,15 +143,15 @@ void clear_abandoned(const fs::path& target, const Log& log) {
   }
 }
 
-fs::path absolute_place(const fs::path& path) {
+fs::path normalized_absolute_path(const fs::path& path) {
   return storage::normal(storage::is_remote(path) ? path : fs::absolute(path));
 }
 
-bool is_same_place(const fs::path& one, const fs::path& other) {
-  return absolute_place(one) == absolute_place(other);
+bool is_same_path(const fs::path& one, const fs::path& other) {
+  return normalized_absolute_path(one) == normalized_absolute_path(other);
 }
 
-void require_apart(const NamedPath& output, const std::vector<NamedPath>& inputs) {
+void require_no_overlap(const NamedPath& output, const std::vector<NamedPath>& inputs) {
   if (output.path.empty()) return;
   for (const NamedPath& input : inputs) {
     const fs::path directory = split_reference(input.path).directory;

@@ -15,7 +15,7 @@ namespace concerto {
 void require_data(const std::filesystem::path& path, const std::string& what);
 
 /// Returns true if `path` refers to a model directory or to a version in one. The version itself need not exist.
-[[nodiscard]] bool means_model(const std::filesystem::path& path);
+[[nodiscard]] bool refers_to_model(const std::filesystem::path& path);
 
 /// Throws Error{kBadInput} unless a model exists at `path`. Its files are not checked for damage.
 void require_model(const std::filesystem::path& path, const std::string& what);
@@ -34,7 +34,7 @@ void require_model_target(const std::filesystem::path& path, const std::string& 
 
 /// Removes and logs the temporary files that killed runs left while writing `target` or its versions. See
 /// `remove_abandoned`.
-void clear_abandoned(const std::filesystem::path& target, const Log& log);
+void remove_stale_temporaries(const std::filesystem::path& target, const Log& log);
 
 /// A path, and the name of the argument or key that gave it. The path is empty if it was not given.
 struct NamedPath {
@@ -43,13 +43,13 @@ struct NamedPath {
 };
 
 /// Returns `path` as an absolute path without "." or ".." components or a trailing slash. The path need not exist.
-[[nodiscard]] std::filesystem::path absolute_place(const std::filesystem::path& path);
+[[nodiscard]] std::filesystem::path normalized_absolute_path(const std::filesystem::path& path);
 
-/// Returns true if the paths are equal after `absolute_place` has normalized them. They need not exist.
-[[nodiscard]] bool is_same_place(const std::filesystem::path& one, const std::filesystem::path& other);
+/// Returns true if the paths are equal after `normalized_absolute_path` has normalized them. They need not exist.
+[[nodiscard]] bool is_same_path(const std::filesystem::path& one, const std::filesystem::path& other);
 
 /// Throws Error{kBadInput} if `output` is one of the inputs, contains one, or lies inside one.
-void require_apart(const NamedPath& output, const std::vector<NamedPath>& inputs);
+void require_no_overlap(const NamedPath& output, const std::vector<NamedPath>& inputs);
 
 /// Returns `others` followed by all input files that `data` names. A file that is not set has an empty path.
 [[nodiscard]] std::vector<NamedPath> inputs_of(const DataConfig& data, std::vector<NamedPath> others = {});

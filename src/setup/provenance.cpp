@@ -25,11 +25,11 @@ namespace {
 
 constexpr const char* kEpochVariable = "SOURCE_DATE_EPOCH";
 
-std::string utc(std::time_t time) {
+std::string format_utc_time(std::time_t time) {
   return fmt::format("{:%Y-%m-%dT%H:%M:%SZ}", fmt::gmtime(time));
 }
 
-std::optional<std::time_t> given_epoch() {
+std::optional<std::time_t> source_date_epoch() {
   constexpr std::time_t kYear10000 = 253'402'300'800;
   const char* const given = std::getenv(kEpochVariable);
   if (given == nullptr) return std::nullopt;
@@ -45,8 +45,8 @@ std::optional<std::time_t> given_epoch() {
 
 }  // namespace
 
-DataSource look_at_source(const std::string& path) {
-  DataSource source{path, std::nullopt, std::nullopt, given_epoch()};
+DataSource inspect_data_source(const std::string& path) {
+  DataSource source{path, std::nullopt, std::nullopt, source_date_epoch()};
   if (is_postgres_url(path)) return source;
   struct stat status {};
   if (::stat(path.c_str(), &status) == 0 && S_ISREG(status.st_mode)) {
@@ -61,11 +61,11 @@ DataSource look_at_source(const std::string& path) {
 
 std::string provenance_json(const DataSource& source, const Dataset& train, std::uint32_t epochs) {
   nlohmann::ordered_json json;
-  json["at"] = utc(source.epoch.value_or(std::time(nullptr)));
+  json["at"] = format_utc_time(source.epoch.value_or(std::time(nullptr)));
   json["version"] = CONCERTO_VERSION;
   json["data"] = source.path;
   if (source.bytes) json["data_bytes"] = *source.bytes;
-  if (source.modified) json["data_modified"] = utc(*source.modified);
+  if (source.modified) json["data_modified"] = format_utc_time(*source.modified);
   json["users"] = train.lengths(Side::kUsers).rows_with_entries();
   json["items"] = train.lengths(Side::kItems).rows_with_entries();
   json["entries"] = train.entries();
@@ -82,7 +82,7 @@ std::string provenance_of_update(const std::string& before, const DataSource& so
   auto json = nlohmann::ordered_json::parse(provenance_json(source, all, count("/epochs")));
   json["trained_at"] = time_of_training(before);
   json["updates"] = count("/updates") + 1;
-  std::vector<std::string> inputs = inputs_of_updates(before);
+  std::vector<std::string> inputs = update_input_digests(before);
   if (!digest.empty()) inputs.push_back(digest);
   if (inputs.size() > kMostInputs) inputs.erase(inputs.begin());
   if (!inputs.empty()) json["update_digests"] = inputs;
@@ -91,7 +91,7 @@ std::string provenance_of_update(const std::string& before, const DataSource& so
 
 bool was_updated(const Model& model) {
   const bool has_test_set = json_number(model.config_json, "/data/split/test") ||
-                            !json_text(model.config_json, "/data/test").value_or("").empty();
+                            !json_string_at(model.config_json, "/data/test").value_or("").empty();
   // Version 0.3 did not count updates, but an update cleared the metrics.
   return json_number(model.trained_json, "/updates") || (model.metrics_json == "{}" && has_test_set);
 }
@@ -99,7 +99,7 @@ bool was_updated(const Model& model) {
 std::string provenance_of_change(const std::string& before) {
   auto json = nlohmann::ordered_json::parse(json_object(before, ""));
   json["trained_at"] = time_of_training(before);
-  json["at"] = utc(given_epoch().value_or(std::time(nullptr)));
+  json["at"] = format_utc_time(source_date_epoch().value_or(std::time(nullptr)));
   return json.dump();
 }
 
@@ -113,7 +113,7 @@ std::string provenance_of_removal(const std::string& before, RowIndex users, Row
 }
 
 std::string time_of_training(const std::string& provenance) {
-  return json_text(provenance, "/trained_at").value_or(json_text(provenance, "/at").value_or(""));
+  return json_string_at(provenance, "/trained_at").value_or(json_string_at(provenance, "/at").value_or(""));
 }
 
 data::LogEnd end_of_log(const Model& model) {
@@ -134,7 +134,7 @@ std::string with_end_of_log(const std::string& provenance, const data::LogEnd& e
   return json.dump();
 }
 
-std::vector<std::string> inputs_of_updates(const std::string& provenance) {
+std::vector<std::string> update_input_digests(const std::string& provenance) {
   std::vector<std::string> digests;
   for (const auto& digest :
        nlohmann::ordered_json::parse(json_object(provenance, "")).value("update_digests", nlohmann::ordered_json())) {

@@ -27,7 +27,7 @@ struct DataSource {
 
 /// Returns the size and modification time of the data at `path`. Throws Error{kBadInput} if SOURCE_DATE_EPOCH is
 /// invalid.
-[[nodiscard]] DataSource look_at_source(const std::string& path);
+[[nodiscard]] DataSource inspect_data_source(const std::string& path);
 
 /// Returns the provenance of a newly trained model, as a JSON object with the keys "at", "version", "data",
 /// "data_bytes", "data_modified", "users", "items", "entries" and "epochs". "at" is the current time, such as
@@ -61,7 +61,7 @@ struct Model;
 [[nodiscard]] std::string with_end_of_log(const std::string& provenance, const data::LogEnd& end, unsigned doubts = 0);
 
 /// Returns the digests of the inputs of the most recent updates. Only inputs with timestamps have a digest.
-[[nodiscard]] std::vector<std::string> inputs_of_updates(const std::string& provenance);
+[[nodiscard]] std::vector<std::string> update_input_digests(const std::string& provenance);
 
 /// State that updates from an event store have accumulated since the last training.
 struct EventNotes {

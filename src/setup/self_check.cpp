@@ -119,10 +119,10 @@ struct SolverCase {
   bool biases = false;
   bool is_implicit = false;
   bool sums_systems = false;
-  GpuUses uses{};
+  GpuKernelNeeds uses{};
 };
 
-SolverCase case_of(const MemoryShape& shape, const GpuUses& uses) {
+SolverCase solver_case_for(const MemoryShape& shape, const GpuKernelNeeds& uses) {
   SolverCase kind{.solver = shape.solver,
                   .rank = shape.rank,
                   .longest_row = kLongRow,
@@ -196,11 +196,11 @@ class SolverProblem {
     recorder.begin("prediction_errors");
     recorder.record(backend.prediction_errors(by_user_.view(), *users, *items, objective_.mean, -9.0F, 9.0F).squared);
     if (kind_.solver == Solver::kSgd) {
-      descend(backend, *users, *items, recorder);
+      check_sgd(backend, *users, *items, recorder);
     } else {
-      alternate(backend, *users, *items, recorder);
+      check_als(backend, *users, *items, recorder);
     }
-    check_uses(backend, recorder);
+    check_optional_kernels(backend, recorder);
   }
 
  private:
@@ -211,7 +211,7 @@ class SolverProblem {
 
   /// Checks the kernels for features and for distributed jobs. The longest row is left out, because it would exercise
   /// no further kernels here.
-  void check_uses(Backend& backend, Recorder& recorder) const {
+  void check_optional_kernels(Backend& backend, Recorder& recorder) const {
     CompressedMatrix shorter = by_user_;
     shorter.offsets.back() = shorter.offsets[shorter.rows - 1];
     SmallSweep sweep{shorter.view(), users_, items_, {}};
@@ -226,7 +226,7 @@ class SolverProblem {
     check_tiles(backend, sweep, kind_.solver == Solver::kCg, problem, recorder);
   }
 
-  void alternate(Backend& backend, Buffer& users, const Buffer& items, Recorder& recorder) const {
+  void check_als(Backend& backend, Buffer& users, const Buffer& items, Recorder& recorder) const {
     recorder.begin("entry_loss");
     const auto ratings = backend.load_ratings(by_user_.view());
     recorder.record(backend.entry_loss(*ratings, rows(), users, items, objective_));
@@ -297,7 +297,7 @@ class SolverProblem {
     }
   }
 
-  void descend(Backend& backend, Buffer& users, Buffer& items, Recorder& recorder) const {
+  void check_sgd(Backend& backend, Buffer& users, Buffer& items, Recorder& recorder) const {
     CompressedMatrix by_item{items_.rows(), by_user_.rows, {0}, {}, by_user_.values};
     for (RowIndex user = 0; user < by_user_.rows; ++user) {
       by_item.columns.insert(by_item.columns.end(), by_user_.view().count(user), user);
@@ -344,9 +344,9 @@ class SoftmaxProblem {
 
   void operator()(Backend& backend, Recorder& recorder) const {
     for (const auto& [side, other] : {std::pair(Side::kUsers, Side::kItems), std::pair(Side::kItems, Side::kUsers)}) {
-      const auto fixed = upload(backend, table_of(other, kFixedRows));
-      draw(backend, *fixed, other, recorder);
-      step(backend, *fixed, side, recorder);
+      const auto fixed = upload(backend, make_factors(other, kFixedRows));
+      check_sampling(backend, *fixed, other, recorder);
+      check_step(backend, *fixed, side, recorder);
     }
   }
 
@@ -355,7 +355,7 @@ class SoftmaxProblem {
   static constexpr RowIndex kAnchors = 3;
   static constexpr float kTemperature = 0.5F;
 
-  [[nodiscard]] FactorTable table_of(Side side, RowIndex rows) const {
+  [[nodiscard]] FactorTable make_factors(Side side, RowIndex rows) const {
     const float scale = std::exp2(-std::floor(std::log2(static_cast<float>(rank_)) / 2));
     FactorTable table = random_table({rows, rank_, false}, 7, scale, 8 + rows);
     if (side == Side::kItems) return table;
@@ -365,7 +365,7 @@ class SoftmaxProblem {
 
   /// Checks the sampling of negatives. Rounding may change which rows are sampled, so only the total weight of each
   /// sample is compared.
-  void draw(Backend& backend, const Buffer& fixed, Side fixed_side, Recorder& recorder) const {
+  void check_sampling(Backend& backend, const Buffer& fixed, Side fixed_side, Recorder& recorder) const {
     recorder.begin("draw_negatives (anchors)");
     const std::vector weights(pool_.size(), 3.0F);
     const std::vector offsets(kAnchors, 0.4F);
@@ -382,8 +382,8 @@ class SoftmaxProblem {
     recorder.record(totals, 1, 0.03);
   }
 
-  [[nodiscard]] NegativeSamples given_samples() const {
-    NegativeSamples samples{table_of(Side::kItems, kAnchors), {kAnchors, kFixedRows, {0}, {}, {}}};
+  [[nodiscard]] NegativeSamples fixed_samples() const {
+    NegativeSamples samples{make_factors(Side::kItems, kAnchors), {kAnchors, kFixedRows, {0}, {}, {}}};
     for (RowIndex a = 0; a < kAnchors; ++a) {
       samples.anchors.row(a).back() = 0.0F;
       for (RowIndex row = a; row < kFixedRows; row += 11 + a) {
@@ -395,19 +395,19 @@ class SoftmaxProblem {
     return samples;
   }
 
-  void step(Backend& backend, const Buffer& fixed, Side side, Recorder& recorder) const {
+  void check_step(Backend& backend, const Buffer& fixed, Side side, Recorder& recorder) const {
     recorder.begin(side == Side::kUsers ? "softmax_step (users)" : "softmax_step (items)");
-    const FactorTable start = table_of(side, ratings_.rows);
+    const FactorTable start = make_factors(side, ratings_.rows);
     const auto target = upload(backend, start);
     const auto ratings = backend.load_ratings(ratings_.view());
-    const auto negatives = backend.load_negatives(given_samples());
+    const auto negatives = backend.load_negatives(fixed_samples());
     const RowRange rows{0, ratings_.rows};
     const Objective objective{.kind = ObjectiveKind::kImplicitSoftmax, .temperature = kTemperature};
     const SoftmaxTerms terms{side, kTemperature, 1.0F, 0.1F, 2.0F};
     backend.softmax_step({ratings.get(), &fixed, negatives.get(), target.get(), rows, terms});
-    recorder.record(backend, *target, start.shape(), kRoundedWeights);
+    recorder.record(backend, *target, start.shape(), kSoftmaxTolerance);
     if (side == Side::kItems) {
-      const FactorTable users = table_of(Side::kUsers, kFixedRows);
+      const FactorTable users = make_factors(Side::kUsers, kFixedRows);
       SmallSweep sweep{ratings_.view(), start, users, {}};
       sweep.options.objective = objective;
       sweep.options.rank = rank_;
@@ -435,7 +435,8 @@ using Problem = std::function<void(Backend&, Recorder&)>;
 
 /// Runs `problem` on the GPU and on `cpu`, and returns a failure message or an empty string. It creates its own GPU
 /// backend, so that the check leaves no memory or statistics in the run's backend.
-std::string compare(const CudaOptions& options, const std::string& name, const Problem& problem, Backend& cpu) {
+std::string compare_with_cpu(const CudaOptions& options, const std::string& name, const Problem& problem,
+                             Backend& cpu) {
   const auto gpu = make_cuda_backend(options);
   std::string failure;
   Recorder actual;
@@ -456,9 +457,10 @@ std::string compare(const CudaOptions& options, const std::string& name, const P
                      gpu->description(), CONCERTO_VERSION);
 }
 
-class Verdicts {
+class CheckResultCache {
  public:
-  std::string of(const CudaOptions& options, const std::string& name, const std::function<std::string()>& check) {
+  std::string get_or_run(const CudaOptions& options, const std::string& name,
+                         const std::function<std::string()>& check) {
     const std::string key =
         fmt::format("{} {} {} {}", name, options.device, options.gather == Gather::kBf16, options.deterministic);
     const std::scoped_lock lock(mutex_);
@@ -475,8 +477,8 @@ class Verdicts {
   std::map<std::string, std::string> known_;
 };
 
-Verdicts& verdicts() {
-  static Verdicts all;
+CheckResultCache& check_result_cache() {
+  static CheckResultCache all;
   return all;
 }
 
@@ -485,9 +487,9 @@ Verdicts& verdicts() {
 
 std::string check_gpu_ranking(const CudaOptions& options) {
   const std::string name = "ranking";
-  return self_check::verdicts().of(options, name, [&] {
+  return self_check::check_result_cache().get_or_run(options, name, [&] {
     ThreadPool pool(1);
-    return self_check::compare(options, name, self_check::rank_items, *make_cpu_backend(pool));
+    return self_check::compare_with_cpu(options, name, self_check::rank_items, *make_cpu_backend(pool));
   });
 }
 
@@ -498,13 +500,13 @@ std::string check_gpu_evaluation(const CudaOptions& options, const MemoryShape& 
     self_check::check_row_copies(backend, self_check::random_table(table, 7, 1.0F, 12), recorder);
     self_check::check_test_set(backend, table, recorder);
   };
-  return self_check::verdicts().of(options, name, [&] {
+  return self_check::check_result_cache().get_or_run(options, name, [&] {
     ThreadPool pool(1);
-    return self_check::compare(options, name, problem, *make_cpu_backend(pool));
+    return self_check::compare_with_cpu(options, name, problem, *make_cpu_backend(pool));
   });
 }
 
-std::string check_gpu_training(const CudaOptions& options, MemoryShape shape, const GpuUses& uses) {
+std::string check_gpu_training(const CudaOptions& options, MemoryShape shape, const GpuKernelNeeds& uses) {
   using Solver = MemoryShape::Solver;
   std::string failure = check_gpu_solver(options, shape, uses);
   if (failure.empty()) failure = check_gpu_evaluation(options, shape);
@@ -516,22 +518,22 @@ std::string check_gpu_training(const CudaOptions& options, MemoryShape shape, co
   return check_gpu_solver(options, shape, {.is_job = true});
 }
 
-std::string check_gpu_solver(const CudaOptions& options, const MemoryShape& shape, const GpuUses& uses) {
-  const self_check::SolverCase kind = self_check::case_of(shape, uses);
+std::string check_gpu_solver(const CudaOptions& options, const MemoryShape& shape, const GpuKernelNeeds& uses) {
+  const self_check::SolverCase kind = self_check::solver_case_for(shape, uses);
   const std::string name = self_check::describe(kind);
-  return self_check::verdicts().of(options, name, [&] {
+  return self_check::check_result_cache().get_or_run(options, name, [&] {
     ThreadPool pool(1);
     // Only the reference backend can follow the GPU's order of SGD updates.
     const bool is_sgd = kind.solver == MemoryShape::Solver::kSgd;
     const auto cpu = is_sgd ? make_reference_backend(cuda_sgd_limits()) : make_cpu_backend(pool);
     if (kind.solver == MemoryShape::Solver::kSoftmax)
-      return self_check::compare(options, name, self_check::SoftmaxProblem(kind), *cpu);
-    return self_check::compare(options, name, self_check::SolverProblem(kind), *cpu);
+      return self_check::compare_with_cpu(options, name, self_check::SoftmaxProblem(kind), *cpu);
+    return self_check::compare_with_cpu(options, name, self_check::SolverProblem(kind), *cpu);
   });
 }
 
 void forget_gpu_checks() {
-  self_check::verdicts().clear();
+  self_check::check_result_cache().clear();
 }
 
 }  // namespace concerto

@@ -14,7 +14,7 @@
 namespace concerto {
 
 /// The properties of a run, other than its `MemoryShape`, that determine which kernels it uses.
-struct GpuUses {
+struct GpuKernelNeeds {
   bool has_features = false;
   bool is_job = false;
 };
@@ -24,14 +24,14 @@ struct GpuUses {
 
 /// Checks the solver and the loss for this kind of training. The problem's size does not grow with that of the data.
 [[nodiscard]] std::string check_gpu_solver(const CudaOptions& options, const MemoryShape& shape,
-                                           const GpuUses& uses = {});
+                                           const GpuKernelNeeds& uses = {});
 
 /// Checks metrics and copies of rows for a model of this shape.
 [[nodiscard]] std::string check_gpu_evaluation(const CudaOptions& options, const MemoryShape& shape);
 
 /// Checks all kernels that a training run can launch, except for those of check_gpu_ranking(). This also loads them,
 /// which must not happen later: loading a kernel can wait for an exchange whose peer has died.
-[[nodiscard]] std::string check_gpu_training(const CudaOptions& options, MemoryShape shape, const GpuUses& uses);
+[[nodiscard]] std::string check_gpu_training(const CudaOptions& options, MemoryShape shape, const GpuKernelNeeds& uses);
 
 /// Discards the remembered results. For tests.
 void forget_gpu_checks();

@@ -18,7 +18,7 @@ namespace {
 
 constexpr std::uint64_t kBatchBytes = std::uint64_t{8} << 20U;
 
-bool measures_previous(const std::string& text) {
+bool needs_previous_metrics(const std::string& text) {
   const Condition condition = parse_condition(text);
   return condition.reference == Condition::Reference::kPrevious && !condition.is_of_size();
 }
@@ -43,7 +43,7 @@ std::uint64_t bytes_without_comparison(const Config& config, MemoryShape shape, 
 }
 
 /// Returns true if a distributed job would partition the users, so that each worker needs less memory.
-bool gains_from_workers(const Config& config, const MemoryShape& shape) {
+bool benefits_from_partitioning(const Config& config, const MemoryShape& shape) {
   const bool can_partition =
       config.solver.kind == "sgd" || (config.solver.kind == "als" && !config.compute.deterministic);
   return can_partition && shape.users > shape.items;
@@ -60,7 +60,7 @@ ComparisonSizes::ComparisonSizes(const TableShape& previous, RowIndex users, Ent
 
 std::uint64_t predict_comparison_bytes(const Config& config, const MemoryShape& shape) {
   const OutputConfig& output = config.output;
-  if (std::ranges::none_of(output.publish_if, measures_previous) || !is_model(output.model)) return 0;
+  if (std::ranges::none_of(output.publish_if, needs_previous_metrics) || !is_model(output.model)) return 0;
   std::string manifest;
   try {
     manifest = read_manifest(output.model);
@@ -113,7 +113,7 @@ void require_training_memory(const Config& config, const MemoryShape& shape, Eng
   std::string remedy =
       fitting > 0 ? fmt::format("lower model.rank to {}", fitting) : "lower model.rank and use less data,";
   if (!config.model.warm_start.empty()) remedy = "use less data";  // A warm start fixes the rank.
-  if (gains_from_workers(config, shape))
+  if (benefits_from_partitioning(config, shape))
     remedy = "share the users among several machines with concerto-launch, or " + remedy;
   if (shape.solver == MemoryShape::Solver::kSgd && !config.model.nonnegative) {
     MemoryShape by_als = shape;  // Unlike SGD, ALS makes no copy of the interactions.

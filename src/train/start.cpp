@@ -194,7 +194,7 @@ void require_meaning(const Objective& objective, const ValueRange& values) {
       ErrorCode::kBadInput,
       fmt::format("an interaction has the negative weight {:g}, so training cannot converge; set "
                   "data.min_value = 0 to drop such interactions, or set model.alpha{} to treat them as dislikes",
-                  values.low, loss_of(objective).takes_dislikes ? "" : " with the squared loss"),
+                  values.low, loss_of(objective).accepts_dislikes ? "" : " with the squared loss"),
       "model.values");
 }
 

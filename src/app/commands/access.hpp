@@ -13,7 +13,7 @@ namespace concerto {
 
 struct ServeArguments {
   std::string source;  ///< The path of a model, or the name of a job.
-  JobPlace job;
+  JobLocation job;
   std::string listen = "127.0.0.1:8080";
   std::string certificate;
   std::string private_key;

@@ -25,7 +25,7 @@ void run_add(const AddArguments& arguments, Console& console) {
   if (arguments.tag.empty() && has_versions(out))
     throw Error(ErrorCode::kBadInput, "the directory contains versions; name the new one with --tag", out);
   require_output_parent(out, "--out");
-  require_apart({"--out", out}, files);
+  require_no_overlap({"--out", out}, files);
   ModelTarget target(out, arguments.tag, true);
   bool is_written = false;
   repeat_while_superseded(arguments.model, console.log, [&] {

@@ -33,7 +33,7 @@ std::string page_of_file(const std::string& path) {
 void run_bench_page(const BenchPageArguments& arguments, Console& console) {
   require_file(arguments.results, "RESULTS");
   require_file_target(arguments.out, "--out");
-  require_apart({"--out", arguments.out}, {{"RESULTS", arguments.results}});
+  require_no_overlap({"--out", arguments.out}, {{"RESULTS", arguments.results}});
   write_file(arguments.out, page_of_file(arguments.results));
   console.out << "page written to " << arguments.out << std::endl;
 }

@@ -71,7 +71,7 @@ std::vector<Facts> ask_as_rank(const JobEnvironment& job, const Config& config, 
 /// For a data file, the working directory is checked as the place of the model.
 Config config_to_check(const DoctorArguments& arguments) {
   config::RunConfig run =
-      config::load_run_config({arguments.config, {}, arguments.overrides}, ConfigUse::kAny, kind_of_values);
+      config::load_run_config({arguments.config, {}, arguments.overrides}, ConfigUse::kAny, detect_value_kind);
   if (run.config.output.model.empty()) run.config.output.model = "my.model";
   return run.config;
 }

@@ -56,7 +56,7 @@ void check_arguments(const EvaluateArguments& arguments) {
                                                         {"--item-features", arguments.item_features}});
   for (const NamedPath& output : {NamedPath{"--report", arguments.report}, {"--per-user", arguments.per_user}}) {
     if (!output.path.empty()) require_file_target(output.path, output.what);
-    require_apart(output, others);
+    require_no_overlap(output, others);
     others.push_back(output);
   }
 }
@@ -90,7 +90,7 @@ void show_results(const EvaluateReport& report, const Model& model, const Evalua
 
 /// Evaluates the lists that the list options give, or the model itself if they change nothing.
 EvaluationResult evaluate_with_options(const EvaluateArguments& arguments, Catalog& catalog, EvaluationTask task,
-                                       const FileRules& reading, Engine& engine, const FitLog& fit) {
+                                       const FileRules& reading, Engine& engine, const MismatchReporter& fit) {
   const Model& model = catalog.model();
   const ListRules rules =
       arguments.catalog.added_to({.items = arguments.choice, .layout = arguments.files, .include_seen = true});
@@ -128,7 +128,7 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
   Engine engine(arguments.compute, console.log);
   engine.settle_for_model(model.items.shape(), model.users.rows());
   ThreadPool& pool = engine.pool();
-  const FitLog fit(console.log, arguments.is_strict);
+  const MismatchReporter fit(console.log, arguments.is_strict);
 
   const FileRules rules =
       file_rules(model, arguments.files, {arguments.data, arguments.exclude, arguments.history, arguments.recent},
@@ -141,8 +141,8 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
     FileRules pairs = arguments.include_seen ? of_pairs(measured) : measured;
     pairs.building.by_time = false;
     HeldOut excluded =
-        load_into_rows(arguments.exclude, model.user_ids, model.item_ids, pairs, PreparedPart::kTraining, pool);
-    arguments.include_seen ? log_match(arguments.exclude, excluded, "the model", fit)
+        load_with_id_maps(arguments.exclude, model.user_ids, model.item_ids, pairs, PreparedPart::kTraining, pool);
+    arguments.include_seen ? log_known_fraction(arguments.exclude, excluded, "the model", fit)
                            : check_training_set(arguments.exclude, excluded, model, metrics, pool, fit);
     return std::move(excluded.known);
   };
@@ -172,7 +172,7 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
   measured.wants_times = model.objective.is_implicit();  // They order the visits of new users.
   measured.building.names_unknown = !arguments.lists.empty();
   const HeldOut held_out =
-      load_into_rows(arguments.data, model.user_ids, model.item_ids, measured, PreparedPart::kTest, pool);
+      load_with_id_maps(arguments.data, model.user_ids, model.item_ids, measured, PreparedPart::kTest, pool);
   EvaluationTask task{held_out,
                       arguments.data,
                       trained ? std::optional(trained->rows) : std::nullopt,

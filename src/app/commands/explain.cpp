@@ -37,7 +37,7 @@ std::string find_history_file(const Model& model, const std::string& given) {
     require_data(given, "--history");
     return given;
   }
-  std::string trained_on = json_text(model.config_json, "/data/train").value_or("");
+  std::string trained_on = json_string_at(model.config_json, "/data/train").value_or("");
   if (trained_on.empty()) {
     throw Error(ErrorCode::kBadInput,
                 "the model does not name its training data; pass a file with the user's interactions", "--history");
@@ -74,9 +74,9 @@ UserEntries load_user_entries(const Model& model, const ExplainArguments& argume
   CompressedMatrix all;
   CompressedMatrix counts;
   std::optional<RowIndex> row = model.user_ids.find(arguments.user);
-  if (row && adjustments_of(model).recency == 0.0 && !adjustments_of(model).merges_counts()) {
-    all = load_into_rows(file, model.user_ids, model.item_ids, with_ages(model, rules, file), PreparedPart::kTraining,
-                         engine.pool())
+  if (row && adjustments_of(model).recency == 0.0 && !adjustments_of(model).scores_repeats()) {
+    all = load_with_id_maps(file, model.user_ids, model.item_ids, with_ages(model, rules, file),
+                            PreparedPart::kTraining, engine.pool())
               .known;
   } else {
     Backend& backend = engine.fold_in_backend(model.items.shape(), model.objective);
@@ -135,7 +135,7 @@ void run_explain(const ExplainArguments& arguments, Console& console) {
   const Catalog catalog(std::move(opened), rank,
                         arguments.catalog.added_to({.layout = arguments.files, .include_seen = true}), console.log);
   const Model& model = catalog.model();
-  ListOutput out(arguments.list, with_title({"item", contribution_column_name(model)}, arguments.catalog.file),
+  ListOutput out(arguments.list, with_title_column({"item", contribution_column_name(model)}, arguments.catalog.file),
                  {{"--catalog", arguments.catalog.file}, {"MODEL", arguments.model}, {"--history", arguments.history}},
                  console);
   out.use_id_types(model, {Side::kItems});

@@ -34,9 +34,9 @@ void run_export(const ExportArguments& arguments, Console& console) {
   require_model(arguments.model, "MODEL");
   storage::is_remote(arguments.out) ? require_file_target(arguments.out, "--out")
                                     : require_output_parent(arguments.out, "--out");
-  require_apart({"--out", arguments.out}, {{"MODEL", arguments.model}});
+  require_no_overlap({"--out", arguments.out}, {{"MODEL", arguments.model}});
   Model model = open_model(arguments.model, "MODEL", arguments.is_for_index ? 2 : 1);
-  if (adjustments_of(model).merges_counts())
+  if (adjustments_of(model).scores_repeats())
     console.log.warn(
         "the exported factors lack the users' own counts, so they rank items differently than the model does; for its "
         "lists, use `concerto recommend`");

@@ -215,7 +215,7 @@ void run_import(const ImportArguments& arguments, Console& console) {
         "file",
         folder);
   require_model_target(arguments.out, arguments.tag, "--out");
-  require_apart({"--out", arguments.out}, {{"FACTORS", folder}});
+  require_no_overlap({"--out", arguments.out}, {{"FACTORS", folder}});
   const auto [users, items, mean, may_have_lost_mean] =
       is_folder ? read_imported_folder(folder) : read_imported_table(data::ParquetTable(data::files_of(folder)));
   const bool has_biases = !users.biases.values.empty() || !items.biases.values.empty();

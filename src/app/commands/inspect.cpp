@@ -96,16 +96,16 @@ void inspect_model(const std::string& path, bool is_json, std::ostream& out) {
     const EntryIndex pairs = model.seen->trained.rows.entries() + model.seen->untrained.items.columns.size();
     print_row(out, "seen items", fmt::format("{} interactions are stored", pairs));
   }
-  if (const auto trained = json_text(model.trained_json, "/trained_at")) {
+  if (const auto trained = json_string_at(model.trained_json, "/trained_at")) {
     if (!trained->empty()) print_row(out, "trained", *trained);
     print_row(out, "updated",
-              fmt::format("{}; updates since training: {}", json_text(model.trained_json, "/at").value_or(""),
+              fmt::format("{}; updates since training: {}", json_string_at(model.trained_json, "/at").value_or(""),
                           json_number(model.trained_json, "/updates").value_or(0.0)));
-  } else if (const auto at = json_text(model.trained_json, "/at")) {
+  } else if (const auto at = json_string_at(model.trained_json, "/at")) {
     print_row(
         out, "trained",
         fmt::format("{}, on {} interactions from {}", *at, json_number(model.trained_json, "/entries").value_or(0.0),
-                    json_text(model.trained_json, "/data").value_or("")));
+                    json_string_at(model.trained_json, "/data").value_or("")));
   }
   for (const auto& [name, value] : json_leaves(model.metrics_json, path)) print_row(out, "test " + name, value);
   out << "\nconfiguration\n";
@@ -165,9 +165,9 @@ Inspected load_for_inspection(const InspectArguments& arguments, ThreadPool& poo
   if (Dataset::is_prepared(arguments.path)) return {Dataset::map(arguments.path, pool), "prepared", {}};
   DataRecord record;
   BuiltDataset built =
-      build_file([&](const ReadOptions& options) { return read_ratings(arguments.path, options, pool); },
-                 {layout_options(arguments.files), {}}, pool,
-                 [&record](const RawRatings& lines) { note_reading(lines, false, record); });
+      build_dataset_from_file([&](const ReadOptions& options) { return read_ratings(arguments.path, options, pool); },
+                              {layout_options(arguments.files), {}}, pool,
+                              [&record](const RawRatings& lines) { record_file_metadata(lines, false, record); });
   return {{std::move(built.train), std::nullopt, {Duplicates::kLast, built.counts.merged_duplicates}},
           file_format_names()[static_cast<std::size_t>(record.format)],
           std::move(record.read_as)};
@@ -177,7 +177,7 @@ Inspected load_for_inspection(const InspectArguments& arguments, ThreadPool& poo
 
 void run_inspect(const InspectArguments& arguments, Console& console) {
   const storage::ListingCache listings;
-  if (means_model(arguments.path)) {
+  if (refers_to_model(arguments.path)) {
     inspect_model(arguments.path, arguments.is_json, console.out);
   } else {
     const bool is_folder = storage::is_folder(arguments.path) && !Dataset::is_prepared(arguments.path);

@@ -10,7 +10,7 @@ namespace concerto {
 void run_list_keys(Console& console) {
   constexpr std::size_t kWidth = 96;
   for (const config::KeyDescription& key : config::describe_keys()) {
-    console.out << fmt::format("{} ({})\n    {}\n\n", key.name, key.values, wrapped(key.help, kWidth, "\n    "));
+    console.out << fmt::format("{} ({})\n    {}\n\n", key.name, key.values, wrap_text(key.help, kWidth, "\n    "));
   }
 }
 

@@ -24,7 +24,7 @@ Config config_of_run(const PrepareArguments& arguments, const Log& log) {
   model.repeats = arguments.keeps_repeats;
   model.values = arguments.values.empty() && !arguments.data.events.empty() ? "weight" : arguments.values;
   if (arguments.is_implicit) model.objective = "implicit";
-  const config::ValueKind kind = arguments.names_objective ? config::ValueKind::kRatings : kind_of_values(config);
+  const config::ValueKind kind = arguments.names_objective ? config::ValueKind::kRatings : detect_value_kind(config);
   if (kind == config::ValueKind::kNone || (kind == config::ValueKind::kAmounts && model.automatic)) {
     log.info("the data has no column of ratings, so it is prepared as implicit feedback");
     model.objective = "implicit";
@@ -65,7 +65,7 @@ void run_prepare(const PrepareArguments& arguments, Console& console) {
   require_data(arguments.data.train, "DATA");
   if (!arguments.data.test.empty()) require_data(arguments.data.test, "--test");
   require_output_parent(arguments.out, "--out");
-  require_apart({"--out", arguments.out}, {{"DATA", arguments.data.train}, {"--test", arguments.data.test}});
+  require_no_overlap({"--out", arguments.out}, {{"DATA", arguments.data.train}, {"--test", arguments.data.test}});
   const SharedKey key = AtRestKey::held_or_read(arguments.at_rest_key);
   Dataset::check_target(arguments.out, key);
   if (Dataset::is_prepared(arguments.data.train)) {

@@ -39,8 +39,10 @@ LearningProgress find_learning_progress(EventStore& store, const std::vector<std
     if (position < learners.position) std::tie(learners.position, learners.oldest) = std::tie(position, model);
     Model rules;
     rules.config_json = json_object(manifest, "/config");
-    const auto is_integer = [&](const char* key) { return json_text(manifest, key).value_or("string") != "string"; };
-    const bool has_ratings = json_text(rules.config_json, "/model/objective") == "explicit";
+    const auto is_integer = [&](const char* key) {
+      return json_string_at(manifest, key).value_or("string") != "string";
+    };
+    const bool has_ratings = json_string_at(rules.config_json, "/model/objective") == "explicit";
     const EventValues::IntegerIds ids{is_integer("/user_id_type"), is_integer("/item_id_type")};
     if (settings
             .insert(

@@ -61,7 +61,7 @@ bool is_job_source(const ServeArguments& arguments) {
   if (arguments.job.is_given()) return true;
   if (arguments.source.empty())
     throw Error(ErrorCode::kBadInput, "a MODEL or the name of a JOB is required (see --help)", "command line");
-  if (storage::is_remote(arguments.source) || means_model(arguments.source)) return false;
+  if (storage::is_remote(arguments.source) || refers_to_model(arguments.source)) return false;
   const auto is_named = [&](const FoundJob& one) { return one.contact.job == arguments.source; };
   // A job that was started a moment ago has no control file yet.
   for (int look = 0; look < 20; ++look, std::this_thread::sleep_for(std::chrono::milliseconds(100))) {
@@ -74,9 +74,9 @@ bool is_job_source(const ServeArguments& arguments) {
 
 /// Connects to the job. Even the job's owner connects with only the reader role.
 std::unique_ptr<JobClient> connect_as_reader(const ServeArguments& arguments) {
-  const JobPlace& place = arguments.job;
+  const JobLocation& place = arguments.job;
   if (!place.rendezvous.empty() || !place.access_file.empty())
-    return std::make_unique<JobClient>(reach_job(place, arguments.source));
+    return std::make_unique<JobClient>(connect_to_job(place, arguments.source));
   return std::make_unique<JobClient>(
       grant_access(find_control_file(arguments.source, place.control_file), Role::kReader, kAuthorityLife));
 }
@@ -157,7 +157,7 @@ class ItemFileWatcher {
 
 void start_writes(serve::LiveEvents& events, const serve::View& view) {
   for (const std::string key : {"duplicates", "outliers"}) {
-    if (json_text(view.catalog().model().config_json, "/data/" + key) != "error") continue;
+    if (json_string_at(view.catalog().model().config_json, "/data/" + key) != "error") continue;
     throw Error(
         ErrorCode::kBadInput,
         fmt::format(R"(with data.{} = "error", one event could block all updates; train the model with another value)",

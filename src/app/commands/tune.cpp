@@ -94,7 +94,7 @@ void require_replaceable(const TuneOutputPaths& targets, const TuneArguments& ar
 
 /// Returns "ratings" for data/ratings.csv.gz, so that results are named after the data, in the working directory.
 std::string stem_of_data(const std::string& data) {
-  const fs::path name = absolute_place(data).filename();
+  const fs::path name = normalized_absolute_path(data).filename();
   const auto is_extension = [&](const char* extension) { return name.extension() == extension; };
   const bool is_compressed = std::ranges::any_of(std::array{".gz", ".bz2", ".xz", ".zst"}, is_extension);
   return (is_compressed ? name.stem() : name).stem().string();
@@ -113,9 +113,9 @@ TuneOutputPaths resolve_tune_outputs(const TuneArguments& arguments, const Confi
   std::vector<NamedPath> inputs = inputs_of(
       config.data,
       {{"CONFIG", config_file}, {"model.warm_start", config.model.warm_start}, {"output.model", config.output.model}});
-  require_apart({"--page", targets.page}, inputs);
+  require_no_overlap({"--page", targets.page}, inputs);
   inputs.push_back({"--page", targets.page});
-  require_apart({"--out", targets.config}, inputs);
+  require_no_overlap({"--out", targets.config}, inputs);
   require_replaceable(targets, arguments);
   return targets;
 }
@@ -155,7 +155,7 @@ void run_tune(const TuneArguments& arguments, Console& console) {
   const Clock::time_point begin = Clock::now();
   const SearchBudget budget = parse_budget(arguments.budget);
   SharedKey key;  // Holds the encryption key while data is read, because a pipe or a prompt supplies it only once.
-  config::RunConfig given = config::load_run_config(arguments.settings, ConfigUse::kAny, kind_of_values_keeping(key));
+  config::RunConfig given = config::load_run_config(arguments.settings, ConfigUse::kAny, make_value_kind_detector(key));
   if (!given.note.empty()) console.log.info(given.note);
   std::string& model = given.config.output.model;  // This path goes into the tuned configuration.
   const bool is_model_named = !model.empty();

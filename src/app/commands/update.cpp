@@ -51,12 +51,12 @@ void run_update(const UpdateArguments& arguments, Console& console) {
     if (!input.path.empty()) require_data(input.path, input.what);
   }
   require_output_parent(arguments.out, "--out");
-  require_apart({"--out", arguments.out}, inputs);
+  require_no_overlap({"--out", arguments.out}, inputs);
   ModelTarget target(arguments.out, arguments.tag, true);
   target.keeps_seen = true;
   ComputeConfig compute = arguments.compute;
   compute.backend = "cpu";  // Opening the model must not initialize a GPU. Only the update may.
-  const bool replaces_input = arguments.tag.empty() && is_same_place(arguments.model, arguments.out);
+  const bool replaces_input = arguments.tag.empty() && is_same_path(arguments.model, arguments.out);
   bool is_written = false;
   repeat_while_superseded(arguments.model, console.log, [&] {
     check_model_target(target);

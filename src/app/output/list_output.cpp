@@ -130,7 +130,7 @@ bool is_parquet_name(const std::string& path) {
   return lower_extension(path) == ".parquet";
 }
 
-std::vector<std::string> with_title(std::vector<std::string> columns, const std::string& catalog) {
+std::vector<std::string> with_title_column(std::vector<std::string> columns, const std::string& catalog) {
   if (!catalog.empty()) columns.insert(columns.end() - 1, "title");
   return columns;
 }
@@ -142,19 +142,19 @@ class ListOutput::File : private std::streambuf {
   }
   [[nodiscard]] std::ostream& stream() noexcept { return stream_; }
   void commit() {
-    write_out();
+    flush_buffer();
     file_.commit();
   }
 
  private:
-  static constexpr std::size_t kMostBuffered = std::size_t{1} << 18;
+  static constexpr std::size_t kMaxBufferedBytes = std::size_t{1} << 18;
 
   std::streamsize xsputn(const char* text, std::streamsize size) override {
     const std::string_view more(text, static_cast<std::size_t>(size));
-    if (buffered_.size() + more.size() < kMostBuffered) {
+    if (buffered_.size() + more.size() < kMaxBufferedBytes) {
       buffered_ += more;
     } else {
-      write_out();
+      flush_buffer();
       file_.write(more);
     }
     return size;
@@ -163,7 +163,7 @@ class ListOutput::File : private std::streambuf {
     if (character != traits_type::eof()) buffered_ += traits_type::to_char_type(character);
     return 0;
   }
-  void write_out() {
+  void flush_buffer() {
     file_.write(std::string_view(buffered_));
     file_.begin_storing();
     buffered_.clear();
@@ -204,9 +204,9 @@ ListOutput::ListOutput(const ListArguments& arguments, const std::vector<std::st
   }
   if (path.empty()) return;
   require_file_target(path, "--out");
-  require_apart({"--out", path}, inputs);
+  require_no_overlap({"--out", path}, inputs);
   warn_of_misleading_name(arguments, console.log);
-  clear_abandoned(path, console.log);
+  remove_stale_temporaries(path, console.log);
   file_ = std::make_unique<File>(path);
 }
 

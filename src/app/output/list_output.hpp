@@ -33,7 +33,7 @@ struct ListArguments {
 [[nodiscard]] bool is_parquet_name(const std::string& path);
 
 /// Returns `columns` with a "title" column inserted before the last one, or unchanged if `catalog` is empty.
-[[nodiscard]] std::vector<std::string> with_title(std::vector<std::string> columns, const std::string& catalog);
+[[nodiscard]] std::vector<std::string> with_title_column(std::vector<std::string> columns, const std::string& catalog);
 
 struct NamedList {
   std::string query;

@@ -16,7 +16,7 @@ namespace {
 
 /// Returns a one-line summary, such as "my.model: epoch 12 of 15, recall@20 0.3046 (popularity 0.1203, previous
 /// 0.3011), 3.2 s".
-std::string outcome(const Config& config, const TrainReport& report) {
+std::string one_line_summary(const Config& config, const TrainReport& report) {
   const Publication& publication = report.publication;
   if (publication.status == PublicationStatus::kRefused) return rejection_message(config.output.model, publication);
   std::string line =
@@ -98,10 +98,11 @@ void print_summary(const Config& config, const TrainReport& report, Console& con
     if (report.test) fields.emplace_back("test", report.test->values);
     if (report.validation) fields.emplace_back("validation", report.validation->values);
     for (const PartMetrics& part : report.parts) fields.emplace_back(part.name, part.model.values);
-    return print_result(console, "summary", outcome(config, report), fields);
+    return print_result(console, "summary", one_line_summary(config, report), fields);
   }
   if (console.is_quiet) {
-    if (report.publication.status == PublicationStatus::kPublished) out << outcome(config, report) << std::endl;
+    if (report.publication.status == PublicationStatus::kPublished)
+      out << one_line_summary(config, report) << std::endl;
     return;  // If the model was not published, the log already says why.
   }
   out << fmt::format(
@@ -164,7 +165,7 @@ void print_summary(const Config& config, const TrainReport& report, Console& con
   if (report.publication.status == PublicationStatus::kPublished) {
     out << "\nTo get recommendations, run:\n  " << recommend_command(config, report) << '\n';
   } else {
-    out << outcome(config, report) << '\n';
+    out << one_line_summary(config, report) << '\n';
   }
   out << std::flush;
 }

@@ -32,12 +32,12 @@ void print_version_rows(std::ostream& out, const std::vector<VersionRow>& rows) 
 }
 
 /// Formats a JSON value for display. Strings lose their quotes, and null or an empty string becomes a dash.
-std::string shown_value(const std::string& json) {
-  const std::string text = json_text(json, "").value_or(json);
+std::string format_json_value(const std::string& json) {
+  const std::string text = json_string_at(json, "").value_or(json);
   return json == "null" || text.empty() ? "-" : text;
 }
 
-std::string shown_metric(const std::string& json) {
+std::string format_json_metric(const std::string& json) {
   const std::optional<double> value = json_number(json, "");
   return value ? fmt::format("{:.4f}", *value) : "-";
 }
@@ -46,7 +46,7 @@ VersionRow row_of_version(const VersionFacts& version, bool is_current) {
   const std::string name = (is_current ? "* " : "  ") + version.name;
   if (!version.problem.empty()) return {name, "cannot be read"};
   const auto text = [](const std::string& json, const char* pointer) {
-    const std::string found = json_text(json, pointer).value_or("");
+    const std::string found = json_string_at(json, pointer).value_or("");
     return found.empty() ? "-" : found;
   };
   const auto count = [](const std::string& json, const char* pointer) {
@@ -62,11 +62,11 @@ VersionRow row_of_version(const VersionFacts& version, bool is_current) {
               solver_named(text(version.config_json, "/model/loss"), text(version.config_json, "/solver/kind")).name),
           count(version.config_json, "/model/rank"),
           bytes_text(version.bytes),
-          metrics.empty() ? "-" : metrics.front().first + " " + shown_metric(metrics.front().second)};
+          metrics.empty() ? "-" : metrics.front().first + " " + format_json_metric(metrics.front().second)};
 }
 
 std::string id_changes_text(const IdChanges& changes) {
-  const auto named = [](const IdsOfOne& ids) {
+  const auto named = [](const ExclusiveIds& ids) {
     if (ids.first.empty()) return std::string();
     return fmt::format(" ({}{})", fmt::join(ids.first, ", "), ids.count > ids.first.size() ? ", ..." : "");
   };
@@ -90,9 +90,9 @@ void print_difference(std::ostream& out, const VersionDifference& difference) {
     rows.push_back({changes.empty() ? title + ": no difference" : title});
     for (const JsonChange& one : changes) rows.push_back({"  " + one.name, shown(one.from), shown(one.to)});
   };
-  add("settings", difference.settings, shown_value);
-  add("trained", difference.trained, shown_value);
-  add("metrics, each on its own test set", difference.metrics, shown_metric);
+  add("settings", difference.settings, format_json_value);
+  add("trained", difference.trained, format_json_value);
+  add("metrics, each on its own test set", difference.metrics, format_json_metric);
   print_version_rows(out, rows);
   out << "users: " << id_changes_text(difference.users) << "\nitems: " << id_changes_text(difference.items) << '\n';
 }

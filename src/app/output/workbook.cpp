@@ -17,9 +17,9 @@
 namespace concerto {
 namespace {
 
-constexpr std::uint32_t kMostSheetRows = 1U << 20U;
-constexpr std::size_t kMostCellCharacters = 32'767;
-constexpr std::size_t kMostSheetBytes = std::size_t{1} << 30U;  // Without ZIP64, a zip archive has 32-bit sizes.
+constexpr std::uint32_t kMaxSheetRows = 1U << 20U;
+constexpr std::size_t kMaxCellCharacters = 32'767;
+constexpr std::size_t kMaxSheetBytes = std::size_t{1} << 30U;  // Without ZIP64, a zip archive has 32-bit sizes.
 
 // {0} stands for the common beginning of the schema addresses. Cell format 1 is "Text", so an id also stays text when
 // its cell is edited.
@@ -56,7 +56,7 @@ constexpr auto kFixedParts = std::to_array<std::pair<std::string_view, std::stri
      R"(<cellStyles count="1"><cellStyle name="Normal" xfId="0" builtinId="0"/></cellStyles></styleSheet>)"},
 });
 
-[[noreturn]] void refuse_workbook(const std::string& problem) {
+[[noreturn]] void throw_workbook_error(const std::string& problem) {
   throw Error(ErrorCode::kBadInput, problem, "--output-format excel");
 }
 
@@ -74,7 +74,7 @@ std::pair<std::uint32_t, std::size_t> first_code_point(std::string_view text) {
     code = (code << 6U) | (byte & 0x3fU);
   }
   if (!is_valid || code < kLeast[length - 2] || code > 0x10ffffU || (code >= 0xd800U && code <= 0xdfffU)) {
-    refuse_workbook("an id is not valid UTF-8, which a workbook requires; use --output-format csv");
+    throw_workbook_error("an id is not valid UTF-8, which a workbook requires; use --output-format csv");
   }
   return {code, length};
 }
@@ -97,8 +97,8 @@ void append_cell_text(std::string& xml, std::string_view text) {
     characters += code > 0xffffU ? 2 : 1;
     text.remove_prefix(length);
   }
-  if (characters > kMostCellCharacters) {
-    refuse_workbook(
+  if (characters > kMaxCellCharacters) {
+    throw_workbook_error(
         fmt::format("an id has {} characters, but a cell holds at most 32,767; use --output-format csv", characters));
   }
 }
@@ -106,11 +106,11 @@ void append_cell_text(std::string& xml, std::string_view text) {
 }  // namespace
 
 void Workbook::add_row(std::span<const std::string_view> texts, std::optional<double> number) {
-  if (++row_count_ > kMostSheetRows || rows_.size() > kMostSheetBytes) {
-    refuse_workbook(
+  if (++row_count_ > kMaxSheetRows || rows_.size() > kMaxSheetBytes) {
+    throw_workbook_error(
         fmt::format("the output has more than {}, the limit of a sheet; request fewer lists, lower --top, or use "
                     "--output-format csv",
-                    row_count_ > kMostSheetRows ? "1,048,576 rows" : "1 GiB"));
+                    row_count_ > kMaxSheetRows ? "1,048,576 rows" : "1 GiB"));
   }
   const auto out = std::back_inserter(rows_);
   fmt::format_to(out, R"(<row r="{}">)", row_count_);

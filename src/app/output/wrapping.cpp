@@ -5,7 +5,7 @@
 
 namespace concerto {
 
-std::string wrapped(std::string_view text, std::size_t width, std::string_view line_break) {
+std::string wrap_text(std::string_view text, std::size_t width, std::string_view line_break) {
   std::string lines;
   while (text.size() > width) {
     const std::size_t end = text.rfind(' ', std::max(width, text.find(' ')));

@@ -115,7 +115,7 @@ void RunSnapshots::find_writers(RankSteps& steps) {
 
 std::string RunSnapshots::folder() const {
   const std::scoped_lock lock(mutex_);
-  return absolute_place(path_).string();
+  return normalized_absolute_path(path_).string();
 }
 
 bool RunSnapshots::look_at(const std::string& folder) {
@@ -123,7 +123,7 @@ bool RunSnapshots::look_at(const std::string& folder) {
   const std::uint64_t run = run_in_term(origin_.run, formed_);
   if (!sees_snapshot_folder(folder, run)) return false;
   const std::scoped_lock lock(mutex_);
-  if (!is_same_place(path_, folder)) path_ = folder;
+  if (!is_same_path(path_, folder)) path_ = folder;
   terms_.back().writer.emplace(folder, run, rank_, log_);
   return true;
 }

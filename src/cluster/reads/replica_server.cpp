@@ -175,7 +175,7 @@ ReadAnswer ReplicaServer::part_of_description(Offer& offer, std::uint64_t offset
     JobDescription made{{},
                         inputs_.options.rank,
                         offer.blocks,
-                        snapshots.empty() ? "" : absolute_place(snapshots).string(),
+                        snapshots.empty() ? "" : normalized_absolute_path(snapshots).string(),
                         offer.data};
     made.model.objective = inputs_.options.objective;
     made.model.objective.mean = offer.mean;

@@ -113,7 +113,7 @@ std::vector<std::filesystem::path> ModelPlaces::models() const {
 std::optional<std::filesystem::path> ModelPlaces::newcomer(const std::string& mark) const {
   for (const std::filesystem::path& model : models()) {
     if (std::ranges::find(before_, identity_of_manifest(model)) != before_.end()) continue;
-    if (json_text(read_manifest(model), "/trained/failed_run").value_or("") == mark) return model;
+    if (json_string_at(read_manifest(model), "/trained/failed_run").value_or("") == mark) return model;
   }
   return std::nullopt;
 }

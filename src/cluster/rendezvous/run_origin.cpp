@@ -29,7 +29,7 @@ constexpr auto kOriginCodec = make_codec<RunOrigin>([](auto& fields, auto& origi
 
 std::string model_address(const std::string& model) {
   constexpr std::size_t kLongest = 2000;
-  return (machine_name() + ":" + absolute_place(model).string()).substr(0, kLongest);
+  return (machine_name() + ":" + normalized_absolute_path(model).string()).substr(0, kLongest);
 }
 
 std::string encode_origin(const RunOrigin& origin) {

@@ -127,13 +127,13 @@ void Writing::open_files(StoredPlaces::Open open) {
 
 void Writing::write_rows(const ShardPlan& plan, const ModelTarget& target) {
   SpreadFiles spread(steps_, writers_);
-  std::vector<model::OwnFile> files;
+  std::vector<model::FileWritePlan> files;
   steps_.work_as_team([&](const data::Team& team) {
     const auto share = [&](const TableShards& shards) {
       return data::OwnUsers::of(team, owned_rows(shards, steps_.rank()), shards.rows);
     };
-    files = model::own_files(model_, target.keeps_seen, share(plan.users), share(plan.items).rows(model_.items.rows()),
-                             spread.task_bytes());
+    files = model::plan_file_writes(model_, target.keeps_seen, share(plan.users),
+                                    share(plan.items).rows(model_.items.rows()), spread.task_bytes());
   });
   const fs::path directory = steps_.text_of_first(
       (target.tag.empty() ? target.directory : target.directory / model::kVersionsFolder / target.tag).string());

@@ -48,7 +48,7 @@ void gather_items(Model& model, const TableShards& items, const data::Team& team
     const RowRange rows = items.blocks[b];
     if (items.owners[b] == team.index()) model.items.copy_rows(read(rows), {0, rows.size()}, rows.begin);
   }
-  unite_rows(model.items, team);
+  all_reduce_rows(model.items, team);
 }
 
 }  // namespace concerto

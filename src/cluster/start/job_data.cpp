@@ -49,7 +49,7 @@ std::optional<std::filesystem::path> place_for_text(const Config& config, const 
   const std::string& file = config.data.train;
   const bool is_prepared = Dataset::is_prepared(file);
   if (is_prepared &&
-      !is_built_again(PreparedSource(file, pool), config.data, rules, {config.compute.memory_limit_bytes}, {}))
+      !needs_rebuild(PreparedSource(file, pool), config.data, rules, {config.compute.memory_limit_bytes}, {}))
     return std::nullopt;
   if ((is_prepared ? predict_loading_bytes(file, true, 0) : stamp_of_input(file).bytes) < kSmallBytes)
     return std::nullopt;

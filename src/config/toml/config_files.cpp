@@ -29,26 +29,26 @@ using config::BareWords;
 using config::KeyRule;
 
 template <class... Kinds>
-bool is_any(const KeyRule& rule) {
+bool is_any_kind(const KeyRule& rule) {
   return (std::holds_alternative<Kinds>(rule.kind) || ...);
 }
 
 /// Returns how to interpret an unquoted value in an override of this key.
-BareWords bare_words_of(const KeyRule* rule) {
+BareWords bare_word_mode(const KeyRule* rule) {
   if (rule == nullptr) return BareWords::kValue;
-  if (is_any<config::MetricListKey, config::ConditionListKey, config::RoleListKey>(*rule)) return BareWords::kList;
+  if (is_any_kind<config::MetricListKey, config::ConditionListKey, config::RoleListKey>(*rule)) return BareWords::kList;
   const bool is_text =
-      is_any<config::TextKey, config::ColumnKey, config::IntervalKey, config::WordKey, config::MetricKey>(*rule);
+      is_any_kind<config::TextKey, config::ColumnKey, config::IntervalKey, config::WordKey, config::MetricKey>(*rule);
   return is_text ? BareWords::kText : BareWords::kValue;
 }
 
-void add_override(const std::string& text, config::Given& given) {
+void add_override(const std::string& text, config::ConfigBuilder& given) {
   const std::string name = config::override_name(text);
   if (config::is_reset(text)) {
     given.reset(name, config::override_place(text));
     return;
   }
-  for (const config::Entry& entry : config::read_override(text, bare_words_of(config::find_rule(name)))) {
+  for (const config::Entry& entry : config::read_override(text, bare_word_mode(config::find_rule(name)))) {
     given.add_with_table(entry);
   }
 }
@@ -65,24 +65,24 @@ config::Value number_or_text(const std::string& text) {
   return text;
 }
 
-void add_flag(const config::KeyFlag& flag, config::Given& given) {
+void add_flag(const config::KeyFlag& flag, config::ConfigBuilder& given) {
   const std::string where = fmt::format("{} {}", flag.flag, config::one_line(flag.value));
   // A flag for a test file or a test split replaces the other kind in the file.
   if (flag.key == "data.test") given.reset("data.split", where);
   if (flag.key == "data.split.test") given.reset("data.test", where);
-  const bool is_text = bare_words_of(config::find_rule(flag.key)) == BareWords::kText;
+  const bool is_text = bare_word_mode(config::find_rule(flag.key)) == BareWords::kText;
   given.add_with_table({.name = flag.key, .value = is_text ? flag.value : number_or_text(flag.value), .where = where});
 }
 
 /// Sets the objective to implicit feedback if it is unset and the data has no values. With `model.auto`, it does so
 /// also for values such as quantities and prices. Returns a line for the log, or an empty string if nothing changed.
-std::string infer_objective(config::Given& given, const std::function<config::ValueKind(const Config&)>& look) {
+std::string infer_objective(config::ConfigBuilder& given, const std::function<config::ValueKind(const Config&)>& look) {
   if (given.has("model.objective") || given.has("data.events")) return {};
-  config::Given implicit = given;
+  config::ConfigBuilder implicit = given;
   implicit.add({.name = "model.objective", .value = std::string("implicit"), .where = {}});
   if (!given.has("model.auto")) implicit.add({.name = "model.auto", .value = true, .where = {}});
   try {
-    const Config config = implicit.config(ConfigUse::kAny, "");
+    const Config config = implicit.build(ConfigUse::kAny, "");
     const config::ValueKind kind = look(config);
     const bool is_asked_for = given.has("model.auto") && config.model.automatic;
     if (kind == config::ValueKind::kRatings || (kind == config::ValueKind::kAmounts && !is_asked_for)) return {};
@@ -151,7 +151,7 @@ config::RunConfig config::load_run_config(const RunSettings& settings, ConfigUse
     return name == "data.train" || name == "data";
   });
   const std::string file = !input.empty() && is_configuration(input, sets_data) ? input : std::string();
-  Given given;
+  ConfigBuilder given;
   if (!file.empty()) {
     for (const Entry& entry : read_document(read_document_file(file, "configuration"), file)) given.add(entry);
   } else if (!input.empty()) {
@@ -167,12 +167,12 @@ config::RunConfig config::load_run_config(const RunSettings& settings, ConfigUse
   for (const std::string& one : settings.overrides) add_override(one, given);
   const std::string note = look ? infer_objective(given, look) : "";
   if (!file.empty()) {
-    RunConfig run{given.config(use, file), file, note};
+    RunConfig run{given.build(use, file), file, note};
     if (run.config.data.train.empty()) check_complete(run.config, file);
     return run;
   }
   const std::string where = "command line";
-  RunConfig run{given.config(ConfigUse::kAny, where), file, note};
+  RunConfig run{given.build(ConfigUse::kAny, where), file, note};
   if (run.config.data.train.empty()) {
     throw Error(ErrorCode::kBadInput, "pass a data file or a configuration file, or set data.train (see --help)",
                 where);
@@ -187,10 +187,10 @@ config::RunConfig config::load_run_config(const RunSettings& settings, ConfigUse
 
 Config parse_config(std::string_view text, std::string_view name, const std::vector<std::string>& overrides,
                     ConfigUse use) {
-  config::Given given;
+  config::ConfigBuilder given;
   for (const config::Entry& entry : config::read_document(text, name)) given.add(entry);
   for (const std::string& one : overrides) add_override(one, given);
-  return given.config(use, name);
+  return given.build(use, name);
 }
 
 Config load_config(const std::filesystem::path& file, const std::vector<std::string>& overrides, ConfigUse use) {

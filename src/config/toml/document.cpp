@@ -26,7 +26,7 @@ std::string_view trimmed(std::string_view text) {
   return text.substr(begin, text.find_last_not_of(" \t") - begin + 1);
 }
 
-Plain plain_of(const toml::node& node) {
+PlainValue plain_of(const toml::node& node) {
   switch (node.type()) {
     case toml::node_type::boolean:
       return node.as_boolean()->get();
@@ -37,21 +37,21 @@ Plain plain_of(const toml::node& node) {
     case toml::node_type::string:
       return node.as_string()->get();
     case toml::node_type::array:
-      return Foreign{"a list"};
+      return UnsupportedValue{"a list"};
     case toml::node_type::table:
-      return Foreign{"a table"};
+      return UnsupportedValue{"a table"};
     case toml::node_type::date: {
       const toml::date date = node.as_date()->get();
       return fmt::format("{:04}-{:02}-{:02}", date.year, date.month, date.day);
     }
     default:
-      return Foreign{"a date or time"};
+      return UnsupportedValue{"a date or time"};
   }
 }
 
 Scalar scalar_of(const toml::node& node) {
   const toml::table* table = node.as_table();
-  if (table == nullptr) return widened<Scalar>(plain_of(node));
+  if (table == nullptr) return widen_value<Scalar>(plain_of(node));
   Record record;
   for (const auto& [key, member] : *table) record.emplace_back(key_text(key.str()), plain_of(member));
   return record;
@@ -64,7 +64,7 @@ Value value_of(const toml::node& node) {
     for (const toml::node& element : *array) list.push_back(scalar_of(element));
     return list;
   }
-  return widened<Value>(plain_of(node));
+  return widen_value<Value>(plain_of(node));
 }
 
 /// Tables within tables are followed no deeper than this: no key lies so deep, and their outermost unknown is what
@@ -218,7 +218,7 @@ std::vector<Entry> read_override(const std::string& text, BareWords bare_words) 
   }
   const std::optional<toml::table> table = parse_value(written);
   if (!table && !is_bare) throw Error(ErrorCode::kBadInput, "the value is not valid TOML", where);
-  if (!table || (is_bare && std::holds_alternative<Foreign>(value_of(*table->get("value"))))) {
+  if (!table || (is_bare && std::holds_alternative<UnsupportedValue>(value_of(*table->get("value"))))) {
     entry.value = std::string(written);
     return {entry};
   }

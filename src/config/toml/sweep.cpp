@@ -84,7 +84,7 @@ class Reader {
     });
     if (value.empty() || value.size() > kLongestName || !is_plain) {
       fail(where(name), fmt::format("{} must be 1 to {} letters, digits, '-' and '_', not {}", name, kLongestName,
-                                    config::shown(value)));
+                                    config::format_config_value(value)));
     }
   }
 
@@ -113,7 +113,8 @@ class Reader {
     const bool above = range.lowest_open ? number > range.lowest : number >= range.lowest;
     const bool below = range.highest_open ? number < range.highest : number <= range.highest;
     if (!(above && below)) {
-      fail(member->where, fmt::format("{} must be {}, not {}", name, range.text, config::shown(member->value)));
+      fail(member->where,
+           fmt::format("{} must be {}, not {}", name, range.text, config::format_config_value(member->value)));
     }
     value = number;
   }
@@ -150,14 +151,15 @@ class Reader {
 
  private:
   [[noreturn]] static void wrong_type(const Member& member, std::string_view wanted) {
-    const std::string value = config::shown(member.value);
+    const std::string value = config::format_config_value(member.value);
     fail(member.where, fmt::format("{} must be {}, not {}{}", member.name, wanted, config::type_name(member.value),
                                    value.empty() ? std::string() : fmt::format(" ({})", value)));
   }
 
   static void check_setting(const std::string& setting, const std::string& where) {
     if (setting.find('=') == std::string::npos) {
-      fail(where, fmt::format("a setting must have the form table.key=value, not {}", config::shown(setting)));
+      fail(where,
+           fmt::format("a setting must have the form table.key=value, not {}", config::format_config_value(setting)));
     }
     const std::string name = config::override_name(setting);
     const auto tables = config::table_names();
@@ -182,7 +184,8 @@ void require_level(const SweepCase& of, const std::string& level, const std::str
                    std::vector<std::string_view> names = {}) {
   for (const SweepLevel& one : of.levels) names.push_back(one.name);
   if (std::find(names.begin(), names.end(), level) != names.end()) return;
-  fail(where, fmt::format("case {} has no level {}{}", of.name, config::shown(level), config::name_hint(level, names)));
+  fail(where, fmt::format("case {} has no level {}{}", of.name, config::format_config_value(level),
+                          config::name_hint(level, names)));
 }
 
 std::vector<SweepLevel> read_levels(const Reader& parent, std::string_view title) {

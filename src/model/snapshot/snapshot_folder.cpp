@@ -43,13 +43,13 @@ constexpr std::string_view kReceiptPrefix = "receipt-";
 constexpr std::string_view kFailedPrefix = "failed-";
 constexpr std::string_view kFinishedMark = ".finished";
 constexpr std::string_view kRemoteMark = "running";  // A marker file, because an object store has no empty directories.
-constexpr const char* kInUse =
+constexpr const char* kInUseMessage =
     "another run is writing checkpoints to this directory; stop that run, or set output.checkpoints to another "
     "directory";
 // A piece of 256 KiB stays in the CPU cache between checksumming and copying.
 constexpr std::uint32_t kPieceFloats = 1U << 16U;
 
-void require_done(const std::error_code& error, std::string_view action, const Path& path) {
+void throw_if_checkpoint_io_failed(const std::error_code& error, std::string_view action, const Path& path) {
   if (error) throw Error(ErrorCode::kIo, fmt::format("cannot {}: {}", action, error.message()), path.string());
 }
 
@@ -57,7 +57,7 @@ void move_to(const Path& from, const Path& to) {
   if (storage::is_remote(from)) return move_remote_snapshot(from, to);
   std::error_code error;
   std::filesystem::rename(from, to, error);
-  require_done(error, "rename", from);
+  throw_if_checkpoint_io_failed(error, "rename", from);
 }
 
 /// Removes `path` and ignores errors. The next run tries again to remove what is left.
@@ -76,7 +76,7 @@ std::vector<std::string> names_in(const Path& directory) {
   return names;
 }
 
-std::uint64_t drawn_number() {
+std::uint64_t random_id() {
   std::random_device draw;
   return std::uniform_int_distribution<std::uint64_t>(1)(draw);
 }
@@ -104,15 +104,15 @@ Path turn_directory(const Path& folder, std::uint64_t run, std::uint64_t turn) {
   if (error == std::errc::no_such_file_or_directory) {
     throw Error(ErrorCode::kIo, "the checkpoint directory was removed or taken over by another run", folder.string());
   }
-  require_done(error, "create", directory);
+  throw_if_checkpoint_io_failed(error, "create", directory);
   return directory;
 }
 
-Path file_of(const Path& directory, std::string_view prefix, Rank writer) {
+Path writer_file_path(const Path& directory, std::string_view prefix, Rank writer) {
   return directory / fmt::format("{}{}", prefix, writer);
 }
 
-FolderLock lock_or_refuse(const Path& folder, const std::string& refusal) {
+FolderLock lock_or_throw(const Path& folder, const std::string& refusal) {
   std::optional<FolderLock> lock = FolderLock::take(folder);
   if (!lock) throw Error(ErrorCode::kBadInput, refusal, folder.string());
   return std::move(*lock);
@@ -125,12 +125,12 @@ void make_folder(const Path& folder) {
   if (storage::is_remote(folder)) return;
   std::error_code error;
   if (std::filesystem::create_directories(folder, error)) sync_directory(folder / "..");
-  require_done(error, "create", folder);
+  throw_if_checkpoint_io_failed(error, "create", folder);
 }
 
 FolderLock make_and_lock(const Path& folder) {
   make_folder(folder);
-  return lock_or_refuse(folder, kInUse);
+  return lock_or_throw(folder, kInUseMessage);
 }
 
 /// Returns the ids of the runs that have a directory in `folder`.
@@ -158,7 +158,7 @@ FolderLock take_lock_over(const Path& folder, std::uint64_t run) {
   if (std::ranges::all_of(runs_in(folder), [run](std::uint64_t other) { return is_same_run(run, other); })) {
     remove_quietly(folder / ".lock");
   }
-  return lock_or_refuse(folder, kInUse);
+  return lock_or_throw(folder, kInUseMessage);
 }
 
 void begin_remote_term(const Path& folder, std::uint64_t run) {
@@ -183,11 +183,12 @@ void begin_term(const Path& folder, std::uint64_t run) {
     if (error == std::errc::directory_not_empty) {  // NFS keeps removed files that are still open.
       std::filesystem::rename(run_directory(folder, other), fenced / checksum_text(other), error);
     }
-    if (error != std::errc::no_such_file_or_directory) require_done(error, "rename", run_directory(folder, other));
+    if (error != std::errc::no_such_file_or_directory)
+      throw_if_checkpoint_io_failed(error, "rename", run_directory(folder, other));
     remove_quietly(fenced);
   }
   std::filesystem::create_directory(run_directory(folder, run), error);
-  require_done(error, "write", folder);
+  throw_if_checkpoint_io_failed(error, "write", folder);
   require_no_later_term(folder, run);
 }
 
@@ -210,10 +211,10 @@ StoredBlock write_block(StoredStream& file, const SnapshotPart::Rows& rows) {
 std::optional<std::vector<StoredPart>> collect_receipts(const Path& directory, Rank writers) {
   std::vector<Path> receipts;
   for (const std::string& name : names_in(directory)) {
-    if (const auto writer = number_between(name, kFailedPrefix, "")) {
+    if (const auto writer = parse_number_between(name, kFailedPrefix, "")) {
       throw Error(ErrorCode::kIo, fmt::format("rank {} could not write its part of the checkpoint", *writer));
     }
-    if (number_between(name, kReceiptPrefix, "")) receipts.push_back(directory / name);
+    if (parse_number_between(name, kReceiptPrefix, "")) receipts.push_back(directory / name);
   }
   if (receipts.size() < writers) return std::nullopt;
   std::vector<StoredPart> parts;
@@ -227,7 +228,7 @@ std::optional<std::vector<StoredPart>> collect_receipts(const Path& directory, R
 
 /// Writes the manifest for the parts in `snapshot.path`, and renames that directory to the folder's next checkpoint
 /// name.
-void put_in_place(Snapshot& snapshot, const Path& folder, const SharedKey& key) {
+void commit_snapshot(Snapshot& snapshot, const Path& folder, const SharedKey& key) {
   StoredOutput manifest(snapshot.path / kManifestFile, key);
   manifest.write(encode_manifest(snapshot));
   manifest.finish();
@@ -244,7 +245,7 @@ bool holds_only_a_snapshot(const Path& snapshot) {
   std::error_code ignored;
   const std::vector<std::string> names = names_in(directory);
   const auto is_own = [&](const std::string& name) {
-    return (name == kManifestFile || number_between(name, "part-", ".bin")) && storage::is_file(directory / name);
+    return (name == kManifestFile || parse_number_between(name, "part-", ".bin")) && storage::is_file(directory / name);
   };
   return !std::filesystem::is_symlink(directory, ignored) && !names.empty() && std::ranges::all_of(names, is_own);
 }
@@ -257,7 +258,7 @@ std::vector<std::string> set_aside_after(const Path& folder, const SnapshotEntry
   for (auto at = std::ranges::find(entries, chosen.path, &SnapshotEntry::path); at != entries.end(); ++at) {
     const bool is_newer = at->path != chosen.path;
     if (at->is_set_aside == is_newer) continue;
-    move_to(at->path, folder / (is_newer ? at->name + std::string(kSetAside) : at->name));
+    move_to(at->path, folder / (is_newer ? at->name + std::string(kSetAsideSuffix) : at->name));
     sync_directory(folder);
     if (is_newer) set_aside.push_back(at->name);
   }
@@ -303,7 +304,7 @@ void clear_snapshots(const SnapshotFolder& folder, const std::string& spared) {
     if (entry.name != spared && snapshots::holds_only_a_snapshot(entry.path)) {
       snapshots::remove_snapshot(entry.path, folder.run());
     } else {
-      snapshots::move_to(entry.path, folder.path() / (entry.name + std::string(snapshots::kSetAside)));
+      snapshots::move_to(entry.path, folder.path() / (entry.name + std::string(snapshots::kSetAsideSuffix)));
     }
   }
   sync_directory(folder.path());
@@ -312,7 +313,7 @@ void clear_snapshots(const SnapshotFolder& folder, const std::string& spared) {
 std::vector<SnapshotEntry> list_snapshots(const std::filesystem::path& folder) {
   std::vector<SnapshotEntry> entries;
   for (const std::string& name : snapshots::names_in(folder)) {
-    if (auto entry = snapshots::entry_named(folder / name)) entries.push_back(std::move(*entry));
+    if (auto entry = snapshots::parse_snapshot_name(folder / name)) entries.push_back(std::move(*entry));
   }
   std::ranges::sort(entries, std::greater(), [](const SnapshotEntry& one) { return std::pair(one.number, one.name); });
   return entries;
@@ -320,7 +321,7 @@ std::vector<SnapshotEntry> list_snapshots(const std::filesystem::path& folder) {
 
 SnapshotEntry find_snapshot(const std::filesystem::path& folder, std::string_view name) {
   constexpr std::size_t kMostNamed = 8;
-  const std::optional<std::uint64_t> number = snapshots::number_between(name, "", "");
+  const std::optional<std::uint64_t> number = snapshots::parse_number_between(name, "", "");
   std::vector<std::string> names;
   for (const SnapshotEntry& entry : list_snapshots(folder)) {
     if (entry.name == name || entry.path.filename() == name || number == entry.number) return entry;
@@ -334,9 +335,9 @@ SnapshotEntry find_snapshot(const std::filesystem::path& folder, std::string_vie
 std::vector<std::string> roll_back_snapshots(const std::filesystem::path& folder, std::string_view name,
                                              ThreadPool& pool) {
   (void)find_snapshot(folder, name);  // Fail early, so that no lock file is created in a wrong folder.
-  const FolderLock lock = snapshots::lock_or_refuse(folder,
-                                                    "a running job is writing checkpoints to this directory; use "
-                                                    "`concerto job rollback JOB SNAPSHOT` to roll back a running job");
+  const FolderLock lock = snapshots::lock_or_throw(folder,
+                                                   "a running job is writing checkpoints to this directory; use "
+                                                   "`concerto job rollback JOB SNAPSHOT` to roll back a running job");
   const SnapshotEntry chosen = find_snapshot(folder, name);
   load_snapshot(read_snapshot(chosen.path), {}, pool);
   return snapshots::set_aside_after(folder, chosen);
@@ -345,7 +346,7 @@ std::vector<std::string> roll_back_snapshots(const std::filesystem::path& folder
 bool sees_snapshot_folder(const std::filesystem::path& folder, std::uint64_t run) {
   if (storage::is_remote(folder))
     return storage::is_file(snapshots::run_directory(folder, run) / snapshots::kRemoteMark);
-  const auto probe = snapshots::run_directory(folder, run) / fmt::format("probe-{}", snapshots::drawn_number());
+  const auto probe = snapshots::run_directory(folder, run) / fmt::format("probe-{}", snapshots::random_id());
   std::error_code error;
   return std::filesystem::create_directory(probe, error) && std::filesystem::remove(probe, error);
 }
@@ -363,17 +364,18 @@ void write_snapshot_part(const std::filesystem::path& folder, std::uint64_t run,
     for (const SnapshotPart::Rows& rows : part.blocks()) stored.blocks.push_back(snapshots::write_block(stream, rows));
     stream.finish();
     file.finish();
-    const std::filesystem::path receipt = snapshots::file_of(directory, snapshots::kReceiptPrefix, writer);
+    const std::filesystem::path receipt = snapshots::writer_file_path(directory, snapshots::kReceiptPrefix, writer);
     if (storage::is_remote(folder)) return write_file(receipt, snapshots::encode_receipt(stored));
     // A receipt must appear atomically, but need not be durable, because it is useless after its run.
-    const std::filesystem::path draft = snapshots::file_of(directory, "draft-", writer);
+    const std::filesystem::path draft = snapshots::writer_file_path(directory, "draft-", writer);
     OutputFile(draft).write(snapshots::encode_receipt(stored));
     snapshots::move_to(draft, receipt);
   } catch (const Error&) {
     snapshots::remove_quietly(directory / snapshots::part_file(writer));
     // Mark the part as failed. Otherwise the turn would stay pending until a later one is finished.
     if (std::error_code ignored; !storage::is_remote(folder))
-      std::filesystem::create_directory(snapshots::file_of(directory, snapshots::kFailedPrefix, writer), ignored);
+      std::filesystem::create_directory(snapshots::writer_file_path(directory, snapshots::kFailedPrefix, writer),
+                                        ignored);
     throw;
   }
 }
@@ -385,7 +387,7 @@ SnapshotFolder::SnapshotFolder(const std::filesystem::path& path, std::uint32_t 
       log_(std::move(log)),
       finishing_(std::move(finishing)),
       lock_(snapshots::make_and_lock(path)),
-      run_(run_in_term(snapshots::drawn_number(), 1)) {
+      run_(run_in_term(snapshots::random_id(), 1)) {
   CONCERTO_CHECK(keep > 0, "at least one snapshot is kept");
   snapshots::begin_term(path_, run_);
 }
@@ -418,7 +420,7 @@ std::optional<Snapshot> SnapshotFolder::finish(std::uint64_t turn, const Snapsho
     if (!parts) return std::nullopt;
     const std::int64_t now = std::chrono::system_clock::to_time_t(std::chrono::system_clock::now());
     snapshot = {directory, run_, now, head, std::move(*parts)};
-    snapshots::put_in_place(snapshot, path_, finishing_.key);
+    snapshots::commit_snapshot(snapshot, path_, finishing_.key);
   } catch (const Error&) {
     discard(0, turn);
     throw;
@@ -441,7 +443,7 @@ void SnapshotFolder::discard(std::uint64_t first, std::uint64_t last) const {
           path_, [&](std::uint64_t run, std::uint64_t turn) { return run == run_ && first <= turn && turn <= last; });
     }
     for (const std::string& name : snapshots::names_in(own)) {
-      const std::optional<std::uint64_t> turn = snapshots::number_between(name, "", "");
+      const std::optional<std::uint64_t> turn = snapshots::parse_number_between(name, "", "");
       if (turn && first <= *turn && *turn <= last) snapshots::remove_quietly(own / name);
     }
   } catch (const Error& error) {

@@ -24,7 +24,7 @@ constexpr std::string_view kReceiptMagic = "concerto-receipt\n";
 constexpr std::uint32_t kSnapshotFormat = 1;
 constexpr std::int64_t kLastSecond = 253'402'300'799;  // The last second of the year 9999.
 
-std::string seal(std::string_view magic, std::string_view body) {
+std::string add_header_and_checksum(std::string_view magic, std::string_view body) {
   std::string bytes(magic);
   append_numbers(bytes, kSnapshotFormat);
   bytes += body;
@@ -32,7 +32,7 @@ std::string seal(std::string_view magic, std::string_view body) {
   return bytes;
 }
 
-LittleEndianReader unseal(std::string_view magic, std::string_view text, const std::string& where) {
+LittleEndianReader verify_header_and_checksum(std::string_view magic, std::string_view text, const std::string& where) {
   constexpr std::size_t kSumBytes = sizeof(std::uint64_t);
   const std::span<const std::byte> bytes = std::as_bytes(std::span(text));
   if (bytes.size() < kSumBytes) throw Error(ErrorCode::kCorrupt, "file is truncated", where);
@@ -122,7 +122,7 @@ StoredPart take_part(LittleEndianReader& in) {
 }
 
 /// Returns an error message if `ranges` do not cover the rows of `table` exactly once, and otherwise an empty string.
-std::string flaw_of_rows(const SnapshotTable& table, std::vector<RowRange> ranges) {
+std::string find_coverage_error(const SnapshotTable& table, std::vector<RowRange> ranges) {
   std::ranges::sort(ranges, {}, &RowRange::begin);
   ranges.push_back({table.rows, table.rows});
   RowIndex next = 0;
@@ -137,7 +137,7 @@ std::string flaw_of_rows(const SnapshotTable& table, std::vector<RowRange> range
   return {};
 }
 
-std::string flaw_of(const Snapshot& snapshot) {
+std::string find_layout_error(const Snapshot& snapshot) {
   // The width and the row ranges of each table.
   std::map<std::string_view, std::pair<std::uint32_t, std::vector<RowRange>>> found;
   for (const SnapshotTable& table : snapshot.head.tables) {
@@ -157,7 +157,7 @@ std::string flaw_of(const Snapshot& snapshot) {
     }
   }
   for (const SnapshotTable& table : snapshot.head.tables) {
-    if (std::string flaw = flaw_of_rows(table, std::move(found[table.name].second)); !flaw.empty()) return flaw;
+    if (std::string flaw = find_coverage_error(table, std::move(found[table.name].second)); !flaw.empty()) return flaw;
   }
   return {};
 }
@@ -172,7 +172,8 @@ std::string directory_name(std::uint64_t number, std::uint32_t epoch) {
   return fmt::format("{:06}-epoch-{}", number, epoch);
 }
 
-std::optional<std::uint64_t> number_between(std::string_view text, std::string_view before, std::string_view after) {
+std::optional<std::uint64_t> parse_number_between(std::string_view text, std::string_view before,
+                                                  std::string_view after) {
   if (text.size() <= before.size() + after.size() || !text.starts_with(before) || !text.ends_with(after)) return {};
   const char* const end = text.data() + text.size() - after.size();
   std::uint64_t number = 0;
@@ -180,13 +181,13 @@ std::optional<std::uint64_t> number_between(std::string_view text, std::string_v
   return read.ec == std::errc{} && read.ptr == end ? std::optional(number) : std::nullopt;
 }
 
-std::optional<SnapshotEntry> entry_named(const std::filesystem::path& path) {
+std::optional<SnapshotEntry> parse_snapshot_name(const std::filesystem::path& path) {
   std::string name = path.filename().string();
-  const bool is_set_aside = name.ends_with(kSetAside);
-  if (is_set_aside) name.resize(name.size() - kSetAside.size());
+  const bool is_set_aside = name.ends_with(kSetAsideSuffix);
+  if (is_set_aside) name.resize(name.size() - kSetAsideSuffix.size());
   const std::size_t dash = std::min(name.find('-'), name.size());
-  const auto number = number_between(name.substr(0, dash), "", "");
-  const auto epoch = number_between(name.substr(dash), "-epoch-", "");
+  const auto number = parse_number_between(name.substr(0, dash), "", "");
+  const auto epoch = parse_number_between(name.substr(dash), "-epoch-", "");
   if (!number || !epoch || *number == std::numeric_limits<std::uint64_t>::max()) return {};
   if (name != directory_name(*number, static_cast<std::uint32_t>(*epoch))) return {};
   return SnapshotEntry{path, name, *number, is_set_aside};
@@ -199,11 +200,11 @@ std::string encode_manifest(const Snapshot& snapshot) {
   for (const std::string* text : {&head.data, &head.config, &head.record}) put_text(body, *text);
   put_list(body, head.tables, put_table);
   put_list(body, snapshot.parts, put_part);
-  return seal(kManifestMagic, body);
+  return add_header_and_checksum(kManifestMagic, body);
 }
 
 Snapshot decode_manifest(std::string_view bytes, const std::string& where) {
-  LittleEndianReader in = unseal(kManifestMagic, bytes, where);
+  LittleEndianReader in = verify_header_and_checksum(kManifestMagic, bytes, where);
   Snapshot snapshot;
   SnapshotHead& head = snapshot.head;
   in.read(snapshot.run, snapshot.finished, head.epoch, head.ranks);
@@ -212,18 +213,19 @@ Snapshot decode_manifest(std::string_view bytes, const std::string& where) {
   head.tables = take_list(in, take_table);
   snapshot.parts = take_list(in, take_part);
   require_end(in, where);
-  if (const std::string flaw = flaw_of(snapshot); !flaw.empty()) throw Error(ErrorCode::kCorrupt, flaw, where);
+  if (const std::string flaw = find_layout_error(snapshot); !flaw.empty())
+    throw Error(ErrorCode::kCorrupt, flaw, where);
   return snapshot;
 }
 
 std::string encode_receipt(const StoredPart& part) {
   std::string body;
   put_part(body, part);
-  return seal(kReceiptMagic, body);
+  return add_header_and_checksum(kReceiptMagic, body);
 }
 
 StoredPart decode_receipt(std::string_view bytes, const std::string& where) {
-  LittleEndianReader in = unseal(kReceiptMagic, bytes, where);
+  LittleEndianReader in = verify_header_and_checksum(kReceiptMagic, bytes, where);
   StoredPart part = take_part(in);
   require_end(in, where);
   return part;

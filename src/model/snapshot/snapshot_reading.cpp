@@ -155,7 +155,7 @@ void load_pieces(const Snapshot& snapshot, std::span<const SnapshotTarget> targe
 /// Calls `read`. Logs a warning and returns false if the checkpoint is damaged or unreadable. Stores the first I/O
 /// error in `refusal`.
 template <class Read>
-bool can_be_read(const SnapshotEntry& entry, const Log& log, std::exception_ptr& refusal, const Read& read) {
+bool try_read(const SnapshotEntry& entry, const Log& log, std::exception_ptr& refusal, const Read& read) {
   try {
     read();
     return true;
@@ -219,10 +219,10 @@ std::optional<Snapshot> restore_snapshot(const std::filesystem::path& folder, co
   for (const SnapshotEntry& entry : entries) {
     if (entry.is_set_aside) continue;
     Snapshot snapshot;
-    if (!snapshots::can_be_read(entry, log, refusal, [&] { snapshot = read_snapshot(entry.path); })) continue;
+    if (!snapshots::try_read(entry, log, refusal, [&] { snapshot = read_snapshot(entry.path); })) continue;
     const std::vector<SnapshotTarget> targets = targets_of(snapshot);
     const auto begin = std::chrono::steady_clock::now();
-    if (!snapshots::can_be_read(entry, log, refusal, [&] { load_snapshot(snapshot, targets, pool); })) continue;
+    if (!snapshots::try_read(entry, log, refusal, [&] { load_snapshot(snapshot, targets, pool); })) continue;
     const std::chrono::duration<double> took = std::chrono::steady_clock::now() - begin;
     log.info(fmt::format("read checkpoint {}: {:.1f} MB in {:.3f} s", entry.name,
                          static_cast<double>(snapshot.bytes()) / 1e6, took.count()));

@@ -40,12 +40,15 @@ void SnapshotPart::add(SnapshotBlock block, std::uint32_t width, const float* fi
 class SnapshotWriter::Impl {
  public:
   Impl(SnapshotFolder* held, std::filesystem::path folder, std::uint64_t run, Rank writer, Log log)
-      : held_(held), folder_(std::move(folder)), run_(run), writer_(writer), log_(std::move(log)), thread_([this] {
-          work();
-        }) {}
+      : held_folder_(held),
+        folder_(std::move(folder)),
+        run_(run),
+        writer_(writer),
+        log_(std::move(log)),
+        thread_([this] { work(); }) {}
 
   ~Impl() {
-    ask([&] { is_ending_ = true; });
+    submit_request([&] { is_ending_ = true; });
     thread_.join();
   }
 
@@ -56,19 +59,19 @@ class SnapshotWriter::Impl {
 
   void write(std::uint64_t turn, SnapshotPart part) {
     wait_until([&] { return !is_busy_; });
-    ask([&] {
+    submit_request([&] {
       next_part_.emplace(turn, std::move(part));
       is_busy_ = true;
     });
   }
 
   void finish(std::uint64_t turn, SnapshotHead head, Rank writers) {
-    CONCERTO_CHECK(held_ != nullptr, "only the holder of the folder finishes snapshots");
-    ask([&] { next_turns_[turn] = {std::move(head), writers}; });
+    CONCERTO_CHECK(held_folder_ != nullptr, "only the holder of the folder finishes snapshots");
+    submit_request([&] { next_turns_[turn] = {std::move(head), writers}; });
   }
 
   void wait() {
-    ask([] {});
+    submit_request([] {});
     wait_until([&] { return served_ == asked_; });
   }
 
@@ -84,12 +87,12 @@ class SnapshotWriter::Impl {
     SnapshotHead head;
     Rank writers = 0;
   };
-  static constexpr std::size_t kMostWaiting = 8;
+  static constexpr std::size_t kMaxPendingTurns = 8;
   /// The polling interval for receipts. File systems send no notifications about writes from other machines.
-  static constexpr std::chrono::milliseconds kLookEvery{50};
+  static constexpr std::chrono::milliseconds kPollInterval{50};
 
   template <class Change>
-  void ask(const Change& change) {
+  void submit_request(const Change& change) {
     const std::scoped_lock lock(mutex_);
     change();
     ++asked_;
@@ -107,7 +110,7 @@ class SnapshotWriter::Impl {
     for (bool is_last = false; !is_last;) {
       std::unique_lock lock(mutex_);
       if (waiting_.empty()) changed_.wait(lock, is_asked);
-      changed_.wait_for(lock, kLookEvery, is_asked);
+      changed_.wait_for(lock, kPollInterval, is_asked);
       const std::uint64_t serving = asked_;
       is_last = is_ending_;
       waiting_.merge(std::exchange(next_turns_, {}));
@@ -132,8 +135,8 @@ class SnapshotWriter::Impl {
       write_snapshot_part(folder_, run_, turn, writer_, part);
       for (const SnapshotPart::Rows& rows : part.blocks()) bytes += rows.values.size() * sizeof(float);
     } catch (const std::exception& error) {
-      give_up(error.what());
-      if (held_ != nullptr) given_up_.insert(turn);
+      record_failure(error.what());
+      if (held_folder_ != nullptr) failed_turns_.insert(turn);
     }
     part = {};
     const std::scoped_lock lock(mutex_);
@@ -146,27 +149,27 @@ class SnapshotWriter::Impl {
   void finish_turns(std::optional<std::uint64_t> before = std::nullopt) {
     for (auto at = waiting_.begin(); at != waiting_.end() && (!before || at->first < *before);) {
       const auto turn = at++;
-      if (!settle(turn->first, turn->second)) continue;
-      for (auto older = waiting_.begin(); older != turn; ++older) give_up_waiting(older->second);
-      given_up_.erase(given_up_.begin(), given_up_.upper_bound(turn->first));
+      if (!try_finish_turn(turn->first, turn->second)) continue;
+      for (auto older = waiting_.begin(); older != turn; ++older) record_missing_parts(older->second);
+      failed_turns_.erase(failed_turns_.begin(), failed_turns_.upper_bound(turn->first));
       waiting_.erase(waiting_.begin(), at);
     }
     // Drop excess turns but keep the oldest, because a writer that is far behind completes it first.
-    while (waiting_.size() > kMostWaiting) {
+    while (waiting_.size() > kMaxPendingTurns) {
       const auto dropped = waiting_.extract(std::next(waiting_.begin()));
-      held_->discard(dropped.key(), dropped.key());
-      give_up_waiting(dropped.mapped());
+      held_folder_->discard(dropped.key(), dropped.key());
+      record_missing_parts(dropped.mapped());
     }
   }
 
   /// Tries to finish a turn. Returns true if it has succeeded or failed, and false if parts are still missing.
-  bool settle(std::uint64_t number, const Turn& turn) {
-    if (given_up_.contains(number)) {
-      held_->discard(0, number);
+  bool try_finish_turn(std::uint64_t number, const Turn& turn) {
+    if (failed_turns_.contains(number)) {
+      held_folder_->discard(0, number);
       return true;
     }
     try {
-      const std::optional<Snapshot> snapshot = held_->finish(number, turn.head, turn.writers);
+      const std::optional<Snapshot> snapshot = held_folder_->finish(number, turn.head, turn.writers);
       if (!snapshot) return false;
       const std::string name = snapshot->path.filename().string();
       log_.info(fmt::format("snapshot {} is written: {:.1f} MB in {}", name,
@@ -175,22 +178,22 @@ class SnapshotWriter::Impl {
       ++counts_.finished;
       counts_.newest = name;
     } catch (const std::exception& error) {
-      give_up(error.what());
+      record_failure(error.what());
     }
     return true;
   }
 
-  void give_up_waiting(const Turn& turn) {
-    give_up(fmt::format("not all {} parts of epoch {} arrived", turn.writers, turn.head.epoch));
+  void record_missing_parts(const Turn& turn) {
+    record_failure(fmt::format("not all {} parts of epoch {} arrived", turn.writers, turn.head.epoch));
   }
 
-  void give_up(const std::string& why) {
+  void record_failure(const std::string& why) {
     if (!is_retired_) log_.warn("a checkpoint was not written, but training continues: " + why);
     const std::scoped_lock lock(mutex_);
     ++counts_.failed;
   }
 
-  SnapshotFolder* held_;  ///< Null if another process holds the folder.
+  SnapshotFolder* held_folder_;  ///< Null if another process holds the folder.
   std::filesystem::path folder_;
   std::uint64_t run_;
   Rank writer_;
@@ -200,7 +203,7 @@ class SnapshotWriter::Impl {
   // Only the background thread uses these two members.
   std::map<std::uint64_t, Turn> waiting_;
   /// The turns in which this writer's part failed. The failure has already been reported.
-  std::set<std::uint64_t> given_up_;
+  std::set<std::uint64_t> failed_turns_;
 
   mutable std::mutex mutex_;  ///< Guards the members below.
   std::condition_variable changed_;

@@ -86,7 +86,7 @@ HeldOut with_more_items(const HeldOut& test, const IdMap& items, ThreadPool& poo
 
 RawRatings read_other_lists(const std::filesystem::path& path, FileRules rules, ThreadPool& pool) {
   rules.reading.need_values = false;
-  ReadOptions options = rules.layouts.fit(rules.reading, path);
+  ReadOptions options = rules.layouts.options_for(rules.reading, path);
   options.events = {};
   options.columns.event = "none";
   const ReadAs found = recognize(path, options);
@@ -119,7 +119,7 @@ RawRatings read_other_lists(const std::filesystem::path& path, FileRules rules, 
         R"({}: no column of ranks or scores was found, so the order of the lines counts; if a column such as {} has them, name it "rank" or "score")",
         path.string(), data::quote(found.ignored.back()));
   }
-  log_read_as(path, lists.read_as, rules.log);
+  log_file_layout(path, lists.read_as, rules.log);
   return lists;
 }
 

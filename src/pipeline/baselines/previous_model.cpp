@@ -100,7 +100,7 @@ void SharedPreviousModel::share_items() {
     append_fields(message, facts_, old_.objective, old_.lowest_value, old_.highest_value, old_.trained_pairs.lowest,
                   old_.users.shape(), old_.items.shape(), old_.item_ids.serialize());
     const Adjustments& adjustments = adjustments_of(old_);
-    append_fields(message, adjustments.merges_counts() ? adjustments.repeats : RepeatSettings(), adjustments.trend,
+    append_fields(message, adjustments.scores_repeats() ? adjustments.repeats : RepeatSettings(), adjustments.trend,
                   old_.item_counts);
     return message;
   });
@@ -108,7 +108,7 @@ void SharedPreviousModel::share_items() {
     TableShape users;
     TableShape items;
     std::vector<std::byte> ids;
-    Adjustments& adjustments = change_adjustments(old_);
+    Adjustments& adjustments = mutable_adjustments(old_);
     adjustments.own_counts = SharedRows(CompressedMatrix());  // Only the first worker holds the counts.
     RecordDecoder(description)
         .read_trusted(facts_, old_.objective, old_.lowest_value, old_.highest_value, old_.trained_pairs.lowest, users,
@@ -117,7 +117,7 @@ void SharedPreviousModel::share_items() {
     old_.items = FactorTable(items);
     old_.item_ids = IdMap::deserialize(ids, "the ids of the previous model");
   }
-  unite_rows(old_.items, team_);
+  all_reduce_rows(old_.items, team_);
 }
 
 FactorTable SharedPreviousModel::users(const std::vector<RowIndex>& rows) const {
@@ -133,7 +133,7 @@ FactorTable SharedPreviousModel::users(const std::vector<RowIndex>& rows) const 
 }
 
 CompressedMatrix SharedPreviousModel::own_counts(const std::vector<RowIndex>& rows) const {
-  if (!adjustments_of(old_).merges_counts()) return {};
+  if (!adjustments_of(old_).scores_repeats()) return {};
   const data::Message answer = query_first_worker(team_, rows, [this](const std::vector<RowIndex>& asked) {
     const CompressedMatrix some = gather_rows(adjustments_of(old_).own_counts.rows, asked);
     data::Message message;

@@ -80,7 +80,7 @@ void apply_recency(Model& model, const DatedRows& data, const RowLengths& wanted
       model, data, wanted, engine.solving_backend(shape, model.objective, "recency"), engine.pool());
   if (!model.read_users && !data.own.has_all())
     model.read_users = reader_of(std::exchange(model.users, FactorTable::partial(model.users.shape())));
-  change_adjustments(model).trained_users = model.read_users ? model.read_users : reader_of(model.users);
+  mutable_adjustments(model).trained_users = model.read_users ? model.read_users : reader_of(model.users);
   if (model.read_users) {
     model.read_users = [users, read = model.read_users](RowRange rows) {
       FactorTable batch = read(rows);
@@ -93,18 +93,18 @@ void apply_recency(Model& model, const DatedRows& data, const RowLengths& wanted
 }
 
 void count_recent(Model& model, const DatedRows& data) {
-  change_adjustments(model).recent = data::recent_counts(data.by_user.rows, *data.seconds, data.end.seconds, data.own);
+  mutable_adjustments(model).recent = data::recent_counts(data.by_user.rows, *data.seconds, data.end.seconds, data.own);
 }
 
 /// Applies the trend if the model has one, and stores the timestamps if the model uses them.
 void apply_times_to_items(Model& model, const DatedRows& data, double least_weight = 0.0) {
-  Adjustments& adjustments = change_adjustments(model);
+  Adjustments& adjustments = mutable_adjustments(model);
   if (adjustments.uses_times()) adjustments.seconds = data.seconds;
   if (adjustments.trend_half_life == 0.0) return;
   adjustments.trend = data::trend_counts(data.by_user.rows, *data.seconds, data.end.seconds,
                                          adjustments.trend_half_life, data.own.team, least_weight);
   adjustments.trained_items = std::make_shared<const FactorTable>(model.items);
-  const std::unique_ptr<RowSolver> solver = make_row_solver(options_of(model));
+  const std::unique_ptr<RowSolver> solver = make_row_solver(train_options_of(model));
   for (RowIndex item = 0; item < model.items.rows(); ++item) {
     if (model.item_counts[item] == 0 || !is_warm(model, Side::kItems, item)) continue;
     solver->apply_trend(adjustments.trend[item], static_cast<float>(model.item_counts[item]), model.items.row(item));
@@ -125,7 +125,7 @@ void adjust_model(Model& model, const Config& config, const DatedRows& data, Eng
                   const std::optional<RowLengths>& wanted) {
   if (!model.objective.is_implicit()) return;
   if (data.seconds) {
-    Adjustments& adjustments = change_adjustments(model);
+    Adjustments& adjustments = mutable_adjustments(model);
     adjustments.recency = config.model.recency;
     if (!config.model.trend.empty()) adjustments.trend_half_life = parse_duration(config.model.trend, "model.trend");
     if (data.earlier) count_own_items(adjustments, config.model, data);
@@ -141,7 +141,7 @@ void adjust_model(Model& model, const Config& config, const DatedRows& data, Eng
 void adjust_update(Model& model, const Model& old, const DatedRows& data, const RowLengths& added, ChangedRows& users,
                    const std::shared_ptr<Backend>& backend, ThreadPool& pool) {
   model.adjustments = old.adjustments;
-  Adjustments& adjustments = change_adjustments(model);
+  Adjustments& adjustments = mutable_adjustments(model);
   adjustments.trained_items = nullptr;
   adjustments.recent.clear();
   if (adjustments.recency > 0.0) {

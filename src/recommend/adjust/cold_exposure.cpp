@@ -82,8 +82,8 @@ ColdBlend::ColdBlend(const Model& model, std::vector<RareItem> rare)
   };
   popularity = reserved > 0 ? features.map->last_factor : 0.0F;
   for (RowIndex k = 0; k < cold.rows(); ++k) {
-    apply_map(*features.map, features.rows.rows, items[k].row, cold, k);
-    calibrate(*features.map, model.objective, cold.row(k));
+    apply_feature_map(*features.map, features.rows.rows, items[k].row, cold, k);
+    calibrate_cold_factors(*features.map, model.objective, cold.row(k));
     cold_lengths_.push_back(length_of(cold.row(k)));
     const std::span<const float> trained = model.items.row(items[k].row);
     trained_reaches_.push_back(length_of(trained) +

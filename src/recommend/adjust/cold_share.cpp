@@ -122,19 +122,19 @@ std::vector<RareItem> rare_items(const Model& model) {
 /// Recomputes the cold `items` with `map`, in both the adjusted and the unadjusted item factors.
 void set_cold_items(Model& model, const FeatureMap& map, std::span<const RowIndex> items) {
   for (const RowIndex item : items) {
-    apply_map(map, model.features_of(Side::kItems).rows.rows, item, model.items, item);
-    calibrate(map, model.objective, model.items.row(item));
+    apply_feature_map(map, model.features_of(Side::kItems).rows.rows, item, model.items, item);
+    calibrate_cold_factors(map, model.objective, model.items.row(item));
   }
   if (!adjustments_of(model).trained_items) return;
   FactorTable trained = trained_items(model);
   for (const RowIndex item : items) trained.copy_rows(model.items, {item, item + 1}, item);
-  change_adjustments(model).trained_items = std::make_shared<const FactorTable>(std::move(trained));
+  mutable_adjustments(model).trained_items = std::make_shared<const FactorTable>(std::move(trained));
 }
 
 void record_new_items(Model& model, std::span<const RowIndex> items) {
   std::vector<RowIndex> all;
   std::ranges::set_union(adjustments_of(model).new_items, items, std::back_inserter(all));
-  change_adjustments(model).new_items = std::move(all);
+  mutable_adjustments(model).new_items = std::move(all);
 }
 
 /// Returns the scale of the cold factors at which new items get their share of the lists.
@@ -146,7 +146,7 @@ float scale_for_share(Model& model, const Config& config, const DatedRows& data,
   const double held_out = split && split->by == "new_items" ? split->test : 0.0;
   const std::optional<double> given = config.model.cold_share;
   const double share = given.value_or(std::max({demand.share, held_out, kLeastColdShare}));
-  change_adjustments(model).cold_share = share;
+  mutable_adjustments(model).cold_share = share;
   record_new_items(model, cold);
   record_new_items(model, demand.young_items);
   if (!given && ColdExposure::lists_have_most_items(model)) return 1.0F;
@@ -190,7 +190,7 @@ void blend_rare_items(Model& model) {
   std::erase_if(rare, [](const RareItem& item) { return item.is_cold; });
   if (rare.empty()) return;
   if (!adjustments_of(model).trained_items)
-    change_adjustments(model).trained_items = std::make_shared<const FactorTable>(model.items);
+    mutable_adjustments(model).trained_items = std::make_shared<const FactorTable>(model.items);
   const ColdBlend blend(model, std::move(rare));
   const std::vector<float> weights = blend.weights_at(1.0F);
   for (RowIndex k = 0; k < weights.size(); ++k) {

@@ -120,7 +120,10 @@ RecentUser blend_recent(const Catalog& catalog, FactorTable earlier, std::span<c
 }
 
 RecentByUser::RecentByUser(const Catalog& catalog, const RawRatings& recent, const std::string& name, const Log& log)
-    : catalog_(catalog), ids_(ids_of(recent.users)), stored_(catalog.shape(ids_.size())), entries_(ids_.size()) {
+    : catalog_(catalog),
+      ids_(id_map_of_column(recent.users)),
+      stored_(catalog.shape(ids_.size())),
+      entries_(ids_.size()) {
   const std::vector<double> seconds = data::seconds_of(recent.times);
   std::size_t unknown = 0;
   for (std::size_t k = 0; k < recent.size(); ++k) {

@@ -40,8 +40,8 @@ ItemTable::ItemTable(const std::string& path, const Model& model, const std::str
   require_data(path, "catalog");
   FeatureFileOptions options{Side::kItems, &model.item_ids};
   if (const auto& map = model.features_of(Side::kItems).map) options.id_names.push_back(map->encoding.id_column);
-  options.id_names.push_back(json_text(model.config_json, "/data/columns/item").value_or(""));
-  options.encoding = encoding.empty() ? json_text(model.config_json, "/data/encoding").value_or("") : encoding;
+  options.id_names.push_back(json_string_at(model.config_json, "/data/columns/item").value_or(""));
+  options.encoding = encoding.empty() ? json_string_at(model.config_json, "/data/encoding").value_or("") : encoding;
   options.require_memory = feature_memory_check(path, 0);
   options.takes_roles = false;
   table_ = read_feature_table(path, options);

@@ -221,7 +221,7 @@ std::vector<float> update_times(const Model& old, const Model& model, const Upda
                                 ThreadPool& pool, const Log& log) {
   const Adjustments& adjustments = adjustments_of(old);
   if (!old.adjustments &&
-      (json_text(old.config_json, "/model/trend") > "" || json_number(old.config_json, "/model/recency") > 0.0))
+      (json_string_at(old.config_json, "/model/trend") > "" || json_number(old.config_json, "/model/recency") > 0.0))
     log.warn(
         "the trend and recency are not updated, because an earlier version has rewritten this model; train it again");
   const bool has_counts = adjustments.own_counts.owner != nullptr;

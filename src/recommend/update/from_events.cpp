@@ -68,7 +68,7 @@ void fit_times(const Model& model, RawRatings& events, const std::string& name, 
 /// corrected.
 std::string without_strict_settings(std::string config) {
   for (const auto& [key, value] : {std::pair("/data/duplicates", ""), std::pair("/data/outliers", "cap")}) {
-    if (json_text(config, key) == "error") config = with_json_text(config, key, value);
+    if (json_string_at(config, key) == "error") config = with_json_string(config, key, value);
   }
   return config;
 }

@@ -15,16 +15,16 @@ namespace concerto {
 RawRatings without_held_out(RawRatings history, const Model& model, ThreadPool& pool) {
   const std::string& config = model.config_json;
   DataConfig settings;
-  if (json_text(config, "/data/split/by")) {
+  if (json_string_at(config, "/data/split/by")) {
     SplitConfig& split = settings.split.emplace();
     split.test = json_number(config, "/data/split/test").value_or(0.0);
-    split.period = json_text(config, "/data/split/test").value_or("");
-    split.by = json_text(config, "/data/split/by").value_or(split.by);
+    split.period = json_string_at(config, "/data/split/test").value_or("");
+    split.by = json_string_at(config, "/data/split/by").value_or(split.by);
     split.seed = static_cast<std::uint64_t>(json_number(config, "/data/split/seed").value_or(1.0));
   }
   if (json_flag(config, "/solver/refit") != true) {
     settings.validation_share = json_number(config, "/data/validation").value_or(0.0);
-    if (const auto text = json_text(config, "/data/validation"); text && config::parse_period(*text))
+    if (const auto text = json_string_at(config, "/data/validation"); text && config::parse_period(*text))
       settings.validation_period = *text;
   }
   const auto [test, validation] = held_out_splits(settings);

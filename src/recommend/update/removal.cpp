@@ -107,7 +107,7 @@ RemainingRows remove_rows(Model& model, Side side, std::span<const std::string> 
 }
 
 void remap_adjustments(const Model& old, const RemainingRows& users, const RemainingRows& items, Model& model) {
-  Adjustments& kept = change_adjustments(model);
+  Adjustments& kept = mutable_adjustments(model);
   if (kept.trained_users)
     kept.trained_users = old.read_users ? users.remap_reader(kept.trained_users)
                                         : reader_of(gather_factors(trained_users(old), users.sources));
@@ -172,7 +172,7 @@ Model without_ids(const Model& old, std::span<const std::string> users, std::spa
   if (old.adjustments) {
     remap_adjustments(old, of_users, of_items, model);
     const std::set<std::string_view> removed(items.begin(), items.end());
-    std::erase_if(change_adjustments(model).filtered_items,
+    std::erase_if(mutable_adjustments(model).filtered_items,
                   [&](const std::string& id) { return removed.contains(id); });
   }
   const auto warm = [&model](Side side, const IdMap& ids) {

@@ -12,7 +12,8 @@
 namespace concerto {
 
 bool lacks_priors(const Model& model, Side side) {
-  return model.features_of(side).map && !model.features_of(side).rows.owner && takes_priors(options_of(model).solver);
+  return model.features_of(side).map && !model.features_of(side).rows.owner &&
+         takes_priors(train_options_of(model).solver);
 }
 
 void zero_cold_rows(const Model& model, Side side, FactorTable& table, RowIndex first) {

@@ -315,7 +315,7 @@ std::array<ChangedRows, 2> compute_touched_rows(const Model& old, const UpdateMa
                                                 const BackendForUpdate& backend_for) {
   const ChangedRows none{{}, gather_factors(old.items, {})};
   if (data.added.entries() == 0) return {none, none};
-  TrainOptions options = options_of(old);
+  TrainOptions options = train_options_of(old);
   options.is_warm = true;
   options.seed = data.all.entries();  // Successive updates draw different samples.
   const UpdatePlan plan = make_row_solver(options)->update_plan();

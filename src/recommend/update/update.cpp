@@ -47,7 +47,7 @@ namespace concerto {
 namespace {
 
 void require_updatable(const Model& model, const UpdateData& data, ThreadPool& pool) {
-  if (options_of(model).nonnegative && model.items.rank() > kMaxCholeskyRank) {
+  if (train_options_of(model).nonnegative && model.items.rank() > kMaxCholeskyRank) {
     throw Error(ErrorCode::kUnsupported,
                 "an update cannot keep more than 1,024 factors non-negative; train again with a warm start",
                 "model.nonnegative");
@@ -161,7 +161,7 @@ CompressedMatrix merge_update_interactions(const CompressedRows& before, const C
 
 /// Applies data.outliers as training does, to the earlier and the new values together.
 void handle_outliers(std::span<float> values, const Model& model, const std::string& name, const Log& log) {
-  const std::string action = json_text(model.config_json, "/data/outliers").value_or("keep");
+  const std::string action = json_string_at(model.config_json, "/data/outliers").value_or("keep");
   if (action == "keep" || model.values_ignored || !entry_rules(model, std::nullopt).events.empty()) return;
   data::OrdinaryRange range = data::ordinary_range(values, !model.objective.is_implicit());
   if (!range.has_outliers) return;
@@ -182,7 +182,7 @@ void handle_outliers(std::span<float> values, const Model& model, const std::str
 void saturate_sums(CompressedMatrix& all, const CompressedRows& before, const Model& model, const UpdateData& data,
                    const Log& log) {
   DatasetOptions rules = entry_rules(model, std::nullopt);
-  const std::string action = json_text(model.config_json, "/data/outliers").value_or("cap");
+  const std::string action = json_string_at(model.config_json, "/data/outliers").value_or("cap");
   rules.outliers = action == "keep"  ? OutlierAction::kKeep
                    : action == "cap" ? OutlierAction::kCap
                                      : OutlierAction::kError;
@@ -329,8 +329,8 @@ Model learn_interactions(const Model& old, const UpdateData& given, const std::s
   const UpdateEnd ending = end_after_update(old, given, log);
   const UpdateData data{ending.capped ? *ending.capped : given.added, given.name, given.history};
   Model model = model_with_extended_ids(old, data.added);
-  require_integers(old.user_id_type, old.user_ids, model.user_ids, "user", data.name);
-  require_integers(old.item_id_type, old.item_ids, model.item_ids, "item", data.name);
+  require_integer_ids(old.user_id_type, old.user_ids, model.user_ids, "user", data.name);
+  require_integer_ids(old.item_id_type, old.item_ids, model.item_ids, "item", data.name);
   warn_of_lost_zeros(old.user_ids, model.user_ids, "user", data.name, log);
   warn_of_lost_zeros(old.item_ids, model.item_ids, "item", data.name, log);
   const DatasetOptions rules = entry_rules(old, std::nullopt);
@@ -387,8 +387,8 @@ Model learn_interactions(const Model& old, const UpdateData& given, const std::s
   for (RowIndex item = 0; item < item_lengths.rows; ++item)
     model.item_counts.push_back(static_cast<std::uint32_t>(item_lengths.count(item)));
   if (old.adjustments) adjust_update(model, old, dated, added.view(), users, backend.chosen(), pool);
-  if (!counts.empty()) change_adjustments(model).set_own_counts(dated.by_user, std::move(counts));
-  change_users(model, old, users);
+  if (!counts.empty()) mutable_adjustments(model).set_own_counts(dated.by_user, std::move(counts));
+  set_updated_users(model, old, users);
   for (const float value : all->values) {
     model.lowest_value = std::min(model.lowest_value, value);
     model.highest_value = std::max(model.highest_value, value);
@@ -398,7 +398,7 @@ Model learn_interactions(const Model& old, const UpdateData& given, const std::s
         sample_of_all(std::array{old.trained_pairs, sample_pairs(added.view(), model.user_ids, model.item_ids, pool)});
   }
   model.trained_json = with_end_of_log(
-      provenance_of_update(old.trained_json, look_at_source(data.name), Dataset(by_user, item_lengths), digest),
+      provenance_of_update(old.trained_json, inspect_data_source(data.name), Dataset(by_user, item_lengths), digest),
       dated.end, ending.far_updates);
 
   model.seen = std::make_shared<const SeenItems>(

@@ -22,7 +22,7 @@ struct FileSteps {
   std::function<bool(DatasetOptions, bool stops_at_repeat)> build;
 };
 
-bool has_dated_values(const ReadAs& read_as) {
+bool has_values_and_times(const ReadAs& read_as) {
   return !read_as.columns.time.empty() && !(read_as.columns.value.empty() && read_as.columns.event.empty());
 }
 
@@ -64,14 +64,14 @@ void read_and_build(const FileSteps& steps, const FileRules& rules) {
     // `keeps_repeats`, building can miss a duplicate, so check for them beforehand.
     const bool surely_repeats = (building.filters_values() || building.keeps_repeats) && steps.has_repeats();
     if (!surely_repeats && steps.build(building, true)) return;
-    if (const std::optional<Error> error = read_with_times()) warn_of_unread_times(*error, rules.log);
+    if (const std::optional<Error> error = read_with_times()) warn_of_invalid_timestamps(*error, rules.log);
   }
   steps.build(building, false);
 }
 
 /// Returns `rules` for a held-out file. Its timestamps are not stored, and its interactions are weighted by age only if
 /// `rules.reading.keep_times` is set.
-FileRules without_kept_times(FileRules rules) {
+FileRules held_out_file_rules(FileRules rules) {
   rules.building.keep_times = false;
   rules.wants_times = false;
   if (!rules.reading.keep_times) rules.building.half_life_seconds = 0.0;
@@ -80,20 +80,20 @@ FileRules without_kept_times(FileRules rules) {
 
 }  // namespace
 
-void warn_of_unread_times(const Error& error, const Log& log) {
+void warn_of_invalid_timestamps(const Error& error, const Log& log) {
   log.warn(fmt::format(
       "{}: {}; ignoring timestamps, so duplicate user-item pairs keep the last line instead of the newest one",
       error.where(), error.message()));
 }
 
-BuiltDataset build_file(const std::function<RawRatings(const ReadOptions&)>& read, const FileRules& rules,
-                        ThreadPool& pool, const std::function<void(const RawRatings&)>& before_building) {
+BuiltDataset build_dataset_from_file(const std::function<RawRatings(const ReadOptions&)>& read, const FileRules& rules,
+                                     ThreadPool& pool, const std::function<void(const RawRatings&)>& before_building) {
   RawRatings raw;
   std::optional<BuiltDataset> built;
   const auto read_raw = [&](const ReadOptions& options) {
     raw = {};
     raw = read(options);
-    return has_dated_values(raw.read_as);
+    return has_values_and_times(raw.read_as);
   };
   const auto build = [&](DatasetOptions options, bool stops_at_repeat) {
     if (before_building) before_building(raw);
@@ -106,9 +106,9 @@ BuiltDataset build_file(const std::function<RawRatings(const ReadOptions&)>& rea
   return std::move(built).value();
 }
 
-HeldOut build_in_rows(const std::filesystem::path& path, RawRatings raw, const IdMap& users, const IdMap& items,
-                      const FileRules& rules, ThreadPool& pool) {
-  FileRules quiet = without_kept_times(rules);
+HeldOut build_with_id_maps(const std::filesystem::path& path, RawRatings raw, const IdMap& users, const IdMap& items,
+                           const FileRules& rules, ThreadPool& pool) {
+  FileRules quiet = held_out_file_rules(rules);
   quiet.log = {};  // The first read has already logged how the file is parsed.
   if (raw.values.empty()) quiet.building.accept_all_values();
   bool is_first = true;
@@ -120,13 +120,13 @@ HeldOut build_in_rows(const std::filesystem::path& path, RawRatings raw, const I
       quiet.reading = options;
       raw = read_entries(path, quiet, pool);
     }
-    return raw.times.empty() && has_dated_values(raw.read_as);
+    return raw.times.empty() && has_values_and_times(raw.read_as);
   };
   const auto build = [&](const DatasetOptions&, bool stops_at_repeat) {
     built = build_held_out(raw, users, items, quiet.building, pool);
     return !stops_at_repeat || built.merged == 0;
   };
-  read_and_build({read, [&] { return has_repeats(raw, pool); }, build}, without_kept_times(rules));
+  read_and_build({read, [&] { return has_repeats(raw, pool); }, build}, held_out_file_rules(rules));
   return built;
 }
 
@@ -137,7 +137,7 @@ BuildCounts spill_file(SpilledPreparation& work, const std::filesystem::path& pa
   const auto read = [&](const ReadOptions& options) {
     const RawRatings& about = work.read(Input::kTraining, path, options);
     after_reading(about, options);
-    return has_dated_values(about.read_as);
+    return has_values_and_times(about.read_as);
   };
   const auto build = [&](const DatasetOptions& options, bool stops_at_repeat) {
     if (before_building) before_building();
@@ -150,16 +150,16 @@ BuildCounts spill_file(SpilledPreparation& work, const std::filesystem::path& pa
 
 void spill_held_out_file(SpilledPreparation& work, Input input, const std::filesystem::path& path,
                          const FileRules& rules) {
-  FileRules fitted = without_kept_times(rules);
-  fitted.reading = rules.layouts.fit(rules.reading, path);
+  FileRules fitted = held_out_file_rules(rules);
+  fitted.reading = rules.layouts.options_for(rules.reading, path);
   fitted.wants_times = rules.wants_times && !recognize(path, fitted.reading).columns.time.empty();
   // As in `read_entries`, invalid optional timestamps cause no warning.
   fitted.log = fitted.wants_times ? Log() : rules.log;
   Log log = rules.log;
   const auto read = [&](const ReadOptions& options) {
     const ReadAs& read_as = work.read(input, path, options).read_as;
-    log_read_as(path, read_as, std::exchange(log, {}));
-    return has_dated_values(read_as);
+    log_file_layout(path, read_as, std::exchange(log, {}));
+    return has_values_and_times(read_as);
   };
   const auto has_repeats = [&] { return work.has_repeats(input); };
   // The set is built later, together with the training set.

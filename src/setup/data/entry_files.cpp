@@ -18,7 +18,7 @@
 namespace concerto {
 namespace {
 
-HeldOut part_of(const Dataset::Opened& prepared, PreparedPart part) {
+HeldOut read_prepared_part(const Dataset::Opened& prepared, PreparedPart part) {
   const std::array all{RowRange{0, prepared.dataset.lengths(Side::kUsers).rows}};
   if (part == PreparedPart::kTraining) return {prepared.dataset.rows(Side::kUsers, all), {}, 0};
   HeldOut test = prepared.held_out.of_users(all, true);
@@ -28,7 +28,7 @@ HeldOut part_of(const Dataset::Opened& prepared, PreparedPart part) {
 
 /// Converts a stored test set back to raw interactions with their ids. `test.named_unknown` must hold the ids of its
 /// unknown interactions.
-RawRatings with_ids(const HeldOut& test, const PreparedDirectory& files, ThreadPool& pool) {
+RawRatings to_raw_ratings(const HeldOut& test, const PreparedDirectory& files, ThreadPool& pool) {
   RawRatings lines = prepared::lines_of(files, test.known.view());
   drop_unused_labels(lines, pool);
   if (test.unknown.empty()) return lines;
@@ -47,7 +47,7 @@ RawRatings with_ids(const HeldOut& test, const PreparedDirectory& files, ThreadP
   return more;
 }
 
-HeldOut in_other_rows(HeldOut part, const Dataset& prepared, const IdMap& users, const IdMap& items) {
+HeldOut remap_held_out_rows(HeldOut part, const Dataset& prepared, const IdMap& users, const IdMap& items) {
   const std::vector<RowIndex> user_rows = match_rows_by_id(prepared.users(), users);
   const std::vector<RowIndex> item_rows = match_rows_by_id(prepared.items(), items);
   for (UnknownEntry& entry : part.unknown) {
@@ -67,8 +67,8 @@ HeldOut in_other_rows(HeldOut part, const Dataset& prepared, const IdMap& users,
   return part;
 }
 
-RawRatings read_with_useful_times(const std::filesystem::path& path, const FileRules& rules, ThreadPool& pool) {
-  const ReadOptions options = rules.layouts.fit(rules.reading, path);
+RawRatings read_with_optional_times(const std::filesystem::path& path, const FileRules& rules, ThreadPool& pool) {
+  const ReadOptions options = rules.layouts.options_for(rules.reading, path);
   if (rules.wants_times && !options.keep_times && !recognize(path, options).columns.time.empty()) {
     ReadOptions dated = options;
     dated.keep_times = dated.may_lack_times = true;
@@ -106,7 +106,7 @@ void log_unknown_ids(const std::filesystem::path& path, const IdMatch& users, co
   is_one_side_lost ? log.warn(line) : log.info(line);
 }
 
-void log_read_as(const std::filesystem::path& path, const ReadAs& read_as, const Log& log) {
+void log_file_layout(const std::filesystem::path& path, const ReadAs& read_as, const Log& log) {
   if (const std::string text = describe(read_as); !text.empty()) {
     log.info(fmt::format("{} is read as: {}", path.string(), text));
   }
@@ -115,14 +115,14 @@ void log_read_as(const std::filesystem::path& path, const ReadAs& read_as, const
 
 RawRatings read_entries(const std::filesystem::path& path, const FileRules& rules, ThreadPool& pool) {
   RawRatings raw = Dataset::is_prepared(path) ? PreparedSource(path, pool).lines_for_model(path.string(), rules, pool)
-                                              : read_with_useful_times(path, rules, pool);
-  log_read_as(path, raw.read_as, rules.log);
+                                              : read_with_optional_times(path, rules, pool);
+  log_file_layout(path, raw.read_as, rules.log);
   if (raw.users.first_index && rules.first_user) raw.users.first_index = rules.first_user;
   return raw;
 }
 
-HeldOut load_into_rows(const std::filesystem::path& path, const IdMap& users, const IdMap& items,
-                       const FileRules& rules, PreparedPart part, ThreadPool& pool) {
+HeldOut load_with_id_maps(const std::filesystem::path& path, const IdMap& users, const IdMap& items,
+                          const FileRules& rules, PreparedPart part, ThreadPool& pool) {
   if (is_large_text(path, users, rules)) return load_large_text(path, users, items, rules, pool);
   if (!Dataset::is_prepared(path)) {
     // The numbers of users and items that were declared for the training file do not apply. Larger ids are unknown ids,
@@ -130,7 +130,7 @@ HeldOut load_into_rows(const std::filesystem::path& path, const IdMap& users, co
     FileRules open = rules;
     open.reading.declared_users = 0;
     open.reading.declared_items = 0;
-    return build_in_rows(path, read_entries(path, open, pool), users, items, open, pool);
+    return build_with_id_maps(path, read_entries(path, open, pool), users, items, open, pool);
   }
   Dataset::Opened prepared = Dataset::open(path, pool);
   if (part == PreparedPart::kTest && !prepared.held_out.is_there())
@@ -139,7 +139,7 @@ HeldOut load_into_rows(const std::filesystem::path& path, const IdMap& users, co
     prepared.dataset.ignore_values();
     prepared.held_out.ignore_values();
   }
-  HeldOut entries = part_of(prepared, part);
+  HeldOut entries = read_prepared_part(prepared, part);
   const PreparedSource source(path, pool);
   const PreparedDirectory& files = *source.files;
   const bool is_test = part == PreparedPart::kTest;
@@ -158,7 +158,7 @@ HeldOut load_into_rows(const std::filesystem::path& path, const IdMap& users, co
   if (is_test && (merges || !has_same_rows) && entries.named_unknown.size() == entries.unknown.size()) {
     DatasetOptions building = rules.building;
     building.accept_all_values();  // The value filters were already applied, before the values were summed.
-    return build_held_out(with_ids(entries, files, pool), users, items, building, pool);
+    return build_held_out(to_raw_ratings(entries, files, pool), users, items, building, pool);
   }
   if (has_same_rows) return entries;
   if (!entries.unknown.empty()) {
@@ -167,7 +167,7 @@ HeldOut load_into_rows(const std::filesystem::path& path, const IdMap& users, co
                     "prepare it again, or pass the test set as a file",
                     path.string(), entries.unknown.size()));
   }
-  return in_other_rows(std::move(entries), prepared.dataset, users, items);
+  return remap_held_out_rows(std::move(entries), prepared.dataset, users, items);
 }
 
 }  // namespace concerto

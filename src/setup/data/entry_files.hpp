@@ -30,7 +30,7 @@ struct FileRules {
 };
 
 /// Logs one line on how a text file was parsed, and the reader's warning if there is one.
-void log_read_as(const std::filesystem::path& path, const ReadAs& read_as, const Log& log);
+void log_file_layout(const std::filesystem::path& path, const ReadAs& read_as, const Log& log);
 
 /// Reads a file, or the training set of a prepared directory.
 [[nodiscard]] RawRatings read_entries(const std::filesystem::path& path, const FileRules& rules, ThreadPool& pool);
@@ -40,8 +40,8 @@ enum class PreparedPart { kTraining, kTest };
 
 /// Reads a file, or only the set `part` of a prepared directory, and maps its ids to the rows of `users` and `items`.
 /// Throws Error{kBadInput} if the test set is requested from a directory that has none.
-[[nodiscard]] HeldOut load_into_rows(const std::filesystem::path& path, const IdMap& users, const IdMap& items,
-                                     const FileRules& rules, PreparedPart part, ThreadPool& pool);
+[[nodiscard]] HeldOut load_with_id_maps(const std::filesystem::path& path, const IdMap& users, const IdMap& items,
+                                        const FileRules& rules, PreparedPart part, ThreadPool& pool);
 
 /// Logs how many ids of a file the model does not know, if there are any. Otherwise a file with the wrong ids would
 /// silently have no effect.

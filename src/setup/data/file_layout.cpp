@@ -28,19 +28,19 @@ bool is_number(const std::string& column) {
   return !column.empty() && column.find_first_not_of("0123456789") == std::string::npos;
 }
 
-bool has_numbers(const ColumnNames& columns) {
+bool has_column_numbers(const ColumnNames& columns) {
   return is_number(columns.user) || is_number(columns.item) || is_number(columns.value) || is_number(columns.time) ||
          is_number(columns.event);
 }
 
-bool says_nothing(const ReadOptions& layout) {
+bool is_default_layout(const ReadOptions& layout) {
   return layout.columns == ColumnNames{} && layout.separator.empty() && layout.header == HeaderLine::kAuto &&
          layout.encoding.empty();
 }
 
 /// Fills the unset fields of `given` from `remembered`. The columns are never mixed, because each set describes one
 /// file.
-ReadOptions completed(ReadOptions given, const ReadOptions& remembered) {
+ReadOptions merge_layouts(ReadOptions given, const ReadOptions& remembered) {
   if (given.columns == ColumnNames{}) given.columns = remembered.columns;
   if (given.separator.empty()) given.separator = remembered.separator;
   if (given.encoding.empty()) {
@@ -51,7 +51,7 @@ ReadOptions completed(ReadOptions given, const ReadOptions& remembered) {
   return given;
 }
 
-std::optional<ReadAs> read_as(const std::filesystem::path& file, const ReadOptions& layout) {
+std::optional<ReadAs> try_recognize(const std::filesystem::path& file, const ReadOptions& layout) {
   try {
     return recognize(file, layout);
   } catch (const Error& error) {
@@ -62,12 +62,12 @@ std::optional<ReadAs> read_as(const std::filesystem::path& file, const ReadOptio
 
 /// Returns true if `file` can be parsed with `layout`. Column numbers stored in a model are meant for files without a
 /// header, so they do not fit a file whose header identifies the columns.
-bool fits(const std::filesystem::path& file, const ReadOptions& layout, bool is_remembered) {
-  const std::optional<ReadAs> found = read_as(file, layout);
-  if (!found || !is_remembered || !found->has_header || !has_numbers(layout.columns)) return found.has_value();
+bool layout_fits_file(const std::filesystem::path& file, const ReadOptions& layout, bool is_remembered) {
+  const std::optional<ReadAs> found = try_recognize(file, layout);
+  if (!found || !is_remembered || !found->has_header || !has_column_numbers(layout.columns)) return found.has_value();
   ReadOptions unnamed = layout;
   unnamed.columns = {};
-  return !read_as(file, unnamed);
+  return !try_recognize(file, unnamed);
 }
 
 /// Returns `layout`, followed by variants that successively drop the time, value and event columns. A file of plain
@@ -84,8 +84,8 @@ std::vector<ReadOptions> with_fewer_columns(ReadOptions layout) {
 
 }  // namespace
 
-ReadOptions remembered_layout(const Model& model) {
-  const auto text = [&model](const char* key) { return json_text(model.config_json, key).value_or(""); };
+ReadOptions stored_layout(const Model& model) {
+  const auto text = [&model](const char* key) { return json_string_at(model.config_json, key).value_or(""); };
   DataConfig data;
   data.columns = {text("/data/columns/user"), text("/data/columns/item"), text("/data/columns/value"),
                   text("/data/columns/time"), text("/data/columns/event")};
@@ -97,9 +97,9 @@ ReadOptions remembered_layout(const Model& model) {
   return layout;
 }
 
-DataConfig remembered_reading(DataConfig data, FileFormat format, const ReadAs& read_as) {
+DataConfig data_config_to_store(DataConfig data, FileFormat format, const ReadAs& read_as) {
   if (format == FileFormat::kAdjacency) data.format = "adjacency";
-  const bool has_names = read_as.has_header && !has_numbers(read_as.columns);
+  const bool has_names = read_as.has_header && !has_column_numbers(read_as.columns);
   if (!has_names) return data;
   // If so, store the column names instead, because they also identify the header.
   const bool is_told = data.header == "yes";
@@ -117,31 +117,33 @@ DataConfig remembered_reading(DataConfig data, FileFormat format, const ReadAs& 
 FileLayouts::FileLayouts(const DataConfig& data, bool is_remembered) {
   ReadOptions layout = layout_options(data);
   layout.prefers_utf8 = is_remembered;
-  if (!says_nothing(layout)) layouts_.push_back({layout, is_remembered});
+  if (!is_default_layout(layout)) layouts_.push_back({layout, is_remembered});
 }
 
 FileLayouts::FileLayouts(const DataConfig& given, const Model& model, const std::vector<std::string>& files)
     : FileLayouts(given) {
   std::vector<std::string> texts = files;
   std::erase_if(texts, [](const std::string& file) { return file.empty() || Dataset::is_prepared(file); });
-  const auto has_given = [this](const std::string& file) { return fits(file, layouts_.front().options, false); };
+  const auto has_given = [this](const std::string& file) {
+    return layout_fits_file(file, layouts_.front().options, false);
+  };
   if (!layouts_.empty() && !texts.empty() && std::ranges::none_of(texts, has_given)) {
     (void)recognize(texts.front(), layouts_.front().options);
   }
-  ReadOptions remembered = remembered_layout(model);
+  ReadOptions remembered = stored_layout(model);
   const bool expects_no_events = remembered.columns.event == "none";
-  if (names_values(given) || (expects_no_events && !given.events.empty())) remembered.columns.event.clear();
-  if (says_nothing(remembered)) return;
-  const ReadOptions both = completed(layout_options(given), remembered);
+  if (has_value_column_setting(given) || (expects_no_events && !given.events.empty())) remembered.columns.event.clear();
+  if (is_default_layout(remembered)) return;
+  const ReadOptions both = merge_layouts(layout_options(given), remembered);
   layouts_.insert(layouts_.begin(), {both, both.columns == remembered.columns});
   layouts_.push_back({remembered, true});  // The fallback for files that the given layout does not fit.
 }
 
-ReadOptions FileLayouts::fit(const ReadOptions& reading, const std::filesystem::path& path) const {
+ReadOptions FileLayouts::options_for(const ReadOptions& reading, const std::filesystem::path& path) const {
   for (const auto& [options, is_remembered] : layouts_) {
     for (const ReadOptions& layout : with_fewer_columns(options)) {
       ReadOptions wanted = with_layout(reading, layout);
-      if (fits(path, wanted, is_remembered)) return wanted;
+      if (layout_fits_file(path, wanted, is_remembered)) return wanted;
     }
   }
   return with_layout(reading, {});

@@ -13,10 +13,10 @@ namespace concerto {
 
 /// Returns the `[data]` settings to store in a model, given that its training file was parsed as `read_as`. Column
 /// numbers are replaced by names if the header has them, because other files may order their columns differently.
-[[nodiscard]] DataConfig remembered_reading(DataConfig data, FileFormat format, const ReadAs& read_as);
+[[nodiscard]] DataConfig data_config_to_store(DataConfig data, FileFormat format, const ReadAs& read_as);
 
 /// Returns the columns, separator, header and encoding that were set when `model` was trained.
-[[nodiscard]] ReadOptions remembered_layout(const Model& model);
+[[nodiscard]] ReadOptions stored_layout(const Model& model);
 
 /// A list of candidate layouts for text files. A file is read with the first one that fits it. If none fits, its layout
 /// is detected automatically.
@@ -31,7 +31,7 @@ class FileLayouts {
   FileLayouts(const DataConfig& given, const Model& model, const std::vector<std::string>& files);
 
   /// Returns `reading` with the layout that fits the file at `path`.
-  [[nodiscard]] ReadOptions fit(const ReadOptions& reading, const std::filesystem::path& path) const;
+  [[nodiscard]] ReadOptions options_for(const ReadOptions& reading, const std::filesystem::path& path) const;
 
  private:
   struct Layout {

@@ -44,7 +44,7 @@ struct FileIds {
   }
 };
 
-std::int64_t shift_to(const IdMap& model, const IdColumn& column) {
+std::int64_t id_base_offset(const IdMap& model, const IdColumn& column) {
   return std::int64_t{column.first_index_in(model).value_or(0)} - column.first_index.value_or(0);
 }
 
@@ -130,7 +130,7 @@ SpilledText::SpilledText(const std::filesystem::path& path, const IdMap& users, 
   rules.log.info(fmt::format("{} may not fit in memory, so it is spilled to {} (TMPDIR)", path.string(),
                              scratch_.path().parent_path().string()));
   FileRules how = rules;
-  how.reading = rules.layouts.fit(rules.reading, path);
+  how.reading = rules.layouts.options_for(rules.reading, path);
   how.reading.declared_users = how.reading.declared_items = how.building.declared_users = how.building.declared_items =
       0;
   how.building.use_values = how.building.use_values && !how.reading.may_lack_values;
@@ -140,11 +140,11 @@ SpilledText::SpilledText(const std::filesystem::path& path, const IdMap& users, 
   Log once = rules.log;
   std::int64_t item_shift = 0;
   const auto after_reading = [&](const RawRatings& about, const ReadOptions&) {
-    log_read_as(path, about.read_as, std::exchange(once, {}));
+    log_file_layout(path, about.read_as, std::exchange(once, {}));
     const ColumnNames& columns = about.read_as.columns;
     if (!columns.user.empty() && columns.value.empty()) how.building.accept_all_values();
-    user_shift_ = shift_to(users, about.users);
-    item_shift = shift_to(items, about.items);
+    user_shift_ = id_base_offset(users, about.users);
+    item_shift = id_base_offset(items, about.items);
   };
   try {
     SpilledPreparation work(directory, {memory_left({}), 0, {}, {}, false}, pool);

@@ -16,11 +16,11 @@ namespace concerto {
 
 /// Reports that a file does not match its purpose. A mismatch is normally a warning. With `is_strict`, a mismatch of
 /// most of the file throws Error{kBadInput}.
-class FitLog {
+class MismatchReporter {
  public:
-  explicit FitLog(const Log& log, bool is_strict = false) : log_(log), is_strict_(is_strict) {}
+  explicit MismatchReporter(const Log& log, bool is_strict = false) : log_(log), is_strict_(is_strict) {}
   void info(const std::string& line) const { log_.info(line); }
-  void misfit(const std::string& line, bool is_most) const;
+  void report_mismatch(const std::string& line, bool is_most) const;
   [[nodiscard]] const Log& log() const noexcept { return log_; }
 
  private:
@@ -34,19 +34,21 @@ class FitLog {
 
 /// Logs how many interactions of a file have a known user and item, and reports a mismatch if almost none have. `whose`
 /// names the reference in the message, such as "the model" or "the training data". Also calls `log_unknown_ids`.
-void log_match(const std::filesystem::path& path, const HeldOut& entries, const std::string& whose, const FitLog& log);
+void log_known_fraction(const std::filesystem::path& path, const HeldOut& entries, const std::string& whose,
+                        const MismatchReporter& log);
 /// Logs that `known` of a file's `entries` interactions have a known user and item, and reports a mismatch if almost
 /// none have.
-void log_match(const std::filesystem::path& path, EntryIndex known, EntryIndex entries, const std::string& whose,
-               const FitLog& log);
+void log_known_fraction(const std::filesystem::path& path, EntryIndex known, EntryIndex entries,
+                        const std::string& whose, const MismatchReporter& log);
 
 /// Warns if the model was trained on some of the held-out interactions, judging by `trained`, its sample of training
 /// pairs. `who` names the model in the message, such as "the model" or "the model of model.warm_start".
 void warn_of_trained_entries(const std::string& part, const CompressedRows& held_out, const IdMap& users,
                              const IdMap& items, const PairSample& trained, const std::string& who, ThreadPool& pool,
-                             const FitLog& log);
+                             const MismatchReporter& log);
 /// Warns if `shared`, the overlap of a held-out set with a model's sample of training pairs, is not empty.
-void warn_of_trained_entries(const std::string& part, const Overlap& shared, const std::string& who, const FitLog& log);
+void warn_of_trained_entries(const std::string& part, const Overlap& shared, const std::string& who,
+                             const MismatchReporter& log);
 
 /// Combines the overlaps that the workers of `team` computed for their own users.
 [[nodiscard]] Overlap overlap_of_team(Overlap own, const data::Team& team);
@@ -54,7 +56,7 @@ void warn_of_trained_entries(const std::string& part, const Overlap& shared, con
 /// Checks that `seen`, which uses the model's rows, contains the model's training interactions. If `needs_all`, missing
 /// interactions cause a warning, because ranking metrics must exclude all of them. Otherwise it warns only if `seen`
 /// looks like unrelated data.
-void warn_of_foreign_entries(const std::filesystem::path& path, const CompressedRows& seen, const Model& model,
-                             bool needs_all, ThreadPool& pool, const FitLog& log);
+void check_covers_training_data(const std::filesystem::path& path, const CompressedRows& seen, const Model& model,
+                                bool needs_all, ThreadPool& pool, const MismatchReporter& log);
 
 }  // namespace concerto

@@ -39,7 +39,7 @@ bool keep_wanted_lines(const PreparedSource& source, const ReadOptions& options,
   return skips_undated || skips_unrated;
 }
 
-void describe_lines(const PreparedSource& source, bool only_training, RawRatings& raw) {
+void set_source_metadata(const PreparedSource& source, bool only_training, RawRatings& raw) {
   const DataRecord& record = source.record;
   raw.format = record.format;
   raw.read_as = record.read_as;
@@ -83,13 +83,13 @@ RawRatings PreparedSource::lines(const ReadOptions& options, bool only_training)
                                                          : prepared::read_lines(*files, prepared::kSourceLines);
   ThreadPool alone(1);
   if (keep_wanted_lines(*this, options, raw)) drop_unused_labels(raw, alone);
-  describe_lines(*this, only_training, raw);
+  set_source_metadata(*this, only_training, raw);
   return raw;
 }
 
 spill::StoredSource PreparedSource::share(const ReadOptions& options, data::Share share) const {
   spill::StoredSource own = record.is_lossless() ? share_of_matrix(files, share) : share_of_lines(*files, share);
-  describe_lines(*this, false, own.about);
+  set_source_metadata(*this, false, own.about);
   own.for_each_batch = [this, options, all = own.for_each_batch](const spill::StoredSource::VisitBatch& visit) {
     all([&](RawRatings batch) {
       keep_wanted_lines(*this, options, batch);

@@ -24,7 +24,7 @@ bool keeps_newest_value(const std::string& duplicates, bool is_implicit, bool us
 /// Throws Error{kBadInput} if `data` changes a setting that was fixed when the directory was prepared. Parsing settings
 /// are fixed because the text is not parsed again. Value filters can change only if the directory has the stored lines
 /// with all their values.
-void refuse_fixed_settings(const PreparedSource& source, const DataConfig& data) {
+void reject_changed_fixed_settings(const PreparedSource& source, const DataConfig& data) {
   const auto is_text = [](const std::string& file) { return !file.empty() && !Dataset::is_prepared(file); };
   const bool may_describe_other_file = is_text(data.test) || is_text(data.validation_file);
   const bool has_values = source.record.use_values && source.files->header().has_values;
@@ -157,7 +157,7 @@ bool PreparedSource::has_repeats() const {
 
 void PreparedSource::check(const DataConfig& data, const ReadingRules& rules, const Log& log) const {
   const prepared::Header& header = files->header();
-  refuse_fixed_settings(*this, data);
+  reject_changed_fixed_settings(*this, data);
   const auto refuse = [&](const char* key, const char* why) {
     throw Error(ErrorCode::kBadInput, fmt::format("{} is a prepared directory {}", data.train, why), key);
   };
@@ -172,9 +172,10 @@ void PreparedSource::check(const DataConfig& data, const ReadingRules& rules, co
       !is_same_split(data.split.value_or(SplitConfig{}), record.settings.split.value_or(SplitConfig{})))
     refuse("data.split", "that already has a test set; remove data.split");
   constexpr const char* kLacksTimes = "without timestamps; prepare it again with --keep-times";
-  if (!has_times() && (splits_by_time(data) || rules.key_of_times != nullptr))
-    refuse(splits_by_time(data) ? "data.split" : rules.key_of_times, kLacksTimes);
-  if (record.has_undated_lines && (splits_by_time(data) || rules.key_of_times != nullptr) && data.missing != "skip")
+  if (!has_times() && (splits_by_time(data) || rules.key_requiring_times != nullptr))
+    refuse(splits_by_time(data) ? "data.split" : rules.key_requiring_times, kLacksTimes);
+  if (record.has_undated_lines && (splits_by_time(data) || rules.key_requiring_times != nullptr) &&
+      data.missing != "skip")
     refuse("data.missing", "in which some timestamps are missing; prepare it again with --missing skip");
   if (!has_times() && !record.read_as.columns.time.empty()) {
     const bool has_surely_repeats = met_repeats(record.counts) || record.summary.has_repeats;
@@ -220,11 +221,11 @@ void PreparedSource::check(const DataConfig& data, const ReadingRules& rules, co
 }
 
 std::string PreparedSource::name_with_reason(const DataConfig& data, const ReadingRules& rules) const {
-  const char* const key = why_built_again(data, rules);
+  const char* const key = rebuild_reason(data, rules);
   return key == nullptr ? data.train : fmt::format("{} (which is built again because of {})", data.train, key);
 }
 
-const char* PreparedSource::why_built_again(const DataConfig& data, const ReadingRules& rules, bool only_needs) const {
+const char* PreparedSource::rebuild_reason(const DataConfig& data, const ReadingRules& rules, bool only_needs) const {
   const prepared::Header& header = files->header();
   if (data.splits_test() && !header.has_test) return "data.split";
   if (rules.trains_on_validation ? !data.validation_file.empty() : data.splits_validation()) return "data.validation";
@@ -237,7 +238,7 @@ const char* PreparedSource::why_built_again(const DataConfig& data, const Readin
   const bool has_negative = !record.summary.extremes.empty() && record.summary.extremes.front() < 0.0F;
   if (rules.nets_returns ? has_negative : record.counts.returned > 0) return "model.values";
   if (record.has_missing_values && rules.use_values) return "data.missing";
-  if (record.has_undated_lines && rules.key_of_times != nullptr) return "data.missing";
+  if (record.has_undated_lines && rules.key_requiring_times != nullptr) return "data.missing";
   if ((rules.keep_times || (rules.wants_times && !only_needs)) && has_times() && !header.has_times)
     return "data.columns.time";
   const char* key = nullptr;

@@ -30,9 +30,9 @@ struct PreparedSource {
   void check(const DataConfig& data, const ReadingRules& rules, const Log& log) const;
   /// Returns the name of the key that makes the run rebuild the matrices, or null if it can use the stored ones. With
   /// `only_needs`, keys whose effect the run can do without are ignored.
-  [[nodiscard]] const char* why_built_again(const DataConfig& data, const ReadingRules& rules,
-                                            bool only_needs = false) const;
-  /// Returns `data.train` for use in a message, followed by the key from `why_built_again` if there is one.
+  [[nodiscard]] const char* rebuild_reason(const DataConfig& data, const ReadingRules& rules,
+                                           bool only_needs = false) const;
+  /// Returns `data.train` for use in a message, followed by the key from `rebuild_reason` if there is one.
   [[nodiscard]] std::string name_with_reason(const DataConfig& data, const ReadingRules& rules) const;
   /// Returns the raw interactions of the original file. A directory without a record has only those of the training
   /// set.

@@ -54,7 +54,7 @@ void add_other_lines(const Preparation& task, const StoredInteractions& events, 
   const bool has_values = space.team().any(file.entries.values.is_there());
   const FileRules rules = task.validation_rules(has_times, has_values, file.about.format, file.about.read_as);
   const std::string& path = task.data.validation_file;
-  spill::SpilledRatings more = spill::read_spilled(path, rules.layouts.fit(rules.reading, path), &file, space);
+  spill::SpilledRatings more = spill::read_spilled(path, rules.layouts.options_for(rules.reading, path), &file, space);
   drop_erased_lines(more, events.state, space);
   spill::append_spilled(file, std::move(more), space);
 }
@@ -70,7 +70,7 @@ std::string test_file_of(const Preparation& task, const PreparedSource* source) 
 
 /// Estimates the memory for string ids if every line had a new id, judging by the first line. Returns 0 for numeric
 /// ids.
-std::uint64_t most_label_bytes(const Preparation& task) {
+std::uint64_t max_string_id_bytes(const Preparation& task) {
   constexpr std::size_t kLongestNumber = 9;
   if (!is_text_file(task.data.train, task)) return 0;
   const ColumnNames first = recognize(task.data.train, read_options(task.data, task.rules)).first;
@@ -84,13 +84,13 @@ std::uint64_t most_label_bytes(const Preparation& task) {
 
 /// Returns true if preparing in memory is sure to fit in `left` bytes. The ids and the compression ratio are not known
 /// yet, so the estimate has a wide margin, which is wider still under a configured memory limit.
-bool surely_fits(const Preparation& task, std::uint64_t left) {
+bool surely_fits_in_memory(const Preparation& task, std::uint64_t left) {
   constexpr std::uint64_t kTimesForAnyIds = 64;
   const std::uint64_t times = task.budget.configured_bytes > 0 ? 16 : 3;
   std::uint64_t least = predict_loading_bytes(task.data.train, true, task.data.users + task.data.items);
   if (!task.data.test.empty()) least += predict_part_bytes(task.data.test, true);
   if (least > left / times) return false;
-  return least <= left / kTimesForAnyIds || 3 * least + most_label_bytes(task) <= left;
+  return least <= left / kTimesForAnyIds || 3 * least + max_string_id_bytes(task) <= left;
 }
 
 /// Writes the record and the sample of pairs. Also discards the raw lines if the matrices hold all of them, which was
@@ -127,7 +127,7 @@ DataRecord prepare_in_memory(Preparation task) {
     prepared::write_lines(unknown, writer->file(prepared::kLeftOutLines));
   if (!loaded.left_out.empty())
     writer->write_part(prepared::kLeftOutPart,
-                       {loaded.untrained(loaded.train.users(), loaded.train.items()).items, {}});
+                       {loaded.left_out_pairs(loaded.train.users(), loaded.train.items()).items, {}});
   loaded.pairs = sample_pairs(loaded.train.by_user(), loaded.train.users(), loaded.train.items(), *task.pool);
   complete_directory(loaded, *writer);
   writer->commit(loaded.merging);
@@ -135,7 +135,7 @@ DataRecord prepare_in_memory(Preparation task) {
 }
 
 /// Returns the memory needed for a test set that cannot be spilled, or 0 if there is no such set.
-std::uint64_t bytes_of_test(const Preparation& task) {
+std::uint64_t in_memory_test_bytes(const Preparation& task) {
   return task.data.test.empty() || is_text_file(task.data.test, task) ? 0
                                                                       : 3 * predict_part_bytes(task.data.test, true);
 }
@@ -154,7 +154,8 @@ void require_room_without_spilling(const Preparation& task, const MemoryShortage
                               shortage.needed_bytes() / 2 + (of_ids != nullptr ? kMoreBytesOfId * of_ids->ids() : 0);
   if (least <= left) return;
   // A test file that is still to be read may have as many ids again.
-  const std::uint64_t needed = shortage.needed_bytes() * (is_text_file(data.test, task) ? 2 : 1) + bytes_of_test(task);
+  const std::uint64_t needed =
+      shortage.needed_bytes() * (is_text_file(data.test, task) ? 2 : 1) + in_memory_test_bytes(task);
   throw memory_error(needed, left, task.budget, fmt::format("preparing {} ({})", data.train, shortage.message()), "");
 }
 
@@ -169,7 +170,7 @@ DataRecord prepare_spilled(const Preparation& task, const data::Team& team, cons
   const std::string test = test_file_of(task, source.get());
   DataRecord record;
   const FileRules how = source ? task.rules_for_lines(*source, record, team)
-                               : task.training_rules(record, task.finds_times(), estimate_entries(file), team);
+                               : task.training_rules(record, task.has_usable_times(), estimate_entries(file), team);
   task.log.info(team.size() > 1
                     ? fmt::format("reading {} with {} workers",
                                   source ? source->name_with_reason(task.data, task.rules) : file, team.size())
@@ -195,13 +196,14 @@ DataRecord prepare_spilled(const Preparation& task, const data::Team& team, cons
   });
   job.amend = std::bind_front(add_other_lines, std::cref(task), std::cref(events));
   const std::uint64_t left = memory_left(task.budget);
-  SpilledPreparation work(
-      task.directory, {left - std::min(left, bytes_of_test(task)), 0, task.stop, task.key, false, &job}, *task.pool);
+  SpilledPreparation work(task.directory,
+                          {left - std::min(left, in_memory_test_bytes(task)), 0, task.stop, task.key, false, &job},
+                          *task.pool);
   Log of_file = source ? Log() : how.log;  // Each file is described once, even if it is read again.
   Log of_test = task.log;
   const auto after_reading = [&](const RawRatings& about, const ReadOptions& options) {
     log_reading(about.read_as, std::exchange(of_file, {}));
-    note_reading(about, options.keep_times, record);
+    record_file_metadata(about, options.keep_times, record);
   };
   const auto add_held_out = [&] {
     FileRules beside = task.held_out_rules(record.format, record.read_as);
@@ -210,7 +212,7 @@ DataRecord prepare_spilled(const Preparation& task, const data::Team& team, cons
       spill_held_out_file(work, SpilledPreparation::Input::kTest, test, beside);
     } else if (!test.empty()) {
       work.take_test_from([&, beside](const IdMap& users, const IdMap& items) {
-        return load_into_rows(test, users, items, beside, PreparedPart::kTest, *task.pool);
+        return load_with_id_maps(test, users, items, beside, PreparedPart::kTest, *task.pool);
       });
     }
     if (stores_validation_file(task))
@@ -241,7 +243,7 @@ bool can_prepare_together(const Preparation& task, const data::Team& team) {
 
 DataRecord prepare(const Preparation& task) {
   try {
-    if (!surely_fits(task, memory_left(task.budget)) && can_spill(task)) return prepare_spilled(task);
+    if (!surely_fits_in_memory(task, memory_left(task.budget)) && can_spill(task)) return prepare_spilled(task);
   } catch (const MemoryShortage& shortage) {
     require_room_without_spilling(task, shortage);
   }

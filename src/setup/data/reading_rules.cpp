@@ -82,10 +82,10 @@ ReadingRules reading_rules(const ModelConfig& model) {
   if (!model.half_life.empty()) rules.half_life_seconds = parse_duration(model.half_life, "model.half_life");
   rules.keep_times = model.uses_times();
   rules.nets_returns = rules.is_implicit && rules.use_values && !model.alpha;
-  if (model.repeat_weight > 0.0) rules.key_of_times = "model.repeat_weight";
-  if (model.recency > 0.0) rules.key_of_times = "model.recency";
-  if (!model.trend.empty()) rules.key_of_times = "model.trend";
-  if (!model.half_life.empty()) rules.key_of_times = "model.half_life";
+  if (model.repeat_weight > 0.0) rules.key_requiring_times = "model.repeat_weight";
+  if (model.recency > 0.0) rules.key_requiring_times = "model.recency";
+  if (!model.trend.empty()) rules.key_requiring_times = "model.trend";
+  if (!model.half_life.empty()) rules.key_requiring_times = "model.half_life";
   rules.keeps_repeats = model.repeats;
   rules.is_automatic = model.automatic;
   return rules;
@@ -108,12 +108,12 @@ ReadingRules reading_rules(const Config& config) {
     if (!rules.is_implicit)
       throw Error(ErrorCode::kBadInput, R"(recent_popularity needs model.objective = "implicit")", "output.publish_if");
     rules.keep_times = true;
-    rules.key_of_times = "output.publish_if";
+    rules.key_requiring_times = "output.publish_if";
   }
   return rules;
 }
 
-config::ValueKind kind_of_values(const Config& config) {
+config::ValueKind detect_value_kind(const Config& config) {
   using config::ValueKind;
   const bool is_prepared = Dataset::is_prepared(config.data.train);
   ThreadPool pool(1);
@@ -198,7 +198,7 @@ MissingEntries parse_missing(const std::string& name) {
   throw Error(ErrorCode::kBadInput, "must be error, skip or keep", fmt::format("missing \"{}\"", name));
 }
 
-bool names_values(const DataConfig& data) {
+bool has_value_column_setting(const DataConfig& data) {
   return !data.columns.value.empty() && data.columns.value != "none";
 }
 
@@ -207,7 +207,7 @@ ReadOptions layout_options(const DataConfig& data) {
   options.format = parse_format(data.format);
   options.columns = {data.columns.user, data.columns.item, data.columns.value, data.columns.time, data.columns.event};
   options.events = EventWeights(data.events);
-  if (!data.events.empty() && names_values(data)) {
+  if (!data.events.empty() && has_value_column_setting(data)) {
     throw Error(ErrorCode::kBadInput,
                 "a value column cannot be combined with event weights; remove it, or select it as the event column if "
                 "it holds the event types",
@@ -275,7 +275,7 @@ DatasetOptions dataset_options(const DataConfig& data, const ReadingRules& rules
   options.use_values = rules.use_values;
   options.keep_times = rules.keep_times;
   options.keeps_repeats = rules.keeps_repeats;
-  options.keeps_merged = rules.is_for_any_run || rules.wants_merged();
+  options.keeps_merged = rules.is_for_any_run || rules.needs_repeat_times();
   options.nets_returns = rules.nets_returns;
   options.counts_not_positive = rules.is_for_any_run;
   options.half_life_seconds = rules.half_life_seconds;

@@ -25,8 +25,9 @@ struct ReadingRules {
   bool trains_on_validation = false;  ///< Whether `data.validation` is part of the training set, as for `solver.refit`.
   bool wants_times = false;           ///< Whether to keep timestamps if the data has valid ones and they fit in memory.
   bool is_automatic = false;          ///< The value of `model.auto`.
-  const char* key_of_times = nullptr;  ///< The name of a key that requires timestamps, for error messages, or null.
-  bool keeps_repeats = false;          ///< The value of `model.repeats`.
+  const char* key_requiring_times =
+      nullptr;                 ///< The name of a key that requires timestamps, for error messages, or null.
+  bool keeps_repeats = false;  ///< The value of `model.repeats`.
   /// Whether the data is stored for later runs, and so must keep what features and `model.auto` would need.
   bool is_for_any_run = false;
   bool names_objective = false;   ///< Whether the objective was passed explicitly to `prepare`.
@@ -34,7 +35,7 @@ struct ReadingRules {
   bool nets_returns = false;  ///< Whether a negative value is a product return, which cancels that much of its pair.
 
   /// Returns true if the run needs the timestamps of the earlier occurrences of a repeated pair.
-  [[nodiscard]] bool wants_merged() const noexcept { return is_implicit && (is_automatic || keeps_repeats); }
+  [[nodiscard]] bool needs_repeat_times() const noexcept { return is_implicit && (is_automatic || keeps_repeats); }
   /// Whether held-out pairs are stored as seen.
   [[nodiscard]] bool hides_held_out() const noexcept { return keep_left_out && !keeps_repeats; }
 };
@@ -47,13 +48,13 @@ struct ReadingRules {
 
 /// Guesses the kind of values from the beginning of `data.train`. Values in an unnamed column count as ratings. Errors
 /// from `recognize` propagate.
-[[nodiscard]] config::ValueKind kind_of_values(const Config& config);
-/// Returns a callback that calls `kind_of_values` and stores the encryption key in `key`. Use it if the key is needed
-/// again later, because a pipe or a prompt supplies it only once.
-[[nodiscard]] inline auto kind_of_values_keeping(SharedKey& key) {
+[[nodiscard]] config::ValueKind detect_value_kind(const Config& config);
+/// Returns a callback that calls `detect_value_kind` and stores the encryption key in `key`. Use it if the key is
+/// needed again later, because a pipe or a prompt supplies it only once.
+[[nodiscard]] inline auto make_value_kind_detector(SharedKey& key) {
   return [&key](const Config& config) {
     key = AtRestKey::held_or_read(config.security.at_rest_key);
-    return kind_of_values(config);
+    return detect_value_kind(config);
   };
 }
 
@@ -72,7 +73,7 @@ struct ReadingRules {
 [[nodiscard]] MissingEntries parse_missing(const std::string& name);
 
 /// Returns whether the user selected a column of values.
-[[nodiscard]] bool names_values(const DataConfig& data);
+[[nodiscard]] bool has_value_column_setting(const DataConfig& data);
 
 /// Returns the options in `data` for parsing text: the format, columns, event weights, separator, encoding, header, and
 /// the handling of missing fields.

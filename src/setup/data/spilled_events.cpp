@@ -39,7 +39,7 @@ IdColumn known_spellings(const spill::SpilledRatings& file, Side side, const std
   return known;
 }
 
-spill::SpilledRatings spill_lines_of_first(RawRatings lines, const spill::Workspace& space) {
+spill::SpilledRatings spill_first_worker_lines(RawRatings lines, const spill::Workspace& space) {
   const data::Team& team = space.team();
   const auto spill_ids = [&](const IdColumn& column, IdColumn& about) {
     about.is_label = team.any(column.is_label);
@@ -126,7 +126,7 @@ void add_spilled_events(spill::SpilledRatings& file, StoredInteractions stored, 
   lowest = team.least(lowest);
   highest = team.most(highest);
   if (stored.cap && lowest <= highest) stored.cap(added.values, lowest, highest);
-  spill::append_spilled(file, spill_lines_of_first(std::move(added), space), space);
+  spill::append_spilled(file, spill_first_worker_lines(std::move(added), space), space);
 }
 
 }  // namespace concerto

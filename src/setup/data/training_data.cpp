@@ -123,9 +123,9 @@ LoadedSet read_held_out_file(const Loader& loader, const std::string& file, cons
     set = stored_set(loader, PreparedSource(file, *loader.pool), prepared::kTestPart);
   if (!set.is_there()) {
     require_loading_memory(predict_part_bytes(file, loader.rules.use_values), loader.budget, file);
-    set = set_in_memory(load_into_rows(file, train.users(), train.items(),
-                                       loader.held_out_rules(loaded.format, loaded.read_as), PreparedPart::kTest,
-                                       *loader.pool));
+    set = set_in_memory(load_with_id_maps(file, train.users(), train.items(),
+                                          loader.held_out_rules(loaded.format, loaded.read_as), PreparedPart::kTest,
+                                          *loader.pool));
     visits = set.whole->visits;
   }
   facts = facts_of_set(set, loader.role == LoaderRole::kWorker ? nullptr : &train);
@@ -168,11 +168,11 @@ void add_stored_times(const Loader& loader, const PreparedDirectory& files, Data
     return;
   }
   EntryTimes times;
-  const bool are_used =
-      rules.keep_times || rules.is_automatic || (rules.wants_times && do_times_fit(train.entries(), loader.budget));
+  const bool are_used = rules.keep_times || rules.is_automatic ||
+                        (rules.wants_times && can_fit_timestamps(train.entries(), loader.budget));
   if (are_used) times.times = files.times(train.by_user(), std::array{RowRange{0, files.header().users}});
-  if (rules.wants_merged() && are_used) {
-    if (do_times_fit(files.header().merging.merged, loader.budget)) {
+  if (rules.needs_repeat_times() && are_used) {
+    if (can_fit_timestamps(files.header().merging.merged, loader.budget)) {
       for_each_repeat(train, &files, std::array{RowRange{0, files.header().users}},
                       [&times](const MergedEntry& one) { times.merged.push_back(one); });
     } else {
@@ -294,7 +294,7 @@ void begin_building(const Loader& loader, const PreparedSource* source, bool has
   std::uint64_t bytes = source != nullptr
                             ? kBytesOfStoredLine * entries
                             : predict_loading_bytes(data.train, rules.use_values, data.users + data.items);
-  if (has_times && (source != nullptr || rules.key_of_times != nullptr || rules.is_automatic))
+  if (has_times && (source != nullptr || rules.key_requiring_times != nullptr || rules.is_automatic))
     bytes += kBytesOfAge * entries;
   if (loader.joins_validation_file()) {
     require_joinable_validation(data, rules, "data.validation");
@@ -313,14 +313,14 @@ bool is_same_directory(const fs::path& one, const fs::path& other) {
          (storage::normal(one) == storage::normal(other) || fs::equivalent(one, other, ignored));
 }
 
-bool is_built_again(const PreparedSource& source, const DataConfig& data, const ReadingRules& rules,
-                    const MemoryBudget& budget, const Log& log) {
-  const char* const key = source.why_built_again(data, rules);
+bool needs_rebuild(const PreparedSource& source, const DataConfig& data, const ReadingRules& rules,
+                   const MemoryBudget& budget, const Log& log) {
+  const char* const key = source.rebuild_reason(data, rules);
   if (key == nullptr) return false;
   // Half of the memory stays for training. Workers must agree, so a configured limit counts whole.
   const std::uint64_t room = budget.configured_bytes > 0 ? budget.configured_bytes : memory_left(budget);
   const bool fits = (kBytesOfStoredLine + kBytesOfAge) * source.record.counts.read <= room / 2;
-  if (fits || source.why_built_again(data, rules, /*only_needs=*/true) != nullptr) return true;
+  if (fits || source.rebuild_reason(data, rules, /*only_needs=*/true) != nullptr) return true;
   log.warn(
       fmt::format("{} is too large to be built again for {}, so it is used as it was prepared; prepare it with the "
                   "settings of this "
@@ -343,7 +343,7 @@ HeldOut LoadedSet::read(const data::OwnUsers& own) const {
   return part;
 }
 
-UserItems LoadedData::untrained(const IdMap& users, const IdMap& items, const data::OwnUsers& own) const {
+UserItems LoadedData::left_out_pairs(const IdMap& users, const IdMap& items, const data::OwnUsers& own) const {
   ThreadPool alone(1);
   UserItems all;
   if (own.team.index() == 0 && stored && stored->has_file(prepared::kLeftOutLines)) {
@@ -354,7 +354,7 @@ UserItems LoadedData::untrained(const IdMap& users, const IdMap& items, const da
     all = untrained_pairs(unknown_left_out, users, items, alone);
   }
   const RowIndex rows = own.team.gather(users.size()).front();
-  deal_pairs(all, rows, own);
+  scatter_pairs(all, rows, own);
   for (const LoadedSet& set : left_out) {
     const HeldOut part = set.whole && own.has_all() ? HeldOut() : set.read(own);
     const CompressedRows seen = (set.whole && own.has_all() ? *set.whole : part).known.view();
@@ -399,14 +399,14 @@ void for_each_repeat(const Dataset& train, const PreparedDirectory* stored, std:
   }
 }
 
-bool Loader::finds_times() const {
-  if (!rules.wants_times && rules.key_of_times == nullptr) return false;
+bool Loader::has_usable_times() const {
+  if (!rules.wants_times && rules.key_requiring_times == nullptr) return false;
   const bool has_times = !recognize(data.train, read_options(data, rules)).columns.time.empty();
-  if (has_times || rules.key_of_times == nullptr) return has_times;
+  if (has_times || rules.key_requiring_times == nullptr) return has_times;
   throw Error(ErrorCode::kBadInput,
               fmt::format("timestamps are required, but no timestamp column was found in {}; set data.columns.time",
                           data.train),
-              rules.key_of_times);
+              rules.key_requiring_times);
 }
 
 FileRules Loader::training_rules(DataRecord& record, bool has_times, EntryIndex entries, const data::Team& team) const {
@@ -421,9 +421,9 @@ FileRules Loader::training_rules(DataRecord& record, bool has_times, EntryIndex 
   });
   how.splits = held_out_splits(data);
   if (rules.trains_on_validation) how.splits.validation.reset();
-  how.wants_times =
-      rules.wants_times && has_times &&
-      (rules.is_automatic || rules.is_for_any_run || !team.any(!do_times_fit(entries, {budget.configured_bytes})));
+  how.wants_times = rules.wants_times && has_times &&
+                    (rules.is_automatic || rules.is_for_any_run ||
+                     !team.any(!can_fit_timestamps(entries, {budget.configured_bytes})));
   return how;
 }
 
@@ -441,7 +441,7 @@ FileRules Loader::held_out_rules(FileFormat format, const ReadAs& training) cons
   const bool is_prepared = Dataset::is_prepared(data.train);
   const ReadOptions stored =
       is_prepared ? layout_options(PreparedSource(data.train, *pool).record.settings) : ReadOptions();
-  const FileLayouts layouts(training.is_by_contents ? remembered_reading(data, format, training) : data,
+  const FileLayouts layouts(training.is_by_contents ? data_config_to_store(data, format, training) : data,
                             is_prepared && stored.columns == layout_options(data).columns);
   FileRules beside{read_options(data, rules), dataset_options(data, rules), std::nullopt, layouts, log};
   const bool is_detectable = stored.format != FileFormat::kAdjacency && stored.format != FileFormat::kLibmf;
@@ -460,9 +460,9 @@ FileRules Loader::validation_rules(bool has_times, bool has_values, FileFormat f
   FileRules how = held_out_rules(format, training);
   how.log = {};
   how.wants_times = false;
-  const bool needs_times = rules.key_of_times != nullptr;
+  const bool needs_times = rules.key_requiring_times != nullptr;
   how.reading.keep_times =
-      has_times && (needs_times || !recognize(file, how.layouts.fit(how.reading, file)).columns.time.empty());
+      has_times && (needs_times || !recognize(file, how.layouts.options_for(how.reading, file)).columns.time.empty());
   how.reading.may_lack_times = !needs_times;
   how.reading.need_values = rules.use_values && has_values;
   return how;
@@ -484,7 +484,7 @@ LoadedData Loader::build(std::optional<RawRatings> lines,
   const auto source =
       !lines && Dataset::is_prepared(data.train) ? std::make_unique<PreparedSource>(data.train, *pool) : nullptr;
   LoadedData loaded;
-  const bool has_times = lines || (source ? source->has_times() : finds_times());
+  const bool has_times = lines || (source ? source->has_times() : has_usable_times());
   const EntryIndex entries = lines ? 0 : source ? source->line_count() : estimate_entries(data.train);
   FileRules how = source ? rules_for_lines(*source, loaded) : training_rules(loaded, has_times, entries);
   if (!lines) begin_building(*this, source.get(), has_times, entries);
@@ -498,13 +498,13 @@ LoadedData Loader::build(std::optional<RawRatings> lines,
                      : source ? source->lines(options)
                               : read_ratings(data.train, options, *pool);
     log_reading(raw.read_as, std::exchange(once, {}));
-    note_reading(raw, !raw.times.empty(), loaded);
+    record_file_metadata(raw, !raw.times.empty(), loaded);
     if (!data.event_store.empty()) add_interactions(raw, events);
     if (joins_validation_file()) append(raw, validation_lines(*this, raw, raw.format, raw.read_as));
     end_if_stopped(stop);
     return raw;
   };
-  BuiltDataset built = build_file(read, how, *pool, on_lines);
+  BuiltDataset built = build_dataset_from_file(read, how, *pool, on_lines);
   loaded.train = std::move(built.train);
   loaded.test = set_in_memory(std::move(built.test));
   loaded.validation = set_in_memory(std::move(built.validation));
@@ -527,7 +527,7 @@ LoadedData Loader::load(std::optional<RawRatings> lines) const {
   const storage::ListingCache listings;
   if (lines || !Dataset::is_prepared(data.train)) return completed_data(*this, build(std::move(lines)));
   const PreparedSource source(data.train, *pool);
-  if (is_built_again(source, data, rules, budget, log)) return completed_data(*this, build({}));
+  if (needs_rebuild(source, data, rules, budget, log)) return completed_data(*this, build({}));
   source.check(data, rules, log);
   const bool is_mapped = role == LoaderRole::kSingleProcess;
   const bool streams = is_mapped && is_streamed(data.train, budget);
@@ -548,7 +548,7 @@ LoadedData Loader::load_prepared_for_job(const PreparedSource& source) const {
   return completed_data(*this, take_stored(*this, source, false), source.files->digest_of("by_user"));
 }
 
-void note_reading(const RawRatings& about, bool has_times, DataRecord& record) {
+void record_file_metadata(const RawRatings& about, bool has_times, DataRecord& record) {
   record.format = about.format;
   record.read_as = about.read_as;
   record.shape_users = about.shape_users;
@@ -562,7 +562,7 @@ void log_reading(const ReadAs& read_as, const Log& log) {
   if (!read_as.event_hint.empty()) log.warn(read_as.event_hint);
 }
 
-bool do_times_fit(EntryIndex entries, const MemoryBudget& budget) {
+bool can_fit_timestamps(EntryIndex entries, const MemoryBudget& budget) {
   constexpr std::uint64_t kBytesOfDatedEntry = 48;  // with the entry itself, and the copies that sorting needs
   return 2 * kBytesOfDatedEntry * entries <= memory_left(budget);
 }
@@ -581,7 +581,7 @@ void require_joinable_validation(const DataConfig& data, const ReadingRules& rul
   if (is_prepared) reading.need_values = rules.need_values;
   const ColumnNames first = recognize(data.train, reading).columns;
   const ColumnNames second =
-      recognize(data.validation_file, FileLayouts(data).fit(reading, data.validation_file)).columns;
+      recognize(data.validation_file, FileLayouts(data).options_for(reading, data.validation_file)).columns;
   const auto require = [&](bool is_needed, const std::string& there, const std::string& here, const char* noun) {
     if (!is_needed || there.empty() || !here.empty()) return;
     throw Error(ErrorCode::kBadInput,
@@ -590,7 +590,7 @@ void require_joinable_validation(const DataConfig& data, const ReadingRules& rul
                 key);
   };
   require(rules.use_values, first.value, second.value, "values");
-  require(rules.key_of_times != nullptr || (rules.is_automatic && rules.is_implicit) ||
+  require(rules.key_requiring_times != nullptr || (rules.is_automatic && rules.is_implicit) ||
               (splits_by_time(data) && !is_prepared),
           first.time, second.time, "timestamps");
 }

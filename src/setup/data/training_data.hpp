@@ -76,7 +76,7 @@ struct LoadedData : DataRecord {
 
   /// Returns the union of the left-out pairs of the users in `own`, in the rows of `users` and `items`. This is a
   /// collective. Only the team's first worker needs the user ids, and it also gets the users who have no row.
-  [[nodiscard]] UserItems untrained(const IdMap& users, const IdMap& items, const data::OwnUsers& own = {}) const;
+  [[nodiscard]] UserItems left_out_pairs(const IdMap& users, const IdMap& items, const data::OwnUsers& own = {}) const;
 };
 
 /// Returns the training interactions of the users in `own`. The result may refer to `train`.
@@ -138,7 +138,7 @@ struct Loader {
   [[nodiscard]] StoredInteractions stored_events() const;
   /// Returns true if the run can use timestamps and `data.train` has them. Throws Error{kBadInput} if they are required
   /// but missing.
-  [[nodiscard]] bool finds_times() const;
+  [[nodiscard]] bool has_usable_times() const;
   /// Whether the validation file is added to the training set.
   [[nodiscard]] bool joins_validation_file() const {
     return rules.trains_on_validation && !data.validation_file.empty();
@@ -151,13 +151,13 @@ struct Loader {
 }
 
 /// Copies what the reader found out about the training file from `about` to `record`.
-void note_reading(const RawRatings& about, bool has_times, DataRecord& record);
+void record_file_metadata(const RawRatings& about, bool has_times, DataRecord& record);
 
 /// Logs one line on how a text file was parsed, so that the user can notice misidentified columns before training.
 void log_reading(const ReadAs& read_as, const Log& log);
 
 /// Returns true if there is enough memory for the optional timestamps of `entries` interactions.
-[[nodiscard]] bool do_times_fit(EntryIndex entries, const MemoryBudget& budget);
+[[nodiscard]] bool can_fit_timestamps(EntryIndex entries, const MemoryBudget& budget);
 
 /// Throws Error{kBadInput} at `key` if the validation set cannot be added to the training set. It reads no
 /// interactions.
@@ -166,7 +166,7 @@ void require_joinable_validation(const DataConfig& data, const ReadingRules& rul
 struct PreparedSource;
 /// Returns true if the run builds its own matrices from the stored lines. If memory is short, it does so only for
 /// settings that it cannot do without.
-[[nodiscard]] bool is_built_again(const PreparedSource& source, const DataConfig& data, const ReadingRules& rules,
-                                  const MemoryBudget& budget, const Log& log);
+[[nodiscard]] bool needs_rebuild(const PreparedSource& source, const DataConfig& data, const ReadingRules& rules,
+                                 const MemoryBudget& budget, const Log& log);
 
 }  // namespace concerto

@@ -19,7 +19,7 @@
 namespace concerto {
 namespace {
 
-constexpr const char* kSmallerFeatures = "remove rows or columns from the file";
+constexpr const char* kShrinkFeaturesAdvice = "remove rows or columns from the file";
 
 LoadedFeatures load_side(const Config& config, Side side, const Dataset& train, ThreadPool& pool, const Log& log,
                          const ColumnNames& detected, bool has_only_likes) {
@@ -93,7 +93,7 @@ LoadedFeatures load_side(const Config& config, Side side, const Dataset& train, 
 
 }  // namespace
 
-void TrainingFeatures::give_to(TrainOptions& options) const {
+void TrainingFeatures::apply_to(TrainOptions& options) const {
   for (std::size_t k = 0; k < sides.size(); ++k)
     options.features[k] = sides[k].has_value() ? sides[k].value().trained : nullptr;
 }
@@ -111,7 +111,7 @@ std::uint64_t TrainingFeatures::fitting_bytes(const TrainOptions& options) const
 }
 
 std::uint64_t TrainingFeatures::digest(Side side) const {
-  const std::optional<LoadedFeatures>& loaded = of(side);
+  const std::optional<LoadedFeatures>& loaded = for_side(side);
   if (!loaded) return 0;
   ChecksumStream sum;  // The feature values are omitted, because their last bits may depend on the machine.
   for (const CompressedMatrix* rows : {&loaded->trained->by_row, &loaded->cold.features}) {
@@ -124,7 +124,7 @@ std::uint64_t TrainingFeatures::digest(Side side) const {
 
 std::function<void(std::uint64_t)> feature_memory_check(const std::string& path, std::uint64_t limit_bytes) {
   return [=](std::uint64_t bytes) {
-    require_memory(bytes, {limit_bytes}, "loading the features in " + path, kSmallerFeatures);
+    require_memory(bytes, {limit_bytes}, "loading the features in " + path, kShrinkFeaturesAdvice);
   };
 }
 
@@ -144,7 +144,7 @@ TrainingFeatures load_features(const Config& config, const Dataset& train, Threa
       features.sides[static_cast<std::size_t>(side)] =
           load_side(config, side, train, pool, log, detected, has_only_likes);
     } catch (const std::bad_alloc&) {
-      throw Error(ErrorCode::kOutOfMemory, fmt::format("the features do not fit in memory; {}", kSmallerFeatures),
+      throw Error(ErrorCode::kOutOfMemory, fmt::format("the features do not fit in memory; {}", kShrinkFeaturesAdvice),
                   path);
     }
   }

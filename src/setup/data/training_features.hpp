@@ -28,12 +28,12 @@ struct LoadedFeatures {
 struct TrainingFeatures {
   std::array<std::optional<LoadedFeatures>, 2> sides;
 
-  [[nodiscard]] const std::optional<LoadedFeatures>& of(Side side) const noexcept {
+  [[nodiscard]] const std::optional<LoadedFeatures>& for_side(Side side) const noexcept {
     return sides[static_cast<std::size_t>(side)];
   }
   [[nodiscard]] bool empty() const noexcept { return !sides[0] && !sides[1]; }
   /// Sets TrainOptions::features.
-  void give_to(TrainOptions& options) const;
+  void apply_to(TrainOptions& options) const;
   /// Returns the peak memory in bytes for fitting the linear maps from features to factors.
   [[nodiscard]] std::uint64_t fitting_bytes(const TrainOptions& options) const;
   /// Returns a digest that is equal on workers whose files assign the same features to the same rows.

@@ -20,7 +20,7 @@ HeldOut pairs_in_rows(const RawRatings& ratings, const IdMap& users, const IdMap
   return build_held_out(ratings, users, items, options, pool);
 }
 
-IdMap ids_of(const IdColumn& column, const std::function<bool(const std::string&)>& is_left_out) {
+IdMap id_map_of_column(const IdColumn& column, const std::function<bool(const std::string&)>& is_left_out) {
   std::vector<std::string> ids = column.labels;
   if (!column.is_label) {
     std::vector<std::uint32_t> numbers = column.values;
@@ -33,12 +33,13 @@ IdMap ids_of(const IdColumn& column, const std::function<bool(const std::string&
   return IdMap::labels(std::move(ids), kRowOrderSeed, 0);
 }
 
-UserItems with_other_users(HeldOut pairs, const RawRatings& ratings, const IdMap& users, const IdMap& items,
-                           ThreadPool& pool) {
+UserItems with_unknown_users(HeldOut pairs, const RawRatings& ratings, const IdMap& users, const IdMap& items,
+                             ThreadPool& pool) {
   UserItems all{std::move(pairs.known), {}};
   if (pairs.unknown_users == 0) return all;
   pairs = {};
-  all.other_users = ids_of(ratings.users, [&users](const std::string& id) { return users.find(id).has_value(); });
+  all.other_users =
+      id_map_of_column(ratings.users, [&users](const std::string& id) { return users.find(id).has_value(); });
   if (all.other_users.size() == 0) return all;
   append_other_rows(all, pairs_in_rows(ratings, all.other_users, items, pool).known.view());
   return all;
@@ -74,8 +75,9 @@ CompressedMatrix rejected_pairs(const RawRatings& ratings, const DatasetOptions&
 
 UserItems untrained_pairs(const RawRatings& ratings, const IdMap& users, const IdMap& items, ThreadPool& pool) {
   if (ratings.size() == 0) return {};
-  UserItems all = with_other_users(pairs_in_rows(ratings, users, items, pool), ratings, users, items, pool);
-  all.other_items = ids_of(ratings.items, [&items](const std::string& id) { return items.find(id).has_value(); });
+  UserItems all = with_unknown_users(pairs_in_rows(ratings, users, items, pool), ratings, users, items, pool);
+  all.other_items =
+      id_map_of_column(ratings.items, [&items](const std::string& id) { return items.find(id).has_value(); });
   if (all.other_items.size() == 0) return all;
   UserItems others{pairs_in_rows(ratings, users, all.other_items, pool).known, {}};
   if (all.other_users.size() > 0)
@@ -84,7 +86,7 @@ UserItems untrained_pairs(const RawRatings& ratings, const IdMap& users, const I
   return all;
 }
 
-void deal_pairs(UserItems& all, RowIndex users, const data::OwnUsers& own) {
+void scatter_pairs(UserItems& all, RowIndex users, const data::OwnUsers& own) {
   const data::Team& team = own.team;
   if (team.size() == 1 || !team.any(all.items.rows > 0)) return;
   std::vector<std::vector<RowRange>> rows = team.gather(own.rows(users));

@@ -20,11 +20,12 @@ namespace concerto {
                                     ThreadPool& pool);
 
 /// Returns an id map of the ids in `column`, except those for which `is_left_out` returns true.
-[[nodiscard]] IdMap ids_of(const IdColumn& column, const std::function<bool(const std::string&)>& is_left_out = {});
+[[nodiscard]] IdMap id_map_of_column(const IdColumn& column,
+                                     const std::function<bool(const std::string&)>& is_left_out = {});
 
 /// Completes `pairs`, the result of pairs_in_rows, with the users of `ratings` who have no row in `users`.
-[[nodiscard]] UserItems with_other_users(HeldOut pairs, const RawRatings& ratings, const IdMap& users,
-                                         const IdMap& items, ThreadPool& pool);
+[[nodiscard]] UserItems with_unknown_users(HeldOut pairs, const RawRatings& ratings, const IdMap& users,
+                                           const IdMap& items, ThreadPool& pool);
 
 /// Returns all pairs of `ratings`, including those whose user or item has no row.
 [[nodiscard]] UserItems untrained_pairs(const RawRatings& ratings, const IdMap& users, const IdMap& items,
@@ -32,7 +33,7 @@ namespace concerto {
 
 /// Scatters `all.items` from the team's first worker, so that each worker gets the rows of its own users. Rows from
 /// index `users` on belong to users that the model does not know, and stay on the first worker. This is a collective.
-void deal_pairs(UserItems& all, RowIndex users, const data::OwnUsers& own);
+void scatter_pairs(UserItems& all, RowIndex users, const data::OwnUsers& own);
 
 /// Appends `others`, the rows of the users in `to.other_users`, after the rows of the model's users in `to.items`.
 void append_other_rows(UserItems& to, const CompressedRows& others);

@@ -98,7 +98,7 @@ void log_unrated_marks(const TrainingSummary& train, const Log& log) {
       100.0 * marked / sampled, has_both ? "-1 or 0" : fmt::format("{:g}", mark), lowest, lowest));
 }
 
-void log_odd_users(const TrainingSummary& train, const Log& log) {
+void warn_of_suspicious_users(const TrainingSummary& train, const Log& log) {
   constexpr RowIndex kEnoughUsers = 100;
   if (train.users < kEnoughUsers) return;
   if (train.most_of_user == 1) {
@@ -121,7 +121,7 @@ void check_held_out(const PreparedTestFacts& set, const char* name, const std::s
                          set.entries - set.known, set.entries));
   } else if (has_ids) {
     log_unknown_ids(file, set.user_ids, set.item_ids, log);
-    log_match(file, set.known, set.entries, "the training data", FitLog(log));
+    log_known_fraction(file, set.known, set.entries, "the training data", MismatchReporter(log));
   }
   if (!rules.keeps_repeats && set.trained > 0)
     log.warn(fmt::format(
@@ -157,7 +157,7 @@ void check_data(const DataRecord& record, const DataConfig& data, const ReadingR
     log_large_rating(train.extremes.back(), log);
     log_unrated_marks(train, log);
   }
-  log_odd_users(train, log);
+  warn_of_suspicious_users(train, log);
   if (rules.keep_left_out && record.lacks_unknown_left_out) {
     log.warn(
         "the data exceeds the memory, so dropped and held-out interactions of unknown users or items are not stored as "
@@ -187,7 +187,7 @@ void log_not_positive(EntryIndex count, const std::string& file, const Log& log)
 void log_ignored_weights(const DataConfig& data, const std::string& remedy, const Log& log) {
   if (!data.events.empty()) {
     log.warn("the event weights only select the events, which then all count as 1; to use the weights, " + remedy);
-  } else if (names_values(data) && !data.min_value && !data.max_value) {
+  } else if (has_value_column_setting(data) && !data.min_value && !data.max_value) {
     log.warn(fmt::format(R"(the values in column "{}" are ignored, so every interaction counts as 1; to use them, {})",
                          data.columns.value, remedy));
   }

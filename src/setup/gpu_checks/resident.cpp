@@ -112,7 +112,7 @@ void check_test_set(Backend& backend, const TableShape& shape, Recorder& recorde
 
 void check_features(Backend& backend, const SmallSweep& sweep, Recorder& recorder) {
   constexpr std::uint32_t kSteps = 2;
-  const TableShape& shape = sweep.moved.shape();
+  const TableShape& shape = sweep.updated.shape();
   const std::array all{RowRange{0, shape.rows}};
   const std::array runs{RowRun{all[0]}};
   const Objective& objective = sweep.options.objective;
@@ -120,7 +120,7 @@ void check_features(Backend& backend, const SmallSweep& sweep, Recorder& recorde
   RowFeatures features{striped_matrix(shape.rows, 5, 3), {}};
   features.by_feature = transpose(features.by_row.view(), pool);
   Ridge ridge(std::make_shared<RowFeatures>(std::move(features)), std::vector(shape.rows, 2.0F), shape, 0.5, 1);
-  const auto target = upload(backend, sweep.moved);
+  const auto target = upload(backend, sweep.updated);
   const auto fixed = upload(backend, sweep.fixed);
   const auto ratings = backend.load_ratings(sweep.entries);
   MovedSide moved{target.get(), ratings.get(), sweep.entries};
@@ -139,7 +139,7 @@ void check_features(Backend& backend, const SmallSweep& sweep, Recorder& recorde
     moved.device_prior = &on_device->predict(*target, runs);
     device->finish();
   } else {
-    ridge.fit(sweep.moved, kSteps);
+    ridge.fit(sweep.updated, kSteps);
     penalty = ridge.penalty(objective.regularization, objective.bias_regularization);
     ridge.predict(all[0], priors, 0, 1.0F);
     moved.prior = &priors;
@@ -157,17 +157,17 @@ void check_features(Backend& backend, const SmallSweep& sweep, Recorder& recorde
 void check_tiles(Backend& backend, const SmallSweep& sweep, bool sums_products, const TileProblem& problem,
                  Recorder& recorder) {
   const TrainOptions& options = sweep.options;
-  const RowRange all{0, sweep.moved.rows()};
+  const RowRange all{0, sweep.updated.rows()};
   Device* const device = device_of(backend);
   recorder.begin(sums_products ? "partitioned conjugate gradient" : "partitioned sums");
-  RowStore moved(backend, sweep.moved);
+  RowStore moved(backend, sweep.updated);
   const auto fixed = upload(backend, sweep.fixed);
   const auto ratings = backend.load_ratings(sweep.entries);
   const std::array summed{RowRange{0, std::min<RowIndex>(sweep.fixed.rows(), 40)}};
   BackendFloats gram(backend, options.objective.needs_gram()
                                   ? PackedGram(backend, sweep.fixed.shape(), summed).of(*fixed)
                                   : std::vector<float>());
-  TileInputs inputs{&backend, 1, 0, sweep.fixed.rows(), [&sweep]() -> const FactorTable& { return sweep.moved; }};
+  TileInputs inputs{&backend, 1, 0, sweep.fixed.rows(), [&sweep]() -> const FactorTable& { return sweep.updated; }};
   for (RowIndex row = 0; row < all.end; ++row) inputs.counts.push_back(sweep.entries.count(row));
   const auto counts = device != nullptr ? device->load_counts(inputs.counts, inputs.users) : nullptr;
   inputs.problem = {
@@ -184,7 +184,8 @@ void check_tiles(Backend& backend, const SmallSweep& sweep, bool sums_products, 
     if (pass == last) moved.unpack(solved.data(), std::array{RowRun{all}});
   }
   if (device != nullptr) device->finish();
-  recorder.record(backend, moved.buffer(), moved.shape(), problem.negatives != nullptr ? kRoundedWeights : kTolerance);
+  recorder.record(backend, moved.buffer(), moved.shape(),
+                  problem.negatives != nullptr ? kSoftmaxTolerance : kTolerance);
 }
 
 }  // namespace concerto::self_check

@@ -9,10 +9,10 @@
 
 namespace concerto::self_check {
 
-/// The inputs of a small sweep, which computes new factors for `moved` from `entries` and `fixed`.
+/// The inputs of a small sweep, which computes new factors for `updated` from `entries` and `fixed`.
 struct SmallSweep {
   CompressedRows entries;
-  const FactorTable& moved;
+  const FactorTable& updated;
   const FactorTable& fixed;
   TrainOptions options;
 };

@@ -22,19 +22,19 @@
 namespace concerto {
 namespace {
 
-constexpr EntryIndex kEnoughValues = EntryIndex{1} << 20;
+constexpr EntryIndex kValueSampleSize = EntryIndex{1} << 20;
 
-/// Returns the leading whole chunks of users that together have at least `kEnoughValues` interactions, or all users.
-RowRange sample_of(const RowLengths& users) {
+/// Returns the leading whole chunks of users that together have at least `kValueSampleSize` interactions, or all users.
+RowRange value_sample_rows(const RowLengths& users) {
   RowIndex chunk = 0;
   RowIndex end = 0;
-  while (end < users.rows && users.offsets[end] < kEnoughValues) end = chunk_range(users.rows, chunk++).end;
+  while (end < users.rows && users.offsets[end] < kValueSampleSize) end = chunk_range(users.rows, chunk++).end;
   return {0, end};
 }
 
 }  // namespace
 
-DataShape shape_of(const Dataset& train, const ModelConfig& model, std::span<const float> values) {
+DataShape measure_data_shape(const Dataset& train, const ModelConfig& model, std::span<const float> values) {
   DataShape shape;
   const RowLengths users = train.lengths(Side::kUsers);
   shape.users = users.rows_with_entries();
@@ -46,7 +46,7 @@ DataShape shape_of(const Dataset& train, const ModelConfig& model, std::span<con
     shape.item_crowd += count * count / static_cast<double>(shape.entries);
   }
   if (!train.has_values() || shape.entries == 0) return shape;
-  const std::vector<RowRange> sample = {sample_of(users)};
+  const std::vector<RowRange> sample = {value_sample_rows(users)};
   const CompressedMatrix read = values.empty() ? train.rows(Side::kUsers, sample) : CompressedMatrix{};
   values = values.empty() ? std::span(read.values) : values.first(users.offsets[sample.front().end]);
   std::vector<float> capped;
@@ -82,24 +82,24 @@ Config with_warm_shape(Config config) {
   return config;
 }
 
-Config with_iteration_of(Config config, const std::string& json) {
-  const std::string inner = json_text(json, "/solver/inner").value_or("cg");
+Config with_inner_solver_from(Config config, const std::string& json) {
+  const std::string inner = json_string_at(json, "/solver/inner").value_or("cg");
   if (inner != "cholesky" && std::erase(config.unnamed, "solver.inner") > 0) config.solver.inner = inner;
   return config;
 }
 
-Config with_settings_of(Config config, const std::string& json) {
-  if (json_text(json, "/model/objective") != config.model.objective) return config;
-  const std::string loss = json_text(json, "/model/loss").value_or("squared");
+Config with_settings_from(Config config, const std::string& json) {
+  if (json_string_at(json, "/model/objective") != config.model.objective) return config;
+  const std::string loss = json_string_at(json, "/model/loss").value_or("squared");
   const auto is_chosen = [&config](const char* key) {
     return config.model.automatic && std::ranges::count(config.named, key) == 0;
   };
-  if (is_chosen("model.trend")) config.model.trend = json_text(json, "/model/trend").value_or("");
+  if (is_chosen("model.trend")) config.model.trend = json_string_at(json, "/model/trend").value_or("");
   if (is_chosen("model.recency")) config.model.recency = json_number(json, "/model/recency").value_or(0.0);
   if (is_chosen("model.repeat_weight") && config.model.repeats && config.output.keep_seen)
     config.model.repeat_weight = json_number(json, "/model/repeat_weight").value_or(0.0);
   if (is_chosen("model.repeat_half_life"))
-    config.model.repeat_half_life = json_text(json, "/model/repeat_half_life").value_or("");
+    config.model.repeat_half_life = json_string_at(json, "/model/repeat_half_life").value_or("");
   if (is_chosen("model.bestseller_weight") && config.model.repeat_weight > 0.0)
     config.model.bestseller_weight = json_number(json, "/model/bestseller_weight").value_or(0.0);
   if (is_chosen("model.cold_share")) config.model.cold_share = json_number(json, "/model/cold_share");
@@ -112,28 +112,28 @@ Config with_settings_of(Config config, const std::string& json) {
   if (std::ranges::count(config.named, "model.center") == 0) {
     config.model.center = json_flag(json, "/model/center").value_or(config.model.center);
   }
-  return with_earlier_values(with_iteration_of(std::move(config), json), [&json](std::string_view key) {
+  return with_earlier_values(with_inner_solver_from(std::move(config), json), [&json](std::string_view key) {
     std::string pointer = "/" + std::string(key);
     std::ranges::replace(pointer, '.', '/');
     return json_number(json, pointer);
   });
 }
 
-TrainOptions options_of(const Model& model) {
+TrainOptions train_options_of(const Model& model) {
   TrainOptions options;
   options.objective = model.objective;
   options.rank = model.items.rank();
   options.solver =
-      solver_named(loss_of(model.objective).name, json_text(model.config_json, "/solver/kind").value_or("")).kind;
+      solver_named(loss_of(model.objective).name, json_string_at(model.config_json, "/solver/kind").value_or("")).kind;
   options.nonnegative =
       model.objective.nonnegative || json_flag(model.config_json, "/model/nonnegative").value_or(false);
   return options;
 }
 
 TrainOptions fold_in_options_of(const Model& model) {
-  TrainOptions options = options_of(model);
+  TrainOptions options = train_options_of(model);
   if (options.nonnegative && !model.objective.nonnegative) {
-    const std::string version = json_text(model.trained_json, "/version").value_or("0.1.0");
+    const std::string version = json_string_at(model.trained_json, "/version").value_or("0.1.0");
     options.nonnegative = version != "0.1.0" && version != "0.2.0" && version != "0.3.0";
   }
   return options;
@@ -148,11 +148,11 @@ std::string settings_for_checkpoint(const Config& config, const Lineage* lineage
 }
 
 bool was_updated_since(const std::string& checkpoint_settings, const std::string& warm_start) {
-  const std::optional<std::string> started_from = json_text(checkpoint_settings, "/started_from/checksum");
+  const std::optional<std::string> started_from = json_string_at(checkpoint_settings, "/started_from/checksum");
   const std::filesystem::path directory = split_reference(warm_start).directory;
   if (!started_from || warm_start.empty() || !is_model(directory)) return false;
   const std::string manifest = read_manifest(directory);
-  return json_text(manifest, "/trained/trained_at") &&
+  return json_string_at(manifest, "/trained/trained_at") &&
          checksum_text(checksum(std::as_bytes(std::span(manifest)))) != *started_from;
 }
 
@@ -168,7 +168,7 @@ std::string settings_of_checkpoint(const std::string& folder) {
 
 Config fit_settings(Config config, const Dataset& train, std::span<const float> values) {
   const ModelConfig model = config.model;
-  return fit_to_data(with_warm_shape(std::move(config)), shape_of(train, model, values));
+  return fit_to_data(with_warm_shape(std::move(config)), measure_data_shape(train, model, values));
 }
 
 bool has_plain_implicit_loss(const Config& config) {

@@ -19,7 +19,8 @@ namespace concerto {
 ///
 /// A caller that has the values of `train.by_user()` in memory can pass them as `values`, which avoids a copy. Throws
 /// Error{kCorrupt} if the sampled data is damaged.
-[[nodiscard]] DataShape shape_of(const Dataset& train, const ModelConfig& model, std::span<const float> values = {});
+[[nodiscard]] DataShape measure_data_shape(const Dataset& train, const ModelConfig& model,
+                                           std::span<const float> values = {});
 
 /// Returns `config` with `model.rank` and `model.biases` taken from the model in `model.warm_start`, if there is one
 /// and they are unset.
@@ -30,12 +31,12 @@ namespace concerto {
 
 /// Returns `config` with the conjugate gradient variant of the earlier configuration `json`, unless `solver.inner` is
 /// set.
-[[nodiscard]] Config with_iteration_of(Config config, const std::string& json);
+[[nodiscard]] Config with_inner_solver_from(Config config, const std::string& json);
 
 /// Returns `config` with its unset hyperparameters, and its loss if that is "auto", taken from `json`, an earlier
 /// configuration of the same run. The hyperparameters are not taken if `json` is empty or has another objective or
 /// loss.
-[[nodiscard]] Config with_settings_of(Config config, const std::string& json);
+[[nodiscard]] Config with_settings_from(Config config, const std::string& json);
 
 /// Returns the configuration of the newest readable checkpoint in `folder` as JSON, or an empty string.
 [[nodiscard]] std::string settings_of_checkpoint(const std::string& folder);
@@ -49,9 +50,9 @@ namespace concerto {
 [[nodiscard]] bool was_updated_since(const std::string& checkpoint_settings, const std::string& warm_start);
 
 /// Returns the training options for computing additional rows of `model`.
-[[nodiscard]] TrainOptions options_of(const Model& model);
-/// Returns the options for fold-in and explanations. They equal `options_of`, except that non-negative SGD models from
-/// before version 0.4 stay unconstrained, so that their results do not change.
+[[nodiscard]] TrainOptions train_options_of(const Model& model);
+/// Returns the options for fold-in and explanations. They equal `train_options_of`, except that non-negative SGD models
+/// from before version 0.4 stay unconstrained, so that their results do not change.
 [[nodiscard]] TrainOptions fold_in_options_of(const Model& model);
 
 /// Returns true if the run minimizes a single squared loss for implicit feedback, whose value depends only on the

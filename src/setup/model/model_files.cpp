@@ -85,8 +85,8 @@ TableShape shape_of_model(const std::filesystem::path& path) {
   return shape;
 }
 
-std::optional<WarmTables> load_warm_start(const std::filesystem::path& path, const Dataset& data,
-                                          const TrainOptions& options, const Log* log) {
+std::optional<WarmStartFactors> load_warm_start(const std::filesystem::path& path, const Dataset& data,
+                                                const TrainOptions& options, const Log* log) {
   if (path.empty()) return std::nullopt;
   const auto opened = std::make_shared<Model>(load_model_lazily(path, SeenPart::kNone));
   if (adjustments_of(*opened).recency > 0.0) *opened = load_model_lazily(path, SeenPart::kPairsAndValues);
@@ -102,9 +102,9 @@ std::optional<WarmTables> load_warm_start(const std::filesystem::path& path, con
                             describe(options.rank, options.objective.biases)),
                 "model.warm_start");
   }
-  WarmTables warm{[opened, &data](FactorTable& users) { read_known_users(*opened, data.users(), users); },
-                  FactorTable({data.items().size(), options.rank, options.objective.biases}), old.trained_pairs,
-                  old.lineage};
+  WarmStartFactors warm{[opened, &data](FactorTable& users) { read_known_users(*opened, data.users(), users); },
+                        FactorTable({data.items().size(), options.rank, options.objective.biases}), old.trained_pairs,
+                        old.lineage};
   initialize(warm.items, Side::kItems, options.seed, options.init_stddev);
   match_ids(data.items(), warm.items.held(), old.item_ids, [&](RowIndex row, RowIndex old_row) {
     warm.items.copy_rows(trained_items(old), {old_row, old_row + 1}, row);
@@ -126,7 +126,7 @@ std::optional<WarmTables> load_warm_start(const std::filesystem::path& path, con
   return warm;
 }
 
-std::optional<WarmStart> start_from(const std::optional<WarmTables>& warm) {
+std::optional<WarmStart> to_warm_start(const std::optional<WarmStartFactors>& warm) {
   return warm ? std::optional<WarmStart>({nullptr, &warm->items, warm->read_users}) : std::nullopt;
 }
 

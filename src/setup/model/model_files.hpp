@@ -29,7 +29,7 @@ void load_all_users(Model& model);
 [[nodiscard]] TableShape shape_of_model(const std::filesystem::path& path);
 
 /// The factors of an earlier model, mapped to the rows of a new data set. The data set must outlive this object.
-struct WarmTables {
+struct WarmStartFactors {
   /// Overwrites the rows of the users that the model knows. See `WarmStart::read_users`.
   std::function<void(FactorTable&)> read_users;
   FactorTable items;         ///< Items that the model does not know have random initial factors.
@@ -39,9 +39,9 @@ struct WarmTables {
 /// Opens the warm-start model at `path`, or returns nothing if `path` is empty. Unless `log` is null, logs how many
 /// users and items the model knows, and warns if it knows none or has another objective. Throws Error{kBadInput} if its
 /// rank or its use of biases differs from `options`.
-[[nodiscard]] std::optional<WarmTables> load_warm_start(const std::filesystem::path& path, const Dataset& data,
-                                                        const TrainOptions& options, const Log* log);
+[[nodiscard]] std::optional<WarmStartFactors> load_warm_start(const std::filesystem::path& path, const Dataset& data,
+                                                              const TrainOptions& options, const Log* log);
 /// Converts `warm` to the form that `train` takes. `warm` must outlive the result.
-[[nodiscard]] std::optional<WarmStart> start_from(const std::optional<WarmTables>& warm);
+[[nodiscard]] std::optional<WarmStart> to_warm_start(const std::optional<WarmStartFactors>& warm);
 
 }  // namespace concerto

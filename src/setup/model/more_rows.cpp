@@ -17,8 +17,8 @@
 
 namespace concerto {
 
-void require_integers(IdType type, const IdMap& before, const IdMap& after, const char* noun,
-                      const std::string& where) {
+void require_integer_ids(IdType type, const IdMap& before, const IdMap& after, const char* noun,
+                         const std::string& where) {
   for (RowIndex row = before.size(); is_integer(type) && row < after.size(); ++row) {
     const std::string id = after.text(row);
     if (data::whole_number(id) == id) continue;
@@ -61,7 +61,7 @@ RowReader with_changed_rows(RowReader read, RowIndex known, const ChangedRows& c
   };
 }
 
-void change_users(Model& model, const Model& old, const ChangedRows& changed) {
+void set_updated_users(Model& model, const Model& old, const ChangedRows& changed) {
   const TableShape shape{model.user_ids.size(), old.users.rank(), old.users.shape().biases};
   if (old.read_users) model.read_users = with_changed_rows(old.read_users, old.users.rows(), changed);
   model.users = old.read_users ? FactorTable::partial(shape) : with_changed_rows(old.users, shape.rows, changed);

@@ -10,7 +10,8 @@ namespace concerto {
 
 /// Throws Error{kBadInput} naming `where` if `type` is an integer type and an id that `after` adds to `before` is not
 /// an integer.
-void require_integers(IdType type, const IdMap& before, const IdMap& after, const char* noun, const std::string& where);
+void require_integer_ids(IdType type, const IdMap& before, const IdMap& after, const char* noun,
+                         const std::string& where);
 
 /// Returns a copy of `table` that is extended to `rows` rows. The new rows are zero.
 [[nodiscard]] FactorTable with_more_rows(const FactorTable& table, RowIndex rows);
@@ -28,7 +29,7 @@ struct ChangedRows {
 [[nodiscard]] RowReader with_changed_rows(RowReader read, RowIndex known, const ChangedRows& changed);
 /// Sets the user factors of `model` to those of `old`, extended to all of `model.user_ids` and with `changed` applied.
 /// They are read on demand if those of `old` are.
-void change_users(Model& model, const Model& old, const ChangedRows& changed);
+void set_updated_users(Model& model, const Model& old, const ChangedRows& changed);
 
 /// Returns `matrix` extended to the given size. The new rows are empty, and the interactions are shared with `matrix`.
 [[nodiscard]] SharedRows with_more_rows(const SharedRows& matrix, RowIndex rows, RowIndex columns);

@@ -38,7 +38,7 @@ FactorTable local_user_rows(const Model& model, const data::OwnUsers& own, RowRa
   return table;
 }
 
-void hold_own_users(Model& model, const data::OwnUsers& own) {
+void cache_own_users(Model& model, const data::OwnUsers& own) {
   if (!model.read_users) return;
   FactorTable held = FactorTable::partial(model.users.shape());
   for (const RowRange batch : own_batches(model, own))
@@ -46,7 +46,7 @@ void hold_own_users(Model& model, const data::OwnUsers& own) {
   model.read_users = reader_of(std::move(held));
 }
 
-void unite_rows(FactorTable& table, const data::Team& team) {
+void all_reduce_rows(FactorTable& table, const data::Team& team) {
   team.reduce(std::span(table.data(), table.rows() * table.stride()));
   team.reduce(table.biases());
 }

@@ -19,9 +19,9 @@ namespace concerto {
 [[nodiscard]] FactorTable local_user_rows(const Model& model, const data::OwnUsers& own, RowRange local);
 
 /// Caches the worker's users in memory if the model reads or computes them on demand.
-void hold_own_users(Model& model, const data::OwnUsers& own);
+void cache_own_users(Model& model, const data::OwnUsers& own);
 
 /// Gives every worker the complete `table` by summing it over the team. Each row must be zero on all workers but one.
-void unite_rows(FactorTable& table, const data::Team& team);
+void all_reduce_rows(FactorTable& table, const data::Team& team);
 
 }  // namespace concerto

@@ -25,8 +25,8 @@ VersionFacts facts_of_version(const fs::path& folder) {
           .config_json = json_object(manifest, "/config")};
 }
 
-IdsOfOne ids_only_in(const IdMap& ids, const IdMap& other, std::uint32_t most) {
-  IdsOfOne only;
+ExclusiveIds ids_only_in(const IdMap& ids, const IdMap& other, std::uint32_t most) {
+  ExclusiveIds only;
   for (const RowIndex row : ids.row_order()) {
     if (!ids.is_used(row)) continue;
     const std::optional<RowIndex> there = other.find(ids, row);
@@ -65,7 +65,7 @@ VersionList list_versions(const fs::path& directory) {
     }
   }
   std::ranges::sort(list.versions, {}, [](const VersionFacts& one) {
-    return json_text(one.trained_json, "/at").value_or("") + " " + one.name;
+    return json_string_at(one.trained_json, "/at").value_or("") + " " + one.name;
   });
   return list;
 }

@@ -31,15 +31,15 @@ struct VersionList {
 [[nodiscard]] VersionList list_versions(const std::filesystem::path& directory);
 
 /// The ids that have training interactions in only one of two versions.
-struct IdsOfOne {
+struct ExclusiveIds {
   std::uint64_t count = 0;
   std::vector<std::string> first;  ///< The first few of these ids, in ascending order.
 };
 
 struct IdChanges {
   std::uint64_t kept = 0;
-  IdsOfOne gained;
-  IdsOfOne lost;
+  ExclusiveIds gained;
+  ExclusiveIds lost;
 };
 
 struct VersionDifference {

@@ -42,18 +42,18 @@ TEST(Suggestions, FindMisspelledMisplacedAndForeignKeys) {
                                        {"model.random_state", "model.seed"},
                                        {"compute.n_jobs", "compute.threads"},
                                        {"replication.staleness", "replication.max_lag"}}) {
-    EXPECT_EQ(meant_key(name), key) << name;
+    EXPECT_EQ(suggest_key(name), key) << name;
   }
 }
 
 TEST(Suggestions, EveryKeyMeansItself) {
-  for (const std::string_view key : key_names()) EXPECT_EQ(meant_key(key), key);
+  for (const std::string_view key : key_names()) EXPECT_EQ(suggest_key(key), key);
 }
 
 TEST(Suggestions, UnrelatedNamesGetNone) {
   for (const char* name :
        {"model.dropout", "solver.batch_size", "model.x", "data.shuffle", "model.", "", "data.top", "solver.mode"}) {
-    EXPECT_EQ(meant_key(name), "") << name;
+    EXPECT_EQ(suggest_key(name), "") << name;
   }
   EXPECT_THAT(key_hint("compute.colour"), ::testing::StartsWith("; the keys of [compute] are backend, threads, "));
   EXPECT_THAT(table_hint("als"), ::testing::StartsWith("; the tables are data, "));

@@ -99,7 +99,7 @@ TEST(DiskRoom, OnlyWhatCannotFitIsRefused) {
   std::string warned;
   const Log log([&](LogLevel, const std::string& line) { warned += line; });
   const auto answer = [&](const ModelDisk& disk) {
-    return message_of([&] { require_disk({9, kColumn, kColumn}, disk, log); });
+    return message_of([&] { require_disk_space({9, kColumn, kColumn}, disk, log); });
   };
   EXPECT_EQ(answer({"/data", true, 10 * kColumn}), "no error");
   EXPECT_EQ(answer({"/data", false, 0}), "no error");

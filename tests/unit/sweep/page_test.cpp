@@ -84,7 +84,7 @@ TEST(BenchPageTest, ItHoldsEachOfItsFilesAsItIs) {
 
 TEST(BenchPageTest, TheResultsAreInItWhole) {
   const std::string json = embedded(page_of(results("\"a sweep\"", kRun)));
-  EXPECT_EQ(json_text(json, "/name"), "a sweep");
+  EXPECT_EQ(json_string_at(json, "/name"), "a sweep");
   EXPECT_EQ(json_number(json, "/cases/0/levels/0/runs/0/curve/1/1"), 0.5);
   EXPECT_EQ(json_leaves(json, "page"), json_leaves(results("\"a sweep\"", kRun), "results"));
 }
@@ -96,7 +96,7 @@ TEST(BenchPageTest, NoTextBreaksOut) {
   EXPECT_EQ(count(page, "<script"), 5U);
   EXPECT_EQ(count(page, "</script"), 5U);
   EXPECT_THAT(page, Not(HasSubstr("alert(1)<")));
-  EXPECT_EQ(json_text(embedded(page), "/name"), name);
+  EXPECT_EQ(json_string_at(embedded(page), "/name"), name);
 }
 
 TEST(BenchPageTest, IncompleteResultsGiveAPage) {

@@ -183,7 +183,7 @@ class Follower {
     const std::string state = storage::is_file(state_file()) ? read_file(state_file()) : "{}";
     if (const std::optional<double> time = json_number(state, "/tested_at"); time && plan_.retrains()) {
       retrain_due_ = plan_.next_retraining_time(*time);
-      tested_data_ = json_text(state, "/data").value_or("");
+      tested_data_ = json_string_at(state, "/data").value_or("");
       const std::scoped_lock lock(mutex_);
       records_["test"].is_up = json_flag(state, "/passed").value_or(true);
     }

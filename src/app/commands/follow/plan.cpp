@@ -69,7 +69,7 @@ FollowPlan::FollowPlan(const TrainArguments& arguments)
                      "data.event_position");
   require_for_follow(!arguments.resume, "--follow resumes an interrupted run by itself; remove this option",
                      "--resume");
-  require_for_follow(config.model.warm_start.empty() || !is_same_place(config.model.warm_start, model()),
+  require_for_follow(config.model.warm_start.empty() || !is_same_path(config.model.warm_start, model()),
                      "the model has seen the test set, and is updated during a run; remove this setting for --follow",
                      "model.warm_start");
   require_for_follow(!config.data.event_store.empty() || (!kept_events && !kept_visitors),

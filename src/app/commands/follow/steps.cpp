@@ -38,7 +38,7 @@ bool data_has_times(const DataConfig& data) {
 std::vector<std::string> default_test_overrides(const TrainArguments& arguments, const FollowPlan& plan) {
   SharedKey key;
   const Config config =
-      config::load_run_config(arguments.settings, ConfigUse::kTraining, kind_of_values_keeping(key)).config;
+      config::load_run_config(arguments.settings, ConfigUse::kTraining, make_value_kind_detector(key)).config;
   const DataConfig& data = config.data;
   const bool has_test_set = data.splits_test() || !data.test.empty();
   const bool ranks = config.model.objective == "implicit";
@@ -121,8 +121,8 @@ void expire_visitors(const FollowPlan& plan, const std::string& tag, const Log& 
   std::vector<IdMap> customers;
   for (const std::string& file : {data.train, data.validation_file}) {
     if (!file.empty())
-      customers.push_back(
-          ids_of(read_entries(file, of_pairs(file_rules(open(), data, {file}, std::nullopt, log)), pool).users));
+      customers.push_back(id_map_of_column(
+          read_entries(file, of_pairs(file_rules(open(), data, {file}, std::nullopt, log)), pool).users));
   }
   ModelTarget target(plan.model(), tag, true);
   target.keeps_seen = true;

@@ -29,32 +29,32 @@
 namespace concerto {
 namespace {
 
-[[noreturn]] void refuse_job_words(const std::string& problem) {
+[[noreturn]] void reject_job_arguments(const std::string& problem) {
   throw Error(ErrorCode::kBadInput, problem + " (see --help)", "command line");
 }
 
 /// Returns the job's name from the command line, or an empty string if it is omitted because a control file or access
 /// file was passed. `operand` is the name, for error messages, of the argument that must follow. It is empty if there
 /// is none.
-std::string named_job(const JobArguments& arguments, const std::string& operand = {}) {
+std::string job_name_argument(const JobArguments& arguments, const std::string& operand = {}) {
   const std::size_t operands = operand.empty() ? 0 : 1;
-  if (arguments.words.size() == operands &&
-      (!arguments.place.control_file.empty() || !arguments.place.access_file.empty()))
+  if (arguments.positionals.size() == operands &&
+      (!arguments.location.control_file.empty() || !arguments.location.access_file.empty()))
     return {};
-  if (arguments.words.size() != operands + 1) {
-    refuse_job_words(fmt::format("{} requires the NAME of a job{}; `concerto job list` shows the names",
-                                 arguments.action, operand.empty() ? "" : " and a " + operand));
+  if (arguments.positionals.size() != operands + 1) {
+    reject_job_arguments(fmt::format("{} requires the NAME of a job{}; `concerto job list` shows the names",
+                                     arguments.action, operand.empty() ? "" : " and a " + operand));
   }
-  const std::string& name = arguments.words.front();
+  const std::string& name = arguments.positionals.front();
   if (!is_job_name(name)) {
-    refuse_job_words(fmt::format("'{}' is not a valid job name; to pass a file, use --control-file", name));
+    reject_job_arguments(fmt::format("'{}' is not a valid job name; to pass a file, use --control-file", name));
   }
   return name;
 }
 
 void list_jobs(const JobArguments& arguments, Console& console) {
-  if (!arguments.words.empty() || arguments.place.is_given()) {
-    refuse_job_words("list does not accept a NAME, --control-file or --rendezvous; use status to show one job");
+  if (!arguments.positionals.empty() || arguments.location.is_given()) {
+    reject_job_arguments("list does not accept a NAME, --control-file or --rendezvous; use status to show one job");
   }
   std::vector<FoundJob> jobs = list_control_files();
   std::erase_if(jobs, [](const FoundJob& one) { return one.is_stale; });
@@ -62,7 +62,7 @@ void list_jobs(const JobArguments& arguments, Console& console) {
 }
 
 void show_job(const JobArguments& arguments, Console& console) {
-  const JobClient client = reach_job(arguments.place, named_job(arguments));
+  const JobClient client = connect_to_job(arguments.location, job_name_argument(arguments));
   client.audit("read", "the status");
   JobStatus status{client.job(), client.rosters()};
   if (client.may_read_any_key()) status.audit = audit_head_in(client.store());
@@ -72,33 +72,33 @@ void show_job(const JobArguments& arguments, Console& console) {
 }
 
 void print_job_token(const JobArguments& arguments, Console& console) {
-  const std::string name = named_job(arguments);
-  const std::chrono::seconds life = arguments.life(std::chrono::hours(1));
-  if (!arguments.place.access_file.empty())
-    refuse_job_words("only the job's owner can create join tokens; use the control file instead of --access-file");
-  (void)reach_job(arguments.place, name);  // Fails if the job has ended, so that no token is issued for it.
-  if (!arguments.place.rendezvous.empty()) {
+  const std::string name = job_name_argument(arguments);
+  const std::chrono::seconds life = arguments.validity_period(std::chrono::hours(1));
+  if (!arguments.location.access_file.empty())
+    reject_job_arguments("only the job's owner can create join tokens; use the control file instead of --access-file");
+  (void)connect_to_job(arguments.location, name);  // Fails if the job has ended, so that no token is issued for it.
+  if (!arguments.location.rendezvous.empty()) {
     console.err << events::format_notice(fmt::format(
                        "no token is needed with etcd; run concerto-launch --join --job {} --rendezvous {} ...", name,
-                       arguments.place.rendezvous))
+                       arguments.location.rendezvous))
                 << '\n';
     return;
   }
   const auto expires = std::chrono::system_clock::now() + life;
   console.out << format_join_token(
-                     make_late_token(find_control_file(name, arguments.place.control_file).contact, expires))
+                     make_late_token(find_control_file(name, arguments.location.control_file).contact, expires))
               << '\n';
 }
 
 /// Sends a request to the job and waits for the outcome. `word_request` builds the text of the request from the newest
 /// membership view.
 template <class WordRequest>
-void ask_job(const JobArguments& arguments, const std::string& name, const WordRequest& word_request,
-             Console& console) {
+void send_job_request(const JobArguments& arguments, const std::string& name, const WordRequest& word_request,
+                      Console& console) {
   StopSignals signals(console.err);
   signals.leaves("the job keeps running");
   signals.cuts_short("signal: stopped before the request was sent to the job");
-  const JobClient client = reach_job(arguments.place, name);
+  const JobClient client = connect_to_job(arguments.location, name);
   const std::string place = "job " + client.job();
   const std::vector<Roster> rosters = client.rosters();
   if (rosters.empty())
@@ -113,13 +113,13 @@ void ask_job(const JobArguments& arguments, const std::string& name, const WordR
   if (!console.is_quiet) console.out << outcome.words << '\n';
 }
 
-void ask_rank_to_leave(const JobArguments& arguments, Console& console) {
-  const std::string name = named_job(arguments, "RANK");
-  const std::string& word = arguments.words.back();
+void ask_worker_to_leave(const JobArguments& arguments, Console& console) {
+  const std::string name = job_name_argument(arguments, "RANK");
+  const std::string& word = arguments.positionals.back();
   Rank rank = 0;
   const auto [end, error] = std::from_chars(word.data(), word.data() + word.size(), rank);
   if (error != std::errc{} || end != word.data() + word.size()) {
-    refuse_job_words(fmt::format("RANK must be a non-negative integer, not '{}'", word));
+    reject_job_arguments(fmt::format("RANK must be a non-negative integer, not '{}'", word));
   }
   const auto request = [rank](const Roster& roster) {
     const std::optional<Rank> index = roster.index_of(rank);
@@ -130,45 +130,46 @@ void ask_rank_to_leave(const JobArguments& arguments, Console& console) {
     }
     return fmt::format("leave {} {}", rank, roster.members[*index].incarnation);
   };
-  ask_job(arguments, name, request, console);
+  send_job_request(arguments, name, request, console);
 }
 
 void ask_for_rollback(const JobArguments& arguments, Console& console) {
   constexpr std::size_t kLongestName = 255;
-  const std::string name = named_job(arguments, "SNAPSHOT");
-  const std::string& snapshot = arguments.words.back();
+  const std::string name = job_name_argument(arguments, "SNAPSHOT");
+  const std::string& snapshot = arguments.positionals.back();
   if (snapshot.empty() || snapshot.size() > kLongestName || snapshot.find_first_of("/ \n") != std::string::npos) {
-    refuse_job_words(
+    reject_job_arguments(
         "CHECKPOINT must be a checkpoint name or number from `concerto checkpoint list`, without the directory");
   }
   const auto request = [&snapshot](const Roster&) { return "rollback " + snapshot; };
-  ask_job(arguments, name, request, console);
+  send_job_request(arguments, name, request, console);
 }
 
 void ask_for_level(const JobArguments& arguments, Console& console) {
-  const std::string name = named_job(arguments, "LEVEL");
-  const std::string& word = arguments.words.back();
+  const std::string name = job_name_argument(arguments, "LEVEL");
+  const std::string& word = arguments.positionals.back();
   LevelRequest wanted{.level = level_of_word(word), .max_lag = arguments.max_lag};
   if (!wanted.level && word != "auto") {
-    refuse_job_words(fmt::format("LEVEL must be strong, bounded, eventual or auto, not '{}'", word));
+    reject_job_arguments(fmt::format("LEVEL must be strong, bounded, eventual or auto, not '{}'", word));
   }
   if (wanted.max_lag && wanted.level != Level::kBounded)
-    refuse_job_words("--max-lag applies only to the level bounded");
-  if (wanted.max_lag > kHighestMaxLag) refuse_job_words(fmt::format("--max-lag must be at most {}", kHighestMaxLag));
+    reject_job_arguments("--max-lag applies only to the level bounded");
+  if (wanted.max_lag > kHighestMaxLag)
+    reject_job_arguments(fmt::format("--max-lag must be at most {}", kHighestMaxLag));
   if (const auto& table = arguments.table) {
     if (*table != "items" && *table != "users")
-      refuse_job_words(fmt::format("--table must be items or users, not '{}'", *table));
+      reject_job_arguments(fmt::format("--table must be items or users, not '{}'", *table));
     if (!wanted.level)
-      refuse_job_words("--table cannot be used with auto, which chooses the level of both factor matrices");
+      reject_job_arguments("--table cannot be used with auto, which chooses the level of both factor matrices");
     wanted.table = *table == "items" ? Side::kItems : Side::kUsers;
   }
   const auto request = [&wanted](const Roster&) { return "level " + encode_level_request(wanted); };
-  ask_job(arguments, name, request, console);
+  send_job_request(arguments, name, request, console);
 }
 
 }  // namespace
 
-EtcdConfig etcd_of(const JobPlace& place, const std::string& name) {
+EtcdConfig job_etcd_config(const JobLocation& place, const std::string& name) {
   if (!place.rendezvous.starts_with("etcd://") || !is_store_address(place.rendezvous)) {
     throw Error(ErrorCode::kBadInput,
                 "must be etcd://HOST:PORT[,HOST:PORT...]; for a job without etcd, pass its name or use --control-file",
@@ -177,8 +178,8 @@ EtcdConfig etcd_of(const JobPlace& place, const std::string& name) {
   return etcd_config(place.rendezvous, name, place.store_files, place.is_trusted_fabric);
 }
 
-JobClient reach_job(const JobPlace& place, const std::string& name) {
-  if (!place.rendezvous.empty()) return JobClient(etcd_of(place, name));
+JobClient connect_to_job(const JobLocation& place, const std::string& name) {
+  if (!place.rendezvous.empty()) return JobClient(job_etcd_config(place, name));
   if (place.access_file.empty()) return JobClient(find_control_file(name, place.control_file));
   const JobAccess access = read_access_file(place.access_file);
   if (const std::string job = holder_of(access.credentials).job; !name.empty() && job != name) {
@@ -188,7 +189,7 @@ JobClient reach_job(const JobPlace& place, const std::string& name) {
   return JobClient(access);
 }
 
-std::chrono::seconds JobArguments::life(std::chrono::seconds otherwise) const {
+std::chrono::seconds JobArguments::validity_period(std::chrono::seconds otherwise) const {
   if (expires.empty()) return otherwise;
   const bool is_count = expires.find_first_not_of("0123456789") == std::string::npos;
   const double seconds = parse_duration(is_count ? expires + "s" : expires, "--expires");
@@ -199,12 +200,12 @@ std::chrono::seconds JobArguments::life(std::chrono::seconds otherwise) const {
 void run_job_action(const JobArguments& arguments, Console& console) {
   const std::string& action = arguments.action;
   if (arguments.is_json && action != "list" && action != "status")
-    refuse_job_words("--json applies only to list and status");
+    reject_job_arguments("--json applies only to list and status");
   if ((arguments.table || arguments.max_lag) && action != "level")
-    refuse_job_words("--table and --max-lag apply only to level");
+    reject_job_arguments("--table and --max-lag apply only to level");
   if (!arguments.out.empty() && action != "grant" && action != "init")
-    refuse_job_words("--out applies only to grant and init");
-  if (arguments.applies && action != "init") refuse_job_words("--apply applies only to init");
+    reject_job_arguments("--out applies only to grant and init");
+  if (arguments.applies && action != "init") reject_job_arguments("--apply applies only to init");
   if (action == "list") {
     list_jobs(arguments, console);
   } else if (action == "status") {
@@ -214,20 +215,20 @@ void run_job_action(const JobArguments& arguments, Console& console) {
   } else if (action == "token") {
     print_job_token(arguments, console);
   } else if (action == "leave") {
-    ask_rank_to_leave(arguments, console);
+    ask_worker_to_leave(arguments, console);
   } else if (action == "rollback") {
     ask_for_rollback(arguments, console);
   } else if (action == "grant") {
-    grant_role(arguments, named_job(arguments, "ROLE"), console);
+    grant_role(arguments, job_name_argument(arguments, "ROLE"), console);
   } else if (action == "access") {
-    list_access(arguments, named_job(arguments), console);
+    list_access(arguments, job_name_argument(arguments), console);
   } else if (action == "revoke") {
-    revoke_access(arguments, named_job(arguments, "ROLE/NUMBER"), console);
+    revoke_access(arguments, job_name_argument(arguments, "ROLE/NUMBER"), console);
   } else if (action == "init") {
-    if (arguments.words.empty()) refuse_job_words("init requires the NAME of a job");
-    init_etcd(arguments, named_job(arguments), console);
+    if (arguments.positionals.empty()) reject_job_arguments("init requires the NAME of a job");
+    init_etcd(arguments, job_name_argument(arguments), console);
   } else {
-    refuse_job_words(
+    reject_job_arguments(
         fmt::format("unknown job action '{}'; the actions are list, status, token, leave, rollback, level, grant, "
                     "access, revoke, init",
                     action));

@@ -16,7 +16,7 @@ namespace concerto {
 
 /// The options that locate a job. If the first three fields are empty, the job is looked up by name among the current
 /// user's jobs.
-struct JobPlace {
+struct JobLocation {
   std::string control_file;
   std::string access_file;
   std::string rendezvous;  ///< An address "etcd://...", or empty if the job uses the built-in store.
@@ -28,16 +28,16 @@ struct JobPlace {
 };
 /// Connects to the job. `name` may be empty if a control file or access file identifies the job. Errors from
 /// `JobClient` propagate.
-[[nodiscard]] JobClient reach_job(const JobPlace& place, const std::string& name);
+[[nodiscard]] JobClient connect_to_job(const JobLocation& place, const std::string& name);
 /// Returns the settings for connecting to etcd. Throws Error{kBadInput} if `place.rendezvous` is not an etcd address.
-[[nodiscard]] EtcdConfig etcd_of(const JobPlace& place, const std::string& name);
+[[nodiscard]] EtcdConfig job_etcd_config(const JobLocation& place, const std::string& name);
 
 struct JobArguments {
   std::string action;
   /// The positional arguments. The first is the job's name, which may be omitted with a control file or access file. It
   /// is followed by the action's operand, such as a level, a rank or a checkpoint.
-  std::vector<std::string> words;
-  JobPlace place;
+  std::vector<std::string> positionals;
+  JobLocation location;
   std::string expires;  ///< The value of --expires, for the actions `token` and `grant`.
   std::string out;      ///< The value of --out, for the actions `grant` and `init`.
   bool applies = false;
@@ -46,7 +46,7 @@ struct JobArguments {
   std::optional<std::uint32_t> max_lag{};
 
   /// Returns the duration in `expires`, or `otherwise` if `expires` is empty.
-  [[nodiscard]] std::chrono::seconds life(std::chrono::seconds otherwise) const;
+  [[nodiscard]] std::chrono::seconds validity_period(std::chrono::seconds otherwise) const;
 };
 /// Runs one action of `concerto job`. Throws Error{kBadInput} if the job does not exist or rejects the request, and
 /// Error{kIo} if it does not answer or ends before the request is carried out.

@@ -28,7 +28,7 @@ std::string expiry_text(std::int64_t seconds) {
 
 /// Throws Error{kBadInput} if the job does not know `identity`. Otherwise, revoking a mistyped number would silently
 /// succeed.
-void require_known(const JobClient& client, const Identity& identity, const Log& log) {
+void require_known_identity(const JobClient& client, const Identity& identity, const Log& log) {
   const auto is_it = [&](const AccessStatus& one) { return one.identity == identity; };
   if (std::ranges::any_of(client.access(), is_it)) return;
   std::this_thread::sleep_for(std::chrono::seconds(1));  // The launcher lists a new grant with a short delay.
@@ -63,26 +63,26 @@ std::string etcd_commands(const std::vector<EtcdUser>& users) {
 }  // namespace
 
 void grant_role(const JobArguments& arguments, const std::string& name, Console& console) {
-  const std::optional<Role> role = parse_role(arguments.words.back());
+  const std::optional<Role> role = parse_role(arguments.positionals.back());
   if (role != Role::kReader && role != Role::kOperator) {
     throw Error(ErrorCode::kBadInput, "must be reader or operator; to admit a launcher, use `concerto job token`",
                 "ROLE");
   }
   if (arguments.out.empty())
     throw Error(ErrorCode::kBadInput, "the option is required; pass the path of the access file to create", "--out");
-  if (!arguments.place.rendezvous.empty()) {
+  if (!arguments.location.rendezvous.empty()) {
     throw Error(ErrorCode::kBadInput, "with etcd, each role is an etcd user; create the users with `concerto job init`",
                 "grant");
   }
-  if (!arguments.place.access_file.empty()) {
+  if (!arguments.location.access_file.empty()) {
     throw Error(ErrorCode::kBadInput, "only the job's owner can grant access; use the control file instead",
                 "--access-file");
   }
   require_file_target(arguments.out, "--out");
   if (std::filesystem::exists(arguments.out))
     throw Error(ErrorCode::kBadInput, "the file already exists; choose another path", arguments.out);
-  const JobAccess access =
-      grant_access(find_control_file(name, arguments.place.control_file), *role, arguments.life(std::chrono::days(1)));
+  const JobAccess access = grant_access(find_control_file(name, arguments.location.control_file), *role,
+                                        arguments.validity_period(std::chrono::days(1)));
   write_secret_file(arguments.out, format_job_access(access));
   const WallTime until = validity_of(access.credentials.certificate, arguments.out).until;
   console.out << fmt::format("{} authenticates {} until {}\n", arguments.out,
@@ -91,7 +91,7 @@ void grant_role(const JobArguments& arguments, const std::string& name, Console&
 }
 
 void list_access(const JobArguments& arguments, const std::string& name, Console& console) {
-  const JobClient client = reach_job(arguments.place, name);
+  const JobClient client = connect_to_job(arguments.location, name);
   client.audit("read", "who has access");
   const std::vector<AccessStatus> all = client.access();
   console.out << fmt::format("{:<20}  expires\n", "identity");
@@ -105,11 +105,11 @@ void list_access(const JobArguments& arguments, const std::string& name, Console
 }
 
 void revoke_access(const JobArguments& arguments, const std::string& name, Console& console) {
-  const std::string& word = arguments.words.back();
+  const std::string& word = arguments.positionals.back();
   const auto refuse = [&](const char* why) { return Error(ErrorCode::kBadInput, why, word); };
   if (word.starts_with("rank"))
     throw refuse("a worker cannot be revoked directly; remove it with `concerto job leave`, or revoke its launcher");
-  const JobClient client = reach_job(arguments.place, name);
+  const JobClient client = connect_to_job(arguments.location, name);
   const std::optional<Identity> identity = parse_name_in_keys(client.job(), word);
   if (!identity)
     throw refuse(
@@ -118,7 +118,7 @@ void revoke_access(const JobArguments& arguments, const std::string& name, Conso
     throw refuse("this identity belongs to the job itself and cannot be revoked; it expires when the job ends");
   if (!client.credentials() && identity->role != Role::kReader)
     throw refuse("with etcd, only readers can be revoked; delete the etcd user with `etcdctl user delete`");
-  require_known(client, *identity, console.log);
+  require_known_identity(client, *identity, console.log);
   client.revoke(*identity);
   if (!console.is_quiet) console.out << word << " is revoked\n";
   if (!client.credentials())
@@ -128,7 +128,7 @@ void revoke_access(const JobArguments& arguments, const std::string& name, Conso
 
 void init_etcd(const JobArguments& arguments, const std::string& name, Console& console) {
   const std::vector<EtcdUser> users = etcd_users_of(name);
-  if (arguments.applies && (arguments.out.empty() || arguments.place.rendezvous.empty())) {
+  if (arguments.applies && (arguments.out.empty() || arguments.location.rendezvous.empty())) {
     throw Error(ErrorCode::kBadInput,
                 "the option requires --rendezvous etcd://... and --out, a directory for the passwords", "--apply");
   }
@@ -138,7 +138,7 @@ void init_etcd(const JobArguments& arguments, const std::string& name, Console& 
                    "root user.\n";
     return;
   }
-  const EtcdConfig admin = etcd_of(arguments.place, name);
+  const EtcdConfig admin = job_etcd_config(arguments.location, name);
   const auto file_of = [&](const EtcdUser& user) {
     return std::filesystem::path(arguments.out) / (user.name + ".login");
   };

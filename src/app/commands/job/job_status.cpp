@@ -20,10 +20,10 @@ namespace {
 
 /// A job can have hundreds of level changes and lease changes. The text output shows only this many of each kind, the
 /// newest ones.
-constexpr std::ptrdiff_t kOrdersShown = 10;
+constexpr std::ptrdiff_t kMaxChangesShown = 10;
 
 /// Returns the job's current consistency settings and their history, or nothing if training has not begun.
-std::optional<JobDial> dial_of_job(const JobStatus& status) {
+std::optional<JobDial> job_consistency_state(const JobStatus& status) {
   const auto training = std::ranges::find(status.rosters, RunStage::kTraining, &Roster::stage);
   if (training == status.rosters.end() || training->note.empty()) return std::nullopt;
   const DialOrigin origin = parse_origin(training->note).dial;
@@ -38,7 +38,7 @@ std::optional<JobDial> dial_of_job(const JobStatus& status) {
   return dial;
 }
 
-std::string job_dial_text(const JobDial& dial) {
+std::string job_consistency_text(const JobDial& dial) {
   const DialSetting& setting = dial.setting;
   const bool is_overruled = dial.facts.control == "auto" && dial.is_held;
   const auto of_table = [&](Side table) {
@@ -86,12 +86,12 @@ std::string job_progress_text(const monitor::JobState& state) {
 std::string job_changes_text(const std::vector<Roster>& rosters) {
   std::ptrdiff_t dialed = std::ranges::count(rosters, RosterChange::kDialed, &Roster::change);
   std::ptrdiff_t leased = std::ranges::count(rosters, RosterChange::kLeased, &Roster::change);
-  std::string text = std::max(dialed, leased) > kOrdersShown
+  std::string text = std::max(dialed, leased) > kMaxChangesShown
                          ? "changes (older level and lease changes are omitted; --json shows all)\n"
                          : "changes\n";
   for (const Roster& roster : rosters) {
-    if (roster.change == RosterChange::kDialed && dialed-- > kOrdersShown) continue;
-    if (roster.change == RosterChange::kLeased && leased-- > kOrdersShown) continue;
+    if (roster.change == RosterChange::kDialed && dialed-- > kMaxChangesShown) continue;
+    if (roster.change == RosterChange::kLeased && leased-- > kMaxChangesShown) continue;
     text += fmt::format("{:>4}  {}\n", roster.epoch, describe(roster));
   }
   return text;
@@ -99,7 +99,7 @@ std::string job_changes_text(const std::vector<Roster>& rosters) {
 
 /// Returns a JSON array with the result of `to_json` for each item.
 template <class Item, class ToJson>
-std::string job_array(const std::vector<Item>& items, const ToJson& to_json) {
+std::string to_json_array(const std::vector<Item>& items, const ToJson& to_json) {
   std::string text;
   for (const Item& item : items) text += (text.empty() ? "" : ",") + to_json(item);
   return "[" + text + "]";
@@ -134,7 +134,7 @@ std::string job_status_text(const JobStatus& status) {
   std::string text = fmt::format("job {}: {}, {} worker{}\n\n", status.job, to_string(status.rosters.back().stage),
                                  status.members.size(), status.members.size() == 1 ? "" : "s");
   text += job_progress_text(state_of_job(status));
-  if (const auto dial = dial_of_job(status)) text += job_dial_text(*dial);
+  if (const auto dial = job_consistency_state(status)) text += job_consistency_text(*dial);
   text += fmt::format(kRow, "rank", "incarnation", "process", "epoch", "host", "");
   for (const MemberStatus& one : status.members) {
     text +=
@@ -146,9 +146,9 @@ std::string job_status_text(const JobStatus& status) {
 
 std::string job_status_json(const JobStatus& status) {
   const std::string_view stage = status.rosters.empty() ? "launched" : to_string(status.rosters.back().stage);
-  const std::optional<JobDial> dial = dial_of_job(status);
+  const std::optional<JobDial> dial = job_consistency_state(status);
   return fmt::format(R"({{"job":"{}","stage":"{}","members":{},"changes":{}{}{}{}}})", status.job, stage,
-                     job_array(status.members, job_member_json), job_array(status.rosters, job_change_json),
+                     to_json_array(status.members, job_member_json), to_json_array(status.rosters, job_change_json),
                      dial ? R"(,"replication":)" + job_dial_json(*dial) : "",
                      status.progress.empty()
                          ? ""
@@ -167,7 +167,7 @@ std::string job_list_text(const std::vector<FoundJob>& jobs) {
 }
 
 std::string job_list_json(const std::vector<FoundJob>& jobs) {
-  return fmt::format(R"({{"jobs":{}}})", job_array(jobs, found_job_json)) + '\n';
+  return fmt::format(R"({{"jobs":{}}})", to_json_array(jobs, found_job_json)) + '\n';
 }
 
 }  // namespace concerto

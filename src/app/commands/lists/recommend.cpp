@@ -180,7 +180,7 @@ void run_recommend(const RecommendArguments& arguments, Console& console) {
   ListArguments list = arguments.list;
   // Parts of a text output are concatenated, so only the first has the header.
   if (part.number > 1 && (format == ListFormat::kTsv || format == ListFormat::kCsv)) list.writes_header = false;
-  ListOutput out(list, with_title({"user", "item", "score"}, arguments.catalog.file),
+  ListOutput out(list, with_title_column({"user", "item", "score"}, arguments.catalog.file),
                  checked_inputs(arguments, {"--users-file", arguments.users_file}), console);
   const Log& log = console.log;
   ListSession session(arguments, arguments.include_seen, log);

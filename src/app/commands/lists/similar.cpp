@@ -12,14 +12,14 @@ namespace {
 
 /// Returns the rows of the items in --items. Ids that the model does not know are appended to `unknown`, or are an
 /// error if it is null.
-std::vector<RowIndex> given_items(const SimilarArguments& arguments, const IdMap& ids,
-                                  std::vector<std::string>* unknown) {
+std::vector<RowIndex> requested_item_rows(const SimilarArguments& arguments, const IdMap& ids,
+                                          std::vector<std::string>* unknown) {
   if (arguments.items == std::vector<std::string>{"all"} && !ids.find("all")) return ids.used_rows();
   return rows_of(arguments.items, ids, "--items", "train on data that includes this item", unknown);
 }
 
 /// Returns a callback that writes lists to `out`. `listed` says whether the lists contain users or items.
-VisitLists writer_of_lists(ListSession& session, Side listed, ListOutput& out) {
+VisitLists make_list_writer(ListSession& session, Side listed, ListOutput& out) {
   out.use_id_types(session.catalog.model(), {Side::kItems, listed});
   return [&session, listed, &out](std::span<const ListRequest> requests, std::span<ItemList> lists) {
     std::vector<NamedList> named(lists.size());
@@ -32,26 +32,26 @@ VisitLists writer_of_lists(ListSession& session, Side listed, ListOutput& out) {
 }  // namespace
 
 void run_similar(const SimilarArguments& arguments, Console& console) {
-  ListOutput out(arguments.list, with_title({"item", "similar_item", "cosine"}, arguments.catalog.file),
+  ListOutput out(arguments.list, with_title_column({"item", "similar_item", "cosine"}, arguments.catalog.file),
                  checked_inputs(arguments), console);
   ListSession session(arguments, arguments.include_seen || !arguments.user, console.log);
   session.query.viewer = arguments.user;
   std::vector<std::string> unknown;
   std::vector<RowIndex> items =
-      given_items(arguments, session.catalog.ids(Side::kItems), session.query.falls_back ? &unknown : nullptr);
+      requested_item_rows(arguments, session.catalog.ids(Side::kItems), session.query.falls_back ? &unknown : nullptr);
   items.insert(items.end(), unknown.size(), kNoRow);
   session.read_files();
   answer_for_each(session.source(), Side::kItems, session.query, session.inputs, {items, unknown}, console.log,
-                  writer_of_lists(session, Side::kItems, out));
+                  make_list_writer(session, Side::kItems, out));
   out.finish();
 }
 
 void run_audience(const AudienceArguments& arguments, Console& console) {
   ListOutput out(arguments.list, {"item", "user", "score"}, checked_inputs(arguments), console);
   ListSession session(arguments, arguments.include_seen, console.log);
-  const std::vector<RowIndex> items = given_items(arguments, session.catalog.ids(Side::kItems), nullptr);
+  const std::vector<RowIndex> items = requested_item_rows(arguments, session.catalog.ids(Side::kItems), nullptr);
   session.read_files();
-  const VisitLists write = writer_of_lists(session, Side::kUsers, out);
+  const VisitLists write = make_list_writer(session, Side::kUsers, out);
   for_each_batch_of_lists(
       session.source(), Side::kItems, items.size(), arguments.top,
       [&](std::size_t k) { return ListRequest{.row = items[k], .top = arguments.top}; },

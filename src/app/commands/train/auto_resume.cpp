@@ -23,13 +23,13 @@ namespace {
 /// trial runs, such as the loss, are taken from the checkpoint and are not chosen again.
 std::vector<std::string> changed_settings(TrainingSetup fresh, const Dataset& train, const Snapshot& snapshot) {
   const std::string& earlier = snapshot.head.config;
-  if (fresh.config.model.automatic) fresh.config = with_settings_of(fresh.config, earlier);
+  if (fresh.config.model.automatic) fresh.config = with_settings_from(fresh.config, earlier);
   if (fresh.config.model.loss == "auto")
-    fresh.config = with_loss(fresh.config, json_text(earlier, "/model/loss").value_or("squared"));
+    fresh.config = with_loss(fresh.config, json_string_at(earlier, "/model/loss").value_or("squared"));
   // If the earlier run had no warm start, ignore the current one. It may be the model that the earlier run saved when
   // it was stopped.
-  if (json_text(earlier, "/model/warm_start").value_or("").empty()) fresh.config.model.warm_start.clear();
-  fresh.config = with_iteration_of(fresh.config, earlier);
+  if (json_string_at(earlier, "/model/warm_start").value_or("").empty()) fresh.config.model.warm_start.clear();
+  fresh.config = with_inner_solver_from(fresh.config, earlier);
   fresh.resolve_defaults_from_data(train, Log{});
   std::vector<std::string> changes = differing_settings(snapshot, fresh.config);
   const auto compare = [&](const std::string& key, double now) {
@@ -42,8 +42,8 @@ std::vector<std::string> changed_settings(TrainingSetup fresh, const Dataset& tr
 }
 
 /// Returns the reason why the run cannot resume from the checkpoint, or an empty string if it can.
-std::string why_not_continue(TrainRun& run, const Dataset& train, const SharedHeldOut& validation,
-                             const Snapshot& snapshot) {
+std::string reason_not_to_resume(TrainRun& run, const Dataset& train, const SharedHeldOut& validation,
+                                 const Snapshot& snapshot) {
   if (!run.config.output.versions.empty()) return "output.factor_log must cover a whole run";
   if (run.would_undo_update(snapshot.head.config)) return "the model that it started from has been updated";
   if (snapshot.head.data != data_line(train, validation, run.engine.pool())) return "the data has changed";
@@ -73,7 +73,8 @@ void prepare_auto_resume(TrainRun& run, const Dataset& train, const SharedHeldOu
     run.spared_checkpoint = "";
     return;
   }
-  const std::string why = newest ? why_not_continue(run, train, validation, *newest) : "all checkpoints are damaged";
+  const std::string why =
+      newest ? reason_not_to_resume(run, train, validation, *newest) : "all checkpoints are damaged";
   run.resumes = why.empty();
   if (newest && run.resumes) return run.continue_from(newest->head.config);
   const std::string spared = newest ? newest->path.filename().string() : first->name;

@@ -27,7 +27,7 @@ class LocalProgress {
   LocalProgress(const LocalProgress&) = delete;
   LocalProgress& operator=(const LocalProgress&) = delete;
 
-  void finished(const EpochRecord& record) {
+  void record_epoch(const EpochRecord& record) {
     meter_.record_step(record.seconds + record.eval_seconds);
     meter_.record_epoch(point_of(record), record.last_epoch);
   }

@@ -70,13 +70,13 @@ void check_monitoring(const TrainArguments& arguments, const Config& config, con
                 "--metrics-listen");
   if (arguments.page.empty() || !is_first) return;
   require_file_target(arguments.page, "--page");
-  require_apart({"--page", arguments.page},
-                inputs_of(config.data, {{"CONFIG", config_file},
-                                        {"output.model", config.output.model},
-                                        {"output.report", config.output.report},
-                                        {"security.audit_log", config.security.audit_log}}));
+  require_no_overlap({"--page", arguments.page},
+                     inputs_of(config.data, {{"CONFIG", config_file},
+                                             {"output.model", config.output.model},
+                                             {"output.report", config.output.report},
+                                             {"security.audit_log", config.security.audit_log}}));
   for (const std::string& other : {config.output.model, config.output.report}) {
-    if (!other.empty() && is_same_place(arguments.page, other))
+    if (!other.empty() && is_same_path(arguments.page, other))
       throw Error(ErrorCode::kBadInput, "the model or the report is written to this path; choose another one",
                   "--page");
   }
@@ -97,7 +97,7 @@ int run_train(const TrainArguments& arguments, Console& console) {
   if (arguments.refit) overrides.emplace_back("solver.refit=true");
   SharedKey key;  // held for all that the run reads and writes
   auto [config, config_file, note] =
-      config::load_run_config(settings, ConfigUse::kTraining, kind_of_values_keeping(key));
+      config::load_run_config(settings, ConfigUse::kTraining, make_value_kind_detector(key));
   if (!key) key = AtRestKey::read(config.security.at_rest_key);
   if (!config.data.event_store.empty() && std::ranges::count(config.named, "output.keep_seen") == 0)
     config.output.keep_seen = true;
@@ -105,11 +105,11 @@ int run_train(const TrainArguments& arguments, Console& console) {
   const bool joins = job && job->joins;
   const bool is_automatic = arguments.auto_resume && !arguments.resume && !config.output.snapshots.empty();
   if (!joins && (!job || job->rank == 0) && storage::set_aside_for(config.output.model))
-    clear_abandoned(config.output.model, console.log);
+    remove_stale_temporaries(config.output.model, console.log);
   const std::array uses = {storage::DirectoryInUse::by_run(config.output.model),
                            storage::DirectoryInUse::by_run(config.data.train),
                            storage::DirectoryInUse::by_run(config.model.warm_start)};
-  if (!joins) begin_without_warm_start(config, console.log);
+  if (!joins) drop_missing_warm_start(config, console.log);
   TrainingSetup setup(with_data_defaults(config));
   // What a rank that joins finds at the outputs is the work of its own run.
   const bool is_first = !job || (job->rank == 0 && !joins);
@@ -144,22 +144,22 @@ int run_train(const TrainArguments& arguments, Console& console) {
   }
   Engine engine(config.compute, console.log, job ? job->local_size : 1);
   if (job) setup.config.compute.threads = engine.pool().size();
-  check_abilities(setup.config, setup.options, job.has_value(), engine);
+  check_supported_settings(setup.config, setup.options, job.has_value(), engine);
   if (is_first) {
     warn_of_no_place_beside(config.output.model, console.log);
-    clear_abandoned(config.output.model, console.log);
-    if (!config.output.report.empty()) clear_abandoned(config.output.report, console.log);
+    remove_stale_temporaries(config.output.model, console.log);
+    if (!config.output.report.empty()) remove_stale_temporaries(config.output.report, console.log);
   }
   TrainRun run{std::move(setup), engine,        signals, console, arguments.resume || is_automatic,
                is_automatic,     arguments.page};
   std::optional<StepLog> step_log;
   if (!job || job->local_rank == 0) step_log.emplace(console.log);
-  if (job) return train_as_rank(run, *job);
+  if (job) return train_as_worker(run, *job);
   monitor::JobWatch watch(storage::normal(config.output.model).filename().string(), "starting");
   std::optional<monitor::MetricsServer> server;
   if (!arguments.metrics.listen.empty()) server.emplace(arguments.metrics, console.log).serve(watch);
   if (server || !run.page.empty()) run.watch = &watch;
-  return train_alone(run);
+  return train_single_process(run);
 }
 
 }  // namespace concerto

@@ -23,8 +23,8 @@
 namespace concerto {
 namespace {
 
-constexpr const char* kLeavesLastEpoch = "the last complete epoch will be saved";
-constexpr const char* kLeavesFirstModel = "the model from before the refit is kept";
+constexpr const char* kStopSavesLastEpoch = "the last complete epoch will be saved";
+constexpr const char* kStopKeepsFirstModel = "the model from before the refit is kept";
 
 /// Returns an observer that shows progress. Once an epoch is complete, it passes `leaves` to the signal handler, as the
 /// message that says what a stop would save.
@@ -40,7 +40,7 @@ TrainObserver progress_observer(TrainRun& run, std::uint32_t epochs, EntryIndex 
 
 }  // namespace
 
-int train_alone(TrainRun& run) {
+int train_single_process(TrainRun& run) {
   const Log& log = run.console.log;
   const Config& config = run.config;
   const std::stop_token stop = run.signals.token();
@@ -64,10 +64,10 @@ int train_alone(TrainRun& run) {
   TrainingHooks hooks;
   hooks.begin = [&](const LoadedData& data, const HeldOut* validation, const TrainOptions& options,
                     bool is_refit) -> EpochControl {
-    require_disk(predict_model_size(data.train, options, config), disk_of_model(config.output.model), log);
+    require_disk_space(predict_model_size(data.train, options, config), disk_of_model(config.output.model), log);
     EpochControl control;
-    control.observer =
-        progress_observer(run, options.epochs, data.train.entries(), is_refit ? kLeavesFirstModel : kLeavesLastEpoch);
+    control.observer = progress_observer(run, options.epochs, data.train.entries(),
+                                         is_refit ? kStopKeepsFirstModel : kStopSavesLastEpoch);
     if (is_refit) return control;
     if (report.data.test_entries == 0 && validation == nullptr) {
       log.info(
@@ -85,12 +85,12 @@ int train_alone(TrainRun& run) {
       snapshots->replace_earlier_run(run.spared_checkpoint);
       snapshots->set_lineage(run.lineage);
       continuity.from = snapshots->begin_alone(validation);
-      if (continuity.from) run.signals.leaves(kLeavesLastEpoch);
+      if (continuity.from) run.signals.leaves(kStopSavesLastEpoch);
     }
     if (run.watch != nullptr) {
       progress.emplace(*run.watch, options.epochs, data.train.entries(), snapshots ? &*snapshots : nullptr);
       control.observer.on_epoch = [&progress, show = control.observer.on_epoch](const EpochRecord& record) {
-        progress->finished(record);
+        progress->record_epoch(record);
         show(record);
       };
     }
@@ -100,7 +100,7 @@ int train_alone(TrainRun& run) {
     enter_stage("refitting");
     const storage::Patience patience;
     if (snapshots) log.info("the refit writes no checkpoints; --resume restarts it from the beginning");
-    run.signals.leaves(kLeavesFirstModel);
+    run.signals.leaves(kStopKeepsFirstModel);
     // The first load has logged the same warnings.
     const Log without_warnings([&log](LogLevel level, const std::string& line) {
       if (level == LogLevel::kInfo) log.info(line);
@@ -113,7 +113,7 @@ int train_alone(TrainRun& run) {
 
   const bool was_terminated = outcome.result.was_stopped && run.signals.was_terminated();
   report.publication = publish_locally(run, model, outcome, was_terminated, run.engine, log, true);
-  tell_of_publication(config.output.model, report.publication, log);
+  log_publication(config.output.model, report.publication, log);
   report.trained_json = model.trained_json;
   if (config.evaluate.item_to_item) {
     const EvaluationTask task{*outcome.test, {}, model.seen->trained.rows, {}, run.options.metrics, false, true};
@@ -121,7 +121,7 @@ int train_alone(TrainRun& run) {
   }
   if (snapshots) report.snapshots = snapshots->finish();
   if (audit_log) {
-    audit_log->add(event_of_publication(config.output, report.publication));
+    audit_log->add(publication_audit_event(config.output, report.publication));
     report.audit = audit_log->sync();
   }
   return report_run(run, outcome, report);

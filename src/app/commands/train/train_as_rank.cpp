@@ -21,7 +21,7 @@ namespace {
 
 /// The message for a stop signal. It must be true both if the user sent the signal and if the launcher is ending a
 /// failed run, because a worker cannot tell the two apart.
-constexpr const char* kLeavesEpochOfAll = "the last epoch that all workers complete, if any, will be saved";
+constexpr const char* kStopSavesCommonEpoch = "the last epoch that all workers complete, if any, will be saved";
 
 /// Trains and publishes the model, and returns this worker's exit status.
 int train_and_publish(TrainRun& run, const JobEnvironment& job, RankedTraining& training) {
@@ -43,17 +43,17 @@ int train_and_publish(TrainRun& run, const JobEnvironment& job, RankedTraining& 
     // rollback.
     if (!is_first || is_rolled_back) restart_progress();
   };
-  LastEpochKeeper keeper(run, training);
-  RankPublisher publisher(run, job, training);
+  LastEpochSaver keeper(run, training);
+  DistributedPublisher publisher(run, job, training);
   try {
-    training.run(observer, std::bind_front(&RankPublisher::publish, &publisher));
+    training.run(observer, std::bind_front(&DistributedPublisher::publish, &publisher));
   } catch (const std::exception& failure) {
     if (training.has_ended(GroupEnd::Kind::kLeft) || training.has_ended(GroupEnd::Kind::kTooLate)) {
       run.console.log.info(failure.what());
       return 0;
     }
     if (!publisher.is_settled() || !training.has_ended(GroupEnd::Kind::kFailed)) {
-      if (job.world_size > 1 || training.roster().formed > 1) keeper.keep(failure, publisher.take_achievement());
+      if (job.world_size > 1 || training.roster().formed > 1) keeper.save(failure, publisher.take_results());
       throw;
     }
     run.console.log.warn(fmt::format("the run failed after its work was complete: {}", failure.what()));
@@ -70,13 +70,13 @@ int load_and_train(TrainRun& run, const JobEnvironment& job, bool& has_met) {
     run.console.log.warn("replication.precision has no effect, because this job is partitioned and sends exact sums");
   }
   run.signals.cuts_short(nullptr);
-  run.signals.leaves(kLeavesEpochOfAll);
+  run.signals.leaves(kStopSavesCommonEpoch);
   return train_and_publish(run, start.job(), training);
 }
 
 }  // namespace
 
-int train_as_rank(TrainRun& run, const JobEnvironment& job) {
+int train_as_worker(TrainRun& run, const JobEnvironment& job) {
   if (!job.joins) run.signals.cuts_short("stopped before the rendezvous was complete; nothing was saved");
   bool has_met = false;
   try {

@@ -56,21 +56,21 @@ void check_paths(const Config& config, const std::string& config_file, bool is_f
   if (is_first && storage::is_remote(config.output.snapshots))
     storage::require_writable(config.output.snapshots, storage::Kind::kDirectory);
   std::vector<NamedPath> inputs = inputs_of(config.data, {{"CONFIG", config_file}});
-  require_apart({"output.model", config.output.model}, inputs);
+  require_no_overlap({"output.model", config.output.model}, inputs);
   // Added only now, because the output model may replace it.
   inputs.push_back({"model.warm_start", config.model.warm_start});
-  require_apart({"output.report", config.output.report}, inputs);
-  require_apart({"output.factor_log", config.output.versions}, inputs);
-  require_apart({"output.checkpoints", config.output.snapshots}, inputs);
+  require_no_overlap({"output.report", config.output.report}, inputs);
+  require_no_overlap({"output.factor_log", config.output.versions}, inputs);
+  require_no_overlap({"output.checkpoints", config.output.snapshots}, inputs);
   const NamedPath audit_log{"security.audit_log", config.security.audit_log};
   if (audit_log.path.empty() || !is_first) return;
   require_file_target(audit_log.path, audit_log.what);
-  require_apart(audit_log, inputs);
-  require_apart({"output.report", config.output.report}, {audit_log});
-  require_apart({"output.model", config.output.model}, {audit_log});
+  require_no_overlap(audit_log, inputs);
+  require_no_overlap({"output.report", config.output.report}, {audit_log});
+  require_no_overlap({"output.model", config.output.model}, {audit_log});
 }
 
-void check_abilities(const Config& config, const TrainOptions& options, bool is_rank, Engine& engine) {
+void check_supported_settings(const Config& config, const TrainOptions& options, bool is_rank, Engine& engine) {
   check_emulation(config, is_rank, engine);
   check_item_to_item(config, options, is_rank);
   if (config.solver.refit) require_joinable_validation(config.data, reading_rules(config.model), "solver.refit");
@@ -82,9 +82,9 @@ void require_test_set_for_baseline(const Config& config, bool is_there) {
               "evaluate.item_to_item");
 }
 
-void begin_without_warm_start(Config& config, const Log& log) {
+void drop_missing_warm_start(Config& config, const Log& log) {
   std::string& start = config.model.warm_start;
-  if (start.empty() || !is_same_place(start, config.output.model)) return;
+  if (start.empty() || !is_same_path(start, config.output.model)) return;
   if (has_versions(start) ? is_model(start) : storage::is_present(start)) return;
   log.info(fmt::format("{} does not exist yet, so training starts from random factors", start));
   start.clear();

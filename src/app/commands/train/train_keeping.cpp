@@ -25,9 +25,9 @@
 namespace concerto {
 namespace {
 
-constexpr std::chrono::milliseconds kAllNoticeWithin{3000};
+constexpr std::chrono::milliseconds kStoreLossDetectionTime{3000};
 
-std::string file_of_survivors_turn(const Config& config) {
+std::string survivor_lock_path(const Config& config) {
   const std::string partial = partial_path(config.output.model).string();
   if (!storage::is_remote(partial)) return partial + ".lock";
   // For a remote model, the lock file is local. Workers on other machines may therefore upload the same epoch too, and
@@ -36,33 +36,33 @@ std::string file_of_survivors_turn(const Config& config) {
   return (storage::folder_beside(partial) / name).string();
 }
 
-std::unique_ptr<SurvivorsTurn> take_survivors_turn(const Config& config) {
-  return std::make_unique<SurvivorsTurn>(file_of_survivors_turn(config),
+std::unique_ptr<SurvivorsTurn> take_survivor_lock(const Config& config) {
+  return std::make_unique<SurvivorsTurn>(survivor_lock_path(config),
                                          std::chrono::milliseconds(config.cluster.operation_limit_ms));
 }
 
 }  // namespace
 
-std::unique_ptr<SurvivorsTurn> hold_off_survivors(const Config& config) {
+std::unique_ptr<SurvivorsTurn> try_lock_out_survivors(const Config& config) {
   try {
-    return take_survivors_turn(config);
+    return take_survivor_lock(config);
   } catch (const Error&) {
     return nullptr;
   }
 }
 
-void break_survivors_turn(const Config& config) {
+void break_survivor_lock(const Config& config) {
   std::error_code ignored;
-  std::filesystem::remove(file_of_survivors_turn(config), ignored);
+  std::filesystem::remove(survivor_lock_path(config), ignored);
 }
 
-LastEpochKeeper::LastEpochKeeper(TrainRun& run, RankedTraining& training)
+LastEpochSaver::LastEpochSaver(TrainRun& run, RankedTraining& training)
     : run_(run),
       training_(training),
       places_({run.config.output.model, partial_path(run.config.output.model)}),
       presence_(storage::folder_beside(run.config.output.model), training.mark()) {}
 
-void LastEpochKeeper::keep(const std::exception& failure, RankAchievement achieved) {
+void LastEpochSaver::save(const std::exception& failure, WorkerResults achieved) {
   const Log& log = run_.console.log;
   presence_.withdraw();
   if (training_.has_ended(GroupEnd::Kind::kExpelled)) {
@@ -81,22 +81,23 @@ void LastEpochKeeper::keep(const std::exception& failure, RankAchievement achiev
   }
   // If the store itself is down, all workers notice at about the same time and withdraw. If some do not, the run may be
   // continuing without this worker.
-  const bool may_go_on = training_.has_ended(GroupEnd::Kind::kCutOff) && !presence_.await_absence(kAllNoticeWithin);
+  const bool may_go_on =
+      training_.has_ended(GroupEnd::Kind::kCutOff) && !presence_.await_absence(kStoreLossDetectionTime);
   try {
-    write_in_turn(std::move(achieved), may_go_on);
+    write_under_lock(std::move(achieved), may_go_on);
   } catch (const std::exception& error) {
     run_.signals.leaves("this worker will save nothing");
     log.warn(fmt::format("this worker could not save epoch {}: {}", training_.kept_epoch(), error.what()));
   }
 }
 
-void LastEpochKeeper::write_in_turn(RankAchievement achieved, bool may_go_on) {
+void LastEpochSaver::write_under_lock(WorkerResults achieved, bool may_go_on) {
   const storage::Patience patience;
   const Log& log = run_.console.log;
   const OutputConfig& output = run_.config.output;
   const std::filesystem::path partial = partial_path(output.model);
-  const auto turn = take_survivors_turn(run_.config);
-  clear_abandoned(output.model, log);
+  const auto turn = take_survivor_lock(run_.config);
+  remove_stale_temporaries(output.model, log);
   // If the run may be continuing, use a different mark, so that this model is not mistaken for the run's last one.
   const std::string mark = training_.mark() + (may_go_on ? fmt::format("-{}", training_.roster().epoch) : "");
   auto kept = places_.newcomer(mark);
@@ -136,7 +137,7 @@ void LastEpochKeeper::write_in_turn(RankAchievement achieved, bool may_go_on) {
                        target.reference().string(), beside));
 }
 
-Model LastEpochKeeper::salvaged_model() {
+Model LastEpochSaver::salvaged_model() {
   const Side side = training_.partitioned_side();
   Salvage salvage = training_.salvage();
   if (salvage.remade_users > 0) {

@@ -16,7 +16,7 @@
 namespace concerto {
 
 /// The results that a worker had when the run failed.
-struct RankAchievement {
+struct WorkerResults {
   std::optional<Model> model;             ///< The trained model. Set if training had finished.
   std::optional<PublicationStatus> fate;  ///< The decision on publishing the model. Set if it had been made.
 };
@@ -24,23 +24,23 @@ struct RankAchievement {
 /// Takes the lock that surviving workers need to save a model. The coordinator holds it while all workers write the
 /// final model, so that no survivor inspects the output path during the commit. Returns null if the lock cannot be
 /// taken, in which case the model should be written anyway.
-[[nodiscard]] std::unique_ptr<SurvivorsTurn> hold_off_survivors(const Config& config);
-/// Removes the lock file of `hold_off_survivors`. A new coordinator calls this, so that a lock held by its predecessor
-/// blocks no worker.
-void break_survivors_turn(const Config& config);
+[[nodiscard]] std::unique_ptr<SurvivorsTurn> try_lock_out_survivors(const Config& config);
+/// Removes the lock file of `try_lock_out_survivors`. A new coordinator calls this, so that a lock held by its
+/// predecessor blocks no worker.
+void break_survivor_lock(const Config& config);
 
-class LastEpochKeeper {
+class LastEpochSaver {
  public:
   /// Construct this before training starts. `run` and `training` must outlive this object.
-  LastEpochKeeper(TrainRun& run, RankedTraining& training);
+  LastEpochSaver(TrainRun& run, RankedTraining& training);
 
   /// Saves the last complete epoch unless another surviving worker has done so, and logs where it is or why there is
   /// none. An error while saving is only a warning, because the run ends with `failure` anyway. An expelled worker
   /// writes nothing. A worker that is cut off while others still run writes to MODEL.partial.
-  void keep(const std::exception& failure, RankAchievement achieved);
+  void save(const std::exception& failure, WorkerResults achieved);
 
  private:
-  void write_in_turn(RankAchievement achieved, bool may_go_on);
+  void write_under_lock(WorkerResults achieved, bool may_go_on);
   [[nodiscard]] Model salvaged_model();
 
   TrainRun& run_;

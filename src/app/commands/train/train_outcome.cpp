@@ -66,7 +66,7 @@ void write_or_warn(const std::string& path, const char* what, const std::string&
 
 /// Returns the HTML page of the finished run. The learning curve is taken from `result`, which also has the epochs from
 /// before a resume.
-std::string final_page(const TrainRun& run, const TrainResult& result, const TrainReport& report) {
+std::string final_page_html(const TrainRun& run, const TrainResult& result, const TrainReport& report) {
   const std::string facts =
       fmt::format(R"({{"users":{},"items":{},"train":{},"test":{},"popularity":{},"model":{},"solver":{}}})",
                   report.data.users, report.data.items, report.data.train_entries, report.data.test_entries,
@@ -82,7 +82,7 @@ std::string final_page(const TrainRun& run, const TrainResult& result, const Tra
   return run.watch != nullptr ? run.watch->with_history(page_of) : page_of({run.config.output.model, ""});
 }
 
-std::string ending(const TrainResult& result) {
+std::string end_reason(const TrainResult& result) {
   if (result.was_stopped) return "stopped";
   return result.stopped_early ? "early" : "epochs";
 }
@@ -96,8 +96,8 @@ int exit_status(PublicationStatus fate) {
   return fate == PublicationStatus::kPartial ? kTerminated : 0;
 }
 
-void tell_of_publication(const std::string& model, const Publication& publication, const Log& log,
-                         const std::string& writers) {
+void log_publication(const std::string& model, const Publication& publication, const Log& log,
+                     const std::string& writers) {
   if (publication.status == PublicationStatus::kRefused) {
     log.warn(rejection_message(model, publication));
     return;
@@ -111,7 +111,7 @@ void tell_of_publication(const std::string& model, const Publication& publicatio
   }
 }
 
-AuditEvent event_of_publication(const OutputConfig& output, const Publication& publication) {
+AuditEvent publication_audit_event(const OutputConfig& output, const Publication& publication) {
   if (!is_written(publication.status, output)) return {"model", "train", "no model was written to " + output.model};
   return {"model", "train", publication.model.string()};
 }
@@ -148,7 +148,7 @@ void complete_report(TrainRun& run, const TrainingOutcome& outcome, TrainReport&
   report.epochs = result.epochs;
   report.kept_epoch = result.kept_epoch;
   report.loss = result.final_loss;
-  report.ended = ending(result);
+  report.ended = end_reason(result);
   report.converged = result.converged;
   report.test = result.final_test;
   report.validation = result.final_validation;
@@ -163,7 +163,7 @@ void write_reports(TrainRun& run, const TrainResult& result, const TrainReport& 
   const OutputConfig& output = run.config.output;
   const Log& log = run.console.log;
   if (!output.report.empty()) write_or_warn(output.report, "the report", to_json(report), confirm, log);
-  if (!run.page.empty()) write_or_warn(run.page, "the page", final_page(run, result, report), confirm, log);
+  if (!run.page.empty()) write_or_warn(run.page, "the page", final_page_html(run, result, report), confirm, log);
   if (output.snapshots.empty() || result.was_stopped) return;
   try {
     mark_run_as_finished(output.snapshots);

@@ -16,8 +16,8 @@ namespace concerto {
 
 /// Logs where the model was written, or why it was rejected. If the model was published, removes a MODEL.partial left
 /// by an earlier run. `writers` is appended to the message, to say how many workers wrote the model.
-void tell_of_publication(const std::string& model, const Publication& publication, const Log& log,
-                         const std::string& writers = "");
+void log_publication(const std::string& model, const Publication& publication, const Log& log,
+                     const std::string& writers = "");
 
 [[nodiscard]] DataFacts data_facts(const Dataset& train, const SharedHeldOut& test, const SharedHeldOut& validation,
                                    const BuildCounts& counts);
@@ -31,7 +31,7 @@ void complete_report(TrainRun& run, const TrainingOutcome& outcome, TrainReport&
 /// rejected.
 [[nodiscard]] int report_run(TrainRun& run, const TrainingOutcome& outcome, TrainReport& report);
 
-[[nodiscard]] AuditEvent event_of_publication(const OutputConfig& output, const Publication& publication);
+[[nodiscard]] AuditEvent publication_audit_event(const OutputConfig& output, const Publication& publication);
 
 /// Writes the report and the HTML page, and records in the checkpoint directory that the run has finished, unless it
 /// was stopped. A failure is only a warning, because the model has already been written or rejected. `confirm` must

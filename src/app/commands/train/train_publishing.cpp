@@ -39,9 +39,9 @@ namespace {
 
 /// Returns the coordinator's message that says where the model is. Local paths include the host name, because the
 /// message is also logged on other machines.
-std::string whereabouts(const std::string& target, const Publication& publication) {
+std::string describe_model_location(const std::string& target, const Publication& publication) {
   const auto placed = [](const std::string& path) {
-    return storage::is_remote(path) ? path : machine_name() + ":" + absolute_place(path).string();
+    return storage::is_remote(path) ? path : machine_name() + ":" + normalized_absolute_path(path).string();
   };
   if (publication.status == PublicationStatus::kRefused && !publication.model.empty()) {
     return fmt::format("the model was saved as {}, but is not the current version: {}", placed(publication.model),
@@ -56,7 +56,7 @@ std::string whereabouts(const std::string& target, const Publication& publicatio
 
 /// Creates the parent directories of the outputs. At startup they were checked only on the machine of the initial rank
 /// 0, and the coordinator may have changed. Errors are ignored here, because writing the outputs reports them.
-void make_places_for_outputs(const OutputConfig& output, const std::string& page) {
+void create_output_directories(const OutputConfig& output, const std::string& page) {
   for (const std::string& path : {output.model, output.report, page}) {
     std::error_code ignored;
     if (!path.empty()) std::filesystem::create_directories(storage::folder_beside(path), ignored);
@@ -65,18 +65,18 @@ void make_places_for_outputs(const OutputConfig& output, const std::string& page
 
 }  // namespace
 
-RankPublisher::RankPublisher(TrainRun& run, const JobEnvironment& job, RankedTraining& training)
+DistributedPublisher::DistributedPublisher(TrainRun& run, const JobEnvironment& job, RankedTraining& training)
     : run_(run), job_(job), training_(training), snapshots_(training.first_inputs().snapshots) {
   report_.load_seconds = training.founder().load_seconds;
 }
 
-int RankPublisher::publish(const Roster& roster, Communicator& communicator) {
+int DistributedPublisher::publish(const Roster& roster, Communicator& communicator) {
   if (!busy_cores_)
     busy_cores_ = static_cast<double>(std::clock() - clock_at_start_) / CLOCKS_PER_SEC / (training_.seconds() - began_);
   const storage::Patience patience;
   RankSteps steps(communicator, roster.formed, Purpose::kPublication);
   is_first_ = steps.rank() == 0;
-  if (is_first_ && roster.formed > 1) make_places_for_outputs(run_.config.output, run_.page);
+  if (is_first_ && roster.formed > 1) create_output_directories(run_.config.output, run_.page);
   const bool has_new_first = training_.first_of_publishing().members.front().rank != roster.members.front().rank;
   if (has_new_first) {
     is_settled_ = false;
@@ -86,16 +86,16 @@ int RankPublisher::publish(const Roster& roster, Communicator& communicator) {
       if (snapshots_ != nullptr) snapshots_->follow(roster);
     });
   }
-  measure(roster, communicator, steps);
-  const ModelWriteHooks writing = model_writing(roster, communicator, steps);
-  steps.work_as_team([&](const data::Team& team) { finish_together(team, writing); });
+  build_and_evaluate_model(roster, communicator, steps);
+  const ModelWriteHooks writing = make_writing_callbacks(roster, communicator, steps);
+  steps.work_as_team([&](const data::Team& team) { finalize_and_judge(team, writing); });
   enter_phase(JobPhase::kPublishing);
-  place_model(roster, writing, steps);
+  store_model(roster, writing, steps);
   is_settled_ = true;
   // Checkpoints are finished after the model is written, so that a slow or failed checkpoint disk cannot cause the loss
   // of the model.
   if (snapshots_ != nullptr) finish_snapshots(roster, steps);
-  if (is_first_ && has_new_first) clear_abandoned(run_.config.output.model, run_.console.log);
+  if (is_first_ && has_new_first) remove_stale_temporaries(run_.config.output.model, run_.console.log);
   training_.measure_critical_path(steps);
   if (is_first_) {
     const WorkingThread working;
@@ -106,7 +106,7 @@ int RankPublisher::publish(const Roster& roster, Communicator& communicator) {
   return exit_status(verdict_.publication.status);
 }
 
-void RankPublisher::fence_predecessor() {
+void DistributedPublisher::fence_predecessor() {
   if (!has_verdict_) return;  // Nothing is written until all workers have the verdict.
   constexpr std::chrono::milliseconds kLivingWritersEndWithin{1000};
   const OutputConfig& output = run_.config.output;
@@ -115,10 +115,11 @@ void RankPublisher::fence_predecessor() {
   if (is_written(publication.status, output)) fence_model_writers(publication.target, kLivingWritersEndWithin);
   if (!output.report.empty()) revoke_staged_for(output.report, kLivingWritersEndWithin);
   if (!run_.page.empty()) revoke_staged_for(run_.page, kLivingWritersEndWithin);
-  break_survivors_turn(run_.config);
+  break_survivor_lock(run_.config);
 }
 
-void RankPublisher::measure(const Roster& roster, Communicator& communicator, RankSteps& steps) {
+void DistributedPublisher::build_and_evaluate_model(const Roster& roster, Communicator& communicator,
+                                                    RankSteps& steps) {
   const Side side = training_.partitioned_side();
   if (!std::exchange(has_model_, true)) {
     run_.options = training_.inputs().options;
@@ -153,17 +154,17 @@ void RankPublisher::measure(const Roster& roster, Communicator& communicator, Ra
 
 /// Finalizes the model and shares the verdict on it among the workers. Nothing is written until all workers have the
 /// verdict, so a new coordinator that lacks it can safely decide again.
-void RankPublisher::finish_together(const data::Team& team, const ModelWriteHooks& writing) {
+void DistributedPublisher::finalize_and_judge(const data::Team& team, const ModelWriteHooks& writing) {
   const OutputConfig& output = run_.config.output;
   const Log log = is_first_ ? run_.console.log : Log();
   TrainResult& result = outcome_.result;
   const auto own = data::OwnUsers::of(team, owned_rows(plan_.users, static_cast<Rank>(team.index())), plan_.users.rows);
   const bool has_conditions = !output.publish_if.empty();
   add_run_facts(run_, data(), result.kept_epoch, model_,
-                is_first_ || has_conditions || data().features.of(Side::kUsers));
-  changed_.reset();
-  if (rewrites_rows(run_.config, data()) || (model_.read_items && has_conditions)) changed_ = model_;
-  Model& model = finished();
+                is_first_ || has_conditions || data().features.for_side(Side::kUsers));
+  adjusted_model_.reset();
+  if (rewrites_rows(run_.config, data()) || (model_.read_items && has_conditions)) adjusted_model_ = model_;
+  Model& model = final_model();
   if (needs_all_items(run_.config, data())) gather_items(model, plan_.items, team);
   outcome_.test.reset();
   finish_model(model, run_, data(), output.keep_seen || has_conditions, &outcome_, run_.engine, log, own);
@@ -187,11 +188,12 @@ void RankPublisher::finish_together(const data::Team& team, const ModelWriteHook
   result.final_test = verdict_.test;
 }
 
-ModelWriteHooks RankPublisher::model_writing(const Roster& roster, Communicator& communicator, RankSteps& steps) {
+ModelWriteHooks DistributedPublisher::make_writing_callbacks(const Roster& roster, Communicator& communicator,
+                                                             RankSteps& steps) {
   const auto write = [this, &communicator, formed = roster.formed](const ModelTarget& target) {
     const WritingHooks hooks{[this](const std::filesystem::path& staged) { staged_.push_back(staged); },
                              [this] { training_.confirm(); }};
-    written_ = write_model_together(finished(), target, plan_, communicator, formed, hooks);
+    written_ = write_model_together(final_model(), target, plan_, communicator, formed, hooks);
   };
   const auto ask_first = [this, &steps](const std::function<std::string()>& ask) {
     std::string answer;
@@ -202,12 +204,12 @@ ModelWriteHooks RankPublisher::model_writing(const Roster& roster, Communicator&
           [&steps](const Error& error) { steps.fail_together(error); }};
 }
 
-void RankPublisher::place_model(const Roster& roster, const ModelWriteHooks& writing, RankSteps& steps) {
+void DistributedPublisher::store_model(const Roster& roster, const ModelWriteHooks& writing, RankSteps& steps) {
   const Publication& publication = verdict_.publication;
   const OutputConfig& output = run_.config.output;
   // This is exchanged before the model is written, so that the exchange cannot fail a run whose model is already in
   // place.
-  std::string word = steps.text_of_first(is_first_ ? whereabouts(output.model, publication) : "");
+  std::string word = steps.text_of_first(is_first_ ? describe_model_location(output.model, publication) : "");
   const bool is_elsewhere = is_first_ && model_address(output.model) != training_.founder().model;
   const bool is_displaced = roster.formed > 1 && sum_over_ranks(steps, is_elsewhere ? 1 : 0) > 0;
   std::string writers;
@@ -215,24 +217,24 @@ void RankPublisher::place_model(const Roster& roster, const ModelWriteHooks& wri
   bool is_missing = false;
   steps.work_together([&] {
     if (!is_first_ || !is_written(publication.status, output)) return;
-    if (steps.ranks() > 1 || roster.formed > 1) turn = hold_off_survivors(run_.config);
-    is_missing = staged_.empty() || !complete_if_placed(finished(), publication.target);
+    if (steps.ranks() > 1 || roster.formed > 1) turn = try_lock_out_survivors(run_.config);
+    is_missing = staged_.empty() || !complete_if_placed(final_model(), publication.target);
   });
   if (sum_over_ranks(steps, is_missing ? 1 : 0) > 0) {
     const LongStep step("writing the model");
-    publish_with_fallback(finished(), publication.target, writing, is_first_ ? run_.console.log : Log());
+    publish_with_fallback(final_model(), publication.target, writing, is_first_ ? run_.console.log : Log());
     writers = fmt::format(", with rows from {} of {} workers", written_.writers, steps.ranks());
     if (!written_.is_seen_here) word += ", in a directory that is not shared with this machine";
   }
-  tell(word, writers, is_displaced);
+  log_model_location(word, writers, is_displaced);
 }
 
 /// Logs where the model is. Only the coordinator and the first worker on each machine log anything.
-void RankPublisher::tell(const std::string& word, const std::string& writers, bool is_displaced) {
+void DistributedPublisher::log_model_location(const std::string& word, const std::string& writers, bool is_displaced) {
   const Log& log = run_.console.log;
   if (is_first_) {
-    if (std::exchange(has_told_, true)) return;
-    tell_of_publication(run_.config.output.model, verdict_.publication, log, writers);
+    if (std::exchange(has_logged_location_, true)) return;
+    log_publication(run_.config.output.model, verdict_.publication, log, writers);
   }
   if (job_.local_rank != 0 && !is_first_) return;
   if (is_displaced) {
@@ -253,7 +255,7 @@ void RankPublisher::tell(const std::string& word, const std::string& writers, bo
   }
 }
 
-void RankPublisher::finish_snapshots(const Roster& roster, RankSteps& steps) {
+void DistributedPublisher::finish_snapshots(const Roster& roster, RankSteps& steps) {
   SnapshotFacts facts;
   steps.work_together([&] { snapshots_->wait(); });
   steps.work_together([&] { facts = snapshots_->finish(); });
@@ -266,14 +268,14 @@ void RankPublisher::finish_snapshots(const Roster& roster, RankSteps& steps) {
   report_.snapshots = std::move(facts);
 }
 
-void RankPublisher::write_report() {
+void DistributedPublisher::write_report() {
   is_settled_ = false;
   const LoadedData& first = training_.first_inputs().data;
   report_.data = data_facts(first.train, first.test.is_there() ? first.test : first.cold_test,
                             first.validation.is_there() ? first.validation : first.cold_validation, first.counts);
   report_.replication = training_.replication();
   report_.membership = training_.membership();
-  training_.meeting_place().audit(event_of_publication(run_.config.output, verdict_.publication));
+  training_.meeting_place().audit(publication_audit_event(run_.config.output, verdict_.publication));
   report_.audit = training_.meeting_place().audit_head();
   complete_report(run_, outcome_, report_);
   if (job_.joins) report_.total_seconds = std::max(report_.total_seconds, training_.seconds());
@@ -287,7 +289,7 @@ void RankPublisher::write_report() {
   is_settled_ = has_reported_ = true;
 }
 
-std::string RankPublisher::find_advice() const {
+std::string DistributedPublisher::find_advice() const {
   const ReplicationFacts& facts = training_.replication();
   if (facts.ranks < 2 || facts.seconds < kShortestAdvisedSeconds) return {};
   const RankedInputs& inputs = training_.inputs();
@@ -309,7 +311,7 @@ std::string RankPublisher::find_advice() const {
        .processor_load = busy_cores_.value_or(0.0) / cores});
 }
 
-int RankPublisher::finish() {
+int DistributedPublisher::finish() {
   // The launcher ends the job at the first nonzero status, which could cut off the coordinator's summary.
   if (!is_first_) return 0;
   if (!has_reported_) {
@@ -322,8 +324,8 @@ int RankPublisher::finish() {
   return exit_status(verdict_.publication.status);
 }
 
-RankAchievement RankPublisher::take_achievement() {
-  RankAchievement achieved;
+WorkerResults DistributedPublisher::take_results() {
+  WorkerResults achieved;
   if (std::exchange(has_model_, false)) achieved.model = std::move(model_);
   if (has_verdict_) achieved.fate = verdict_.publication.status;
   return achieved;

@@ -17,10 +17,10 @@
 
 namespace concerto {
 
-class RankPublisher {
+class DistributedPublisher {
  public:
   /// All arguments must outlive this object.
-  RankPublisher(TrainRun& run, const JobEnvironment& job, RankedTraining& training);
+  DistributedPublisher(TrainRun& run, const JobEnvironment& job, RankedTraining& training);
 
   /// Evaluates and writes the model together with the other workers, and returns the run's exit status. This is the
   /// callback `RankedTraining::Publish`, so it is called again after a worker is lost.
@@ -32,17 +32,18 @@ class RankPublisher {
   [[nodiscard]] int finish();
   /// Moves out the model and the publishing decision, as far as they exist. Call this instead of `finish` if the run
   /// has failed.
-  [[nodiscard]] RankAchievement take_achievement();
+  [[nodiscard]] WorkerResults take_results();
 
  private:
-  void measure(const Roster& roster, Communicator& communicator, RankSteps& steps);
+  void build_and_evaluate_model(const Roster& roster, Communicator& communicator, RankSteps& steps);
   void fence_predecessor();
-  void finish_together(const data::Team& team, const ModelWriteHooks& writing);
+  void finalize_and_judge(const data::Team& team, const ModelWriteHooks& writing);
   [[nodiscard]] const LoadedData& data() const { return training_.inputs().data; }
-  [[nodiscard]] Model& finished() { return changed_ ? *changed_ : model_; }
-  [[nodiscard]] ModelWriteHooks model_writing(const Roster& roster, Communicator& communicator, RankSteps& steps);
-  void place_model(const Roster& roster, const ModelWriteHooks& writing, RankSteps& steps);
-  void tell(const std::string& word, const std::string& writers, bool is_displaced);
+  [[nodiscard]] Model& final_model() { return adjusted_model_ ? *adjusted_model_ : model_; }
+  [[nodiscard]] ModelWriteHooks make_writing_callbacks(const Roster& roster, Communicator& communicator,
+                                                       RankSteps& steps);
+  void store_model(const Roster& roster, const ModelWriteHooks& writing, RankSteps& steps);
+  void log_model_location(const std::string& word, const std::string& writers, bool is_displaced);
   void finish_snapshots(const Roster& roster, RankSteps& steps);
   void write_report();
   [[nodiscard]] std::string find_advice() const;
@@ -56,7 +57,7 @@ class RankPublisher {
   TrainingOutcome outcome_;
   /// The final model, if its factors differ from those of `model_`. It is rebuilt after a worker is lost, because this
   /// worker may then own other users.
-  std::optional<Model> changed_;
+  std::optional<Model> adjusted_model_;
   WritingFacts written_;
   std::vector<RowRange> held_rows_;  ///< The rows of the partitioned matrix that this worker holds, if any.
   ShardPlan plan_;                   ///< Says which worker writes which rows.
@@ -69,7 +70,7 @@ class RankPublisher {
   bool is_first_ = false;
   bool has_model_ = false;
   bool has_verdict_ = false;
-  bool has_told_ = false;
+  bool has_logged_location_ = false;
   bool is_settled_ = false;
   bool has_reported_ = false;
 };

@@ -31,7 +31,7 @@ struct TrainRun : TrainingSetup {
 
 /// These functions run the training in a single process, or as one worker of a job. They return the command's exit
 /// status.
-[[nodiscard]] int train_alone(TrainRun& run);
-[[nodiscard]] int train_as_rank(TrainRun& run, const JobEnvironment& job);
+[[nodiscard]] int train_single_process(TrainRun& run);
+[[nodiscard]] int train_as_worker(TrainRun& run, const JobEnvironment& job);
 
 }  // namespace concerto

@@ -34,7 +34,7 @@ namespace {
 
 /// Sets `replication.leases_between_epochs`. At the consistency level "strong", leases move between epochs if the users
 /// are partitioned, and within epochs otherwise.
-void place_leases(TrainingSetup& setup, const Dataset& train, Rank founders) {
+void choose_lease_timing(TrainingSetup& setup, const Dataset& train, Rank founders) {
   ReplicationConfig& replication = setup.config.replication;
   if (replication.placement != "leased" || replication.level != "strong" || replication.control != "fixed") return;
   const auto needs_asynchronous_node = [&](const std::string& key) {
@@ -63,7 +63,7 @@ constexpr auto kChoicesCodec = make_codec<ChoiceReport>([](auto& record, auto& r
 });
 
 /// Gathers the facts of all workers and returns them. `require_alike` throws if they are incompatible.
-std::vector<RankFacts> gather_alike(const RankFacts& own, const data::Team& team) {
+std::vector<RankFacts> gather_matching_facts(const RankFacts& own, const data::Team& team) {
   std::vector<RankFacts> all;
   for (const std::string& facts : team.gather(facts_to_json(own))) all.push_back(parse_facts(facts));
   require_alike(all);
@@ -73,23 +73,22 @@ std::vector<RankFacts> gather_alike(const RankFacts& own, const data::Team& team
 }  // namespace
 
 WorkerStart::WorkerStart(TrainRun& run, const JobEnvironment& job)
-    : run_(run), job_(job), meeting_place_(job, run.config), refit_(run.for_refit(0)) {
+    : run_(run), job_(job), job_store_(job, run.config), refit_(run.for_refit(0)) {
   const Config& config = run.config;
   if (job.rank == 0 && !job.joins && !config.security.audit_log.empty()) {
-    begin_audit_log(meeting_place_.store(), config.security.audit_log, job.job,
+    begin_audit_log(job_store_.store(), config.security.audit_log, job.job,
                     std::chrono::milliseconds(config.cluster.meet_limit_ms));
   }
-  job_ = with_policy(job, meeting_place_.store(), config.cluster);
+  job_ = with_policy(job, job_store_.store(), config.cluster);
 }
 
 RankedTraining& WorkerStart::begin() {
-  if (!job_.joins ||
-      replaces_loading_founder(meeting_place_.store(), job_, run_.config.cluster, run_.signals.token())) {
-    meet(facts_before_loading(), job_.joins);
+  if (!job_.joins || replaces_loading_founder(job_store_.store(), job_, run_.config.cluster, run_.signals.token())) {
+    join_group(facts_before_loading(), job_.joins);
     bool has_lost_touch = false;
     for (Roster now = group_->roster(); now.is_first_start(); now = group_->roster())
       attempt_stage(
-          *group_, *assembly_, [&] { found_under(now); }, has_lost_touch);
+          *group_, *assembly_, [&] { start_as_initial_worker(now); }, has_lost_touch);
   }
   if (job_.joins) join_training();
   // The others cannot have begun without this worker, unless they evicted it.
@@ -102,25 +101,25 @@ RankedTraining& WorkerStart::begin() {
 /// Returns the facts that workers compare before loading data. They omit the warm start, because it is not yet known
 /// whether that model exists.
 RankFacts WorkerStart::facts_before_loading() const {
-  Config given = given_;
+  Config given = original_config_;
   given.model.warm_start.clear();
-  return facts_of_worker(job_, meeting_place_, given, run_.engine);
+  return facts_of_worker(job_, job_store_, given, run_.engine);
 }
 
 RankFacts WorkerStart::settled_facts() const {
-  RankFacts facts = facts_of_worker(job_, meeting_place_, run_.config, run_.engine);
+  RankFacts facts = facts_of_worker(job_, job_store_, run_.config, run_.engine);
   facts.data = data_->data.parts;
   return facts;
 }
 
-void WorkerStart::meet(RankFacts facts, bool replaces_founder) {
+void WorkerStart::join_group(RankFacts facts, bool replaces_founder) {
   const auto refuse_rollback = [begun = begun_.get_future().share(), rank = job_.rank](const std::string& snapshot) {
     if (begun.wait_for(std::chrono::seconds(10)) == std::future_status::ready)
       return begun.get()->refuse_rollback(snapshot);
     return fmt::format("rank {} is still starting; try again", rank);
   };
   const auto least_workers = [](const std::string& note) { return parse_origin(note).least_workers; };
-  group_ = std::make_shared<Group>(GroupSetup{job_, meeting_place_, run_.config, run_.console.log, std::move(facts),
+  group_ = std::make_shared<Group>(GroupSetup{job_, job_store_, run_.config, run_.console.log, std::move(facts),
                                               run_.signals.token(), refuse_rollback, least_workers, replaces_founder});
   assembly_ = std::make_shared<Assembly>(*group_);
   if (run_.config.security.plain_channel && group_->links(group_->roster()).collectives == "channel") {
@@ -129,11 +128,11 @@ void WorkerStart::meet(RankFacts facts, bool replaces_founder) {
   }
 }
 
-void WorkerStart::found_under(const Roster& roster) {
+void WorkerStart::start_as_initial_worker(const Roster& roster) {
   require_membership(*group_, roster);
   run_.signals.cuts_short("stopped while loading data; nothing was saved");
   if (std::exchange(job_.joins, false)) {
-    begin_without_warm_start(run_.config, Log());
+    drop_missing_warm_start(run_.config, Log());
     run_.recorded_config.model.warm_start = run_.config.model.warm_start;
   }
   RankSteps steps(assembly_->of(roster), roster.formed, Purpose::kPreparation);
@@ -154,16 +153,16 @@ void WorkerStart::found_under(const Roster& roster) {
       enter_phase(JobPhase::kStarting);
       RankFacts loaded = facts_before_loading();
       loaded.data = data_->data.parts;
-      gather_alike(loaded, team);  // The next steps exchange arrays whose sizes depend on the data.
+      gather_matching_facts(loaded, team);  // The next steps exchange arrays whose sizes depend on the data.
       run_.check_times(data_->data, team);
       agree_on_settings(steps, team, interruption.get_token());
       // Memory was checked for the layout that the first link speed implied, so keep that speed if the membership
       // changes.
       if (!memory_) gpu_link_ = gpu_link_speed(group_->links(roster), assembly_->of(roster).name());
       gpu_link_ = std::ranges::min(team.gather(gpu_link_));
-      if (!memory_) load_start();
+      if (!memory_) prepare_initial_factors();
       compare_workers(team);
-      if (!team.any(!warm_)) run_.check_held_out_sets(*warm_, data_->data, run_.engine.pool(), log_of_first(), team);
+      if (!team.any(!warm_)) run_.check_held_out_sets(*warm_, data_->data, run_.engine.pool(), coordinator_log(), team);
       least_workers = team.most(memory_->least_workers);
     });
   } catch (const Error& error) {
@@ -175,7 +174,7 @@ void WorkerStart::found_under(const Roster& roster) {
   if (steps.ranks() < least_workers) return await_more_workers(*group_, roster, least_workers, run_.signals.token());
   if (is_first_) {
     record_settled_run(
-        meeting_place_.store(), job_.rank, run_.config.cluster,
+        job_store_.store(), job_.rank, run_.config.cluster,
         {shared_settings(run_.config, run_.options.is_warm), settled_facts(), kChoicesCodec.encode_text(run_.choices)});
   }
   make_training();
@@ -184,9 +183,9 @@ void WorkerStart::found_under(const Roster& roster) {
 
 void WorkerStart::join_training() {
   const std::optional<SettledRun> settled =
-      await_settled_run(meeting_place_.store(), run_.config.cluster, run_.signals.token());
+      await_settled_run(job_store_.store(), run_.config.cluster, run_.signals.token());
   if (!settled) {
-    if (!group_) meet(facts_before_loading(), false);  // Throws an error that explains why joining fails.
+    if (!group_) join_group(facts_before_loading(), false);  // Throws an error that explains why joining fails.
     throw Error(ErrorCode::kIo, "the run did not begin to train, so this worker cannot join it");
   }
   {
@@ -194,40 +193,40 @@ void WorkerStart::join_training() {
     const OwedWork owed;
     run_.pin_events(settled->settings);
     load({}, run_.signals.token());
-    settle_as_founders_did(*settled);
+    adopt_initial_settings(*settled);
     gpu_link_ = settled->founder.gpu_link;
-    load_start(settled->was_relaxed && level_follows_layout(run_.config, run_.options));
+    prepare_initial_factors(settled->was_relaxed && level_follows_layout(run_.config, run_.options));
   }
   require_like_founder(settled->facts, job_.rank, settled_facts());
   if (!group_) {
-    meet(settled_facts(), false);
+    join_group(settled_facts(), false);
     for (const JobData* data : {data_.get(), refit_data_.get()})
-      keep_informed(data != nullptr ? data->directory.parts : nullptr);
+      subscribe_to_membership(data != nullptr ? data->directory.parts : nullptr);
   }
   make_training();
   training_->join();
   if (const std::optional<std::uint64_t> digest = settled->founder.replaced_digest) {
     run_.lineage = Lineage::derived_from(nullptr);
-    run_.lineage->note(run_.config.output.model, *digest);
+    run_.lineage->record_digest(run_.config.output.model, *digest);
   }
 }
 
 WorkerLinks WorkerStart::links() const {
   constexpr std::chrono::milliseconds kLeastPatience{10'000};
   const Identity self{job_.job, Role::kRank, job_.rank, job_.incarnation};
-  const auto make_network = [this, self, is_plain = given_.security.plain_channel] {
+  const auto make_network = [this, self, is_plain = original_config_.security.plain_channel] {
     return is_plain ? make_plain_network(self)
-                    : meeting_place_.make_network({.handshake = store_patience(job_.world_size)});
+                    : job_store_.make_network({.handshake = store_patience(job_.world_size)});
   };
-  std::optional<PortRange> ports = parse_port_range(given_.cluster.ports);
+  std::optional<PortRange> ports = parse_port_range(original_config_.cluster.ports);
   // The upper half of the range is for exchanging factors.
   if (ports) ports->last = static_cast<std::uint16_t>(ports->first + ports->size() / 2);
   const bool may_listen = group_ && group_->has_spare_ports();
   return {self, make_network, may_listen ? group_->links(group_->roster()).addresses.at(job_.rank) : "", ports,
-          std::max(kLeastPatience, 2 * std::chrono::milliseconds(given_.cluster.dead_after_ms))};
+          std::max(kLeastPatience, 2 * std::chrono::milliseconds(original_config_.cluster.dead_after_ms))};
 }
 
-void WorkerStart::keep_informed(const std::shared_ptr<PartService>& parts) {
+void WorkerStart::subscribe_to_membership(const std::shared_ptr<PartService>& parts) {
   if (!parts || !group_) return;
   const auto tell = [parts, group = group_.get()] { parts->follow(group->roster()); };
   subscriptions_.push_back(group_->on_change(tell));
@@ -237,7 +236,7 @@ void WorkerStart::keep_informed(const std::shared_ptr<PartService>& parts) {
 /// Loads the data together with `team`. A worker that already has its data keeps it, but still helps the others to load
 /// theirs.
 void WorkerStart::load(const data::Team& team, const std::stop_token& stop) {
-  Config given = given_;
+  Config given = original_config_;
   if (!given.data.event_store.empty()) {
     // Use the earliest position, which is that of any worker that has already loaded its data or is resuming a run.
     const EventPosition position = team.least(run_.config.data.event_position);
@@ -248,7 +247,7 @@ void WorkerStart::load(const data::Team& team, const std::stop_token& stop) {
     if (!team.any(data == nullptr)) return;
     JobData loaded =
         load_job_data({given, rules, run_.budget(sharing_workers()), team, log, stop, links()}, run_.engine.pool());
-    keep_informed(loaded.directory.parts);
+    subscribe_to_membership(loaded.directory.parts);
     if (!data) {
       data = std::make_unique<JobData>(std::move(loaded));
     } else {
@@ -257,9 +256,9 @@ void WorkerStart::load(const data::Team& team, const std::stop_token& stop) {
   };
   const bool had_data = data_ != nullptr;
   load_into(data_, run_.rules, run_.console.log);
-  if (!had_data) run_.prepare_data(data_->data, run_.engine, log_of_first());
+  if (!had_data) run_.prepare_data(data_->data, run_.engine, coordinator_log());
   // The data of a refit is loaded now, while all workers can share the work.
-  if (given_.solver.refit) load_into(refit_data_, refit_.rules, Log());
+  if (original_config_.solver.refit) load_into(refit_data_, refit_.rules, Log());
   load_seconds_ = run_.seconds();
 }
 
@@ -269,9 +268,9 @@ void WorkerStart::agree_on_settings(RankSteps& steps, const data::Team& team, co
   const std::vector<int> are_settled = team.gather(is_settled_ ? 1 : 0);
   const auto leader = static_cast<std::size_t>(std::ranges::max_element(are_settled) - are_settled.begin());
   const bool must_settle = team.index() == leader && !is_settled_;
-  if (must_settle) look_at_checkpoints();
-  if (team.any(must_settle && run_.is_choice_open)) choose_together(steps, team, stop);
-  if (must_settle) settle(job_.world_size, run_.console.log);
+  if (must_settle) inspect_checkpoints();
+  if (team.any(must_settle && run_.is_choice_open)) choose_model_jointly(steps, team, stop);
+  if (must_settle) resolve_settings(job_.world_size, run_.console.log);
   data::Message decision;
   if (team.index() == leader) {
     append_fields(decision, shared_settings(run_.config, run_.options.is_warm), run_.resumes,
@@ -289,12 +288,13 @@ void WorkerStart::agree_on_settings(RankSteps& steps, const data::Team& team, co
   run_.choices = kChoicesCodec.decode_or_throw(choices, "choices of model.auto");
   if (spares) run_.spared_checkpoint = spared;
   if (follows) run_.continue_from(settings);
-  settle(job_.world_size, Log());
+  resolve_settings(job_.world_size, Log());
 }
 
-void WorkerStart::look_at_checkpoints() {
+void WorkerStart::inspect_checkpoints() {
   const LoadedData& data = data_->data;
-  place_leases(run_, data.train, job_.world_size);  // This affects the defaults that a checkpoint is compared with.
+  choose_lease_timing(run_, data.train,
+                      job_.world_size);  // This affects the defaults that a checkpoint is compared with.
   if (run_.resumes_automatically) {
     prepare_auto_resume(run_, data.train, data.validation);
     // `began_warm` is already set on the initial rank 0, which did this before the rendezvous.
@@ -305,7 +305,7 @@ void WorkerStart::look_at_checkpoints() {
 
 /// Makes the choices of `model.auto` with all workers. The workers may differ in which keys they set explicitly, so all
 /// of them use the coordinator's keys. Only the coordinator keeps the result.
-void WorkerStart::choose_together(RankSteps& steps, const data::Team& team, const std::stop_token& stop) {
+void WorkerStart::choose_model_jointly(RankSteps& steps, const data::Team& team, const std::stop_token& stop) {
   TrainingSetup trial = static_cast<const TrainingSetup&>(run_);
   Config& config = trial.config;
   const auto fields = [&config](auto& record) {
@@ -322,14 +322,14 @@ void WorkerStart::choose_together(RankSteps& steps, const data::Team& team, cons
     return train_jointly(steps, team, run_.engine.backend(), stop, sample, options, start);
   };
   trial.is_choice_open = true;
-  trial.choose_auto_settings(data_->data, run_.engine, log_of_first(), stop, {team, train, sharing_workers()});
+  trial.choose_auto_settings(data_->data, run_.engine, coordinator_log(), stop, {team, train, sharing_workers()});
   if (is_first_) static_cast<TrainingSetup&>(run_) = std::move(trial);
 }
 
 /// Adopts the settings of the initial workers. The model in `model.warm_start` may have been replaced, created or
 /// removed since they read it. A joining worker therefore gets its factors from the other workers, and takes the
 /// settings that depend on that model from `settled`.
-void WorkerStart::settle_as_founders_did(const SettledRun& settled) {
+void WorkerStart::adopt_initial_settings(const SettledRun& settled) {
   Config& config = run_.config;
   run_.continue_from(settled.settings);
   run_.choices = kChoicesCodec.decode_or_throw(settled.choices, "choices of model.auto");
@@ -340,17 +340,17 @@ void WorkerStart::settle_as_founders_did(const SettledRun& settled) {
     if (config.model.objective == "explicit" && std::erase(config.unnamed, "model.biases") > 0)
       config.model.biases = settled.founder.has_biases;
   }
-  settle(settled.founders, Log());
+  resolve_settings(settled.founders, Log());
   if (was_warm) run_.recorded_config.model.warm_start = config.model.warm_start = start;
 }
 
-void WorkerStart::settle(Rank founders, const Log& log) {
-  place_leases(run_, data_->data.train, founders);
+void WorkerStart::resolve_settings(Rank founders, const Log& log) {
+  choose_lease_timing(run_, data_->data.train, founders);
   run_.resolve_defaults_from_data(data_->data.train, log);
   is_settled_ = true;
 }
 
-void WorkerStart::load_start(bool is_replicated) {
+void WorkerStart::prepare_initial_factors(bool is_replicated) {
   const LoadedData& data = data_->data;
   const Log& log = run_.console.log;
   refit_ = run_.for_refit(run_.options.epochs);
@@ -360,8 +360,8 @@ void WorkerStart::load_start(bool is_replicated) {
       config, run_.options, refit_data_ ? refit_data_->data : data, run_.engine, job_, sharing_workers(), gpu_link_));
   // A remote model needs no check, because the workers upload its large files directly.
   if (is_first_ && !storage::is_remote(run_.config.output.model))
-    require_disk(predict_model_size(data.train, run_.options, run_.config), disk_of_model(run_.config.output.model),
-                 log);
+    require_disk_space(predict_model_size(data.train, run_.options, run_.config),
+                       disk_of_model(run_.config.output.model), log);
   if (!job_.joins) warm_ = run_.load_warm_start_tables(data, is_first_ ? &log : nullptr);
   try {
     if (refit_data_) refit_warm_ = refit_.load_warm_start_tables(refit_data_->data, nullptr);
@@ -370,20 +370,20 @@ void WorkerStart::load_start(bool is_replicated) {
     if (!job_.joins) throw;
     log.warn(fmt::format("this worker will begin the refit from random factors: {}", error.what()));
   }
-  warm_start_ = start_from(warm_);
-  refit_start_ = start_from(refit_warm_);
+  warm_start_ = to_warm_start(warm_);
+  refit_start_ = to_warm_start(refit_warm_);
 }
 
 void WorkerStart::compare_workers(const data::Team& team) {
   const RankFacts own = settled_facts();
-  const std::vector<RankFacts> all = gather_alike(own, team);
+  const std::vector<RankFacts> all = gather_matching_facts(own, team);
   has_left_gpu_ = team.any(own.place.uses_gpu != group_->setup().facts.place.uses_gpu);
   if (!has_left_gpu_) return;
   gpu_link_ = 0.0;
   std::multimap<Rank, RankFacts> workers;
   for (const Rank rank : team.gather(job_.rank)) workers.emplace(rank, all[workers.size()]);
   if (const std::string warning = compare_backends(workers, run_.config.compute.deterministic); !warning.empty())
-    log_of_first().warn(warning);
+    coordinator_log().warn(warning);
 }
 
 void WorkerStart::make_training() {
@@ -392,7 +392,7 @@ void WorkerStart::make_training() {
   if (!config.output.snapshots.empty()) {
     snapshots_ =
         std::make_unique<RunSnapshots>(config, run_.options, data_->data.train, run_.resumes, run_.engine.pool(),
-                                       run_.console.log, job_.rank, std::bind_front(&JobStore::audit, &meeting_place_));
+                                       run_.console.log, job_.rank, std::bind_front(&JobStore::audit, &job_store_));
     snapshots_->replace_earlier_run(run_.spared_checkpoint);
   }
   RankedInputs inputs{config,        data_->data,   run_.options,  warm_start_,       snapshots_.get(),

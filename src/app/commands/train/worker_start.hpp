@@ -31,25 +31,25 @@ class WorkerStart {
   [[nodiscard]] const JobEnvironment& job() const noexcept { return job_; }
 
  private:
-  void meet(RankFacts facts, bool replaces_founder);
-  void found_under(const Roster& roster);
+  void join_group(RankFacts facts, bool replaces_founder);
+  void start_as_initial_worker(const Roster& roster);
   void join_training();
 
   void load(const data::Team& team, const std::stop_token& stop);
   void agree_on_settings(RankSteps& steps, const data::Team& team, const std::stop_token& stop);
-  void look_at_checkpoints();
-  void choose_together(RankSteps& steps, const data::Team& team, const std::stop_token& stop);
-  void settle_as_founders_did(const SettledRun& settled);
-  void settle(Rank founders, const Log& log);
+  void inspect_checkpoints();
+  void choose_model_jointly(RankSteps& steps, const data::Team& team, const std::stop_token& stop);
+  void adopt_initial_settings(const SettledRun& settled);
+  void resolve_settings(Rank founders, const Log& log);
   /// Checks memory and disk space, and loads the warm-start factors. If `is_replicated`, memory is checked for the
   /// replicated layout, regardless of the layout that the job began with.
-  void load_start(bool is_replicated = false);
+  void prepare_initial_factors(bool is_replicated = false);
   void compare_workers(const data::Team& team);
   void make_training();
 
   /// Subscribes `parts` to membership changes. Does nothing if `parts` is null or this worker has not joined the group
   /// yet.
-  void keep_informed(const std::shared_ptr<PartService>& parts);
+  void subscribe_to_membership(const std::shared_ptr<PartService>& parts);
 
   [[nodiscard]] WorkerLinks links() const;
   [[nodiscard]] RankFacts facts_before_loading() const;
@@ -57,11 +57,11 @@ class WorkerStart {
   /// Returns the number of workers that share this machine's free memory. A joining worker counts only itself, because
   /// running workers have already allocated theirs.
   [[nodiscard]] unsigned sharing_workers() const noexcept { return job_.joins ? 1 : job_.local_size; }
-  [[nodiscard]] Log log_of_first() const { return is_first_ ? run_.console.log : Log(); }
+  [[nodiscard]] Log coordinator_log() const { return is_first_ ? run_.console.log : Log(); }
 
   TrainRun& run_;  // NOLINT(*-ref-data-members): the object is never assigned
   JobEnvironment job_;
-  JobStore meeting_place_;
+  JobStore job_store_;
   bool is_first_ = false;
   bool is_settled_ = false;
   bool has_left_gpu_ = false;
@@ -72,10 +72,10 @@ class WorkerStart {
   /// Data directories that this worker helped to prepare for other workers after it had loaded its own data.
   std::vector<JobDirectory> kept_for_others_;
   TrainingSetup refit_;
-  Config given_ = run_.recorded_config;  ///< The configuration before any setting was derived from the data.
+  Config original_config_ = run_.recorded_config;  ///< The configuration before any setting was derived from the data.
   std::unique_ptr<MemoryVerdict> memory_;
-  std::optional<WarmTables> warm_;
-  std::optional<WarmTables> refit_warm_;
+  std::optional<WarmStartFactors> warm_;
+  std::optional<WarmStartFactors> refit_warm_;
   std::optional<WarmStart> warm_start_;
   std::optional<WarmStart> refit_start_;
   std::optional<RankedInputs> refit_inputs_;

@@ -22,7 +22,9 @@ class ProgramOnCuda : public test::ProgramTest {
     return run(train_arguments(settings));
   }
   [[nodiscard]] std::string report() const { return read_file(path("report.json")); }
-  [[nodiscard]] std::string text(const std::string& pointer) const { return json_text(report(), pointer).value_or(""); }
+  [[nodiscard]] std::string text(const std::string& pointer) const {
+    return json_string_at(report(), pointer).value_or("");
+  }
   [[nodiscard]] double number(const std::string& pointer) const { return json_number(report(), pointer).value_or(-1); }
 };
 

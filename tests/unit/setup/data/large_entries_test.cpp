@@ -27,11 +27,11 @@ class LargeEntriesTest : public ReaderTest {
     if (users.kind() == IdKind::kIndex) rules.first_user = users.base();
     const HeldOut with_values = load_large_text(path, users, items_, rules, pool_);
     EXPECT_EQ(arrays(with_values.known),
-              arrays(load_into_rows(path, users, items_, rules, PreparedPart::kTest, pool_).known));
+              arrays(load_with_id_maps(path, users, items_, rules, PreparedPart::kTest, pool_).known));
 
     const RawRatings raw = read_entries(path, rules, pool_);
     const HeldOut pairs = pairs_in_rows(raw, users, items_, pool_);
-    const UserItems whole = with_other_users(pairs, raw, users, items_, pool_);
+    const UserItems whole = with_unknown_users(pairs, raw, users, items_, pool_);
     rules.building.duplicates = Duplicates::kError;  // The rules for values do not apply to pairs.
     const UserItems spilled = load_large_pairs(path, users, items_, rules, pool_,
                                                [&](const HeldOut& seen) { EXPECT_EQ(counts(seen), counts(pairs)); });
@@ -81,8 +81,8 @@ TEST_F(LargeEntriesTest, ARepeatedPairDoesNotGiveTestValuesTheWeightsOfAge) {
   rules.building.duplicates = Duplicates::kLast;
   rules.building.by_time = true;
   rules.building.half_life_seconds = 86'400.0;
-  const HeldOut test = load_into_rows(path, IdMap::labels({"a"}, 1, 0), IdMap::labels({"x", "y"}, 1, 1), rules,
-                                      PreparedPart::kTest, pool_);
+  const HeldOut test = load_with_id_maps(path, IdMap::labels({"a"}, 1, 0), IdMap::labels({"x", "y"}, 1, 1), rules,
+                                         PreparedPart::kTest, pool_);
   EXPECT_THAT(test.known.values, ::testing::ElementsAre(2.0F, 2.0F));
 }
 

@@ -33,7 +33,7 @@ class OverlapsTest : public testing::Test {
 
   void check_exclude(const CompressedMatrix& seen, bool needs_all, bool is_strict = false) {
     warnings_.clear();
-    warn_of_foreign_entries("seen.csv", seen.view(), model_, needs_all, pool_, FitLog(log_, is_strict));
+    check_covers_training_data("seen.csv", seen.view(), model_, needs_all, pool_, MismatchReporter(log_, is_strict));
   }
 
   static constexpr RowIndex kUsers = 100;
@@ -76,7 +76,7 @@ TEST_F(OverlapsTest, HeldOutEntriesThatWereTrainedOnAreNamed) {
   const auto check = [&](const CompressedMatrix& part, bool is_strict) {
     warnings_.clear();
     warn_of_trained_entries("test.csv", part.view(), model_.user_ids, model_.item_ids, model_.trained_pairs,
-                            "the model", pool_, FitLog(log_, is_strict));
+                            "the model", pool_, MismatchReporter(log_, is_strict));
   };
   check(pairs(4, 10), true);
   EXPECT_THAT(warnings_, IsEmpty());
