@@ -61,7 +61,7 @@ ColumnNames column_names_from_roles(const Names& roles) {
 std::unique_ptr<data::Table> open_parquet_path(const std::string& path, const ColumnNames& columns) {
   const storage::ListingCache listings;
   if (Dataset::is_prepared(path)) return nullptr;
-  std::vector<data::PartFile> files = data::files_of(path, data::PartNames::kAny);
+  std::vector<data::PartFile> files = data::list_part_files(path, data::PartNames::kAny);
   if (!data::are_parquet(files)) return nullptr;
   auto table = std::make_unique<data::ParquetTable>(std::move(files), storage::ParquetTypes::kNested);
   table->frame = {columns, false, [] {
@@ -136,8 +136,9 @@ void bind_tables(nb::module_& module) {
   });
   module.def("parquet_columns", &parquet_columns, nb::call_guard<GilRelease>());
   module.def("needs_glob", [](const std::string& path) {
-    return without_gil(
-        [&] { return !why_no_parts(path).empty() && data::files_of(path, data::PartNames::kAny).at(0).path != path; });
+    return without_gil([&] {
+      return !why_no_parts(path).empty() && data::list_part_files(path, data::PartNames::kAny).at(0).path != path;
+    });
   });
 }
 

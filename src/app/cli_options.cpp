@@ -198,7 +198,7 @@ std::vector<std::string> rewrite_events_option(std::vector<std::string> words) {
     const bool is_path =
         value.find('=') == std::string::npos && (serves || value.find_first_of("./") != std::string::npos);
     const bool is_connection = value.find("://") != std::string::npos || value.find(" password=") != std::string::npos;
-    if (is_path || is_connection || names_event_store(value)) words[k].replace(0, kOption.size(), "--event-store");
+    if (is_path || is_connection || is_event_store_address(value)) words[k].replace(0, kOption.size(), "--event-store");
   }
   return words;
 }

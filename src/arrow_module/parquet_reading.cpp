@@ -266,7 +266,7 @@ class Reader final : public storage::ParquetReader {
   }
 
   /// Returns the total number of values in a leaf column of floats, or 0 for any other type.
-  [[nodiscard]] std::uint64_t vector_values(const parquet::arrow::SchemaField& leaf) const {
+  [[nodiscard]] std::uint64_t count_float_values(const parquet::arrow::SchemaField& leaf) const {
     if (!arrow::is_floating(leaf.field->type()->id())) return 0;
     std::uint64_t values = 0;
     for (int group = 0; group < reader_->num_row_groups(); ++group) {
@@ -288,7 +288,7 @@ class Reader final : public storage::ParquetReader {
       const bool is_flat_list = depth == 1 && indices.empty();
       indices.push_back(field.column_index);
       columns_.push_back(
-          {name, depth > 0 ? Content::kList : content_of(type), is_flat_list ? vector_values(field) : 0});
+          {name, depth > 0 ? Content::kList : content_of(type), is_flat_list ? count_float_values(field) : 0});
       columns_.back().stored_type = type.ToString();
       const bool has_seconds = type.id() == arrow::Type::DURATION && types_ == storage::ParquetTypes::kNested;
       const auto single = has_seconds ? arrow::float64() : plain_type(type);

@@ -19,7 +19,7 @@ namespace {
 using ArrayPointer = std::shared_ptr<arrow::Array>;
 using arrow::internal::checked_cast;
 
-arrow::Result<ArrayPointer> converted(const ArrayPointer& array, const std::shared_ptr<arrow::DataType>& type) {
+arrow::Result<ArrayPointer> cast_array(const ArrayPointer& array, const std::shared_ptr<arrow::DataType>& type) {
   if (array->type()->Equals(type)) return array;
   arrow::compute::CastOptions options;
   options.allow_time_truncate = true;  // Allow nanoseconds to be truncated to microseconds.
@@ -31,10 +31,10 @@ arrow::Result<ArrayPointer> converted(const ArrayPointer& array, const std::shar
 /// null.
 arrow::Result<ArrayPointer> microseconds_of(const ArrayPointer& array) {
   const std::shared_ptr<arrow::DataType> type = arrow::timestamp(arrow::TimeUnit::MICRO);
-  if (auto all = converted(array, type); all.ok()) return all;
+  if (auto all = cast_array(array, type); all.ok()) return all;
   arrow::TimestampBuilder times(type, arrow::system_memory_pool());
   for (std::int64_t row = 0; row < array->length(); ++row) {
-    const auto one = converted(array->Slice(row, 1), type);
+    const auto one = cast_array(array->Slice(row, 1), type);
     ARROW_RETURN_NOT_OK(one.ok() ? times.AppendArraySlice(*(*one)->data(), 0, 1) : times.AppendNull());
   }
   return times.Finish();
@@ -61,7 +61,7 @@ void append_hexadecimal(std::string_view bytes, std::string& text) {
 
 /// Builds a string column by calling `write(row, text)` for each non-null row of `array`. Null rows stay null.
 template <class Write>
-arrow::Result<ArrayPointer> strings_like(const arrow::Array& array, const Write& write) {
+arrow::Result<ArrayPointer> build_string_column(const arrow::Array& array, const Write& write) {
   arrow::StringBuilder strings(arrow::system_memory_pool());
   std::string text;
   for (std::int64_t row = 0; row < array.length(); ++row) {
@@ -75,9 +75,9 @@ arrow::Result<ArrayPointer> strings_like(const arrow::Array& array, const Write&
 /// Converts binary values to hexadecimal strings. If `may_be_text` is set, values that look like text are kept as they
 /// are, because Hive and Impala store strings without marking them as such.
 arrow::Result<ArrayPointer> strings_of_bytes(const ArrayPointer& array, bool may_be_text) {
-  ARROW_ASSIGN_OR_RAISE(const ArrayPointer binary, converted(array, arrow::binary()));
+  ARROW_ASSIGN_OR_RAISE(const ArrayPointer binary, cast_array(array, arrow::binary()));
   arrow::util::InitializeUTF8();
-  return strings_like(*binary, [&](std::int64_t row, std::string& text) {
+  return build_string_column(*binary, [&](std::int64_t row, std::string& text) {
     const std::string_view bytes = checked_cast<const arrow::BinaryArray&>(*binary).GetView(row);
     const bool has_control = std::ranges::any_of(bytes, [](unsigned char byte) { return byte < ' ' || byte == 0x7f; });
     if (may_be_text && !has_control && arrow::util::ValidateUTF8(bytes)) {
@@ -94,7 +94,7 @@ bool has_inner_lists(const arrow::DataType& type) {
 
 arrow::Result<ArrayPointer> strings_of(const ArrayPointer& array) {
   ARROW_ASSIGN_OR_RAISE(const ArrayPointer plain, plain_column(array));
-  return converted(plain, arrow::utf8());
+  return cast_array(plain, arrow::utf8());
 }
 
 void append_element(const arrow::Array& strings, std::int64_t place, bool is_nested, std::string& text) {
@@ -120,7 +120,7 @@ arrow::Result<ArrayPointer> strings_of_lists(const List& lists, const ArrayPoint
   const ArrayPointer values = keys ? items : lists.values();
   const bool is_nested = has_inner_lists(*values->type());
   ARROW_ASSIGN_OR_RAISE(const ArrayPointer elements, strings_of(values));
-  return strings_like(lists, [&](std::int64_t row, std::string& text) {
+  return build_string_column(lists, [&](std::int64_t row, std::string& text) {
     text += keys ? '{' : '[';
     for (std::int64_t k = 0; k < lists.value_length(row); ++k) {
       if (k > 0) text += ',';
@@ -169,7 +169,7 @@ arrow::Result<ArrayPointer> plain_column(const ArrayPointer& array, bool in_seco
     }
     case arrow::Type::DICTIONARY: {
       const auto& type = checked_cast<const arrow::DictionaryType&>(*array->type());
-      ARROW_ASSIGN_OR_RAISE(const ArrayPointer values, converted(array, type.value_type()));
+      ARROW_ASSIGN_OR_RAISE(const ArrayPointer values, cast_array(array, type.value_type()));
       return plain_column(values);
     }
     case arrow::Type::EXTENSION:
@@ -197,9 +197,9 @@ arrow::Result<ArrayPointer> plain_column(const ArrayPointer& array, bool in_seco
       return microseconds_of(array);
     case arrow::Type::DURATION:
       return in_seconds ? seconds_of(checked_cast<const arrow::DurationArray&>(*array))
-                        : converted(array, arrow::int64());
+                        : cast_array(array, arrow::int64());
     default:
-      return converted(array, plain_type(*array->type()));
+      return cast_array(array, plain_type(*array->type()));
   }
 }
 
@@ -211,7 +211,7 @@ arrow::Result<ArrayPointer> list_column(const ArrayPointer& array) {
                           checked_cast<const arrow::StructArray&>(*array).GetFlattenedField(0));
     return list_column(field);
   }
-  ARROW_ASSIGN_OR_RAISE(const ArrayPointer lists, converted(array, arrow::large_list(array->type()->field(0))));
+  ARROW_ASSIGN_OR_RAISE(const ArrayPointer lists, cast_array(array, arrow::large_list(array->type()->field(0))));
   ARROW_ASSIGN_OR_RAISE(const ArrayPointer elements,
                         plain_column(checked_cast<const arrow::LargeListArray&>(*lists).values()));
   const std::shared_ptr<arrow::ArrayData> plain = lists->data()->Copy();

@@ -20,7 +20,7 @@ class TextBuffer final : public arrow::Buffer {
   }
 
   /// Copies the values of one page, and stores views of them in `texts`, starting at index `row`.
-  void keep(std::span<const parquet::ByteArray> values, std::int64_t row) {
+  void copy_page_values(std::span<const parquet::ByteArray> values, std::int64_t row) {
     if (values.empty()) return;
     const std::uint8_t* begin = values.front().ptr;
     const std::uint8_t* end = begin;
@@ -31,8 +31,8 @@ class TextBuffer final : public arrow::Buffer {
       used += value.len;
     }
     // If only a few values of a large dictionary are used, copy them individually.
-    constexpr std::ptrdiff_t kMostWaste = 8;
-    const bool is_dense = end - begin <= kMostWaste * used;
+    constexpr std::ptrdiff_t kMaxWasteFactor = 8;
+    const bool is_dense = end - begin <= kMaxWasteFactor * used;
     std::string& copy = copies_.emplace_back(reinterpret_cast<const char*>(begin), is_dense ? end - begin : 0);
     if (!is_dense) copy.reserve(used);
     for (const parquet::ByteArray& value : values) {
@@ -59,7 +59,7 @@ class TextBatches final : public arrow::RecordBatchReader {
  public:
   TextBatches(parquet::ParquetFileReader& file, int column, std::vector<int> groups, std::int64_t batch_rows)
       : file_(file), column_(column), groups_(std::move(groups)), levels_(batch_rows), values_(batch_rows) {
-    if (std::ranges::all_of(groups_, [this](int group) { return has_codes(group); }))
+    if (std::ranges::all_of(groups_, [this](int group) { return is_dictionary_encoded(group); }))
       type_ = arrow::dictionary(arrow::int32(), view_type());
   }
 
@@ -81,7 +81,7 @@ class TextBatches final : public arrow::RecordBatchReader {
 
  private:
   /// Returns whether all data pages of a row group are dictionary-encoded.
-  [[nodiscard]] bool has_codes(int group) const {
+  [[nodiscard]] bool is_dictionary_encoded(int group) const {
     const auto chunk = file_.metadata()->RowGroup(group)->ColumnChunk(column_);
     const auto is_coded = [](const parquet::PageEncodingStats& pages) {
       return pages.page_type == parquet::PageType::DICTIONARY_PAGE ||
@@ -105,7 +105,7 @@ class TextBatches final : public arrow::RecordBatchReader {
   /// Moves the first `filled` values of `rows` to their row positions, leaving gaps for the nulls. The remaining
   /// elements must already be null.
   template <class Value>
-  void spread(std::span<Value> rows, std::int64_t filled) {
+  void insert_null_gaps(std::span<Value> rows, std::int64_t filled) {
     const std::int16_t present = reader_->descr()->max_definition_level();
     if (rows.empty() || (filled < std::ssize(rows) &&
                          std::count(levels_.begin(), levels_.begin() + std::ssize(rows), present) != filled))
@@ -123,8 +123,8 @@ class TextBatches final : public arrow::RecordBatchReader {
       std::int64_t filled = 0;
       const std::int64_t rows =
           reader_->ReadBatch(std::ssize(values_) - first, levels_.data(), nullptr, values_.data(), &filled);
-      buffer->keep(std::span(values_).first(filled), first);
-      spread(std::span(buffer->texts).subspan(first, rows), filled);
+      buffer->copy_page_values(std::span(values_).first(filled), first);
+      insert_null_gaps(std::span(buffer->texts).subspan(first, rows), filled);
       first += rows;
     }
     return array_of(buffer, first);
@@ -141,10 +141,10 @@ class TextBatches final : public arrow::RecordBatchReader {
       throw parquet::ParquetException("a value is not in its dictionary");
     if (!dictionary_) {
       const auto buffer = std::make_shared<TextBuffer>(count);
-      buffer->keep(std::span(texts, count), 0);
+      buffer->copy_page_values(std::span(texts, count), 0);
       dictionary_ = array_of(buffer, count);
     }
-    spread(codes.first(rows), filled);
+    insert_null_gaps(codes.first(rows), filled);
     return rows;
   }
 

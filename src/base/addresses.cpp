@@ -33,7 +33,7 @@ std::optional<std::pair<std::uint16_t, std::uint16_t>> parse_ports(std::string_v
   return std::pair(first, last);
 }
 
-bool is_store(std::string_view text) noexcept {
+bool is_store_address(std::string_view text) noexcept {
   constexpr std::string_view kEmbedded = "embedded://";
   constexpr std::string_view kEtcd = "etcd://";
   if (text.starts_with(kEmbedded)) return is_host_and_port(text.substr(kEmbedded.size()));

@@ -13,6 +13,6 @@ namespace concerto::addresses {
 [[nodiscard]] std::optional<std::pair<std::uint16_t, std::uint16_t>> parse_ports(std::string_view text);
 
 /// Returns whether `text` is "embedded://HOST:PORT" or "etcd://HOST:PORT[,HOST:PORT...]".
-[[nodiscard]] bool is_store(std::string_view text) noexcept;
+[[nodiscard]] bool is_store_address(std::string_view text) noexcept;
 
 }  // namespace concerto::addresses

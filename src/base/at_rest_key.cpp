@@ -30,13 +30,13 @@ namespace {
 
 using RawKey = std::array<std::byte, AtRestKey::kBytes>;
 
-constexpr std::string_view kCommandMark = "command:";
+constexpr std::string_view kCommandPrefix = "command:";
 constexpr const char* kKeyCommand = "at-rest key command";
 
 struct HeldKeys {
   std::mutex mutex;
   std::vector<std::weak_ptr<const AtRestKey>> keys;  ///< The newest key comes first.
-  SharedKey of_variable;
+  SharedKey key_from_environment;
 };
 
 HeldKeys& held_keys() {
@@ -45,7 +45,7 @@ HeldKeys& held_keys() {
 }
 
 template <class Suits>
-SharedKey held_key_that(const Suits& suits) {
+SharedKey find_held_key(const Suits& suits) {
   HeldKeys& held = held_keys();
   const std::scoped_lock lock(held.mutex);
   for (const auto& weak : held.keys) {
@@ -112,7 +112,7 @@ std::string output_of_command(const std::string& line) {
   return output;
 }
 
-std::optional<RawKey> key_of_digits(std::string_view text) {
+std::optional<RawKey> parse_hex_key(std::string_view text) {
   RawKey key{};
   if (text.size() != 2 * key.size()) return std::nullopt;
   for (std::size_t k = 0; k < key.size(); ++k) {
@@ -124,7 +124,7 @@ std::optional<RawKey> key_of_digits(std::string_view text) {
   return key;
 }
 
-std::optional<RawKey> key_of_base64(std::string_view text) {
+std::optional<RawKey> parse_base64_key(std::string_view text) {
   constexpr std::string_view kLetters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
   constexpr std::size_t kCount = 43;
   if (text.size() != kCount + 1 || text.find_first_not_of(kLetters) != kCount || text.back() != '=') return {};
@@ -138,8 +138,8 @@ std::optional<RawKey> key_of_base64(std::string_view text) {
 
 RawKey parse_key(std::string_view content, const std::string& where) {
   const std::string_view word = content.substr(0, content.find_last_not_of(" \t\r\n") + 1);
-  if (const auto key = key_of_digits(word)) return *key;
-  if (const auto key = key_of_base64(word)) return *key;
+  if (const auto key = parse_hex_key(word)) return *key;
+  if (const auto key = parse_base64_key(word)) return *key;
   // Reject 32 printable characters, which are probably a password or half of a hexadecimal key. Fewer than one in 10^13
   // random keys is all printable.
   const bool is_text = std::ranges::all_of(word, [](char letter) { return letter >= ' ' && letter <= '~'; });
@@ -172,36 +172,36 @@ SharedKey AtRestKey::read(const std::string& source) {
   const std::string named = source_or_variable(source);
   if (named.empty()) return nullptr;
   if (std::error_code unknown;
-      (key_of_digits(named) || key_of_base64(named)) && !std::filesystem::exists(named, unknown))
+      (parse_hex_key(named) || parse_base64_key(named)) && !std::filesystem::exists(named, unknown))
     throw Error(ErrorCode::kBadInput, "the key cannot be passed directly; pass the path of a key file, or command:LINE",
                 "at-rest key");
-  const RawKey bytes = named.starts_with(kCommandMark)
-                           ? parse_key(output_of_command(named.substr(kCommandMark.size())), kKeyCommand)
+  const RawKey bytes = named.starts_with(kCommandPrefix)
+                           ? parse_key(output_of_command(named.substr(kCommandPrefix.size())), kKeyCommand)
                            : parse_key(read_secret_file(named), named);
   SharedKey key = std::make_shared<AtRestKey>(bytes, named);
   HeldKeys& held = held_keys();
   const std::scoped_lock lock(held.mutex);
   std::erase_if(held.keys, [](const auto& weak) { return weak.expired(); });
   held.keys.insert(held.keys.begin(), key);
-  if (source.empty()) held.of_variable = key;
+  if (source.empty()) held.key_from_environment = key;
   return key;
 }
 
 SharedKey AtRestKey::held_or_read(const std::string& source) {
   const std::string named = source_or_variable(source);
-  SharedKey key = held_key_that([&](const AtRestKey& one) { return one.source_ == named; });
+  SharedKey key = find_held_key([&](const AtRestKey& one) { return one.source_ == named; });
   return key ? key : read(source);
 }
 
 SharedKey AtRestKey::find(std::uint64_t id) {
-  if (SharedKey key = held_key_that([id](const AtRestKey& one) { return one.id_ == id; })) return key;
+  if (SharedKey key = find_held_key([id](const AtRestKey& one) { return one.id_ == id; })) return key;
   SharedKey key = held_or_read("");
   return key && key->id_ == id ? key : nullptr;
 }
 
 std::string AtRestKey::draw_text() {
   RawKey key{};
-  crypto::draw(key);
+  crypto::fill_random(key);
   std::string text;
   for (const std::byte byte : key) text += fmt::format("{:02x}", std::to_integer<unsigned>(byte));
   return text + '\n';

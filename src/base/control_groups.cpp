@@ -30,7 +30,7 @@ struct NamedGroup {
 
 /// Finds this process's group for `controller` in /proc/self/cgroup, whose lines have the form "ID:CONTROLLERS:NAME".
 /// If both cgroup versions are mounted, v2 has only the controllers that v1 does not have.
-std::optional<NamedGroup> own_group(std::string_view controller, const std::filesystem::path& root) {
+std::optional<NamedGroup> find_own_group(std::string_view controller, const std::filesystem::path& root) {
   std::optional<NamedGroup> unified;
   std::ifstream lines(root / "proc/self/cgroup");
   for (std::string line; std::getline(lines, line);) {
@@ -45,7 +45,7 @@ std::optional<NamedGroup> own_group(std::string_view controller, const std::file
 }
 
 /// Decodes a path from mountinfo, which escapes whitespace and backslashes as a backslash and three octal digits.
-std::filesystem::path mounted_path(std::string_view field) {
+std::filesystem::path unescape_mount_path(std::string_view field) {
   std::string plain;
   while (!field.empty()) {
     unsigned char code = 0;
@@ -64,18 +64,18 @@ struct GroupMount {
 
 /// Parses a mountinfo line of the form "ID PARENT DEVICE TOP POINT OPTIONS... - TYPE SOURCE OPTIONS". Returns nothing
 /// unless it mounts the requested cgroup hierarchy.
-std::optional<GroupMount> group_mount(const std::string& line, std::string_view controller, bool is_unified) {
+std::optional<GroupMount> parse_group_mount(const std::string& line, std::string_view controller, bool is_unified) {
   if (line.find(is_unified ? " - cgroup2 " : " - cgroup ") == std::string::npos) return std::nullopt;
   if (!is_unified && !lists_controller(line.substr(line.rfind(' ') + 1), controller)) return std::nullopt;
   std::istringstream fields(line);
   std::string skipped, top, point;
   if (!(fields >> skipped >> skipped >> skipped >> top >> point)) return std::nullopt;
-  return GroupMount{mounted_path(top), mounted_path(point)};
+  return GroupMount{unescape_mount_path(top), unescape_mount_path(point)};
 }
 
 /// Returns the directories of `group` and its ancestors that are visible through `mount`, innermost first.
-std::vector<ControlGroup> groups_shown(const GroupMount& mount, const NamedGroup& group,
-                                       const std::filesystem::path& root) {
+std::vector<ControlGroup> visible_groups(const GroupMount& mount, const NamedGroup& group,
+                                         const std::filesystem::path& root) {
   const std::filesystem::path below = group.name.lexically_relative(mount.top);
   if (below.empty() || *below.begin() == "..") return {};
   std::vector<ControlGroup> groups = {{root / mount.point.relative_path(), group.is_unified}};
@@ -93,14 +93,14 @@ std::vector<ControlGroup> groups_shown(const GroupMount& mount, const NamedGroup
 }  // namespace
 
 std::vector<ControlGroup> control_groups(std::string_view controller, const std::filesystem::path& root) {
-  const std::optional<NamedGroup> group = own_group(controller, root);
+  const std::optional<NamedGroup> group = find_own_group(controller, root);
   if (!group) return {};
   std::vector<ControlGroup> most;
   std::ifstream lines(root / "proc/self/mountinfo");
   for (std::string line; std::getline(lines, line);) {
-    const std::optional<GroupMount> mount = group_mount(line, controller, group->is_unified);
+    const std::optional<GroupMount> mount = parse_group_mount(line, controller, group->is_unified);
     if (!mount) continue;
-    std::vector<ControlGroup> shown = groups_shown(*mount, *group, root);
+    std::vector<ControlGroup> shown = visible_groups(*mount, *group, root);
     if (shown.size() > most.size()) most = std::move(shown);
   }
   return most;

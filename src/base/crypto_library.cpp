@@ -17,7 +17,7 @@ namespace {
 constexpr int kGetTag = 0x10;  // EVP_CTRL_AEAD_GET_TAG
 constexpr int kSetTag = 0x11;
 
-struct Functions {
+struct CryptoFunctions {
   void* (*new_context)() = nullptr;
   void (*free_context)(void*) = nullptr;
   const void* (*fetch_cipher)(void*, const char*, const char*) = nullptr;
@@ -31,7 +31,7 @@ struct Functions {
   const void* ctr = nullptr;
 };
 
-Functions load_functions() {
+CryptoFunctions load_functions() {
   const auto missing = [](const std::string& what) {
     return Error(ErrorCode::kUnsupported, "OpenSSL 3 (libssl3 on Debian) is required; cannot find " + what,
                  "encryption at rest");
@@ -40,7 +40,7 @@ Functions load_functions() {
   // A wheel has its own libcrypto under another name, as a dependency of the library that contains this code.
   if (!library.is_loaded()) library = SharedLibrary("libconcerto_engine.so", SharedLibrary::Mode::kAlreadyLoaded);
   if (!library.is_loaded()) throw missing("libcrypto.so.3");
-  Functions all;
+  CryptoFunctions all;
   library.resolve("EVP_CIPHER_CTX_new", all.new_context);
   library.resolve("EVP_CIPHER_CTX_free", all.free_context);
   library.resolve("EVP_CIPHER_fetch", all.fetch_cipher);
@@ -56,8 +56,8 @@ Functions load_functions() {
   return all;
 }
 
-const Functions& functions() {
-  static const Functions loaded = load_functions();
+const CryptoFunctions& functions() {
+  static const CryptoFunctions loaded = load_functions();
   return loaded;
 }
 
@@ -66,9 +66,9 @@ void require_success(bool has_succeeded) {
 }
 
 /// A single encryption or decryption with an OpenSSL cipher context.
-class Pass {
+class CipherOperation {
  public:
-  Pass(const void* cipher, KeyBytes key, const void* nonce, bool encrypts)
+  CipherOperation(const void* cipher, KeyBytes key, const void* nonce, bool encrypts)
       : context_(functions().new_context(), functions().free_context) {
     require_success(context_ &&
                     functions().begin(context_.get(), cipher, nullptr, key.data(), nonce, encrypts ? 1 : 0) == 1);
@@ -98,7 +98,7 @@ class Pass {
 
 }  // namespace
 
-void draw(std::span<std::byte> bytes) {
+void fill_random(std::span<std::byte> bytes) {
   require_success(functions().random_bytes(bytes.data(), static_cast<int>(bytes.size())) == 1);
 }
 
@@ -110,9 +110,9 @@ std::array<std::byte, 32> sha256(std::span<const std::byte> bytes) {
 
 void seal(KeyBytes key, std::span<const std::byte> bound, std::span<const std::byte> plain,
           std::span<std::byte> sealed) {
-  CONCERTO_CHECK(sealed.size() == plain.size() + kSealBytes, "room for what is sealed");
-  draw(sealed.first(kNonceBytes));
-  Pass pass(functions().gcm, key, sealed.data(), true);
+  CONCERTO_CHECK(sealed.size() == plain.size() + kSealOverheadBytes, "room for what is sealed");
+  fill_random(sealed.first(kNonceBytes));
+  CipherOperation pass(functions().gcm, key, sealed.data(), true);
   pass.update(bound, nullptr);
   pass.update(plain, sealed.data() + kNonceBytes);
   require_success(pass.end());
@@ -121,8 +121,8 @@ void seal(KeyBytes key, std::span<const std::byte> bound, std::span<const std::b
 
 bool unseal(KeyBytes key, std::span<const std::byte> bound, std::span<const std::byte> sealed,
             std::span<std::byte> plain) {
-  CONCERTO_CHECK(sealed.size() == plain.size() + kSealBytes, "room for what was sealed");
-  Pass pass(functions().gcm, key, sealed.data(), false);
+  CONCERTO_CHECK(sealed.size() == plain.size() + kSealOverheadBytes, "room for what was sealed");
+  CipherOperation pass(functions().gcm, key, sealed.data(), false);
   pass.update(bound, nullptr);
   pass.update(sealed.subspan(kNonceBytes, plain.size()), plain.data());
   std::array<std::byte, kTagBytes> tag{};
@@ -131,11 +131,11 @@ bool unseal(KeyBytes key, std::span<const std::byte> bound, std::span<const std:
   return pass.end();
 }
 
-void add_key_stream(KeyBytes key, std::uint64_t offset, std::span<std::byte> bytes) {
+void xor_key_stream(KeyBytes key, std::uint64_t offset, std::span<std::byte> bytes) {
   constexpr std::size_t kBlockBytes = 16;
   auto counter = little_endian(std::uint64_t{offset / kBlockBytes}, std::uint64_t{0});
   std::ranges::reverse(counter);
-  Pass pass(functions().ctr, key, counter.data(), true);
+  CipherOperation pass(functions().ctr, key, counter.data(), true);
   std::array<std::byte, kBlockBytes> before{};
   pass.update(std::span(before).first(offset % kBlockBytes), before.data());
   pass.update(bytes, bytes.data());

@@ -13,15 +13,15 @@ using KeyBytes = std::span<const std::byte, 32>;
 inline constexpr std::size_t kNonceBytes = 12;
 inline constexpr std::size_t kTagBytes = 16;
 /// The number of bytes that `seal` adds to the plaintext.
-inline constexpr std::size_t kSealBytes = kNonceBytes + kTagBytes;
+inline constexpr std::size_t kSealOverheadBytes = kNonceBytes + kTagBytes;
 
 // All functions throw Error{kUnsupported} if libcrypto is missing, and Error{kIo} if a libcrypto call fails.
 
-void draw(std::span<std::byte> bytes);
+void fill_random(std::span<std::byte> bytes);
 [[nodiscard]] std::array<std::byte, 32> sha256(std::span<const std::byte> bytes);
 
 /// Encrypts `plain` with AES-256-GCM (NIST SP 800-38D) and a random nonce. Writes the nonce, the ciphertext and the tag
-/// to `sealed`, which must be `kSealBytes` longer than `plain`. `plain` must be smaller than 2 GiB. `bound` is
+/// to `sealed`, which must be `kSealOverheadBytes` longer than `plain`. `plain` must be smaller than 2 GiB. `bound` is
 /// associated data, which is authenticated but not encrypted.
 void seal(KeyBytes key, std::span<const std::byte> bound, std::span<const std::byte> plain,
           std::span<std::byte> sealed);
@@ -31,6 +31,6 @@ void seal(KeyBytes key, std::span<const std::byte> bound, std::span<const std::b
                           std::span<std::byte> plain);
 
 /// XORs `bytes` with the AES-256-CTR key stream, starting at `offset` in the stream. This both encrypts and decrypts.
-void add_key_stream(KeyBytes key, std::uint64_t offset, std::span<std::byte> bytes);
+void xor_key_stream(KeyBytes key, std::uint64_t offset, std::span<std::byte> bytes);
 
 }  // namespace concerto::crypto

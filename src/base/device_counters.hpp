@@ -30,7 +30,7 @@ inline constexpr std::array<std::string_view, 8> kDeviceCountNames = {
   return counts;
 }
 
-inline void count_on_device(DeviceCount what, std::uint64_t amount = 1) noexcept {
+inline void add_device_count(DeviceCount what, std::uint64_t amount = 1) noexcept {
   device_counts()[static_cast<std::size_t>(what)].fetch_add(amount, std::memory_order_relaxed);
 }
 

@@ -62,13 +62,13 @@ void sync_and_close(int& descriptor, const fs::path& path) {
 
 /// Where links lead, and without a trailing slash, so that siblings can be named.
 fs::path real_target(const fs::path& target) {
-  if (storage::is_remote(target)) return storage::normal(target);
+  if (storage::is_remote(target)) return storage::normalize_path(target);
   fs::path normal = target.lexically_normal();
   if (normal.filename().empty()) normal = normal.parent_path();
   std::error_code error;
   if (!fs::is_symlink(fs::symlink_status(normal, error))) return normal;
-  if (const auto aside = storage::set_aside_for(normal))
-    return aside->parent_path() / storage::normal(fs::read_symlink(normal)).filename();
+  if (const auto aside = storage::find_displaced_directory(normal))
+    return aside->parent_path() / storage::normalize_path(fs::read_symlink(normal)).filename();
   if (fs::exists(normal, error) && !fs::is_regular_file(normal, error) && !fs::is_directory(normal, error)) {
     return normal;  // such as /dev/stdout, which may lead to a pipe without a name
   }
@@ -172,7 +172,7 @@ std::vector<fs::path> remove_abandoned(const fs::path& target) {
     fs::remove_all(path, failed);
     return static_cast<bool>(failed);
   });
-  if (in_use == 0) storage::settle_exchanges(real);
+  if (in_use == 0) storage::recover_interrupted_exchanges(real);
   return found;
 }
 
@@ -512,7 +512,8 @@ void StagedDirectory::commit() {
       throw io_error("move into place", target_.string());
     }
   } catch (const Error& error) {
-    fs::path kept = is_remote ? storage::keep_staged(staging_, target_) : storage::unpublished_place(target_);
+    fs::path kept =
+        is_remote ? storage::move_to_recovery_folder(staging_, target_) : storage::unused_unpublished_path(target_);
     if (!is_remote && ::rename(staging_.c_str(), kept.c_str()) != 0) kept = staging_;
     throw Error(error.code(), error.message() + "; the output is kept in " + kept.string(), error.where())
         .because(ErrorReason::kOutputKept);

@@ -37,8 +37,8 @@ struct CipherHeader {
 
   /// Reads the header of `file`, or returns nothing if the file is not encrypted. Throws Error{kCorrupt} if the header
   /// is truncated.
-  [[nodiscard]] static std::optional<CipherHeader> of(const InputFile& file);
-  [[nodiscard]] static constexpr std::size_t place_of_slot(std::size_t slot) { return (1 + slot) * kSectorBytes; }
+  [[nodiscard]] static std::optional<CipherHeader> read_from(const InputFile& file);
+  [[nodiscard]] static constexpr std::size_t slot_offset(std::size_t slot) { return (1 + slot) * kSectorBytes; }
   /// Returns the id of the at-rest key in `slot`, or 0 if the slot is empty.
   [[nodiscard]] std::uint64_t key_id(std::size_t slot) const;
 
@@ -63,14 +63,14 @@ class FileCipher {
   [[nodiscard]] std::array<std::byte, CipherHeader::kSectorBytes> slot_for(const AtRestKey& key) const;
 
   [[nodiscard]] std::uint64_t chunk_bytes() const noexcept { return chunk_bytes_; }
-  [[nodiscard]] std::uint64_t chunks(std::uint64_t size) const noexcept {
+  [[nodiscard]] std::uint64_t chunk_count(std::uint64_t size) const noexcept {
     return size == 0 ? 1 : (size - 1) / chunk_bytes_ + 1;
   }
-  [[nodiscard]] std::uint64_t place_of_chunk(std::uint64_t chunk) const noexcept {
-    return CipherHeader::kBytes + chunk * (chunk_bytes_ + crypto::kSealBytes);
+  [[nodiscard]] std::uint64_t chunk_offset(std::uint64_t chunk) const noexcept {
+    return CipherHeader::kBytes + chunk * (chunk_bytes_ + crypto::kSealOverheadBytes);
   }
   [[nodiscard]] std::uint64_t stored_size(std::uint64_t size) const noexcept {
-    return CipherHeader::kBytes + size + chunks(size) * crypto::kSealBytes;
+    return CipherHeader::kBytes + size + chunk_count(size) * crypto::kSealOverheadBytes;
   }
   /// Returns the plaintext size of a file of `stored` bytes. Throws Error{kCorrupt} if no valid file has that length.
   [[nodiscard]] std::uint64_t size_of_content(std::uint64_t stored) const;
@@ -84,7 +84,7 @@ class FileCipher {
   SharedKey key_;
   CipherHeader header_;
   std::uint64_t chunk_bytes_ = 0;
-  std::array<std::byte, AtRestKey::kBytes> own_key_{};
+  std::array<std::byte, AtRestKey::kBytes> file_key_{};
 };
 
 }  // namespace concerto

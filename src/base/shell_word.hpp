@@ -8,7 +8,7 @@
 namespace concerto {
 
 /// Returns `text` as one word of a shell command, in quotes only if it needs them.
-[[nodiscard]] inline std::string shell_word(const std::string& text) {
+[[nodiscard]] inline std::string shell_quote(const std::string& text) {
   const auto is_plain = [](char character) {
     return (character >= 'a' && character <= 'z') || (character >= 'A' && character <= 'Z') ||
            (character >= '0' && character <= '9') ||
@@ -21,8 +21,8 @@ namespace concerto {
 }
 
 /// Returns a path as one word of a shell command, with "./" prepended if it would otherwise look like an option.
-[[nodiscard]] inline std::string shell_path(const std::string& path) {
-  return shell_word(path.starts_with('-') ? "./" + path : path);
+[[nodiscard]] inline std::string shell_quote_path(const std::string& path) {
+  return shell_quote(path.starts_with('-') ? "./" + path : path);
 }
 
 }  // namespace concerto

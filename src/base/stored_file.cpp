@@ -23,15 +23,16 @@ namespace {
 /// The chunk size of sequentially written files. Reading a range decrypts less than two chunks of unneeded data.
 constexpr std::uint64_t kStreamChunkBytes = std::uint64_t{64} << 10U;
 
-std::shared_ptr<const FileCipher> cipher_of(const InputFile& file, const std::filesystem::path& path) {
-  const std::optional<CipherHeader> header = CipherHeader::of(file);
+std::shared_ptr<const FileCipher> open_file_cipher(const InputFile& file, const std::filesystem::path& path) {
+  const std::optional<CipherHeader> header = CipherHeader::read_from(file);
   return header ? std::make_shared<const FileCipher>(*header, path.string()) : nullptr;
 }
 
-std::shared_ptr<const FileCipher> cipher_of_places(const std::filesystem::path& path, std::uint64_t chunk_bytes,
-                                                   const SharedKey& key, StoredPlaces::Open open) {
+std::shared_ptr<const FileCipher> cipher_for_chunked_output(const std::filesystem::path& path,
+                                                            std::uint64_t chunk_bytes, const SharedKey& key,
+                                                            StoredPlaces::Open open) {
   if (open == StoredPlaces::Open::kMake) return key ? std::make_shared<const FileCipher>(key, chunk_bytes) : nullptr;
-  auto cipher = cipher_of(InputFile(path), path);
+  auto cipher = open_file_cipher(InputFile(path), path);
   if ((cipher != nullptr) == (key != nullptr)) return cipher;
   throw Error(ErrorCode::kBadInput,
               "only some of the workers that write this file use encryption; give all workers the same at-rest key",
@@ -40,7 +41,7 @@ std::shared_ptr<const FileCipher> cipher_of_places(const std::filesystem::path& 
 
 void write_slot(const std::filesystem::path& path, std::size_t slot, std::span<const std::byte> sector) {
   PlacedFile file(path);
-  file.write_at(CipherHeader::place_of_slot(slot), sector);
+  file.write_at(CipherHeader::slot_offset(slot), sector);
   file.finish();
 }
 
@@ -59,7 +60,7 @@ ThreadPool threads_to_move(std::uint64_t bytes) {
 
 std::vector<std::uint64_t> key_ids_of(const std::filesystem::path& path) {
   if (!storage::is_file(path)) return {};
-  const std::optional<CipherHeader> header = CipherHeader::of(InputFile(path));
+  const std::optional<CipherHeader> header = CipherHeader::read_from(InputFile(path));
   std::vector<std::uint64_t> ids;
   for (std::size_t slot = 0; header && slot < CipherHeader::kSlots; ++slot) {
     if (header->key_id(slot) != 0) ids.push_back(header->key_id(slot));
@@ -93,7 +94,7 @@ void require_no_fall_back(const std::filesystem::path& present, const std::files
 StoredInput::StoredInput(const std::filesystem::path& path)
     : path_(path),
       file_(path),
-      cipher_(cipher_of(file_, path)),
+      cipher_(open_file_cipher(file_, path)),
       size_(cipher_ ? cipher_->size_of_content(file_.size()) : file_.size()) {}
 
 SharedKey StoredInput::key() const noexcept {
@@ -116,7 +117,7 @@ void StoredInput::read_at(std::uint64_t offset, std::span<std::byte> bytes) cons
     file_.read_at(from, sealed);
     return std::span<const std::byte>(sealed);
   };
-  constexpr std::size_t kRequestBytes = storage::RemoteObject::kMostBytesOfOneRequest;
+  constexpr std::size_t kRequestBytes = storage::RemoteObject::kMaxRequestBytes;
   read_at(offset, bytes, fetch, storage::is_remote(path_) ? kRequestBytes : kStreamChunkBytes);
 }
 
@@ -126,24 +127,24 @@ void StoredInput::read_at(std::uint64_t offset, std::span<std::byte> bytes, cons
     throw Error(ErrorCode::kCorrupt, "file is truncated", path_.string());
   if (bytes.empty() && size_ > 0) return;
   const std::uint64_t step = cipher_->chunk_bytes();
-  const std::uint64_t end = cipher_->chunks(offset + bytes.size());
-  const std::uint64_t together = std::max<std::uint64_t>(most / (step + crypto::kSealBytes), 1);
+  const std::uint64_t end = cipher_->chunk_count(offset + bytes.size());
+  const std::uint64_t together = std::max<std::uint64_t>(most / (step + crypto::kSealOverheadBytes), 1);
   std::span<const std::byte> fetched;
   std::vector<std::byte> whole;
   for (std::uint64_t chunk = offset / step; chunk < end; ++chunk) {
     if (fetched.empty()) {
-      const std::uint64_t from = cipher_->place_of_chunk(chunk);
-      fetched = fetch(from, std::min(cipher_->place_of_chunk(std::min(chunk + together, end)), file_.size()) - from);
+      const std::uint64_t from = cipher_->chunk_offset(chunk);
+      fetched = fetch(from, std::min(cipher_->chunk_offset(std::min(chunk + together, end)), file_.size()) - from);
     }
     const std::uint64_t length = std::min(step, size_ - chunk * step);
     const std::uint64_t skipped = offset - chunk * step;
     const std::span<std::byte> wanted = bytes.first(std::min<std::uint64_t>(bytes.size(), length - skipped));
     const bool is_part = wanted.size() < length;
     if (is_part) whole.resize(length);
-    cipher_->unseal(chunk, chunk + 1 == cipher_->chunks(size_), fetched.first(length + crypto::kSealBytes),
+    cipher_->unseal(chunk, chunk + 1 == cipher_->chunk_count(size_), fetched.first(length + crypto::kSealOverheadBytes),
                     is_part ? whole : wanted);
     if (is_part) std::ranges::copy(std::span(whole).subspan(skipped, wanted.size()), wanted.begin());
-    fetched = fetched.subspan(length + crypto::kSealBytes);
+    fetched = fetched.subspan(length + crypto::kSealOverheadBytes);
     bytes = bytes.subspan(wanted.size());
     offset += wanted.size();
   }
@@ -204,7 +205,7 @@ void StoredOutput::finish() {
 
 StoredPlaces::StoredPlaces(const std::filesystem::path& path, std::uint64_t size, std::uint64_t chunk_bytes,
                            const SharedKey& key, Open open)
-    : cipher_(cipher_of_places(path, chunk_bytes, key, open)),
+    : cipher_(cipher_for_chunked_output(path, chunk_bytes, key, open)),
       size_(size),
       file_(open == Open::kMake ? PlacedFile(path, cipher_ ? cipher_->stored_size(size) : size) : PlacedFile(path)) {
   if (!cipher_ || open != Open::kMake) return;
@@ -221,7 +222,7 @@ void StoredPlaces::write_at(std::uint64_t offset, std::span<const std::byte> chu
     const std::uint64_t step = cipher_->chunk_bytes();
     CONCERTO_CHECK(offset % step == 0 && chunk.size() == std::min(step, size_ - offset), "a whole chunk is written");
     cipher_->seal(offset / step, offset + chunk.size() == size_, chunk, scratch);
-    file_.write_at(cipher_->place_of_chunk(offset / step), scratch);
+    file_.write_at(cipher_->chunk_offset(offset / step), scratch);
   } else {
     file_.write_at(offset, chunk);
   }
@@ -229,16 +230,16 @@ void StoredPlaces::write_at(std::uint64_t offset, std::span<const std::byte> chu
 }
 
 ScratchCipher::ScratchCipher() {
-  crypto::draw(key_);
+  crypto::fill_random(key_);
 }
 
 void ScratchCipher::apply(std::uint64_t offset, std::span<std::byte> bytes) const {
-  crypto::add_key_stream(key_, offset, bytes);
+  crypto::xor_key_stream(key_, offset, bytes);
 }
 
 void change_key(std::span<const std::filesystem::path> files, const AtRestKey& key) {
   const auto open = [](const std::filesystem::path& path) {
-    auto cipher = cipher_of(InputFile(path), path);
+    auto cipher = open_file_cipher(InputFile(path), path);
     if (!cipher) throw Error(ErrorCode::kBadInput, "file is not encrypted", path.string());
     return cipher;
   };

@@ -26,10 +26,10 @@ namespace {
 constexpr std::size_t kSectorBytes = 4096;
 /// The size of a buffer. It exceeds `kTransferBytes` because a read may start and end in the middle of a sector. The
 /// excess is a whole huge page, so that Linux aligns the mapping to huge pages.
-constexpr std::size_t kTransferRoom = UncachedFile::kTransferBytes + (std::size_t{1} << 21U);
+constexpr std::size_t kTransferBufferBytes = UncachedFile::kTransferBytes + (std::size_t{1} << 21U);
 
-std::byte* map_transfer_room() {
-  void* const room = ::mmap(nullptr, kTransferRoom, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+std::byte* map_transfer_buffer() {
+  void* const room = ::mmap(nullptr, kTransferBufferBytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
   if (room == MAP_FAILED) throw std::bad_alloc();  // NOLINT(*-cstyle-cast,*-no-int-to-ptr): the system's macro
   return static_cast<std::byte*>(room);
 }
@@ -37,13 +37,13 @@ std::byte* map_transfer_room() {
 }  // namespace
 
 void UncachedFile::Unmap::operator()(std::byte* buffer) const noexcept {
-  ::munmap(buffer, kTransferRoom);
+  ::munmap(buffer, kTransferBufferBytes);
 }
 
 UncachedFile::UncachedFile(std::filesystem::path path, Open open)
     : path_(std::move(path)),
-      buffer_(map_transfer_room()),
-      other_buffer_(open == Open::kMake ? map_transfer_room() : nullptr) {
+      buffer_(map_transfer_buffer()),
+      other_buffer_(open == Open::kMake ? map_transfer_buffer() : nullptr) {
   if (storage::is_remote(path_)) {
     open == Open::kRead ? (void)object_.emplace(path_) : (void)(upload_ = storage::upload_to(path_));
     return;

@@ -105,7 +105,7 @@ bool is_job_name(std::string_view name) noexcept {
 }
 
 bool is_store_address(std::string_view text) noexcept {
-  return addresses::is_store(text);
+  return addresses::is_store_address(text);
 }
 
 std::optional<JobEnvironment> parse_job_environment(const EnvironmentVariables& variables) {

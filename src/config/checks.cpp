@@ -241,12 +241,12 @@ class Checker {
 
   void cluster() const {
     const std::string& store = config_.cluster.store;
-    if (store != "embedded" && !(store.starts_with("etcd://") && addresses::is_store(store))) {
+    if (store != "embedded" && !(store.starts_with("etcd://") && addresses::is_store_address(store))) {
       fail("cluster.store",
            fmt::format(R"(cluster.store must be "embedded" or "etcd://HOST:PORT[,HOST:PORT...]", not "{}")", store));
     }
     if (const std::string& at = config_.cluster.channel_reached_at; !at.empty()) {
-      if (!addresses::is_store("embedded://" + at)) {
+      if (!addresses::is_store_address("embedded://" + at)) {
         fail("cluster.channel_reached_at", fmt::format("cluster.channel_reached_at must be HOST:PORT, not \"{}\"", at));
       }
     }
@@ -275,8 +275,8 @@ class Checker {
       fail("output.tag", fmt::format("output.tag must be {}", kVersionNameRule));
     }
     if (config_.output.model.empty() || config_.output.report.empty()) return;
-    const auto model = storage::normal(config_.output.model);
-    const auto report = storage::normal(config_.output.report);
+    const auto model = storage::normalize_path(config_.output.model);
+    const auto report = storage::normalize_path(config_.output.report);
     if (model == report) fail("output.report", "output.report and output.model are the same path");
     if (report.parent_path() == model) {
       fail("output.report", "output.report is inside output.model, which training replaces; choose another path");
@@ -297,7 +297,9 @@ class Checker {
     const auto lies_in = [&](const std::string& other) {
       const auto normal = [](const std::string& path) {
         std::error_code ignored;
-        return (std::filesystem::current_path(ignored) / storage::normal(path) / "").lexically_normal().string();
+        return (std::filesystem::current_path(ignored) / storage::normalize_path(path) / "")
+            .lexically_normal()
+            .string();
       };
       return !other.empty() && normal(output.snapshots).starts_with(normal(other));
     };

@@ -30,7 +30,7 @@ void append_if_both(std::vector<T>& values, const std::vector<T>& more) {
 }
 
 /// Converts a column of numeric ids to string labels.
-void make_labels(IdColumn& column) {
+void convert_ids_to_labels(IdColumn& column) {
   if (column.is_label) return;
   std::vector<std::uint32_t> numbers = column.values;
   sort_distinct(numbers);
@@ -55,8 +55,8 @@ void renumber(IdColumn& column, const std::vector<std::string>& labels) {
 
 void append_column(IdColumn& column, IdColumn more) {
   if (column.is_label || more.is_label || column.first_index != more.first_index) {
-    make_labels(column);
-    make_labels(more);
+    convert_ids_to_labels(column);
+    convert_ids_to_labels(more);
     std::vector<std::string> labels;
     std::ranges::set_union(column.labels, more.labels, std::back_inserter(labels));
     renumber(column, labels);

@@ -34,7 +34,7 @@ std::uint64_t entries_in_line(std::string_view line) {
 }
 
 /// Counts the interactions in the complete lines of `text`. Lines may also end in a lone carriage return.
-std::uint64_t entries_in(std::string_view text) {
+std::uint64_t count_entries_in_text(std::string_view text) {
   const char line_end = text.find('\n') == std::string_view::npos ? '\r' : '\n';
   std::uint64_t entries = 0;
   for (std::size_t size = text.find(line_end); size != std::string_view::npos; size = text.find(line_end)) {
@@ -48,7 +48,7 @@ std::uint64_t entries_in(std::string_view text) {
 
 std::uint64_t estimate_entries(const std::filesystem::path& path) {
   const storage::ListingCache listings;
-  std::vector<data::PartFile> files = data::files_of(path);
+  std::vector<data::PartFile> files = data::list_part_files(path);
   if (data::are_parquet(files)) return data::ParquetTable(std::move(files)).estimate_rows();
   // Inspecting a remote part file takes several requests, so extrapolate from a sample of the files.
   constexpr std::size_t kMostRemoteParts = 16;
@@ -66,7 +66,7 @@ std::uint64_t estimate_entries(const std::filesystem::path& path) {
       entries += size / kCompressedBytesPerEntry;
     } else if (!head.empty()) {
       const double share = static_cast<double>(size) / static_cast<double>(head.size());
-      entries += static_cast<std::uint64_t>(static_cast<double>(entries_in(head)) * std::max(share, 1.0));
+      entries += static_cast<std::uint64_t>(static_cast<double>(count_entries_in_text(head)) * std::max(share, 1.0));
     }
   }
   return entries;

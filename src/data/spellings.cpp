@@ -11,8 +11,8 @@ namespace concerto::data {
 namespace {
 
 struct Spellings {
-  IdColumn keys;                        // The normalized id of each label.
-  std::vector<std::uint32_t> favorite;  // The most frequent label of each key.
+  IdColumn keys;                             // The normalized id of each label.
+  std::vector<std::uint32_t> most_frequent;  // The most frequent label of each key.
 };
 
 Spellings group_spellings(const IdColumn& column) {
@@ -90,7 +90,7 @@ IdMap with_spellings(const IdMap& ids, const std::vector<std::string>& spellings
     if (!ids.is_used(row)) unused[row / 64] |= std::uint64_t{1} << (row % 64);
   }
   for (const auto& [spelling, row] : renamed) labels[row].first = spelling;
-  return id_image::map_of(std::move(labels), unused);
+  return id_image::build_map(std::move(labels), unused);
 }
 
 }  // namespace concerto::data

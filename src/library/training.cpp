@@ -138,7 +138,7 @@ LoadedData load_in_memory_data(RawRatings entries, const RatingsOrigin& origin, 
   LoadedData loaded = loader.load(std::move(entries));
   const bool keeps_newest =
       loaded.merging.duplicates == Duplicates::kLast && data.duplicates != "last_line" && rules.use_values;
-  if (origin.time_error && keeps_newest && met_repeats(loaded.counts))
+  if (origin.time_error && keeps_newest && found_duplicate_pairs(loaded.counts))
     warn_of_invalid_timestamps(*origin.time_error, log);
   return loaded;
 }

@@ -58,7 +58,8 @@ template <class Read>
 auto read_while_it_stands(const fs::path& path, const Read& read) {
   constexpr int kMostAttempts = 100;
   const auto identity = [&] {
-    return storage::is_remote(path) ? storage::identity_in(path, model::kManifestName) : identity_of(path);
+    return storage::is_remote(path) ? storage::identity_of_contained_file(path, model::kManifestName)
+                                    : identity_of(path);
   };
   for (int attempt = 1;; ++attempt) {
     const FileIdentity before = identity();
@@ -93,7 +94,7 @@ Model load_with_lineage(const fs::path& path, SeenPart seen, decltype(read_model
   const auto lineage = std::make_shared<Lineage>();
   const bool names_version = !split_reference(path).version.empty();
   if (names_version) lineage->record_current_digest(path);
-  if (const fs::path parent = storage::normal(path).parent_path(); parent.filename() == model::kVersionsFolder)
+  if (const fs::path parent = storage::normalize_path(path).parent_path(); parent.filename() == model::kVersionsFolder)
     lineage->record_current_digest(parent.has_parent_path() ? parent.parent_path() : ".");
   std::uint64_t digest = 0;
   Model model = read_what_is_meant(path, [&](const fs::path& folder) { return read(folder, seen, digest); });
@@ -127,9 +128,9 @@ IdMap load_model_ids(const fs::path& path, Side side) {
 
 bool is_model(const fs::path& path) {
   const storage::ListingCache listings;
-  if (!storage::is_present(split_reference(path).directory) && !storage::set_aside_for(path)) return false;
+  if (!storage::is_present(split_reference(path).directory) && !storage::find_displaced_directory(path)) return false;
   try {
-    if (!is_encrypted(storage::contents_of(model_folder(path)) / model::kManifestName)) (void)read_manifest(path);
+    if (!is_encrypted(storage::resolve_contents(model_folder(path)) / model::kManifestName)) (void)read_manifest(path);
   } catch (const Error& error) {
     if (error.code() == ErrorCode::kIo && storage::is_remote(path)) throw;
     // A model that is damaged or too new is still a model: loading it says what is wrong.
@@ -140,7 +141,7 @@ bool is_model(const fs::path& path) {
 
 std::string read_manifest(const fs::path& path) {
   return read_what_is_meant(path, [](const fs::path& folder) {
-    std::string text = model::open_manifest(storage::contents_of(folder)).text();
+    std::string text = model::open_manifest(storage::resolve_contents(folder)).text();
     model::check_manifest_text(text, (folder / model::kManifestName).string());
     return text;
   });

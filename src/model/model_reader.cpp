@@ -49,7 +49,7 @@ StoredInput model::open_manifest(const std::filesystem::path& folder) {
 class ModelReader::Impl {
  public:
   Impl(const std::filesystem::path& folder, Arrays arrays)
-      : folder_(storage::contents_of(folder)), uses_mmap_(arrays == Arrays::kMapped) {
+      : folder_(storage::resolve_contents(folder)), uses_mmap_(arrays == Arrays::kMapped) {
     const storage::ListingCache listings;
     const StoredInput file = model::open_manifest(folder_);
     const std::string text = file.text();
@@ -205,7 +205,7 @@ class ModelReader::Impl {
     };
     const std::size_t count = (rows.size() + step - 1) / step;
     if (is_remote) {
-      storage::concurrently(folder_, count, read);
+      storage::run_concurrently(folder_, count, read);
     } else {
       threads_to_move(rows.size() * row_bytes()).parallel_for(count, 1, [&](std::size_t k, std::size_t, unsigned) {
         read(k);
@@ -342,7 +342,7 @@ class ModelReader::Impl {
     for (const std::string_view name : model::kModelFiles) {
       if (find_record(name) != nullptr) paths.push_back(folder_ / name);
     }
-    storage::open_ahead(paths);
+    storage::prefetch_objects(paths);
   }
 
   void open_side(Side side) {

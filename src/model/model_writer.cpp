@@ -362,7 +362,7 @@ void StagedModel::commit(const Model& model, const std::vector<FileRecord>& writ
     if (!storage::is_remote(target_.directory) || !std::ranges::all_of(written, is_staged) ||
         error.reason() == ErrorReason::kSuperseded)
       throw;
-    throw saying_where_kept(error, storage::keep_staged(folder(), target_.directory));
+    throw saying_where_kept(error, storage::move_to_recovery_folder(folder(), target_.directory));
   }
 }
 
@@ -388,7 +388,7 @@ PieceChecksums write_all_rows(const Model& model, const fs::path& folder) {
 }
 
 void save_model(const Model& model, const ModelTarget& target) {
-  const storage::Patience patience;
+  const storage::ExtendedRetryScope patience;
   check_shapes(model);
   std::optional<StagedModel> staged;
   try {
@@ -396,7 +396,7 @@ void save_model(const Model& model, const ModelTarget& target) {
     staged.emplace(target);
   } catch (const Error& error) {
     if (!storage::is_remote(target.directory) || error.code() != ErrorCode::kIo) throw;
-    ModelTarget local(storage::folder_to_keep(target.directory));
+    ModelTarget local(storage::create_recovery_folder(target.directory));
     local.keeps_seen = target.keeps_seen;
     staged.emplace(local);
     staged->commit(model, write_all_rows(model, staged->folder()));
@@ -412,7 +412,7 @@ void require_key_to_follow(const fs::path& path, const SharedKey& key) {
   } catch (const Error&) {
     return;  // no version is current
   }
-  require_no_fall_back(storage::contents_of(folder) / model::kManifestName, path, key);
+  require_no_fall_back(storage::resolve_contents(folder) / model::kManifestName, path, key);
 }
 
 void check_model_target(const fs::path& path) {

@@ -170,7 +170,7 @@ void require_no_history(const fs::path& directory) {
 /// Copies the plain model in `contents` to the version "untagged". Returns false if the model has been replaced
 /// meanwhile, because the copy could then displace another run's copy of the newer model.
 bool copy_plain_model(const fs::path& directory, const fs::path& contents) {
-  const auto is_replaced = [&] { return storage::contents_of(directory) != contents; };
+  const auto is_replaced = [&] { return storage::resolve_contents(directory) != contents; };
   try {
     storage::publish_directory(contents, directory / model::kVersionsFolder / kUntagged, [&] {
       if (is_replaced()) throw Error(ErrorCode::kIo, "another run has replaced the model", directory.string());
@@ -195,8 +195,8 @@ void begin_remote_versions(const fs::path& directory) {
     require_replaceable(directory, model::kModelFiles);
     model::change_history(directory, [&] {
       model::History history;
-      for (fs::path copied; copied != storage::contents_of(directory); storage::forget_listings()) {
-        copied = storage::contents_of(directory);
+      for (fs::path copied; copied != storage::resolve_contents(directory); storage::forget_listings()) {
+        copied = storage::resolve_contents(directory);
         if (is_model(copied) && copy_plain_model(directory, copied)) history = {kUntagged};
       }
       require_no_history(directory);
@@ -207,8 +207,8 @@ void begin_remote_versions(const fs::path& directory) {
     throw;
   }
   // The plain model may have been replaced between the last copy and the history, so the manifests are compared.
-  if (const fs::path latest = storage::contents_of(directory); latest != directory) {
-    const fs::path of_copy = storage::contents_of(untagged) / model::kManifestName;
+  if (const fs::path latest = storage::resolve_contents(directory); latest != directory) {
+    const fs::path of_copy = storage::resolve_contents(untagged) / model::kManifestName;
     if (!storage::is_file(of_copy) || read_file(of_copy) != read_file(latest / model::kManifestName))
       storage::publish_directory(latest, untagged);
   }
@@ -244,7 +244,7 @@ bool move_into_place(const fs::path& staged, const fs::path& directory, const st
 }  // namespace
 
 fs::path model::resolved_path(const fs::path& path) {
-  if (storage::is_remote(path)) return storage::normal(path);
+  if (storage::is_remote(path)) return storage::normalize_path(path);
   std::error_code error;
   fs::path real = fs::weakly_canonical(path, error);
   if (error) real = path;
@@ -421,9 +421,10 @@ void remove_versions(const fs::path& directory, const std::vector<std::string>& 
                       *current, directory.string()),
           directory.string());
     }
-    for (const fs::path& place : {folder, storage::contents_of(folder)}) {
+    for (const fs::path& place : {folder, storage::resolve_contents(folder)}) {
       for (const storage::Entry& entry : storage::list(place)) {
-        if (std::ranges::count(model::kModelFiles, entry.name) > 0 || storage::is_published_name(entry.name)) continue;
+        if (std::ranges::count(model::kModelFiles, entry.name) > 0 || storage::is_publishing_metadata_name(entry.name))
+          continue;
         throw Error(ErrorCode::kBadInput,
                     "file is not part of the model; move it elsewhere before removing the version",
                     (place / entry.name).string());

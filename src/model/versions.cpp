@@ -41,7 +41,7 @@ Error history_file_error(const fs::path& directory, const std::string& problem) 
 }
 
 bool has_manifest(const fs::path& folder) {
-  return storage::is_file(storage::contents_of(folder) / model::kManifestName);
+  return storage::is_file(storage::resolve_contents(folder) / model::kManifestName);
 }
 
 bool version_exists(const fs::path& directory, const std::string& name) {
@@ -86,7 +86,7 @@ void model::write_history(const fs::path& directory, const History& history) {
 }
 
 void model::change_history(const fs::path& directory, const std::function<std::optional<History>()>& next) {
-  storage::change_file(directory / kCurrentVersionFile, [&] {
+  storage::update_file_atomically(directory / kCurrentVersionFile, [&] {
     const std::optional<History> history = next();
     return history ? std::optional(history_text(*history)) : std::nullopt;
   });

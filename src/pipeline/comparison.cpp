@@ -64,7 +64,7 @@ class PreviousModelEvaluator {
     LongStep step = ranking_step();
     for (const RowRange group : comparison_groups(old.model(), run)) {
       add(group, batches.batch(group));
-      if (group.size() > 0) step.reach(group.end, run.trained.rows);
+      if (group.size() > 0) step.set_progress(group.end, run.trained.rows);
     }
     const data::Team& team = run.own.team;
     for (const auto count :

@@ -157,7 +157,7 @@ MetricValues measure_model(const Model& model, const HeldOut& held_out, const Co
   const HeldOutBatches batches(held_out);
   LongStep step = ranking_step();
   for (const RowRange local : local_batches(model, own)) {
-    step.reach(local.begin, seen.rows);
+    step.set_progress(local.begin, seen.rows);
     const HeldOut part = batches.batch(local);
     if (part.entries() == 0) continue;
     measures.add(local_user_rows(model, own, local), part, local_rows(seen, std::span(&local, 1)).view(),

@@ -296,7 +296,7 @@ Publication judge_model_in_team(const TrainingSetup& setup, const Model& model, 
 
 Publication judge_model(const TrainingSetup& setup, const Model& model, TrainingOutcome& outcome, bool was_terminated,
                         const ModelWriteHooks& writing, Engine& engine, const Log& log, const data::OwnUsers& own) try {
-  const storage::Patience patience;
+  const storage::ExtendedRetryScope patience;
   Publication publication;
   own.team.together(
       [&] { publication = judge_model_in_team(setup, model, outcome, was_terminated, engine, log, own); });
@@ -304,7 +304,7 @@ Publication judge_model(const TrainingSetup& setup, const Model& model, Training
 } catch (const Error& error) {
   const OutputConfig& output = setup.config.output;
   if (!storage::is_remote(output.model) || !storage::is_remote(error.where())) throw;
-  ModelTarget kept(writing.run_on_first_worker([&] { return storage::folder_to_keep(output.model).string(); }));
+  ModelTarget kept(writing.run_on_first_worker([&] { return storage::create_recovery_folder(output.model).string(); }));
   kept.keeps_seen = output.keep_seen;
   writing.write(kept);
   throw Error(error.code(),
@@ -323,7 +323,7 @@ std::string rejection_message(const std::string& model, const Publication& publi
 }
 
 fs::path partial_path(const fs::path& model) {
-  return storage::normal(model) += ".partial";
+  return storage::normalize_path(model) += ".partial";
 }
 
 void remove_partial(const fs::path& model, const Log& log) {

@@ -18,8 +18,8 @@ namespace {
 /// Returns a fallback path next to `model` or in the temporary directory, or an empty string if there is none.
 std::string fallback_model_path(const std::filesystem::path& model, bool is_beside) {
   try {
-    if (!is_beside) return storage::folder_to_keep(std::filesystem::temp_directory_path() / "model").string();
-    return storage::is_remote(model) ? "" : storage::unpublished_place(model).string();
+    if (!is_beside) return storage::create_recovery_folder(std::filesystem::temp_directory_path() / "model").string();
+    return storage::is_remote(model) ? "" : storage::unused_unpublished_path(model).string();
   } catch (const std::exception&) {
     return {};
   }

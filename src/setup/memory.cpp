@@ -25,7 +25,7 @@ namespace {
 std::uint64_t directory_bytes(const std::filesystem::path& directory, std::string_view names = "") {
   std::uint64_t bytes = 0;
   try {
-    for (const storage::Entry& entry : storage::list(storage::contents_of(directory))) {
+    for (const storage::Entry& entry : storage::list(storage::resolve_contents(directory))) {
       if (entry.kind == storage::Kind::kFile && entry.name.starts_with(names)) bytes += entry.size;
     }
   } catch (const Error&) {
@@ -55,7 +55,7 @@ std::uint64_t predict_loading_bytes(const std::filesystem::path& file, bool use_
 bool is_streamed(const std::filesystem::path& file, const MemoryBudget& budget) {
   return !storage::is_remote(file) && Dataset::is_prepared(file) &&
          predict_mapped_bytes(file, true) > memory_left(budget) / 2 &&
-         !is_encrypted(storage::contents_of(file) / "prepared.bin");
+         !is_encrypted(storage::resolve_contents(file) / "prepared.bin");
 }
 
 std::uint64_t predict_part_bytes(const std::filesystem::path& file, bool use_values) {

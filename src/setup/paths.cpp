@@ -27,7 +27,7 @@ namespace {
 namespace fs = std::filesystem;
 
 void require_readable(const fs::path& path, const std::string& what) {
-  if (storage::set_aside_for(path)) return;
+  if (storage::find_displaced_directory(path)) return;
   if (!storage::is_present(path)) {
     std::string message = fmt::format("{} does not exist", path.string());
     if (what.starts_with("data.") && path.is_relative() && !storage::is_remote(path))
@@ -42,7 +42,7 @@ void require_readable(const fs::path& path, const std::string& what) {
 /// Returns true if `path` is `place` or lies below it, even if they are spelled differently or use symbolic links.
 bool is_within_path(const fs::path& path, const fs::path& place) {
   if (storage::is_remote(path) || storage::is_remote(place))
-    return (storage::normal(path) / "").native().starts_with((storage::normal(place) / "").native());
+    return (storage::normalize_path(path) / "").native().starts_with((storage::normalize_path(place) / "").native());
   std::error_code ignored;
   fs::path step = fs::absolute(path).lexically_normal();
   while (!fs::equivalent(step, place, ignored)) {
@@ -60,9 +60,9 @@ void require_remote_target(const fs::path& path, storage::Kind kind, const std::
 
 bool overlaps(const fs::path& output, const fs::path& input) {
   if (!is_glob(input)) return is_within_path(output, input) || is_within_path(input, output);
-  return why_no_parts(input).empty() && std::ranges::any_of(data::files_of(input), [&](const data::PartFile& part) {
-           return is_within_path(part.path, output);
-         });
+  return why_no_parts(input).empty() &&
+         std::ranges::any_of(data::list_part_files(input),
+                             [&](const data::PartFile& part) { return is_within_path(part.path, output); });
 }
 
 }  // namespace
@@ -144,7 +144,7 @@ void remove_stale_temporaries(const fs::path& target, const Log& log) {
 }
 
 fs::path normalized_absolute_path(const fs::path& path) {
-  return storage::normal(storage::is_remote(path) ? path : fs::absolute(path));
+  return storage::normalize_path(storage::is_remote(path) ? path : fs::absolute(path));
 }
 
 bool is_same_path(const fs::path& one, const fs::path& other) {

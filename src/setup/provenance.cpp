@@ -143,10 +143,10 @@ std::vector<std::string> update_input_digests(const std::string& provenance) {
   return digests;
 }
 
-EventMark event_mark_of(const std::string& provenance) {
+EventCursorsByStore event_mark_of(const std::string& provenance) {
   const auto positions = nlohmann::ordered_json::parse(json_object(provenance, "/event_positions"));
   const auto stamps = nlohmann::ordered_json::parse(json_object(provenance, "/event_stamps"));
-  EventMark mark;
+  EventCursorsByStore mark;
   for (const auto& [store, position] : positions.items()) {
     mark[store].position = position.get<EventPosition>();
     // Use the stamp only if it belongs to this position. An update by version 0.4 moves the position but not the stamp.
@@ -156,7 +156,7 @@ EventMark event_mark_of(const std::string& provenance) {
   return mark;
 }
 
-std::string with_event_mark(const std::string& provenance, const EventMark& mark, const EventNotes& notes) {
+std::string with_event_mark(const std::string& provenance, const EventCursorsByStore& mark, const EventNotes& notes) {
   if (mark.empty()) return provenance;
   auto json = nlohmann::ordered_json::parse(json_object(provenance, ""));
   for (const auto& [store, place] : mark) {

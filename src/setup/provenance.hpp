@@ -22,7 +22,7 @@ struct DataSource {
   std::optional<std::time_t> modified;
   /// The value of SOURCE_DATE_EPOCH. It replaces the current time, so that identical runs give bit-identical models.
   std::optional<std::time_t> epoch;
-  EventMark events{};
+  EventCursorsByStore events{};
 };
 
 /// Returns the size and modification time of the data at `path`. Throws Error{kBadInput} if SOURCE_DATE_EPOCH is
@@ -70,9 +70,9 @@ struct EventNotes {
   std::optional<double> value_limit{};
 };
 
-[[nodiscard]] EventMark event_mark_of(const std::string& provenance);
+[[nodiscard]] EventCursorsByStore event_mark_of(const std::string& provenance);
 [[nodiscard]] EventNotes event_notes_of(const std::string& provenance);
-[[nodiscard]] std::string with_event_mark(const std::string& provenance, const EventMark& mark,
+[[nodiscard]] std::string with_event_mark(const std::string& provenance, const EventCursorsByStore& mark,
                                           const EventNotes& notes = {});
 
 }  // namespace concerto

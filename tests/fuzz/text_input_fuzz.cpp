@@ -66,7 +66,7 @@ Text read_in_one_encoding(const std::filesystem::path& path, const std::string& 
     return read_all(input, block);
   } catch (const NotUtf8&) {
     try {
-      input.is_not_utf8();  // reads all of it, and may find damage
+      input.use_fallback_encoding();  // reads all of it, and may find damage
     } catch (const concerto::Error& error) {
       return {{}, error.what()};
     }

@@ -67,7 +67,7 @@ class MemoryStore final : public ObjectStore {
   std::string put_part(const std::string& address, const std::string& upload, std::size_t number,
                        std::string_view content) override {
     before_request(address);
-    if (number > own_limits.most_parts) throw Error(ErrorCode::kIo, "too many parts");
+    if (number > own_limits.max_parts) throw Error(ErrorCode::kIo, "too many parts");
     uploads.at(upload)[std::to_string(number)] = content;
     return std::to_string(number);
   }

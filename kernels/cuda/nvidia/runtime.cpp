@@ -125,7 +125,7 @@ Stream::~Stream() {
 }
 void Stream::wait() const {
   const DeviceScope scope(device_);
-  count_on_device(DeviceCount::kSynchronizations);
+  add_device_count(DeviceCount::kSynchronizations);
   check_cuda(cudaStreamSynchronize(static_cast<cudaStream_t>(native_)), "cudaStreamSynchronize");
 }
 
@@ -158,7 +158,7 @@ bool Event::is_reached() const {
 }
 void Event::wait() const {
   const DeviceScope scope(device_);
-  count_on_device(DeviceCount::kSynchronizations);
+  add_device_count(DeviceCount::kSynchronizations);
   check_cuda(cudaEventSynchronize(static_cast<cudaEvent_t>(native_)), "cudaEventSynchronize");
 }
 void Event::settle() const noexcept {
@@ -186,11 +186,11 @@ void copy(const Stream& stream, void* to, const void* from, std::size_t bytes, c
 }  // namespace
 
 void copy_from_pinned(const Stream& stream, void* device, const void* pinned, std::size_t bytes) {
-  count_on_device(DeviceCount::kBytesToDevice, bytes);
+  add_device_count(DeviceCount::kBytesToDevice, bytes);
   copy(stream, device, pinned, bytes, cudaMemcpyHostToDevice);
 }
 void copy_to_pinned(const Stream& stream, void* pinned, const void* device, std::size_t bytes) {
-  count_on_device(DeviceCount::kBytesToHost, bytes);
+  add_device_count(DeviceCount::kBytesToHost, bytes);
   copy(stream, pinned, device, bytes, cudaMemcpyDeviceToHost);
 }
 void copy_on_device(const Stream& stream, void* to, const void* from, std::size_t bytes) {

@@ -76,7 +76,7 @@ void add_imported_row(ImportedMatrix& matrix, std::string_view id, std::span<con
 template <class Result, class Add>
 Result read_imported(const std::filesystem::path& file, data::Delimiter delimiter, const Add& add) {
   data::TextInput input(file, "");
-  return input.in_any_encoding([&] {
+  return input.with_encoding_fallback([&] {
     Result result;
     data::for_each_line(input.open(), file.string(), delimiter, 0, 1,
                         [&](std::string_view line, std::uint64_t number) { add(result, line, number); });
@@ -217,7 +217,7 @@ void run_import(const ImportArguments& arguments, Console& console) {
   require_model_target(arguments.out, arguments.tag, "--out");
   require_no_overlap({"--out", arguments.out}, {{"FACTORS", folder}});
   const auto [users, items, mean, may_have_lost_mean] =
-      is_folder ? read_imported_folder(folder) : read_imported_table(data::ParquetTable(data::files_of(folder)));
+      is_folder ? read_imported_folder(folder) : read_imported_table(data::ParquetTable(data::list_part_files(folder)));
   const bool has_biases = !users.biases.values.empty() || !items.biases.values.empty();
   const char* const usual = mean || has_biases ? "explicit" : "implicit";
   const std::string objective = arguments.objective.empty() ? usual : arguments.objective;

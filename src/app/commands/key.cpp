@@ -118,8 +118,9 @@ class DirectoryLocks {
 
   void lock_directory(const std::filesystem::path& directory, bool has_lock) {
     if (!seen_.insert(directory).second) return;
-    const bool is_free = has_lock ? locks_.emplace_back(FolderLock::take(directory)).has_value()
-                                  : uses_.emplace_back(storage::DirectoryInUse::exclusively(directory)).has_value();
+    const bool is_free = has_lock
+                             ? locks_.emplace_back(FolderLock::take(directory)).has_value()
+                             : uses_.emplace_back(storage::DirectoryInUse::try_lock_exclusive(directory)).has_value();
     if (is_free) return;
     throw Error(ErrorCode::kBadInput,
                 "a training run is using this directory; change the key when the run has ended. Nothing was changed",
@@ -137,7 +138,7 @@ void change_keys(const KeyArguments& arguments, Console& console) {
   DirectoryLocks unused;
   std::deque<EventStore> stores;
   for (const std::string& path : arguments.paths) {
-    if (names_event_store(path)) {
+    if (is_event_store_address(path)) {
       stores.emplace_back(path);
       continue;
     }

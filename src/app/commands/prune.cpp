@@ -35,7 +35,7 @@ LearningProgress find_learning_progress(EventStore& store, const std::vector<std
   const auto add = [&](const std::string& model) {
     const std::string manifest = read_manifest(model);
     const EventPosition position =
-        store.bounds(store.place_of(event_mark_of(json_object(manifest, "/trained")))).common;
+        store.bounds(store.cursor_from(event_mark_of(json_object(manifest, "/trained")))).common;
     if (position < learners.position) std::tie(learners.position, learners.oldest) = std::tie(position, model);
     Model rules;
     rules.config_json = json_object(manifest, "/config");
@@ -104,7 +104,8 @@ void run_prune(const PruneArguments& arguments, Console& console) {
       arguments.older_than == "0" ? 0.0 : std::min(parse_duration(arguments.older_than, "--older-than"), 1e12);
   EventStore store(arguments.store);
   const LearningProgress learners = find_learning_progress(store, arguments.models);
-  const EventPosition old = store.received_by(std::time(nullptr) - static_cast<std::int64_t>(age), learners.position);
+  const EventPosition old =
+      store.last_position_received_by(std::time(nullptr) - static_cast<std::int64_t>(age), learners.position);
   const EventState before = store.read({}, 0, {});
   std::optional<PrunedCsv> csv;
   std::optional<ArchiveWriter> archive;
@@ -114,7 +115,7 @@ void run_prune(const PruneArguments& arguments, Console& console) {
   std::uint64_t count = 0;
   const auto add = [&](const StoredEvent& event) {
     if (before.erasures.contains(event.user)) return;
-    const auto has_skipped = [&event](const EventValues& one) { return !one.obstacle_to_learning(event).empty(); };
+    const auto has_skipped = [&event](const EventValues& one) { return !one.why_not_trainable(event).empty(); };
     if (!csv && !archive && std::ranges::any_of(learners.values, has_skipped))
       last = std::min(last, event.position - 1);
     if (event.position <= last) ++count;

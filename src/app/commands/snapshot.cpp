@@ -43,7 +43,7 @@ std::vector<SnapshotEntry> chosen_snapshots(const SnapshotArguments& arguments) 
     throw Error(ErrorCode::kBadInput,
                 "not a directory; pass the checkpoint directory that is set in output.checkpoints", arguments.folder);
   }
-  if (storage::is_present(storage::contents_of(folder) / "manifest.bin")) {
+  if (storage::is_present(storage::resolve_contents(folder) / "manifest.bin")) {
     throw Error(ErrorCode::kBadInput,
                 "the path is a single checkpoint; pass its parent directory, followed by the checkpoint's name",
                 arguments.folder);

@@ -222,8 +222,8 @@ void run_tune(const TuneArguments& arguments, Console& console) {
   print_row(console.out, "settings", targets.config);
   print_row(console.out, "page", targets.page);
   console.out << fmt::format("\nTo train with these settings, run:\n  concerto train {}{}\n",
-                             shell_path(targets.config),
-                             is_model_named ? "" : " --out " + shell_path(config.output.model))
+                             shell_quote_path(targets.config),
+                             is_model_named ? "" : " --out " + shell_quote_path(config.output.model))
               << std::flush;
 }
 

@@ -80,11 +80,12 @@ std::string recommend_command(const Config& config, const TrainReport& report) {
   const std::string& user = report.data.first_user;
   const auto is_control = [](unsigned char letter) { return letter < ' ' || letter == 0x7F; };
   const bool is_printable = !user.empty() && std::ranges::none_of(user, is_control);
-  std::string command = fmt::format("concerto recommend {} --users{}{}", shell_path(report.publication.model.string()),
-                                    user.starts_with('-') ? "=" : " ", is_printable ? shell_word(user) : "all");
-  if (!config.output.keep_seen && !config.model.repeats) command += " --exclude " + shell_path(config.data.train);
+  std::string command =
+      fmt::format("concerto recommend {} --users{}{}", shell_quote_path(report.publication.model.string()),
+                  user.starts_with('-') ? "=" : " ", is_printable ? shell_quote(user) : "all");
+  if (!config.output.keep_seen && !config.model.repeats) command += " --exclude " + shell_quote_path(config.data.train);
   if (const std::string& key = config.security.at_rest_key; !key.empty()) {
-    command += " --at-rest-key " + (key.starts_with("command:") ? "KEY" : shell_path(key));
+    command += " --at-rest-key " + (key.starts_with("command:") ? "KEY" : shell_quote_path(key));
   }
   return command;
 }

@@ -12,7 +12,7 @@
 namespace concerto::arrow_module {
 namespace {
 
-std::string without_blanks(std::string_view text) {
+std::string trim_whitespace(std::string_view text) {
   const std::size_t first = text.find_first_not_of(" \t\r");
   if (first == std::string_view::npos) return {};
   return std::string(text.substr(first, text.find_last_not_of(" \t\r") + 1 - first));
@@ -25,12 +25,12 @@ Fields read_section(const std::string& file, const std::string& wanted) {
   std::string section;
   std::string group;
   for (std::string line; std::getline(lines, line);) {
-    const std::string text = without_blanks(line);
-    if (text.starts_with('[')) section = without_blanks(text.substr(1, text.find(']') - 1));
+    const std::string text = trim_whitespace(line);
+    if (text.starts_with('[')) section = trim_whitespace(text.substr(1, text.find(']') - 1));
     const std::size_t sign = text.find('=');
     if (section != wanted || sign == std::string::npos || text.starts_with('#') || text.starts_with(';')) continue;
-    const std::string key = without_blanks(text.substr(0, sign));
-    const std::string value = without_blanks(text.substr(sign + 1));
+    const std::string key = trim_whitespace(text.substr(0, sign));
+    const std::string value = trim_whitespace(text.substr(sign + 1));
     const bool is_indented = line.front() == ' ' || line.front() == '\t';
     if (!is_indented) group = value.empty() ? key + "." : "";
     values[(is_indented ? group : "") + key] = value;
@@ -39,11 +39,11 @@ Fields read_section(const std::string& file, const std::string& wanted) {
 }
 
 std::string aws_file(const char* variable, const char* name) {
-  return first_variable({variable}, first_variable({"HOME"}, "") + "/.aws/" + name);
+  return first_nonempty_env({variable}, first_nonempty_env({"HOME"}, "") + "/.aws/" + name);
 }
 
 /// Finds the system's CA certificate bundle, whose location is unknown to the libcurl bundled in a Python wheel.
-std::string system_authorities() {
+std::string system_ca_bundle() {
   for (const char* const file : {"/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"}) {
     if (std::error_code unknown; std::filesystem::exists(file, unknown)) return file;
   }
@@ -52,7 +52,7 @@ std::string system_authorities() {
 
 }  // namespace
 
-std::string first_variable(std::initializer_list<const char*> names, const std::string& otherwise) {
+std::string first_nonempty_env(std::initializer_list<const char*> names, const std::string& otherwise) {
   for (const char* const name : names) {
     if (const char* const value = std::getenv(name); value != nullptr && *value != '\0') return value;
   }
@@ -60,7 +60,7 @@ std::string first_variable(std::initializer_list<const char*> names, const std::
 }
 
 std::string name_of_profile() {
-  return first_variable({"AWS_PROFILE", "AWS_DEFAULT_PROFILE"}, "default");
+  return first_nonempty_env({"AWS_PROFILE", "AWS_DEFAULT_PROFILE"}, "default");
 }
 
 Fields read_profile(const std::string& name) {
@@ -83,18 +83,19 @@ AwsSettings read_aws_settings(const std::string& service) {
   std::string endpoint =
       read_section(aws_file("AWS_CONFIG_FILE", "config"), "services " + profile["services"])[service + ".endpoint_url"];
   if (endpoint.empty()) endpoint = profile["endpoint_url"];
-  std::string authorities = first_variable({"AWS_CA_BUNDLE"}, profile["ca_bundle"]);
-  if (authorities.empty()) authorities = first_variable({"SSL_CERT_FILE"}, system_authorities());
-  return {
-      first_variable({"AWS_REGION", "AWS_DEFAULT_REGION"}, profile["region"].empty() ? "us-east-1" : profile["region"]),
-      first_variable({service == "s3" ? "AWS_ENDPOINT_URL_S3" : "AWS_ENDPOINT_URL_STS", "AWS_ENDPOINT_URL"}, endpoint),
-      authorities};
+  std::string authorities = first_nonempty_env({"AWS_CA_BUNDLE"}, profile["ca_bundle"]);
+  if (authorities.empty()) authorities = first_nonempty_env({"SSL_CERT_FILE"}, system_ca_bundle());
+  return {first_nonempty_env({"AWS_REGION", "AWS_DEFAULT_REGION"},
+                             profile["region"].empty() ? "us-east-1" : profile["region"]),
+          first_nonempty_env({service == "s3" ? "AWS_ENDPOINT_URL_S3" : "AWS_ENDPOINT_URL_STS", "AWS_ENDPOINT_URL"},
+                             endpoint),
+          authorities};
 }
 
 Fields encryption_headers() {
-  const std::string key = without_blanks(first_variable({"AWS_SSE_KMS_KEY_ID"}, ""));
-  const std::string kind = first_variable({"AWS_SERVER_SIDE_ENCRYPTION"}, key.empty() ? "" : "aws:kms");
-  const std::string bucket_key = first_variable({"AWS_SSE_BUCKET_KEY_ENABLED"}, "");
+  const std::string key = trim_whitespace(first_nonempty_env({"AWS_SSE_KMS_KEY_ID"}, ""));
+  const std::string kind = first_nonempty_env({"AWS_SERVER_SIDE_ENCRYPTION"}, key.empty() ? "" : "aws:kms");
+  const std::string bucket_key = first_nonempty_env({"AWS_SSE_BUCKET_KEY_ENABLED"}, "");
   if (kind != "aws:kms" && kind != "aws:kms:dsse" && !(key.empty() && (kind.empty() || kind == "AES256")))
     throw Error(ErrorCode::kBadInput, "must be aws:kms, aws:kms:dsse, or AES256 without AWS_SSE_KMS_KEY_ID",
                 "AWS_SERVER_SIDE_ENCRYPTION");

@@ -10,12 +10,12 @@ using Fields = std::map<std::string, std::string>;
 
 struct AwsSettings {
   std::string region;
-  std::string endpoint;     ///< A URL, or empty to use AWS itself.
-  std::string authorities;  ///< The path of a CA certificate bundle, or empty.
+  std::string endpoint;   ///< A URL, or empty to use AWS itself.
+  std::string ca_bundle;  ///< The path of a CA certificate bundle, or empty.
 };
 
 /// Returns the value of the first of these environment variables that is not empty, or else `otherwise`.
-[[nodiscard]] std::string first_variable(std::initializer_list<const char*> names, const std::string& otherwise);
+[[nodiscard]] std::string first_nonempty_env(std::initializer_list<const char*> names, const std::string& otherwise);
 
 [[nodiscard]] std::string name_of_profile();
 /// Returns the settings of a profile, merged from the credentials file and the configuration file.

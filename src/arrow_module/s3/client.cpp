@@ -18,8 +18,8 @@ namespace {
 
 // Timeouts for an unresponsive server. The first is chosen so that three timeouts in a row still end a command within
 // 30 seconds.
-constexpr long kSilentSeconds = 7;
-constexpr long kSilentSecondsOfWrite = 60;
+constexpr long kStallTimeoutSeconds = 7;
+constexpr long kWriteStallTimeoutSeconds = 60;
 constexpr std::size_t kSchemeLength = std::string_view("s3://").size();
 
 /// Returns the libcurl that this module is linked to. A wheel has its own copy under another name. The object is never
@@ -30,7 +30,7 @@ const CurlLibrary& linked_curl() {
   return *library;
 }
 
-struct Shared {
+struct ClientState {
   CURLcode started = curl_global_init(CURL_GLOBAL_DEFAULT);
   std::map<std::string, AwsSettings> buckets;
   /// Idle connections by process id, because a forked child must not use those of its parent.
@@ -38,7 +38,7 @@ struct Shared {
 };
 
 CurlHandle take_handle() {
-  const ProcessWide<Shared> shared;
+  const ProcessWide<ClientState> shared;
   std::vector<CurlHandle>& idle = shared->idle[getpid()];
   if (idle.empty()) return CurlHandle(linked_curl());
   CurlHandle curl = std::move(idle.back());
@@ -47,7 +47,7 @@ CurlHandle take_handle() {
 }
 
 AwsSettings settings_of(const std::string& bucket) {
-  const ProcessWide<Shared> shared;
+  const ProcessWide<ClientState> shared;
   return shared->buckets.contains(bucket) ? shared->buckets[bucket] : read_aws_settings("s3");
 }
 
@@ -92,7 +92,7 @@ struct Transfer {
   std::span<std::byte> into;
   Response response{};
 
-  static std::size_t take_header(const char* data, std::size_t /*one*/, std::size_t size, void* self) {
+  static std::size_t on_header(const char* data, std::size_t /*one*/, std::size_t size, void* self) {
     const std::string_view line(data, size);
     std::string name(line.substr(0, line.find(':')));
     for (char& letter : name) letter = static_cast<char>(std::tolower(static_cast<unsigned char>(letter)));
@@ -102,7 +102,7 @@ struct Transfer {
     return size;
   }
 
-  static std::size_t take_body(const char* data, std::size_t /*one*/, std::size_t size, void* self) {
+  static std::size_t on_body(const char* data, std::size_t /*one*/, std::size_t size, void* self) {
     auto& [curl, into, response] = *static_cast<Transfer*>(self);
     response.status = curl.info(CURLINFO_RESPONSE_CODE);
     if (into.empty() || response.status >= 300) {
@@ -125,11 +125,11 @@ struct Transfer {
     throw Error(ErrorCode::kIo, kNoTls, address);
   if (code == CURLE_WRITE_ERROR)
     throw Error(ErrorCode::kIo, "the server does not send ranges of objects; check AWS_ENDPOINT_URL", address);
-  if (code == CURLE_SSL_CONNECT_ERROR) throw storage::RefusedForNow(ErrorCode::kIo, kNoTls, address);
+  if (code == CURLE_SSL_CONNECT_ERROR) throw storage::TemporaryRejection(ErrorCode::kIo, kNoTls, address);
   constexpr const char* kUnreachable =
       "cannot reach the object store; check the network, AWS_ENDPOINT_URL, AWS_REGION and the proxy variables";
   if (code == CURLE_COULDNT_RESOLVE_HOST || code == CURLE_COULDNT_RESOLVE_PROXY || code == CURLE_COULDNT_CONNECT)
-    throw storage::RefusedForNow(ErrorCode::kIo, kUnreachable, address);
+    throw storage::TemporaryRejection(ErrorCode::kIo, kUnreachable, address);
   throw storage::TemporaryError(ErrorCode::kIo, kUnreachable, address);
 }
 
@@ -155,27 +155,27 @@ Response perform(const Request& request, std::string url, const std::string& ser
   curl.set(CURLOPT_PATH_AS_IS, 1L);
   curl.set(CURLOPT_CUSTOMREQUEST, request.method.c_str());
   // libcurl reads the proxy variables, except for HTTP_PROXY in upper case.
-  if (const std::string proxy = first_variable({"http_proxy", "HTTP_PROXY"}, "");
+  if (const std::string proxy = first_nonempty_env({"http_proxy", "HTTP_PROXY"}, "");
       !proxy.empty() && url.starts_with("http:"))
     curl.set(CURLOPT_PROXY, proxy.c_str());
   curl.set(CURLOPT_SUPPRESS_CONNECT_HEADERS, 1L);
   curl.set(CURLOPT_BUFFERSIZE, 256L * 1024);
-  curl.set(CURLOPT_CONNECTTIMEOUT, kSilentSeconds);
+  curl.set(CURLOPT_CONNECTTIMEOUT, kStallTimeoutSeconds);
   curl.set(CURLOPT_LOW_SPEED_LIMIT, 1L);
-  curl.set(CURLOPT_LOW_SPEED_TIME, request.body.empty() ? kSilentSeconds : kSilentSecondsOfWrite);
+  curl.set(CURLOPT_LOW_SPEED_TIME, request.body.empty() ? kStallTimeoutSeconds : kWriteStallTimeoutSeconds);
   // On a reused connection that breaks, libcurl silently sends the request again.
   if (request.is_sent_once) curl.set(CURLOPT_FRESH_CONNECT, 1L);
-  if (!settings.authorities.empty()) {
-    curl.set(CURLOPT_CAINFO, settings.authorities.c_str());
-    curl.set(CURLOPT_PROXY_CAINFO, settings.authorities.c_str());
+  if (!settings.ca_bundle.empty()) {
+    curl.set(CURLOPT_CAINFO, settings.ca_bundle.c_str());
+    curl.set(CURLOPT_PROXY_CAINFO, settings.ca_bundle.c_str());
   }
   if (has_body) {
     curl.set(CURLOPT_POSTFIELDS, request.body.empty() ? "" : request.body.data());
     curl.set(CURLOPT_POSTFIELDSIZE_LARGE, static_cast<curl_off_t>(request.body.size()));
   }
-  curl.set(CURLOPT_HEADERFUNCTION, Transfer::take_header);
+  curl.set(CURLOPT_HEADERFUNCTION, Transfer::on_header);
   curl.set(CURLOPT_HEADERDATA, &transfer);
-  curl.set(CURLOPT_WRITEFUNCTION, Transfer::take_body);
+  curl.set(CURLOPT_WRITEFUNCTION, Transfer::on_body);
   curl.set(CURLOPT_WRITEDATA, &transfer);
   const CURLcode code = curl.perform();
   const long tunnel = curl.info(CURLINFO_HTTP_CONNECTCODE);
@@ -185,11 +185,11 @@ Response perform(const Request& request, std::string url, const std::string& ser
     throw Error(ErrorCode::kBadInput, "the proxy refuses the request; check HTTPS_PROXY, HTTP_PROXY and NO_PROXY",
                 request.address);
   if (code != CURLE_OK) fail_transfer(tunnel >= 300 ? CURLE_COULDNT_CONNECT : code, request.address);
-  ProcessWide<Shared>()->idle[getpid()].push_back(std::move(curl));
+  ProcessWide<ClientState>()->idle[getpid()].push_back(std::move(curl));
   return transfer.response;
 }
 
-std::string region_in(Response response) {
+std::string region_from_response(Response response) {
   const std::string& header = response.headers["x-amz-bucket-region"];
   const std::string region = header.empty() ? response.element("Region") : header;
   return is_host_label(region) ? region : "";
@@ -197,7 +197,7 @@ std::string region_in(Response response) {
 
 /// Returns whether a redirect is safe to follow. Its target receives the session token and the data, so it must belong
 /// to the same store and must not drop TLS.
-bool may_follow(const std::string& url, const std::string& location) {
+bool is_safe_redirect(const std::string& url, const std::string& location) {
   if (!location.starts_with("https://") && !(location.starts_with("http://") && url.starts_with("http:"))) return false;
   const std::string from = linked_curl().host_of(url);
   const std::string to = linked_curl().host_of(location);
@@ -227,7 +227,7 @@ bool Response::has_expired_token() const {
 }
 
 Response send(const Request& request) {
-  constexpr int kMostDetours = 5;
+  constexpr int kMaxRedirects = 5;
   const std::string bucket =
       request.address.substr(kSchemeLength, request.address.find('/', kSchemeLength) - kSchemeLength);
   AwsSettings settings = settings_of(bucket);
@@ -238,14 +238,14 @@ Response send(const Request& request) {
   for (int detours = 0;; ++detours) {
     Response response = perform(request, url, "s3", settings, credentials);
     if (response.status < 300 || (response.status == 404 && has_moved))
-      ProcessWide<Shared>()->buckets[bucket] = settings;
-    if (response.status < 300 || response.status > 403 || detours == kMostDetours) return response;
-    std::string region = region_in(response);
+      ProcessWide<ClientState>()->buckets[bucket] = settings;
+    if (response.status < 300 || response.status > 403 || detours == kMaxRedirects) return response;
+    std::string region = region_from_response(response);
     if (region.empty() &&
         response.is_for_other_region()) {  // AWS includes the region in every response to a listing, even in an error.
       const Request question{
           .method = "GET", .address = request.address, .query = {{"max-keys", "0"}}, .is_for_bucket = true};
-      region = region_in(perform(question, url_of(question, bucket, settings), "s3", settings, credentials));
+      region = region_from_response(perform(question, url_of(question, bucket, settings), "s3", settings, credentials));
     }
     const std::string& location = response.headers["location"];
     if (response.has_expired_token() || response.reason().starts_with("InvalidToken") ||
@@ -257,7 +257,7 @@ Response send(const Request& request) {
       settings.region = region;
       url = url_of(request, bucket, settings);
       has_moved = true;
-    } else if ((response.status == 307 || response.status == 308) && may_follow(url, location)) {
+    } else if ((response.status == 307 || response.status == 308) && is_safe_redirect(url, location)) {
       url = location.substr(0, location.find('?'));
     } else {
       return response;
@@ -272,7 +272,7 @@ Response send_to_sts(const Fields& form, const Credentials& caller, const std::s
     return perform({"POST", place, {}, {{"content-type", "application/x-www-form-urlencoded"}}, body},
                    url_of_service("sts", settings), "sts", settings, caller);
   } catch (const storage::TemporaryError&) {  // The request to S3 itself has not been sent yet.
-    throw storage::RefusedForNow(
+    throw storage::TemporaryRejection(
         ErrorCode::kIo, "cannot reach STS to assume the role; check the network and AWS_ENDPOINT_URL_STS", place);
   }
 }

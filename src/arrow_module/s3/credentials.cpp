@@ -16,7 +16,7 @@
 namespace concerto::arrow_module {
 namespace {
 
-constexpr std::time_t kRenewedEarlyBy = 300;
+constexpr std::time_t kRenewalMarginSeconds = 300;
 
 struct Cache {
   std::string name;
@@ -27,7 +27,7 @@ struct Cache {
 };
 
 /// Gets credentials from the AWS SDK, which caches and renews them itself.
-Credentials ask_sdk(Cache& cache) {
+Credentials credentials_from_sdk(Cache& cache) {
   if (!cache.sdk) {
     if (!arrow::fs::EnsureS3Initialized().ok()) throw Error(ErrorCode::kIo, "cannot start the AWS SDK", "S3");
     cache.sdk = std::make_shared<arrow::fs::S3Options>(arrow::fs::S3Options::Defaults());
@@ -44,11 +44,11 @@ Credentials ask_sdk(Cache& cache) {
 
 /// Returns the variable or profile key that shows that the user expects signed requests, or an empty string.
 std::string configured_source(const Cache& cache) {
-  if (!first_variable({"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"}, "").empty())
+  if (!first_nonempty_env({"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"}, "").empty())
     return "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
   for (const char* variable : {"AWS_ROLE_ARN", "AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
                                "AWS_CONTAINER_CREDENTIALS_FULL_URI"}) {
-    if (!first_variable({variable}, "").empty()) return variable;
+    if (!first_nonempty_env({variable}, "").empty()) return variable;
   }
   for (const std::string key : {"aws_access_key_id", "aws_secret_access_key", "credential_process", "sso_session",
                                 "sso_start_url", "login_session", "role_arn"}) {
@@ -72,7 +72,7 @@ Credentials assume_role(const std::string& name, Cache& cache, int depth) {
     if (caller.id.empty() && source.contains("role_arn") && depth < kLongestChain)
       caller = assume_role(profile["source_profile"], cache, depth + 1);
   } else if (profile.contains("credential_source")) {
-    caller = ask_sdk(cache);
+    caller = credentials_from_sdk(cache);
   } else {
     std::ifstream(profile["web_identity_token_file"]) >> form["WebIdentityToken"];
     form["Action"] = "AssumeRoleWithWebIdentity";
@@ -85,24 +85,25 @@ Credentials assume_role(const std::string& name, Cache& cache, int depth) {
                 "credential_source, or a web_identity_token_file",
                 place);
   }
-  cache.valid_until = std::time(nullptr) + std::strtol(form["DurationSeconds"].c_str(), nullptr, 10) - kRenewedEarlyBy;
+  cache.valid_until =
+      std::time(nullptr) + std::strtol(form["DurationSeconds"].c_str(), nullptr, 10) - kRenewalMarginSeconds;
   const Response response = send_to_sts(form, caller, place);
   Credentials role{response.element("AccessKeyId"), response.element("SecretAccessKey"),
                    response.element("SessionToken")};
   if (response.status == 200 && !role.id.empty()) return role;
   const std::string answer = "cannot assume the role: STS answered " + response.reason();
   if (response.status >= 500 || response.status == 429 || response.element("Code") == "Throttling")
-    throw storage::RefusedForNow(ErrorCode::kIo, answer, place);
+    throw storage::TemporaryRejection(ErrorCode::kIo, answer, place);
   throw Error(ErrorCode::kBadInput, answer + "; check the profile and the role's trust policy", place);
 }
 
 void renew(Cache& cache, bool had_credentials) {
   const bool has_source = cache.profile.contains("source_profile") || cache.profile.contains("credential_source") ||
                           cache.profile.contains("web_identity_token_file");
-  cache.credentials =
-      has_source && cache.profile.contains("role_arn") ? assume_role(cache.name, cache, 0) : ask_sdk(cache);
+  cache.credentials = has_source && cache.profile.contains("role_arn") ? assume_role(cache.name, cache, 0)
+                                                                       : credentials_from_sdk(cache);
   if (!cache.credentials.id.empty()) return;
-  if (had_credentials) throw storage::RefusedForNow(ErrorCode::kIo, "cannot renew the AWS credentials", "S3");
+  if (had_credentials) throw storage::TemporaryRejection(ErrorCode::kIo, "cannot renew the AWS credentials", "S3");
   if (const std::string file = unreadable_credentials_file(); !file.empty())
     throw Error(ErrorCode::kBadInput, "cannot read the AWS credentials; make this a readable file, or remove it", file);
   if (const std::string source = configured_source(cache); !source.empty())
@@ -115,9 +116,9 @@ void renew_or_keep(Cache& cache, bool had_credentials) {
   const std::time_t due = cache.valid_until;
   try {
     renew(cache, had_credentials);
-  } catch (const storage::RefusedForNow&) {
+  } catch (const storage::TemporaryRejection&) {
     cache.valid_until = due;
-    if (cache.credentials.id.empty() || std::time(nullptr) >= due + kRenewedEarlyBy) throw;
+    if (cache.credentials.id.empty() || std::time(nullptr) >= due + kRenewalMarginSeconds) throw;
   }
 }
 
@@ -129,8 +130,8 @@ Credentials current_credentials(const Credentials* rejected) {
   if (const std::string name = name_of_profile();
       name != cache.name || (rejected != nullptr && *rejected == cache.credentials))
     cache = {name, read_profile(name)};
-  Credentials found{first_variable({"AWS_ACCESS_KEY_ID"}, ""), first_variable({"AWS_SECRET_ACCESS_KEY"}, ""),
-                    first_variable({"AWS_SESSION_TOKEN"}, "")};
+  Credentials found{first_nonempty_env({"AWS_ACCESS_KEY_ID"}, ""), first_nonempty_env({"AWS_SECRET_ACCESS_KEY"}, ""),
+                    first_nonempty_env({"AWS_SESSION_TOKEN"}, "")};
   const auto source = cache.profile.find("credential_source");
   if (found.id.empty() || found.secret.empty() || (source != cache.profile.end() && source->second == "Environment")) {
     if (std::time(nullptr) >= cache.valid_until) renew_or_keep(cache, had_credentials);

@@ -23,7 +23,7 @@ std::string digest(const EVP_MD* algorithm, std::string_view text) {
   return {result.begin(), result.begin() + size};
 }
 
-std::string keyed_digest(const std::string& key, std::string_view text) {
+std::string hmac_sha256(const std::string& key, std::string_view text) {
   std::array<unsigned char, EVP_MAX_MD_SIZE> result{};
   unsigned size = 0;
   HMAC(EVP_sha256(), key.data(), static_cast<int>(key.size()), bytes_of(text), text.size(), result.data(), &size);
@@ -73,13 +73,13 @@ void sign(const std::string& method, const std::string& path, const std::string&
   std::string key = "AWS4" + credentials.secret;
   std::string scope;
   for (const std::string& part : std::array<std::string, 4>{time.substr(0, 8), region, service, "aws4_request"}) {
-    key = keyed_digest(key, part);
+    key = hmac_sha256(key, part);
     scope += (scope.empty() ? "" : "/") + part;
   }
   const std::string signed_text =
       "AWS4-HMAC-SHA256\n" + time + '\n' + scope + '\n' + hexadecimal(digest(EVP_sha256(), canonical));
   headers["authorization"] = "AWS4-HMAC-SHA256 Credential=" + credentials.id + '/' + scope +
-                             ", SignedHeaders=" + names + ", Signature=" + hexadecimal(keyed_digest(key, signed_text));
+                             ", SignedHeaders=" + names + ", Signature=" + hexadecimal(hmac_sha256(key, signed_text));
 }
 
 }  // namespace concerto::arrow_module

@@ -20,7 +20,7 @@ namespace {
 using Xml = boost::property_tree::ptree;
 
 /// Returns an empty tree if the body is not XML.
-Xml xml_of(const Response& response) {
+Xml parse_xml_body(const Response& response) {
   std::istringstream text(response.body);
   Xml tree;
   try {
@@ -41,7 +41,7 @@ bool is_missing(const Response& response) {
   const std::string code = response.element("Code");
   const long status = response.status;
   const std::string answer = "cannot " + action + ": the object store answered " + response.reason();
-  if (code.starts_with("SlowDown") || status == 429) throw storage::RefusedForNow(ErrorCode::kIo, answer, address);
+  if (code.starts_with("SlowDown") || status == 429) throw storage::TemporaryRejection(ErrorCode::kIo, answer, address);
   if ((status >= 500 && status != 501) || status == 408 || (status == 200 && !code.empty()) ||
       code == "RequestTimeout" || code == "BadDigest" || code == "OperationAborted" ||
       code.ends_with("ThrottlingException"))
@@ -54,8 +54,8 @@ bool is_missing(const Response& response) {
   if (response.has_expired_token()) {
     const std::string expired = "cannot " + action + ": the AWS credentials have expired; renew them";
     // Another program may soon refresh a credentials file, but cannot change this process's environment.
-    if (first_variable({"AWS_SESSION_TOKEN"}, "").empty())
-      throw storage::RefusedForNow(ErrorCode::kBadInput, expired, address);
+    if (first_nonempty_env({"AWS_SESSION_TOKEN"}, "").empty())
+      throw storage::TemporaryRejection(ErrorCode::kBadInput, expired, address);
     throw Error(ErrorCode::kBadInput, expired, address);
   }
   if (code == "RequestTimeTooSkewed") throw Error(ErrorCode::kIo, answer + "; set this machine's clock", address);
@@ -76,9 +76,9 @@ bool is_missing(const Response& response) {
 
 /// Sends `request`, and returns the root element of the response. Its name only has to begin with `root`, because
 /// rclone omits the suffix "Result". The name is checked because S3 may report an error with status 200.
-Xml result_of(const Request& request, const std::string& root, const std::string& action) {
+Xml send_and_parse_result(const Request& request, const std::string& root, const std::string& action) {
   const Response response = send(request);
-  for (const auto& [name, result] : xml_of(response)) {
+  for (const auto& [name, result] : parse_xml_body(response)) {
     if (response.status == 200 && name.starts_with(root)) return result;
   }
   fail_request(response, action, request.address);
@@ -86,8 +86,8 @@ Xml result_of(const Request& request, const std::string& root, const std::string
 
 /// Builds the metadata of an object. S3 gives times in whole seconds, so a hash of the ETag fills in the nanoseconds.
 /// Code that compares times then notices even an object that was replaced within a second.
-storage::Entry entry_of(std::string name, std::uint64_t size, const std::string& time, const char* format,
-                        std::string tag) {
+storage::Entry make_object_entry(std::string name, std::uint64_t size, const std::string& time, const char* format,
+                                 std::string tag) {
   constexpr std::int64_t kNanoseconds = 1'000'000'000;
   std::tm parts{};
   std::istringstream text(time);
@@ -116,7 +116,8 @@ class S3Store final : public storage::ObjectStore {
     if (response.status >= 300 || (!is_whole && !range.starts_with("bytes " + first)) ||
         response.received != std::min<std::uint64_t>(bytes.size(), size - std::min(size, offset)))
       fail_request(response, "read", address);
-    return entry_of("", size, response.headers["last-modified"], "%a, %d %b %Y %H:%M:%S", response.headers["etag"]);
+    return make_object_entry("", size, response.headers["last-modified"], "%a, %d %b %Y %H:%M:%S",
+                             response.headers["etag"]);
   }
 
   storage::ListingPage list(const std::string& prefix, bool is_recursive, const std::string& page) override {
@@ -127,7 +128,7 @@ class S3Store final : public storage::ObjectStore {
                     .is_for_bucket = true};
     if (!is_recursive) request.query["delimiter"] = "/";
     if (!page.empty()) request.query["continuation-token"] = page;
-    const Xml result = result_of(request, "ListBucketResult", "list");
+    const Xml result = send_and_parse_result(request, "ListBucketResult", "list");
     storage::ListingPage listed{{}, result.get("NextContinuationToken", "")};
     if (result.get("IsTruncated", false) && listed.next.empty())
       throw Error(ErrorCode::kIo, "the listing is incomplete, because the store lacks ListObjectsV2", prefix);
@@ -135,8 +136,9 @@ class S3Store final : public storage::ObjectStore {
       if (element != "Contents" && element != "CommonPrefixes") continue;
       std::string key = row.get(element == "Contents" ? "Key" : "Prefix", "");
       if (result.get("EncodingType", "") == "url") key = url_decoded(key);
-      listed.entries.push_back(entry_of(key.erase(0, start.size()), row.get("Size", std::uint64_t{0}),
-                                        row.get("LastModified", ""), "%Y-%m-%dT%H:%M:%S", row.get("ETag", "")));
+      listed.entries.push_back(make_object_entry(key.erase(0, start.size()), row.get("Size", std::uint64_t{0}),
+                                                 row.get("LastModified", ""), "%Y-%m-%dT%H:%M:%S",
+                                                 row.get("ETag", "")));
     }
     return listed;
   }
@@ -164,7 +166,8 @@ class S3Store final : public storage::ObjectStore {
   }
 
   std::string begin_upload(const std::string& address) override {
-    return result_of({"POST", address, {{"uploads", ""}}, encryption_headers()}, "InitiateMultipartUpload", "write")
+    return send_and_parse_result({"POST", address, {{"uploads", ""}}, encryption_headers()}, "InitiateMultipartUpload",
+                                 "write")
         .get("UploadId", "");
   }
 
@@ -182,8 +185,8 @@ class S3Store final : public storage::ObjectStore {
     for (std::size_t k = 0; k < tags.size(); ++k)
       parts += "<Part><PartNumber>" + std::to_string(k + 1) + "</PartNumber><ETag>" + tags[k] + "</ETag></Part>";
     parts += "</CompleteMultipartUpload>";
-    result_of({"POST", address, {{"uploadId", upload}}, {{"content-type", "application/xml"}}, parts},
-              "CompleteMultipartUpload", "write");
+    send_and_parse_result({"POST", address, {{"uploadId", upload}}, {{"content-type", "application/xml"}}, parts},
+                          "CompleteMultipartUpload", "write");
   }
 
   void abort_upload(const std::string& address, const std::string& upload) override {

@@ -33,12 +33,12 @@ class HelpFormatter : public CLI::Formatter {
       for (const CLI::Option* inherited : parent->get_options()) std::erase(options, inherited);
     }
     for (const CLI::Option* option : options) {
-      if (option->get_positional()) add("Positionals", term_of(option), make_option_desc(option));
+      if (option->get_positional()) add("Positionals", format_option_label(option), make_option_desc(option));
     }
     for (const std::string& group : command->get_groups()) {
       for (const CLI::Option* option : options) {
         if (option->get_positional() || option->get_group() != group) continue;
-        add(group == "OPTIONS" ? "Options" : group, term_of(option), make_option_desc(option));
+        add(group == "OPTIONS" ? "Options" : group, format_option_label(option), make_option_desc(option));
       }
     }
     for (const CLI::App* part : command->get_subcommands({})) {
@@ -50,16 +50,18 @@ class HelpFormatter : public CLI::Formatter {
 
  private:
   /// Returns the left column of an option's help line, such as "--top UINT=10".
-  [[nodiscard]] std::string term_of(const CLI::Option* option) const {
+  [[nodiscard]] std::string format_option_label(const CLI::Option* option) const {
     std::string term = make_option_name(option, option->get_positional()) + make_option_opts(option);
     const std::string bracketed = " [" + option->get_default_str() + "] ";
     const std::size_t place = term.find(bracketed);
     if (place != std::string::npos) term.replace(place, bracketed.size(), "=" + option->get_default_str());
-    return with_sorted(with_sorted(term, "Needs: ", option->get_needs()), "Excludes: ", option->get_excludes());
+    return sort_option_names(sort_option_names(term, "Needs: ", option->get_needs()),
+                             "Excludes: ", option->get_excludes());
   }
 
   /// Sorts the names after `label`, which older releases of CLI11 order by their addresses in memory.
-  static std::string with_sorted(std::string term, const std::string& label, const std::set<CLI::Option*>& options) {
+  static std::string sort_option_names(std::string term, const std::string& label,
+                                       const std::set<CLI::Option*>& options) {
     std::set<std::string> names;
     for (const CLI::Option* option : options) names.insert(option->get_name());
     const std::string list = fmt::format("{}{}", label, fmt::join(names, " "));

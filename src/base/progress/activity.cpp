@@ -44,7 +44,7 @@ clockid_t clock_of_this_thread() {
 
 }  // namespace
 
-std::uint64_t work_done() {
+std::uint64_t progress_counter() {
   const std::scoped_lock lock(working_clocks().mutex);
   for (auto& [clock, last] : working_clocks().last_readings) {
     timespec time{};
@@ -56,7 +56,7 @@ std::uint64_t work_done() {
   return noted_progress;
 }
 
-bool is_work_owed() noexcept {
+bool is_progress_expected() noexcept {
   return owed_works > 0;
 }
 
@@ -80,11 +80,11 @@ WorkingThread::~WorkingThread() {
   note_progress();
 }
 
-OwedWork::OwedWork() {
+AwaitedWork::AwaitedWork() {
   ++owed_works;
 }
 
-OwedWork::~OwedWork() {
+AwaitedWork::~AwaitedWork() {
   --owed_works;
 }
 

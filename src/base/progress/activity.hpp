@@ -10,9 +10,9 @@
 namespace concerto {
 
 /// Returns a counter that never decreases, and that increases whenever a working thread has run.
-[[nodiscard]] std::uint64_t work_done();
-/// Returns whether other workers are waiting for this process, so that `work_done` is expected to increase.
-[[nodiscard]] bool is_work_owed() noexcept;
+[[nodiscard]] std::uint64_t progress_counter();
+/// Returns whether other workers are waiting for this process, so that `progress_counter` is expected to increase.
+[[nodiscard]] bool is_progress_expected() noexcept;
 /// Reports progress that takes no processor time, such as that of a GPU.
 void note_progress() noexcept;
 
@@ -27,18 +27,18 @@ class WorkingThread {
 };
 
 /// Marks the calling thread as doing work that other workers are waiting for, for the lifetime of this object.
-class OwedWork {
+class AwaitedWork {
  public:
-  OwedWork();
-  ~OwedWork();
-  OwedWork(const OwedWork&) = delete;
-  OwedWork& operator=(const OwedWork&) = delete;
+  AwaitedWork();
+  ~AwaitedWork();
+  AwaitedWork(const AwaitedWork&) = delete;
+  AwaitedWork& operator=(const AwaitedWork&) = delete;
 
  private:
   WorkingThread thread_;
 };
 
-/// Suspends an `OwedWork` while its thread waits for other workers.
+/// Suspends an `AwaitedWork` while its thread waits for other workers.
 class PeerWait {
  public:
   PeerWait() noexcept;

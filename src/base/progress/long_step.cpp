@@ -40,7 +40,7 @@ LongStep::~LongStep() {
   std::erase(steps_under_way, this);
 }
 
-void LongStep::reach(double fraction) noexcept {
+void LongStep::set_progress(double fraction) noexcept {
   fraction_ = fraction;
   note_progress();
 }

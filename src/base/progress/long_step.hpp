@@ -20,9 +20,9 @@ class LongStep {
   LongStep& operator=(const LongStep&) = delete;
 
   /// Records the fraction of the step that is done. Thread-safe.
-  void reach(double fraction) noexcept;
-  void reach(std::size_t done, std::size_t total) noexcept {
-    reach(static_cast<double>(done) / static_cast<double>(total));
+  void set_progress(double fraction) noexcept;
+  void set_progress(std::size_t done, std::size_t total) noexcept {
+    set_progress(static_cast<double>(done) / static_cast<double>(total));
   }
 
  private:

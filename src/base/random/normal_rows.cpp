@@ -46,7 +46,7 @@ void draw_words(std::uint64_t seed, std::uint32_t table, std::uint32_t row, std:
 using Lanes = std::uint64_t __attribute__((vector_size(32)));
 
 /// Multiplies the lower 32 bits of each lane by `factor`, and returns the 64-bit products.
-[[gnu::target("avx2")]] inline Lanes times(Lanes lanes, std::uint32_t factor) noexcept {
+[[gnu::target("avx2")]] inline Lanes multiply_low_halves(Lanes lanes, std::uint32_t factor) noexcept {
   return reinterpret_cast<Lanes>(_mm256_mul_epu32(reinterpret_cast<__m256i>(lanes), _mm256_set1_epi64x(factor)));
 }
 
@@ -66,8 +66,8 @@ using Lanes = std::uint64_t __attribute__((vector_size(32)));
   for (int round = 0; round < rng::kRounds; ++round) {
 #pragma GCC unroll 4
     for (Lanes* const counter : counters) {
-      const Lanes product0 = times(counter[0], rng::kMultiplier0);
-      const Lanes product1 = times(counter[2], rng::kMultiplier1);
+      const Lanes product0 = multiply_low_halves(counter[0], rng::kMultiplier0);
+      const Lanes product1 = multiply_low_halves(counter[2], rng::kMultiplier1);
       counter[0] = (product1 >> 32U) ^ counter[1] ^ keys[0];
       counter[1] = product1;
       counter[2] = (product0 >> 32U) ^ counter[3] ^ keys[1];
@@ -89,7 +89,7 @@ template <auto kDrawWords>
 [[gnu::always_inline]] inline void draw_row(std::uint64_t seed, std::uint32_t table, std::uint32_t row,
                                             std::span<float> values) noexcept {
   // A bound on the difference from `normal_at`. Values are below 7, and both methods are accurate to within 2e-14.
-  constexpr double kDoubt = 1e-12;
+  constexpr double kErrorBound = 1e-12;
   ColumnWords words;
   std::array<double, kColumns> radii;
   std::array<float, kColumns> low;
@@ -102,8 +102,8 @@ template <auto kDrawWords>
     std::uint32_t doubts = 0;
     for (std::size_t k = 0; k < count; ++k) {
       const double value = radii[k] * rng::cosine_of(words.angles[k]);
-      low[k] = static_cast<float>(value - kDoubt);
-      high[k] = static_cast<float>(value + kDoubt);
+      low[k] = static_cast<float>(value - kErrorBound);
+      high[k] = static_cast<float>(value + kErrorBound);
       doubts += low[k] != high[k] ? 1 : 0;
     }
     std::copy_n(low.begin(), count, values.begin() + first);

@@ -25,7 +25,7 @@ constexpr Series sine_series() {
   return series;
 }
 
-[[gnu::always_inline]] constexpr double odd_series(const Series& series, double x) noexcept {
+[[gnu::always_inline]] constexpr double evaluate_odd_series(const Series& series, double x) noexcept {
   const double square = x * x;
   double sum = series[kTerms - 1] * square + series[kTerms - 2];
 #ifndef __CUDACC__
@@ -39,7 +39,7 @@ constexpr Series sine_series() {
 
 /// Converts an integer below 2^52 to a double exactly. Bit operations are used because vector units before AVX-512
 /// cannot convert unsigned integers.
-[[gnu::always_inline]] constexpr double exactly(std::uint64_t number) noexcept {
+[[gnu::always_inline]] constexpr double to_double_exact(std::uint64_t number) noexcept {
   return std::bit_cast<double>(number | std::bit_cast<std::uint64_t>(0x1p52)) - 0x1p52;
 }
 
@@ -48,17 +48,19 @@ constexpr Series sine_series() {
 [[gnu::always_inline]] constexpr double squared_radius_of(std::uint32_t word) noexcept {
   constexpr auto kOne = std::bit_cast<std::uint64_t>(1.0);
   constexpr auto kLowest = std::bit_cast<std::uint64_t>(std::numbers::sqrt2 / 2);
-  const auto u = std::bit_cast<std::uint64_t>((exactly(word) + 0.5) * 0x1p-32);
+  const auto u = std::bit_cast<std::uint64_t>((to_double_exact(word) + 0.5) * 0x1p-32);
   const std::uint64_t biased = (u + kOne - kLowest) >> 52U;
   const auto m = std::bit_cast<double>(u + kOne - (biased << 52U));
   constexpr Series kAtanhSeries = atanh_series();
-  return (1023.0 - exactly(biased)) * (2.0 * std::numbers::ln2) - 4.0 * odd_series(kAtanhSeries, (m - 1.0) / (m + 1.0));
+  return (1023.0 - to_double_exact(biased)) * (2.0 * std::numbers::ln2) -
+         4.0 * evaluate_odd_series(kAtanhSeries, (m - 1.0) / (m + 1.0));
 }
 
 /// Returns cos(2 pi v) for v = word / 2^32, computed as sin(2 pi (|v - 1/2| - 1/4)).
 [[gnu::always_inline]] constexpr double cosine_of(std::uint32_t word) noexcept {
   constexpr Series kSineSeries = sine_series();
-  return odd_series(kSineSeries, 2.0 * std::numbers::pi * (__builtin_fabs(exactly(word) * 0x1p-32 - 0.5) - 0.25));
+  return evaluate_odd_series(kSineSeries,
+                             2.0 * std::numbers::pi * (__builtin_fabs(to_double_exact(word) * 0x1p-32 - 0.5) - 0.25));
 }
 
 }  // namespace concerto::rng

@@ -28,7 +28,7 @@ bool DirectoryInUse::is_blocked(int operation) const noexcept {
   return descriptor_ && ::flock(descriptor_.get(), operation | LOCK_NB) != 0 && errno == EWOULDBLOCK;
 }
 
-DirectoryInUse DirectoryInUse::by_run(const std::filesystem::path& directory) {
+DirectoryInUse DirectoryInUse::lock_shared(const std::filesystem::path& directory) {
   DirectoryInUse use(directory);
   struct flock mark = lock_of_type(F_RDLCK);
   (void)::fcntl(use.descriptor_.get(), F_OFD_SETLK, &mark);
@@ -39,7 +39,7 @@ DirectoryInUse DirectoryInUse::by_run(const std::filesystem::path& directory) {
   return use;
 }
 
-std::optional<DirectoryInUse> DirectoryInUse::exclusively(const std::filesystem::path& directory) {
+std::optional<DirectoryInUse> DirectoryInUse::try_lock_exclusive(const std::filesystem::path& directory) {
   DirectoryInUse use(directory);
   struct flock mark = lock_of_type(F_WRLCK);
   if (use.is_blocked(LOCK_EX) || (::fcntl(use.descriptor_.get(), F_OFD_GETLK, &mark) == 0 && mark.l_type != F_UNLCK))

@@ -13,9 +13,9 @@ namespace concerto::storage {
 class DirectoryInUse {
  public:
   /// Takes a shared lock for a run. If a key change is in progress, waits at most a few seconds for it to finish.
-  [[nodiscard]] static DirectoryInUse by_run(const std::filesystem::path& directory);
+  [[nodiscard]] static DirectoryInUse lock_shared(const std::filesystem::path& directory);
   /// Takes an exclusive lock for a key change. Returns nothing if a run or another key change is using the directory.
-  [[nodiscard]] static std::optional<DirectoryInUse> exclusively(const std::filesystem::path& directory);
+  [[nodiscard]] static std::optional<DirectoryInUse> try_lock_exclusive(const std::filesystem::path& directory);
 
  private:
   explicit DirectoryInUse(const std::filesystem::path& directory);

@@ -35,12 +35,13 @@ class OpenObjects {
     constexpr std::size_t kMostKeptBytes = 24 * kSmallBytes;
     if (SharedObject found = find(address)) return found;
     const bool is_small = known_size > 0 && known_size <= kSmallBytes;
-    auto object = std::make_shared<const RemoteObject>(address, is_small ? known_size : RemoteObject::kUsualHeadBytes);
+    auto object =
+        std::make_shared<const RemoteObject>(address, is_small ? known_size : RemoteObject::kDefaultHeadBytes);
     const std::scoped_lock lock(mutex_);
     if (!objects_.emplace(address, object).second) return object;
     order_.push_back(address);
-    for (kept_bytes_ += object->kept_bytes(); kept_bytes_ > kMostKeptBytes; order_.pop_front())
-      kept_bytes_ -= objects_.extract(order_.front()).mapped()->kept_bytes();
+    for (kept_bytes_ += object->cached_bytes(); kept_bytes_ > kMostKeptBytes; order_.pop_front())
+      kept_bytes_ -= objects_.extract(order_.front()).mapped()->cached_bytes();
     return object;
   }
 
@@ -57,7 +58,7 @@ struct Listings {
   std::set<std::string> folders;         ///< The prefixes that were listed one level deep.
   std::shared_ptr<OpenObjects> opened = std::make_shared<OpenObjects>();
 
-  [[nodiscard]] bool has_tree_around(const std::string& address) const {
+  [[nodiscard]] bool is_in_listed_tree(const std::string& address) const {
     for (std::size_t slash = address.find('/'); slash != std::string::npos; slash = address.find('/', slash + 1)) {
       if (trees.contains(address.substr(0, slash + 1))) return true;
     }
@@ -73,12 +74,12 @@ struct Listings {
   /// cache cannot tell.
   [[nodiscard]] std::optional<Entry> find(const std::string& address) const {
     if (const auto found = entries.find(address); found != entries.end()) return found->second;
-    const bool is_absent = has_tree_around(address) || folders.contains(address.substr(0, address.rfind('/') + 1));
+    const bool is_absent = is_in_listed_tree(address) || folders.contains(address.substr(0, address.rfind('/') + 1));
     return is_absent ? std::optional(Entry{}) : std::nullopt;
   }
 
   void fetch(const std::string& prefix, bool is_recursive, bool needs_all_pages) {
-    if (has_tree_around(prefix) || (!is_recursive && folders.contains(prefix))) return;
+    if (is_in_listed_tree(prefix) || (!is_recursive && folders.contains(prefix))) return;
     std::map<std::string, Entry> listed;
     ListingPage page;
     do {
@@ -100,17 +101,19 @@ struct Listings {
 struct PinnedTable {
   const void* owner = nullptr;
   std::vector<Entry> files;  ///< The name of each entry is its full address.
-  std::map<std::string, std::size_t> places;
+  std::map<std::string, std::size_t> index_by_address;
   std::shared_ptr<OpenObjects> opened;
 
-  [[nodiscard]] const Entry& listed(const std::string& address) const { return files[places.at(address)]; }
+  [[nodiscard]] const Entry& listed_entry(const std::string& address) const {
+    return files[index_by_address.at(address)];
+  }
 
   [[nodiscard]] SharedObject open(const std::string& address) const {
     constexpr std::size_t kFilesAhead = 16;
-    const std::size_t place = places.at(address);
+    const std::size_t place = index_by_address.at(address);
     if (place > 0 && !opened->find(address) && opened->find(files[place - 1].name)) {
-      concurrently(address, std::min(kFilesAhead, files.size() - place),
-                   [&](std::size_t k) { opened->open(files[place + k].name, files[place + k].size); });
+      run_concurrently(address, std::min(kFilesAhead, files.size() - place),
+                       [&](std::size_t k) { opened->open(files[place + k].name, files[place + k].size); });
     }
     return opened->open(address, files[place].size);
   }
@@ -126,7 +129,7 @@ PinnedTables pinned_tables;
 
 /// Returns the pinned tables that contain `address` and apply to this thread. A thread with a cache sees only its own
 /// pins. A thread without one may be working for any other thread, so it sees all pins.
-PinnedTables tables_with(const std::string& address) {
+PinnedTables pinned_tables_containing(const std::string& address) {
   [[maybe_unused]] static const int survives_fork =
       pthread_atfork([] { pins_mutex.lock(); }, [] { pins_mutex.unlock(); },
                      [] {
@@ -136,7 +139,7 @@ PinnedTables tables_with(const std::string& address) {
   const std::scoped_lock lock(pins_mutex);
   PinnedTables tables = pinned_tables;
   std::erase_if(tables, [&](const auto& table) {
-    return !table->places.contains(address) || (known && table->owner != known.get());
+    return !table->index_by_address.contains(address) || (known && table->owner != known.get());
   });
   return tables;
 }
@@ -165,8 +168,8 @@ void pin_objects(std::span<const std::filesystem::path> files) {
   const auto table = std::make_shared<PinnedTable>(PinnedTable{known.get(), {}, {}, known->opened});
   for (const std::filesystem::path& file : files) {
     const std::string address = address_of(file);
-    if (!tables_with(address).empty()) continue;
-    table->places[address] = table->files.size();
+    if (!pinned_tables_containing(address).empty()) continue;
+    table->index_by_address[address] = table->files.size();
     table->files.emplace_back(object_status(address)).name = address;
   }
   if (table->files.empty()) return;
@@ -175,10 +178,10 @@ void pin_objects(std::span<const std::filesystem::path> files) {
   pinned_tables.push_back(table);
 }
 
-void open_ahead(std::span<const std::filesystem::path> files) {
+void prefetch_objects(std::span<const std::filesystem::path> files) {
   if (!known || files.empty() || !is_remote(files.front())) return;
   const Listings& listings = *known;
-  concurrently(files.front(), files.size(), [&](std::size_t k) {
+  run_concurrently(files.front(), files.size(), [&](std::size_t k) {
     const std::string address = address_of(files[k]);
     listings.opened->open(address, listings.find(address).value_or(Entry{}).size);
   });
@@ -222,14 +225,14 @@ std::vector<Entry> remote_entries(const std::string& address, bool is_recursive)
 }
 
 std::shared_ptr<const Readable> open_object(const std::string& address) {
-  const PinnedTables tables = tables_with(address);
+  const PinnedTables tables = pinned_tables_containing(address);
   const ListingCache cache;
   SharedObject object = tables.empty() ? known->opened->open(address) : tables.front()->open(address);
   for (const auto& table : tables) {
-    if (!is_same_version(object->entry(), table->listed(address))) throw replaced_while_read(address);
+    if (!is_same_version(object->entry(), table->listed_entry(address))) throw object_replaced_error(address);
   }
   if (!is_same_version(object->entry(), known->find(address).value_or(object->entry()))) {
-    if (!tables.empty()) throw replaced_while_read(address);
+    if (!tables.empty()) throw object_replaced_error(address);
     forget_listings();
     object = known->opened->open(address);
   }

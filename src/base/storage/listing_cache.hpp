@@ -33,7 +33,7 @@ void forget_listings();
 /// next few. This also applies to other threads, unless they have their own cache.
 void pin_objects(std::span<const std::filesystem::path> files);
 /// Opens objects concurrently, and keeps them in this thread's `ListingCache`.
-void open_ahead(std::span<const std::filesystem::path> files);
+void prefetch_objects(std::span<const std::filesystem::path> files);
 
 // The remaining functions implement those of storage.hpp for remote paths.
 

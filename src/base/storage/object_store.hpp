@@ -54,8 +54,8 @@ struct ListingPage {
 
 struct StoreLimits {
   unsigned requests_at_once = 16;
-  std::size_t least_part_bytes = std::size_t{10} << 20U;
-  std::size_t most_parts = 10'000;
+  std::size_t min_part_bytes = std::size_t{10} << 20U;
+  std::size_t max_parts = 10'000;
 };
 
 /// Each call is one request, without retries (see requests.hpp).

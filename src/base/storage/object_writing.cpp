@@ -61,14 +61,14 @@ class PartUpload final : public Upload {
   PartUpload(std::string address, std::optional<std::uint64_t> most_bytes)
       : address_(std::move(address)), limits_(object_store(address_).limits()), uses_file_(!most_bytes) {
     constexpr std::uint64_t kLeastPartsInLargestObject = 1U << 19U;
-    part_bytes_ = part_bytes_for(address_, most_bytes.value_or(limits_.least_part_bytes * kLeastPartsInLargestObject));
+    part_bytes_ = part_bytes_for(address_, most_bytes.value_or(limits_.min_part_bytes * kLeastPartsInLargestObject));
   }
-  ~PartUpload() override { abort_parts(address_, id_); }
+  ~PartUpload() override { abort_multipart_upload(address_, id_); }
   PartUpload(const PartUpload&) = delete;
   PartUpload& operator=(const PartUpload&) = delete;
 
   void write(std::span<const std::byte> bytes) override {
-    const std::size_t in_memory = 4 * limits_.least_part_bytes;
+    const std::size_t in_memory = 4 * limits_.min_part_bytes;
     size_ += bytes.size();
     while (!bytes.empty()) {
       const std::size_t room = uses_file_ ? std::min(in_memory, part_bytes_ - in_file_)
@@ -77,33 +77,33 @@ class PartUpload final : public Upload {
       const std::size_t count = std::min(bytes.size(), room - waiting_.size());
       waiting_.append(reinterpret_cast<const char*>(bytes.data()), count);
       bytes = bytes.subspan(count);
-      if (!bytes.empty()) pass_on(false);
+      if (!bytes.empty()) flush_buffer(false);
     }
   }
 
   void finish() override {
     forget_listings();
-    if (size_ <= limits_.least_part_bytes)
+    if (size_ <= limits_.min_part_bytes)
       return with_retries(address_, [&](ObjectStore& store) { store.put(address_, waiting_, std::nullopt); });
-    pass_on(true);
-    finish_parts(address_, id_, tags_, size_);
+    flush_buffer(true);
+    finish_multipart_upload(address_, id_, tags_, size_);
     id_.clear();
   }
 
   /// Sends `bytes` as the next parts.
   void send(std::string_view bytes) {
-    if (id_.empty()) id_ = begin_parts(address_);
+    if (id_.empty()) id_ = begin_multipart_upload(address_);
     const std::size_t first = tags_.size();
     tags_.resize(first + (bytes.size() + part_bytes_ - 1) / part_bytes_);
-    if (tags_.size() > limits_.most_parts) fail_without_room();
-    concurrently(address_, tags_.size() - first, [&](std::size_t k) {
+    if (tags_.size() > limits_.max_parts) throw_too_large();
+    run_concurrently(address_, tags_.size() - first, [&](std::size_t k) {
       tags_[first + k] = put_part(address_, id_, first + k, bytes.substr(k * part_bytes_, part_bytes_));
     });
   }
 
  private:
   /// Moves `waiting_` to the temporary file or sends it to the store.
-  void pass_on(bool is_last) {
+  void flush_buffer(bool is_last) {
     const bool ends_in_first_part = is_last && tags_.empty();
     if (uses_file_ && !ends_in_first_part && !file_) file_ = std::make_unique<PartFile>(part_bytes_);
     if (!uses_file_) {
@@ -112,16 +112,16 @@ class PartUpload final : public Upload {
       in_file_ += waiting_.size();
       if (is_last || in_file_ == part_bytes_) send(file_->first(std::exchange(in_file_, 0)));
     } else {
-      if (!tags_.empty()) fail_without_room();
+      if (!tags_.empty()) throw_too_large();
       uses_file_ = false;
-      part_bytes_ = limits_.least_part_bytes;
+      part_bytes_ = limits_.min_part_bytes;
       if (file_) send(std::exchange(file_, nullptr)->first(in_file_));
       send(waiting_);
     }
     waiting_.clear();
   }
 
-  [[noreturn]] void fail_without_room() const {
+  [[noreturn]] void throw_too_large() const {
     throw Error(ErrorCode::kIo, "the object is too large; up to 5 TiB are possible if TMPDIR has room for 530 MiB",
                 address_);
   }
@@ -149,7 +149,7 @@ bool put_if_unchanged(const std::string& address, const std::string& content, co
     if (!claim.permits_write(store)) return;
     try {
       is_stored = store.put(address, content, claim.condition());
-    } catch (const RefusedForNow&) {
+    } catch (const TemporaryRejection&) {
       throw;
     } catch (const TemporaryError&) {
       may_be_stored = true;
@@ -174,10 +174,10 @@ std::shared_ptr<Upload> upload_to(const std::filesystem::path& address, std::opt
 
 std::size_t part_bytes_for(const std::string& address, std::uint64_t most_bytes) {
   const StoreLimits limits = object_store(address).limits();
-  return limits.least_part_bytes * (1 + most_bytes / (limits.least_part_bytes * limits.most_parts));
+  return limits.min_part_bytes * (1 + most_bytes / (limits.min_part_bytes * limits.max_parts));
 }
 
-std::string begin_parts(const std::string& address) {
+std::string begin_multipart_upload(const std::string& address) {
   std::string upload;
   with_retries(address, [&](ObjectStore& store) { upload = store.begin_upload(address); });
   return upload;
@@ -189,8 +189,8 @@ std::string put_part(const std::string& address, const std::string& upload, std:
   return tag;
 }
 
-void finish_parts(const std::string& address, const std::string& upload, std::span<const std::string> tags,
-                  std::uint64_t bytes) {
+void finish_multipart_upload(const std::string& address, const std::string& upload, std::span<const std::string> tags,
+                             std::uint64_t bytes) {
   forget_listings();
   const std::string tag_before = RemoteObject(address, 1).entry().tag;
   try {
@@ -201,11 +201,12 @@ void finish_parts(const std::string& address, const std::string& upload, std::sp
   }
 }
 
-void abort_parts(const std::string& address, const std::string& upload) {
+void abort_multipart_upload(const std::string& address, const std::string& upload) {
   if (!upload.empty()) ignoring_errors([&] { object_store(address).abort_upload(address, upload); });
 }
 
-void change_file(const std::filesystem::path& path, const std::function<std::optional<std::string>()>& next) {
+void update_file_atomically(const std::filesystem::path& path,
+                            const std::function<std::optional<std::string>()>& next) {
   constexpr int kMostAttempts = 100;
   const ListingCache cache;
   for (int attempt = 0; attempt < kMostAttempts; ++attempt) {
@@ -239,7 +240,8 @@ void remove_objects(const std::string& address) {
   ListingPage page;
   do {
     with_retries(address, [&](ObjectStore& store) { page = store.list(address + '/', true, page.next); });
-    concurrently(address, page.entries.size(), [&](std::size_t k) { remove(address + '/' + page.entries[k].name); });
+    run_concurrently(address, page.entries.size(),
+                     [&](std::size_t k) { remove(address + '/' + page.entries[k].name); });
   } while (!page.next.empty());
 }
 

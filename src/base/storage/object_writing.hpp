@@ -19,20 +19,20 @@ namespace concerto::storage {
 
 /// The next five functions are the steps of a multipart upload in which several processes each send some parts. Parts
 /// are numbered from 0, and all but the last must have the size that `part_bytes_for` returns. `put_part` returns the
-/// part's ETag. `abort_parts` ignores errors.
+/// part's ETag. `abort_multipart_upload` ignores errors.
 [[nodiscard]] std::size_t part_bytes_for(const std::string& address, std::uint64_t most_bytes);
-[[nodiscard]] std::string begin_parts(const std::string& address);
+[[nodiscard]] std::string begin_multipart_upload(const std::string& address);
 [[nodiscard]] std::string put_part(const std::string& address, const std::string& upload, std::size_t part,
                                    std::string_view bytes);
-void finish_parts(const std::string& address, const std::string& upload, std::span<const std::string> tags,
-                  std::uint64_t bytes);
-void abort_parts(const std::string& address, const std::string& upload);
+void finish_multipart_upload(const std::string& address, const std::string& upload, std::span<const std::string> tags,
+                             std::uint64_t bytes);
+void abort_multipart_upload(const std::string& address, const std::string& upload);
 
 /// Replaces a small object with the result of `next`, or leaves it unchanged if `next` returns nothing. If another
 /// writer changes the object in the meantime, `next` is called again. Anything that `next` reads from the store is
 /// therefore at least as new as the object being replaced. A local file is replaced unconditionally, so the caller must
 /// hold a lock.
-void change_file(const std::filesystem::path& path, const std::function<std::optional<std::string>()>& next);
+void update_file_atomically(const std::filesystem::path& path, const std::function<std::optional<std::string>()>& next);
 
 /// Checks write access to a remote object or directory by starting an upload and aborting it, and throws the Error that
 /// a real write would cause. For a directory, it also tests conditional writes with a temporary `WriteClaim`.

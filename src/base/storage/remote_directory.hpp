@@ -25,12 +25,12 @@ namespace concerto::storage {
 
 /// Returns the prefix that the directory's pointer names, or the directory itself if it has no pointer. This also works
 /// for a directory that was copied to a local disk. If a local directory is missing during a replacement, returns its
-/// old version (see `set_aside_for`). Throws Error{kCorrupt} if the pointer is damaged.
-[[nodiscard]] std::filesystem::path contents_of(const std::filesystem::path& directory);
+/// old version (see `find_displaced_directory`). Throws Error{kCorrupt} if the pointer is damaged.
+[[nodiscard]] std::filesystem::path resolve_contents(const std::filesystem::path& directory);
 
 /// Returns a value that changes whenever the directory's file `name` is replaced, or `FileIdentity{}` if there is no
 /// such file.
-[[nodiscard]] FileIdentity identity_in(const std::filesystem::path& directory, std::string_view name);
+[[nodiscard]] FileIdentity identity_of_contained_file(const std::filesystem::path& directory, std::string_view name);
 
 /// Returns the reason why a remote directory must not be replaced, or an empty string if it may be. `names` lists the
 /// files that a directory of the expected kind can contain. The first name is the file that it always contains.
@@ -58,13 +58,14 @@ void withdraw_directory(const std::filesystem::path& directory, std::span<const 
                         const std::function<void()>& check);
 
 /// Creates a local directory for output that could not be uploaded to `directory`. Later runs never remove it.
-[[nodiscard]] std::filesystem::path folder_to_keep(const std::filesystem::path& directory);
-/// Moves `staged` to a new directory made by `folder_to_keep`. Returns the new path, or `staged` if the move failed.
-[[nodiscard]] std::filesystem::path keep_staged(const std::filesystem::path& staged,
-                                                const std::filesystem::path& directory);
+[[nodiscard]] std::filesystem::path create_recovery_folder(const std::filesystem::path& directory);
+/// Moves `staged` to a new directory made by `create_recovery_folder`. Returns the new path, or `staged` if the move
+/// failed.
+[[nodiscard]] std::filesystem::path move_to_recovery_folder(const std::filesystem::path& staged,
+                                                            const std::filesystem::path& directory);
 
 /// Returns whether `name` is the pointer, a data prefix or the claims folder (see write_claim.hpp).
-[[nodiscard]] bool is_published_name(std::string_view name);
+[[nodiscard]] bool is_publishing_metadata_name(std::string_view name);
 
 /// Removes the pointer, all prefixes that `publish_directory` wrote, and any files in `directory` listed in `names`.
 void unpublish_directory(const std::filesystem::path& directory, std::span<const std::string_view> names);

@@ -26,13 +26,13 @@ void RemoteObject::read_at(std::uint64_t offset, std::span<std::byte> bytes) con
   }
   if (bytes.empty()) return;
   constexpr std::size_t kRangeBytes = std::size_t{8} << 20U;
-  const std::size_t step = bytes.size() <= kMostBytesOfOneRequest ? bytes.size() : kRangeBytes;
-  concurrently(address_, (bytes.size() + step - 1) / step, [&](std::size_t number) {
+  const std::size_t step = bytes.size() <= kMaxRequestBytes ? bytes.size() : kRangeBytes;
+  run_concurrently(address_, (bytes.size() + step - 1) / step, [&](std::size_t number) {
     const std::size_t begin = number * step;
     with_retries(address_, [&](ObjectStore& store) {
       const Entry read =
           store.get(address_, offset + begin, bytes.subspan(begin, std::min(step, bytes.size() - begin)));
-      if (!is_same_version(read, entry_)) throw replaced_while_read(address_);
+      if (!is_same_version(read, entry_)) throw object_replaced_error(address_);
     });
   });
 }
@@ -42,7 +42,7 @@ bool is_same_version(const Entry& one, const Entry& other) {
          (one.tag == other.tag || one.tag.empty() || other.tag.empty());
 }
 
-Error replaced_while_read(const std::string& address) {
+Error object_replaced_error(const std::string& address) {
   return {ErrorCode::kIo, "the object was replaced or removed while it was being read; try again", address};
 }
 

@@ -10,17 +10,17 @@ namespace concerto::storage {
 
 class RemoteObject final : public Readable {
  public:
-  static constexpr std::size_t kUsualHeadBytes = std::size_t{1} << 16U;
+  static constexpr std::size_t kDefaultHeadBytes = std::size_t{1} << 16U;
   /// A longer read is divided into concurrent requests.
-  static constexpr std::size_t kMostBytesOfOneRequest = std::size_t{12} << 20U;
+  static constexpr std::size_t kMaxRequestBytes = std::size_t{12} << 20U;
 
   /// Makes one request, which checks whether the object exists and caches its first `head_bytes` bytes.
-  explicit RemoteObject(std::string address, std::size_t head_bytes = kUsualHeadBytes);
+  explicit RemoteObject(std::string address, std::size_t head_bytes = kDefaultHeadBytes);
 
   [[nodiscard]] const Entry& entry() const noexcept { return entry_; }
-  [[nodiscard]] std::size_t kept_bytes() const noexcept { return head_.size(); }
+  [[nodiscard]] std::size_t cached_bytes() const noexcept { return head_.size(); }
   [[nodiscard]] std::uint64_t size() const override { return entry_.size; }
-  /// Throws the error from `replaced_while_read` if the store returns a different version of the object.
+  /// Throws the error from `object_replaced_error` if the store returns a different version of the object.
   void read_at(std::uint64_t offset, std::span<std::byte> bytes) const override;
 
  private:
@@ -30,6 +30,6 @@ class RemoteObject final : public Readable {
 };
 
 [[nodiscard]] bool is_same_version(const Entry& one, const Entry& other);
-[[nodiscard]] Error replaced_while_read(const std::string& address);
+[[nodiscard]] Error object_replaced_error(const std::string& address);
 
 }  // namespace concerto::storage

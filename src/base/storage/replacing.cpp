@@ -24,20 +24,20 @@ namespace {
 namespace fs = std::filesystem;
 
 /// Returns the target of `directory` if it is a symbolic link, even a dangling one, and otherwise the directory itself.
-fs::path place_of_directory(const fs::path& directory) {
-  const fs::path place = normal(directory);
+fs::path resolve_directory_link(const fs::path& directory) {
+  const fs::path place = normalize_path(directory);
   std::error_code not_a_link;
   const fs::path linked = fs::read_symlink(place, not_a_link);
-  return not_a_link ? place : normal(place.parent_path() / linked);
+  return not_a_link ? place : normalize_path(place.parent_path() / linked);
 }
 
-std::string prefix_of_set_aside(const fs::path& directory) {
+std::string displaced_name_prefix(const fs::path& directory) {
   return "." + directory.filename().string() + ".concerto-old-";
 }
 
 /// Returns all versions of `directory` that were moved aside, newest first.
-std::vector<fs::path> all_set_aside(const fs::path& directory) {
-  const std::string prefix = prefix_of_set_aside(directory);
+std::vector<fs::path> list_displaced_directories(const fs::path& directory) {
+  const std::string prefix = displaced_name_prefix(directory);
   std::vector<fs::path> found;
   std::error_code ignored;
   for (const auto& entry :
@@ -88,7 +88,7 @@ void inherit_access_of_directory(const fs::path& old, const fs::path& made) {
 void exchange_directories(const fs::path& from, const fs::path& to) {
   if (::renameat2(AT_FDCWD, from.c_str(), AT_FDCWD, to.c_str(), RENAME_EXCHANGE) == 0) return;
   if (errno != EINVAL && errno != ENOSYS && errno != ENOTSUP) throw io_error("move into place", to.string());
-  const fs::path aside = to.parent_path() / (prefix_of_set_aside(to) + std::to_string(::getpid()));
+  const fs::path aside = to.parent_path() / (displaced_name_prefix(to) + std::to_string(::getpid()));
   std::error_code ignored;
   fs::remove_all(aside, ignored);  // The name may exist already, because process ids repeat in containers.
   if (::rename(to.c_str(), aside.c_str()) != 0) throw io_error("move aside", to.string());
@@ -101,15 +101,15 @@ void exchange_directories(const fs::path& from, const fs::path& to) {
   (void)::rename(aside.c_str(), from.c_str());  // If this fails, the next run removes the old directory.
 }
 
-std::optional<fs::path> set_aside_for(const fs::path& directory) {
+std::optional<fs::path> find_displaced_directory(const fs::path& directory) {
   if (directory.empty() || is_remote(directory) || is_present(directory)) return std::nullopt;
-  const std::vector<fs::path> found = all_set_aside(place_of_directory(directory));
+  const std::vector<fs::path> found = list_displaced_directories(resolve_directory_link(directory));
   return found.empty() ? std::nullopt : std::optional(found.front());
 }
 
-void settle_exchanges(const fs::path& directory) {
-  const fs::path place = place_of_directory(directory);
-  for (const fs::path& aside : all_set_aside(place)) {
+void recover_interrupted_exchanges(const fs::path& directory) {
+  const fs::path place = resolve_directory_link(directory);
+  for (const fs::path& aside : list_displaced_directories(place)) {
     std::error_code ignored;
     if (!is_present(place)) {
       if (::rename(aside.c_str(), place.c_str()) != 0) return;
@@ -119,8 +119,8 @@ void settle_exchanges(const fs::path& directory) {
   }
 }
 
-fs::path unpublished_place(const fs::path& target) {
-  const std::string stem = normal(target).string() + ".unpublished";
+fs::path unused_unpublished_path(const fs::path& target) {
+  const std::string stem = normalize_path(target).string() + ".unpublished";
   std::string name = stem;
   for (unsigned number = 2; is_present(name); ++number) name = stem + "-" + std::to_string(number);
   return name;

@@ -19,11 +19,11 @@ void inherit_access_of_directory(const std::filesystem::path& old, const std::fi
 void exchange_directories(const std::filesystem::path& from, const std::filesystem::path& to);
 /// If `directory` is missing because `exchange_directories` is running or was interrupted, returns the path of the old
 /// directory that was moved aside.
-[[nodiscard]] std::optional<std::filesystem::path> set_aside_for(const std::filesystem::path& directory);
+[[nodiscard]] std::optional<std::filesystem::path> find_displaced_directory(const std::filesystem::path& directory);
 /// Undoes or completes interrupted calls of `exchange_directories`. Call this only when no exchange is in progress.
-void settle_exchanges(const std::filesystem::path& directory);
+void recover_interrupted_exchanges(const std::filesystem::path& directory);
 
 /// Returns the first unused path among TARGET.unpublished, TARGET.unpublished-2 and so on.
-[[nodiscard]] std::filesystem::path unpublished_place(const std::filesystem::path& target);
+[[nodiscard]] std::filesystem::path unused_unpublished_path(const std::filesystem::path& target);
 
 }  // namespace concerto::storage

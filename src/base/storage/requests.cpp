@@ -19,14 +19,14 @@ namespace {
 using RetryClock = std::chrono::steady_clock;
 
 constexpr std::chrono::seconds kRetryFor{10};
-constexpr std::chrono::seconds kPatientFor{600};
+constexpr std::chrono::seconds kExtendedRetryFor{600};
 /// After an outage was reported, requests fail at once for this long. Otherwise each clean-up would wait for it again.
-constexpr std::chrono::seconds kOutageLasts{2};
+constexpr std::chrono::seconds kFailFastPeriod{2};
 
 // NOLINTBEGIN(*-non-const-global-variables): This state describes the whole process or thread.
 std::atomic<ObjectStore*> substituted_store = nullptr;
 std::atomic<RetryClock::time_point> outage_until{RetryClock::time_point::min()};
-thread_local std::atomic<bool>* patience_lasts = nullptr;
+thread_local std::atomic<bool>* extended_retry_flag = nullptr;
 // NOLINTEND(*-non-const-global-variables)
 
 /// Returns an exponential backoff with random jitter, which keeps throttled writers from retrying at the same time.
@@ -55,7 +55,7 @@ void substitute_object_store(ObjectStore* store) noexcept {
 }
 
 void with_retries(const std::string& address, const std::function<void(ObjectStore&)>& request) {
-  const bool is_patient = patience_lasts != nullptr && *patience_lasts;
+  const bool is_patient = extended_retry_flag != nullptr && *extended_retry_flag;
   const bool is_simulated = substituted_store != nullptr;
   if (!is_patient && RetryClock::now() < outage_until.load())
     throw Error(ErrorCode::kIo, "cannot reach the object store; check the network, or try again later", address);
@@ -67,12 +67,12 @@ void with_retries(const std::string& address, const std::function<void(ObjectSto
       return request(object_store(address));
     } catch (const TemporaryError& error) {
       if (failures == 0) {
-        end = RetryClock::now() + (is_patient ? kPatientFor : kRetryFor);
+        end = RetryClock::now() + (is_patient ? kExtendedRetryFor : kRetryFor);
         waiting.emplace("waiting for the object store (" + error.message() + ")");
       }
       if (RetryClock::now() >= end) {
-        if (is_patient) *patience_lasts = false;
-        if (!is_simulated) outage_until = RetryClock::now() + kOutageLasts;
+        if (is_patient) *extended_retry_flag = false;
+        if (!is_simulated) outage_until = RetryClock::now() + kFailFastPeriod;
         throw;
       }
     }
@@ -85,19 +85,19 @@ void with_retries(const std::string& address, const std::function<void(ObjectSto
   }
 }
 
-Patience::Patience() noexcept {
-  if (patience_lasts == nullptr) patience_lasts = &lasts_;
+ExtendedRetryScope::ExtendedRetryScope() noexcept {
+  if (extended_retry_flag == nullptr) extended_retry_flag = &is_active_;
 }
 
-Patience::~Patience() {
-  if (patience_lasts == &lasts_) patience_lasts = nullptr;
+ExtendedRetryScope::~ExtendedRetryScope() {
+  if (extended_retry_flag == &is_active_) extended_retry_flag = nullptr;
 }
 
-void concurrently(const std::string& address, std::size_t count, const std::function<void(std::size_t)>& task) {
-  std::atomic<bool>* const shared = patience_lasts;
+void run_concurrently(const std::string& address, std::size_t count, const std::function<void(std::size_t)>& task) {
+  std::atomic<bool>* const shared = extended_retry_flag;
   threads_for_requests(std::clamp<std::size_t>(count, 1, object_store(address).limits().requests_at_once))
       .parallel_for(count, 1, [&](std::size_t number, std::size_t, unsigned) {
-        patience_lasts = shared;
+        extended_retry_flag = shared;
         task(number);
       });
 }

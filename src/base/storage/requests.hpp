@@ -11,7 +11,7 @@
 namespace concerto::storage {
 
 /// A temporary failure of a request that certainly had no effect.
-class RefusedForNow final : public TemporaryError {
+class TemporaryRejection final : public TemporaryError {
  public:
   using TemporaryError::TemporaryError;
 };
@@ -21,25 +21,26 @@ class RefusedForNow final : public TemporaryError {
 /// Lets tests answer all s3:// addresses with their own store, without pauses between retries. Null restores S3.
 void substitute_object_store(ObjectStore* store) noexcept;
 
-/// Calls `request`, and retries it for up to 10 seconds if it throws `TemporaryError`. `Patience` extends this time.
+/// Calls `request`, and retries it for up to 10 seconds if it throws `TemporaryError`. `ExtendedRetryScope` extends
+/// this time.
 void with_retries(const std::string& address, const std::function<void(ObjectStore&)>& request);
 
 /// While an instance exists, this thread's requests are retried for 10 minutes. Use it when a failure would lose
 /// finished work. After one request has used up that time, later requests get the usual 10 seconds.
-class Patience {
+class ExtendedRetryScope {
  public:
-  Patience() noexcept;
-  ~Patience();
-  Patience(const Patience&) = delete;
-  Patience& operator=(const Patience&) = delete;
+  ExtendedRetryScope() noexcept;
+  ~ExtendedRetryScope();
+  ExtendedRetryScope(const ExtendedRetryScope&) = delete;
+  ExtendedRetryScope& operator=(const ExtendedRetryScope&) = delete;
 
  private:
-  std::atomic<bool> lasts_ = true;
+  std::atomic<bool> is_active_ = true;
 };
 
 /// Calls `task` for each number below `count`, on as many threads as the store allows concurrent requests. The threads
-/// share the caller's `Patience`.
-void concurrently(const std::string& address, std::size_t count, const std::function<void(std::size_t)>& task);
+/// share the caller's `ExtendedRetryScope`.
+void run_concurrently(const std::string& address, std::size_t count, const std::function<void(std::size_t)>& task);
 
 /// Runs a clean-up whose failure must not hide the caller's result.
 void ignoring_errors(const std::function<void()>& action) noexcept;

@@ -60,7 +60,7 @@ void require_local(const std::filesystem::path& path, std::string_view what, std
     throw Error(ErrorCode::kUnsupported, fmt::format("{} on S3; {}", what, remedy), address_of(path));
 }
 
-std::filesystem::path normal(const std::filesystem::path& path) {
+std::filesystem::path normalize_path(const std::filesystem::path& path) {
   const std::string scheme = path.native().substr(0, scheme_length(path.native()));
   std::filesystem::path rest = std::filesystem::path(path.native().substr(scheme.size())).lexically_normal();
   if (!rest.has_filename()) rest = rest.parent_path();
@@ -68,7 +68,7 @@ std::filesystem::path normal(const std::filesystem::path& path) {
 }
 
 std::string address_of(const std::filesystem::path& path) {
-  std::string address = normal(path).string();
+  std::string address = normalize_path(path).string();
   const std::string scheme = address.substr(0, scheme_length(address));
   const std::string bucket = address.substr(scheme.size(), address.find('/', scheme.size()) - scheme.size());
   const bool may_have_secret = bucket.find_first_of(":@") != std::string::npos;
@@ -91,7 +91,7 @@ std::string address_of(const std::filesystem::path& path) {
 }
 
 std::filesystem::path folder_beside(const std::filesystem::path& path) {
-  if (!is_remote(path)) return normal(std::filesystem::absolute(path)).parent_path();
+  if (!is_remote(path)) return normalize_path(std::filesystem::absolute(path)).parent_path();
   std::error_code error;
   std::filesystem::path folder = std::filesystem::temp_directory_path(error);
   if (error)

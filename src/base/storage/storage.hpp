@@ -22,7 +22,7 @@ void require_local(const std::filesystem::path& path, std::string_view what, std
 
 /// Normalizes a path. Resolves "." and "..", and removes repeated and trailing slashes, but keeps the two slashes of
 /// "s3://". Spark's "s3a://" becomes "s3://".
-[[nodiscard]] std::filesystem::path normal(const std::filesystem::path& path);
+[[nodiscard]] std::filesystem::path normalize_path(const std::filesystem::path& path);
 /// The normal form of a remote path. Throws Error unless it is a valid S3 address.
 [[nodiscard]] std::string address_of(const std::filesystem::path& path);
 /// The local directory for files that belong beside `path`: its parent, or the temporary directory if it is remote.

@@ -33,25 +33,25 @@ WriteClaim::WriteClaim(std::string address, std::string expected_tag, WallClock 
   try {
     test_conditions();
   } catch (const Error&) {
-    remove_claim(own_);
+    remove_claim(claim_address_);
     throw;
   }
-  if (is_needed_) patience_.emplace();
+  if (is_needed_) extended_retry_.emplace();
 }
 
 WriteClaim::~WriteClaim() {
-  patience_.reset();
-  if (is_needed_) remove_claim(own_);
+  extended_retry_.reset();
+  if (is_needed_) remove_claim(claim_address_);
 }
 
 bool WriteClaim::permits_write(ObjectStore& store) {
   if (!is_needed_) return true;
   const auto start = now_();
-  take(store);
+  acquire(store);
   std::array<std::byte, 1> first_byte{};
   if (store.get(address_, 0, first_byte).tag != expected_tag_) return false;
   if (now_() - start > kWriteBeginsWithin)
-    throw RefusedForNow(ErrorCode::kIo, "the object store answers too slowly; try again later", address_);
+    throw TemporaryRejection(ErrorCode::kIo, "the object store answers too slowly; try again later", address_);
   return true;
 }
 
@@ -63,14 +63,14 @@ void WriteClaim::test_conditions() {
     bool is_stored = false;
     with_retries(address_, [&](ObjectStore& store) {
       try {
-        is_stored = store.put(own_, "", tag);
+        is_stored = store.put(claim_address_, "", tag);
       } catch (const Error& error) {
         if (!tag || error.code() != ErrorCode::kUnsupported) throw;
       }
     });
     return is_stored;
   };
-  const auto own_tag = [&] { return RemoteObject(own_, 1).entry().tag; };
+  const auto own_tag = [&] { return RemoteObject(claim_address_, 1).entry().tag; };
   // If a response is lost, the retry is rejected although the first attempt changed the object, so also check the tag.
   // Try several times, because a single rejection may be a transient conflict.
   const auto accepts_matching = [&](const std::string& tag) {
@@ -86,15 +86,16 @@ void WriteClaim::test_conditions() {
   const bool replaces = tag.empty() || accepts_matching(tag);  // Claims would not help on a store that has no tags.
   sends_condition_ = expected_tag_.empty() ? creates : replaces;
   is_needed_ = !creates || !replaces || is_accepted(std::string(32, '0')) || is_accepted("");
-  if (!is_needed_) remove_claim(own_);
+  if (!is_needed_) remove_claim(claim_address_);
 }
 
-void WriteClaim::take(ObjectStore& store) {
-  store.put(own_, "", std::nullopt);
+void WriteClaim::acquire(ObjectStore& store) {
+  store.put(claim_address_, "", std::nullopt);
   const ListingPage claims = store.list(folder_, true, "");
-  const auto own = std::ranges::find(claims.entries, own_.substr(folder_.size()), &Entry::name);
+  const auto own = std::ranges::find(claims.entries, claim_address_.substr(folder_.size()), &Entry::name);
   if (own == claims.entries.end())
-    throw RefusedForNow(ErrorCode::kIo, "the object store does not list a new object yet; try again later", address_);
+    throw TemporaryRejection(ErrorCode::kIo, "the object store does not list a new object yet; try again later",
+                             address_);
   bool is_alone = claims.next.empty();
   for (const Entry& other : claims.entries) {
     if (other.name.empty()) continue;  // Some stores also list the folder itself.
@@ -107,19 +108,19 @@ void WriteClaim::take(ObjectStore& store) {
   }
   if (is_alone) return;
   release();
-  throw RefusedForNow(ErrorCode::kIo, "another writer is changing the object; try again later", address_);
+  throw TemporaryRejection(ErrorCode::kIo, "another writer is changing the object; try again later", address_);
 }
 
 /// Removes the claim and switches to a new name, because a retried removal of the old name may arrive late.
 void WriteClaim::release() {
-  remove_claim(own_);
-  released_.insert(own_);
+  remove_claim(claim_address_);
+  released_.insert(claim_address_);
   choose_new_name();
 }
 
 void WriteClaim::choose_new_name() {
   std::random_device random;
-  own_ = fmt::format("{}{:08x}{:08x}", folder_, random(), random());
+  claim_address_ = fmt::format("{}{:08x}{:08x}", folder_, random(), random());
 }
 
 }  // namespace concerto::storage

@@ -33,8 +33,8 @@ class WriteClaim {
   WriteClaim& operator=(const WriteClaim&) = delete;
 
   /// Call this immediately before each attempt to write. If the store needs a claim, this acquires the claim and
-  /// returns whether the object still has the expected tag. Otherwise it returns true. Throws `RefusedForNow` while
-  /// another writer holds a claim.
+  /// returns whether the object still has the expected tag. Otherwise it returns true. Throws `TemporaryRejection`
+  /// while another writer holds a claim.
   [[nodiscard]] bool permits_write(ObjectStore& store);
   /// Returns the expected tag to send with the write, or nothing if the store rejects even a matching tag.
   [[nodiscard]] std::optional<std::string> condition() const {
@@ -46,7 +46,7 @@ class WriteClaim {
 
  private:
   void test_conditions();
-  void take(ObjectStore& store);
+  void acquire(ObjectStore& store);
   void release();
   void choose_new_name();
 
@@ -54,11 +54,11 @@ class WriteClaim {
   std::string expected_tag_;
   WallClock now_;
   std::string folder_;
-  std::string own_;
+  std::string claim_address_;
   std::set<std::string> released_;  ///< Released claims, which listings may still show for a while.
   bool is_needed_ = false;
   bool sends_condition_ = true;
-  std::optional<Patience> patience_;  ///< Retries must outlast the claim of a killed writer.
+  std::optional<ExtendedRetryScope> extended_retry_;  ///< Retries must outlast the claim of a killed writer.
 };
 
 }  // namespace concerto::storage

@@ -93,7 +93,7 @@ void RankSteps::work_together(const std::function<void()>& work) {
   std::exception_ptr error;
   // Ends before this returns, also by an exception: whoever unwinds may take away what the work uses.
   std::future<void> running = std::async(std::launch::async, [&work] {
-    const OwedWork owed;
+    const AwaitedWork owed;
     work();
   });
   std::vector<State> states(ranks());
@@ -143,7 +143,7 @@ void RankSteps::work_as_team(const std::function<void(const data::Team&)>& work)
     all_to_all(given, received, sizes);
   });
   try {
-    const OwedWork owed;
+    const AwaitedWork owed;
     team.together([&] { work(team); });
   } catch (const Error& error) {
     if (communicator_.failure() && communicator_.counters().interrupted_operations > 0) throw;

@@ -93,8 +93,8 @@ void MemberDriver::tell(const std::function<void(Member&)>& event) {
 
 Heartbeat MemberDriver::heartbeat_with_activity() const {
   Heartbeat heartbeat = reported_;
-  heartbeat.progress += work_done();
-  heartbeat.owes = heartbeat.owes || is_work_owed();
+  heartbeat.progress += progress_counter();
+  heartbeat.owes = heartbeat.owes || is_progress_expected();
   return heartbeat;
 }
 

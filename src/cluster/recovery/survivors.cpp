@@ -24,7 +24,7 @@ namespace concerto {
 namespace {
 
 FileIdentity identity_of_manifest(const std::filesystem::path& model) {
-  return storage::identity_in(model_folder(model), "manifest.json");
+  return storage::identity_of_contained_file(model_folder(model), "manifest.json");
 }
 
 /// Runs an fcntl lock command on one byte. Returns the resulting lock type, or F_UNLCK if the call fails.

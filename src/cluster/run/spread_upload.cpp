@@ -13,7 +13,7 @@
 namespace concerto {
 
 bool SpreadUpload::takes(const std::filesystem::path& directory, std::uint64_t bytes) {
-  return storage::is_remote(directory) && bytes > storage::StoreLimits().least_part_bytes;
+  return storage::is_remote(directory) && bytes > storage::StoreLimits().min_part_bytes;
 }
 
 SpreadUpload::SpreadUpload(RankSteps& steps, const std::filesystem::path& staged,
@@ -30,12 +30,12 @@ SpreadUpload::SpreadUpload(RankSteps& steps, const std::filesystem::path& staged
     const std::string probe = storage::address_of(prefix_ / "probe");
     std::string upload;
     try {
-      upload = storage::begin_parts(probe);
+      upload = storage::begin_multipart_upload(probe);
       (void)storage::put_part(probe, upload, 0, "test");  // Parts may need further permissions.
     } catch (const Error&) {
       can_write = 0;
     }
-    storage::abort_parts(probe, upload);
+    storage::abort_multipart_upload(probe, upload);
   });
   const std::vector<std::uint8_t> all = values_of_ranks(steps, can_write);
   for (Rank rank = 0; rank < steps.ranks(); ++rank) {
@@ -47,7 +47,7 @@ SpreadUpload::SpreadUpload(RankSteps& steps, const std::filesystem::path& staged
 SpreadUpload::~SpreadUpload() {
   if (steps_->rank() != 0) return;
   storage::ignoring_errors([&] {
-    for (const Object& object : objects_) storage::abort_parts(object.address, object.upload);
+    for (const Object& object : objects_) storage::abort_multipart_upload(object.address, object.upload);
     storage::release_prefix(staged_);
   });
 }
@@ -66,15 +66,15 @@ SpreadFiles::Store SpreadUpload::begin(const std::string& name, std::uint64_t by
   });
   steps_->work_together([&] {
     if (!is_first) return;
-    const storage::Patience patience;
-    object.upload = storage::begin_parts(object.address);
+    const storage::ExtendedRetryScope patience;
+    object.upload = storage::begin_multipart_upload(object.address);
     part_bytes = storage::part_bytes_for(object.address, object.bytes);
   });
   object.upload = steps_->text_of_first(object.upload);
   part_bytes = values_of_ranks(*steps_, part_bytes).front();
   object.tags.resize((object.bytes + part_bytes - 1) / part_bytes);
   const auto send = [&object](std::uint64_t part, std::span<const std::byte> content) {
-    const storage::Patience patience;
+    const storage::ExtendedRetryScope patience;
     object.tags[part] = storage::put_part(object.address, object.upload, part,
                                           {reinterpret_cast<const char*>(content.data()), content.size()});
   };
@@ -83,8 +83,8 @@ SpreadFiles::Store SpreadUpload::begin(const std::string& name, std::uint64_t by
              std::uint64_t piece, std::span<const std::byte> plain) mutable {
     if (!cipher) return files_->write(file, piece * piece_bytes, plain);
     if (piece == 0) files_->write(file, 0, cipher->header().bytes);
-    cipher->seal(piece, piece + 1 == cipher->chunks(bytes), plain, sealed);
-    files_->write(file, cipher->place_of_chunk(piece), sealed);
+    cipher->seal(piece, piece + 1 == cipher->chunk_count(bytes), plain, sealed);
+    files_->write(file, cipher->chunk_offset(piece), sealed);
   };
 }
 
@@ -105,8 +105,9 @@ void SpreadUpload::finish() {
       }
     });
     steps_->work_together([&] {
-      const storage::Patience patience;
-      if (steps_->rank() == 0) storage::finish_parts(object.address, object.upload, object.tags, object.bytes);
+      const storage::ExtendedRetryScope patience;
+      if (steps_->rank() == 0)
+        storage::finish_multipart_upload(object.address, object.upload, object.tags, object.bytes);
     });
   }
 }

@@ -36,8 +36,9 @@ std::string key_of_text(const Config& config, const ReadingRules& rules, const S
   text += fmt::format(" {} {} {} {}", rules.keep_times, rules.wants_times, rules.keeps_repeats, rules.is_automatic);
   for (const std::string& file : {config.data.train, config.data.test, config.data.validation_file}) {
     if (file.empty()) continue;
-    text += fmt::format(" {}", Dataset::is_prepared(file) ? storage::identity_in(file, "prepared.bin").changed_ns
-                                                          : static_cast<std::int64_t>(stamp_of_input(file).digest));
+    text += fmt::format(" {}", Dataset::is_prepared(file)
+                                   ? storage::identity_of_contained_file(file, "prepared.bin").changed_ns
+                                   : static_cast<std::int64_t>(stamp_of_input(file).digest));
   }
   return checksum_text(checksum(std::as_bytes(std::span(text))));
 }

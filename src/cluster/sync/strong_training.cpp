@@ -159,7 +159,7 @@ void StrongTraining::train(Group& group, Assembly& assembly, const Roster& roste
   const Rank rank = setup_.sharding.rank;
   const std::vector<Roster> history = history_up_to(group, roster);
   if (trainer_ == nullptr) {  // A joining worker loads its data while the others finish their epoch.
-    const OwedWork owed;
+    const AwaitedWork owed;
     load(sharding_of(history));
   }
   const RosterNews news(group, roster);

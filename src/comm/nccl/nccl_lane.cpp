@@ -235,16 +235,16 @@ void NcclLane::put(const NcclCall& one) {
   const int peer = static_cast<int>(one.peer);
   switch (one.kind) {
     case NcclCall::Kind::kSend:
-      count_on_device(DeviceCount::kSends);
+      add_device_count(DeviceCount::kSends);
       return call(api_.send(one.give, one.bytes, nccl::kBytes, peer, comm_, stream_), "send");
     case NcclCall::Kind::kReceive:
-      count_on_device(DeviceCount::kReceives);
+      add_device_count(DeviceCount::kReceives);
       return call(api_.receive(one.take, one.bytes, nccl::kBytes, peer, comm_, stream_), "receive");
     case NcclCall::Kind::kBroadcast:
-      count_on_device(DeviceCount::kBroadcasts);
+      add_device_count(DeviceCount::kBroadcasts);
       return call(api_.broadcast(one.give, one.take, one.bytes, nccl::kBytes, peer, comm_, stream_), "broadcast");
     case NcclCall::Kind::kAllGather:
-      count_on_device(DeviceCount::kAllGathers);
+      add_device_count(DeviceCount::kAllGathers);
       return call(api_.all_gather(one.give, one.take, one.bytes, nccl::kBytes, comm_, stream_), "gather");
     case NcclCall::Kind::kCopy:
       return device_.copy(stream_, one.take, one.give, one.bytes);

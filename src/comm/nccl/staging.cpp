@@ -59,7 +59,7 @@ bool StagingPath::upload(std::byte* to, std::span<const std::byte> from, const G
     Piece& through = piece(next_++);
     if (!await(through, given_up)) return false;
     std::memcpy(through.memory, from.data() + offset, bytes);
-    count_on_device(DeviceCount::kBytesToDevice, bytes);
+    add_device_count(DeviceCount::kBytesToDevice, bytes);
     device_.copy(stream_, to + offset, through.memory, bytes);
     through.passed = device_.mark(stream_);
   }
@@ -76,7 +76,7 @@ bool StagingPath::download(std::span<std::byte> to, const std::byte* from, const
   for (std::size_t index = 0; index < count; ++index) {
     for (; begun < std::min(count, index + kPieces); ++begun) {
       const auto [offset, bytes] = part(to.size(), begun);
-      count_on_device(DeviceCount::kBytesToHost, bytes);
+      add_device_count(DeviceCount::kBytesToHost, bytes);
       device_.copy(stream_, piece(begun).memory, from + offset, bytes);
       piece(begun).passed = device_.mark(stream_);
     }

@@ -13,9 +13,9 @@
 namespace concerto::data {
 namespace {
 
-constexpr std::size_t kPackedBytes = std::size_t{1} << 18U;
+constexpr std::size_t kCompressedBufferBytes = std::size_t{1} << 18U;
 
-constexpr std::uint64_t kAlwaysAllowed = std::uint64_t{1} << 26U;
+constexpr std::uint64_t kUncheckedOutputBytes = std::uint64_t{1} << 26U;
 
 }  // namespace
 
@@ -24,8 +24,8 @@ CompressedSource::CompressedSource(const std::filesystem::path& path, std::strin
     : file_(path),
       kind_(std::move(kind)),
       decoder_(std::move(decoder)),
-      most_expansion_(most_expansion),
-      input_(kPackedBytes) {}
+      max_expansion_(most_expansion),
+      input_(kCompressedBufferBytes) {}
 
 double CompressedSource::progress() const noexcept {
   return file_.size() == 0 ? 1.0 : std::min(1.0, static_cast<double>(consumed()) / static_cast<double>(file_.size()));
@@ -52,38 +52,38 @@ bool CompressedSource::begin_member() {
   return false;
 }
 
-void CompressedSource::refuse_endless() const {
-  if (produced_ <= kAlwaysAllowed || produced_ <= most_expansion_ * consumed()) return;
+void CompressedSource::check_expansion_limit() const {
+  if (produced_ <= kUncheckedOutputBytes || produced_ <= max_expansion_ * consumed()) return;
   throw Error(
       ErrorCode::kBadInput,
       fmt::format("file expands to more than {} times its compressed size; if this is expected, decompress it first",
-                  most_expansion_),
+                  max_expansion_),
       file_.name());
 }
 
-void CompressedSource::refuse_damage(const char* problem) const {
+void CompressedSource::throw_corrupt(const char* problem) const {
   throw Error(ErrorCode::kCorrupt, fmt::format("the {} data is corrupt: {}", kind_, problem), file_.name());
 }
 
 std::size_t CompressedSource::read_some(char* into, std::size_t count) {
-  if (problem_ != nullptr) refuse_damage(problem_);
+  if (problem_ != nullptr) throw_corrupt(problem_);
   for (;;) {
     if (!in_member_ && !begin_member()) return 0;
     const bool has_more = has_input();
-    const Decoded step = decoder_->decode(std::string_view(input_.data() + used_, filled_ - used_), into, count);
+    const DecodeResult step = decoder_->decode(std::string_view(input_.data() + used_, filled_ - used_), into, count);
     used_ += step.consumed;
     in_member_ = !step.ends_member;
     const bool is_stuck = in_member_ && step.consumed == 0 && step.produced == 0;
     if (is_stuck && has_more) problem_ = "the stream does not end";
     if (step.problem != nullptr) problem_ = step.problem;
     // If there is output, return it first and report the error later.
-    if (problem_ != nullptr && step.produced == 0) refuse_damage(problem_);
+    if (problem_ != nullptr && step.produced == 0) throw_corrupt(problem_);
     if (is_stuck) {
       throw Error(ErrorCode::kCorrupt, fmt::format("unexpected end of {} data: the file is truncated", kind_),
                   file_.name());
     }
     produced_ += step.produced;
-    refuse_endless();
+    check_expansion_limit();
     if (step.produced > 0) return step.produced;
   }
 }

@@ -18,7 +18,7 @@ namespace concerto::data {
 class CompressedSource final : public ByteSource {
  public:
   /// `kind` is the name of the format in messages. Reading throws Error{kBadInput} if the output exceeds both 64 MiB
-  /// and `most_expansion` times the compressed input read so far.
+  /// and `max_expansion` times the compressed input read so far.
   CompressedSource(const std::filesystem::path& path, std::string kind, std::unique_ptr<Decoder> decoder,
                    std::uint64_t most_expansion);
 
@@ -30,14 +30,14 @@ class CompressedSource final : public ByteSource {
  private:
   bool has_input();
   bool begin_member();
-  void refuse_endless() const;
-  [[noreturn]] void refuse_damage(const char* problem) const;
+  void check_expansion_limit() const;
+  [[noreturn]] void throw_corrupt(const char* problem) const;
   [[nodiscard]] std::uint64_t consumed() const noexcept { return offset_ - (filled_ - used_); }
 
   InputFile file_;
   std::string kind_;
   std::unique_ptr<Decoder> decoder_;
-  std::uint64_t most_expansion_;
+  std::uint64_t max_expansion_;
   std::vector<char> input_;
   std::size_t used_ = 0;
   std::size_t filled_ = 0;

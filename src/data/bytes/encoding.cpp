@@ -25,7 +25,7 @@ void* open_converter(const std::string& encoding) {
   return converter == reinterpret_cast<void*>(-1) ? nullptr : converter;  // NOLINT: iconv's way to say no
 }
 
-bool continues_character(char byte) noexcept {
+bool is_utf8_continuation(char byte) noexcept {
   return (static_cast<unsigned char>(byte) & 0xc0U) == 0x80U;
 }
 
@@ -40,17 +40,17 @@ std::size_t character_bytes(char first) noexcept {
 }
 
 /// Returns the length of the valid UTF-8 character at the start of `text`, or 0 if there is none.
-std::size_t whole_character(std::string_view text) noexcept {
+std::size_t valid_character_length(std::string_view text) noexcept {
   const std::size_t size = character_bytes(text[0]);
   if (size == 1) return 1;
   return size != 0 && size <= text.size() && simdjson::validate_utf8(text.data(), size) ? size : 0;
 }
 
 /// Returns the length of the incomplete UTF-8 character at the end of `text`, or 0 if there is none.
-std::size_t cut_off_bytes(std::string_view text) noexcept {
+std::size_t incomplete_suffix_length(std::string_view text) noexcept {
   for (std::size_t back = 1; back <= std::min<std::size_t>(3, text.size()); ++back) {
     const char byte = text[text.size() - back];
-    if (!continues_character(byte)) return character_bytes(byte) > back ? back : 0;
+    if (!is_utf8_continuation(byte)) return character_bytes(byte) > back ? back : 0;
   }
   return 0;
 }
@@ -108,7 +108,7 @@ std::size_t Utf8Source::read_some(char* into, std::size_t count) {
   const std::size_t got = source_->read(into, count);
   std::string_view text(into, got);
   if (!cut_off_.empty()) {
-    while (!text.empty() && continues_character(text[0]) && cut_off_.size() < 4) {
+    while (!text.empty() && is_utf8_continuation(text[0]) && cut_off_.size() < 4) {
       cut_off_ += text[0];
       text.remove_prefix(1);
     }
@@ -117,7 +117,7 @@ std::size_t Utf8Source::read_some(char* into, std::size_t count) {
     if (!simdjson::validate_utf8(cut_off_)) throw NotUtf8();
     cut_off_.clear();
   }
-  const std::size_t whole = text.size() - cut_off_bytes(text);
+  const std::size_t whole = text.size() - incomplete_suffix_length(text);
   if (!simdjson::validate_utf8(text.data(), whole)) throw NotUtf8();
   cut_off_.assign(text.substr(whole));
   return got;
@@ -136,22 +136,22 @@ std::string as_utf8(std::string text) {
   return converted;
 }
 
-void OtherCharacters::count(ByteSource& source) {
+void EncodingStatistics::count(ByteSource& source) {
   std::vector<char> buffer(kBlockBytes);
   std::size_t kept = 0;
   bool is_below = false;
   for (;;) {
     const std::size_t got = source.read(buffer.data() + kept, buffer.size() - kept);
     std::string_view text(buffer.data(), kept + got);
-    kept = got == 0 ? 0 : cut_off_bytes(text);
+    kept = got == 0 ? 0 : incomplete_suffix_length(text);
     const std::string_view rest = text.substr(text.size() - kept);
     text.remove_suffix(kept);
     while (!text.empty()) {
-      const std::size_t size = whole_character(text);
+      const std::size_t size = valid_character_length(text);
       const auto letter = static_cast<unsigned char>(text[0] | 0x20);
       if (is_below && letter >= 'a' && letter <= 'z') ++letters;
       is_below = is_below || text[0] == '\n' || text[0] == '\r';
-      if (size == 0) ++bytes;
+      if (size == 0) ++invalid_bytes;
       if (size > 1) ++utf8;
       text.remove_prefix(std::max<std::size_t>(size, 1));
     }
@@ -168,7 +168,7 @@ void Windows1252Source::convert(std::string& text) {
     const std::size_t got = source().read(input_.data() + cut_off_, input_.size() - cut_off_);
     std::string_view left(input_.data(), cut_off_ + got);
     if (left.empty()) return;
-    const std::size_t kept = keeps_utf8_ && got > 0 ? cut_off_bytes(left) : 0;
+    const std::size_t kept = keeps_utf8_ && got > 0 ? incomplete_suffix_length(left) : 0;
     const std::string_view rest = left.substr(left.size() - kept);
     left.remove_suffix(kept);
     while (!left.empty()) {
@@ -176,7 +176,7 @@ void Windows1252Source::convert(std::string& text) {
       text.append(left.begin(), other);
       left.remove_prefix(static_cast<std::size_t>(other - left.begin()));
       if (left.empty()) break;
-      const std::size_t size = keeps_utf8_ ? whole_character(left) : 0;
+      const std::size_t size = keeps_utf8_ ? valid_character_length(left) : 0;
       text += size != 0 ? left.substr(0, size) : windows_1252()[static_cast<unsigned char>(left[0]) - 0x80U];
       left.remove_prefix(std::max<std::size_t>(size, 1));
     }
@@ -185,8 +185,8 @@ void Windows1252Source::convert(std::string& text) {
   }
 }
 
-ConvertedSource::ConvertedSource(std::unique_ptr<ByteSource> source, const std::string& encoding, std::string name,
-                                 std::string file)
+IconvSource::IconvSource(std::unique_ptr<ByteSource> source, const std::string& encoding, std::string name,
+                         std::string file)
     : ConvertingSource(std::move(source)), name_(std::move(name)), file_(std::move(file)), input_(kBlockBytes) {
   // Reject slashes, which would introduce iconv options such as //IGNORE.
   if (!encoding.empty() && encoding.find('/') == std::string::npos) converter_ = open_converter(encoding);
@@ -195,11 +195,11 @@ ConvertedSource::ConvertedSource(std::unique_ptr<ByteSource> source, const std::
               "encoding " + quote(encoding));
 }
 
-ConvertedSource::~ConvertedSource() {
+IconvSource::~IconvSource() {
   ::iconv_close(converter_);
 }
 
-void ConvertedSource::convert(std::string& text) {
+void IconvSource::convert(std::string& text) {
   while (text.empty()) {
     const std::size_t got = source().read(input_.data() + filled_, input_.size() - filled_);
     filled_ += got;

@@ -15,8 +15,8 @@
 namespace concerto::data {
 
 struct Encoding {
-  std::string name;            ///< The name shown in messages, such as "UTF-16".
-  std::string converted_from;  ///< The name passed to iconv, such as "UTF-16LE". Empty for UTF-8.
+  std::string name;        ///< The name shown in messages, such as "UTF-16".
+  std::string iconv_name;  ///< The name passed to iconv, such as "UTF-16LE". Empty for UTF-8.
 };
 
 /// Detects the encoding from the byte order mark, or from the positions of zero bytes. Anything that is not UTF-16 or
@@ -49,10 +49,10 @@ class Utf8Source final : public ByteSource {
 [[nodiscard]] std::string as_utf8(std::string text);
 
 /// Character counts that help to guess the encoding of a text without a byte order mark.
-struct OtherCharacters {
-  std::uint64_t utf8 = 0;     ///< Valid multi-byte UTF-8 characters.
-  std::uint64_t bytes = 0;    ///< Bytes that are not part of a valid UTF-8 character.
-  std::uint64_t letters = 0;  ///< ASCII letters after the first line.
+struct EncodingStatistics {
+  std::uint64_t utf8 = 0;           ///< Valid multi-byte UTF-8 characters.
+  std::uint64_t invalid_bytes = 0;  ///< Bytes that are not part of a valid UTF-8 character.
+  std::uint64_t letters = 0;        ///< ASCII letters after the first line.
   void count(ByteSource& source);
 };
 
@@ -71,12 +71,12 @@ class Windows1252Source final : public ConvertingSource {
 };
 
 /// Converts any encoding that iconv supports to UTF-8. Invalid input throws Error{kBadInput} with the line number.
-class ConvertedSource final : public ConvertingSource {
+class IconvSource final : public ConvertingSource {
  public:
   /// `file` and the encoding's display `name` are used in messages. Throws Error{kBadInput} if iconv does not support
   /// `encoding`.
-  ConvertedSource(std::unique_ptr<ByteSource> source, const std::string& encoding, std::string name, std::string file);
-  ~ConvertedSource() override;
+  IconvSource(std::unique_ptr<ByteSource> source, const std::string& encoding, std::string name, std::string file);
+  ~IconvSource() override;
 
  private:
   void convert(std::string& text) override;

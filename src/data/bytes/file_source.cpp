@@ -41,24 +41,24 @@ class PlainSource final : public ByteSource {
   std::uint64_t offset_;
 };
 
-bool begins_as_gzip(std::string_view head) {
+bool has_gzip_magic(std::string_view head) {
   return head.starts_with("\x1f\x8b");
 }
 
-bool begins_as_zstd(std::string_view head) {
+bool has_zstd_magic(std::string_view head) {
   const bool is_skippable = head.size() >= 4 && (static_cast<unsigned char>(head[0]) & 0xf0U) == 0x50U &&
                             head.substr(1).starts_with("\x2a\x4d\x18");
   return is_skippable || head.starts_with("\x28\xb5\x2f\xfd");
 }
 
-bool begins_as_bzip2(std::string_view head) {
+bool has_bzip2_magic(std::string_view head) {
   constexpr std::string_view kBlock = "1AY&SY";
   constexpr std::string_view kEndOfEmpty = "\x17\x72\x45\x38\x50\x90";
   if (head.size() < 10 || !head.starts_with("BZh") || head[3] < '1' || head[3] > '9') return false;
   return head.substr(4).starts_with(kBlock) || head.substr(4).starts_with(kEndOfEmpty);
 }
 
-bool begins_as_xz(std::string_view head) {
+bool has_xz_magic(std::string_view head) {
   return head.starts_with(std::string_view("\xfd\x37zXZ\0", 6));
 }
 
@@ -67,14 +67,14 @@ struct Compression {
   const char* extension;
   bool (*recognizes)(std::string_view head);
   std::unique_ptr<Decoder> (*make)();
-  std::uint64_t most_expansion;
+  std::uint64_t max_expansion;
 };
 // The last field is the limit on the expansion ratio. Logs that repeat long strings in each line expand up to 60 times
 // with gzip and 350 times with xz. A single line repeated endlessly expands 190 and 2,000 times.
-constexpr std::array<Compression, 4> kCompressions = {{{"gzip", ".gz", begins_as_gzip, gzip_decoder, 150},
-                                                       {"zstd", ".zst", begins_as_zstd, zstd_decoder, 1000},
-                                                       {"bzip2", ".bz2", begins_as_bzip2, bzip2_decoder, 1000},
-                                                       {"xz", ".xz", begins_as_xz, xz_decoder, 1000}}};
+constexpr std::array<Compression, 4> kCompressions = {{{"gzip", ".gz", has_gzip_magic, gzip_decoder, 150},
+                                                       {"zstd", ".zst", has_zstd_magic, zstd_decoder, 1000},
+                                                       {"bzip2", ".bz2", has_bzip2_magic, bzip2_decoder, 1000},
+                                                       {"xz", ".xz", has_xz_magic, xz_decoder, 1000}}};
 
 /// Returns the compression format of the file, or null if it is not compressed.
 const Compression* compression_of(const std::filesystem::path& path) {
@@ -94,7 +94,7 @@ bool is_compressed(const std::filesystem::path& path) {
 
 std::unique_ptr<ByteSource> open_file(const std::filesystem::path& path) {
   if (const Compression* const kind = compression_of(path)) {
-    return std::make_unique<CompressedSource>(path, kind->name, kind->make(), kind->most_expansion);
+    return std::make_unique<CompressedSource>(path, kind->name, kind->make(), kind->max_expansion);
   }
   for (const Compression& kind : kCompressions) {
     if (path.extension() != kind.extension) continue;
@@ -109,7 +109,7 @@ std::unique_ptr<ByteSource> open_range(const std::filesystem::path& path, std::u
   return std::make_unique<PlainSource>(path, begin, end);
 }
 
-std::filesystem::path without_compression(const std::filesystem::path& name) {
+std::filesystem::path strip_compression_extension(const std::filesystem::path& name) {
   const bool is_packed = std::any_of(kCompressions.begin(), kCompressions.end(),
                                      [&](const Compression& kind) { return name.extension() == kind.extension; });
   return is_packed ? name.parent_path() / name.stem() : name;

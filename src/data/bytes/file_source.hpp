@@ -21,6 +21,6 @@ namespace concerto::data {
 [[nodiscard]] bool is_compressed(const std::filesystem::path& path);
 
 /// Removes a compression extension that `open_file` knows. For example, "ratings.csv.gz" becomes "ratings.csv".
-[[nodiscard]] std::filesystem::path without_compression(const std::filesystem::path& name);
+[[nodiscard]] std::filesystem::path strip_compression_extension(const std::filesystem::path& name);
 
 }  // namespace concerto::data

@@ -20,13 +20,13 @@ namespace {
 
 namespace json = simdjson::ondemand;
 
-constexpr std::size_t kBlockOfLines = std::size_t{1} << 18U;
-constexpr std::size_t kMostOfLine = std::size_t{1} << 26U;
-constexpr unsigned kDeepest = 4;
+constexpr std::size_t kJsonBlockBytes = std::size_t{1} << 18U;
+constexpr std::size_t kMaxJsonLineBytes = std::size_t{1} << 26U;
+constexpr unsigned kMaxJsonDepth = 4;
 
 /// Sets `text` to the text of a string, number or boolean, or to an empty string for null. Numbers are not validated
 /// here, but later like any other field.
-simdjson::error_code text_of(json::value& value, json::json_type type, std::string_view& text) {
+simdjson::error_code json_scalar_text(json::value& value, json::json_type type, std::string_view& text) {
   text = {};
   if (type == json::json_type::null) {
     bool is_null = false;
@@ -81,10 +81,10 @@ class JsonWalk {
     std::string_view text;
     if (const auto error = value.type().get(type)) {
       // Python writes NaN and Infinity, which are not valid JSON. Treat them like the same words in a CSV file.
-      if (text_of(value, json::json_type::number, text) != simdjson::SUCCESS) return error;
+      if (json_scalar_text(value, json::json_type::number, text) != simdjson::SUCCESS) return error;
       if (text != "NaN" && text != "Infinity") return error;
     } else if (type == json::json_type::object) {
-      if (depth >= kDeepest) return simdjson::SUCCESS;
+      if (depth >= kMaxJsonDepth) return simdjson::SUCCESS;
       json::object inner;
       if (const auto failure = value.get_object().get(inner)) return failure;
       return walk_object(inner, depth + 1, element);
@@ -92,7 +92,7 @@ class JsonWalk {
       if (element == kNoElement) return walk_array(value, depth);
       visitor_.take_nested(path_, element);
       return simdjson::SUCCESS;
-    } else if (const auto failure = text_of(value, type, text)) {
+    } else if (const auto failure = json_scalar_text(value, type, text)) {
       return failure;
     }
     visitor_.take(path_, text, element);
@@ -170,12 +170,12 @@ void append_field(std::string& line, std::string_view text) {
 
 }  // namespace
 
-bool has_no_object(std::string_view line) {
+bool is_ignorable_json_line(std::string_view line) {
   return line.find_first_not_of(" \t\r") == std::string_view::npos || line.starts_with("//") || is_remark(line);
 }
 
 bool is_json_lines(std::string_view text, const std::filesystem::path& file) {
-  while (!text.empty() && has_no_object(text.substr(0, text.find('\n')))) {
+  while (!text.empty() && is_ignorable_json_line(text.substr(0, text.find('\n')))) {
     text.remove_prefix(std::min(text.find('\n'), text.size() - 1) + 1);
   }
   const std::size_t begin = std::min(text.find_first_not_of(" \t\r\n"), text.size());
@@ -235,7 +235,7 @@ class MemorySource final : public ByteSource {
 std::string json_rows(std::string_view text, const std::vector<JsonField>& fields) {
   JsonLinesSource source(std::make_unique<MemorySource>(text), fields, {});
   std::string rows;
-  std::vector<char> block(kBlockOfLines);
+  std::vector<char> block(kJsonBlockBytes);
   try {
     while (const std::size_t got = source.read(block.data(), block.size())) rows.append(block.data(), got);
   } catch (const Error&) {
@@ -267,7 +267,8 @@ class JsonLinesSource::Converter {
   [[nodiscard]] const std::string& unexpected_list() const noexcept { return unexpected_list_; }
 
   [[nodiscard]] bool wants(const std::string& path) const {
-    return std::ranges::any_of(fields_, [&](const JsonField& field) { return field.is_wanted && is_in(field, path); });
+    return std::ranges::any_of(fields_,
+                               [&](const JsonField& field) { return field.is_wanted && is_under_path(field, path); });
   }
 
   void take(const std::string& path, std::string_view text, std::size_t element) {
@@ -289,7 +290,7 @@ class JsonLinesSource::Converter {
 
   void end_array(const std::string& path, std::size_t length) {
     for (std::size_t index = 0; index < fields_.size(); ++index) {
-      if (!fields_[index].is_list || !fields_[index].is_wanted || !is_in(fields_[index], path)) continue;
+      if (!fields_[index].is_list || !fields_[index].is_wanted || !is_under_path(fields_[index], path)) continue;
       Cell& list = cells_[index];
       pad(list, length);
       if (length == 0) list.text = "[";
@@ -303,7 +304,7 @@ class JsonLinesSource::Converter {
     std::size_t elements = 0;
   };
 
-  static bool is_in(const JsonField& field, const std::string& path) {
+  static bool is_under_path(const JsonField& field, const std::string& path) {
     return field.name.starts_with(path) && (field.name.size() == path.size() || field.name[path.size()] == '.');
   }
 
@@ -349,13 +350,13 @@ JsonLinesSource::~JsonLinesSource() = default;
 // Reads until the buffer holds a complete line. Returns false if no input is left.
 bool JsonLinesSource::fill() {
   while (!at_end_) {
-    const std::size_t room = filled_ + kBlockOfLines;
+    const std::size_t room = filled_ + kJsonBlockBytes;
     if (input_.size() < room + simdjson::SIMDJSON_PADDING) input_.resize(2 * room + simdjson::SIMDJSON_PADDING);
-    const std::size_t got = source().read(input_.data() + filled_, kBlockOfLines);
+    const std::size_t got = source().read(input_.data() + filled_, kJsonBlockBytes);
     at_end_ = got == 0;
     filled_ += got;
     if (std::memchr(input_.data() + filled_ - got, '\n', got) != nullptr) return true;
-    if (filled_ > kMostOfLine) {
+    if (filled_ > kMaxJsonLineBytes) {
       throw Error(ErrorCode::kBadInput, "JSON object is larger than 64 MiB", place(file_, lines_ + 1, 0));
     }
   }
@@ -373,7 +374,7 @@ void JsonLinesSource::convert(std::string& text) {
     size = std::min(size, rest.size());
     const std::string_view line = rest.substr(0, size);
     const std::size_t begin = text.size();
-    if (!has_no_object(line) && !converter_->convert(line, input_.size() - used, text)) {
+    if (!is_ignorable_json_line(line) && !converter_->convert(line, input_.size() - used, text)) {
       text.resize(begin);
       throw Error(ErrorCode::kBadInput,
                   "line is not a single complete JSON object: " + quote(line) +

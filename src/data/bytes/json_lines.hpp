@@ -20,7 +20,7 @@ namespace concerto::data {
 [[nodiscard]] bool is_json_lines(std::string_view text, const std::filesystem::path& file);
 
 /// True for blank lines, comments and Markdown fences.
-[[nodiscard]] bool has_no_object(std::string_view line);
+[[nodiscard]] bool is_ignorable_json_line(std::string_view line);
 
 /// A field of the objects, which is a column of the table.
 struct JsonField {

@@ -52,8 +52,8 @@ class NestedParser {
   }
 
   bool take_value(const std::string& path, unsigned depth) {
-    if (take('{')) return depth < kDeepestNesting && (take('}') || take_members(path, depth + 1));
-    if (take('[')) return depth < kDeepestNesting && (take(']') || take_elements(path, depth + 1));
+    if (take('{')) return depth < kMaxNestingDepth && (take('}') || take_members(path, depth + 1));
+    if (take('[')) return depth < kMaxNestingDepth && (take(']') || take_elements(path, depth + 1));
     return take_scalar(values_.emplace_back(NestedValue{path, {}}));
   }
 

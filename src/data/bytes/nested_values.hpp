@@ -8,7 +8,7 @@
 
 namespace concerto::data {
 
-inline constexpr unsigned kDeepestNesting = 32;
+inline constexpr unsigned kMaxNestingDepth = 32;
 
 struct NestedValue {
   std::string path;      ///< The keys that lead to the value, each after a period: ".price.amount".

@@ -26,7 +26,7 @@ namespace fs = std::filesystem;
 
 /// Returns whether to skip a hidden, marker or checksum file. A partition folder is kept even if its name begins with
 /// an underscore.
-bool is_left_out(const std::string& name, bool is_folder) {
+bool is_ignored_file_name(const std::string& name, bool is_folder) {
   return name.starts_with('.') || (name.starts_with('_') && (!is_folder || name.find('=') == std::string::npos)) ||
          name.ends_with(".crc") || name.ends_with("_$folder$");
 }
@@ -41,7 +41,7 @@ bool has_wildcard(const std::string& text) {
 
 /// Returns the file name without the numbers and UUIDs by which writers distinguish parts. All parts of a table should
 /// give the same result.
-std::string name_of_table(const fs::path& file) {
+std::string common_part_name(const fs::path& file) {
   constexpr std::size_t kShortestRandom = 32;
   std::string name = file.filename().string();
   if (name.starts_with("part-")) return "part-";
@@ -70,7 +70,7 @@ bool has_generated_name(const PartFile& file) {
 }
 
 /// Decodes the %XX escapes that Hive uses for special characters.
-std::string unescaped(std::string_view text) {
+std::string decode_percent_escapes(std::string_view text) {
   std::string plain;
   for (std::size_t at = 0; at < text.size(); ++at) {
     unsigned char code = 0;
@@ -87,19 +87,20 @@ std::vector<Partition> with_partition(std::vector<Partition> partitions, const s
   if (!is_partition(folder)) return partitions;
   const std::size_t sign = folder.find('=');
   const std::string value = folder.substr(sign + 1);
-  partitions.push_back(
-      {unescaped(folder.substr(0, sign)), value == "__HIVE_DEFAULT_PARTITION__" ? "" : unescaped(value)});
+  partitions.push_back({decode_percent_escapes(folder.substr(0, sign)),
+                        value == "__HIVE_DEFAULT_PARTITION__" ? "" : decode_percent_escapes(value)});
   return partitions;
 }
 
 /// Matches `name` against a pattern with shell wildcards and alternatives such as {01,02}.
-bool matches(const std::string& pattern, const std::string& name) {  // NOLINT(misc-no-recursion): once for each brace
+bool matches_glob(const std::string& pattern,
+                  const std::string& name) {  // NOLINT(misc-no-recursion): once for each brace
   const std::size_t open = pattern.find('{');
   const std::size_t close = pattern.find('}', open);
   if (close == std::string::npos) return ::fnmatch(pattern.c_str(), name.c_str(), 0) == 0;
   for (std::size_t begin = open + 1; begin <= close;) {
     const std::size_t end = std::min(pattern.find(',', begin), close);
-    if (matches(pattern.substr(0, open) + pattern.substr(begin, end - begin) + pattern.substr(close + 1), name))
+    if (matches_glob(pattern.substr(0, open) + pattern.substr(begin, end - begin) + pattern.substr(close + 1), name))
       return true;
     begin = end + 1;
   }
@@ -108,7 +109,7 @@ bool matches(const std::string& pattern, const std::string& name) {  // NOLINT(m
 
 /// Rejects Delta Lake and Hudi tables. They keep files that contain deleted rows, so reading all files would give wrong
 /// data.
-void refuse_table_format(const std::vector<storage::Entry>& entries, const fs::path& folder) {
+void reject_delta_or_hudi(const std::vector<storage::Entry>& entries, const fs::path& folder) {
   for (const storage::Entry& entry : entries) {
     if (entry.name != "_delta_log" && entry.name != ".hoodie") continue;
     throw Error(
@@ -120,13 +121,13 @@ void refuse_table_format(const std::vector<storage::Entry>& entries, const fs::p
   }
 }
 
-void refuse_partition_of_table_format(const fs::path& folder) {
-  fs::path table = storage::normal(storage::is_remote(folder) ? folder : fs::absolute(folder));
+void reject_delta_or_hudi_partition(const fs::path& folder) {
+  fs::path table = storage::normalize_path(storage::is_remote(folder) ? folder : fs::absolute(folder));
   if (!is_partition(table.filename().string())) return;
   while (is_partition(table.filename().string())) table = table.parent_path();
   std::vector<storage::Entry> marks{{"_delta_log"}, {".hoodie"}};
   std::erase_if(marks, [&](const storage::Entry& mark) { return !storage::is_folder(table / mark.name); });
-  refuse_table_format(marks, table);
+  reject_delta_or_hudi(marks, table);
 }
 
 /// Sorts month=2 before month=10, because the order of rows decides which duplicate is the last.
@@ -161,7 +162,7 @@ class PartFinder {
 
   void add_folder(const fs::path& folder, const std::vector<Partition>& partitions) {
     const std::vector<storage::Entry> top = storage::list(folder);
-    refuse_table_format(top, folder);
+    reject_delta_or_hudi(top, folder);
     const std::size_t before = files_.size();
     bool has_folders = false;
     for (const storage::Entry& entry : top) has_folders = add_entry(folder, entry, partitions) || has_folders;
@@ -172,7 +173,7 @@ class PartFinder {
     }
     const auto own = std::span(files_).subspan(before);
     for (const PartFile& file : own) {
-      if (takes_any_ || is_one_table_ || name_of_table(file.path) == name_of_table(own[0].path)) continue;
+      if (takes_any_ || is_one_table_ || common_part_name(file.path) == common_part_name(own[0].path)) continue;
       if (has_generated_name(file) && has_generated_name(own[0]) &&
           !file.path.filename().native().starts_with(own[0].path.stem().native() + '.'))
         continue;
@@ -186,15 +187,16 @@ class PartFinder {
   void add_matches(const fs::path& folder, std::span<const std::string> names,
                    const std::vector<Partition>& partitions) {
     const std::vector<storage::Entry> entries = storage::list(folder.empty() ? "." : folder);
-    refuse_table_format(entries, folder);
+    reject_delta_or_hudi(entries, folder);
     // Unless few folders match, one listing of the tree takes fewer requests than a listing of each.
     const auto is_match = [&](const storage::Entry& entry) {
-      return entry.kind == storage::Kind::kDirectory && matches(names.front(), entry.name);
+      return entry.kind == storage::Kind::kDirectory && matches_glob(names.front(), entry.name);
     };
     if (storage::is_remote(folder) && std::ranges::count_if(entries, is_match) > 8 + std::ssize(entries) / 4)
       (void)storage::list(folder, true);
     for (const storage::Entry& entry : entries) {
-      if (is_left_out(entry.name, entry.kind == storage::Kind::kDirectory) || !matches(names.front(), entry.name))
+      if (is_ignored_file_name(entry.name, entry.kind == storage::Kind::kDirectory) ||
+          !matches_glob(names.front(), entry.name))
         continue;
       const fs::path path = folder / entry.name;
       if (entry.kind == storage::Kind::kFile && names.size() == 1)
@@ -222,9 +224,9 @@ class PartFinder {
   /// Adds `entry` if it is a part file. Returns true if it is a subfolder that must be searched.
   bool add_entry(const fs::path& folder, const storage::Entry& entry, std::vector<Partition> partitions) {
     const fs::path name = entry.name;
-    if (is_left_out(name.filename().string(), entry.kind == storage::Kind::kDirectory) ||
+    if (is_ignored_file_name(name.filename().string(), entry.kind == storage::Kind::kDirectory) ||
         std::ranges::any_of(name.parent_path(),
-                            [](const fs::path& part) { return is_left_out(part.string(), true); })) {
+                            [](const fs::path& part) { return is_ignored_file_name(part.string(), true); })) {
       return false;
     }
     if (entry.kind == storage::Kind::kDirectory && (is_one_table_ || is_partition(name.filename().string())))
@@ -249,12 +251,12 @@ class PartFinder {
   std::vector<PartFile> files_;
 };
 
-std::vector<PartFile> matches_of(const fs::path& pattern, PartNames part_names) {
+std::vector<PartFile> expand_glob(const fs::path& pattern, PartNames part_names) {
   std::vector<std::string> names;
-  fs::path folder = storage::normal(pattern);
+  fs::path folder = storage::normalize_path(pattern);
   for (; has_wildcard(folder.string()) && !storage::is_folder(folder); folder = folder.parent_path())
     names.insert(names.begin(), folder.filename().string());
-  if (!folder.empty()) refuse_partition_of_table_format(folder);
+  if (!folder.empty()) reject_delta_or_hudi_partition(folder);
   PartFinder finder(pattern, part_names);
   finder.add_matches(folder, names, {});
   return std::move(finder).finish("no file matches the pattern");
@@ -262,9 +264,9 @@ std::vector<PartFile> matches_of(const fs::path& pattern, PartNames part_names) 
 
 std::vector<PartFile> find_parts(const fs::path& path, PartNames names) {
   const storage::Entry entry = storage::status(path);
-  if (entry.kind == storage::Kind::kNone && has_wildcard(path.string())) return matches_of(path, names);
+  if (entry.kind == storage::Kind::kNone && has_wildcard(path.string())) return expand_glob(path, names);
   if (entry.kind != storage::Kind::kDirectory) return {{path, entry.size, entry.modified_ns}};
-  refuse_partition_of_table_format(path);
+  reject_delta_or_hudi_partition(path);
   PartFinder finder(path, names);
   finder.add_folder(path, {});
   return std::move(finder).finish("the directory contains no part files");
@@ -272,14 +274,14 @@ std::vector<PartFile> find_parts(const fs::path& path, PartNames names) {
 
 }  // namespace
 
-std::vector<std::string> names_of(const std::vector<Partition>& partitions) {
+std::vector<std::string> partition_column_names(const std::vector<Partition>& partitions) {
   std::vector<std::string> names;
   names.reserve(partitions.size());
   for (const Partition& partition : partitions) names.push_back(partition.name);
   return names;
 }
 
-std::vector<PartFile> files_of(const fs::path& path, PartNames names) {
+std::vector<PartFile> list_part_files(const fs::path& path, PartNames names) {
   const storage::ListingCache listings;
   std::vector<PartFile> files = find_parts(path, names);
   std::vector<fs::path> paths(files.size());
@@ -299,7 +301,7 @@ bool is_glob(const std::filesystem::path& path) {
 std::string why_no_parts(const std::filesystem::path& folder) {
   if (!storage::is_folder(folder) && !is_glob(folder)) return "it is not a directory";
   try {
-    (void)data::files_of(folder);
+    (void)data::list_part_files(folder);
     return {};
   } catch (const Error& error) {
     if (storage::is_remote(folder) && error.code() == ErrorCode::kIo) throw;
@@ -310,7 +312,7 @@ std::string why_no_parts(const std::filesystem::path& folder) {
 InputStamp stamp_of_input(const std::filesystem::path& path) {
   InputStamp stamp;
   std::string listing;
-  for (const data::PartFile& file : data::files_of(path)) {
+  for (const data::PartFile& file : data::list_part_files(path)) {
     stamp.bytes += file.size;
     listing += fmt::format("{} {} {}\n", file.path.string(), file.size, file.modified_ns);
   }

@@ -15,7 +15,7 @@ struct Partition {
   std::string value;
 };
 
-[[nodiscard]] std::vector<std::string> names_of(const std::vector<Partition>& partitions);
+[[nodiscard]] std::vector<std::string> partition_column_names(const std::vector<Partition>& partitions);
 
 struct PartFile {
   std::filesystem::path path;
@@ -31,6 +31,7 @@ enum class PartNames : std::uint8_t { kAlike, kAny };
 /// Returns the files to read for `path`: the file itself, or its parts sorted by name. Numeric partition values are
 /// sorted numerically. Hidden files, checksum files and markers such as _SUCCESS are skipped. Throws Error{kBadInput}
 /// if there are no parts, or if a folder contains anything else.
-[[nodiscard]] std::vector<PartFile> files_of(const std::filesystem::path& path, PartNames names = PartNames::kAlike);
+[[nodiscard]] std::vector<PartFile> list_part_files(const std::filesystem::path& path,
+                                                    PartNames names = PartNames::kAlike);
 
 }  // namespace concerto::data

@@ -25,7 +25,7 @@ std::string json_string(std::string_view text) {
 }
 
 /// Escapes a value for a format without quoting. Separators and control characters become %XX, as in Hive.
-std::string escaped(std::string_view text, char separator) {
+std::string escape_unquoted_field(std::string_view text, char separator) {
   if (text.empty() && separator == ' ') return "NULL";
   std::string field;
   for (const char letter : text) {
@@ -35,7 +35,7 @@ std::string escaped(std::string_view text, char separator) {
   return field;
 }
 
-std::string_view without_return(std::string_view line) {
+std::string_view strip_carriage_return(std::string_view line) {
   return line.substr(0, line.size() - (line.ends_with('\r') ? 1 : 0));
 }
 
@@ -49,7 +49,7 @@ PartStyle style_of_part(std::string_view head, const std::string& separator, Hea
   std::vector<Fields> fields = split_lines(lines, delimiter);
   if (fields.front().size() == 1 && separator.empty()) delimiter = Delimiter::kComma;
   const bool has_header = header == HeaderLine::kYes || (header == HeaderLine::kAuto && is_header(fields));
-  return {delimiter, has_header ? std::string(without_return(lines.front())) : std::string()};
+  return {delimiter, has_header ? std::string(strip_carriage_return(lines.front())) : std::string()};
 }
 
 PartitionColumns::PartitionColumns(std::unique_ptr<ByteSource> text, PartStyle style,
@@ -62,8 +62,8 @@ PartitionColumns::PartitionColumns(std::unique_ptr<ByteSource> text, PartStyle s
     }
     const std::string_view mark = delimiter_text(*style_.delimiter);
     const auto field = [&](const std::string& plain) {
-      return std::string(mark) +
-             (has_quotes(*style_.delimiter) ? delimited_field(plain, mark.front()) : escaped(plain, mark.front()));
+      return std::string(mark) + (has_quotes(*style_.delimiter) ? delimited_field(plain, mark.front())
+                                                                : escape_unquoted_field(plain, mark.front()));
     };
     Fields header;
     split_fields(style_.header, *style_.delimiter, header);
@@ -74,7 +74,7 @@ PartitionColumns::PartitionColumns(std::unique_ptr<ByteSource> text, PartStyle s
 }
 
 void PartitionColumns::append_line(std::string_view line, std::string& text) const {
-  line = without_return(line);
+  line = strip_carriage_return(line);
   const std::size_t end = style_.delimiter ? line.size() : std::min(line.rfind('}'), line.size());
   text += line.substr(0, end);
   if (line.find_first_not_of(" \t{}") != std::string_view::npos) text += line == style_.header ? names_ : values_;

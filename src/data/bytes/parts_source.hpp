@@ -24,7 +24,7 @@ class LineOrigins {
   void begin_file(std::string file, std::uint64_t line, std::uint64_t left_out);
   /// Returns "FILE:LINE: field N" for a zero-based line of the concatenated text. `lines_before` is the number of lines
   /// of the first file that precede the start of the text.
-  [[nodiscard]] std::string place_of(std::uint64_t line, std::uint64_t field, std::uint64_t lines_before) const;
+  [[nodiscard]] std::string format_location(std::uint64_t line, std::uint64_t field, std::uint64_t lines_before) const;
 
  private:
   struct Origin {
@@ -38,7 +38,7 @@ class LineOrigins {
 
 /// The lines before the data, such as the header. They are passed on from the first part, and skipped if later parts
 /// repeat them.
-struct TableTop {
+struct TablePreamble {
   std::string text;  ///< Empty if there is no header.
   Delimiter delimiter = Delimiter::kComma;
 };
@@ -48,7 +48,7 @@ class PartsSource final : public ByteSource {
   using Open = std::function<std::unique_ptr<PeekedSource>(const std::filesystem::path&)>;
 
   /// `origins` must outlive the source. Reading throws Error{kBadInput} if a part has a different header.
-  PartsSource(std::vector<std::filesystem::path> files, Open open, TableTop top, LineOrigins& origins);
+  PartsSource(std::vector<std::filesystem::path> files, Open open, TablePreamble top, LineOrigins& origins);
 
   /// Declares that another worker reads the table's header. `is_within_file` says whether this source starts in the
   /// middle of its first file.
@@ -64,13 +64,13 @@ class PartsSource final : public ByteSource {
 
  private:
   void begin_part();
-  std::uint64_t leave_out_top(const std::string& file);
+  std::uint64_t skip_preamble(const std::string& file);
 
   std::vector<std::filesystem::path> files_;
   Open open_;
-  TableTop top_;
+  TablePreamble preamble_;
   LineOrigins& origins_;
-  std::size_t begun_ = 0;  // The number of files opened so far.
+  std::size_t opened_files_ = 0;  // The number of files opened so far.
   std::unique_ptr<PeekedSource> part_;
   bool had_text_ = false;  // Whether an earlier part contained any text.
   bool is_line_open_ = false;

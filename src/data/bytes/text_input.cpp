@@ -46,7 +46,7 @@ TextInput::TextInput(const std::filesystem::path& path, std::vector<PartFile> fi
 }
 
 TextInput::TextInput(const std::filesystem::path& path, std::string encoding, bool prefers_utf8)
-    : TextInput(path, files_of(path), ReadOptions{}) {
+    : TextInput(path, list_part_files(path), ReadOptions{}) {
   wanted_encoding_ = std::move(encoding);
   prefers_utf8_ = prefers_utf8;
 }
@@ -60,19 +60,19 @@ std::unique_ptr<PeekedSource> TextInput::with_partitions(std::unique_ptr<PeekedS
       std::make_unique<PartitionColumns>(std::move(text), *style_, partitions_.at(file)));
 }
 
-std::unique_ptr<ByteSource> TextInput::decoded(std::unique_ptr<PeekedSource> bytes, const std::string& file) {
+std::unique_ptr<ByteSource> TextInput::decode_to_utf8(std::unique_ptr<PeekedSource> bytes, const std::string& file) {
   if (!wanted_encoding_.empty() && !prefers_utf8_) {
     encoding_name_ = wanted_encoding_;
-    return std::make_unique<ConvertedSource>(std::move(bytes), wanted_encoding_, wanted_encoding_, file);
+    return std::make_unique<IconvSource>(std::move(bytes), wanted_encoding_, wanted_encoding_, file);
   }
   const std::string_view head = bytes->head();
   const Encoding encoding = recognize_encoding(head);
   encoding_name_ = encoding.name;
-  if (!encoding.converted_from.empty()) {
-    return std::make_unique<ConvertedSource>(std::move(bytes), encoding.converted_from, encoding.name, file);
+  if (!encoding.iconv_name.empty()) {
+    return std::make_unique<IconvSource>(std::move(bytes), encoding.iconv_name, encoding.name, file);
   }
-  if (unmarked_ == Unmarked::kUtf8) return std::make_unique<Utf8Source>(std::move(bytes));
-  const bool keeps_utf8 = unmarked_ == Unmarked::kMixed;
+  if (assumed_encoding_ == AssumedEncoding::kUtf8) return std::make_unique<Utf8Source>(std::move(bytes));
+  const bool keeps_utf8 = assumed_encoding_ == AssumedEncoding::kMixed;
   encoding_name_ = keeps_utf8 ? "UTF-8 and Windows-1252" : "Windows-1252";
   return std::make_unique<Windows1252Source>(std::move(bytes), keeps_utf8);
 }
@@ -82,7 +82,7 @@ std::unique_ptr<PeekedSource> TextInput::open_file_text(const std::filesystem::p
   auto bytes = std::make_unique<PeekedSource>(range ? open_range(file, range->begin, range->end) : open_file(file));
   if (range && range->begin > 0) return std::make_unique<PeekedSource>(std::make_unique<Utf8Source>(std::move(bytes)));
   refuse_binary(bytes->head(), file, is_folder_);
-  auto text = std::make_unique<PeekedSource>(decoded(std::move(bytes), file.string()));
+  auto text = std::make_unique<PeekedSource>(decode_to_utf8(std::move(bytes), file.string()));
   if (text->head().starts_with(kByteOrderMark)) text->skip(kByteOrderMark.size());
   const LineEnds ends = recognize_line_ends(text->head());
   if (ends != LineEnds::kUsual) {
@@ -115,12 +115,12 @@ TextSample TextInput::sample(std::size_t bytes) {
   return sample;
 }
 
-bool TextInput::can_be_cut(const std::filesystem::path& file) const {
-  const bool is_converted = unmarked_ != Unmarked::kUtf8 || (!wanted_encoding_.empty() && !prefers_utf8_);
+bool TextInput::can_be_split(const std::filesystem::path& file) const {
+  const bool is_converted =
+      assumed_encoding_ != AssumedEncoding::kUtf8 || (!wanted_encoding_.empty() && !prefers_utf8_);
   if (is_converted || is_json() || !partitions_.empty() || is_compressed(file)) return false;
   const PeekedSource bytes(open_file(file));
-  return recognize_encoding(bytes.head()).converted_from.empty() &&
-         recognize_line_ends(bytes.head()) == LineEnds::kUsual;
+  return recognize_encoding(bytes.head()).iconv_name.empty() && recognize_line_ends(bytes.head()) == LineEnds::kUsual;
 }
 
 void TextInput::set_share(Share share, std::uint64_t uncut_bytes) {
@@ -137,7 +137,7 @@ void TextInput::set_share(Share share, std::uint64_t uncut_bytes) {
     if (ranges[k].empty()) continue;
     const auto cut_at = [&](std::uint64_t offset) {
       if (offset == 0 || offset == part.size) return offset;
-      if (uncut_bytes >= part.size || !can_be_cut(part.path)) return part.size;
+      if (uncut_bytes >= part.size || !can_be_split(part.path)) return part.size;
       return next_line_start(part, std::max(offset, uncut_bytes + kByteOrderMark.size()));
     };
     const ByteRange range{cut_at(ranges[k].begin), cut_at(ranges[k].end)};
@@ -153,39 +153,39 @@ std::unique_ptr<ByteSource> TextInput::open(LineOrigins& origins) {
   const auto open_part = [this](const std::filesystem::path& file) {
     return own_ranges_.contains(file) ? open_file_text(file, own_ranges_.at(file)) : open_file_text(file);
   };
-  auto parts = std::make_unique<PartsSource>(share_.count == 1 ? files_ : own_files_, open_part, top_, origins);
+  auto parts = std::make_unique<PartsSource>(share_.count == 1 ? files_ : own_files_, open_part, preamble_, origins);
   if (share_.index > 0) parts->continue_table(first_byte_ > 0);
   return parts;
 }
 
-void TextInput::is_not_utf8() {
+void TextInput::use_fallback_encoding() {
   style_.reset();
   if (!wanted_encoding_.empty()) {
     prefers_utf8_ = false;
     json_fields_.clear();
-    top_ = {};
+    preamble_ = {};
     return;
   }
-  OtherCharacters others;
+  EncodingStatistics others;
   for (const std::filesystem::path& file : files_) {
     PeekedSource bytes(open_file(file));
-    if (recognize_encoding(bytes.head()).converted_from.empty()) others.count(bytes);
+    if (recognize_encoding(bytes.head()).iconv_name.empty()) others.count(bytes);
   }
   json_fields_.clear();
-  top_ = {};
-  if (others.utf8 <= others.bytes && others.bytes > others.letters) {
+  preamble_ = {};
+  if (others.utf8 <= others.invalid_bytes && others.invalid_bytes > others.letters) {
     throw Error(ErrorCode::kBadInput,
                 "cannot detect the text encoding; save the file as UTF-8, or specify it with data.encoding or "
                 "--encoding, for example windows-1251",
                 files_[0].string());
   }
   // Valid multi-byte UTF-8 characters hardly ever occur by chance.
-  unmarked_ = others.utf8 > others.bytes ? Unmarked::kMixed : Unmarked::kWindows1252;
+  assumed_encoding_ = others.utf8 > others.invalid_bytes ? AssumedEncoding::kMixed : AssumedEncoding::kWindows1252;
 }
 
-std::string TextInput::place_of(std::uint64_t line, std::uint64_t field) const {
+std::string TextInput::format_location(std::uint64_t line, std::uint64_t field) const {
   if (!is_folder_ && share_.count == 1) return place(file_.string(), line + 1, field);
-  return origins_.place_of(line, field, first_byte_ > 0 ? lines_before(own_files_.front(), first_byte_) : 0);
+  return origins_.format_location(line, field, first_byte_ > 0 ? lines_before(own_files_.front(), first_byte_) : 0);
 }
 
 }  // namespace concerto::data

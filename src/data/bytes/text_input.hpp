@@ -44,23 +44,24 @@ class TextInput {
   /// skipped. Throws the same errors as `open`.
   [[nodiscard]] TextSample sample(std::size_t bytes);
   /// Opens the text from its beginning. Only one such source may be in use at a time. Opening and reading throw
-  /// Error{kBadInput} if the input is not text. They may also throw `NotUtf8`, after which `is_not_utf8` must be
-  /// called.
+  /// Error{kBadInput} if the input is not text. They may also throw `NotUtf8`, after which `use_fallback_encoding` must
+  /// be called.
   [[nodiscard]] std::unique_ptr<ByteSource> open() { return open(origins_); }
 
-  /// Opens a second source for the same text. It does not disturb the source from `open` or the results of `place_of`.
-  [[nodiscard]] std::unique_ptr<ByteSource> open_ahead() { return open(origins_ahead_); }
+  /// Opens a second source for the same text. It does not disturb the source from `open` or the results of
+  /// `format_location`.
+  [[nodiscard]] std::unique_ptr<ByteSource> open_lookahead() { return open(origins_ahead_); }
 
   /// Switches to a fallback encoding for text without a byte order mark. This is the encoding given by the caller, if
   /// any. Otherwise it is Windows-1252, or UTF-8 mixed with Windows-1252, depending on the content.
-  void is_not_utf8();
+  void use_fallback_encoding();
   /// Returns `read()`, which is called again if the text turns out not to be UTF-8.
   template <class Read>
-  auto in_any_encoding(const Read& read) {
+  auto with_encoding_fallback(const Read& read) {
     try {
       return read();
     } catch (const NotUtf8&) {
-      is_not_utf8();
+      use_fallback_encoding();
     }
     return read();
   }
@@ -69,7 +70,7 @@ class TextInput {
   /// first.
   void set_share(Share share, std::uint64_t uncut_bytes);
   /// Sets the lines that precede the data in the first part, so that they are skipped if later parts repeat them.
-  void set_top(TableTop top) { top_ = std::move(top); }
+  void set_preamble(TablePreamble top) { preamble_ = std::move(top); }
   /// Makes `open` convert JSON Lines to tab-separated lines with these fields.
   void set_json_fields(std::vector<JsonField> fields) { json_fields_ = std::move(fields); }
 
@@ -77,19 +78,19 @@ class TextInput {
   /// Returns the first file that contains text. Valid after `sample`.
   [[nodiscard]] const std::filesystem::path& file() const noexcept { return file_; }
   [[nodiscard]] std::vector<std::string> partition_names() const {
-    return partitions_.empty() ? std::vector<std::string>() : names_of(partitions_.begin()->second);
+    return partitions_.empty() ? std::vector<std::string>() : partition_column_names(partitions_.begin()->second);
   }
   /// Returns the display name of the encoding, such as "UTF-8". Valid after `sample`.
   [[nodiscard]] const std::string& encoding() const noexcept { return encoding_name_; }
   /// Returns "FILE:LINE: field N" for a zero-based line of the source that `open` returned last.
-  [[nodiscard]] std::string place_of(std::uint64_t line, std::uint64_t field) const;
+  [[nodiscard]] std::string format_location(std::uint64_t line, std::uint64_t field) const;
 
  private:
-  enum class Unmarked { kUtf8, kWindows1252, kMixed };
+  enum class AssumedEncoding { kUtf8, kWindows1252, kMixed };
   std::unique_ptr<ByteSource> open(LineOrigins& origins);
   std::unique_ptr<PeekedSource> open_file_text(const std::filesystem::path& file, std::optional<ByteRange> range = {});
-  [[nodiscard]] bool can_be_cut(const std::filesystem::path& file) const;
-  std::unique_ptr<ByteSource> decoded(std::unique_ptr<PeekedSource> bytes, const std::string& file);
+  [[nodiscard]] bool can_be_split(const std::filesystem::path& file) const;
+  std::unique_ptr<ByteSource> decode_to_utf8(std::unique_ptr<PeekedSource> bytes, const std::string& file);
 
   std::unique_ptr<PeekedSource> with_partitions(std::unique_ptr<PeekedSource> text, const std::filesystem::path& file);
 
@@ -106,10 +107,10 @@ class TextInput {
   bool is_folder_ = false;
   std::string wanted_encoding_;
   bool prefers_utf8_ = false;
-  Unmarked unmarked_ = Unmarked::kUtf8;
+  AssumedEncoding assumed_encoding_ = AssumedEncoding::kUtf8;
   std::string encoding_name_;
   std::filesystem::path file_;
-  TableTop top_;
+  TablePreamble preamble_;
   std::vector<JsonField> json_fields_;
   LineOrigins origins_;
   LineOrigins origins_ahead_;

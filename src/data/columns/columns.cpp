@@ -19,25 +19,25 @@
 namespace concerto::data {
 namespace {
 
-constexpr std::size_t kMostByPlace = 4;
+constexpr std::size_t kMaxPositionalColumns = 4;
 /// Fewer repeated cells than this may be chance.
 constexpr std::size_t kEnoughRepeats = 10;
-constexpr std::size_t kLargeLog = 100;
+constexpr std::size_t kMinReliableLines = 100;
 
 struct Role {
   ColumnRole role;
   const char* name;
   std::string ColumnNames::*setting;
-  unsigned ColumnPlaces::*place;
+  unsigned ColumnAssignment::*place;
 };
-constexpr std::array<Role, 4> kRoles = {{{ColumnRole::kUser, "user", &ColumnNames::user, &ColumnPlaces::user},
-                                         {ColumnRole::kItem, "item", &ColumnNames::item, &ColumnPlaces::item},
-                                         {ColumnRole::kValue, "value", &ColumnNames::value, &ColumnPlaces::value},
-                                         {ColumnRole::kTime, "time", &ColumnNames::time, &ColumnPlaces::time}}};
+constexpr std::array<Role, 4> kRoles = {{{ColumnRole::kUser, "user", &ColumnNames::user, &ColumnAssignment::user},
+                                         {ColumnRole::kItem, "item", &ColumnNames::item, &ColumnAssignment::item},
+                                         {ColumnRole::kValue, "value", &ColumnNames::value, &ColumnAssignment::value},
+                                         {ColumnRole::kTime, "time", &ColumnNames::time, &ColumnAssignment::time}}};
 
 /// Returns whether the name of a list column matches `known`, the name of one element. For example, "item_ids",
 /// "item_id_list" and "events.item_id" match "itemid", and "items.id" matches "item".
-bool names_list_of(std::string_view name, std::string_view known) {
+bool matches_list_name(std::string_view name, std::string_view known) {
   if (name.ends_with(".id")) name.remove_suffix(3);
   std::string key = name_key(name.substr(name.rfind('.') + 1));
   for (const std::string_view suffix : {"list", "seq", "sequence", "array", "s"}) {
@@ -53,7 +53,7 @@ int list_name_score(std::string_view name, ColumnRole role) {
     known.insert(known.end(),
                  {"aid", "history", "sequence", "basket", "cart", "event", "interaction", "click", "view", "purchase"});
   }
-  const auto found = std::ranges::find_if(known, [name](std::string_view one) { return names_list_of(name, one); });
+  const auto found = std::ranges::find_if(known, [name](std::string_view one) { return matches_list_name(name, one); });
   return static_cast<int>(known.end() - found);
 }
 
@@ -66,7 +66,7 @@ bool is_flag(std::string_view cell) {
 }
 
 /// Returns whether the name of a boolean column suggests feedback, as "clicked" does and "is_mobile" does not.
-bool names_feedback(std::string_view name) {
+bool is_feedback_name(std::string_view name) {
   std::string key = name_key(name);
   if (key.starts_with("is")) key.erase(0, 2);
   return is_word_of(key,
@@ -74,7 +74,7 @@ bool names_feedback(std::string_view name) {
                     "thumbsup votedup positive label");
 }
 
-bool selects(const std::string& setting) {
+bool is_column_selection(const std::string& setting) {
   return !setting.empty() && setting != kNoValueColumn;
 }
 
@@ -82,7 +82,7 @@ class ColumnChooser {
  public:
   ColumnChooser(const TableSample& table, ColumnNames settings) : table_(table), settings_(std::move(settings)) {}
 
-  ColumnPlaces choose() &&;
+  ColumnAssignment choose() &&;
 
  private:
   [[nodiscard]] std::string_view name(unsigned column) const {
@@ -91,7 +91,7 @@ class ColumnChooser {
   [[nodiscard]] bool is_partition(unsigned column) const {
     return std::ranges::count(table_.partitions, name(column)) > 0;
   }
-  [[nodiscard]] bool is_free(unsigned column) const { return !places_.has(column) && column != apart_; }
+  [[nodiscard]] bool is_free(unsigned column) const { return !places_.has(column) && column != reserved_column_; }
   [[nodiscard]] bool has_ids() const { return places_.user != kNoColumn && places_.item != kNoColumn; }
 
   /// Returns the first of the free columns with the highest positive score, or kNoColumn.
@@ -105,31 +105,31 @@ class ColumnChooser {
   }
 
   [[nodiscard]] unsigned column_of_setting(const char* role, const std::string& wanted) const;
-  [[nodiscard]] bool take_none(std::string& setting) const;
-  void take_settings();
+  [[nodiscard]] bool clear_if_none(std::string& setting) const;
+  void apply_settings();
   [[nodiscard]] int known_name_score(unsigned column, ColumnRole role) const;
-  [[nodiscard]] bool is_time_by_place(unsigned column) const;
+  [[nodiscard]] bool looks_like_time(unsigned column) const;
   [[nodiscard]] bool is_third_feedback() const;
-  void take_third(ColumnPlaces& places) const;
+  void assign_third_column(ColumnAssignment& places) const;
   [[nodiscard]] bool has_row_names() const;
-  [[nodiscard]] std::optional<ColumnPlaces> by_place() const;
+  [[nodiscard]] std::optional<ColumnAssignment> assign_by_position() const;
   [[nodiscard]] int id_score(unsigned column, ColumnRole role) const;
-  [[nodiscard]] std::pair<unsigned, unsigned> id_by_words(ColumnRole role) const;
+  [[nodiscard]] std::pair<unsigned, unsigned> find_id_by_name(ColumnRole role) const;
   [[nodiscard]] unsigned column_of_baskets() const;
-  void take_ids();
-  void note_rival_users();
-  void replace_key_of_lines();
+  void choose_id_columns();
+  void warn_about_user_column();
+  void replace_row_key_item();
   [[nodiscard]] int time_score(unsigned column) const;
-  [[nodiscard]] bool describes(unsigned time, unsigned ids) const;
-  void take_time();
-  void take_value(bool may_guess);
-  void note_unused(unsigned column, const Role& role, const char* contents);
+  [[nodiscard]] bool is_attribute_of(unsigned time, unsigned ids) const;
+  void choose_time_column();
+  void choose_value_column(bool may_guess);
+  void warn_unused_column(unsigned column, const Role& role, const char* contents);
 
   const TableSample& table_;
   ColumnNames settings_;
-  ColumnPlaces places_{kNoColumn, kNoColumn};
+  ColumnAssignment places_{kNoColumn, kNoColumn};
   // The column of event types or separately passed values. It is excluded when the other columns are chosen.
-  unsigned apart_ = kNoColumn;
+  unsigned reserved_column_ = kNoColumn;
   std::vector<unsigned> order_;  // The columns that may get a role by their position.
 };
 
@@ -137,20 +137,21 @@ unsigned ColumnChooser::column_of_setting(const char* role, const std::string& w
   if (is_digits(wanted)) {
     const auto number = digits_value(wanted);
     if (number && *number >= 1 && *number <= table_.columns) return static_cast<unsigned>(*number - 1);
-    refuse_columns(table_, fmt::format("there is no column {} for the {}", wanted, role), places_);
+    throw_column_error(table_, fmt::format("there is no column {} for the {}", wanted, role), places_);
   }
   auto found = std::ranges::find(table_.names, wanted);
   if (const std::string key = name_key(wanted); found == table_.names.end() && !key.empty())
     found = std::ranges::find(table_.names, key, name_key);
   if (found != table_.names.end()) return static_cast<unsigned>(found - table_.names.begin());
-  refuse_columns(table_,
-                 table_.names.empty() ? fmt::format("cannot find column {} because there is no header", quote(wanted))
-                                      : fmt::format("there is no column {} for the {}", quote(wanted), role),
-                 places_);
+  throw_column_error(table_,
+                     table_.names.empty()
+                         ? fmt::format("cannot find column {} because there is no header", quote(wanted))
+                         : fmt::format("there is no column {} for the {}", quote(wanted), role),
+                     places_);
 }
 
 /// Clears `setting` and returns true if it says that the role has no column.
-bool ColumnChooser::take_none(std::string& setting) const {
+bool ColumnChooser::clear_if_none(std::string& setting) const {
   // The settings for a data frame refer to its columns by position, so "none" is never a name there.
   const bool is_name = !table_.is_in_memory && std::ranges::count(table_.names, kNoValueColumn, name_key) > 0;
   if (setting != kNoValueColumn || is_name) return false;
@@ -158,15 +159,16 @@ bool ColumnChooser::take_none(std::string& setting) const {
   return true;
 }
 
-void ColumnChooser::take_settings() {
+void ColumnChooser::apply_settings() {
   for (const Role& role : kRoles) {
     const std::string& wanted = settings_.*role.setting;
     if (wanted.empty()) continue;
     const unsigned column = column_of_setting(role.name, wanted);
-    if (column == apart_) refuse_columns(table_, fmt::format("{} and event are the same column", role.name), places_);
+    if (column == reserved_column_)
+      throw_column_error(table_, fmt::format("{} and event are the same column", role.name), places_);
     for (const Role& other : kRoles) {
       if (places_.*other.place == column)
-        refuse_columns(table_, fmt::format("{} and {} are the same column", other.name, role.name), places_);
+        throw_column_error(table_, fmt::format("{} and {} are the same column", other.name, role.name), places_);
     }
     places_.*role.place = column;
   }
@@ -181,19 +183,20 @@ int ColumnChooser::known_name_score(unsigned column, ColumnRole role) const {
   return role == ColumnRole::kTime && holds_times(table_, column) ? score + kKnownName : score;
 }
 
-bool ColumnChooser::is_time_by_place(unsigned column) const {
+bool ColumnChooser::looks_like_time(unsigned column) const {
   const std::string key = name_key(name(column));
   return key == "t" || key.find("time") != std::string::npos || key.find("date") != std::string::npos ||
          holds_times(table_, column);
 }
 
 bool ColumnChooser::is_third_feedback() const {
-  return order_.size() >= 3 && names_feedback(name(order_[2])) && mostly(table_, order_[2], is_boolean, false);
+  return order_.size() >= 3 && is_feedback_name(name(order_[2])) &&
+         most_cells_match(table_, order_[2], is_boolean, false);
 }
 
 /// Assigns a role to the third column. It is the time if its name or cells suggest so, and otherwise the value if it is
 /// numeric. Numbers under a name such as "category_id" or "add_to_cart_order" get no role.
-void ColumnChooser::take_third(ColumnPlaces& places) const {
+void ColumnChooser::assign_third_column(ColumnAssignment& places) const {
   if (order_.size() < 3 || places.value != kNoColumn || places.has(order_[2])) return;
   const unsigned third = order_[2];
   const std::string key = name_key(name(third));
@@ -201,10 +204,10 @@ void ColumnChooser::take_third(ColumnPlaces& places) const {
       (key.ends_with("order") && has_word_of(name(third), "order")) || has_word_of(name(third), "key seq sequence");
   const bool is_amount = has_word_of(name(third), "qty quantity count items units amount total value score rating per");
   const bool is_key = key.ends_with("id") || (is_position && !is_amount);
-  if (is_time_by_place(third)) {
+  if (looks_like_time(third)) {
     if (places.time == kNoColumn) places.time = third;
-  } else if ((!is_key && mostly(table_, third, is_number)) ||
-             (table_.names.empty() && mostly(table_, third, is_boolean)) || is_third_feedback()) {
+  } else if ((!is_key && most_cells_match(table_, third, is_number)) ||
+             (table_.names.empty() && most_cells_match(table_, third, is_boolean)) || is_third_feedback()) {
     places.value = third;
   }
 }
@@ -212,9 +215,9 @@ void ColumnChooser::take_third(ColumnPlaces& places) const {
 /// Returns whether the first column holds row numbers or row names. Unlike ids, these never repeat.
 bool ColumnChooser::has_row_names() const {
   const unsigned first = order_.front();
-  const bool counts = counts_lines(table_, first) && digits_value(table_.lines.front()[first]) <= 1U;
+  const bool counts = is_row_counter(table_, first) && digits_value(table_.lines.front()[first]) <= 1U;
   if (table_.names.empty()) {  // With row numbers, ids appear in the value position, or values in the time position.
-    return counts && (order_.size() == 3 ? mostly(table_, order_[2], is_long_number)
+    return counts && (order_.size() == 3 ? most_cells_match(table_, order_[2], is_long_number)
                                          : order_.size() == 4 && !holds_times(table_, order_[3]));
   }
   const bool is_named = name(first).empty() ||
@@ -223,30 +226,31 @@ bool ColumnChooser::has_row_names() const {
 }
 
 /// Returns the columns as `user item [value [time]]`, unless the contents or the roles chosen so far contradict that.
-std::optional<ColumnPlaces> ColumnChooser::by_place() const {
-  if (order_.size() < 2 || order_.size() > kMostByPlace) return std::nullopt;
+std::optional<ColumnAssignment> ColumnChooser::assign_by_position() const {
+  if (order_.size() < 2 || order_.size() > kMaxPositionalColumns) return std::nullopt;
   if (settings_ != ColumnNames{}) {  // Roles that the settings leave open keep their usual positions.
-    ColumnPlaces places = places_;
+    ColumnAssignment places = places_;
     if (places.user == kNoColumn) places.user = order_[places.has(order_[0]) ? 1 : 0];
     if (places.item == kNoColumn) places.item = order_[places.has(order_[1]) ? 0 : 1];
-    if (table_.names.empty() && settings_.user.empty() && settings_.item.empty()) take_third(places);
+    if (table_.names.empty() && settings_.user.empty() && settings_.item.empty()) assign_third_column(places);
     const auto is_shared = [&](unsigned id) { return id == places.value || id == places.time; };
     return places.user == places.item || is_shared(places.user) || is_shared(places.item) ? std::nullopt
                                                                                           : std::optional(places);
   }
   if (has_row_names() || !may_hold_ids(table_, order_[0]) || !may_hold_ids(table_, order_[1])) return std::nullopt;
-  ColumnPlaces places{order_[0], order_[1]};
+  ColumnAssignment places{order_[0], order_[1]};
   if (order_.size() == 3) {
-    take_third(places);
+    assign_third_column(places);
     if (!places.has(order_[2])) return std::nullopt;
   } else if (order_.size() == 4) {
     const unsigned third = places.value = order_[2];
     const unsigned fourth = order_[3];
     // Times may count from the first interaction. Under a header, small numbers are more likely positions in a cart.
-    if (is_time_by_place(fourth) || mostly(table_, fourth, table_.names.empty() ? is_digits : is_long_number))
+    if (looks_like_time(fourth) || most_cells_match(table_, fourth, table_.names.empty() ? is_digits : is_long_number))
       places.time = fourth;
-    const bool has_values = mostly(table_, third, is_number, false) || mostly(table_, third, is_boolean, false);
-    const bool has_other_numbers = places.time == kNoColumn && mostly(table_, fourth, is_number);
+    const bool has_values =
+        most_cells_match(table_, third, is_number, false) || most_cells_match(table_, third, is_boolean, false);
+    const bool has_other_numbers = places.time == kNoColumn && most_cells_match(table_, fourth, is_number);
     if (!has_values || has_other_numbers || (holds_times(table_, third) && !holds_times(table_, fourth)))
       return std::nullopt;
   }
@@ -262,13 +266,13 @@ int ColumnChooser::id_score(unsigned column, ColumnRole role) const {
   if (score >= kClearName) return score;
   // A few distinct values in many lines are categories, unless the name suggests ids or the lines are grouped by them.
   const CellCounts counts = count_cells(table_, column);
-  const bool has_kinds = counts.distinct < kEnoughRepeats && counts.filled >= kLargeLog &&
-                         !has_word_of(name(column), "name title id") && !has_one_run_each(table_, column);
-  return has_kinds || mostly(table_, column, is_flag) ? 0 : score;
+  const bool has_kinds = counts.distinct < kEnoughRepeats && counts.filled >= kMinReliableLines &&
+                         !has_word_of(name(column), "name title id") && !is_grouped_by(table_, column);
+  return has_kinds || most_cells_match(table_, column, is_flag) ? 0 : score;
 }
 
 /// Returns the most likely id column by name, and an equally likely rival (if any) that groups the lines differently.
-std::pair<unsigned, unsigned> ColumnChooser::id_by_words(ColumnRole role) const {
+std::pair<unsigned, unsigned> ColumnChooser::find_id_by_name(ColumnRole role) const {
   const unsigned best = best_column([&](unsigned column) { return id_score(column, role); });
   if (best == kNoColumn) return {best, best};
   const int highest = id_score(best, role);
@@ -297,14 +301,14 @@ unsigned ColumnChooser::column_of_baskets() const {
                                                                                                        : kNoColumn;
 }
 
-void ColumnChooser::take_ids() {
-  const std::optional<ColumnPlaces> placed = by_place();
+void ColumnChooser::choose_id_columns() {
+  const std::optional<ColumnAssignment> placed = assign_by_position();
   std::string problem;
   bool overrules_places = false;
   unsigned basket = kNoColumn;
   for (const Role& role : std::span(kRoles).first(2)) {
     if (places_.*role.place != kNoColumn) continue;
-    auto [best, rival] = id_by_words(role.role);
+    auto [best, rival] = find_id_by_name(role.role);
     if (best == kNoColumn && role.role == ColumnRole::kUser && !placed) basket = best = column_of_baskets();
     places_.*role.place = best;
     if (problem.empty() && (best == kNoColumn || rival != kNoColumn)) {
@@ -316,22 +320,22 @@ void ColumnChooser::take_ids() {
           overrules_places || id_score(best, role.role) >= kClearName || best == order_[0] || best == order_[1];
   }
   if (problem.empty() && basket != kNoColumn) {
-    places_.doubts.push_back(
+    places_.warnings.push_back(
         fmt::format("no column names the users, so each {} counts as one; confirm or correct this with {}",
-                    quote(name(basket)), columns_setting(table_, places_)));
+                    quote(name(basket)), format_columns_setting(table_, places_)));
   }
   if (problem.empty() && (!placed || overrules_places)) return;
   if (!placed) {
     const auto value_score = [&](unsigned column) {
       return name_score(name(column), ColumnRole::kValue) - kClearName + 1;
     };
-    if (places_.value == kNoColumn && apart_ == kNoColumn) places_.value = best_column(value_score);
+    if (places_.value == kNoColumn && reserved_column_ == kNoColumn) places_.value = best_column(value_score);
     if (places_.time == kNoColumn) places_.time = best_column([&](unsigned column) { return time_score(column); });
-    refuse_columns(table_, problem, places_);
+    throw_column_error(table_, problem, places_);
   }
   const bool is_by_place = places_.user == kNoColumn && places_.item == kNoColumn && settings_ == ColumnNames{};
   places_ = *placed;
-  places_.is_by_place = is_by_place;
+  places_.is_by_position = is_by_place;
   if (!overrules_places && (!is_by_place || table_.names.empty() || order_.size() <= 2)) return;
   std::vector<std::string> assigned;
   for (const Role& role : kRoles) {
@@ -339,13 +343,13 @@ void ColumnChooser::take_ids() {
       assigned.push_back(
           fmt::format("{} = {}", role.name, on_one_line(column_name(table_.names, places_.*role.place))));
   }
-  places_.doubts.push_back(fmt::format("columns were assigned by position ({}); confirm or correct them with {}",
-                                       fmt::join(assigned, ", "), columns_setting(table_, places_)));
+  places_.warnings.push_back(fmt::format("columns were assigned by position ({}); confirm or correct them with {}",
+                                         fmt::join(assigned, ", "), format_columns_setting(table_, places_)));
 }
 
 /// Warns if another column is more likely to hold the users. A column "user_id" may identify only a shop's few clerks,
 /// or the few visitors who have logged in.
-void ColumnChooser::note_rival_users() {
+void ColumnChooser::warn_about_user_column() {
   const unsigned chosen = places_.user;
   const CellCounts own = count_cells(table_, chosen);
   const auto score = [&](unsigned rival) {
@@ -356,12 +360,12 @@ void ColumnChooser::note_rival_users() {
     const bool is_likelier = has_more || 2 * own.filled < other.filled || has_word_of(name(rival), "unique");
     return is_likelier ? id_score(rival, ColumnRole::kUser) : 0;
   };
-  if (table_.lines.size() >= kLargeLog) note_unused(best_column(score), kRoles[0], "users");
+  if (table_.lines.size() >= kMinReliableLines) warn_unused_column(best_column(score), kRoles[0], "users");
 }
 
 /// Switches to another item column if the chosen one is only a row key. In a table of order lines, "item_id" may be
 /// such a key, which never repeats or just counts the lines of each order.
-void ColumnChooser::replace_key_of_lines() {
+void ColumnChooser::replace_row_key_item() {
   const unsigned rival = best_column([&](unsigned column) {
     const int score = id_score(column, ColumnRole::kItem);
     const bool is_group = has_word_of(name(column), "artist album artistid albumid") || score < kClearName * 2 / 3;
@@ -373,9 +377,9 @@ void ColumnChooser::replace_key_of_lines() {
   const bool names_products = has_word_of(name(rival), "product productid sku asin isbn article stock stockcode");
   const bool are_synonyms = is_generic && names_products;
   places_.is_by_contents = are_synonyms;  // The contents of a smaller file might decide otherwise.
-  if (table_.lines.size() < kLargeLog) return;
-  const bool is_counter = counts_lines(table_, chosen) ||
-                          (counts_within_orders(table_, chosen) && !is_determined_by(table_, rival, chosen));
+  if (table_.lines.size() < kMinReliableLines) return;
+  const bool is_counter = is_row_counter(table_, chosen) ||
+                          (is_order_line_counter(table_, chosen) && !is_determined_by(table_, rival, chosen));
   // The first lines of a sorted log may cover only a few users, so items need not repeat. Require enough users.
   const bool never_repeats =
       count_cells(table_, chosen).repeats() == 0 && count_cells(table_, places_.user).distinct >= kEnoughRepeats;
@@ -384,7 +388,7 @@ void ColumnChooser::replace_key_of_lines() {
     places_.item = rival;
     places_.is_by_contents = true;
   } else if (never_repeats) {  // The items of a large catalog may repeat only after the sample.
-    note_unused(rival, kRoles[1], "items");
+    warn_unused_column(rival, kRoles[1], "items");
   }
 }
 
@@ -393,18 +397,19 @@ int ColumnChooser::time_score(unsigned column) const {
   if (is_partition(column) && score >= kKnownName) return score;
   // Without a descriptive name, a long number may be an id, and "1.2.10" may be a version.
   const auto is_written_date = [](std::string_view cell) { return cell.size() >= 8 && !is_number(cell); };
-  if (score < 0 || (score == 0 && !mostly(table_, column, is_written_date)) || !holds_times(table_, column)) return 0;
+  if (score < 0 || (score == 0 && !most_cells_match(table_, column, is_written_date)) || !holds_times(table_, column))
+    return 0;
   return score == 0 ? kClearName / 4 : score;
 }
 
 /// Returns whether the column `time` is an attribute of the ids in the column `ids`. For example, the creation date of
 /// an account or a product is the same in all of its lines.
-bool ColumnChooser::describes(unsigned time, unsigned ids) const {
+bool ColumnChooser::is_attribute_of(unsigned time, unsigned ids) const {
   return count_cells(table_, ids).repeats() >= kEnoughRepeats && is_determined_by(table_, time, ids) &&
          !is_in_time_order(table_, time);
 }
 
-void ColumnChooser::take_time() {
+void ColumnChooser::choose_time_column() {
   const auto usable_score = [&](unsigned column) {
     const int score = time_score(column);
     if (score >= kKnownName) return score;
@@ -423,24 +428,24 @@ void ColumnChooser::take_time() {
     };
     const bool has_some =
         name_score(name(column), ColumnRole::kTime) > 1 && std::ranges::any_of(table_.lines, has_date);
-    return time_score(column) + (has_some || (is_open && mostly(table_, column, is_recent, false)) ? 1 : 0);
+    return time_score(column) + (has_some || (is_open && most_cells_match(table_, column, is_recent, false)) ? 1 : 0);
   };
-  if (chosen == kNoColumn) return note_unused(best_column(may_hold_times), kRoles[3], "times");
+  if (chosen == kNoColumn) return warn_unused_column(best_column(may_hold_times), kRoles[3], "times");
   const unsigned rival = best_column([&](unsigned column) { return is_partition(column) ? 0 : usable_score(column); });
   if (rival == kNoColumn || time_score(rival) < std::min(kClearName / 2, std::max(time_score(chosen), 1))) {
     // A session also has only one date, so a date per user is doubted only if its name does not suggest a time.
     const int score = table_.names.empty() ? 0 : time_score(chosen);
-    const bool is_of_users = score < kClearName / 2 && describes(chosen, places_.user);
-    if (score > 1 && score < kClearName && (is_of_users || describes(chosen, places_.item))) {
+    const bool is_of_users = score < kClearName / 2 && is_attribute_of(chosen, places_.user);
+    if (score > 1 && score < kClearName && (is_of_users || is_attribute_of(chosen, places_.item))) {
       places_.time = kNoColumn;
-      note_unused(chosen, kRoles[3], "times");
+      warn_unused_column(chosen, kRoles[3], "times");
     }
     return;
   }
   const auto loses_for = [&](unsigned ids) {
-    return describes(chosen, ids) && (!is_determined_by(table_, rival, ids) || is_in_time_order(table_, rival));
+    return is_attribute_of(chosen, ids) && (!is_determined_by(table_, rival, ids) || is_in_time_order(table_, rival));
   };
-  const bool is_time_of_day = !holds_times(table_, chosen) && !mostly(table_, chosen, is_number, false);
+  const bool is_time_of_day = !holds_times(table_, chosen) && !most_cells_match(table_, chosen, is_number, false);
   const bool stands_still = count_cells(table_, chosen).distinct == 1 && time_score(rival) >= kClearName &&
                             count_cells(table_, rival).distinct >= kEnoughRepeats;
   const bool is_doubtful = stands_still || loses_for(places_.user) || loses_for(places_.item);
@@ -451,24 +456,24 @@ void ColumnChooser::take_time() {
     places_.time = rival;
     places_.is_by_contents = !is_time_of_day || places_.is_by_contents;
   } else if (is_doubtful || time_score(rival) >= time_score(chosen)) {
-    note_unused(rival, kRoles[3], "times");
+    warn_unused_column(rival, kRoles[3], "times");
   }
 }
 
 /// Chooses the value column. It changes the default objective, so it is not guessed if the ids have standard names.
-void ColumnChooser::take_value(bool may_guess) {
+void ColumnChooser::choose_value_column(bool may_guess) {
   if (settings_ == ColumnNames{} && is_third_feedback() && is_free(order_[2])) places_.value = order_[2];
   const unsigned best = best_column([&](unsigned column) {
     const int score = name_score(name(column), ColumnRole::kValue);
-    return score > 0 && !is_partition(column) && mostly(table_, column, is_number, false) ? score : 0;
+    return score > 0 && !is_partition(column) && most_cells_match(table_, column, is_number, false) ? score : 0;
   });
   if (places_.value != kNoColumn) return;
   if (best == kNoColumn) {  // In an impression log, only the lines with a feedback flag are interactions.
     const auto marks_some = [&](unsigned column) {
-      const bool is_feedback = names_feedback(name(column)) && mostly(table_, column, is_flag, false);
+      const bool is_feedback = is_feedback_name(name(column)) && most_cells_match(table_, column, is_flag, false);
       return is_feedback && count_cells(table_, column).distinct > 1 ? 1 : 0;
     };
-    return note_unused(best_column(marks_some), kRoles[2], "feedback");
+    return warn_unused_column(best_column(marks_some), kRoles[2], "feedback");
   }
   const int score = name_score(name(best), ColumnRole::kValue);
   const bool is_complete =
@@ -479,81 +484,83 @@ void ColumnChooser::take_value(bool may_guess) {
   if (may_guess && score >= kClearName && is_complete && settings_ == ColumnNames{}) {
     places_.value = best;
   } else {
-    note_unused(best, kRoles[2], "ratings or counts");
+    warn_unused_column(best, kRoles[2], "ratings or counts");
   }
 }
 
-void ColumnChooser::note_unused(unsigned column, const Role& role, const char* contents) {
+void ColumnChooser::warn_unused_column(unsigned column, const Role& role, const char* contents) {
   if (column == kNoColumn) return;
-  ColumnPlaces with_it = places_;
+  ColumnAssignment with_it = places_;
   with_it.*role.place = column;
   const unsigned chosen = places_.*role.place;
-  places_.doubts.push_back(
-      fmt::format("column {} looks like {}, but is not used; select it with {}, or set the {} column to {}",
-                  quote(column_name(table_.names, column)), contents, columns_setting(table_, with_it), role.name,
-                  quote(chosen == kNoColumn ? std::string(kNoValueColumn) : column_name(table_.names, chosen))));
+  places_.warnings.push_back(fmt::format(
+      "column {} looks like {}, but is not used; select it with {}, or set the {} column to {}",
+      quote(column_name(table_.names, column)), contents, format_columns_setting(table_, with_it), role.name,
+      quote(chosen == kNoColumn ? std::string(kNoValueColumn) : column_name(table_.names, chosen))));
 }
 
-ColumnPlaces ColumnChooser::choose() && {
+ColumnAssignment ColumnChooser::choose() && {
   if (table_.has_given_values) {
-    apart_ = table_.columns - 1;
-  } else if (selects(settings_.event)) {
-    apart_ = column_of_setting("event types", settings_.event);
+    reserved_column_ = table_.columns - 1;
+  } else if (is_column_selection(settings_.event)) {
+    reserved_column_ = column_of_setting("event types", settings_.event);
   } else if (settings_.event.empty() && !table_.events.empty()) {
-    apart_ = detect_event_column(table_, table_.events);
+    reserved_column_ = detect_event_column(table_, table_.events);
   }
-  if (apart_ != kNoColumn && table_.columns < 3 && !table_.has_given_values)
-    refuse_columns(table_, "expected columns for the user, the item and the event type", places_);
-  const bool has_no_value = take_none(settings_.value) || apart_ != kNoColumn;
-  const bool has_no_time = take_none(settings_.time);
+  if (reserved_column_ != kNoColumn && table_.columns < 3 && !table_.has_given_values)
+    throw_column_error(table_, "expected columns for the user, the item and the event type", places_);
+  const bool has_no_value = clear_if_none(settings_.value) || reserved_column_ != kNoColumn;
+  const bool has_no_time = clear_if_none(settings_.time);
   if (has_no_value) settings_.value.clear();
   settings_.event.clear();
 
-  take_settings();
+  apply_settings();
   for (const Role& role : kRoles) {
     if (places_.*role.place == kNoColumn)
       places_.*role.place = best_column([&](unsigned column) { return known_name_score(column, role.role); });
   }
   for (unsigned column = 0; column < table_.columns; ++column) {
-    if (column != apart_ && (!is_partition(column) || places_.has(column) || order_.size() < 2))
+    if (column != reserved_column_ && (!is_partition(column) || places_.has(column) || order_.size() < 2))
       order_.push_back(column);
   }
   const bool has_known_ids = has_ids();
-  if (!has_known_ids) take_ids();
+  if (!has_known_ids) choose_id_columns();
   const bool is_swapped = !has_known_ids && places_.user == order_[1] && places_.item == order_[0];
   const bool has_ids_first = is_swapped || (places_.user == order_[0] && places_.item == order_[1]);
-  if (has_ids_first && order_.size() <= kMostByPlace && settings_ == ColumnNames{}) take_third(places_);
-  if (settings_.user.empty()) note_rival_users();
-  if (settings_.item.empty()) replace_key_of_lines();
+  if (has_ids_first && order_.size() <= kMaxPositionalColumns && settings_ == ColumnNames{})
+    assign_third_column(places_);
+  if (settings_.user.empty()) warn_about_user_column();
+  if (settings_.item.empty()) replace_row_key_item();
 
-  if (has_no_value) places_.value = table_.has_given_values ? kNoColumn : apart_;
-  places_.has_events = apart_ != kNoColumn && (!table_.has_given_values || !table_.events.empty());
+  if (has_no_value) places_.value = table_.has_given_values ? kNoColumn : reserved_column_;
+  places_.has_events = reserved_column_ != kNoColumn && (!table_.has_given_values || !table_.events.empty());
   if (has_no_time) places_.time = kNoColumn;
-  if (!has_no_time && settings_.time.empty()) take_time();
-  if (!has_no_value && places_.value == kNoColumn) take_value(!has_known_ids);
-  if (table_.has_given_values) places_.value = apart_;
+  if (!has_no_time && settings_.time.empty()) choose_time_column();
+  if (!has_no_value && places_.value == kNoColumn) choose_value_column(!has_known_ids);
+  if (table_.has_given_values) places_.value = reserved_column_;
   return std::move(places_);
 }
 
 }  // namespace
 
-std::string ColumnPlaces::advice() const {
-  return fmt::format("{}", fmt::join(doubts, "; also, "));
+std::string ColumnAssignment::advice() const {
+  return fmt::format("{}", fmt::join(warnings, "; also, "));
 }
 
-ColumnPlaces find_columns(const TableSample& table, const ColumnNames& settings) {
-  ColumnPlaces places = ColumnChooser(table, settings).choose();
-  if (std::string hint = event_hint(table, settings, places); !hint.empty()) places.doubts.push_back(std::move(hint));
+ColumnAssignment find_columns(const TableSample& table, const ColumnNames& settings) {
+  ColumnAssignment places = ColumnChooser(table, settings).choose();
+  if (std::string hint = event_hint(table, settings, places); !hint.empty()) places.warnings.push_back(std::move(hint));
   return places;
 }
 
 bool selects_columns(const ColumnNames& settings) {
-  return !settings.user.empty() || !settings.item.empty() || selects(settings.value) || selects(settings.time) ||
-         selects(settings.event);
+  return !settings.user.empty() || !settings.item.empty() || is_column_selection(settings.value) ||
+         is_column_selection(settings.time) || is_column_selection(settings.event);
 }
 
-bool is_named_by(const Fields& line, const ColumnNames& settings) {
-  bool has_name = selects(settings.event) && !is_digits(settings.event) && std::ranges::count(line, settings.event) > 0;
+bool contains_configured_names(const Fields& line, const ColumnNames& settings) {
+  bool has_name =
+      is_column_selection(settings.event) && !is_digits(settings.event) && std::ranges::count(line, settings.event) > 0;
   for (const Role& role : kRoles) {
     const std::string& wanted = settings.*role.setting;
     if (wanted.empty() || is_digits(wanted)) continue;
@@ -587,12 +594,12 @@ TableColumns find_table_columns(const std::vector<std::string>& names,
   for (const std::vector<std::string>& row : rows) lines.emplace_back(row.begin(), row.end());
   if (lines.empty()) throw Error(ErrorCode::kBadInput, "the data contains no interactions", where);
   const data::TableSample table{static_cast<unsigned>(names.size()), names, lines, where, false, true};
-  const data::ColumnPlaces places = data::find_columns(table, columns);
+  const data::ColumnAssignment places = data::find_columns(table, columns);
   const auto if_there = [](unsigned column) {
     return column == data::kNoColumn ? std::nullopt : std::optional<std::uint32_t>(column);
   };
-  return {places.user,        places.item,       if_there(places.value), if_there(places.time),
-          places.is_by_place, places.has_events, places.advice()};
+  return {places.user,           places.item,       if_there(places.value), if_there(places.time),
+          places.is_by_position, places.has_events, places.advice()};
 }
 
 }  // namespace concerto

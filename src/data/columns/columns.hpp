@@ -16,15 +16,15 @@ namespace concerto::data {
 inline constexpr unsigned kNoColumn = std::numeric_limits<unsigned>::max();
 
 /// The zero-based index of the column chosen for each role.
-struct ColumnPlaces {
+struct ColumnAssignment {
   unsigned user = 0;
   unsigned item = 1;
   unsigned value = kNoColumn;
   unsigned time = kNoColumn;
-  bool is_by_place = false;           ///< Whether the user and item were chosen by position alone.
-  bool has_events = false;            ///< Whether the column `value` holds event types.
-  bool is_by_contents = false;        ///< Whether the contents of the columns overruled their names.
-  std::vector<std::string> doubts{};  ///< Warnings about guesses, and about columns that are not used.
+  bool is_by_position = false;          ///< Whether the user and item were chosen by position alone.
+  bool has_events = false;              ///< Whether the column `value` holds event types.
+  bool is_by_contents = false;          ///< Whether the contents of the columns overruled their names.
+  std::vector<std::string> warnings{};  ///< Warnings about guesses, and about columns that are not used.
 
   [[nodiscard]] std::string advice() const;
   [[nodiscard]] bool has(unsigned column) const noexcept {
@@ -38,7 +38,7 @@ struct TableSample {
   std::vector<std::string> names;    ///< The names of all columns, or empty if there is no header.
   const std::vector<Fields>& lines;  ///< The data lines, without the header. There is at least one.
   std::string where;                 ///< "FILE:LINE" of the first line, for errors.
-  bool may_be_lists = false;         ///< Whether the lines could also be adjacency lists (`user item item ...`).
+  bool may_be_adjacency = false;     ///< Whether the lines could also be adjacency lists (`user item item ...`).
   /// Whether the table is a data frame. Messages then suggest Python arguments instead of command-line options.
   bool is_in_memory = false;
   std::vector<unsigned> lists{};  ///< The columns that hold lists. `lines` has only their first elements.
@@ -53,7 +53,7 @@ struct TableSample {
 
 /// Chooses the columns. Throws Error{kBadInput} if a setting names a missing column, or if the columns cannot be
 /// identified. The message lists the available columns.
-[[nodiscard]] ColumnPlaces find_columns(const TableSample& table, const ColumnNames& settings);
+[[nodiscard]] ColumnAssignment find_columns(const TableSample& table, const ColumnNames& settings);
 
 /// The setting that means "no column for this role", unless a column actually has this name.
 inline constexpr std::string_view kNoValueColumn = "none";
@@ -62,7 +62,7 @@ inline constexpr std::string_view kNoValueColumn = "none";
 [[nodiscard]] bool selects_columns(const ColumnNames& settings);
 
 /// Returns whether `line` contains every column name used in `settings`, and at least one. Such a line is the header.
-[[nodiscard]] bool is_named_by(const Fields& line, const ColumnNames& settings);
+[[nodiscard]] bool contains_configured_names(const Fields& line, const ColumnNames& settings);
 
 /// Returns the name of a column, or its one-based number if it has no name.
 [[nodiscard]] std::string column_name(const std::vector<std::string>& names, unsigned column);

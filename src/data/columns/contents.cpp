@@ -13,7 +13,7 @@
 
 namespace concerto::data {
 
-bool mostly(const TableSample& table, unsigned column, bool (*holds)(std::string_view), bool if_empty) {
+bool most_cells_match(const TableSample& table, unsigned column, bool (*holds)(std::string_view), bool if_empty) {
   std::size_t filled = 0;
   std::size_t held = 0;
   for (const Fields& fields : table.lines) {
@@ -25,7 +25,7 @@ bool mostly(const TableSample& table, unsigned column, bool (*holds)(std::string
 }
 
 bool may_hold_ids(const TableSample& table, unsigned column) {
-  return mostly(table, column, [](std::string_view cell) {
+  return most_cells_match(table, column, [](std::string_view cell) {
     const std::size_t point = cell.find('.');
     const bool is_whole =
         point == std::string_view::npos || cell.find_first_not_of('0', point + 1) == std::string_view::npos;
@@ -34,7 +34,7 @@ bool may_hold_ids(const TableSample& table, unsigned column) {
 }
 
 bool holds_times(const TableSample& table, unsigned column) {
-  return mostly(
+  return most_cells_match(
       table, column, [](std::string_view cell) { return static_cast<bool>(read_date_both_ways(cell)); }, false);
 }
 
@@ -46,7 +46,7 @@ bool is_in_time_order(const TableSample& table, unsigned column) {
   return !times.empty() && (std::ranges::is_sorted(times) || std::ranges::is_sorted(times, std::greater()));
 }
 
-bool counts_lines(const TableSample& table, unsigned column) {
+bool is_row_counter(const TableSample& table, unsigned column) {
   constexpr std::size_t kEnough = 3;
   std::optional<std::uint64_t> next = digits_value(cell_at(table.lines.front(), column));
   return next && table.lines.size() >= kEnough && std::ranges::all_of(table.lines, [&](const Fields& line) {
@@ -54,7 +54,7 @@ bool counts_lines(const TableSample& table, unsigned column) {
          });
 }
 
-bool counts_within_orders(const TableSample& table, unsigned column) {
+bool is_order_line_counter(const TableSample& table, unsigned column) {
   const std::uint64_t step = digits_value(cell_at(table.lines.front(), column)).value_or(0);
   std::uint64_t last = 0;
   const auto follows = [&](const Fields& line) {
@@ -75,7 +75,7 @@ CellCounts count_cells(const TableSample& table, unsigned column) {
   return {filled, distinct.size()};
 }
 
-bool has_one_run_each(const TableSample& table, unsigned column) {
+bool is_grouped_by(const TableSample& table, unsigned column) {
   std::size_t runs = 0;
   std::string_view last;
   for (const Fields& line : table.lines)

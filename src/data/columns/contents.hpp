@@ -10,8 +10,8 @@ namespace concerto::data {
 
 /// Returns whether `holds` is true for at least half of the non-empty cells, or `if_empty` if all are empty. This
 /// tolerates a few bad lines, which are reported when they are parsed.
-[[nodiscard]] bool mostly(const TableSample& table, unsigned column, bool (*holds)(std::string_view),
-                          bool if_empty = true);
+[[nodiscard]] bool most_cells_match(const TableSample& table, unsigned column, bool (*holds)(std::string_view),
+                                    bool if_empty = true);
 
 /// Returns whether a column could hold ids, which excludes columns of dates or fractional numbers.
 [[nodiscard]] bool may_hold_ids(const TableSample& table, unsigned column);
@@ -20,10 +20,10 @@ namespace concerto::data {
 /// Returns whether a column has readable times that are sorted in ascending or descending order.
 [[nodiscard]] bool is_in_time_order(const TableSample& table, unsigned column);
 /// Whether a column has integers that ascend in steps of one.
-[[nodiscard]] bool counts_lines(const TableSample& table, unsigned column);
+[[nodiscard]] bool is_row_counter(const TableSample& table, unsigned column);
 
 /// Returns whether a column numbers the lines within each order, such as 1, 2, 3, 1, 1, 2 or 10, 20, 10.
-[[nodiscard]] bool counts_within_orders(const TableSample& table, unsigned column);
+[[nodiscard]] bool is_order_line_counter(const TableSample& table, unsigned column);
 
 struct CellCounts {
   std::size_t filled = 0;
@@ -36,6 +36,6 @@ struct CellCounts {
 /// Returns whether lines with the same `key` also have the same `column`, as a customer determines a date of birth.
 [[nodiscard]] bool is_determined_by(const TableSample& table, unsigned column, unsigned key);
 /// Returns whether the column has more than two distinct values, and the lines of each value are consecutive.
-[[nodiscard]] bool has_one_run_each(const TableSample& table, unsigned column);
+[[nodiscard]] bool is_grouped_by(const TableSample& table, unsigned column);
 
 }  // namespace concerto::data

@@ -48,14 +48,14 @@ int event_evidence(const TableSample& table, unsigned column, const EventWeights
   const auto words = static_cast<std::size_t>(std::ranges::count_if(types, is_event_word));
   const bool has_event_words = words > 0 && 2 * words >= types.size();
   // A column that is only called "type" may as well describe the item.
-  const bool has_clear_name = is_name_of_events(name) && name_key(name) != "type";
-  const bool has_listed = (has_event_words || is_name_of_events(name)) && std::ranges::any_of(types, is_listed);
+  const bool has_clear_name = is_event_column_name(name) && name_key(name) != "type";
+  const bool has_listed = (has_event_words || is_event_column_name(name)) && std::ranges::any_of(types, is_listed);
   return (has_listed ? 4 : 0) + (has_clear_name ? 2 : 0) + (has_event_words ? 1 : 0);
 }
 
 }  // namespace
 
-bool is_name_of_events(std::string_view name) {
+bool is_event_column_name(std::string_view name) {
   std::string key = name_key(name.substr(name.rfind('.') + 1));
   if (key == "type") return true;
   if (key.ends_with("type") || key.ends_with("name")) key.resize(key.size() - 4);
@@ -73,13 +73,13 @@ unsigned detect_event_column(const TableSample& table, const EventWeights& event
   return best;
 }
 
-std::string event_hint(const TableSample& table, const ColumnNames& settings, const ColumnPlaces& places) {
+std::string event_hint(const TableSample& table, const ColumnNames& settings, const ColumnAssignment& places) {
   constexpr std::size_t kMostTypes = 20;
   const bool is_decided =
       !table.events.empty() || !settings.event.empty() || !settings.value.empty() || table.has_given_values;
   if (is_decided) return {};
   for (unsigned column = 0; column < table.columns; ++column) {
-    const bool has_codes_as_values = column == places.value && is_name_of_events(column_name(table.names, column));
+    const bool has_codes_as_values = column == places.value && is_event_column_name(column_name(table.names, column));
     if ((places.has(column) && !has_codes_as_values) || event_evidence(table, column, {}) == 0) continue;
     const std::set<std::string_view> types = sampled_types(table, column);
     // A log often begins with nothing but views. Any other single type suggests that the log was already filtered.
@@ -97,7 +97,7 @@ std::string event_hint(const TableSample& table, const ColumnNames& settings, co
   return {};
 }
 
-std::string unlisted_event(std::string_view type, bool is_in_memory) {
+std::string unlisted_event_message(std::string_view type, bool is_in_memory) {
   return fmt::format(R"(the event type {} has no weight; list it in {} with a weight, or with "skip" to leave it out)",
                      quote(type), is_in_memory ? "events" : "--events (data.events)");
 }

@@ -9,15 +9,16 @@
 namespace concerto::data {
 
 /// Returns whether `name` is a common name for a column of event types.
-[[nodiscard]] bool is_name_of_events(std::string_view name);
+[[nodiscard]] bool is_event_column_name(std::string_view name);
 
 /// Returns the column that most likely holds the types that `events` lists, or kNoColumn.
 [[nodiscard]] unsigned detect_event_column(const TableSample& table, const EventWeights& events);
 
 /// Returns a hint if a column looks like event types but has no weights, and otherwise an empty string.
-[[nodiscard]] std::string event_hint(const TableSample& table, const ColumnNames& settings, const ColumnPlaces& places);
+[[nodiscard]] std::string event_hint(const TableSample& table, const ColumnNames& settings,
+                                     const ColumnAssignment& places);
 
 /// Returns the error message for a type that has no weight.
-[[nodiscard]] std::string unlisted_event(std::string_view type, bool is_in_memory);
+[[nodiscard]] std::string unlisted_event_message(std::string_view type, bool is_in_memory);
 
 }  // namespace concerto::data

@@ -32,7 +32,7 @@ std::vector<Fields> with_first_elements(std::vector<Fields> lines, const std::ve
 
 /// Unescapes the quotes in list fields. The sampled fields still have the doubled quotes of CSV, as in [""a"", ""b""],
 /// or backslash escapes.
-std::vector<Fields> with_single_quotes(std::vector<Fields> lines, std::deque<std::string>& texts) {
+std::vector<Fields> unescape_list_quotes(std::vector<Fields> lines, std::deque<std::string>& texts) {
   for (Fields& fields : lines) {
     for (std::string_view& field : fields) {
       const std::size_t first = field.find('"');
@@ -66,7 +66,7 @@ bool has_bracketed_ids(const TableSample& table, unsigned column) {
 /// Returns the separator if the cells seem to join several items, as in "tea|milk", and otherwise 0. The number of
 /// parts varies in such cells, unlike in a composite id. The cells are not split, because a name may also contain the
 /// separator.
-char mark_of_joined_items(const TableSample& table, unsigned column) {
+char detect_item_separator(const TableSample& table, unsigned column) {
   constexpr std::size_t kEnoughCells = 20;
   std::set<std::string_view> cells;
   for (const Fields& line : table.lines) cells.insert(cell_at(line, column));
@@ -86,9 +86,9 @@ char mark_of_joined_items(const TableSample& table, unsigned column) {
   return '\0';
 }
 
-ListedColumns choose_with_lists(const TableSample& table, const ColumnNames& settings, std::vector<Fields>& lines,
-                                std::deque<std::string>& texts) {
-  std::vector<Fields> elements = with_single_quotes(lines, texts);
+ColumnsWithLists choose_with_lists(const TableSample& table, const ColumnNames& settings, std::vector<Fields>& lines,
+                                   std::deque<std::string>& texts) {
+  std::vector<Fields> elements = unescape_list_quotes(lines, texts);
   std::vector<unsigned> lists;
   for (unsigned column = 0; column < table.columns; ++column) {
     if (has_bracketed_ids(table, column)) continue;
@@ -97,17 +97,17 @@ ListedColumns choose_with_lists(const TableSample& table, const ColumnNames& set
   }
   if (lists.empty()) return {find_columns(table, settings), {}};
   elements = with_first_elements(std::move(elements), lists, texts);
-  const auto has_listed_ids = [&lists](const ColumnPlaces& places) {
+  const auto has_listed_ids = [&lists](const ColumnAssignment& places) {
     return std::ranges::any_of(lists, [&](unsigned column) { return column == places.user || column == places.item; });
   };
-  const auto with_lists = [&](const ColumnPlaces& places) {
+  const auto with_lists = [&](const ColumnAssignment& places) {
     std::erase_if(lists, [&](unsigned column) { return !places.has(column); });
     lines = std::move(elements);
-    return ListedColumns{places, std::move(lists)};
+    return ColumnsWithLists{places, std::move(lists)};
   };
   std::exception_ptr failure;
   try {
-    const ColumnPlaces places = find_columns(table, settings);
+    const ColumnAssignment places = find_columns(table, settings);
     const bool is_rated = places.value < table.names.size() &&
                           is_known_name(table.names[places.value], ColumnRole::kValue) &&
                           std::ranges::find(lists, places.value) == lists.end();
@@ -119,12 +119,12 @@ ListedColumns choose_with_lists(const TableSample& table, const ColumnNames& set
     const TableSample by_elements{table.columns, table.names,           elements, table.where,
                                   false,         table.is_in_memory,    lists,    table.partitions,
                                   table.events,  table.has_given_values};
-    const ColumnPlaces places = find_columns(by_elements, settings);
+    const ColumnAssignment places = find_columns(by_elements, settings);
     if (has_listed_ids(places)) return with_lists(places);
   } catch (const Error&) {
     failure = std::current_exception();
   }
-  const ColumnPlaces places = find_columns(table, settings);
+  const ColumnAssignment places = find_columns(table, settings);
   if (!has_listed_ids(places)) return {places, {}};
   if (failure) std::rethrow_exception(failure);
   return with_lists(places);
@@ -132,11 +132,11 @@ ListedColumns choose_with_lists(const TableSample& table, const ColumnNames& set
 
 }  // namespace
 
-ListedColumns find_listed_columns(const TableSample& table, const ColumnNames& settings, std::vector<Fields>& lines,
-                                  std::deque<std::string>& texts) {
-  ListedColumns found = choose_with_lists(table, settings, lines, texts);
-  if (const char mark = found.lists.empty() ? mark_of_joined_items(table, found.places.item) : '\0') {
-    found.places.doubts.push_back(fmt::format(
+ColumnsWithLists find_columns_with_lists(const TableSample& table, const ColumnNames& settings,
+                                         std::vector<Fields>& lines, std::deque<std::string>& texts) {
+  ColumnsWithLists found = choose_with_lists(table, settings, lines, texts);
+  if (const char mark = found.lists.empty() ? detect_item_separator(table, found.places.item) : '\0') {
+    found.places.warnings.push_back(fmt::format(
         R"(column {} seems to join several items with "{}", but each cell counts as one item; give each item )"
         R"(its own line, or write lists such as ["a", "b"])",
         quote(column_name(table.names, found.places.item)), mark));
@@ -146,7 +146,7 @@ ListedColumns find_listed_columns(const TableSample& table, const ColumnNames& s
     return cell.starts_with('[') && std::ranges::count(cell, ',') > 1;
   });
   if (has_long_strings && has_bracketed_ids(table, found.places.item)) {
-    found.places.doubts.push_back(fmt::format(
+    found.places.warnings.push_back(fmt::format(
         "column {} has strings that look like lists, but each counts as one item; to split them, convert them to lists",
         quote(column_name(table.names, found.places.item))));
   }

@@ -12,8 +12,8 @@
 
 namespace concerto::data {
 
-struct ListedColumns {
-  ColumnPlaces places;
+struct ColumnsWithLists {
+  ColumnAssignment places;
   /// The columns among `places` that hold lists. It is empty unless the users or the items are lists.
   std::vector<unsigned> lists;
 };
@@ -21,7 +21,7 @@ struct ListedColumns {
 /// Works like `find_columns`, but judges a list column by the first element of each list. `lines` must be the lines of
 /// `table`. If the result has list columns, their fields in `lines` are replaced by their first elements, whose storage
 /// is added to `texts`.
-[[nodiscard]] ListedColumns find_listed_columns(const TableSample& table, const ColumnNames& settings,
-                                                std::vector<Fields>& lines, std::deque<std::string>& texts);
+[[nodiscard]] ColumnsWithLists find_columns_with_lists(const TableSample& table, const ColumnNames& settings,
+                                                       std::vector<Fields>& lines, std::deque<std::string>& texts);
 
 }  // namespace concerto::data

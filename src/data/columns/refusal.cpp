@@ -13,12 +13,12 @@
 namespace concerto::data {
 namespace {
 
-constexpr unsigned kMostListed = 40;
+constexpr unsigned kMaxListedColumns = 40;
 
 /// Describes each column in the form `1 "userId" (such as "17")`.
-std::string listed(const TableSample& table) {
+std::string describe_sample_columns(const TableSample& table) {
   std::string text;
-  for (unsigned column = 0; column < table.columns && column < kMostListed; ++column) {
+  for (unsigned column = 0; column < table.columns && column < kMaxListedColumns; ++column) {
     std::string_view example;
     for (const Fields& fields : table.lines) {
       if (example.empty() && column < fields.size()) example = fields[column];
@@ -27,12 +27,12 @@ std::string listed(const TableSample& table) {
     if (!table.names.empty()) text += " " + quote(table.names[column]);
     text += fmt::format(" (such as {})", quote(example));
   }
-  if (table.columns > kMostListed) text += fmt::format(" and {} more", table.columns - kMostListed);
+  if (table.columns > kMaxListedColumns) text += fmt::format(" and {} more", table.columns - kMaxListedColumns);
   return text;
 }
 
 /// Guesses the id column for `role`, preferring many distinct values that also repeat. Ties go to the first column.
-unsigned guess_id_column(const TableSample& table, ColumnRole role, const ColumnPlaces& taken) {
+unsigned guess_id_column(const TableSample& table, ColumnRole role, const ColumnAssignment& taken) {
   std::vector<int> scores(table.columns, -1);
   for (unsigned column = 0; column < table.columns; ++column) {
     if (taken.has(column)) continue;
@@ -51,7 +51,7 @@ unsigned guess_id_column(const TableSample& table, ColumnRole role, const Column
 
 }  // namespace
 
-std::string columns_setting(const TableSample& table, const ColumnPlaces& places) {
+std::string format_columns_setting(const TableSample& table, const ColumnAssignment& places) {
   std::vector<std::string> parts;
   for (const auto& [role, column] : {std::pair("user", places.user),
                                      {"item", places.item},
@@ -78,7 +78,7 @@ std::string columns_setting(const TableSample& table, const ColumnPlaces& places
   return "--columns " + (list.find(' ') == std::string::npos ? list : "'" + list + "'");
 }
 
-void refuse_columns(const TableSample& table, const std::string& problem, ColumnPlaces places) {
+void throw_column_error(const TableSample& table, const std::string& problem, ColumnAssignment places) {
   if (places.user == kNoColumn) places.user = guess_id_column(table, ColumnRole::kUser, places);
   if (places.item == kNoColumn) places.item = guess_id_column(table, ColumnRole::kItem, places);
   const char* const adjacency =
@@ -86,8 +86,8 @@ void refuse_columns(const TableSample& table, const std::string& problem, Column
       "otherwise ";
   throw Error(ErrorCode::kBadInput,
               fmt::format("{}; the columns are {}; {}specify them by name or number{}, for example with {}", problem,
-                          listed(table), table.may_be_lists ? adjacency : "",
-                          table.is_in_memory ? "" : " (data.columns)", columns_setting(table, places)),
+                          describe_sample_columns(table), table.may_be_adjacency ? adjacency : "",
+                          table.is_in_memory ? "" : " (data.columns)", format_columns_setting(table, places)),
               table.where);
 }
 

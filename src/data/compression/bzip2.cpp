@@ -24,7 +24,7 @@ class Bzip2Decoder final : public Decoder {
     if (BZ2_bzDecompressInit(&stream_, 0, 0) != BZ_OK) throw std::bad_alloc();
   }
 
-  Decoded decode(std::string_view input, char* output, std::size_t room) override {
+  DecodeResult decode(std::string_view input, char* output, std::size_t room) override {
     std::size_t consumed = 0;
     if (served_ == held_) {
       fill(input);
@@ -61,7 +61,7 @@ class Bzip2Decoder final : public Decoder {
   std::vector<char> text_ = std::vector<char>(std::size_t{1} << 16U);
   std::size_t held_ = 0;
   std::size_t served_ = 0;
-  Decoded last_;
+  DecodeResult last_;
   bz_stream stream_{};
 };
 

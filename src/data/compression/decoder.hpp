@@ -8,7 +8,7 @@
 
 namespace concerto::data {
 
-struct Decoded {
+struct DecodeResult {
   std::size_t consumed = 0;       ///< The number of input bytes consumed.
   std::size_t produced = 0;       ///< The number of output bytes written.
   bool ends_member = false;       ///< Whether the current member has ended. Another one may follow.
@@ -26,7 +26,7 @@ class Decoder {
   virtual void begin_member() = 0;
   /// Decodes some of `input` into at most `room` bytes at `output`. `input` is empty only at the end of the file, where
   /// the decoder may still have buffered output.
-  virtual Decoded decode(std::string_view input, char* output, std::size_t room) = 0;
+  virtual DecodeResult decode(std::string_view input, char* output, std::size_t room) = 0;
 };
 
 [[nodiscard]] std::unique_ptr<Decoder> gzip_decoder();

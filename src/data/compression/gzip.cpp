@@ -19,7 +19,7 @@ class GzipDecoder final : public Decoder {
 
   void begin_member() override { inflateReset(&stream_); }
 
-  Decoded decode(std::string_view input, char* output, std::size_t room) override {
+  DecodeResult decode(std::string_view input, char* output, std::size_t room) override {
     constexpr std::size_t kMost = std::size_t{1} << 30U;  // zlib uses 32-bit sizes.
     const auto given = static_cast<uInt>(std::min(input.size(), kMost));
     const auto wanted = static_cast<uInt>(std::min(room, kMost));
@@ -29,7 +29,7 @@ class GzipDecoder final : public Decoder {
     stream_.avail_out = wanted;
     const int status = inflate(&stream_, Z_NO_FLUSH);
     if (status == Z_MEM_ERROR) throw std::bad_alloc();
-    Decoded step{given - stream_.avail_in, wanted - stream_.avail_out, status == Z_STREAM_END, nullptr};
+    DecodeResult step{given - stream_.avail_in, wanted - stream_.avail_out, status == Z_STREAM_END, nullptr};
     if (status != Z_OK && status != Z_STREAM_END && status != Z_BUF_ERROR) {
       step.problem = stream_.msg == nullptr ? "unknown method" : stream_.msg;
     }

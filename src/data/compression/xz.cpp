@@ -19,18 +19,19 @@ class XzDecoder final : public Decoder {
     if (lzma_stream_decoder(&stream_, kMostMemory, 0) != LZMA_OK) throw std::bad_alloc();
   }
 
-  Decoded decode(std::string_view input, char* output, std::size_t room) override {
+  DecodeResult decode(std::string_view input, char* output, std::size_t room) override {
     stream_.next_in = reinterpret_cast<const std::uint8_t*>(input.data());
     stream_.avail_in = input.size();
     stream_.next_out = reinterpret_cast<std::uint8_t*>(output);
     stream_.avail_out = room;
     const lzma_ret status = lzma_code(&stream_, LZMA_RUN);
     if (status == LZMA_MEM_ERROR) throw std::bad_alloc();
-    return {input.size() - stream_.avail_in, room - stream_.avail_out, status == LZMA_STREAM_END, problem_of(status)};
+    return {input.size() - stream_.avail_in, room - stream_.avail_out, status == LZMA_STREAM_END,
+            error_message(status)};
   }
 
  private:
-  static const char* problem_of(lzma_ret status) noexcept {
+  static const char* error_message(lzma_ret status) noexcept {
     switch (status) {
       case LZMA_OK:
       case LZMA_STREAM_END:

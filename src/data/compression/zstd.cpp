@@ -16,7 +16,7 @@ class ZstdDecoder final : public Decoder {
 
   void begin_member() override { ZSTD_initDStream(stream_.get()); }
 
-  Decoded decode(std::string_view input, char* output, std::size_t room) override {
+  DecodeResult decode(std::string_view input, char* output, std::size_t room) override {
     ZSTD_inBuffer in{input.data(), input.size(), 0};
     ZSTD_outBuffer out{output, room, 0};
     const std::size_t status = ZSTD_decompressStream(stream_.get(), &out, &in);

@@ -10,15 +10,15 @@ namespace {
 
 /// Returns the limits for treating late timestamps as outliers. The history of a single user needs many more lines,
 /// because one user may well return after a long time.
-LateShare late_share_of(const RawRatings& histories) {
+LateShare late_time_limits(const RawRatings& histories) {
   const std::vector<std::uint32_t>& users = histories.users.values;
   return {.least_lines = std::ranges::adjacent_find(users, std::ranges::not_equal_to()) != users.end() ? 10U : 1000U};
 }
 
 }  // namespace
 
-AgeWeights AgeWeights::of_histories(const RawRatings& histories, double half_life_seconds) {
-  return {TimeBatches::of(histories.times), half_life_seconds, late_share_of(histories)};
+AgeWeights AgeWeights::for_histories(const RawRatings& histories, double half_life_seconds) {
+  return {TimeBatches::of(histories.times), half_life_seconds, late_time_limits(histories)};
 }
 
 AgeWeights::AgeWeights(const TimeBatches& times, double half_life_seconds, const LateShare& late)
@@ -38,9 +38,9 @@ void AgeWeights::apply(std::span<const std::int64_t> times, std::vector<float>& 
 Outliers weigh_histories_by_age(const RawRatings& histories, double half_life_seconds, std::vector<float>& values,
                                 bool keeps_marks) {
   if (histories.times.empty()) return {};
-  AgeWeights::of_histories(histories, half_life_seconds).apply(histories.times, values, keeps_marks);
+  AgeWeights::for_histories(histories, half_life_seconds).apply(histories.times, values, keeps_marks);
   std::vector<std::int64_t> times = histories.times;
-  return cap_late_times(histories, times, late_share_of(histories));
+  return cap_late_times(histories, times, late_time_limits(histories));
 }
 
 }  // namespace concerto::data

@@ -18,7 +18,7 @@ class AgeWeights {
   /// `times` must not be empty. Throws if `TimeScale` cannot determine their unit.
   AgeWeights(const TimeBatches& times, double half_life_seconds, const LateShare& late = {});
   /// Returns the weights for the histories of fold-in users. The histories must have timestamps.
-  [[nodiscard]] static AgeWeights of_histories(const RawRatings& histories, double half_life_seconds);
+  [[nodiscard]] static AgeWeights for_histories(const RawRatings& histories, double half_life_seconds);
 
   /// Multiplies `values` by the weights, or fills them with the weights if they are empty. If `keeps_marks` is set,
   /// each value keeps its `EventWeights::is_shown` bit.

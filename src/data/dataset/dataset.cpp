@@ -82,9 +82,9 @@ struct SplitRatings {
   const bool nets_returns = has_returns(raw.values, options);
   if (options.filters_values() || options.min_item_entries > 1 || test || validation || nets_returns) {
     std::vector<Part> parts = assign_parts(raw, options, result.counts, test, validation, pool);
-    forget_overridden(raw, options, parts, pool);
+    forget_overridden_dislikes(raw, options, parts, pool);
     for (const Part part : {Part::kTrain, Part::kTest, Part::kValidation}) {
-      if (nets_returns) result.counts.returned += net_returns(raw, raw.values, parts, part, pool);
+      if (nets_returns) result.counts.returned += subtract_returns(raw, raw.values, parts, part, pool);
     }
     const auto held_out = [&](Part part, const SplitOptions& split) {
       Triples entries = copy_entries(raw, parts, part, options.use_values);
@@ -151,9 +151,11 @@ BuiltDataset build_dataset(RawRatings raw, const DatasetOptions& options, const 
   data::Saturation saturation(options);
   SplitRatings split = filter_and_split(raw, options, test, validation, saturation, pool);
   const bool is_split = split.test || split.validation;  // messages about held-out entries name their ids
-  AssignedRows users = assign_rows(raw.users, raw.size(), !is_split, role_of(Side::kUsers, raw, options), pool);
+  AssignedRows users =
+      assign_rows(raw.users, raw.size(), !is_split, id_column_settings(Side::kUsers, raw, options), pool);
   replace_by_rows(raw.users.values, users.lookup, pool);
-  AssignedRows items = assign_rows(raw.items, raw.size(), !is_split, role_of(Side::kItems, raw, options), pool);
+  AssignedRows items =
+      assign_rows(raw.items, raw.size(), !is_split, id_column_settings(Side::kItems, raw, options), pool);
   replace_by_rows(raw.items.values, items.lookup, pool);
 
   MergeRule rule{options.duplicates, options.use_values, [&](RowIndex user, RowIndex item) {

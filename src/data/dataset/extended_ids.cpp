@@ -29,8 +29,8 @@ std::vector<std::string> ids_missing_in(const IdMap& known, const IdColumn& colu
 /// Merges the ids of `known` with `added`, which get new rows at the end. `old_id(rank)` must return the ids of `known`
 /// in ascending order. If `places` is not empty, it gives the new row of each old row, or `kNoRow` to remove it.
 template <class Id, class OldId>
-IdMap map_of_both(IdKind kind, const IdMap& known, const OldId& old_id, std::vector<Id> added,
-                  std::span<const RowIndex> places = {}) {
+IdMap merge_into_id_map(IdKind kind, const IdMap& known, const OldId& old_id, std::vector<Id> added,
+                        std::span<const RowIndex> places = {}) {
   sort_distinct(added);
   const auto for_each = [&](const auto& visit) {
     RowIndex next = 0;
@@ -44,7 +44,7 @@ IdMap map_of_both(IdKind kind, const IdMap& known, const OldId& old_id, std::vec
     });
     for (; next < added.size(); ++next) visit(added[next], known.size() + next);
   };
-  return id_image::map_of(kind, for_each, kind == IdKind::kIndex ? known.base() : 0);
+  return id_image::build_map(kind, for_each, kind == IdKind::kIndex ? known.base() : 0);
 }
 
 }  // namespace
@@ -54,15 +54,15 @@ IdMap as_labels(const IdMap& ids) {
   std::vector<std::pair<std::string, RowIndex>> labels;
   labels.reserve(ids.size());
   for (RowIndex rank = 0; rank < ids.size(); ++rank) labels.emplace_back(ids.text_at(rank), ids.row_order()[rank]);
-  return id_image::map_of(std::move(labels));
+  return id_image::build_map(std::move(labels));
 }
 
 IdMap remaining_ids(const IdMap& known, std::span<const RowIndex> places) {
   if (known.kind() == IdKind::kLabel)
-    return map_of_both<std::string>(
+    return merge_into_id_map<std::string>(
         IdKind::kLabel, known, [&known](RowIndex rank) { return known.text_at(rank); }, {}, places);
   const auto number = [&known](RowIndex rank) { return known.number_at(rank).value_or(0); };
-  return map_of_both<std::uint64_t>(IdKind::kInteger, known, number, {}, places);
+  return merge_into_id_map<std::uint64_t>(IdKind::kInteger, known, number, {}, places);
 }
 
 IdMap extended_ids(const IdMap& known, const IdColumn& column, RowIndex shape) {
@@ -78,7 +78,7 @@ IdMap extended_ids(const IdMap& known, const IdColumn& column, RowIndex shape) {
   if (known.kind() == IdKind::kLabel || has_labels) {
     const IdMap labels = as_labels(known);
     const auto label = [&labels](RowIndex rank) { return labels.text_at(rank); };
-    return map_of_both(IdKind::kLabel, labels, label, std::move(missing));
+    return merge_into_id_map(IdKind::kLabel, labels, label, std::move(missing));
   }
   IdKind kind = known.kind();
   if (kind == IdKind::kIndex && !numbers.empty()) {
@@ -91,7 +91,7 @@ IdMap extended_ids(const IdMap& known, const IdColumn& column, RowIndex shape) {
     }
   }
   const auto number = [&known](RowIndex rank) { return known.number_at(rank).value_or(0); };
-  return map_of_both(kind, known, number, std::move(numbers));
+  return merge_into_id_map(kind, known, number, std::move(numbers));
 }
 
 }  // namespace concerto

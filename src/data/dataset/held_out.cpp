@@ -200,13 +200,13 @@ HeldOut build_held_out(const RawRatings& raw, const IdMap& users, const IdMap& i
   const RowLookup item_rows = look_up(raw.items, items, pool);
   const bool is_weighed = options.half_life_seconds > 0.0 && !raw.times.empty();
   const bool may_be_older = is_newest_kept(raw, options) || (is_weighed && !options.use_values);
-  std::vector<Part> parts = may_be_older ? older_entries(raw, pool) : std::vector(raw.size(), Part::kTrain);
+  std::vector<Part> parts = may_be_older ? mark_replaced_entries(raw, pool) : std::vector(raw.size(), Part::kTrain);
   const auto older = static_cast<EntryIndex>(std::ranges::count(parts, Part::kDropped));
   BuildCounts unused;
   drop_by_value(parts, raw, options, unused);
   std::vector<float> values = options.use_values ? raw.values : std::vector<float>();
   const bool nets_returns = has_returns(values, options);
-  if (nets_returns) net_returns(raw, values, parts, Part::kTrain, pool);
+  if (nets_returns) subtract_returns(raw, values, parts, Part::kTrain, pool);
   if (is_weighed) data::weigh_histories_by_age(raw, options.half_life_seconds, values, options.shows_events());
   HeldOutSource source{copy_entries(raw, parts, Part::kTrain, false),
                        &user_rows,

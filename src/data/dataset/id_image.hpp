@@ -45,8 +45,8 @@ struct Frame {
 /// Builds a map with any order of rows. `for_each(visit)` calls `visit(id, row)` in ascending order of the ids, which
 /// are strings or integers. It is called twice.
 template <class ForEach>
-[[nodiscard]] IdMap map_of(IdKind kind, const ForEach& for_each, std::uint32_t base,
-                           const std::vector<std::uint64_t>& unused = {}) {
+[[nodiscard]] IdMap build_map(IdKind kind, const ForEach& for_each, std::uint32_t base,
+                              const std::vector<std::uint64_t>& unused = {}) {
   std::size_t count = 0;
   std::size_t text_bytes = 0;
   for_each([&]<class Id>(const Id& id, RowIndex /*row*/) {
@@ -76,13 +76,13 @@ template <class ForEach>
 }
 
 /// Builds a label map from (label, row) pairs in any order.
-[[nodiscard]] inline IdMap map_of(std::vector<std::pair<std::string, RowIndex>> labels,
-                                  const std::vector<std::uint64_t>& unused = {}) {
+[[nodiscard]] inline IdMap build_map(std::vector<std::pair<std::string, RowIndex>> labels,
+                                     const std::vector<std::uint64_t>& unused = {}) {
   std::ranges::sort(labels);
   const auto for_each = [&](const auto& visit) {
     for (const auto& [label, row] : labels) visit(label, row);
   };
-  return map_of(IdKind::kLabel, for_each, 0, unused);
+  return build_map(IdKind::kLabel, for_each, 0, unused);
 }
 
 }  // namespace concerto::id_image

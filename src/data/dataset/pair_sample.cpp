@@ -12,7 +12,7 @@ namespace concerto {
 namespace {
 
 constexpr std::uint64_t kNoLimit = std::numeric_limits<std::uint64_t>::max();
-constexpr std::size_t kRowsOfATask = 1024;
+constexpr std::size_t kSampledRowsPerTask = 1024;
 
 /// Returns the pair hashes that are at most `limit`, sorted and distinct.
 std::vector<std::uint64_t> hashes_up_to(std::uint64_t limit, const CompressedRows& entries, const LocalRows& numbers,
@@ -23,7 +23,7 @@ std::vector<std::uint64_t> hashes_up_to(std::uint64_t limit, const CompressedRow
   for (std::uint64_t& hash : of_items) hash = data::mix_bits(hash);  // Precompute the item's half of `hash_of_pair`.
   std::vector<std::vector<std::uint64_t>> found(pool.size());
   stream_rows(entries, [&](RowRange rows) {
-    pool.parallel_for(rows.size(), kRowsOfATask, [&](std::size_t begin, std::size_t end, unsigned worker) {
+    pool.parallel_for(rows.size(), kSampledRowsPerTask, [&](std::size_t begin, std::size_t end, unsigned worker) {
       for (std::size_t user = rows.begin + begin; user < rows.begin + end; ++user) {
         for (const RowIndex item : entries.row_columns(static_cast<RowIndex>(user))) {
           const std::uint64_t hash = data::mix_bits(of_users[user] ^ of_items[item]);
@@ -39,7 +39,7 @@ std::vector<std::uint64_t> hashes_up_to(std::uint64_t limit, const CompressedRow
 }
 
 /// Returns a threshold below which about twice the sample size of `entries` random hashes are expected to fall.
-std::uint64_t likely_limit(EntryIndex entries) {
+std::uint64_t estimate_hash_threshold(EntryIndex entries) {
   const EntryIndex wanted = 2 * PairSample::kMost;
   return entries <= wanted ? kNoLimit : kNoLimit / entries * wanted;
 }
@@ -52,7 +52,7 @@ PairSample sample_pairs(const CompressedRows& by_user, const IdMap& users, const
 
 PairSample sample_pairs(const CompressedRows& by_user, const LocalRows& numbers, const IdMap& users, const IdMap& items,
                         ThreadPool& pool) {
-  const std::uint64_t limit = likely_limit(by_user.entries());
+  const std::uint64_t limit = estimate_hash_threshold(by_user.entries());
   PairSample sample{hashes_up_to(limit, by_user, numbers, users, items, pool)};
   // This happens if most interactions are duplicates.
   if (sample.lowest.size() < PairSample::kMost && limit != kNoLimit) {

@@ -26,7 +26,7 @@ void for_each_pair(const std::vector<Part>& parts, const RawRatings& raw, Thread
 
 }  // namespace
 
-std::vector<Part> older_entries(const RawRatings& raw, ThreadPool& pool) {
+std::vector<Part> mark_replaced_entries(const RawRatings& raw, ThreadPool& pool) {
   std::vector<Part> parts(raw.size(), Part::kTrain);
   for_each_pair(parts, raw, pool, [&](std::span<const EntryIndex> pair) {
     for (const EntryIndex i : pair.first(pair.size() - 1)) parts[i] = Part::kDropped;
@@ -40,8 +40,8 @@ bool has_returns(std::span<const float> values, const DatasetOptions& options) {
          std::ranges::any_of(values, [&options](float value) { return value < 0.0F && options.accepts(value); });
 }
 
-EntryIndex net_returns(const RawRatings& raw, std::span<float> values, std::vector<Part>& parts, Part part,
-                       ThreadPool& pool) {
+EntryIndex subtract_returns(const RawRatings& raw, std::span<float> values, std::vector<Part>& parts, Part part,
+                            ThreadPool& pool) {
   constexpr float kRounding = 1e-6F;
   std::vector<Part> own(parts.size());
   std::ranges::transform(parts, own.begin(), [part](Part one) { return one == part ? Part::kTrain : Part::kDropped; });
@@ -65,8 +65,8 @@ EntryIndex net_returns(const RawRatings& raw, std::span<float> values, std::vect
   return static_cast<EntryIndex>(before - std::ranges::count(parts, part));
 }
 
-void forget_overridden(const RawRatings& raw, const DatasetOptions& options, std::vector<Part>& parts,
-                       ThreadPool& pool) {
+void forget_overridden_dislikes(const RawRatings& raw, const DatasetOptions& options, std::vector<Part>& parts,
+                                ThreadPool& pool) {
   if (!options.hides_rejected() || std::ranges::count(raw.values, 0.0F) == 0) return;
   for_each_pair(std::vector(raw.size(), Part::kTrain), raw, pool, [&](std::span<const EntryIndex> pair) {
     bool is_overridden = false;
@@ -79,7 +79,7 @@ void forget_overridden(const RawRatings& raw, const DatasetOptions& options, std
 }
 
 EntryIndex keep_newest(RawRatings& raw, ThreadPool& pool) {
-  const std::vector<Part> parts = older_entries(raw, pool);
+  const std::vector<Part> parts = mark_replaced_entries(raw, pool);
   if (EntryIndex& first = raw.first_never_held_out; first < raw.size())
     first = static_cast<EntryIndex>(std::ranges::count(std::span(parts).first(first), Part::kTrain));
   keep_training_part(raw, parts);
@@ -87,7 +87,7 @@ EntryIndex keep_newest(RawRatings& raw, ThreadPool& pool) {
 }
 
 bool has_repeats(const RawRatings& raw, ThreadPool& pool) {
-  return std::ranges::count(older_entries(raw, pool), Part::kDropped) > 0;
+  return std::ranges::count(mark_replaced_entries(raw, pool), Part::kDropped) > 0;
 }
 
 }  // namespace concerto

@@ -22,7 +22,7 @@ namespace concerto {
 
 /// Returns `Part::kDropped` for each interaction that a newer one replaces, and `Part::kTrain` for the others. If times
 /// are equal, the one read later is newer. Temporarily uses nine bytes per interaction.
-[[nodiscard]] std::vector<Part> older_entries(const RawRatings& raw, ThreadPool& pool);
+[[nodiscard]] std::vector<Part> mark_replaced_entries(const RawRatings& raw, ThreadPool& pool);
 
 /// Removes the interactions that newer ones replace, and returns their number.
 EntryIndex keep_newest(RawRatings& raw, ThreadPool& pool);
@@ -32,16 +32,16 @@ EntryIndex keep_newest(RawRatings& raw, ThreadPool& pool);
 /// Subtracts each return (a negative value) in `part` from the other values of the same pair, starting with the latest
 /// interaction before the return. Drops the returns and the fully canceled interactions, and returns the number
 /// dropped.
-EntryIndex net_returns(const RawRatings& raw, std::span<float> values, std::vector<Part>& parts, Part part,
-                       ThreadPool& pool);
+EntryIndex subtract_returns(const RawRatings& raw, std::span<float> values, std::vector<Part>& parts, Part part,
+                            ThreadPool& pool);
 
 /// If `DatasetOptions::hides_rejected` is true, marks an event of weight 0 (a dislike) as `Part::kForgotten` if a later
 /// event of the same pair overrides it.
-void forget_overridden(const RawRatings& raw, const DatasetOptions& options, std::vector<Part>& parts,
-                       ThreadPool& pool);
+void forget_overridden_dislikes(const RawRatings& raw, const DatasetOptions& options, std::vector<Part>& parts,
+                                ThreadPool& pool);
 
 /// Whether a pair of user and item occurred more than once.
-[[nodiscard]] inline bool met_repeats(const BuildCounts& counts) noexcept {
+[[nodiscard]] inline bool found_duplicate_pairs(const BuildCounts& counts) noexcept {
   return counts.merged_duplicates + counts.held_out_merged + counts.held_out_known > 0;
 }
 

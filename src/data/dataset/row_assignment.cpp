@@ -13,8 +13,8 @@ namespace {
 
 constexpr std::uint64_t kRowsPerEntry = 64;
 
-void refuse_runaway_count(std::uint64_t count, EntryIndex entries, const ColumnRole& role) {
-  if (!is_runaway_count(count, entries)) return;
+void reject_implausible_row_count(std::uint64_t count, EntryIndex entries, const IdColumnSettings& role) {
+  if (!is_implausible_row_count(count, entries)) return;
   const std::string reason = role.shape != 0 ? fmt::format("the file declares {} {}s", count, role.name)
                                              : fmt::format("{} ids range from 0 to {}", role.name, count - 1);
   throw Error(ErrorCode::kBadInput,
@@ -23,7 +23,7 @@ void refuse_runaway_count(std::uint64_t count, EntryIndex entries, const ColumnR
                           reason, count, entries, kRowsPerEntry, role.key));
 }
 
-[[nodiscard]] IdChoice choose_indices(std::uint64_t count, const ColumnRole& role) {
+[[nodiscard]] IdChoice choose_indices(std::uint64_t count, const IdColumnSettings& role) {
   if (count > kMaxRows) {
     throw Error(ErrorCode::kBadInput, fmt::format("{} {}s exceed the limit of {}", count, role.name, kMaxRows),
                 role.key);
@@ -43,7 +43,7 @@ void refuse_runaway_count(std::uint64_t count, EntryIndex entries, const ColumnR
          !are_sparse_ids(count, IdRanks::of(ids, pool).size());
 }
 
-void check_labels_allowed(const ColumnRole& role) {
+void check_labels_allowed(const IdColumnSettings& role) {
   if (role.declared != 0) {
     throw Error(ErrorCode::kBadInput,
                 fmt::format("a count can be declared only for integer ids, but not all {} ids are integers", role.name),
@@ -59,7 +59,7 @@ void check_labels_allowed(const ColumnRole& role) {
 }
 
 /// Assigns rows to string ids. Frees the labels of `column` if `may_take_labels` is set.
-[[nodiscard]] AssignedRows assign_labels(IdColumn& column, bool may_take_labels, const ColumnRole& role,
+[[nodiscard]] AssignedRows assign_labels(IdColumn& column, bool may_take_labels, const IdColumnSettings& role,
                                          ThreadPool& pool) {
   AssignedRows result;
   result.lookup.ranks = IdRanks::of(column.values, pool, static_cast<std::uint32_t>(column.labels.size() - 1));
@@ -75,7 +75,7 @@ void check_labels_allowed(const ColumnRole& role) {
 }
 
 /// Converts `lookup` to a direct table for all ids up to `largest`, which saves a bit count for each interaction.
-[[nodiscard]] RowLookup as_table(const RowLookup& lookup, std::uint32_t largest) {
+[[nodiscard]] RowLookup to_direct_lookup(const RowLookup& lookup, std::uint32_t largest) {
   RowLookup table{IdRanks::all_below(largest + 1), std::vector<RowIndex>(std::size_t{largest} + 1)};
   for (std::uint32_t id = 0; id <= largest; ++id) table.rows[id] = lookup.row(id);
   return table;
@@ -83,17 +83,17 @@ void check_labels_allowed(const ColumnRole& role) {
 
 }  // namespace
 
-ColumnRole role_of(Side side, const RawRatings& raw, const DatasetOptions& options) {
+IdColumnSettings id_column_settings(Side side, const RawRatings& raw, const DatasetOptions& options) {
   if (side == Side::kUsers) return {"user", "data.users", options.declared_users, raw.shape_users, 0, options.ids};
   return {"item", "data.items", options.declared_items, raw.shape_items, 1, options.ids};
 }
 
-bool is_runaway_count(std::uint64_t count, EntryIndex entries) noexcept {
+bool is_implausible_row_count(std::uint64_t count, EntryIndex entries) noexcept {
   constexpr std::uint64_t kAlwaysAllowed = std::uint64_t{1} << 24;
   return count > kAlwaysAllowed && count / kRowsPerEntry > entries;
 }
 
-IdChoice choose_ids(const IdColumn& column, EntryIndex entries, const ColumnRole& role, ThreadPool& pool) {
+IdChoice choose_ids(const IdColumn& column, EntryIndex entries, const IdColumnSettings& role, ThreadPool& pool) {
   if (column.is_label) {
     check_labels_allowed(role);
     return {IdKind::kLabel};
@@ -102,7 +102,7 @@ IdChoice choose_ids(const IdColumn& column, EntryIndex entries, const ColumnRole
                             [&](std::uint64_t count) { return are_dense(column.values, count, pool); });
 }
 
-IdChoice choose_numeric_ids(IdRange range, EntryIndex entries, const ColumnRole& role,
+IdChoice choose_numeric_ids(IdRange range, EntryIndex entries, const IdColumnSettings& role,
                             const std::function<bool(std::uint64_t)>& are_dense_below) {
   const std::uint64_t declared = role.declared != 0 ? role.declared : role.shape;
   if (declared != 0 && range.largest >= declared) {
@@ -112,14 +112,14 @@ IdChoice choose_numeric_ids(IdRange range, EntryIndex entries, const ColumnRole&
   }
   const std::uint64_t count = declared != 0 ? declared : std::uint64_t{range.largest} + 1;
   const bool is_asked = role.rule == IdRule::kIndices || (declared != 0 && role.rule == IdRule::kAuto);
-  if (is_asked && role.declared == 0) refuse_runaway_count(count, entries, role);
+  if (is_asked && role.declared == 0) reject_implausible_row_count(count, entries, role);
   if (is_asked || (role.rule == IdRule::kAuto && range.smallest == 0 && are_dense_below(count))) {
     return choose_indices(count, role);
   }
   return {IdKind::kInteger};
 }
 
-AssignedRows assign_rows(IdColumn& column, EntryIndex entries, bool may_take_labels, const ColumnRole& role,
+AssignedRows assign_rows(IdColumn& column, EntryIndex entries, bool may_take_labels, const IdColumnSettings& role,
                          ThreadPool& pool) {
   AssignedRows result;
   const IdChoice choice = choose_ids(column, entries, role, pool);
@@ -141,7 +141,8 @@ AssignedRows assign_rows(IdColumn& column, EntryIndex entries, bool may_take_lab
   result.lookup.rows.assign(order.begin(), order.end());
   if (result.map.kind() == IdKind::kInteger) {
     const std::uint64_t largest = result.map.number_at(result.map.size() - 1).value_or(first) - first;
-    if (largest < 2 * order.size()) result.lookup = as_table(result.lookup, static_cast<std::uint32_t>(largest));
+    if (largest < 2 * order.size())
+      result.lookup = to_direct_lookup(result.lookup, static_cast<std::uint32_t>(largest));
   }
   return result;
 }

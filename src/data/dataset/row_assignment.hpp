@@ -13,7 +13,7 @@
 namespace concerto {
 
 /// The settings that differ between the user column and the item column.
-struct ColumnRole {
+struct IdColumnSettings {
   const char* name;        // "user" or "item", for messages.
   const char* key;         // The configuration key that declares the number of ids.
   std::uint64_t declared;  // The number of ids according to the configuration, or 0.
@@ -27,11 +27,11 @@ struct AssignedRows {
   RowLookup lookup;
 };
 
-[[nodiscard]] ColumnRole role_of(Side side, const RawRatings& raw, const DatasetOptions& options);
+[[nodiscard]] IdColumnSettings id_column_settings(Side side, const RawRatings& raw, const DatasetOptions& options);
 
 /// Returns whether `count` rows are implausibly many for `entries` interactions. Such an index or size is more likely a
 /// hash, a database key or a mistake, and its factor matrix would not fit in memory.
-[[nodiscard]] bool is_runaway_count(std::uint64_t count, EntryIndex entries) noexcept;
+[[nodiscard]] bool is_implausible_row_count(std::uint64_t count, EntryIndex entries) noexcept;
 
 /// Returns whether so few of `count` possible indices are `used` that the ids are more likely database keys.
 [[nodiscard]] constexpr bool are_sparse_ids(std::uint64_t count, std::uint64_t used) noexcept {
@@ -45,16 +45,17 @@ struct IdChoice {
 
 /// Decides whether the ids are indices, other integers or labels. `column` must contain every id of the `entries`
 /// training interactions at least once. Throws Error{kBadInput} if the ids do not fit a declared count, or if the count
-/// is implausible (see `is_runaway_count`).
-[[nodiscard]] IdChoice choose_ids(const IdColumn& column, EntryIndex entries, const ColumnRole& role, ThreadPool& pool);
+/// is implausible (see `is_implausible_row_count`).
+[[nodiscard]] IdChoice choose_ids(const IdColumn& column, EntryIndex entries, const IdColumnSettings& role,
+                                  ThreadPool& pool);
 /// Decides the kind of numeric ids that lie in `range`, like `choose_ids`. `are_dense_below(count)` must return the
 /// negation of `are_sparse_ids` for these ids.
-[[nodiscard]] IdChoice choose_numeric_ids(IdRange range, EntryIndex entries, const ColumnRole& role,
+[[nodiscard]] IdChoice choose_numeric_ids(IdRange range, EntryIndex entries, const IdColumnSettings& role,
                                           const std::function<bool(std::uint64_t)>& are_dense_below);
 
 /// Calls `choose_ids` and assigns a row to each id. If `may_take_labels` is set, the labels of `column` may be freed.
 [[nodiscard]] AssignedRows assign_rows(IdColumn& column, EntryIndex entries, bool may_take_labels,
-                                       const ColumnRole& role, ThreadPool& pool);
+                                       const IdColumnSettings& role, ThreadPool& pool);
 
 /// Replaces each id with its row, or with `kNoRow` if it has none.
 void replace_by_rows(std::vector<std::uint32_t>& ids, const RowLookup& lookup, ThreadPool& pool);

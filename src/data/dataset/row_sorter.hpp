@@ -20,11 +20,11 @@ class alignas(kCacheLine) RowSorter {
   void order_by_counting(std::span<const std::uint32_t> keys);
   /// Sorts keys of at most `bits` bits with a bitmap. Returns false if keys repeat, the bitmap would be too large, or
   /// the CPU lacks popcnt.
-  [[nodiscard]] bool order_by_marks(std::span<const std::uint32_t> keys, unsigned bits);
-  void order_by_digits(std::span<const std::uint32_t> keys, unsigned bits);
+  [[nodiscard]] bool order_by_bitmap(std::span<const std::uint32_t> keys, unsigned bits);
+  void order_by_radix_sort(std::span<const std::uint32_t> keys, unsigned bits);
 
   std::vector<std::uint32_t> order_;
-  std::vector<std::uint32_t> before_;
+  std::vector<std::uint32_t> previous_order_;
 };
 
 }  // namespace concerto

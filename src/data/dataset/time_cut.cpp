@@ -14,7 +14,7 @@ namespace {
 
 /// Returns the cutoff that holds out about the latest `share` of the interactions. Uses radix selection, 16 bits per
 /// pass.
-std::int64_t first_time_of_share(const data::TimeBatches& times, double share, const char* key) {
+std::int64_t cutoff_for_fraction(const data::TimeBatches& times, double share, const char* key) {
   constexpr std::uint64_t kSign = std::uint64_t{1} << 63U;
   constexpr unsigned kDigitBits = 16;
   constexpr std::uint64_t kDigits = std::uint64_t{1} << kDigitBits;
@@ -49,7 +49,7 @@ std::int64_t first_time_of_share(const data::TimeBatches& times, double share, c
   return static_cast<std::int64_t>(prefix ^ kSign) + (is_closer_without || later + equal == total ? 1 : 0);
 }
 
-std::int64_t first_time_of_period(const data::TimeBatches& times, const SplitOptions& split, const char* key) {
+std::int64_t cutoff_for_period(const data::TimeBatches& times, const SplitOptions& split, const char* key) {
   const auto reject = [key](const std::string& problem) { throw Error(ErrorCode::kBadInput, problem, key); };
   if (times.total == 0) reject("a split by time needs timestamps, but the data has none; set data.columns.time");
   const data::TimeScale scale(times.sample(), split.last_seconds, key);
@@ -83,7 +83,7 @@ std::int64_t first_time_of_period(const data::TimeBatches& times, const SplitOpt
 
 std::int64_t first_held_out_time(const data::TimeBatches& times, const SplitOptions& split, Part target) {
   const char* const key = target == Part::kTest ? "data.split" : "data.validation";
-  return split.is_period() ? first_time_of_period(times, split, key) : first_time_of_share(times, split.share, key);
+  return split.is_period() ? cutoff_for_period(times, split, key) : cutoff_for_fraction(times, split.share, key);
 }
 
 }  // namespace concerto

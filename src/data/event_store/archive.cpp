@@ -36,7 +36,7 @@ std::string_view take_until(std::string_view& rest, char separator) {
   return first;
 }
 
-bool parse_whole(std::string_view text, auto& number) {
+bool parse_number_exactly(std::string_view text, auto& number) {
   const auto [end, problem] = std::from_chars(text.data(), text.data() + text.size(), number);
   return problem == std::errc() && end == text.data() + text.size();
 }
@@ -55,16 +55,16 @@ std::vector<ArchiveFile> archive_files(const std::string& directory, const Event
   for (const storage::Entry& entry : storage::list(directory)) {
     std::string_view rest = entry.name;
     ArchiveFile file{entry.name};
-    if (take_until(rest, '-') == store.name() && parse_whole(take_until(rest, '-'), file.after) &&
-        parse_whole(take_until(rest, '-'), file.last) && parse_whole(take_until(rest, '.'), file.time) &&
-        rest == kArchiveSuffix.substr(1))
+    if (take_until(rest, '-') == store.name() && parse_number_exactly(take_until(rest, '-'), file.after) &&
+        parse_number_exactly(take_until(rest, '-'), file.last) &&
+        parse_number_exactly(take_until(rest, '.'), file.time) && rest == kArchiveSuffix.substr(1))
       files.push_back(std::move(file));
   }
   std::ranges::sort(files, std::greater(), [](const ArchiveFile& file) { return std::pair(file.last, file.time); });
   return files;
 }
 
-void read_archive_file(const std::filesystem::path& path, const IdCipher& cipher, const VisitEvent& visit) {
+void read_archive_file(const std::filesystem::path& path, const IdCipher& cipher, const EventVisitor& visit) {
   const std::string text = read_file(path);
   const auto require = [&path](bool is_intact, std::size_t line) {
     if (!is_intact)
@@ -79,11 +79,11 @@ void read_archive_file(const std::filesystem::path& path, const IdCipher& cipher
     for (std::string* const field : {&event.user, &event.item, &event.type}) *field = take_until(line, '\t');
     const std::string_view value = take_until(line, '\t');
     require(!event.user.empty() && !event.item.empty() &&
-                (value.empty() || parse_whole(value, event.value.emplace())) && parse_whole(line, event.time) &&
-                (!rest.empty() || text.back() == '\n'),
+                (value.empty() || parse_number_exactly(value, event.value.emplace())) &&
+                parse_number_exactly(line, event.time) && (!rest.empty() || text.back() == '\n'),
             number);
-    event.user = cipher.unsealed(event.user);
-    event.item = cipher.unsealed(event.item);
+    event.user = cipher.decrypt(event.user);
+    event.item = cipher.decrypt(event.item);
     visit(std::move(event));
   }
 }
@@ -96,7 +96,7 @@ ArchiveWriter::ArchiveWriter(const std::string& directory, const EventStore& sto
 
 void ArchiveWriter::add(const StoredEvent& event) {
   constexpr std::size_t kBufferBytes = 1U << 20U;
-  lines_ += fmt::format("{}\t{}\t{}\t{}\t{}\n", cipher_.sealed(event.user), cipher_.sealed(event.item), event.type,
+  lines_ += fmt::format("{}\t{}\t{}\t{}\t{}\n", cipher_.encrypt(event.user), cipher_.encrypt(event.item), event.type,
                         event.value ? fmt::to_string(*event.value) : "", event.time);
   if (lines_.size() > kBufferBytes) file_.write(std::string_view(std::exchange(lines_, {})));
 }
@@ -107,7 +107,7 @@ void ArchiveWriter::commit() {
 }
 
 bool read_archive(const std::string& directory, const EventStore& store, EventPosition pruned,
-                  const VisitEvent& visit) {
+                  const EventVisitor& visit) {
   std::vector<std::string> names;
   bool is_complete = true;
   for (const ArchiveFile& file : archive_files(directory, store)) {

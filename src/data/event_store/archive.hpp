@@ -30,6 +30,6 @@ class ArchiveWriter {
 /// Visits the archived events up to `pruned` in order. Returns false if the directory lacks some of them. Throws
 /// Error{kCorrupt} for a damaged file.
 [[nodiscard]] bool read_archive(const std::string& directory, const EventStore& store, EventPosition pruned,
-                                const VisitEvent& visit);
+                                const EventVisitor& visit);
 
 }  // namespace concerto

@@ -19,7 +19,7 @@ class Database {
  public:
   /// An empty string stands for NULL.
   using Row = std::vector<std::string>;
-  using VisitRow = std::function<void(const Row&)>;
+  using RowVisitor = std::function<void(const Row&)>;
   enum class Intent : std::uint8_t { kRead, kWrite, kCreate };
 
   virtual ~Database() = default;
@@ -27,7 +27,7 @@ class Database {
   /// durable when it returns.
   virtual void begin(Intent intent) = 0;
   /// Runs one statement, whose parameters are written as $1, $2 and so on.
-  virtual void for_each(const std::string& sql, const Row& parameters, const VisitRow& visit) = 0;
+  virtual void for_each(const std::string& sql, const Row& parameters, const RowVisitor& visit) = 0;
   std::vector<Row> run(const std::string& sql, const Row& parameters) {
     std::vector<Row> rows;
     for_each(sql, parameters, [&rows](const Row& row) { rows.push_back(row); });
@@ -39,7 +39,7 @@ class Database {
     return std::chrono::duration<double>(std::chrono::system_clock::now().time_since_epoch()).count();
   }
   /// Purges deleted rows from the database's write-ahead log, if that is currently possible.
-  virtual void forget_deleted() {}
+  virtual void purge_deleted_rows() {}
 };
 
 [[nodiscard]] std::unique_ptr<Database> open_sqlite(const std::string& path, bool may_create);

@@ -18,15 +18,15 @@ namespace concerto {
 using EventPosition = std::uint64_t;
 
 /// How far a reader has read a store. If the database loses commits, it reuses their positions but never their stamps.
-struct EventPlace {
+struct EventCursor {
   EventPosition position = 0;
   std::optional<std::int64_t> stamp{};  ///< The time of the last commit read. Models of version 0.4 lack it.
 
-  auto operator<=>(const EventPlace&) const = default;
+  auto operator<=>(const EventCursor&) const = default;
 };
 
 /// How far a model has been trained on each store, keyed by the store's random name.
-using EventMark = std::map<std::string, EventPlace>;
+using EventCursorsByStore = std::map<std::string, EventCursor>;
 
 /// Returns whether `id` looks like a number with a leading zero. As in data files, such an id is a string and must
 /// never be treated as an integer: "007" is not 7.
@@ -47,7 +47,7 @@ struct StoredEvent {
   EventPosition position = 0;
   std::int64_t received = 0;  ///< When the store received the event, in seconds since 1970.
 };
-using VisitEvent = std::function<void(StoredEvent)>;
+using EventVisitor = std::function<void(StoredEvent)>;
 
 /// Summarizes the older events of a very active user, which are no longer cached individually. It keeps the last event
 /// for each item and type.
@@ -74,7 +74,7 @@ struct Erasure {
 /// A request to erase a visitor and move the visitor's interactions to `user`.
 struct Merge {
   std::string user;
-  EventPlace model{};
+  EventCursor model{};
   /// Receives the visitor's stored events that `model` was trained on. Returns any other interactions that the model
   /// has for the visitor.
   std::function<std::vector<StoredEvent>(std::span<const StoredEvent>)> earlier{};
@@ -90,7 +90,7 @@ struct EventWrite {
   std::optional<EventPosition> lost_after{};
   std::uint64_t sequence = 0;  ///< Each writer numbers its writes in ascending order.
   double accepted = 0.0;       ///< When the writer accepted this write, in seconds on the writer's clock.
-  EventPlace known{};          ///< How far the writer had read the store when it accepted this write.
+  EventCursor known{};         ///< How far the writer had read the store when it accepted this write.
 };
 
 /// Identifies a write, even before the write has a position.
@@ -117,18 +117,18 @@ struct EventState {
   std::map<std::string, Erasure> erasures{};
   std::map<std::string, WriterState> writers{};
 
-  [[nodiscard]] EventPlace place() const { return {head, stamp}; }
+  [[nodiscard]] EventCursor place() const { return {head, stamp}; }
 };
 
 /// The changes that a server receives when it polls a store.
-struct EventNews {
+struct StoreChanges {
   /// After a loss of commits, this has all erasures and writers. It includes merges only if `events` is set.
   EventState state;
   /// The new events. Unset if the reader is at position 0, if commits were lost, or if the events are too many or
   /// partly pruned.
   std::optional<std::vector<StoredEvent>> events{};
   /// The common position (see `EventState::common`) of each requested model.
-  std::map<EventPlace, EventPosition> models{};
+  std::map<EventCursor, EventPosition> models{};
 };
 
 }  // namespace concerto

@@ -15,7 +15,7 @@ constexpr const char* kSelectEvents =
     "SELECT user_id, item_id, type, value, time, position, received FROM concerto_events WHERE ";
 
 template <class Number>
-Number number_in(const std::string& cell) {
+Number parse_database_number(const std::string& cell) {
   Number number{};
   std::from_chars(cell.data(), cell.data() + cell.size(), number);
   return number;
@@ -23,23 +23,23 @@ Number number_in(const std::string& cell) {
 
 }  // namespace
 
-StoredEvent EventStore::event_in(const Database::Row& row) const {
-  return {cipher().unsealed(row[0]),
-          cipher().unsealed(row[1]),
+StoredEvent EventStore::parse_event_row(const Database::Row& row) const {
+  return {cipher().decrypt(row[0]),
+          cipher().decrypt(row[1]),
           row[2],
-          row[3].empty() ? std::nullopt : std::optional(number_in<float>(row[3])),
-          number_in<std::int64_t>(row[4]),
+          row[3].empty() ? std::nullopt : std::optional(parse_database_number<float>(row[3])),
+          parse_database_number<std::int64_t>(row[4]),
           "",
-          number_in<EventPosition>(row[5]),
-          number_in<std::int64_t>(row[6])};
+          parse_database_number<EventPosition>(row[5]),
+          parse_database_number<std::int64_t>(row[6])};
 }
 
 void EventStore::read_range(EventPosition after, EventPosition last, const std::string& condition,
-                            const std::string& parameter, const VisitEvent& visit) {
+                            const std::string& parameter, const EventVisitor& visit) {
   Database::Row values{std::to_string(after), std::to_string(last)};
   if (!parameter.empty()) values.push_back(parameter);
   database_->for_each(fmt::format("{}position > $1 AND position <= $2{} ORDER BY position", kSelectEvents, condition),
-                      values, [&](const Database::Row& row) { visit(event_in(row)); });
+                      values, [&](const Database::Row& row) { visit(parse_event_row(row)); });
 }
 
 void EventStore::read_erasures(EventPosition after, bool with_merges, EventState& state) {
@@ -56,17 +56,17 @@ void EventStore::read_erasures(EventPosition after, bool with_merges, EventState
           "> $1 OR returned > $1){}",
           merge, with_merges ? "" : " AND NOT " + merge),
       since, [&](const Database::Row& row) {
-        state.erasures[cipher().unsealed(row[0])] = {std::stoull(row[1]), std::stoull(row[2]), !row[3].empty()};
+        state.erasures[cipher().decrypt(row[0])] = {std::stoull(row[1]), std::stoull(row[2]), !row[3].empty()};
       });
 }
 
-EventState EventStore::bounds(const EventPlace& known) {
+EventState EventStore::bounds(const EventCursor& known) {
   EventState state;
-  connected([&] { state = read_bounds(known); });
+  with_connection([&] { state = read_bounds(known); });
   return state;
 }
 
-EventState EventStore::read(const EventPlace& known, EventPosition last, const VisitEvent& visit, Merges merges) {
+EventState EventStore::read(const EventCursor& known, EventPosition last, const EventVisitor& visit, Merges merges) {
   EventState result;
   transact(kReading, known, [&](EventState& state) {
     read_erasures(0, merges == Merges::kAll, state);
@@ -74,18 +74,18 @@ EventState EventStore::read(const EventPlace& known, EventPosition last, const V
     last = std::min(last, state.head);
     if (state.common < std::min(last, state.pruned))
       read_range(state.common, std::min(last, state.pruned), std::string(" AND ") + kIsOfErasedUser, "", visit);
-    for (EventPosition after = std::max(state.common, state.pruned); after < last; after += kEventsAtATime)
-      read_range(after, std::min(last, after + kEventsAtATime), "", "", visit);
+    for (EventPosition after = std::max(state.common, state.pruned); after < last; after += kEventsPerBatch)
+      read_range(after, std::min(last, after + kEventsPerBatch), "", "", visit);
     result = std::move(state);
   });
   return result;
 }
 
-EventNews EventStore::follow(const EventPlace& known, std::span<const EventPlace> models) {
+StoreChanges EventStore::follow(const EventCursor& known, std::span<const EventCursor> models) {
   constexpr EventPosition kMostEvents = 50'000;
-  EventNews news;
+  StoreChanges news;
   transact(kReading, known, [&](EventState& state) {
-    for (const EventPlace& model : models) news.models[model] = read_bounds(model).common;
+    for (const EventCursor& model : models) news.models[model] = read_bounds(model).common;
     const EventPosition after = state.common < known.position ? 0 : known.position;
     if (after > 0 && after >= state.pruned && state.head - after <= kMostEvents) {
       std::vector<StoredEvent>& events = news.events.emplace();
@@ -107,13 +107,13 @@ EventNews EventStore::follow(const EventPlace& known, std::span<const EventPlace
   return news;
 }
 
-EventState EventStore::read_users(std::span<const std::string> users, EventPosition after, const EventPlace& last,
-                                  std::int64_t since, const VisitEvent& visit) {
+EventState EventStore::read_users(std::span<const std::string> users, EventPosition after, const EventCursor& last,
+                                  std::int64_t since, const EventVisitor& visit) {
   Database::Row values{std::to_string(after), std::to_string(last.position), std::to_string(since), name(),
                        std::to_string(last.stamp.value_or(kEnd))};
   std::string keys;
   for (const std::string& user : users) {
-    values.push_back(cipher().hashed(user));
+    values.push_back(cipher().keyed_hash(user));
     keys += fmt::format("{}${}", keys.empty() ? "" : ",", values.size());
   }
   // A single statement sees one snapshot and needs one round trip. The unary plus signs make the database use the user
@@ -127,12 +127,12 @@ EventState EventStore::read_users(std::span<const std::string> users, EventPosit
       "WHERE stamp > $5 ORDER BY stamp LIMIT 1), head) FROM concerto_store WHERE name = $4",
       kSelectEvents, keys);
   EventState state;
-  connected([&] {
+  with_connection([&] {
     database_->for_each(sql, values, [&](const Database::Row& row) {
       if (!row[1].empty()) {
-        visit(event_in(row));
+        visit(parse_event_row(row));
       } else if (!row[0].empty()) {
-        state.erasures[cipher().unsealed(row[0])] = {std::stoull(row[5]), std::stoull(row[4])};
+        state.erasures[cipher().decrypt(row[0])] = {std::stoull(row[5]), std::stoull(row[4])};
       } else {
         state.head = std::stoull(row[4]);
         state.pruned = std::stoull(row[5]);
@@ -145,14 +145,14 @@ EventState EventStore::read_users(std::span<const std::string> users, EventPosit
   return state;
 }
 
-EventState EventStore::read_items(const std::set<std::string>& items, EventPosition after, const EventPlace& known,
-                                  const VisitEvent& visit) {
+EventState EventStore::read_items(const std::set<std::string>& items, EventPosition after, const EventCursor& known,
+                                  const EventVisitor& visit) {
   const std::string item = cipher().is_plain() && items.size() == 1 ? *items.begin() : "";
   EventState result;
   transact(kReading, known, [&](EventState& state) {
     read_erasures(after, true, state);
-    for (; !items.empty() && after < state.head; after += kEventsAtATime) {
-      read_range(after, after + kEventsAtATime, item.empty() ? "" : " AND item_id = $3", item, [&](StoredEvent event) {
+    for (; !items.empty() && after < state.head; after += kEventsPerBatch) {
+      read_range(after, after + kEventsPerBatch, item.empty() ? "" : " AND item_id = $3", item, [&](StoredEvent event) {
         if (items.contains(event.item)) visit(std::move(event));
       });
     }
@@ -163,23 +163,23 @@ EventState EventStore::read_items(const std::set<std::string>& items, EventPosit
 
 void EventStore::for_each_active_user(std::int64_t time, const std::function<void(const std::string&)>& visit) {
   transact(kReading, {}, [&](const EventState& state) {
-    for (EventPosition after = state.pruned; after < state.head; after += kEventsAtATime) {
-      read_range(after, after + kEventsAtATime, " AND received > $3", std::to_string(time),
+    for (EventPosition after = state.pruned; after < state.head; after += kEventsPerBatch) {
+      read_range(after, after + kEventsPerBatch, " AND received > $3", std::to_string(time),
                  [&](const StoredEvent& event) { visit(event.user); });
     }
     if (is_upgraded_)
       database_->for_each("SELECT user_id FROM concerto_merges", {},
-                          [&](const Database::Row& row) { visit(cipher().unsealed(row[0])); });
+                          [&](const Database::Row& row) { visit(cipher().decrypt(row[0])); });
   });
 }
 
-EventPosition EventStore::received_by(std::int64_t time, EventPosition last) {
+EventPosition EventStore::last_position_received_by(std::int64_t time, EventPosition last) {
   transact(kReading, {}, [&](const EventState& state) {
     last = std::min(last, state.head);
-    for (EventPosition after = state.pruned; after < last; after += kEventsAtATime) {
+    for (EventPosition after = state.pruned; after < last; after += kEventsPerBatch) {
       const auto later = database_->run(
           "SELECT MIN(position) FROM concerto_events WHERE position > $1 AND position <= $2 AND received > $3",
-          {std::to_string(after), std::to_string(after + kEventsAtATime), std::to_string(time)});
+          {std::to_string(after), std::to_string(after + kEventsPerBatch), std::to_string(time)});
       if (!later[0][0].empty()) last = std::min<EventPosition>(last, std::stoull(later[0][0]) - 1);
     }
   });

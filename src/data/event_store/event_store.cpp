@@ -52,41 +52,41 @@ std::unique_ptr<Database> open_database(const std::string& address, bool may_cre
 
 }  // namespace
 
-bool names_event_store(const std::string& text) {
+bool is_event_store_address(const std::string& text) {
   std::string head(15, ' ');
   if (std::error_code unknown; std::filesystem::is_regular_file(text, unknown))
     std::ifstream(text).read(head.data(), std::ssize(head));
   return is_postgres_url(text) || head == "SQLite format 3";
 }
 
-std::string draw_event_name() {
+std::string random_hex_name() {
   std::random_device draw;
   return fmt::format("{:08x}{:08x}", draw(), draw());
 }
 
 EventStore::EventStore(const std::string& address, bool may_create, const SharedKey& key, Connect connect)
-    : about_{public_address(address), std::move(connect), may_create},
-      database_(about_.connect ? about_.connect() : open_database(address, may_create)),
+    : info_{public_address(address), std::move(connect), may_create},
+      database_(info_.connect ? info_.connect() : open_database(address, may_create)),
       is_upgraded_(has_added_tables(*database_)) {
-  if (!about_.connect) about_.connect = [address] { return open_database(address, false); };
+  if (!info_.connect) info_.connect = [address] { return open_database(address, false); };
   if (may_create && !is_upgraded_) add_tables(key);
   if (!database_->has_table("concerto_store"))
     throw Error(ErrorCode::kBadInput, "the database has no event store; `concerto serve --event-store` creates one",
-                about_.address);
+                info_.address);
   const auto rows = database_->run("SELECT name, secret FROM concerto_store WHERE format = 1", {});
   if (rows.empty())
-    throw Error(ErrorCode::kUnsupported, "the event store has an unknown format; upgrade Concerto", about_.address);
-  about_.name = rows[0][0];
-  about_.cipher = IdCipher(rows[0][1], about_.address);
+    throw Error(ErrorCode::kUnsupported, "the event store has an unknown format; upgrade Concerto", info_.address);
+  info_.name = rows[0][0];
+  info_.cipher = IdCipher(rows[0][1], info_.address);
   if (key && cipher().is_plain())
     throw Error(ErrorCode::kBadInput,
                 "the event store was created without encryption at rest; update the model from it, then use a new "
                 "store, and repeat the erasures there",
-                about_.address);
+                info_.address);
 }
 
-EventStore EventStore::other_connection() const {
-  return EventStore(about_);
+EventStore EventStore::clone_connection() const {
+  return EventStore(info_);
 }
 
 void EventStore::add_tables(const SharedKey& key) {
@@ -95,7 +95,7 @@ void EventStore::add_tables(const SharedKey& key) {
   if (!database_->has_table("concerto_store")) {
     for (const char* const table : kFirstTables) database_->run(std::string("CREATE ") + table, {});
     database_->run("INSERT INTO concerto_store VALUES (1, $1, $2, 1, 0) ON CONFLICT DO NOTHING",
-                   {draw_event_name(), key ? IdCipher::drawn().wrapped(*key) : ""});
+                   {random_hex_name(), key ? IdCipher::generate().wrap_secret(*key) : ""});
   }
   if (!has_added_tables(*database_)) {
     for (const char* const table : kAddedTables) database_->run(std::string("CREATE ") + table, {});
@@ -104,11 +104,11 @@ void EventStore::add_tables(const SharedKey& key) {
   is_upgraded_ = true;
 }
 
-void EventStore::connected(const std::function<void()>& work) try {
+void EventStore::with_connection(const std::function<void()>& work) try {
   if (!database_) {
-    database_ = about_.connect();
+    database_ = info_.connect();
     is_upgraded_ = has_added_tables(*database_);
-    if (about_.may_upgrade && !is_upgraded_) {  // A backup from an older version was restored.
+    if (info_.may_upgrade && !is_upgraded_) {  // A backup from an older version was restored.
       (void)read_bounds({});
       add_tables(nullptr);
     }
@@ -119,7 +119,7 @@ void EventStore::connected(const std::function<void()>& work) try {
   throw;
 }
 
-EventState EventStore::read_bounds(const EventPlace& known) {
+EventState EventStore::read_bounds(const EventCursor& known) {
   const std::string stamps =
       is_upgraded_ ? "(SELECT stamp FROM concerto_commits ORDER BY stamp DESC LIMIT 1), (SELECT after FROM "
                      "concerto_commits WHERE stamp > $2 ORDER BY stamp LIMIT 1)"
@@ -137,8 +137,8 @@ EventState EventStore::read_bounds(const EventPlace& known) {
   return state;
 }
 
-void EventStore::transact(Intent intent, const EventPlace& known, const std::function<void(EventState&)>& work) {
-  connected([&] {
+void EventStore::transact(Intent intent, const EventCursor& known, const std::function<void(EventState&)>& work) {
+  with_connection([&] {
     database_->begin(intent);
     EventState state = read_bounds(known);
     work(state);
@@ -149,7 +149,7 @@ void EventStore::transact(Intent intent, const EventPlace& known, const std::fun
   });
 }
 
-void EventStore::warn_of_gaps(const EventMark& mark, const Log& log) {
+void EventStore::warn_of_gaps(const EventCursorsByStore& mark, const Log& log) {
   if (mark.contains(name())) return;
   if (!mark.empty())
     log.warn(address() +

@@ -30,7 +30,11 @@ std::string merged_key(const std::string& visitor, const std::string& key) {
 class EventStore::Commit {
  public:
   Commit(EventStore& store, EventState& state, const Clock& clock, bool has_recent_erasures)
-      : store_(store), database_(*store.database_), cipher_(store.cipher()), state_(state), began_(state.head) {
+      : store_(store),
+        database_(*store.database_),
+        cipher_(store.cipher()),
+        state_(state),
+        start_position_(state.head) {
     const double own_time = clock();
     const double time = database_.now();
     stamp_ = std::max<std::int64_t>(state.stamp + 1, std::llround(1e6 * time));
@@ -43,13 +47,14 @@ class EventStore::Commit {
     if (write.erased_user.empty()) return;
     flush();
     count = write.merge        ? merge(write.erased_user, *write.merge)
-            : write.lost_after ? erase_again(write.erased_user, *write.lost_after)
+            : write.lost_after ? repeat_lost_erasure(write.erased_user, *write.lost_after)
                                : erase_with_merged(write.erased_user);
   }
 
   void finish() {
     flush();
-    database_.run("INSERT INTO concerto_commits VALUES ($1, $2)", {std::to_string(stamp_), std::to_string(began_)});
+    database_.run("INSERT INTO concerto_commits VALUES ($1, $2)",
+                  {std::to_string(stamp_), std::to_string(start_position_)});
   }
 
  private:
@@ -73,13 +78,13 @@ class EventStore::Commit {
       offset = std::max(offset, own_time - database_.now());
     }
     for (const auto& row : rows) {
-      erasures_[cipher_.unsealed(row[0])] = {std::stoll(row[1]), 1e-6 * std::stod(row[1]) + offset,
-                                             row[2].empty() ? "" : cipher_.unsealed(row[2])};
+      erasures_[cipher_.decrypt(row[0])] = {std::stoll(row[1]), 1e-6 * std::stod(row[1]) + offset,
+                                            row[2].empty() ? "" : cipher_.decrypt(row[2])};
     }
   }
 
   void add_event(const EventWrite& write, StoredEvent event, std::size_t& dropped) {
-    event.key = cipher_.hashed(event.key);
+    event.key = cipher_.keyed_hash(event.key);
     event.received = now_;
     // Follow the chain of merges. Each is later than the previous one, so the loop terminates.
     for (std::int64_t seen = write.known.stamp.value_or(0) + 1; erasures_.contains(event.user);) {
@@ -89,7 +94,7 @@ class EventStore::Commit {
         ++state_.head;  // Advance the head anyway, because followers check write tokens only when it moves.
         return;
       }
-      event.key = merged_key(cipher_.hashed(event.user), event.key);
+      event.key = merged_key(cipher_.keyed_hash(event.user), event.key);
       event.user = erasure.merged_into;
       seen = erasure.stamp + 1;
     }
@@ -97,10 +102,10 @@ class EventStore::Commit {
   }
 
   void push(const StoredEvent& event, std::size_t* dropped) {
-    rows_.push_back({std::to_string(++state_.head), cipher_.hashed(event.user), cipher_.sealed(event.user),
-                     cipher_.sealed(event.item), event.type, event.value ? fmt::to_string(*event.value) : "",
+    rows_.push_back({std::to_string(++state_.head), cipher_.keyed_hash(event.user), cipher_.encrypt(event.user),
+                     cipher_.encrypt(event.item), event.type, event.value ? fmt::to_string(*event.value) : "",
                      std::to_string(event.time), std::to_string(event.received), event.key});
-    if (dropped != nullptr && !event.key.empty()) ++*(keyed_[state_.head] = dropped);
+    if (dropped != nullptr && !event.key.empty()) ++*(drop_counters_[state_.head] = dropped);
   }
 
   void flush() {
@@ -110,14 +115,15 @@ class EventStore::Commit {
     for (std::size_t first = 0; first < rows.size(); first += kRowsOfStatement) {
       const auto some = std::span(rows).subspan(first, std::min(kRowsOfStatement, rows.size() - first));
       insert(some);
-      mark_returns(some, rows.back()[0]);
+      mark_returned_users(some, rows.back()[0]);
     }
-    if (keyed_.empty()) return;
+    if (drop_counters_.empty()) return;
     for (const auto& row : database_.run("SELECT position FROM concerto_events WHERE position BETWEEN $1 AND $2",
                                          {rows.front()[0], rows.back()[0]})) {
-      if (const auto stored = keyed_.find(std::stoull(row[0])); stored != keyed_.end()) --*stored->second;
+      if (const auto stored = drop_counters_.find(std::stoull(row[0])); stored != drop_counters_.end())
+        --*stored->second;
     }
-    keyed_.clear();
+    drop_counters_.clear();
   }
 
   void insert(std::span<const Database::Row> rows) {
@@ -135,7 +141,7 @@ class EventStore::Commit {
 
   /// Records that erased users in `rows` have returned. An erased user has no stored events, so the user's first row
   /// cannot have been dropped as a duplicate.
-  void mark_returns(std::span<const Database::Row> rows, const std::string& position) {
+  void mark_returned_users(std::span<const Database::Row> rows, const std::string& position) {
     // The unary plus stops the database from scanning all erased users through the index on `returned`.
     std::string sql = "UPDATE concerto_erasures SET returned = $1 WHERE +returned = 0 AND user_key IN ";
     Database::Row values{position};
@@ -150,7 +156,7 @@ class EventStore::Commit {
     const auto rows = database_.run(
         "SELECT position, returned, was_erased FROM concerto_erasures e LEFT JOIN concerto_merges USING (position) "
         "WHERE e.user_key = $1",
-        {cipher_.hashed(user)});
+        {cipher_.keyed_hash(user)});
     if (rows.empty()) return std::nullopt;
     return Erasure{std::stoull(rows[0][0]), std::stoull(rows[0][1]), rows[0][2] == "0"};
   }
@@ -160,20 +166,20 @@ class EventStore::Commit {
     database_.for_each(
         "SELECT user_id, item_id, type, value, time, position, received, key FROM concerto_events WHERE user_key = $1 "
         "AND +position > CAST($2 AS BIGINT) ORDER BY +position",
-        {cipher_.hashed(user), std::to_string(after)},
-        [&](const Database::Row& row) { events.emplace_back(store_.event_in(row)).key = row.back(); });
+        {cipher_.keyed_hash(user), std::to_string(after)},
+        [&](const Database::Row& row) { events.emplace_back(store_.parse_event_row(row)).key = row.back(); });
     return events;
   }
 
   /// Erases a user, and returns the number of deleted events.
   std::size_t erase(const std::string& user) {
-    const std::string key = cipher_.hashed(user);
+    const std::string key = cipher_.keyed_hash(user);
     const auto count = database_.run("SELECT COUNT(*) FROM concerto_events WHERE user_key = $1", {key});
     database_.run("DELETE FROM concerto_events WHERE user_key = $1", {key});
     database_.run(
         "INSERT INTO concerto_erasures VALUES ($1, $2, $3, 0) ON CONFLICT (user_key) DO UPDATE SET position = $3, "
         "returned = 0",
-        {key, cipher_.sealed(user), std::to_string(++state_.head)});
+        {key, cipher_.encrypt(user), std::to_string(++state_.head)});
     database_.run("INSERT INTO concerto_erasure_times VALUES ($1, $2)",
                   {std::to_string(state_.head), std::to_string(stamp_)});
     return std::stoull(count[0][0]);
@@ -188,22 +194,22 @@ class EventStore::Commit {
          {"SELECT user_id FROM concerto_merges WHERE visitor_key = $1 ORDER BY position DESC LIMIT 1",
           "SELECT visitor_id FROM concerto_merges WHERE user_key = $1"}) {
       for (std::size_t k = 0; k < users.size(); ++k) {
-        for (const auto& row : database_.run(sql, {cipher_.hashed(users[k])})) {
-          if (const auto [other, is_new] = known.insert(cipher_.unsealed(row[0])); is_new) users.push_back(*other);
+        for (const auto& row : database_.run(sql, {cipher_.keyed_hash(users[k])})) {
+          if (const auto [other, is_new] = known.insert(cipher_.decrypt(row[0])); is_new) users.push_back(*other);
         }
       }
     }
     std::size_t count = 0;
     for (const std::string& one : users) {
       count += erase(one);
-      database_.run("DELETE FROM concerto_merges WHERE user_key = $1 OR visitor_key = $1", {cipher_.hashed(one)});
+      database_.run("DELETE FROM concerto_merges WHERE user_key = $1 OR visitor_key = $1", {cipher_.keyed_hash(one)});
     }
     return count;
   }
 
   /// Repeats an erasure that the database lost. The user's events after `lost_after` are rewritten after the new
   /// erasure, so they count as the user's return.
-  std::size_t erase_again(const std::string& user, EventPosition lost_after) {
+  std::size_t repeat_lost_erasure(const std::string& user, EventPosition lost_after) {
     const std::optional<Erasure> erasure = erasure_of(user);
     if (erasure && erasure->position > lost_after && !erasure->is_merge) {  // Another server has already repeated it.
       ++state_.head;
@@ -212,7 +218,7 @@ class EventStore::Commit {
     const KeyedEvents later = events_of(user, lost_after);
     const std::size_t count = erase(user);
     database_.run("DELETE FROM concerto_merges WHERE user_key = $1 AND position <= $2",
-                  {cipher_.hashed(user), std::to_string(lost_after)});
+                  {cipher_.keyed_hash(user), std::to_string(lost_after)});
     for (const StoredEvent& event : later) push(event, nullptr);
     return count;
   }
@@ -233,12 +239,13 @@ class EventStore::Commit {
       events.insert(events.begin(), earlier.begin(), earlier.end());
     }
     erase(visitor);
-    database_.run("INSERT INTO concerto_merges VALUES ($1, $2, $3, $4, $5, $6)",
-                  {std::to_string(state_.head), cipher_.hashed(visitor), cipher_.sealed(visitor),
-                   cipher_.hashed(merge.user), cipher_.sealed(merge.user), erasure && !erasure->is_merge ? "1" : "0"});
+    database_.run(
+        "INSERT INTO concerto_merges VALUES ($1, $2, $3, $4, $5, $6)",
+        {std::to_string(state_.head), cipher_.keyed_hash(visitor), cipher_.encrypt(visitor),
+         cipher_.keyed_hash(merge.user), cipher_.encrypt(merge.user), erasure && !erasure->is_merge ? "1" : "0"});
     for (StoredEvent& event : events) {
       event.user = merge.user;
-      event.key = merged_key(cipher_.hashed(visitor), event.key);
+      event.key = merged_key(cipher_.keyed_hash(visitor), event.key);
       push(event, nullptr);
     }
     return events.size();
@@ -248,14 +255,14 @@ class EventStore::Commit {
   Database& database_;
   const IdCipher& cipher_;
   EventState& state_;
-  EventPosition began_;
+  EventPosition start_position_;
   std::int64_t now_ = std::time(nullptr);
   std::int64_t stamp_ = 0;
   // The erasures that the writer had not seen when it accepted the first write.
   std::map<std::string, RecentErasure> erasures_;
   std::vector<Database::Row> rows_;  // The rows that are waiting to be inserted.
   // The drop counter of each waiting row that has a key. Such a row counts as dropped until it is found in the table.
-  std::map<EventPosition, std::size_t*> keyed_;
+  std::map<EventPosition, std::size_t*> drop_counters_;
 };
 
 std::vector<std::size_t> EventStore::append(const std::string& writer,
@@ -284,7 +291,7 @@ std::vector<std::size_t> EventStore::append(const std::string& writer,
   });
   acknowledged_ = writes.back()->sequence;
   if (std::ranges::any_of(writes, [](const auto& write) { return !write->erased_user.empty() && !write->merge; }))
-    connected([this] { database_->forget_deleted(); });
+    with_connection([this] { database_->purge_deleted_rows(); });
   return counts;
 }
 
@@ -305,7 +312,7 @@ void EventStore::prune(EventPosition last) {
       has_more = !first.empty();
       if (!has_more) return;
       const std::string end =
-          std::to_string(std::min<EventPosition>(state.pruned, std::stoull(first[0][0]) + kEventsAtATime));
+          std::to_string(std::min<EventPosition>(state.pruned, std::stoull(first[0][0]) + kEventsPerBatch));
       database_->run("DELETE " + prunable, {std::exchange(done, end), end});
       if (is_upgraded_)
         database_->run(
@@ -321,9 +328,9 @@ void EventStore::prune(EventPosition last) {
 void EventStore::change_key(const AtRestKey& key) {
   if (cipher().is_plain()) throw Error(ErrorCode::kBadInput, "the event store is not encrypted", address());
   transact(kWriting, {}, [&](const EventState&) {
-    database_->run("UPDATE concerto_store SET secret = $1", {cipher().wrapped(key)});
+    database_->run("UPDATE concerto_store SET secret = $1", {cipher().wrap_secret(key)});
   });
-  database_->forget_deleted();
+  database_->purge_deleted_rows();
 }
 
 }  // namespace concerto

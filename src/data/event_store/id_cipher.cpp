@@ -24,16 +24,16 @@ std::string hex_digits(std::span<const std::byte> bytes) {
 }
 
 std::string seal_text(crypto::KeyBytes key, const std::string& text) {
-  std::vector<std::byte> sealed(text.size() + crypto::kSealBytes);
+  std::vector<std::byte> sealed(text.size() + crypto::kSealOverheadBytes);
   crypto::seal(key, {}, text_bytes(text), sealed);
   return hex_digits(sealed);
 }
 
 std::string unseal_text(crypto::KeyBytes key, const std::string& digits) {
-  std::vector<std::uint8_t> sealed(std::max(digits.size() / 2, crypto::kSealBytes));
+  std::vector<std::uint8_t> sealed(std::max(digits.size() / 2, crypto::kSealOverheadBytes));
   for (std::size_t k = 0; k < digits.size() / 2; ++k)
     std::from_chars(&digits[2 * k], &digits[2 * k + 2], sealed[k], 16);
-  std::string text(sealed.size() - crypto::kSealBytes, '\0');
+  std::string text(sealed.size() - crypto::kSealOverheadBytes, '\0');
   if (crypto::unseal(key, {}, std::as_bytes(std::span(sealed)), std::as_writable_bytes(std::span(text)))) return text;
   throw Error(ErrorCode::kCorrupt, "an encrypted value was altered; restore the database from a backup", "event store");
 }
@@ -53,18 +53,18 @@ IdCipher::IdCipher(const std::string& wrapped, const std::string& where) {
   secret_ = unseal_text(key->bytes(), wrapped.substr(wrapped.find(':') + 1));
 }
 
-IdCipher IdCipher::drawn() {
+IdCipher IdCipher::generate() {
   IdCipher cipher;
   cipher.secret_.resize(2 * AtRestKey::kBytes);
-  crypto::draw(std::as_writable_bytes(std::span(cipher.secret_)));
+  crypto::fill_random(std::as_writable_bytes(std::span(cipher.secret_)));
   return cipher;
 }
 
-std::string IdCipher::wrapped(const AtRestKey& key) const {
+std::string IdCipher::wrap_secret(const AtRestKey& key) const {
   return fmt::format("{}:{}", key.id(), seal_text(key.bytes(), secret_));
 }
 
-std::string IdCipher::hashed(const std::string& text) const {
+std::string IdCipher::keyed_hash(const std::string& text) const {
   if (is_plain() || text.empty()) return text;
   const auto digest = [this](std::byte pad, std::span<const std::byte> message) {
     constexpr std::size_t kShaBlock = 64;
@@ -76,11 +76,11 @@ std::string IdCipher::hashed(const std::string& text) const {
   return hex_digits(digest(std::byte{0x5c}, digest(std::byte{0x36}, text_bytes(text))));
 }
 
-std::string IdCipher::sealed(const std::string& text) const {
+std::string IdCipher::encrypt(const std::string& text) const {
   return is_plain() ? text : seal_text(text_bytes(secret_).first<AtRestKey::kBytes>(), text);
 }
 
-std::string IdCipher::unsealed(const std::string& text) const {
+std::string IdCipher::decrypt(const std::string& text) const {
   return is_plain() ? text : unseal_text(text_bytes(secret_).first<AtRestKey::kBytes>(), text);
 }
 

@@ -14,15 +14,15 @@ class IdCipher {
   /// Decrypts a secret that was returned by `wrapped`, using an at-rest key available to this process. Throws
   /// Error{kBadInput} with the location `where` if that key is missing.
   IdCipher(const std::string& wrapped, const std::string& where);
-  [[nodiscard]] static IdCipher drawn();
+  [[nodiscard]] static IdCipher generate();
 
   [[nodiscard]] bool is_plain() const noexcept { return secret_.empty(); }
-  [[nodiscard]] std::string wrapped(const AtRestKey& key) const;
+  [[nodiscard]] std::string wrap_secret(const AtRestKey& key) const;
   /// Returns a keyed hash, which lets the database look up equal strings. An empty string stays empty.
-  [[nodiscard]] std::string hashed(const std::string& text) const;
-  [[nodiscard]] std::string sealed(const std::string& text) const;
-  /// Decrypts the result of `sealed`. Throws Error{kCorrupt} if it was modified.
-  [[nodiscard]] std::string unsealed(const std::string& text) const;
+  [[nodiscard]] std::string keyed_hash(const std::string& text) const;
+  [[nodiscard]] std::string encrypt(const std::string& text) const;
+  /// Decrypts the result of `encrypt`. Throws Error{kCorrupt} if it was modified.
+  [[nodiscard]] std::string decrypt(const std::string& text) const;
 
  private:
   std::string secret_;  // The encryption key, followed by the hashing key.

@@ -86,7 +86,7 @@ std::optional<std::uint32_t> value_in_column(const IdColumn& column, const std::
   return value < kNoRow ? std::optional(static_cast<std::uint32_t>(value)) : std::nullopt;
 }
 
-RowIndex number_like(const IdColumn& known, RowIndex shape, IdColumn& added) {
+RowIndex match_id_representation(const IdColumn& known, RowIndex shape, IdColumn& added) {
   if (known.is_label) {  // Use the data's spelling of each id, because the server stores the model's spelling.
     std::vector<std::string> names = added.labels;
     for (std::string& id : names) {
@@ -128,11 +128,11 @@ EventValues::EventValues(const DatasetOptions& rules, bool needs_ratings, Intege
       needs_ratings_(needs_ratings),
       integer_ids_(integer_ids),
       limit_(limit),
-      usual_value_(static_cast<float>(rules.accepts(1.0F)      ? 1.0
-                                      : rules.is_too_low(1.0F) ? *rules.min_value
-                                                               : *rules.max_value)) {}
+      default_value_(static_cast<float>(rules.accepts(1.0F)      ? 1.0
+                                        : rules.is_too_low(1.0F) ? *rules.min_value
+                                                                 : *rules.max_value)) {}
 
-std::string EventValues::problem_of(const StoredEvent& event) const {
+std::string EventValues::why_unusable(const StoredEvent& event) const {
   if (weights_.empty() || event.type.empty())
     return needs_ratings_ && !event.value ? "a rating model needs a value" : "";
   return weights_.weight_of(event.type)
@@ -140,11 +140,11 @@ std::string EventValues::problem_of(const StoredEvent& event) const {
              : fmt::format(R"(the model has no weight for the type "{}", only for {})", event.type, listed_);
 }
 
-std::string EventValues::obstacle_to_learning(const StoredEvent& event) const {
+std::string EventValues::why_not_trainable(const StoredEvent& event) const {
   const auto is_integer = [](const std::string& id) { return data::whole_number(id) == id && !has_leading_zero(id); };
   if (integer_ids_.users && !is_integer(event.user)) return "the model's user ids are integers";
   if (integer_ids_.items && !is_integer(event.item)) return "the model's item ids are integers";
-  return problem_of(event);
+  return why_unusable(event);
 }
 
 bool EventValues::is_beyond_limit(const StoredEvent& event) const {
@@ -153,7 +153,7 @@ bool EventValues::is_beyond_limit(const StoredEvent& event) const {
 
 std::optional<float> EventValues::value_of(const StoredEvent& event) const {
   if (weights_.empty() || event.type.empty()) {
-    if (!event.value) return needs_ratings_ ? std::nullopt : std::optional(usual_value_);
+    if (!event.value) return needs_ratings_ ? std::nullopt : std::optional(default_value_);
     const float value = std::clamp(*event.value, -limit_, limit_);
     return weights_.shows_some() ? EventWeights::marked(value, false) : value;
   }
@@ -161,7 +161,7 @@ std::optional<float> EventValues::value_of(const StoredEvent& event) const {
   return weight == EventWeights::kSkip ? std::nullopt : weight;
 }
 
-StoredInteractions read_interactions(EventStore& store, const EventPlace& known, EventPosition last,
+StoredInteractions read_interactions(EventStore& store, const EventCursor& known, EventPosition last,
                                      const EventValues& values, const Log& log, const std::string& archive,
                                      EventStore::Merges merges) {
   StoredInteractions stored;
@@ -172,7 +172,7 @@ StoredInteractions read_interactions(EventStore& store, const EventPlace& known,
   std::int64_t capped = 0;
   const auto add = [&](StoredEvent event) {
     ++stored.events;
-    if (std::string obstacle = values.obstacle_to_learning(event); !obstacle.empty()) {
+    if (std::string obstacle = values.why_not_trainable(event); !obstacle.empty()) {
       if (stored.unusable++ == 0) first_obstacle = std::move(obstacle);
     } else if (const std::optional<float> value = values.value_of(event)) {
       capped += values.is_beyond_limit(event) ? 1 : 0;
@@ -215,7 +215,7 @@ float limit_of_values(float lowest, float highest, bool are_ratings) {
   return are_ratings && highest > lowest ? largest + highest - lowest : kLargestFactor * largest;
 }
 
-decltype(StoredInteractions::cap) cap_by_data(bool are_ratings, const std::string& store, const Log& log) {
+decltype(StoredInteractions::cap) make_value_capper(bool are_ratings, const std::string& store, const Log& log) {
   return [=](std::span<float> values, float lowest, float highest) {
     const float limit = limit_of_values(lowest, highest, are_ratings);
     warn_of_capped(std::ranges::count_if(values, [limit](float value) { return std::fabs(value) > limit; }), store,
@@ -236,8 +236,8 @@ void add_interactions(RawRatings& data, StoredInteractions stored) {
     const auto [lowest, highest] = data.values.empty() ? std::ranges::minmax({1.0F}) : std::ranges::minmax(data.values);
     stored.cap(added.values, lowest, highest);
   }
-  data.shape_users = number_like(data.users, data.shape_users, added.users);
-  data.shape_items = number_like(data.items, data.shape_items, added.items);
+  data.shape_users = match_id_representation(data.users, data.shape_users, added.users);
+  data.shape_items = match_id_representation(data.items, data.shape_items, added.items);
   if (const auto convert = data.times.empty() ? nullptr : align_times(data.times, added.times)) convert(data.times);
   if (data.values.empty() && std::ranges::count(added.values, 1.0F) < std::ssize(added.values))
     data.values.assign(data.size(), 1.0F);

@@ -24,10 +24,10 @@ class EventValues {
               float limit = std::numeric_limits<float>::max());
 
   /// Returns why the model cannot use an event, or an empty string.
-  [[nodiscard]] std::string problem_of(const StoredEvent& event) const;
+  [[nodiscard]] std::string why_unusable(const StoredEvent& event) const;
   /// Returns why the model cannot be trained on a stored event, or an empty string. This checks the ids in addition to
-  /// everything that `problem_of` checks.
-  [[nodiscard]] std::string obstacle_to_learning(const StoredEvent& event) const;
+  /// everything that `why_unusable` checks.
+  [[nodiscard]] std::string why_not_trainable(const StoredEvent& event) const;
   [[nodiscard]] bool is_beyond_limit(const StoredEvent& event) const;
   /// Returns the value of an event, or nothing if it has a problem or its type is skipped. A value given in the event
   /// itself is clamped to the magnitude `limit`.
@@ -39,7 +39,7 @@ class EventValues {
   bool needs_ratings_;
   IntegerIds integer_ids_;
   float limit_;
-  float usual_value_;
+  float default_value_;
 };
 
 /// Returns the largest acceptable magnitude of a new value, given that the existing values lie between `lowest` and
@@ -58,14 +58,15 @@ struct StoredInteractions {
 
 /// Reads the events after `known`, up to `last`, and warns about those that cannot be used. If `archive` names a
 /// directory, pruned events are read from it. `merges` is passed to `EventStore::read`.
-[[nodiscard]] StoredInteractions read_interactions(EventStore& store, const EventPlace& known, EventPosition last,
+[[nodiscard]] StoredInteractions read_interactions(EventStore& store, const EventCursor& known, EventPosition last,
                                                    const EventValues& values, const Log& log,
                                                    const std::string& archive = "",
                                                    EventStore::Merges merges = EventStore::Merges::kAll);
 
 /// Returns a `StoredInteractions::cap` callback that derives the limit from the data. Training needs this because it
 /// has no model to take the limit from.
-[[nodiscard]] decltype(StoredInteractions::cap) cap_by_data(bool are_ratings, const std::string& store, const Log& log);
+[[nodiscard]] decltype(StoredInteractions::cap) make_value_capper(bool are_ratings, const std::string& store,
+                                                                  const Log& log);
 
 /// Drops the erased users from `data`, and appends the events as if they were its last lines.
 void add_interactions(RawRatings& data, StoredInteractions stored);
@@ -76,7 +77,7 @@ void add_interactions(RawRatings& data, StoredInteractions stored);
 [[nodiscard]] std::optional<std::uint32_t> value_in_column(const IdColumn& column, const std::string& id);
 /// Converts the ids in `added` to the representation of `known`, so that integer ids stay integers if all new ids are
 /// integers. Returns `shape` if it still covers all ids, and otherwise 0.
-[[nodiscard]] RowIndex number_like(const IdColumn& known, RowIndex shape, IdColumn& added);
+[[nodiscard]] RowIndex match_id_representation(const IdColumn& known, RowIndex shape, IdColumn& added);
 using TimeConversion = std::function<void(std::span<std::int64_t>)>;
 /// Converts the event times in `microseconds` to the unit of a file's `times`. Returns a function that converts the
 /// file's times if they must change too, and otherwise an empty function.

@@ -75,11 +75,11 @@ class Postgres final : public Database {
       run("CREATE SCHEMA \"" + *schema_ + '"', {});
   }
 
-  void for_each(const std::string& sql, const Row& parameters, const VisitRow& visit) override {
+  void for_each(const std::string& sql, const Row& parameters, const RowVisitor& visit) override {
     PGconn* const connection = connection_.get();
     std::vector<const char*> values;
     for (const std::string& value : parameters) values.push_back(value.empty() ? nullptr : value.c_str());
-    const std::string text = in_schema(sql);
+    const std::string text = qualify_table_names(sql);
     require((values.empty() ? library_.PQsendQuery(connection, text.c_str())
                             : library_.PQsendQueryParams(connection, text.c_str(), static_cast<int>(values.size()),
                                                          nullptr, values.data(), nullptr, nullptr, 0)) == 1);
@@ -104,12 +104,12 @@ class Postgres final : public Database {
   }
 
   bool has_table(const std::string& name) override {
-    return !run("SELECT 1 WHERE to_regclass($1) IS NOT NULL", {in_schema(' ' + name)}).empty();
+    return !run("SELECT 1 WHERE to_regclass($1) IS NOT NULL", {qualify_table_names(' ' + name)}).empty();
   }
 
  private:
   /// Prefixes the table names in `sql` with the schema. This relies on a space before each table name.
-  [[nodiscard]] std::string in_schema(std::string sql) const {
+  [[nodiscard]] std::string qualify_table_names(std::string sql) const {
     for (std::size_t at = 0; schema_ && (at = sql.find(" concerto_", at)) != std::string::npos;)
       sql.insert(++at, '"' + *schema_ + "\".");
     return sql;
@@ -150,9 +150,10 @@ class Postgres final : public Database {
   }
 
   void await(short events) {
-    constexpr int kSilenceMs = 10'000;
+    constexpr int kResponseTimeoutMs = 10'000;
     pollfd socket{library_.PQsocket(connection_.get()), events, 0};
-    if (::poll(&socket, 1, kSilenceMs) == 0) throw Error(ErrorCode::kIo, "the database does not respond", name_);
+    if (::poll(&socket, 1, kResponseTimeoutMs) == 0)
+      throw Error(ErrorCode::kIo, "the database does not respond", name_);
     require(library_.PQconsumeInput(connection_.get()) == 1);
   }
 

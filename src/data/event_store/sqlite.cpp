@@ -41,25 +41,26 @@ ino_t inode_of(const std::string& path) {
 
 /// Detects whether a database file or its write-ahead log was replaced or removed while this process has it open.
 /// SQLite would keep writing to the unlinked file, and would apply that file's log to its replacement. Thread-safe.
-class OpenFiles {
+class FileReplacementDetector {
  public:
-  explicit OpenFiles(std::string path) : path_(std::move(path)) {}
+  explicit FileReplacementDetector(std::string path) : path_(std::move(path)) {}
 
   /// Returns the shared instance for `path`. Call this before opening the file, and keep the result while the
   /// connection is open.
-  static std::shared_ptr<OpenFiles> of(const std::string& path) {
+  static std::shared_ptr<FileReplacementDetector> for_path(const std::string& path) {
     static std::mutex mutex;
-    static std::map<std::string, std::weak_ptr<OpenFiles>> all;
+    static std::map<std::string, std::weak_ptr<FileReplacementDetector>> all;
     const std::scoped_lock lock(mutex);
     const std::string canonical = std::filesystem::weakly_canonical(std::filesystem::absolute(path));
-    std::shared_ptr<OpenFiles> files = all[canonical].lock();
-    if (!files || !files->are_in_place()) all[canonical] = files = std::make_shared<OpenFiles>(canonical);
+    std::shared_ptr<FileReplacementDetector> files = all[canonical].lock();
+    if (!files || !files->are_files_unchanged())
+      all[canonical] = files = std::make_shared<FileReplacementDetector>(canonical);
     return files;
   }
 
   /// Returns whether the database and its log still have the inodes that they had when first seen. If only the database
   /// was replaced, removes the stale log.
-  bool are_in_place() {
+  bool are_files_unchanged() {
     const std::scoped_lock lock(mutex_);
     const ino_t file = inode_of(path_);
     const ino_t log = inode_of(path_ + "-wal");
@@ -81,7 +82,7 @@ class OpenFiles {
 
 class Sqlite final : public Database {
  public:
-  Sqlite(const std::string& path, bool may_create) : path_(path), files_(OpenFiles::of(path)) {
+  Sqlite(const std::string& path, bool may_create) : path_(path), files_(FileReplacementDetector::for_path(path)) {
     if (!may_create && !std::filesystem::exists(path))
       throw Error(ErrorCode::kBadInput, "no such event store; `concerto serve --event-store` creates one", path);
     sqlite3* opened = nullptr;
@@ -93,19 +94,20 @@ class Sqlite final : public Database {
     library_.sqlite3_busy_timeout(opened, kLockWaitMs);
     run("PRAGMA synchronous = FULL", {});
     run("PRAGMA secure_delete = ON", {});
-    if (may_create) use_log();
+    if (may_create) enable_write_ahead_log();
   }
 
   void begin(Intent intent) override {
-    if (intent != Intent::kRead) use_log();
+    if (intent != Intent::kRead) enable_write_ahead_log();
     run(intent == Intent::kRead ? "BEGIN" : "BEGIN IMMEDIATE", {});
   }
 
-  void for_each(const std::string& sql, const Row& parameters, const VisitRow& visit) override {
+  void for_each(const std::string& sql, const Row& parameters, const RowVisitor& visit) override {
     // After its first statement, the connection keeps SQLite from deleting the log, so any change is external.
-    if (!statements_.empty() && library_.sqlite3_get_autocommit(connection_.get()) != 0 && !files_->are_in_place())
+    if (!statements_.empty() && library_.sqlite3_get_autocommit(connection_.get()) != 0 &&
+        !files_->are_files_unchanged())
       throw Error(ErrorCode::kIo, "the file was replaced or removed", path_);
-    sqlite3_stmt* const statement = prepared(sql);
+    sqlite3_stmt* const statement = prepare_cached(sql);
     int number = 0;
     for (const std::string& value : parameters)
       require(library_.sqlite3_bind_text(statement, ++number, value.empty() ? nullptr : value.c_str(), -1, nullptr) ==
@@ -125,7 +127,7 @@ class Sqlite final : public Database {
     return !run("SELECT 1 FROM sqlite_master WHERE name = $1", {name}).empty();
   }
 
-  void forget_deleted() override {
+  void purge_deleted_rows() override {
     library_.sqlite3_busy_timeout(connection_.get(), 0);
     run("PRAGMA wal_checkpoint(TRUNCATE)", {});
     library_.sqlite3_busy_timeout(connection_.get(), kLockWaitMs);
@@ -136,11 +138,11 @@ class Sqlite final : public Database {
 
   /// Enables the write-ahead log. A file restored from a dump or from VACUUM INTO uses a rollback journal instead, with
   /// which readers block writers.
-  void use_log() {
+  void enable_write_ahead_log() {
     if (!std::exchange(uses_log_, true)) run("PRAGMA journal_mode = WAL", {});
   }
 
-  sqlite3_stmt* prepared(const std::string& sql) {
+  sqlite3_stmt* prepare_cached(const std::string& sql) {
     std::shared_ptr<sqlite3_stmt>& kept = statements_[sql];
     if (kept) return kept.get();
     std::string numbered = sql;
@@ -169,7 +171,7 @@ class Sqlite final : public Database {
   std::unique_ptr<sqlite3, int (*)(sqlite3*)> connection_{nullptr, library_.sqlite3_close_v2};
   std::map<std::string, std::shared_ptr<sqlite3_stmt>> statements_;
   // Declared last so that it is released before the connection closes and the inode numbers can be reused.
-  std::shared_ptr<OpenFiles> files_;
+  std::shared_ptr<FileReplacementDetector> files_;
 };
 
 }  // namespace

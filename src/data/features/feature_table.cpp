@@ -54,7 +54,7 @@ class FeatureText {
       for_each_line(input_.open(), source_, delimiter_, skip_bytes_, skip_lines_,
                     std::bind_front(&FeatureText::take_line, this));
     }
-    return std::move(builder_).finish(has_header_, [this](RowIndex line) { return input_.place_of(line, 0); });
+    return std::move(builder_).finish(has_header_, [this](RowIndex line) { return input_.format_location(line, 0); });
   }
 
  private:
@@ -121,7 +121,7 @@ class FeatureText {
     if (!has_header_) return;
     header_ = first.substr(0, first.size() - (first.ends_with('\r') ? 1 : 0));
     first_lines_.erase(first_lines_.begin());
-    input_.set_top({text_.substr(0, skip_bytes_ + first.size() + 1), delimiter_});
+    input_.set_preamble({text_.substr(0, skip_bytes_ + first.size() + 1), delimiter_});
   }
 
   [[nodiscard]] bool is_known(std::string_view id) const {
@@ -151,13 +151,13 @@ class FeatureText {
   }
 
   void take_object(std::string_view line, std::uint64_t number) {
-    if (has_no_object(line)) return;
+    if (is_ignorable_json_line(line)) return;
     builder_.begin_line(number);
     if (line[line.find_first_not_of(" \t\r")] == '{' && builder_.add_nested("", line)) return;
     throw Error(ErrorCode::kBadInput,
                 "the line is not one complete JSON object of at most 32 levels: " + quote(line) +
                     "; use `jq -c . FILE > LINES` to write one object per line",
-                input_.place_of(number, 0));
+                input_.format_location(number, 0));
   }
 
   void take_line(std::string_view line, std::uint64_t number) {
@@ -172,7 +172,7 @@ class FeatureText {
           ErrorCode::kBadInput,
           fmt::format("the line has {}, but the first line has {}; put quotes around fields that contain the separator",
                       counted(fields_.size(), "field"), names_.size()),
-          input_.place_of(number, 0));
+          input_.format_location(number, 0));
     }
     builder_.begin_line(number);
     for (std::size_t k = 0; k < fields_.size(); ++k) builder_.add_cell(k, fields_[k]);
@@ -266,7 +266,7 @@ FeatureTable read_feature_matrix(const std::filesystem::path& path, const Featur
                   const std::string_view id = feature_token(line, scratch);
                   if (!id.empty() && table.ids.add(id) != number)
                     throw Error(ErrorCode::kBadInput, "each line must have an id of its own; correct " + quote(id),
-                                input.place_of(number, 0));
+                                input.format_location(number, 0));
                 });
   if (table.ids.size() == rows) return table;
   throw Error(
@@ -320,7 +320,7 @@ FeatureTable read_feature_table(const std::filesystem::path& path, const Feature
   if (path.extension() == ".npy" || path.extension() == ".npz") return data::read_feature_matrix(path, options);
   if (auto table = data::open_table(path)) return data::read_typed_features(std::move(table), path.string(), options);
   data::TextInput input(path, options.encoding, true);
-  return input.in_any_encoding([&] { return data::FeatureText(input, options, path.string()).read(); });
+  return input.with_encoding_fallback([&] { return data::FeatureText(input, options, path.string()).read(); });
 }
 
 }  // namespace concerto

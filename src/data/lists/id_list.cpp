@@ -150,7 +150,7 @@ void ListCollector::take_line(std::string_view line, bool is_json) {
 }
 
 ListRead ListCollector::read(TextInput& input) {
-  place_ = [&] { return input.place_of(line_, 0); };
+  place_ = [&] { return input.format_location(line_, 0); };
   // A list in brackets does not follow the quoting rules of CSV.
   const Delimiter delimiter = layout_.shape == ListShape::kBrackets ? Delimiter::kTab : layout_.delimiter;
   for_each_line(std::make_unique<ListLineLimit>(input), input.file().string(), delimiter, layout_.skip_bytes,
@@ -198,7 +198,7 @@ ListRead read_id_list(const std::filesystem::path& path, const IdMap& known, Sid
     return ListCollector(find_list_layout(*table, known, side, options), known, options).read(*table);
   const bool is_given = !options.given.encoding.empty();
   TextInput input(path, is_given ? options.given.encoding : options.trained.encoding, !is_given || options.is_shared);
-  return input.in_any_encoding([&] { return read_list_input(input, known, side, options); });
+  return input.with_encoding_fallback([&] { return read_list_input(input, known, side, options); });
 }
 
 }  // namespace data

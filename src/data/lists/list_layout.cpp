@@ -264,7 +264,7 @@ bool ListFinder::is_heading(const Fields& cells) const {
   if (layout_.shape == ListShape::kColumn && names_ == Fields{"", "0"}) return true;
   if (used_row_of(first, known_) || (options_.given.header == HeaderLine::kNo && !options_.is_shared)) return false;
   const auto is_setting = [&](const ReadOptions& options) {
-    return !is_digits(setting_in(options)) && is_named_by({first}, {setting_in(options), {}, {}, {}});
+    return !is_digits(setting_in(options)) && contains_configured_names({first}, {setting_in(options), {}, {}, {}});
   };
   if (is_id_heading(first) || is_setting(options_.given) || is_setting(options_.trained)) return true;
   if (options_.given.header == HeaderLine::kYes && !options_.is_shared) return true;
@@ -296,7 +296,7 @@ void ListFinder::take_header() {
   std::string_view line = lines_.text.front();
   layout_.skip_bytes = static_cast<std::uint64_t>(line.data() - text_.data()) + line.size() + 1;
   layout_.skip_lines = lines_.numbers.front() + 1;
-  input_->set_top({text_.substr(0, layout_.skip_bytes), layout_.delimiter});
+  input_->set_preamble({text_.substr(0, layout_.skip_bytes), layout_.delimiter});
   if (line.ends_with('\r')) line.remove_suffix(1);
   layout_.header = line;
   layout_.read_as += fmt::format(", below the header {}", quote(line));
@@ -305,7 +305,7 @@ void ListFinder::take_header() {
 /// Checks the possible header of a single-column list. Records whether it is the requested column, and throws if it is
 /// ambiguous and `must_be_certain` is set.
 void ListFinder::check_only_name(std::string_view name, bool may_be_id) {
-  layout_.has_given_column = is_named_by({name}, {setting_in(options_.given), {}, {}, {}});
+  layout_.has_given_column = contains_configured_names({name}, {setting_in(options_.given), {}, {}, {}});
   const bool names_other_side = names_role(name, is_of_users_ ? ColumnRole::kItem : ColumnRole::kUser) &&
                                 !names_role(name, role()) && name != setting_in(options_.trained);
   if (options_.must_be_certain && !layout_.has_given_column && (names_other_side || may_be_id)) {

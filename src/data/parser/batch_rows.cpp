@@ -111,7 +111,7 @@ std::size_t TextParser::take_plain_labels(const Cells& cells, std::size_t first,
 }
 
 std::size_t TextParser::take_plain_rows(const RowBatch& batch, std::size_t first, std::size_t count) {
-  const ColumnPlaces& places = rules_.layout.places;
+  const ColumnAssignment& places = rules_.layout.places;
   // Each column is parsed up to its first cell that is not plain, which reduces `count` for the columns after it.
   const auto take_column = [&](unsigned column, auto* results, const auto& take) {
     const Cells& cells = batch.columns[column];
@@ -144,7 +144,7 @@ std::size_t TextParser::take_plain_rows(const RowBatch& batch, std::size_t first
 }
 
 bool TextParser::write_row(const RowBatch& batch, std::size_t row) {
-  const ColumnPlaces& places = rules_.layout.places;
+  const ColumnAssignment& places = rules_.layout.places;
   fields_.resize(batch.columns.size());
   auto* text = written_.begin();
   for (const unsigned column : {places.user, places.item, places.value, places.time}) {
@@ -167,7 +167,7 @@ bool TextParser::write_row(const RowBatch& batch, std::size_t row) {
 }
 
 bool TextParser::take_flat_rows(const RowBatch& batch, std::span<const std::int32_t> lines) {
-  const ColumnPlaces& places = rules_.layout.places;
+  const ColumnAssignment& places = rules_.layout.places;
   const auto is_single = [&](unsigned column) { return !lines.empty() && !batch_.columns[column].is_list(); };
   std::optional<std::uint64_t> written_line;
   // The run length grows while the rows are plain, so a row that is not plain wastes at most twice the useful work

@@ -36,14 +36,15 @@ class TextChunks final : public ChunkInput {
     text_.set_share(share, are_lines_independent ? layout.skip_bytes : UINT64_MAX);
     chunks_.emplace(text_.open(), file(), options.chunk_bytes, share.index == 0 ? layout.skip_bytes : 0,
                     layout.has_line_breaks ? std::optional(layout.delimiter) : std::nullopt);
-    chunks_->look_ahead_with([this] { return text_.open_ahead(); });
+    chunks_->look_ahead_with([this] { return text_.open_lookahead(); });
   }
   bool next(TextChunk& chunk) override { return chunks_->next(chunk); }
 
   [[nodiscard]] std::string file() const override { return text_.file().string(); }
   [[nodiscard]] std::string place_of(std::uint64_t line, std::uint64_t field) const override {
     const bool has_name = text_.is_json() && files_.size() > 1 && names_.contains(field - 1);
-    return has_name ? text_.place_of(line, 0) + ": column " + quote(names_.at(field - 1)) : text_.place_of(line, field);
+    return has_name ? text_.format_location(line, 0) + ": column " + quote(names_.at(field - 1))
+                    : text_.format_location(line, field);
   }
   [[nodiscard]] std::uint64_t bytes() const override { return chunks_->bytes(); }
   [[nodiscard]] FileFormat format(const TextLayout& layout) const override {
@@ -69,7 +70,7 @@ class TableChunks final : public ChunkInput {
     if (sample.empty()) throw Error(ErrorCode::kBadInput, "file contains no interactions", file());
     // Partition columns and pandas index columns never get a role based on their position.
     std::vector<std::string> secondary =
-        table_.files.empty() ? std::vector<std::string>() : names_of(table_.files.front().partitions);
+        table_.files.empty() ? std::vector<std::string>() : partition_column_names(table_.files.front().partitions);
     secondary.insert(secondary.end(), table_.index.columns.begin(), table_.index.columns.end());
     const auto detect = [&](const std::vector<JsonField>& fields, const ReadOptions& with_fields) {
       std::vector<Fields> lines(sample.size());
@@ -211,7 +212,7 @@ class TableChunks final : public ChunkInput {
       };
       const bool may_have_role = may_be(ColumnRole::kUser, given.user) || may_be(ColumnRole::kItem, given.item) ||
                                  may_be(ColumnRole::kValue, given.value) || may_be(ColumnRole::kTime, given.time) ||
-                                 is_name_of_events(name) || name.find('.') != std::string::npos ||
+                                 is_event_column_name(name) || name.find('.') != std::string::npos ||
                                  table_.columns.size() <= 4;
       return !may_have_role &&
              (content == Content::kList || (content == Content::kText && has_time && !table_.files.empty()));

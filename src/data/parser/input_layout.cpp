@@ -167,7 +167,7 @@ TextLayout layout_of(TextInput& input, const std::vector<PartFile>& files, const
                                               input.partition_names());
   layout.read_as.encoding = input.encoding();
   if (layout.read_as.has_header && !is_json) {
-    input.set_top({sample.text.substr(0, layout.skip_bytes), layout.delimiter});
+    input.set_preamble({sample.text.substr(0, layout.skip_bytes), layout.delimiter});
   }
   return layout;
 }

@@ -53,7 +53,7 @@ bool takes_open_role(const std::string& name, const std::vector<JsonField>& fiel
   return takes(given.user, known_as(ColumnRole::kUser)) || takes(given.item, known_as(ColumnRole::kItem)) ||
          ((!options.may_lack_values || !given.value.empty()) && takes(given.value, known_as(ColumnRole::kValue))) ||
          takes(given.time, known_as(ColumnRole::kTime)) ||
-         (!options.events.empty() && takes(given.event, is_name_of_events));
+         (!options.events.empty() && takes(given.event, is_event_column_name));
 }
 
 void add_later_fields(std::vector<JsonField>& fields, const std::vector<PartFile>& files, const ReadOptions& options) {

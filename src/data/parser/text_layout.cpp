@@ -30,7 +30,7 @@ namespace {
 constexpr std::size_t kMostTableColumns = 10'000;
 
 bool is_movielens_name(const std::filesystem::path& file) {
-  const std::filesystem::path name = without_compression(file.filename());
+  const std::filesystem::path name = strip_compression_extension(file.filename());
   return name == "u.data" || name == "ratings.dat" || name == "ratings.csv";
 }
 
@@ -262,7 +262,7 @@ void refuse_grouped_values(const std::vector<Fields>& lines, const TextLayout& l
 }
 
 // Words above columns of numbers, below the header: "(id),(id),(1 to 5)".
-bool is_row_of_units(const std::vector<Fields>& lines, const ColumnPlaces& places) {
+bool is_row_of_units(const std::vector<Fields>& lines, const ColumnAssignment& places) {
   if (lines.size() < 2 || places.value == kNoColumn) return false;
   const auto cell = [&](std::size_t line, unsigned column) {
     return column < lines[line].size() ? lines[line][column] : std::string_view();
@@ -303,10 +303,10 @@ void refuse_columns_of(const ReadOptions& options, const char* kind, const std::
       file);
 }
 
-/// See find_listed_columns for `lines` and `texts`.
+/// See find_columns_with_lists for `lines` and `texts`.
 void choose_columns(const TableSample& table, std::vector<Fields>& lines, std::deque<std::string>& texts,
                     const ReadOptions& options, TextLayout& layout) {
-  ListedColumns found = find_listed_columns(table, options.columns, lines, texts);
+  ColumnsWithLists found = find_columns_with_lists(table, options.columns, lines, texts);
   layout.places = std::move(found.places);
   layout.lists = std::move(found.lists);
 }
@@ -406,7 +406,8 @@ void TableFinder::drop_above(std::size_t count) {
 void TableFinder::take_header() {
   if (options_.format == FileFormat::kAdjacency || options_.header == HeaderLine::kNo) return;
   if (options_.header == HeaderLine::kAuto) drop_above(lines_above(fields_));
-  if (options_.header == HeaderLine::kYes || is_named_by(fields_.front(), options_.columns) || is_header(fields_)) {
+  if (options_.header == HeaderLine::kYes || contains_configured_names(fields_.front(), options_.columns) ||
+      is_header(fields_)) {
     header_ = std::move(fields_.front());
     header_line_ = lines_.numbers[0] + 1;
     layout_.header = lines_.text[0];

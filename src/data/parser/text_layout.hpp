@@ -26,7 +26,7 @@ struct TextLayout {
   Delimiter delimiter = Delimiter::kSpace;
   unsigned columns = 0;         ///< fields of every line; 0 in adjacency lines
   unsigned filled_columns = 0;  ///< without those at the end that hold nothing and may be missing
-  ColumnPlaces places;          ///< in adjacency lines the item is every field behind the user
+  ColumnAssignment places;      ///< in adjacency lines the item is every field behind the user
   bool has_dates = false;       ///< times are written as dates
   DecimalMark decimal_mark = DecimalMark::kPoint;
   bool has_line_breaks = false;  ///< in quoted fields

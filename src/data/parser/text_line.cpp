@@ -33,7 +33,7 @@ bool is_header_again(const TextLayout& layout, std::string_view line) noexcept {
 /// Returns the roles of the columns in file order, as in " (user, item, value)". Returns an empty string if some column
 /// has no role.
 std::string column_roles(const TextLayout& layout) {
-  const ColumnPlaces& places = layout.places;
+  const ColumnAssignment& places = layout.places;
   std::string roles;
   for (unsigned column = 0; column < layout.columns; ++column) {
     if (!places.has(column)) return {};
@@ -130,7 +130,7 @@ bool TextParser::is_missing(std::size_t side) const {
 std::optional<unsigned> TextParser::missing_field() const {
   const TextLayout& layout = rules_.layout;
   if (layout.is_index) return std::nullopt;
-  const ColumnPlaces& places = layout.places;
+  const ColumnAssignment& places = layout.places;
   if (is_missing(0)) return places.user;
   if (is_missing(1)) return places.item;
   if (layout.has_values() && !places.has_events && !rules_.missing_value &&
@@ -148,7 +148,7 @@ bool TextParser::skip_missing(unsigned field) {
     ++skipped_;
     return true;
   }
-  const ColumnPlaces& places = rules_.layout.places;
+  const ColumnAssignment& places = rules_.layout.places;
   const std::string_view user = fields_[places.user];
   const std::string_view text = fields_[field];
   if (places.has_events && field == places.value)
@@ -235,7 +235,7 @@ bool TextParser::take_entry() {
     const std::string_view type = fields_[layout.places.value];
     if (cell_kind(type) != CellKind::kData && !rules_.events.listed(type)) return skip_missing(layout.places.value);
     const std::optional<float> weight = rules_.events.weight_of(type);
-    if (!weight) return fail(layout.places.value + 1, unlisted_event(type, layout.read_as.is_frame));
+    if (!weight) return fail(layout.places.value + 1, unlisted_event_message(type, layout.read_as.is_frame));
     if (*weight == EventWeights::kSkip) {
       ++skipped_events_;
       return true;

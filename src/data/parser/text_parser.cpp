@@ -89,7 +89,7 @@ bool skip_field(const char*& at, char delimiter, bool may_quote) noexcept {
 
 /// Can `parse_rows` read it: the ids first, the value behind them, then the time, and nothing else?
 bool is_in_order(const TextLayout& layout) noexcept {
-  const ColumnPlaces& places = layout.places;
+  const ColumnAssignment& places = layout.places;
   const unsigned next = layout.has_values() ? 3 : 2;
   const bool has_ids = places.user + places.item == 1;
   const bool has_value = !layout.has_values() || places.value == 2;

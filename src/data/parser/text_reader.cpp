@@ -285,7 +285,7 @@ void TextPass::append(const TextParser& parser, double progress) {
     return;
   }
   sink_.append(parser, progress);
-  step_.reach(progress);
+  step_.set_progress(progress);
   for (std::size_t side = 0; side < 2; ++side) note_labels(parser, side);
   if (!first_unreadable_ && parser.first_unreadable()) first_unreadable_ = problem_error(*parser.first_unreadable());
   unreadable_ += parser.unreadable();
@@ -403,13 +403,13 @@ template <class Read>
 auto in_one_encoding(const std::filesystem::path& path, const ReadOptions& options, const Read& read) {
   const storage::ListingCache listings;
   if (const std::unique_ptr<Table> table = open_table(path)) return read(*table_chunks(*table));
-  const std::vector<PartFile> files = files_of(path);
+  const std::vector<PartFile> files = list_part_files(path);
   if (options.format == FileFormat::kParquet)
     throw Error(ErrorCode::kBadInput, "not a Parquet file; remove the format setting to detect the format",
                 path.string());
   TextInput input(path, files, options);
   try {
-    return input.in_any_encoding([&] { return read(*text_chunks(input, files)); });
+    return input.with_encoding_fallback([&] { return read(*text_chunks(input, files)); });
   } catch (const Error& error) {  // Different headers cause various errors, none of which names the column.
     if (error.code() == ErrorCode::kBadInput && files.size() > 1) require_same_columns(files, options);
     throw;

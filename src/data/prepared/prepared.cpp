@@ -111,12 +111,12 @@ void Dataset::write(const fs::path& directory, const HeldOut* held_out, const Me
 }
 
 void Dataset::check_target(const fs::path& directory, const SharedKey& key) {
-  require_no_fall_back(storage::contents_of(directory) / prepared::kHeaderName, directory, key);
+  require_no_fall_back(storage::resolve_contents(directory) / prepared::kHeaderName, directory, key);
   require_replaceable(directory, prepared::kFileNames);
 }
 
 bool Dataset::is_prepared(const fs::path& path) {
-  return storage::is_file(storage::contents_of(path) / prepared::kHeaderName);
+  return storage::is_file(storage::resolve_contents(path) / prepared::kHeaderName);
 }
 
 Dataset::Prepared Dataset::map(const fs::path& directory, ThreadPool& pool) {

@@ -97,7 +97,7 @@ class PreparedDirectory::PartialOffsets {
 };
 
 PreparedDirectory::PreparedDirectory(const fs::path& folder, ThreadPool& pool, prepared::ReadElsewhere elsewhere)
-    : folder_(storage::contents_of(folder)), pool_(pool) {
+    : folder_(storage::resolve_contents(folder)), pool_(pool) {
   const std::string where = path(std::string(prepared::kHeaderName));
   const StoredInput header(where);
   const MappedFile file = header.whole();

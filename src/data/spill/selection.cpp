@@ -25,7 +25,7 @@ std::vector<Part> filter(RawRatings& batch, const DatasetOptions& options, Build
   if (is_newest_kept(batch, options)) counts.merged_duplicates += keep_newest(batch, pool);
   std::vector<Part> parts(batch.size(), Part::kTrain);
   drop_by_value(parts, batch, options, counts);
-  forget_overridden(batch, options, parts, pool);
+  forget_overridden_dislikes(batch, options, parts, pool);
   return parts;
 }
 
@@ -59,7 +59,7 @@ void net_spilled_returns(EntryFile& part, Selection& result, const DatasetOption
   for (std::size_t bucket = 0; bucket < users.size(); ++bucket) {
     RawRatings batch = as_ratings(users.read(bucket));
     std::vector parts(batch.size(), Part::kTrain);
-    result.counts.returned += net_returns(batch, batch.values, parts, Part::kTrain, space.pool());
+    result.counts.returned += subtract_returns(batch, batch.values, parts, Part::kTrain, space.pool());
     part.append(entries_of(batch, parts, Part::kTrain, options, true));
     if (options.keep_left_out || options.names_unknown)
       result.dropped.append(entries_of(batch, parts, Part::kDropped, options, false));

@@ -33,7 +33,7 @@ SpilledIds::SpilledIds(Side side, const SpilledRatings& file, const EntryFile& t
       borders_(side == Side::kUsers ? file.borders : IdBorders()),
       first_(file.column(side).first_index.value_or(0)) {
   release_freed_memory();
-  const ColumnRole role = role_of(side, file.about, options);
+  const IdColumnSettings role = id_column_settings(side, file.about, options);
   std::vector<std::uint32_t> ids =
       distinct_ids(side == Side::kUsers ? training.users : training.items, training.size, space, space.sharers(side));
   used_ = static_cast<RowIndex>(owners_.sum(ids.size()));

@@ -108,7 +108,7 @@ bool Workspace::in_lanes(std::size_t count, EntryIndex entries,
         if (wait_for_turn()) failure = std::current_exception();
         goes_on = false;
       }
-      step.reach(++turn, count);
+      step.set_progress(++turn, count);
       next_turn.notify_all();
       if (!goes_on) return;
     }

@@ -58,7 +58,7 @@ std::vector<std::vector<std::string>> Table::first_rows(std::vector<std::size_t>
 std::unique_ptr<Table> open_table(const std::filesystem::path& path) {
   if (const std::optional<Loan> loan = loan_at(path)) return loan->open();
   if (path.extension() == kStoredFrameExtension) return std::make_unique<Frame>(Frame::load(path));
-  std::vector<PartFile> files = files_of(path);
+  std::vector<PartFile> files = list_part_files(path);
   return are_parquet(files) ? std::make_unique<ParquetTable>(std::move(files)) : nullptr;
 }
 

@@ -221,7 +221,7 @@ void refuse_with_command(const std::filesystem::path& file, const std::string& w
   constexpr std::string_view kFile = "FILE";
   const std::string program = fmt::format("python3 -c '{}' FILE FILE.csv", command);
   if (command.starts_with("import ")) command = program;
-  const std::string word = shell_path(file.string());
+  const std::string word = shell_quote_path(file.string());
   std::string line;
   for (std::size_t at = command.find(kFile); at != std::string_view::npos; at = command.find(kFile)) {
     line.append(command.substr(0, at)).append(word);

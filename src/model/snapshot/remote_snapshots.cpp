@@ -26,7 +26,7 @@ std::filesystem::path remote_parts(const std::filesystem::path& folder, std::uin
 }
 
 void move_remote_snapshot(const std::filesystem::path& from, const std::filesystem::path& to) {
-  const std::filesystem::path contents = storage::contents_of(from);
+  const std::filesystem::path contents = storage::resolve_contents(from);
   if (contents.parent_path().filename() != kPartsFolder) {
     throw Error(ErrorCode::kUnsupported,
                 "a checkpoint that another program has uploaded cannot be renamed; remove it from the folder instead",
@@ -40,7 +40,8 @@ void remove_unused_parts(const std::filesystem::path& folder,
                          const std::function<bool(std::uint64_t, std::uint64_t)>& is_chosen) {
   const std::vector<storage::Entry> uploaded = storage::list(folder / kPartsFolder);
   std::set<std::filesystem::path> used;
-  for (const SnapshotEntry& entry : list_snapshots(folder)) used.insert(storage::contents_of(entry.path).filename());
+  for (const SnapshotEntry& entry : list_snapshots(folder))
+    used.insert(storage::resolve_contents(entry.path).filename());
   for (const storage::Entry& entry : uploaded) {
     std::uint64_t run = 0;
     std::uint64_t turn = 0;

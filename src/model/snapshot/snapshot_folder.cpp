@@ -241,7 +241,7 @@ void commit_snapshot(Snapshot& snapshot, const Path& folder, const SharedKey& ke
 }
 
 bool holds_only_a_snapshot(const Path& snapshot) {
-  const Path directory = storage::contents_of(snapshot);
+  const Path directory = storage::resolve_contents(snapshot);
   std::error_code ignored;
   const std::vector<std::string> names = names_in(directory);
   const auto is_own = [&](const std::string& name) {

@@ -145,7 +145,7 @@ void load_pieces(const Snapshot& snapshot, std::span<const SnapshotTarget> targe
   std::optional<ThreadPool> more;
   ThreadPool& threads =
       pool.size() < kFewestReaders && transfers.size() >= kFewestReaders ? more.emplace(kFewestReaders) : pool;
-  const std::filesystem::path contents = storage::contents_of(snapshot.path);
+  const std::filesystem::path contents = storage::resolve_contents(snapshot.path);
   std::vector<PieceReader> readers(threads.size());
   threads.parallel_for(transfers.size(), 1, [&](std::size_t begin, std::size_t end, unsigned worker) {
     for (std::size_t k = begin; k < end; ++k) readers[worker].read(contents, transfers[k]);
@@ -185,7 +185,7 @@ std::uint64_t Snapshot::bytes() const noexcept {
 }
 
 Snapshot read_snapshot(const std::filesystem::path& path) {
-  const std::filesystem::path contents = storage::contents_of(path);
+  const std::filesystem::path contents = storage::resolve_contents(path);
   const std::filesystem::path manifest = contents / snapshots::kManifestFile;
   const StoredInput listing(manifest);
   Snapshot snapshot = snapshots::decode_manifest(listing.text(), manifest.string());

@@ -179,7 +179,7 @@ void ListResolver::add_recent(const ListQuery& query, const LiveUser& live, Reso
   if (query.recent) {
     const EventValues values(catalog_.entry_rules(), !catalog_.model().objective.is_implicit());
     for (const StoredEvent& event : *query.recent) {
-      if (const std::string problem = values.problem_of(event); !problem.empty())
+      if (const std::string problem = values.why_unusable(event); !problem.empty())
         throw Error(ErrorCode::kBadInput, problem, "recent");
       const RecentEntry entry =
           to_recent_entry(event, catalog_.find(Side::kItems, event.item).value_or(kNoRow), values);

@@ -85,7 +85,7 @@ std::vector<std::string> users_to_remove(const Model& model, const EventState& s
   return erased;
 }
 
-void require_following(const EventStore& store, const EventPlace& place, const EventState& state, const Log& log) {
+void require_following(const EventStore& store, const EventCursor& place, const EventState& state, const Log& log) {
   if (place.position > 0 && state.common < state.pruned)
     throw Error(ErrorCode::kBadInput,
                 "events that this model lacks were pruned; update a newer version, or train again", store.address());
@@ -103,8 +103,8 @@ void require_following(const EventStore& store, const EventPlace& place, const E
 Model updated_from_events(const Model& old, const std::string& address, const UpdateData& data, ThreadPool& pool,
                           const Log& log) {
   EventStore store(address);
-  const EventMark mark = event_mark_of(old.trained_json);
-  const EventPlace place = store.place_of(mark);
+  const EventCursorsByStore mark = event_mark_of(old.trained_json);
+  const EventCursor place = store.cursor_from(mark);
   store.warn_of_gaps(mark, log);
   const bool has_files = data.added.size() > 0 || data.history != nullptr;
   StoredInteractions stored = read_interactions(store, place, EventStore::kEnd, event_values_of(old), log, "",

@@ -65,7 +65,7 @@ StoredEvent checked_event(const Json& json, const Catalog& catalog, const EventV
     throw invalid_request("type is required, because the model has the weights " + weights);
   if (event.time == 0) event.time = now;
   if (event.time > now + kDay) throw invalid_request("time is more than a day in the future");
-  if (const std::string problem = values.problem_of(event); !problem.empty()) throw invalid_request(problem);
+  if (const std::string problem = values.why_unusable(event); !problem.empty()) throw invalid_request(problem);
   if (event.value) require_usable_value(catalog, *event.value);
   return event;
 }

@@ -44,7 +44,7 @@ ModelLocation locate_served_model(const std::filesystem::path& path) {
   const storage::ListingCache listings;
   const std::filesystem::path folder = model_folder(path);
   storage::forget_listings();  // A listing may round the modification time differently from the object's header.
-  return {folder, storage::identity_in(folder, "manifest.json")};
+  return {folder, storage::identity_of_contained_file(folder, "manifest.json")};
 }
 
 /// Returns the folder with the pointer files that determine which model an S3 path resolves to. They are all in this
@@ -184,7 +184,7 @@ class ModelSource final : public Source {
       } catch (const std::exception&) {
         if (locate_served_model(path) == place) throw;
       }
-      if (!reader || storage::identity_in(place.folder, "manifest.json") != place.manifest) continue;
+      if (!reader || storage::identity_of_contained_file(place.folder, "manifest.json") != place.manifest) continue;
       const std::string version =
           place.folder == path ? checksum_text(reader->digest()) : place.folder.filename().string();
       const auto model = view_of_model(std::make_shared<const ModelReader>(*std::move(reader)), cache_bytes, counts_,

@@ -54,7 +54,7 @@ class View : public FactorSource {
                                                 EventPosition position) const;
 
   double overlap = 1.0;  ///< The fraction of the exact lists that the search finds, measured on sampled users.
-  EventMark mark;
+  EventCursorsByStore mark;
   std::optional<EventValues> event_values;  ///< Converts stored events to interaction values. Unset for a running job.
 
  private:

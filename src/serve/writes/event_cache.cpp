@@ -66,7 +66,7 @@ void EventCache::request_fetch(const Pin& entry, EventPosition model) {
   entry->wanted = std::min(entry->wanted, model);
 }
 
-EventCache::Fetch EventCache::begin_fetch(const EventPlace& head) {
+EventCache::Fetch EventCache::begin_fetch(const EventCursor& head) {
   constexpr std::size_t kUsersOfFetch = 100;
   Fetch fetch{.last = head};
   for (; !wanted_.empty() && fetch.users.size() < kUsersOfFetch; wanted_.pop_front()) {

@@ -55,7 +55,7 @@ class EventCache {
   struct Fetch {
     std::vector<std::string> users{};
     EventPosition after = kNoModel;  ///< This and `last` are the arguments of `EventStore::read_users`.
-    EventPlace last{};
+    EventCursor last{};
     // The results. The code that performs the fetch sets them on success.
     std::optional<EventState> state{};
     std::unordered_map<std::string, UserEvents> events{};
@@ -69,7 +69,7 @@ class EventCache {
   void request_fetch(const Pin& entry, EventPosition model);
   [[nodiscard]] bool wants_fetch() const noexcept { return !wanted_.empty(); }
   /// Starts a fetch of scheduled entries, up to the position `head`. Only one fetch may run at a time.
-  [[nodiscard]] Fetch begin_fetch(const EventPlace& head);
+  [[nodiscard]] Fetch begin_fetch(const EventCursor& head);
   /// Stores the results of a fetch. Returns false if some entries stay incomplete, because the fetch failed, the store
   /// erased their users after `fetch.last`, or the store lost the commits up to `fetch.last`.
   bool finish_fetch(Fetch fetch);

@@ -57,7 +57,7 @@ void EventCollector::pin_users(Ledger& ledger, Ledger::ReadRequirement& need) {
   for (User& user : users_) need.users.push_back(user.entry = ledger.pin(user.stored));
 }
 
-bool EventCollector::collect_from(const Ledger& ledger, const EventPlace& model, std::int64_t now) {
+bool EventCollector::collect_from(const Ledger& ledger, const EventCursor& model, std::int64_t now) {
   position_ = ledger.position_of(model);
   head_ = ledger.state().place();
   LiveUsers& live = reading_.live;

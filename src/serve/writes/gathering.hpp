@@ -24,7 +24,7 @@ class EventCollector {
   /// Pins the cache entries of the query's users and adds them to `need`, so that the ledger fetches their events.
   void pin_users(Ledger& ledger, Ledger::ReadRequirement& need);
   /// Copies the users' events and erasures from the ledger. Returns false if the ledger lacks the events of some user.
-  bool collect_from(const Ledger& ledger, const EventPlace& model, std::int64_t now);
+  bool collect_from(const Ledger& ledger, const EventCursor& model, std::int64_t now);
   /// Returns whether the query needs events that the cache does not hold. This applies to audiences, and to the
   /// histories of very active users.
   [[nodiscard]] bool needs_scan() const;
@@ -46,7 +46,7 @@ class EventCollector {
   std::vector<User> users_;
   bool wants_events_ = false;
   EventPosition position_ = 0;  // The position up to which the model has learned the event store.
-  EventPlace head_;
+  EventCursor head_;
 };
 
 }  // namespace concerto::serve

@@ -28,7 +28,7 @@ std::optional<Ledger::Ticket> Ledger::submit(EventWrite write, std::optional<dou
   return ticket;
 }
 
-EventPosition Ledger::position_of(const EventPlace& model) const {
+EventPosition Ledger::position_of(const EventCursor& model) const {
   const auto found = models_.find(model);
   return found != models_.end() ? found->second : model.position;
 }
@@ -132,7 +132,7 @@ void Ledger::handle_lost_commits(const EventState& state, double now) {
 
 void Ledger::apply_store_changes(Round& round) {
   constexpr std::size_t kMostModels = 100;
-  EventNews& news = *round.news;
+  StoreChanges& news = *round.news;
   const EventState& state = news.state;
   if (news.events)
     cache_.apply_changes(state_.head, state.erasures, *std::move(news.events));

@@ -28,7 +28,7 @@ class Ledger {
   using Fetch = EventCache::Fetch;
 
   struct ReadRequirement {
-    EventPlace model{};       ///< The model's position in the store. The read needs the events after it.
+    EventCursor model{};      ///< The model's position in the store. The read needs the events after it.
     double since = kAnyTime;  ///< The read must see everything that was committed by this time.
     std::optional<WriteToken> write{};
     std::vector<EventCache::Pin> users{};
@@ -44,11 +44,11 @@ class Ledger {
   struct Round {
     double began = 0.0;
     std::vector<std::shared_ptr<const EventWrite>> writes{};
-    EventPlace known{};  ///< This and `models` are the arguments of `EventStore::follow`.
-    std::vector<EventPlace> models{};
+    EventCursor known{};  ///< This and `models` are the arguments of `EventStore::follow`.
+    std::vector<EventCursor> models{};
     // The results of the commit and of the read. The driver sets each one if that operation succeeds.
     std::optional<std::vector<std::size_t>> counts{};
-    std::optional<EventNews> news{};
+    std::optional<StoreChanges> news{};
   };
 
   explicit Ledger(std::size_t cache_bytes) : cache_(cache_bytes) {}
@@ -74,7 +74,7 @@ class Ledger {
 
   /// Returns the position up to which a model has learned the store's current history. It is lower than the model's own
   /// position if the database has lost commits.
-  [[nodiscard]] EventPosition position_of(const EventPlace& model) const;
+  [[nodiscard]] EventPosition position_of(const EventCursor& model) const;
   /// Returns the latest erasure of a user. Merges are considered only if the user's cache `entry` is given.
   [[nodiscard]] std::optional<Erasure> erasure_of(const std::string& user, const EventCache::Entry* entry) const;
   /// Returns whether a read may proceed if the store does not deliver events, because it has no freshness requirement
@@ -115,9 +115,9 @@ class Ledger {
 
   EventState state_;
   EventCache cache_;
-  std::map<EventPlace, EventPosition> models_;
-  std::set<EventPlace> new_models_;  // The models whose positions the next round looks up.
-  EventPosition newest_model_ = 1;   // The highest position of any model. A new store starts at 1.
+  std::map<EventCursor, EventPosition> models_;
+  std::set<EventCursor> new_models_;  // The models whose positions the next round looks up.
+  EventPosition newest_model_ = 1;    // The highest position of any model. A new store starts at 1.
   // The store's head at `quiet_at_`, the last time at which the newest model lacked no events.
   EventPosition quiet_head_ = 0;
   double quiet_at_ = kAnyTime;

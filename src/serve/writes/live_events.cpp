@@ -117,7 +117,7 @@ void LiveEvents::warn_if_foreign_store(const View& view) {
 }
 
 void LiveEvents::start(const View& first) {
-  const EventPlace model = store_.place_of(first.mark);
+  const EventCursor model = store_.cursor_from(first.mark);
   if (const EventState state = store_.bounds(model); state.common < model.position || state.head < model.position) {
     log_.warn(store_.address() +
               ": the store is older than the model, so the events and erasures between them are missing from it; "
@@ -147,7 +147,7 @@ void LiveEvents::start(const View& first) {
 
 void LiveEvents::track_model(const View& served) {
   const std::scoped_lock lock(mutex_);
-  (void)ledger_.check_read({store_.place_of(served.mark)});
+  (void)ledger_.check_read({store_.cursor_from(served.mark)});
 }
 
 void LiveEvents::wake_threads() {
@@ -237,11 +237,11 @@ void LiveEvents::flush(std::chrono::milliseconds patience) {
               store_.address());
 }
 
-void LiveEvents::write(WriteRequest request, const EventMark& model, Deadline deadline, Done done) {
+void LiveEvents::write(WriteRequest request, const EventCursorsByStore& model, Deadline deadline, Done done) {
   const std::size_t count = request.write.events.size();
   request.write.accepted = seconds_now();
   const bool is_merge = request.write.merge.has_value();
-  if (is_merge) request.write.merge->model = store_.place_of(model);
+  if (is_merge) request.write.merge->model = store_.cursor_from(model);
   std::unique_lock lock(mutex_);
   const std::optional<Ledger::Ticket> ticket =
       ledger_.submit(std::move(request.write), request.is_strong ? std::optional(seconds_at(deadline)) : std::nullopt);
@@ -270,7 +270,7 @@ void LiveEvents::write(WriteRequest request, const EventMark& model, Deadline de
 
 bool LiveEvents::attach_events(const Query& query, Reading& reading, Deadline began, Deadline deadline, Done done) {
   constexpr double kTokenWait = 2.0;
-  Ledger::ReadRequirement need{store_.place_of(reading.view->mark), Ledger::kAnyTime, query.after};
+  Ledger::ReadRequirement need{store_.cursor_from(reading.view->mark), Ledger::kAnyTime, query.after};
   if (query.max_staleness) need.since = seconds_at(began) - *query.max_staleness;
   if (query.level.kind == ReadLevel::Kind::kStrong) need.since = seconds_at(began);
   const auto read = std::make_shared<Read>(Read{{query, reading}, std::move(need), deadline, std::move(done)});
@@ -320,7 +320,7 @@ bool LiveEvents::is_stale() const {
 }
 
 void LiveEvents::add_metrics(PrometheusText& text, const View* served) const {
-  const EventPlace model = served != nullptr ? store_.place_of(served->mark) : EventPlace();
+  const EventCursor model = served != nullptr ? store_.cursor_from(served->mark) : EventCursor();
   const std::uint64_t skipped = served != nullptr ? event_notes_of(served->catalog().model().trained_json).skipped : 0;
   text.family("event_store_up", "1 if the event store can be read and written; otherwise 0.").add(!is_stale());
   const std::scoped_lock lock(mutex_);

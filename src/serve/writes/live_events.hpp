@@ -39,7 +39,7 @@ class LiveEvents {
 
   /// Queues a write, and calls `done` with the response. `model` identifies the model for which the request was parsed.
   /// Throws Refusal if the queue is full.
-  void write(WriteRequest request, const EventMark& model, Deadline deadline, Done done);
+  void write(WriteRequest request, const EventCursorsByStore& model, Deadline deadline, Done done);
   /// Fills `reading.live` for a query that arrived at `began`. Returns true if that is done. Returns false if it
   /// requires waiting, and then calls `done` later.
   [[nodiscard]] bool attach_events(const Query& query, Reading& reading, Deadline began, Deadline deadline, Done done);
@@ -71,10 +71,10 @@ class LiveEvents {
   void scan(const std::vector<SharedRead>& reads, unsigned worker);
 
   EventStore store_;
-  EventStore fetching_store_ = store_.other_connection();
-  EventStore scanning_store_ = store_.other_connection();
+  EventStore fetching_store_ = store_.clone_connection();
+  EventStore scanning_store_ = store_.clone_connection();
   Log log_;
-  std::string writer_ = draw_event_name();
+  std::string writer_ = random_hex_name();
   mutable std::mutex mutex_;
   std::condition_variable_any round_wanted_;
   std::condition_variable_any fetch_wanted_;

@@ -99,7 +99,7 @@ BuiltDataset build_dataset_from_file(const std::function<RawRatings(const ReadOp
     if (before_building) before_building(raw);
     options.by_time = options.by_time && !stops_at_repeat;
     built = build_dataset(std::exchange(raw, {}), options, rules.splits.test, rules.splits.validation, pool);
-    if (stops_at_repeat && met_repeats(built->counts)) built.reset();
+    if (stops_at_repeat && found_duplicate_pairs(built->counts)) built.reset();
     return built.has_value();
   };
   read_and_build({read_raw, [&] { return has_repeats(raw, pool); }, build}, rules);

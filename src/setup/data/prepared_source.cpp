@@ -145,7 +145,7 @@ bool PreparedSource::has_repeats() const {
   // Duplicates are not counted among dropped lines, or across the training and test sets, so assume that there are
   // some.
   if (has_record)
-    return met_repeats(record.counts) || record.summary.has_repeats || record.dropped() > 0 ||
+    return found_duplicate_pairs(record.counts) || record.summary.has_repeats || record.dropped() > 0 ||
            ((were_kept || record.keeps_repeats) && header.has_test);
   const PreparedDirectory::Matrix matrix = files->by_user();
   prepared::TrainingSummary summary;
@@ -178,7 +178,7 @@ void PreparedSource::check(const DataConfig& data, const ReadingRules& rules, co
       data.missing != "skip")
     refuse("data.missing", "in which some timestamps are missing; prepare it again with --missing skip");
   if (!has_times() && !record.read_as.columns.time.empty()) {
-    const bool has_surely_repeats = met_repeats(record.counts) || record.summary.has_repeats;
+    const bool has_surely_repeats = found_duplicate_pairs(record.counts) || record.summary.has_repeats;
     const bool joins_file = rules.trains_on_validation && !data.validation_file.empty();
     if (keeps_newest_value(data.duplicates, rules.is_implicit, rules.use_values) &&
         (joins_file || (has_surely_repeats && merges_differently(*this, data, rules))))

@@ -175,7 +175,7 @@ DataRecord prepare_spilled(const Preparation& task, const data::Team& team, cons
                     ? fmt::format("reading {} with {} workers",
                                   source ? source->name_with_reason(task.data, task.rules) : file, team.size())
                     : fmt::format("reading {}; the data may not fit in memory, so it is spilled to disk", file));
-  const std::vector<data::PartFile> files = source ? std::vector<data::PartFile>() : data::files_of(file);
+  const std::vector<data::PartFile> files = source ? std::vector<data::PartFile>() : data::list_part_files(file);
   const bool is_one_stream = team.size() > 1 && files.size() == 1 && data::is_compressed(files.front().path);
   if (is_one_stream)
     task.log.info(fmt::format("{} is one compressed stream, so one worker parses it; {}", file, kRemedy));

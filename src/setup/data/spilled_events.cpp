@@ -103,8 +103,8 @@ void add_spilled_events(spill::SpilledRatings& file, StoredInteractions stored, 
   std::erase_if(users.labels, [&erased](const std::string& id) { return std::ranges::binary_search(erased, id); });
   const IdColumn items = known_spellings(file, Side::kItems, added.items.labels, space);
   RawRatings& about = file.about;
-  about.shape_users = team.most(team.index() == 0 ? number_like(users, about.shape_users, added.users) : 0);
-  about.shape_items = team.most(team.index() == 0 ? number_like(items, about.shape_items, added.items) : 0);
+  about.shape_users = team.most(team.index() == 0 ? match_id_representation(users, about.shape_users, added.users) : 0);
+  about.shape_items = team.most(team.index() == 0 ? match_id_representation(items, about.shape_items, added.items) : 0);
 
   spill::EntryFile& entries = file.entries;
   const std::vector<std::int64_t> sample = spill::times_of(entries, space).sample();

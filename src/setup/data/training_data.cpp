@@ -310,7 +310,7 @@ void begin_building(const Loader& loader, const PreparedSource* source, bool has
 bool is_same_directory(const fs::path& one, const fs::path& other) {
   std::error_code ignored;
   return !one.empty() && Dataset::is_prepared(one) &&
-         (storage::normal(one) == storage::normal(other) || fs::equivalent(one, other, ignored));
+         (storage::normalize_path(one) == storage::normalize_path(other) || fs::equivalent(one, other, ignored));
 }
 
 bool needs_rebuild(const PreparedSource& source, const DataConfig& data, const ReadingRules& rules,
@@ -475,7 +475,7 @@ StoredInteractions Loader::stored_events() const {
   StoredInteractions stored =
       read_interactions(store, {}, data.event_position > 0 ? data.event_position : EventStore::kEnd,
                         {dataset_options(data, rules), !rules.is_implicit}, log, data.event_archive);
-  if (rules.use_values && data.events.empty()) stored.cap = cap_by_data(!rules.is_implicit, store.address(), log);
+  if (rules.use_values && data.events.empty()) stored.cap = make_value_capper(!rules.is_implicit, store.address(), log);
   return stored;
 }
 

@@ -59,10 +59,10 @@ CompressedMatrix rejected_pairs(const RawRatings& ratings, const DatasetOptions&
   std::vector parts(ratings.size(), Part::kTrain);
   BuildCounts unused;
   if (!ratings.values.empty()) drop_by_value(parts, ratings, rules, unused);
-  forget_overridden(ratings, rules, parts, pool);
+  forget_overridden_dislikes(ratings, rules, parts, pool);
   if (has_returns(ratings.values, rules)) {
     std::vector<float> values = ratings.values;
-    net_returns(ratings, values, parts, Part::kTrain, pool);
+    subtract_returns(ratings, values, parts, Part::kTrain, pool);
   }
   for (std::size_t k = 0; k < parts.size(); ++k) {
     if (parts[k] != Part::kDropped) continue;

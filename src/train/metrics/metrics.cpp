@@ -64,7 +64,7 @@ void rank_users(const Scorer& scorer, const HeldOut& held_out, const CompressedR
     query.k = k;
     query.tie_order = scorer.item_order;
     const TopKResult lists = scorer.top_k ? scorer.top_k(query) : scorer.backend->top_k(query);
-    step.reach(begin + query.rows.size(), users.size());
+    step.set_progress(begin + query.rows.size(), users.size());
     for (std::size_t i = 0; i < query.rows.size(); ++i) {
       sums.add(query.rows[i], std::span(lists.candidates).subspan(i * k, k), known, train_by_user, unknown);
     }

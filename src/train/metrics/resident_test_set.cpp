@@ -47,7 +47,7 @@ bool ResidentTestSet::add_ranking_metrics(const Scorer& scorer, const HeldOut& p
   const auto batch = static_cast<RowIndex>(std::clamp(scorer.backend->work_per_second() / work_of_user, 64.0, 1e9));
   const std::vector<ListTotals*> totals = sums.add_users(ranking.users);
   LongStep step = ranking_step();
-  for (RowRange some; some.end < ranking.users; step.reach(some.end, ranking.users)) {
+  for (RowRange some; some.end < ranking.users; step.set_progress(some.end, ranking.users)) {
     some = {some.end, some.end + std::min(batch, ranking.users - some.end)};
     ranking.on_device->measure(*scorer.users, *scorer.items, sums.includes_seen() ? nullptr : seen_, some, totals);
     device.finish();

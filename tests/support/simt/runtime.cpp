@@ -31,7 +31,7 @@ void set_late_streams(bool are_late) noexcept {
 }
 
 void put_kernel(const cuda::Stream& stream, const void* entry, const char* name, std::function<void()> kernel) {
-  count_on_device(DeviceCount::kKernelLaunches);
+  add_device_count(DeviceCount::kKernelLaunches);
   simulated_gpu::count("kernel_launches");
   simulated_gpu::note_launch(stream_of(stream), entry, name);
   put_work(stream, std::move(kernel));
@@ -94,7 +94,7 @@ Stream::~Stream() {
   if (native_ != nullptr) simulated_gpu::close_stream(&stream_of(*this));
 }
 void Stream::wait() const {
-  count_on_device(DeviceCount::kSynchronizations);
+  add_device_count(DeviceCount::kSynchronizations);
   simulated_gpu::wait_on_host(stream_of(*this).end(), __builtin_return_address(0));
 }
 void Stream::wait_for(const Event& event) const {
@@ -113,7 +113,7 @@ bool Event::is_reached() const {
   return event_of(*this).mark().is_reached();
 }
 void Event::wait() const {
-  count_on_device(DeviceCount::kSynchronizations);
+  add_device_count(DeviceCount::kSynchronizations);
   simulated_gpu::wait_on_host(event_of(*this).mark(), __builtin_return_address(0));
 }
 void Event::settle() const noexcept {
@@ -128,11 +128,11 @@ void copy_on_device(const Stream& stream, void* to, const void* from, std::size_
   simulated_gpu::copy(stream_of(stream), to, from, bytes);
 }
 void copy_from_pinned(const Stream& stream, void* device, const void* pinned, std::size_t bytes) {
-  count_on_device(DeviceCount::kBytesToDevice, bytes);
+  add_device_count(DeviceCount::kBytesToDevice, bytes);
   copy_on_device(stream, device, pinned, bytes);
 }
 void copy_to_pinned(const Stream& stream, void* pinned, const void* device, std::size_t bytes) {
-  count_on_device(DeviceCount::kBytesToHost, bytes);
+  add_device_count(DeviceCount::kBytesToHost, bytes);
   copy_on_device(stream, pinned, device, bytes);
 }
 void fill_zero(const Stream& stream, void* device, std::size_t bytes) {

@@ -12,20 +12,20 @@ namespace {
 
 TEST(Activity, RisesWithoutBeingReported) {
   const WorkingThread working;
-  const std::uint64_t before = work_done();
+  const std::uint64_t before = progress_counter();
   std::uint64_t now = before;
-  for (int look = 0; look < 10'000'000 && now == before; ++look) now = work_done();
+  for (int look = 0; look < 10'000'000 && now == before; ++look) now = progress_counter();
   EXPECT_GT(now, before);
 }
 
 TEST(Activity, NoWorkIsOwedWhileWaitingForPeers) {
-  EXPECT_FALSE(is_work_owed());
-  const OwedWork owed;
+  EXPECT_FALSE(is_progress_expected());
+  const AwaitedWork owed;
   {
     const PeerWait waiting;
-    EXPECT_FALSE(is_work_owed());
+    EXPECT_FALSE(is_progress_expected());
   }
-  EXPECT_TRUE(is_work_owed());
+  EXPECT_TRUE(is_progress_expected());
 }
 
 TEST(LongSteps, TheOutermostIsShownWithItsAdvice) {
@@ -36,7 +36,7 @@ TEST(LongSteps, TheOutermostIsShownWithItsAdvice) {
   const StepLog shown(log, std::chrono::milliseconds(5));
   LongStep outer("evaluating", "take a sample");
   const LongStep inner("ranking");
-  outer.reach(1, 10);
+  outer.set_progress(1, 10);
   EXPECT_THAT(advised.get_future().get(), testing::StartsWith("evaluating: 10% done, about "));
 }
 

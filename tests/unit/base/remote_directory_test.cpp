@@ -103,14 +103,14 @@ TEST_F(RemoteDirectory, ACopyOfFilesThatAreBeingRemovedIsNotPublished) {
 TEST_F(RemoteDirectory, APointerCannotLeadFarOutside) {
   for (const char* text : {"", "data", "\n\n", "/etc\n\n", "../../other\n\n", "../\n\n", "a/../../b\n\n"}) {
     store_.objects["s3://b/model/concerto.pointer"] = text;
-    EXPECT_THROW((void)contents_of("s3://b/model"), Error) << text;
+    EXPECT_THROW((void)resolve_contents("s3://b/model"), Error) << text;
   }
 }
 
 TEST(RemotePaths, KeepTheirScheme) {
-  EXPECT_EQ(normal("s3://bucket//a/./b/../c/").native(), "s3://bucket/a/c");
-  EXPECT_EQ(normal("s3a://bucket/a").native(), "s3://bucket/a");
-  EXPECT_EQ(normal("a//b/").native(), "a/b");
+  EXPECT_EQ(normalize_path("s3://bucket//a/./b/../c/").native(), "s3://bucket/a/c");
+  EXPECT_EQ(normalize_path("s3a://bucket/a").native(), "s3://bucket/a");
+  EXPECT_EQ(normalize_path("a//b/").native(), "a/b");
   EXPECT_FALSE(is_remote("./s3://bucket"));
 }
 

@@ -45,7 +45,7 @@ std::size_t upload_in_parts(MemoryStore& store, std::size_t size, std::optional<
 
 TEST(RemoteObjects, AllPartsButTheLastAreEquallyLarge) {
   MemoryStore store;
-  store.own_limits.least_part_bytes = 2;  // Two bytes stand for 10 MiB, so the last size stands for 5 TiB.
+  store.own_limits.min_part_bytes = 2;  // Two bytes stand for 10 MiB, so the last size stands for 5 TiB.
   for (std::size_t size = 0; size < 330; ++size) {
     EXPECT_EQ(upload_in_parts(store, size, size), std::min<std::size_t>(size, 2));
     EXPECT_EQ(upload_in_parts(store, size, std::nullopt), size > 106 ? 106 : std::min<std::size_t>(size, 2));
@@ -59,7 +59,7 @@ TEST(RemoteObjects, AllPartsButTheLastAreEquallyLarge) {
 TEST(RemoteObjectsDeathTest, WithoutRoomInATemporaryFilePartsStaySmall) {
   const auto upload = [] {
     MemoryStore store;
-    store.own_limits.least_part_bytes = 1;
+    store.own_limits.min_part_bytes = 1;
     const rlimit ten_bytes{10, 10};
     (void)std::signal(SIGXFSZ, SIG_IGN);
     EXPECT_EQ(::setrlimit(RLIMIT_FSIZE, &ten_bytes), 0);
@@ -75,7 +75,7 @@ TEST(RemoteObjectsDeathTest, WithoutRoomInATemporaryFilePartsStaySmall) {
 
 TEST(RemoteObjects, UnfinishedUploadsAndTestsOfPermissionLeaveNothing) {
   MemoryStore store;
-  store.own_limits.least_part_bytes = 1;
+  store.own_limits.min_part_bytes = 1;
   const std::string content = random_content(200);
   upload_to("s3://b/unfinished")->write(std::as_bytes(std::span(content)));
   require_writable("s3://b/model", Kind::kDirectory);
@@ -152,7 +152,7 @@ TEST(RemoteObjects, FinishedWorkOutlastsMinutesOfThrottling) {
     if (refusals-- > 0) throw TemporaryError(ErrorCode::kIo, "SlowDown");
   };
   EXPECT_THROW(write_file("s3://b/a", "text"), Error);
-  const Patience patience;
+  const ExtendedRetryScope patience;
   refusals = 80;
   write_file("s3://b/a", "text");
   EXPECT_EQ(store.objects["s3://b/a"], "text");

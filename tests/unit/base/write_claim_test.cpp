@@ -23,7 +23,7 @@ class WriteClaims : public testing::Test {
   }
 
   static void change() {
-    change_file(kClaimedObject, [] { return "new"; });
+    update_file_atomically(kClaimedObject, [] { return "new"; });
   }
 
   MemoryStore store_;
@@ -62,7 +62,7 @@ TEST_F(WriteClaims, AStoreThatRefusesAMatchingConditionGetsClaimsInstead) {
       };
       store_.objects.clear();
       for (const char* content : {"first", "second"}) {
-        change_file(kClaimedObject, [&] { return content; });
+        update_file_atomically(kClaimedObject, [&] { return content; });
         EXPECT_EQ(store_.objects, (decltype(store_.objects){{kClaimedObject, content}}));
       }
       const WriteClaim other(kClaimedObject, "");
@@ -112,7 +112,8 @@ TEST_F(WriteClaims, AStoreMayRefuseEveryOtherWriteToTheSameObject) {
   store_.checks_conditions = [](const std::string&, const std::string&) { return true; };
   std::string last;
   store_.before_request = [&](const std::string& address) {
-    if (std::exchange(last, last == address ? "" : address) == address) throw RefusedForNow(ErrorCode::kIo, "SlowDown");
+    if (std::exchange(last, last == address ? "" : address) == address)
+      throw TemporaryRejection(ErrorCode::kIo, "SlowDown");
   };
   change();
   EXPECT_EQ(store_.objects, (decltype(store_.objects){{kClaimedObject, "new"}}));
@@ -129,7 +130,7 @@ TEST_F(WriteClaims, AWriterWhoseClaimMayHaveExpiredDoesNotWrite) {
   store_.before_request = [&](const std::string& address) {
     if (address == kClaimedObject) store_.time += std::chrono::minutes(1);
   };
-  EXPECT_THROW((void)claim.permits_write(store_), RefusedForNow);
+  EXPECT_THROW((void)claim.permits_write(store_), TemporaryRejection);
   store_.before_request = [](const std::string&) {};
   EXPECT_TRUE(claim.permits_write(store_));
   store_.objects[kClaimedObject] = "changed";

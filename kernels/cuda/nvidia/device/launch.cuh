@@ -32,7 +32,7 @@ void launch(const Stream& stream, const char* name, void (*kernel)(Parameters...
                                   shape.shared_bytes, static_cast<cudaStream_t>(stream.native())),
                  name);
   };
-  count_on_device(DeviceCount::kKernelLaunches);
+  add_device_count(DeviceCount::kKernelLaunches);
   start(static_cast<Parameters>(arguments)...);
 }
 

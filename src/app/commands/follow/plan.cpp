@@ -48,7 +48,7 @@ int minutes_of_day(const std::string& text) {
 FollowPlan::FollowPlan(const TrainArguments& arguments)
     : interval(parse_follow_interval(arguments.follow.interval)),
       config(config::load_run_config(arguments.settings, ConfigUse::kAny).config),
-      folder(storage::normal(model()).string() + ".follow"),
+      folder(storage::normalize_path(model()).string() + ".follow"),
       kept_versions(arguments.follow.kept_versions),
       kept_events(duration_if_given(arguments.follow.kept_events, "--keep-events")),
       kept_visitors(duration_if_given(arguments.follow.kept_visitors, "--keep-visitors")) {

@@ -104,11 +104,11 @@ int run_train(const TrainArguments& arguments, Console& console) {
   const std::optional<JobEnvironment> job = job_of_this_process();
   const bool joins = job && job->joins;
   const bool is_automatic = arguments.auto_resume && !arguments.resume && !config.output.snapshots.empty();
-  if (!joins && (!job || job->rank == 0) && storage::set_aside_for(config.output.model))
+  if (!joins && (!job || job->rank == 0) && storage::find_displaced_directory(config.output.model))
     remove_stale_temporaries(config.output.model, console.log);
-  const std::array uses = {storage::DirectoryInUse::by_run(config.output.model),
-                           storage::DirectoryInUse::by_run(config.data.train),
-                           storage::DirectoryInUse::by_run(config.model.warm_start)};
+  const std::array uses = {storage::DirectoryInUse::lock_shared(config.output.model),
+                           storage::DirectoryInUse::lock_shared(config.data.train),
+                           storage::DirectoryInUse::lock_shared(config.model.warm_start)};
   if (!joins) drop_missing_warm_start(config, console.log);
   TrainingSetup setup(with_data_defaults(config));
   // What a rank that joins finds at the outputs is the work of its own run.
@@ -155,7 +155,7 @@ int run_train(const TrainArguments& arguments, Console& console) {
   std::optional<StepLog> step_log;
   if (!job || job->local_rank == 0) step_log.emplace(console.log);
   if (job) return train_as_worker(run, *job);
-  monitor::JobWatch watch(storage::normal(config.output.model).filename().string(), "starting");
+  monitor::JobWatch watch(storage::normalize_path(config.output.model).filename().string(), "starting");
   std::optional<monitor::MetricsServer> server;
   if (!arguments.metrics.listen.empty()) server.emplace(arguments.metrics, console.log).serve(watch);
   if (server || !run.page.empty()) run.watch = &watch;

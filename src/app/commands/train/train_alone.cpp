@@ -98,7 +98,7 @@ int train_single_process(TrainRun& run) {
   };
   hooks.reload = [&] {
     enter_stage("refitting");
-    const storage::Patience patience;
+    const storage::ExtendedRetryScope patience;
     if (snapshots) log.info("the refit writes no checkpoints; --resume restarts it from the beginning");
     run.signals.leaves(kStopKeepsFirstModel);
     // The first load has logged the same warnings.
@@ -109,7 +109,7 @@ int train_single_process(TrainRun& run) {
   };
   auto [model, outcome] = train_locally(run, std::move(loaded), hooks, run.engine, log, stop);
   enter_stage("publishing");
-  const storage::Patience patience;
+  const storage::ExtendedRetryScope patience;
 
   const bool was_terminated = outcome.result.was_stopped && run.signals.was_terminated();
   report.publication = publish_locally(run, model, outcome, was_terminated, run.engine, log, true);

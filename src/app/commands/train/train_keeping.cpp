@@ -92,7 +92,7 @@ void LastEpochSaver::save(const std::exception& failure, WorkerResults achieved)
 }
 
 void LastEpochSaver::write_under_lock(WorkerResults achieved, bool may_go_on) {
-  const storage::Patience patience;
+  const storage::ExtendedRetryScope patience;
   const Log& log = run_.console.log;
   const OutputConfig& output = run_.config.output;
   const std::filesystem::path partial = partial_path(output.model);

@@ -73,7 +73,7 @@ DistributedPublisher::DistributedPublisher(TrainRun& run, const JobEnvironment& 
 int DistributedPublisher::publish(const Roster& roster, Communicator& communicator) {
   if (!busy_cores_)
     busy_cores_ = static_cast<double>(std::clock() - clock_at_start_) / CLOCKS_PER_SEC / (training_.seconds() - began_);
-  const storage::Patience patience;
+  const storage::ExtendedRetryScope patience;
   RankSteps steps(communicator, roster.formed, Purpose::kPublication);
   is_first_ = steps.rank() == 0;
   if (is_first_ && roster.formed > 1) create_output_directories(run_.config.output, run_.page);

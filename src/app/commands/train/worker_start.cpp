@@ -190,7 +190,7 @@ void WorkerStart::join_training() {
   }
   {
     // Others may be waiting, because this worker is already a member if training began just as it joined.
-    const OwedWork owed;
+    const AwaitedWork owed;
     run_.pin_events(settled->settings);
     load({}, run_.signals.token());
     adopt_initial_settings(*settled);

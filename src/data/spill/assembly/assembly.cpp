@@ -333,7 +333,9 @@ bool Assembly::write_users(Buckets& items, EntryFile& for_other_items, bool stop
   const Buckets train = group_users();
   const MergeRule rule = rule_of_training({options_.duplicates, options_.use_values, {}}, options_);
   const bool train_gains = gains_values(train, rule);
-  const auto must_stop = [&] { return stops_at_repeat && (met_repeats(repeats_) || met_repeats(results_->counts)); };
+  const auto must_stop = [&] {
+    return stops_at_repeat && (found_duplicate_pairs(repeats_) || found_duplicate_pairs(results_->counts));
+  };
   data::Saturation::Capped saturated;
   const auto sort_bucket = [&](std::size_t bucket, ThreadPool& pool) {
     GroupedEntries merged = merge(train, bucket, rule, train_gains, pool);

@@ -102,7 +102,7 @@ TEST(CellParsersTest, NestedValuesAreFoundAtAnyDepthAndCutOffTextIsRejected) {
     std::mt19937 random(seed);
     std::string text = R"({"v": "a\"]\u00e9\nb"})";
     std::string path = ".v";
-    for (auto depth = random() % data::kDeepestNesting; depth > 0; --depth) {
+    for (auto depth = random() % data::kMaxNestingDepth; depth > 0; --depth) {
       const bool is_array = random() % 2 == 0;
       text = is_array ? fmt::format("[ {}, []]", text) : fmt::format("{{'k':{},\"n\":null}}", text);
       if (!is_array) path.insert(0, ".k");

@@ -27,7 +27,7 @@ class FailingDatabase final : public Database {
   void begin(Intent intent) override { real_->begin(intent); }
   double now() override { return now_ + 1e6; }  // Its clock differs from those of the servers.
   bool has_table(const std::string& name) override { return real_->has_table(name); }
-  void for_each(const std::string& sql, const Row& parameters, const VisitRow& visit) override {
+  void for_each(const std::string& sql, const Row& parameters, const RowVisitor& visit) override {
     if (fails_()) throw Error(ErrorCode::kIo, "the statement was lost");
     real_->for_each(sql, parameters, visit);
     if (fails_()) throw Error(ErrorCode::kIo, "the answer was lost");
@@ -86,7 +86,7 @@ class Simulation {
     std::map<Ledger::Ticket, std::function<void(Verdict)>> on_outcome{};
   };
   struct Learned {
-    EventPlace place;
+    EventCursor place;
     Items items;
   };
 
@@ -110,7 +110,7 @@ class Simulation {
     server.store.emplace(path_, false, nullptr, [this] {
       return std::make_unique<FailingDatabase>(path_, now_, [this] { return has_faults_ && random_.below(80) == 0; });
     });
-    server.fetching_store.emplace(server.store->other_connection());
+    server.fetching_store.emplace(server.store->clone_connection());
     while (server.ledger.fresh_at() == Ledger::kAnyTime) advance(server);
     has_faults_ = true;
   }
@@ -292,7 +292,7 @@ class Simulation {
 };
 
 TEST(Ledger, ReadsKeepTheirLevelsAndEventsCountOnceUnderFaults) {
-  const std::string path = testing::TempDir() + "concerto_" + draw_event_name();
+  const std::string path = testing::TempDir() + "concerto_" + random_hex_name();
   std::size_t checked = 0;
   std::size_t lost_tokens = 0;
   std::size_t repeated_erasures = 0;
