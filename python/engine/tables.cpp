@@ -33,13 +33,13 @@ std::optional<Cells> cells_of_objects(const nb::list& objects, Cells::Type type,
     }
     texts.push_back(arena->copy({begin, static_cast<std::size_t>(length)}));
   }
-  return Cells(std::move(texts), arena).as(type, holds_numbers);
+  return Cells(std::move(texts), arena).reinterpret_as(type, holds_numbers);
 }
 
 std::optional<Cells> cells_of_stream(const nb::capsule& capsule) {
   auto* const stream = static_cast<arrow::Stream*>(PyCapsule_GetPointer(capsule.ptr(), "arrow_array_stream"));
   if (stream == nullptr) throw nb::python_error();
-  return without_gil([stream] { return Cells::of_strings(*stream); });
+  return without_gil([stream] { return Cells::from_string_stream(*stream); });
 }
 
 /// Returns a frame that fetches its cells by calling `read(column, first, count)`. It does not keep `read` alive.
@@ -97,35 +97,35 @@ void bind_tables(nb::module_& module) {
                   })
       .def_static("of_lists",
                   [](const Cells& elements, const Numbers& offsets, const Bytes& validity) {
-                    return Cells::of_lists(elements, {offsets.data(), offsets.size()},
-                                           std::as_bytes(std::span(validity.data(), validity.size())));
+                    return Cells::from_lists(elements, {offsets.data(), offsets.size()},
+                                             std::as_bytes(std::span(validity.data(), validity.size())));
                   })
       .def_static("of_objects", &cells_of_objects)
       .def_static("of_stream", &cells_of_stream)
-      .def("starting_at", &Cells::from)
+      .def("starting_at", &Cells::slice_from)
       .def("select",
            [](const Cells& self, const Input<std::int32_t, 1>& rows, std::size_t count) {
              return self.select({rows.data(), rows.data() + rows.size()}, count);
            })
       .def("is_text", &Cells::is_text);
-  nb::class_<data::LentTable>(module, "Table")
+  nb::class_<data::RegisteredTable>(module, "Table")
       .def(
           "__init__",
-          [](data::LentTable* self, const std::string& name, const Names& names, std::size_t rows, nb::handle read,
-             const Names& roles, bool has_given_values, const Names& index) {
+          [](data::RegisteredTable* self, const std::string& name, const Names& names, std::size_t rows,
+             nb::handle read, const Names& roles, bool has_given_values, const Names& index) {
             data::Frame frame =
                 make_callback_frame(name, names, rows, read, {column_names_from_roles(roles), has_given_values});
             frame.index.columns = index;
-            new (self) data::LentTable(name, [frame] { return std::make_unique<data::Frame>(frame); });
+            new (self) data::RegisteredTable(name, [frame] { return std::make_unique<data::Frame>(frame); });
           },
           nb::keep_alive<1, 5>())
       .def("__init__",
-           [](data::LentTable* self, const std::string& path, const Names& roles) {
-             new (self) data::LentTable(
+           [](data::RegisteredTable* self, const std::string& path, const Names& roles) {
+             new (self) data::RegisteredTable(
                  path, [path, columns = column_names_from_roles(roles)] { return open_parquet_path(path, columns); });
            })
-      .def_prop_ro("path", &data::LentTable::path)
-      .def("id_columns", [](const data::LentTable& self) {
+      .def_prop_ro("path", &data::RegisteredTable::path)
+      .def("id_columns", [](const data::RegisteredTable& self) {
         const ColumnNames found = without_gil([&] { return recognize(self.path(), {}).columns; });
         return std::pair(found.user, found.item);
       });

@@ -61,7 +61,7 @@ std::uint64_t estimate_entries(const std::filesystem::path& path) {
     const data::PeekedSource source(data::open_file(file));
     const std::string_view head = source.head();
     if (data::is_handoff_file(head)) {
-      entries += std::min(data::handoff_entries(head), size);
+      entries += std::min(data::handoff_entry_count(head), size);
     } else if (data::is_compressed(file) || head.starts_with("PK\x03\x04")) {
       entries += size / kCompressedBytesPerEntry;
     } else if (!head.empty()) {

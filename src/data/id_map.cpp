@@ -53,7 +53,7 @@ template <class IsBelow>
 /// The form in which ids are compared. Models of release 0.1.0 may have ids in Windows-1252.
 std::string key_of_label(std::string_view label) {
   std::string scratch;
-  const std::string key(data::tidy_id(data::as_utf8(std::string(label)), scratch));
+  const std::string key(data::normalize_id(data::as_utf8(std::string(label)), scratch));
   const std::string integer = data::integer_text(key);
   return integer.empty() ? key : integer;
 }
@@ -214,7 +214,7 @@ std::optional<RowIndex> IdMap::find(std::string_view written) const {
   std::call_once(storage_->normalizing, [&] {
     stream([&](RowRange ranks) {
       for (RowIndex rank = ranks.begin; rank < ranks.end; ++rank) {
-        if (data::is_own_key(label(rank))) continue;
+        if (data::is_normalized_id(label(rank))) continue;
         if (std::string key = key_of_label(label(rank)); key != label(rank))
           others.emplace_back(std::move(key), row_of_rank_[rank]);
       }

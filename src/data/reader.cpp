@@ -28,7 +28,7 @@ bool is_zip(std::string_view head) {
 
 /// The first bytes of a file; of a folder none.
 std::string head_of(const std::filesystem::path& path) {
-  if (data::LentTable::name_at(path) || storage::is_folder(path) || is_glob(path)) return {};
+  if (data::RegisteredTable::name_at(path) || storage::is_folder(path) || is_glob(path)) return {};
   constexpr std::size_t kHeadBytes = 4096;
   std::string head(kHeadBytes, '\0');
   head.resize(data::InputFile(path).read_at(0, head.data(), head.size()));
@@ -38,7 +38,7 @@ std::string head_of(const std::filesystem::path& path) {
 }  // namespace
 
 RawRatings read_ratings(const std::filesystem::path& path, const ReadOptions& options, ThreadPool& pool) {
-  const std::string name = data::LentTable::name_at(path).value_or(path.string());
+  const std::string name = data::RegisteredTable::name_at(path).value_or(path.string());
   try {
     if (Dataset::is_prepared(path)) {
       RawRatings raw = read_prepared(path, pool);
@@ -50,8 +50,8 @@ RawRatings read_ratings(const std::filesystem::path& path, const ReadOptions& op
     const std::string head = head_of(path);
     if (data::is_handoff_file(head)) return data::read_handoff_file(path, options);
     const bool has_zip = is_zip(head);
-    const bool wants_npz = options.format == FileFormat::kNpz && !data::LentTable::name_at(path);
-    if (has_zip) data::refuse_other_archive(head, path);
+    const bool wants_npz = options.format == FileFormat::kNpz && !data::RegisteredTable::name_at(path);
+    if (has_zip) data::reject_non_numpy_archive(head, path);
     if (has_zip && !options.events.empty() && !options.may_lack_events)
       throw Error(ErrorCode::kBadInput, "a matrix has no event types; remove --events (data.events)", name);
     if (has_zip && (wants_npz || options.format == FileFormat::kAuto)) return data::read_npz(path, options);
@@ -62,7 +62,7 @@ RawRatings read_ratings(const std::filesystem::path& path, const ReadOptions& op
     data::ArraySink entries(pool);
     RawRatings raw = data::read_text(path, options, entries, pool);
     entries.move_into(raw);
-    const std::string doubt = data::settle_times(raw.times, name, options.end_of_log);
+    const std::string doubt = data::finalize_times(raw.times, name, options.end_of_log);
     if (raw.read_as.warning.empty()) raw.read_as.warning = doubt;
     return raw;
   } catch (const std::bad_alloc&) {

@@ -22,7 +22,7 @@ Spellings group_spellings(const IdColumn& column) {
   std::vector<std::string> names;
   std::string scratch;
   for (const std::string& label : column.labels) {
-    const std::string_view key = tidy_id(label, scratch);
+    const std::string_view key = normalize_id(label, scratch);
     names.emplace_back(key.empty() ? label : key);
   }
   rename_labels(keys, std::move(names));
@@ -41,7 +41,7 @@ Spellings group_spellings(const IdColumn& column) {
 }  // namespace
 
 std::vector<std::string> normalize_ids(IdColumn& column) {
-  if (std::ranges::all_of(column.labels, is_own_key)) return {};
+  if (std::ranges::all_of(column.labels, is_normalized_id)) return {};
   auto [keys, favorite] = group_spellings(column);
   std::vector<std::string> spellings;
   for (std::size_t key = 0; key < favorite.size(); ++key) {
@@ -60,7 +60,7 @@ std::vector<std::string> normalize_ids(IdColumn& column) {
 }
 
 void merge_spellings(IdColumn& column, const IdMap& known) {
-  if (std::ranges::all_of(column.labels, is_own_key)) return;
+  if (std::ranges::all_of(column.labels, is_normalized_id)) return;
   const auto [keys, favorite] = group_spellings(column);
   std::vector<std::string> names = column.labels;
   for (std::size_t label = 0; label < names.size(); ++label) {

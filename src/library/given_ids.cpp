@@ -20,7 +20,7 @@ void ImportedIds::add(std::string_view text) {
 void ImportedIds::add(const data::Cells& cells, std::size_t row, const std::string& where) {
   if (keeps_type_ || cells.holds_numbers()) ids_.type = cells.holds_numbers() ? IdType::kInteger : IdType::kString;
   if (std::int64_t number = 0; cells.read_integer(row, number)) return add_number(number);
-  const std::string text = cells.is_text() ? std::string(cells.text(row)) : cells.written(row);
+  const std::string text = cells.is_text() ? std::string(cells.text(row)) : cells.to_text(row);
   if (text.empty()) {
     throw Error(ErrorCode::kBadInput, fmt::format("the id at position {} is missing or empty", ids_.values.size()),
                 where);

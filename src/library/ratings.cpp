@@ -88,7 +88,7 @@ UsedColumns used_columns(const Config& config) {
 
 void Ratings::Entries::read_file(const std::filesystem::path& file, ReadOptions options, bool wants_times,
                                  ThreadPool& pool) {
-  origin.name = data::LentTable::name_at(file).value_or(file.string());
+  origin.name = data::RegisteredTable::name_at(file).value_or(file.string());
   const ReadAs found = recognize(file, options);
   if (!found.is_frame || found.is_parquet) origin.file = origin.name;
   options.keep_times = wants_times && !found.columns.time.empty();

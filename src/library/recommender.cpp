@@ -154,7 +154,7 @@ Ratings Recommender::read(const std::filesystem::path& file, const DataConfig& l
   FileRules rules = file_rules(model(), given, {file.string()}, std::nullopt, keep_warning);
   if (only_pairs) rules = of_pairs(std::move(rules));
   rules.reading.need_values = false;
-  rules.reading.may_lack_times = data::LentTable::name_at(file).has_value();
+  rules.reading.may_lack_times = data::RegisteredTable::name_at(file).has_value();
   const std::scoped_lock lock(state_->lock);
   ThreadPool& pool = state_->engine.pool();
   Ratings ratings;

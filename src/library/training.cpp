@@ -80,11 +80,11 @@ void warn_of_odd_ids(const IdColumn& ids, const char* noun, bool keeps_words, co
     log.warn(fmt::format("{}: the {} ids are bytes, which become strings such as {} and match no file; decode them",
                          name, noun, data::quote(ids.labels.back())));
   }
-  const std::string_view busiest = data::busiest_missing_word(ids, count_entries);
+  const std::string_view busiest = data::find_dominant_missing_word(ids, count_entries);
   const auto found = std::ranges::find_if(ids.labels, [&](const std::string& id) {
     const bool is_mark = data::cell_kind(id) == data::CellKind::kMissing || id == busiest;
     return (is_mark && !keeps_words) || id.find_first_not_of(' ') == std::string::npos ||
-           data::has_control_character(id) || data::is_cut_number(id);
+           data::has_control_character(id) || data::is_rounded_number(id);
   });
   if (found == ids.labels.end()) return;
   log.warn(fmt::format(

@@ -40,11 +40,11 @@ class FileLister {
 
   /// Adds the files for the offsets and columns of a sparse matrix with `all_rows` rows. `own` holds this worker's
   /// `rows`. Returns the positions of these rows in the whole matrix.
-  std::vector<data::OwnRun> add_matrix(const MatrixNames& names, const CompressedRows& own,
-                                       std::span<const RowRange> rows, RowIndex all_rows) {
-    std::vector<data::OwnRun> runs = data::place_rows(rows, own, team_);
+  std::vector<data::OwnedRowRange> add_matrix(const MatrixNames& names, const CompressedRows& own,
+                                              std::span<const RowRange> rows, RowIndex all_rows) {
+    std::vector<data::OwnedRowRange> runs = data::locate_owned_rows(rows, own, team_);
     FileWritePlan& file = add(names.offsets, (std::uint64_t{all_rows} + 1) * sizeof(EntryIndex));
-    for (const data::OwnRun& run : runs) {
+    for (const data::OwnedRowRange& run : runs) {
       for (const RowRange batch : cut_batches(run.rows.size(), sizeof(EntryIndex), task_bytes_)) {
         file.tasks.emplace_back([=](const FileWritePlan::Write& write) {
           const bool is_last = run.rows.begin + batch.end == all_rows;
@@ -61,12 +61,12 @@ class FileLister {
 
   /// Adds a file with one number for each interaction of a sparse matrix, unless no worker has any numbers.
   template <class Number>
-  void add_numbers(std::string_view name, const RowLengths& own, std::span<const data::OwnRun> runs,
+  void add_numbers(std::string_view name, const RowLengths& own, std::span<const data::OwnedRowRange> runs,
                    std::span<const Number> numbers) {
     const std::uint64_t bytes = team_.sum(numbers.size_bytes());
     if (bytes == 0) return;
     FileWritePlan& file = add(name, bytes);
-    for (const data::OwnRun& run : runs) {
+    for (const data::OwnedRowRange& run : runs) {
       const auto all = std::as_bytes(numbers.first(own.offsets[run.local.end]).subspan(own.offsets[run.local.begin]));
       for (std::uint64_t at = 0; at < all.size(); at += task_bytes_) {
         const auto some = all.subspan(at, std::min(task_bytes_, all.size() - at));
@@ -92,13 +92,13 @@ void add_seen_files(const Model& model, const data::OwnUsers& own, FileLister& l
   const RowIndex users = model.users.rows();
   std::vector<RowRange> rows = own.rows(users);
   const CompressedRows& trained = model.seen->trained.rows;
-  const std::vector<data::OwnRun> runs = lister.add_matrix(kSeenTrained, trained, rows, users);
+  const std::vector<data::OwnedRowRange> runs = lister.add_matrix(kSeenTrained, trained, rows, users);
   lister.add_numbers(kSeenValues, trained, runs, trained.values);
   lister.add_numbers(kSeenTimes, trained, runs, *adjustments_of(model).seconds);
   lister.add_numbers(kOwnCounts, trained, runs, adjustments_of(model).own_counts.rows.values);
   const UserItems& untrained = model.seen->untrained;
   if (untrained.items.offsets.empty()) return;
-  const RowIndex others = own.team.most(untrained.other_users.size());
+  const RowIndex others = own.team.max(untrained.other_users.size());
   if (untrained.other_users.size() > 0) rows.push_back({users, users + others});
   (void)lister.add_matrix(kSeenUntrained, untrained.items.view(), rows, users + others);
 }

@@ -118,7 +118,7 @@ data::OwnUsers round_robin_users(const data::Team& team, RowIndex users) {
   std::vector<RowRange> rows;
   for (std::size_t chunk = team.index(); chunk < chunk_count(users); chunk += team.size())
     add_rows(rows, chunk_range(users, static_cast<RowIndex>(chunk)));
-  return data::OwnUsers::of(team, std::move(rows), users);
+  return data::OwnUsers::from_rows(team, std::move(rows), users);
 }
 
 DatedRows own_training_rows(const ChoiceData& data, const data::OwnUsers& own, bool counts_days) {
@@ -273,7 +273,7 @@ ChoiceReport choose_settings(Config& config, const Dataset& train, const SharedH
   const bool is_automatic = config.model.automatic;
   // A configured limit counts whole, so that one process and a job take the same sample.
   const std::uint64_t limit = config.compute.memory_limit_bytes;
-  const std::uint64_t room = workers.team.least(limit > 0 ? limit / 2 : memory_left({.ranks = workers.local_workers}));
+  const std::uint64_t room = workers.team.min(limit > 0 ? limit / 2 : memory_left({.ranks = workers.local_workers}));
   const ChoiceData data =
       choice_data(config, train, workers.stored, validation, workers.validation_visits, room, engine.pool(), log);
   const EntryIndex held_out = data.validation.entries() + static_cast<EntryIndex>(std::ranges::count(

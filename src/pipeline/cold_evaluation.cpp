@@ -53,7 +53,7 @@ class PartEvaluator {
     test_.known = entries_among(task.test.known.view(), items_, [&](RowIndex user) {
       return std::ranges::binary_search(cold, task.own.numbers.global(user)) == has_cold_users;
     });
-    facts_ = data::facts_of_team(test_, task.own.team);
+    facts_ = data::gather_held_out_facts(test_, task.own.team);
     const CompressedMatrix nothing = task.hidden() ? CompressedMatrix() : empty_seen_matrix(model);
     seen_ = entries_among(task.hidden().value_or(nothing.view()), items_,
                           [this](RowIndex user) { return test_.known.view().count(user) > 0; });
@@ -196,7 +196,7 @@ std::optional<PartMetrics> evaluate_visits(const Model& model, std::span<const V
   const std::size_t count = data::count_visits(visits);
   const RowRange rows{static_cast<RowIndex>(team.share().begin(count)), static_cast<RowIndex>(team.share().end(count))};
   const VisitRows own(model, visits, rows);
-  const HeldOutFacts whole = data::facts_of_team(own.later, team);
+  const HeldOutFacts whole = data::gather_held_out_facts(own.later, team);
 
   BatchEvaluator measures(model, metrics, whole, false, engine.backend());
   if (rows.size() > 0) {

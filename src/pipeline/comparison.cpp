@@ -33,7 +33,7 @@ constexpr double kNegligibleNewUserShare = 0.01;
 std::vector<RowRange> comparison_groups(const Model& old, const ComparisonInputs& run) {
   const ComparisonSizes sizes(old.users.shape(), run.trained.rows, run.trained.entries(), run.own.team.size());
   std::vector<RowRange> groups = cut_batches(run.trained.rows, sizes.user_bytes, sizes.group_bytes);
-  groups.resize(run.own.team.most(groups.size()));
+  groups.resize(run.own.team.max(groups.size()));
   return groups;
 }
 
@@ -56,7 +56,7 @@ class PreviousModelEvaluator {
         model_(&model),
         run_(&run),
         ranks_(std::ranges::any_of(run.metrics, &Metric::is_ranking)),
-        test_(data::facts_of_team(run.test, run.own.team)),
+        test_(data::gather_held_out_facts(run.test, run.own.team)),
         measures_(old.model(), run.metrics, test_, run.clips, run.backend) {
     facts_.users = old.model().users.rows();
     facts_.items = old.model().items.rows();
@@ -94,7 +94,7 @@ class PreviousModelEvaluator {
 
  private:
   void add(RowRange group, const HeldOut& test) {
-    const std::vector<RowRange> users = run_->own.rows_of(group);
+    const std::vector<RowRange> users = run_->own.to_global_rows(group);
     const auto overlap_of = [&](const CompressedMatrix& entries) {
       return overlap(old_->model().trained_pairs, entries.view(), LocalRows(users), model_->user_ids, model_->item_ids,
                      run_->pool);
@@ -161,7 +161,7 @@ class PreviousModelEvaluator {
 
 MetricValues measure_without_new_users(const Model& model, const ComparisonInputs& run,
                                        const std::vector<Metric>& metrics, const SharedPreviousModel& old) {
-  const HeldOutFacts whole = data::facts_of_team(run.test, run.own.team);
+  const HeldOutFacts whole = data::gather_held_out_facts(run.test, run.own.team);
   const HeldOutBatches batches(run.test);
   BatchEvaluator measures(model, metrics, whole, run.clips, run.backend);
   for (const RowRange local : local_batches(model, run.own)) {
@@ -172,7 +172,7 @@ MetricValues measure_without_new_users(const Model& model, const ComparisonInput
     std::erase_if(part.unknown, [&](const UnknownEntry& entry) { return !is_kept(entry.user); });
     if (part.entries() == 0) continue;
     measures.add(local_user_rows(model, run.own, local), part, local_rows(run.trained, std::span(&local, 1)).view(),
-                 run.own.rows_of(local), adjustments_of(model).own_counts.rows, local.begin);
+                 run.own.to_global_rows(local), adjustments_of(model).own_counts.rows, local.begin);
   }
   return measures.values(whole, run.own.team);
 }

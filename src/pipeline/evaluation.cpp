@@ -123,7 +123,7 @@ void check_test_set(const Model& model, const EvaluationTask& task, ThreadPool& 
 
 MetricValues measure_ranking(const ItemPopularity& popularity, const HeldOut& test, const CompressedRows& excluded,
                              const std::vector<Metric>& metrics, const data::OwnUsers& own) {
-  const HeldOutFacts whole = data::facts_of_team(test, own.team);
+  const HeldOutFacts whole = data::gather_held_out_facts(test, own.team);
   MetricSums sums(metrics, whole);
   sums.number_users(own.numbers);
   sums.measure(popularity, test, excluded);
@@ -134,7 +134,7 @@ MetricValues measure_ranking(const ItemPopularity& popularity, const HeldOut& te
 MetricValues popularity_baseline(const HeldOut& test, const CompressedRows& trained, const CompressedRows& excluded,
                                  std::span<const RowIndex> order, const std::vector<Metric>& metrics,
                                  const data::OwnUsers& own) {
-  require_measurable(data::facts_of_team(test, own.team), metrics);
+  require_measurable(data::gather_held_out_facts(test, own.team), metrics);
   std::vector<EntryIndex> offsets(trained.column_count + std::size_t{1});
   std::vector<double> value_sums(trained.column_count);
   for (EntryIndex e = 0; e < trained.entries(); ++e) {
@@ -238,7 +238,7 @@ std::optional<MetricValues> evaluate_own_most_frequent(const Model& model, const
   scorer.top_k = [&](const TopKQuery& query) {
     return merger.merged_top_k(query, counts.rows, 0, std::bind_front(&CountMerger::bestsellers, &merger));
   };
-  const HeldOutFacts whole = data::facts_of_team(test, own.team);
+  const HeldOutFacts whole = data::gather_held_out_facts(test, own.team);
   MetricSums sums(metrics, whole);
   sums.measure_rankings(scorer, test, excluded, 1);
   return reduce_metric_values(sums, metrics, whole, own.team);

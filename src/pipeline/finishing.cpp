@@ -55,7 +55,7 @@ DatedRows training_times(const Config& config, const Dataset& train, const Prepa
   std::vector<double> seconds;
   std::vector<data::EarlierTime> earlier;
   try {
-    team.together([&] {
+    team.run_together([&] {
       const data::TimeScale scale(data::TimeBatches::of(times, team).sample(/*with_extremes=*/false));
       seconds = data::seconds_of(times, team);
       if (!rules.keeps_repeats) return;

@@ -146,7 +146,7 @@ MetricValues reduce_metric_values(const MetricSums& own, const std::vector<Metri
 MetricValues measure_model(const Model& model, const HeldOut& held_out, const CompressedRows& seen,
                            const std::vector<Metric>& metrics, bool clips, Backend& backend,
                            const data::OwnUsers& own) {
-  const HeldOutFacts whole = data::facts_of_team(held_out, own.team);
+  const HeldOutFacts whole = data::gather_held_out_facts(held_out, own.team);
   require_measurable(whole, metrics);
   BatchEvaluator measures(model, metrics, whole, clips, backend);
   const CompressedRows& counts = adjustments_of(model).own_counts.rows;
@@ -161,7 +161,7 @@ MetricValues measure_model(const Model& model, const HeldOut& held_out, const Co
     const HeldOut part = batches.batch(local);
     if (part.entries() == 0) continue;
     measures.add(local_user_rows(model, own, local), part, local_rows(seen, std::span(&local, 1)).view(),
-                 own.rows_of(local), counts, local.begin);
+                 own.to_global_rows(local), counts, local.begin);
   }
   return measures.values(whole, own.team);
 }

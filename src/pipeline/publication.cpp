@@ -267,7 +267,7 @@ Publication judge_model_in_team(const TrainingSetup& setup, const Model& model, 
                                engine.backend(),
                                engine.pool(),
                                own};
-    team.together([&] { comparison = compare_with_previous(output.model, model, run, noting); });
+    team.run_together([&] { comparison = compare_with_previous(output.model, model, run, noting); });
     return comparison;
   };
   if (!is_first) {
@@ -298,7 +298,7 @@ Publication judge_model(const TrainingSetup& setup, const Model& model, Training
                         const ModelWriteHooks& writing, Engine& engine, const Log& log, const data::OwnUsers& own) try {
   const storage::ExtendedRetryScope patience;
   Publication publication;
-  own.team.together(
+  own.team.run_together(
       [&] { publication = judge_model_in_team(setup, model, outcome, was_terminated, engine, log, own); });
   return publication;
 } catch (const Error& error) {

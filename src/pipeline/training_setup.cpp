@@ -124,7 +124,7 @@ void TrainingSetup::prepare_data(LoadedData& data, Engine& engine, const Log& lo
 }
 
 void TrainingSetup::check_times(const LoadedData& data, const data::Team& team) const {
-  const data::OwnUsers own = data::OwnUsers::evenly(team, data.train.lengths(Side::kUsers).rows);
+  const data::OwnUsers own = data::OwnUsers::divide_evenly(team, data.train.lengths(Side::kUsers).rows);
   if (rules.keep_times) (void)training_times(config, data.train, data.stored.get(), own);
 }
 
@@ -137,7 +137,7 @@ std::optional<WarmStartFactors> TrainingSetup::load_warm_start_tables(const Load
 void TrainingSetup::check_held_out_sets(const WarmStartFactors& warm, const LoadedData& data, ThreadPool& pool,
                                         const Log& log, const data::Team& team) const {
   const Dataset& train = data.train;
-  const data::OwnUsers own = data::OwnUsers::evenly(team, train.lengths(Side::kUsers).rows);
+  const data::OwnUsers own = data::OwnUsers::divide_evenly(team, train.lengths(Side::kUsers).rows);
   for (const auto& [name, part] : {std::pair("the test set", &data.test), {"the validation set", &data.validation}}) {
     if (!part->is_there()) continue;
     CompressedMatrix pairs = part->read(own).known;

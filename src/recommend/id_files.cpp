@@ -23,7 +23,8 @@ IdList IdFiles::read(const std::string& file, Side side, bool has_sibling, bool 
   const data::ListOptions options{layout_options(layout_), stored_layout(model_),
                                   has_sibling || !interaction_files_.empty(),
                                   is_of_users ? &model_.item_ids : &model_.user_ids, must_be_certain};
-  data::ListRead result = data::read_id_list(file, is_of_users ? model_.user_ids : model_.item_ids, side, options);
+  data::ListReadResult result =
+      data::read_id_list(file, is_of_users ? model_.user_ids : model_.item_ids, side, options);
   const auto column = is_of_users ? &ColumnNames::user : &ColumnNames::item;
   if (result.has_given_column) found_.*column = options.given.columns.*column;
   const IdList& list = result.list;

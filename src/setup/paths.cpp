@@ -68,7 +68,7 @@ bool overlaps(const fs::path& output, const fs::path& input) {
 }  // namespace
 
 void require_data(const fs::path& path, const std::string& what) {
-  if (data::LentTable::name_at(path)) return;
+  if (data::RegisteredTable::name_at(path)) return;
   const storage::ListingCache listings;
   if (is_glob(path)) {
     if (const std::string problem = why_no_parts(path); !problem.empty())

@@ -92,7 +92,7 @@ class Directory {
     writer.write_training(Dataset(concerto::IdMap::indices(kUsers, concerto::kRowOrderSeed, 0),
                                   concerto::IdMap::labels({"a", "b", "c"}, concerto::kRowOrderSeed, 1),
                                   std::move(by_user), std::move(by_item), std::move(times)));
-    writer.write_part(concerto::prepared::kTestPart, test);
+    writer.write_held_out(concerto::prepared::kTestPart, test);
     writer.commit({});
     header_text_ = concerto::read_file(path_ / concerto::prepared::kHeaderName);
     header_ = concerto::prepared::parse_header(bytes_of(header_text_), "header");

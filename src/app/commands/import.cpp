@@ -60,7 +60,7 @@ float parse_imported_number(const data::Cells& cells, std::size_t row, const std
   if (cells.is_real() && !cells.is_null(row)) return static_cast<float>(cells.real(row));
   std::int64_t number = 0;
   return cells.read_integer(row, number) ? static_cast<float>(number)
-                                         : parse_imported_number(cells.written(row), place);
+                                         : parse_imported_number(cells.to_text(row), place);
 }
 
 void add_imported_row(ImportedMatrix& matrix, std::string_view id, std::span<const std::string_view> numbers,
@@ -187,8 +187,8 @@ ImportedFactors read_imported_table(const data::ParquetTable& table) {
   for (std::uint64_t number = 0; const data::BatchLoader load = rows->reserve();) {
     const data::RowBatch batch = load();
     for (std::size_t row = 0; row < batch.rows; ++row, ++number) {
-      const std::string place = rows->place_of(number);
-      const std::string kind = batch.columns[places[0]].written(row);
+      const std::string place = rows->format_location(number);
+      const std::string kind = batch.columns[places[0]].to_text(row);
       if (kind != "user" && kind != "item") throw_import_error(R"(the kind must be "user" or "item")", place);
       ImportedSide& side = kind == "user" ? all.users : all.items;
       side.factors.ids.add(batch.columns[places[1]], row, place);

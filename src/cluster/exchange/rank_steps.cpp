@@ -144,7 +144,7 @@ void RankSteps::work_as_team(const std::function<void(const data::Team&)>& work)
   });
   try {
     const AwaitedWork owed;
-    team.together([&] { work(team); });
+    team.run_together([&] { work(team); });
   } catch (const Error& error) {
     if (communicator_.failure() && communicator_.counters().interrupted_operations > 0) throw;
     fail_together(error);

@@ -130,7 +130,7 @@ void Writing::write_rows(const ShardPlan& plan, const ModelTarget& target) {
   std::vector<model::FileWritePlan> files;
   steps_.work_as_team([&](const data::Team& team) {
     const auto share = [&](const TableShards& shards) {
-      return data::OwnUsers::of(team, owned_rows(shards, steps_.rank()), shards.rows);
+      return data::OwnUsers::from_rows(team, owned_rows(shards, steps_.rank()), shards.rows);
     };
     files = model::plan_file_writes(model_, target.keeps_seen, share(plan.users),
                                     share(plan.items).rows(model_.items.rows()), spread.task_bytes());

@@ -103,8 +103,8 @@ bool prepare_in_parts(const Preparation& task, const JobLoading& job, std::size_
   const data::Team& team = job.team;
   if (!can_prepare_together(task, team)) return false;
   prepared::PartHomes homes{team.gather(std::uint64_t{home})};
-  team.together([&] {
-    if (homes.keepers_of(0).size() > homes.copies && !service.listen(team, home == team.index()))
+  team.run_together([&] {
+    if (homes.homes_in_copy_order(0).size() > homes.copies && !service.listen(team, home == team.index()))
       homes.copies = team.size();
     prepare_spilled(task, team, homes);
   });
@@ -116,7 +116,7 @@ bool prepare_in_parts(const Preparation& task, const JobLoading& job, std::size_
   return false;
 } catch (const Error& error) {
   if (error.code() != ErrorCode::kIo) throw;
-  job.team.together([] {});  // This throws if the cause was a lost worker.
+  job.team.run_together([] {});  // This throws if the cause was a lost worker.
   task.log.warn(std::string("the workers cannot share the preparation: ") + error.what());
   return false;
 }
@@ -169,19 +169,19 @@ JobData load_job_data(const JobLoading& job, ThreadPool& pool) {
       JobDirectory directory;
       std::optional<PreparedSource> source;
       std::optional<LoadedData> data;
-      loading.team.together([&] { directory = filled_directory(*folder, loading, task, is_loading); });
+      loading.team.run_together([&] { directory = filled_directory(*folder, loading, task, is_loading); });
       release_freed_memory();
-      loading.team.together([&] {
+      loading.team.run_together([&] {
         source.emplace(directory.files->path() / kPreparedName, pool,
                        std::bind_front(&PartService::read, directory.parts));
         directory.parts->open(source->files->parts(), task.key);
       });
-      loading.team.together([&] { data = loader.load_prepared_for_job(source.value()); });
+      loading.team.run_together([&] { data = loader.load_prepared_for_job(source.value()); });
       *is_loading = false;
       if (data) return {std::move(directory), *std::move(data)};
     } catch (const Error& error) {
       if (error.code() != ErrorCode::kIo) throw;
-      loading.team.together([] {});  // This throws if the cause was a lost worker.
+      loading.team.run_together([] {});  // This throws if the cause was a lost worker.
       job.log.warn(std::string("cannot share the prepared data with other workers, so this worker reads all of it: ") +
                    error.what());
     }

@@ -36,7 +36,7 @@ struct JobLoading {
 };
 
 /// Loads the same data as `Loader::load`, but shares the work. All members of the team must call it within
-/// `Team::together`.
+/// `Team::run_together`.
 [[nodiscard]] JobData load_job_data(const JobLoading& job, ThreadPool& pool);
 
 }  // namespace concerto

@@ -154,7 +154,7 @@ class PartService::Impl {
   /// Returns the workers in the order in which they are asked for a part. It spreads the work over a machine's workers.
   [[nodiscard]] std::vector<std::size_t> peers_for(std::uint64_t part) const {
     std::vector<std::size_t> order;
-    for (const std::uint64_t home : peers_.empty() ? std::vector<std::uint64_t>() : table_.keepers_of(part)) {
+    for (const std::uint64_t home : peers_.empty() ? std::vector<std::uint64_t>() : table_.homes_in_copy_order(part)) {
       for (std::size_t k = 0; k < peers_.size(); ++k) {
         const std::size_t peer = (part + k) % peers_.size();
         if (table_.homes[peer] == home && peer != own_) order.push_back(peer);
@@ -205,7 +205,7 @@ class PartService::Impl {
 
   [[nodiscard]] bool must_keep(std::uint64_t part, std::size_t own, const std::stop_token& stop) {
     std::uint64_t copies = 0;
-    for (const std::uint64_t home : table_.keepers_of(part)) {
+    for (const std::uint64_t home : table_.homes_in_copy_order(part)) {
       const std::optional<std::size_t> keeper = first_member_of(home);
       if (home == table_.homes[own]) return keeper.value_or(own) == own;
       if (keeper || serves_its_part(home, stop)) ++copies;

@@ -1,8 +1,8 @@
 // Serves parts of the prepared data to other workers, and reads missing parts from them. Without a shared folder, each
 // part is stored on only two machines, so a machine has the parts of its own workers and those of one other machine.
 //
-// When a machine is lost, the next one in the order of `PartHomes::keepers_of` copies its parts. A worker that finds no
-// copy of a part prepares all the data again.
+// When a machine is lost, the next one in the order of `PartHomes::homes_in_copy_order` copies its parts. A worker that
+// finds no copy of a part prepares all the data again.
 #pragma once
 
 #include <filesystem>
@@ -52,7 +52,7 @@ class PartService {
 
   /// Call this once the directory exists, and before `read` and `follow`.
   void open(prepared::PartTable table, SharedKey key);
-  /// Reads bytes of a range that is not stored on this machine (see `prepared::ReadElsewhere`).
+  /// Reads bytes of a range that is not stored on this machine (see `prepared::RemoteRangeReader`).
   void read(const prepared::FileRange& range, std::uint64_t first, std::uint64_t offset, std::span<std::byte> bytes);
   /// Updates which workers are still in the job. Does not block.
   void follow(const Roster& roster);

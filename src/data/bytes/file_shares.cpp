@@ -59,7 +59,7 @@ std::uint64_t lines_before(const std::filesystem::path& file, std::uint64_t offs
 }
 
 bool have_same_files(const Team& team, const std::filesystem::path& path) {
-  const auto is_common = [&team](std::uint64_t own) { return team.least(own) == team.most(own); };
+  const auto is_common = [&team](std::uint64_t own) { return team.min(own) == team.max(own); };
   const std::vector<PartFile> files = list_part_files(path);
   Message listing;
   Message times;

@@ -171,7 +171,7 @@ void append_field(std::string& line, std::string_view text) {
 }  // namespace
 
 bool is_ignorable_json_line(std::string_view line) {
-  return line.find_first_not_of(" \t\r") == std::string_view::npos || line.starts_with("//") || is_remark(line);
+  return line.find_first_not_of(" \t\r") == std::string_view::npos || line.starts_with("//") || is_comment_line(line);
 }
 
 bool is_json_lines(std::string_view text, const std::filesystem::path& file) {
@@ -183,11 +183,11 @@ bool is_json_lines(std::string_view text, const std::filesystem::path& file) {
   const std::string_view first = text.substr(begin, 1);
   const std::string_view second = text.substr(next, 1);
   if (first == "[" && second == "{") {
-    refuse_with_command(file, "file is one JSON array, but one object per line is required; convert it with",
+    reject_with_command(file, "file is one JSON array, but one object per line is required; convert it with",
                         "jq -c '.[]' FILE > FILE.jsonl");
   }
   if (first == "{" && (second == "'" || text.substr(next, 2) == "u'")) {
-    refuse_with_command(file, "file contains Python dict literals, not JSON; convert it with",
+    reject_with_command(file, "file contains Python dict literals, not JSON; convert it with",
                         "python3 -c 'import ast, json, sys; [print(json.dumps(ast.literal_eval(line))) for line in "
                         "sys.stdin]' < FILE > FILE.jsonl");
   }

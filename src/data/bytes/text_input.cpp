@@ -81,7 +81,7 @@ std::unique_ptr<PeekedSource> TextInput::open_file_text(const std::filesystem::p
                                                         std::optional<ByteRange> range) {
   auto bytes = std::make_unique<PeekedSource>(range ? open_range(file, range->begin, range->end) : open_file(file));
   if (range && range->begin > 0) return std::make_unique<PeekedSource>(std::make_unique<Utf8Source>(std::move(bytes)));
-  refuse_binary(bytes->head(), file, is_folder_);
+  reject_binary_format(bytes->head(), file, is_folder_);
   auto text = std::make_unique<PeekedSource>(decode_to_utf8(std::move(bytes), file.string()));
   if (text->head().starts_with(kByteOrderMark)) text->skip(kByteOrderMark.size());
   const LineEnds ends = recognize_line_ends(text->head());

@@ -178,9 +178,9 @@ int ColumnChooser::known_name_score(unsigned column, ColumnRole role) const {
   if (!is_known_name(name(column), role))
     return std::ranges::count(table_.lists, column) > 0 ? list_name_score(name(column), role) : 0;
   const int score = name_score(name(column), role);
-  if (is_partition(column)) return role == ColumnRole::kTime ? 0 : score - kKnownName / 2;
+  if (is_partition(column)) return role == ColumnRole::kTime ? 0 : score - kKnownNameScore / 2;
   // If the date and the time of day are separate columns, prefer the date.
-  return role == ColumnRole::kTime && holds_times(table_, column) ? score + kKnownName : score;
+  return role == ColumnRole::kTime && holds_times(table_, column) ? score + kKnownNameScore : score;
 }
 
 bool ColumnChooser::looks_like_time(unsigned column) const {
@@ -263,7 +263,7 @@ std::optional<ColumnAssignment> ColumnChooser::assign_by_position() const {
 int ColumnChooser::id_score(unsigned column, ColumnRole role) const {
   const int score = name_score(name(column), role);
   if (score == 0 || !may_hold_ids(table_, column)) return 0;
-  if (score >= kClearName) return score;
+  if (score >= kClearNameScore) return score;
   // A few distinct values in many lines are categories, unless the name suggests ids or the lines are grouped by them.
   const CellCounts counts = count_cells(table_, column);
   const bool has_kinds = counts.distinct < kEnoughRepeats && counts.filled >= kMinReliableLines &&
@@ -317,7 +317,7 @@ void ColumnChooser::choose_id_columns() {
     }
     if (placed && best != kNoColumn && rival == kNoColumn && best != (*placed).*role.place)
       overrules_places =
-          overrules_places || id_score(best, role.role) >= kClearName || best == order_[0] || best == order_[1];
+          overrules_places || id_score(best, role.role) >= kClearNameScore || best == order_[0] || best == order_[1];
   }
   if (problem.empty() && basket != kNoColumn) {
     places_.warnings.push_back(
@@ -327,7 +327,7 @@ void ColumnChooser::choose_id_columns() {
   if (problem.empty() && (!placed || overrules_places)) return;
   if (!placed) {
     const auto value_score = [&](unsigned column) {
-      return name_score(name(column), ColumnRole::kValue) - kClearName + 1;
+      return name_score(name(column), ColumnRole::kValue) - kClearNameScore + 1;
     };
     if (places_.value == kNoColumn && reserved_column_ == kNoColumn) places_.value = best_column(value_score);
     if (places_.time == kNoColumn) places_.time = best_column([&](unsigned column) { return time_score(column); });
@@ -368,7 +368,7 @@ void ColumnChooser::warn_about_user_column() {
 void ColumnChooser::replace_row_key_item() {
   const unsigned rival = best_column([&](unsigned column) {
     const int score = id_score(column, ColumnRole::kItem);
-    const bool is_group = has_word_of(name(column), "artist album artistid albumid") || score < kClearName * 2 / 3;
+    const bool is_group = has_word_of(name(column), "artist album artistid albumid") || score < kClearNameScore * 2 / 3;
     return !is_group && count_cells(table_, column).repeats() >= kEnoughRepeats ? score : 0;
   });
   if (rival == kNoColumn) return;
@@ -383,7 +383,7 @@ void ColumnChooser::replace_row_key_item() {
   // The first lines of a sorted log may cover only a few users, so items need not repeat. Require enough users.
   const bool never_repeats =
       count_cells(table_, chosen).repeats() == 0 && count_cells(table_, places_.user).distinct >= kEnoughRepeats;
-  const bool may_be_key = is_generic || (names_products && id_score(rival, ColumnRole::kItem) >= kClearName);
+  const bool may_be_key = is_generic || (names_products && id_score(rival, ColumnRole::kItem) >= kClearNameScore);
   if ((is_counter && may_be_key) || (never_repeats && are_synonyms)) {
     places_.item = rival;
     places_.is_by_contents = true;
@@ -394,12 +394,12 @@ void ColumnChooser::replace_row_key_item() {
 
 int ColumnChooser::time_score(unsigned column) const {
   const int score = name_score(name(column), ColumnRole::kTime);
-  if (is_partition(column) && score >= kKnownName) return score;
+  if (is_partition(column) && score >= kKnownNameScore) return score;
   // Without a descriptive name, a long number may be an id, and "1.2.10" may be a version.
   const auto is_written_date = [](std::string_view cell) { return cell.size() >= 8 && !is_number(cell); };
   if (score < 0 || (score == 0 && !most_cells_match(table_, column, is_written_date)) || !holds_times(table_, column))
     return 0;
-  return score == 0 ? kClearName / 4 : score;
+  return score == 0 ? kClearNameScore / 4 : score;
 }
 
 /// Returns whether the column `time` is an attribute of the ids in the column `ids`. For example, the creation date of
@@ -412,10 +412,11 @@ bool ColumnChooser::is_attribute_of(unsigned time, unsigned ids) const {
 void ColumnChooser::choose_time_column() {
   const auto usable_score = [&](unsigned column) {
     const int score = time_score(column);
-    if (score >= kKnownName) return score;
+    if (score >= kKnownNameScore) return score;
     if (score <= 1) return 0;                               // A name such as "ship_date" refers to another event.
     const CellCounts counts = count_cells(table_, column);  // A single date in all lines may be the export date.
-    return 10 * counts.filled >= 9 * table_.lines.size() && (counts.distinct > 1 || score >= kClearName) ? score : 0;
+    return 10 * counts.filled >= 9 * table_.lines.size() && (counts.distinct > 1 || score >= kClearNameScore) ? score
+                                                                                                              : 0;
   };
   if (places_.time == kNoColumn) places_.time = best_column(usable_score);
   const unsigned chosen = places_.time;
@@ -432,11 +433,11 @@ void ColumnChooser::choose_time_column() {
   };
   if (chosen == kNoColumn) return warn_unused_column(best_column(may_hold_times), kRoles[3], "times");
   const unsigned rival = best_column([&](unsigned column) { return is_partition(column) ? 0 : usable_score(column); });
-  if (rival == kNoColumn || time_score(rival) < std::min(kClearName / 2, std::max(time_score(chosen), 1))) {
+  if (rival == kNoColumn || time_score(rival) < std::min(kClearNameScore / 2, std::max(time_score(chosen), 1))) {
     // A session also has only one date, so a date per user is doubted only if its name does not suggest a time.
     const int score = table_.names.empty() ? 0 : time_score(chosen);
-    const bool is_of_users = score < kClearName / 2 && is_attribute_of(chosen, places_.user);
-    if (score > 1 && score < kClearName && (is_of_users || is_attribute_of(chosen, places_.item))) {
+    const bool is_of_users = score < kClearNameScore / 2 && is_attribute_of(chosen, places_.user);
+    if (score > 1 && score < kClearNameScore && (is_of_users || is_attribute_of(chosen, places_.item))) {
       places_.time = kNoColumn;
       warn_unused_column(chosen, kRoles[3], "times");
     }
@@ -446,12 +447,12 @@ void ColumnChooser::choose_time_column() {
     return is_attribute_of(chosen, ids) && (!is_determined_by(table_, rival, ids) || is_in_time_order(table_, rival));
   };
   const bool is_time_of_day = !holds_times(table_, chosen) && !most_cells_match(table_, chosen, is_number, false);
-  const bool stands_still = count_cells(table_, chosen).distinct == 1 && time_score(rival) >= kClearName &&
+  const bool stands_still = count_cells(table_, chosen).distinct == 1 && time_score(rival) >= kClearNameScore &&
                             count_cells(table_, rival).distinct >= kEnoughRepeats;
   const bool is_doubtful = stands_still || loses_for(places_.user) || loses_for(places_.item);
   // A basket also has only one time, so a column with a clear name such as "timestamp" is kept.
-  const bool has_weaker_name =
-      time_score(chosen) < kClearName || (has_word_of(name(chosen), "created") && time_score(rival) >= kClearName);
+  const bool has_weaker_name = time_score(chosen) < kClearNameScore ||
+                               (has_word_of(name(chosen), "created") && time_score(rival) >= kClearNameScore);
   if (is_time_of_day || (is_doubtful && has_weaker_name)) {
     places_.time = rival;
     places_.is_by_contents = !is_time_of_day || places_.is_by_contents;
@@ -481,7 +482,7 @@ void ColumnChooser::choose_value_column(bool may_guess) {
   const bool describes_items = count_cells(table_, places_.item).repeats() >= kEnoughRepeats &&
                                count_cells(table_, best).distinct > 1 && is_determined_by(table_, best, places_.item);
   if (describes_items) return;
-  if (may_guess && score >= kClearName && is_complete && settings_ == ColumnNames{}) {
+  if (may_guess && score >= kClearNameScore && is_complete && settings_ == ColumnNames{}) {
     places_.value = best;
   } else {
     warn_unused_column(best, kRoles[2], "ratings or counts");
@@ -565,7 +566,8 @@ bool contains_configured_names(const Fields& line, const ColumnNames& settings) 
     const std::string& wanted = settings.*role.setting;
     if (wanted.empty() || is_digits(wanted)) continue;
     if (role.role >= ColumnRole::kValue && wanted == kNoValueColumn) {
-      has_name = has_name || names_ids(line);  // In other lines, "none" is more likely a missing value than a name.
+      has_name = has_name ||
+                 has_user_and_item_names(line);  // In other lines, "none" is more likely a missing value than a name.
       continue;
     }
     const std::string key = name_key(wanted);

@@ -93,7 +93,7 @@ ColumnsWithLists choose_with_lists(const TableSample& table, const ColumnNames& 
   for (unsigned column = 0; column < table.columns; ++column) {
     if (has_bracketed_ids(table, column)) continue;
     const std::string_view name = column < table.names.size() ? table.names[column] : std::string_view();
-    if (is_list_column(elements, column) || is_joined_column(elements, column, name)) lists.push_back(column);
+    if (is_list_column(elements, column) || is_unbracketed_list_column(elements, column, name)) lists.push_back(column);
   }
   if (lists.empty()) return {find_columns(table, settings), {}};
   elements = with_first_elements(std::move(elements), lists, texts);

@@ -66,8 +66,8 @@ struct SplitRatings {
 
 [[nodiscard]] SplitRatings filter_and_split(RawRatings& raw, const DatasetOptions& options,
                                             const std::optional<SplitOptions>& test,
-                                            const std::optional<SplitOptions>& validation, data::Saturation& saturation,
-                                            ThreadPool& pool) {
+                                            const std::optional<SplitOptions>& validation,
+                                            data::PairWeightCapping& saturation, ThreadPool& pool) {
   SplitRatings result;
   const bool keeps_times = options.keep_times || options.half_life_seconds > 0.0;
   result.counts.read = raw.size();
@@ -100,7 +100,7 @@ struct SplitRatings {
     keep_training_part(raw, parts);
   }
   if (!keeps_times) std::vector<std::int64_t>().swap(raw.times);
-  if (data::Saturation::is_wanted(options)) saturation.survey_lines(raw.values);
+  if (data::PairWeightCapping::is_enabled(options)) saturation.survey_lines(raw.values);
   if (options.half_life_seconds > 0.0 && !raw.times.empty()) {
     const data::AgeWeights weights(data::TimeBatches::of(raw.times), options.half_life_seconds);
     weights.apply(raw.times, raw.values, options.shows_events());
@@ -148,7 +148,7 @@ SharedRows Dataset::share_by_user() && {
 
 BuiltDataset build_dataset(RawRatings raw, const DatasetOptions& options, const std::optional<SplitOptions>& test,
                            const std::optional<SplitOptions>& validation, ThreadPool& pool) {
-  data::Saturation saturation(options);
+  data::PairWeightCapping saturation(options);
   SplitRatings split = filter_and_split(raw, options, test, validation, saturation, pool);
   const bool is_split = split.test || split.validation;  // messages about held-out entries name their ids
   AssignedRows users =
@@ -169,10 +169,10 @@ BuiltDataset build_dataset(RawRatings raw, const DatasetOptions& options, const 
     grouped.times.places = large_array<std::uint32_t>(grouped.times.times.size(), pool);
   split.counts.merged_duplicates += sort_and_merge(grouped, rule_of_training(rule, options), pool);
   CompressedMatrix by_user = std::move(grouped.matrix);
-  if (data::Saturation::is_wanted(options) && split.counts.merged_duplicates > 0) {
+  if (data::PairWeightCapping::is_enabled(options) && split.counts.merged_duplicates > 0) {
     saturation.survey_sums(by_user.view());
     const auto id_text = [&](Side side, RowIndex row) { return (side == Side::kUsers ? users : items).map.text(row); };
-    if (saturation.finds_extremes())
+    if (saturation.detect_extremes())
       saturation.report(saturation.cap(by_user.view(), by_user.values), id_text, split.counts);
   }
   if (!options.keep_times) grouped.times = {};
@@ -182,7 +182,7 @@ BuiltDataset build_dataset(RawRatings raw, const DatasetOptions& options, const 
   const auto finish_held_out = [&](std::optional<Triples>& source, const char* key) -> std::optional<HeldOut> {
     if (!source) return std::nullopt;
     HeldOut part = make_held_out({std::move(*source), &users.lookup, &items.lookup, users.map.size(), items.map.size(),
-                                  data::id_text_of(raw), options.names_unknown},
+                                  data::make_id_formatter(raw), options.names_unknown},
                                  rule, pool);
     split.counts.held_out_merged += part.merged;
     if (options.duplicates != Duplicates::kKeep && !options.keeps_repeats) {

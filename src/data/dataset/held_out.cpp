@@ -213,7 +213,7 @@ HeldOut build_held_out(const RawRatings& raw, const IdMap& users, const IdMap& i
                        &item_rows,
                        users.size(),
                        items.size(),
-                       data::id_text_of(raw),
+                       data::make_id_formatter(raw),
                        options.names_unknown};
   source.values = copy_part(values, parts, Part::kTrain);
   if (match_of(user_rows, users).unknown > 0) source.times = copy_part(raw.times, parts, Part::kTrain);

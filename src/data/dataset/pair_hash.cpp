@@ -13,7 +13,7 @@ namespace concerto::data {
 
 std::uint64_t hash_of_id(std::string_view text) noexcept {
   std::string scratch;
-  text = tidy_id(text, scratch);  // Normalize, because a model from Python keeps the original spelling of its ids.
+  text = normalize_id(text, scratch);  // Normalize, because a model from Python keeps the original spelling of its ids.
   std::uint64_t number = 0;
   const char* const end = text.data() + text.size();
   const auto [stop, status] = std::from_chars(text.data(), end, number);

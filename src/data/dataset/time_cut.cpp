@@ -69,14 +69,14 @@ std::int64_t cutoff_for_period(const data::TimeBatches& times, const SplitOption
       }
     }
   });
-  oldest = times.team.least(oldest);
+  oldest = times.team.min(oldest);
   if (oldest >= start || newest < start) {
     reject(
         fmt::format("this period would hold out {} of the interactions, which range from {} to {}; choose a cut "
                     "between these times",
                     oldest >= start ? "all" : "none", scale.text(oldest), scale.text(newest)));
   }
-  return times.team.least(first);
+  return times.team.min(first);
 }
 
 }  // namespace

@@ -17,30 +17,30 @@ namespace {
 
 constexpr std::string_view kAmountDigits = "0123456789";
 
-struct Measure {
+struct UnitDefinition {
   std::string_view names;
   std::string_view base;
   double size;
 };
-constexpr auto kMeasures = std::to_array<Measure>({{"mg", "g", 1e-3},
-                                                   {"g gram", "g", 1},
-                                                   {"kg kilogram", "g", 1e3},
-                                                   {"oz ounce", "g", 28.349523125},
-                                                   {"lb pound", "g", 453.59237},
-                                                   {"mm", "m", 1e-3},
-                                                   {"cm", "m", 1e-2},
-                                                   {"m", "m", 1},
-                                                   {"km", "m", 1e3},
-                                                   {"in inch inche", "m", 0.0254},
-                                                   {"ft feet", "m", 0.3048},
-                                                   {"ml", "l", 1e-3},
-                                                   {"cl", "l", 1e-2},
-                                                   {"l liter litre", "l", 1},
-                                                   {"mb", "gb", 1e-3},
-                                                   {"gb", "gb", 1},
-                                                   {"tb", "gb", 1e3}});
+constexpr auto kUnitDefinitions = std::to_array<UnitDefinition>({{"mg", "g", 1e-3},
+                                                                 {"g gram", "g", 1},
+                                                                 {"kg kilogram", "g", 1e3},
+                                                                 {"oz ounce", "g", 28.349523125},
+                                                                 {"lb pound", "g", 453.59237},
+                                                                 {"mm", "m", 1e-3},
+                                                                 {"cm", "m", 1e-2},
+                                                                 {"m", "m", 1},
+                                                                 {"km", "m", 1e3},
+                                                                 {"in inch inche", "m", 0.0254},
+                                                                 {"ft feet", "m", 0.3048},
+                                                                 {"ml", "l", 1e-3},
+                                                                 {"cl", "l", 1e-2},
+                                                                 {"l liter litre", "l", 1},
+                                                                 {"mb", "gb", 1e-3},
+                                                                 {"gb", "gb", 1},
+                                                                 {"tb", "gb", 1e3}});
 
-std::optional<double> plain_amount(std::string_view text) {
+std::optional<double> parse_plain_amount(std::string_view text) {
   double value = 0.0;
   const auto [end, status] = std::from_chars(text.begin(), text.end(), value);
   const bool is_valid =
@@ -50,7 +50,7 @@ std::optional<double> plain_amount(std::string_view text) {
 
 /// Parses a number that may have thousands separators. Each group after the first has three digits. The Indian style,
 /// in which all groups but the last have two digits, is also accepted.
-std::optional<double> grouped_amount(std::string_view text, char decimal_mark) {
+std::optional<double> parse_grouped_amount(std::string_view text, char decimal_mark) {
   std::string_view whole = text.substr(0, text.find(decimal_mark));
   const std::string_view decimals = text.substr(std::min(whole.size() + 1, text.size()));
   std::string plain(whole.substr(0, whole.find_first_of(",.' ")));
@@ -64,12 +64,12 @@ std::optional<double> grouped_amount(std::string_view text, char decimal_mark) {
     if (!data::is_digits(group) || (group.size() != 3 && !is_indian)) return std::nullopt;
     plain += group;
   }
-  return plain_amount(decimals.empty() ? plain : plain + '.' + std::string(decimals));
+  return parse_plain_amount(decimals.empty() ? plain : plain + '.' + std::string(decimals));
 }
 
 /// Normalizes the punctuation of an amount. Replaces typographic apostrophes and dashes, the dash in "12,-", and the
 /// parentheses that accountants put around a negative number. Also gives "m2" and "m3" a superscript digit.
-std::string plain_marks(std::string_view text) {
+std::string normalize_punctuation(std::string_view text) {
   using Replacement = std::pair<std::string_view, std::string_view>;
   constexpr auto kReplacements = std::to_array<Replacement>({{"\u2019", "'"},
                                                              {"\u2212", "-"},
@@ -79,7 +79,7 @@ std::string plain_marks(std::string_view text) {
                                                              {"m2", "m\u00b2"},
                                                              {"m3", "m\u00b3"}});
   std::string scratch;
-  std::string plain(data::tidy_id(text, scratch));
+  std::string plain(data::normalize_id(text, scratch));
   for (const auto& [from, to] : kReplacements) {
     for (std::size_t at = plain.find(from); at != std::string::npos; at = plain.find(from))
       plain.replace(at, from.size(), to);
@@ -87,7 +87,7 @@ std::string plain_marks(std::string_view text) {
   return plain.starts_with('(') && plain.ends_with(')') ? '-' + plain.substr(1, plain.size() - 2) : plain;
 }
 
-std::string unit_key(std::string_view text) {
+std::string normalize_unit(std::string_view text) {
   std::string key;
   for (const char letter : text) {
     if (std::string_view(" .+-").find(letter) != std::string_view::npos) continue;
@@ -112,10 +112,10 @@ bool is_currency(std::string_view unit) {
 
 std::optional<Amount> parse_amount(std::string_view text) {
   constexpr std::size_t kLongest = 64;
-  if (const auto number = plain_amount(text); number && !data::has_grouping_point(text))
+  if (const auto number = parse_plain_amount(text); number && !data::has_grouping_point(text))
     return Amount{number, text.find('.') == std::string_view::npos ? number : std::nullopt};
   if (text.size() > kLongest) return std::nullopt;
-  const std::string plain = plain_marks(text);
+  const std::string plain = normalize_punctuation(text);
   text = plain;
   std::size_t begin = text.find_first_of(kAmountDigits);
   if (begin == std::string_view::npos) return std::nullopt;
@@ -125,8 +125,8 @@ std::optional<Amount> parse_amount(std::string_view text) {
   const std::string_view before = text.substr(0, begin);
   const std::string_view digits = text.substr(begin, text.find_last_of(kAmountDigits) + 1 - begin);
   const std::string_view after = text.substr(begin + digits.size());
-  const std::string prefix = unit_key(before);
-  Amount amount{grouped_amount(digits, '.'), grouped_amount(digits, ','), prefix + unit_key(after)};
+  const std::string prefix = normalize_unit(before);
+  Amount amount{parse_grouped_amount(digits, '.'), parse_grouped_amount(digits, ','), prefix + normalize_unit(after)};
   const bool is_name =
       !prefix.empty() && prefix != "%" && !is_currency(prefix) && amount.with_point == amount.with_comma;
   if ((!amount.with_point && !amount.with_comma) || is_name || after.starts_with('.') ||
@@ -143,11 +143,13 @@ std::optional<double> unit_factor(std::string_view from, std::string_view to) {
   if (from == to || from.empty() || (from == "%" && to.empty())) return 1.0;
   if (is_currency(from) && (to.empty() || is_currency(to))) return 1.0;
   const auto measure = [](std::string_view unit) {
-    return std::ranges::find_if(kMeasures, [unit](const Measure& one) { return is_word_of(unit, one.names); });
+    return std::ranges::find_if(kUnitDefinitions,
+                                [unit](const UnitDefinition& one) { return is_word_of(unit, one.names); });
   };
   const auto* const source = measure(from);
   const auto* const target = measure(to);
-  if (source == kMeasures.end() || target == kMeasures.end() || source->base != target->base) return std::nullopt;
+  if (source == kUnitDefinitions.end() || target == kUnitDefinitions.end() || source->base != target->base)
+    return std::nullopt;
   return source->size / target->size;
 }
 

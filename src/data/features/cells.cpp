@@ -46,7 +46,7 @@ std::optional<float> finite_number(std::string_view text) {
 
 }  // namespace
 
-std::optional<float> number_in_cell(std::string_view cell) {
+std::optional<float> parse_cell_number(std::string_view cell) {
   constexpr std::size_t kLongest = 40;
   if (const std::optional<float> number = finite_number(cell); number || cell.size() > kLongest) return number;
   if (const std::optional<std::int64_t> date =
@@ -59,9 +59,9 @@ std::optional<float> number_in_cell(std::string_view cell) {
   return flag ? std::optional(*flag ? 1.0F : 0.0F) : std::nullopt;
 }
 
-std::string packed_vector(const data::Cells& lists, std::size_t row) {
+std::string pack_vector_cell(const data::Cells& lists, std::size_t row) {
   if (lists.is_null(row) || lists.length(row) == 0) return {};
-  const data::Cells elements = lists.elements().from(lists.offset(row));
+  const data::Cells elements = lists.elements().slice_from(lists.offset(row));
   std::string cell(1 + lists.length(row) * sizeof(float), '\xff');
   for (std::size_t k = 0; k < lists.length(row); ++k) {
     const float value = elements.is_null(k) ? std::nanf("") : static_cast<float>(elements.real(k));
@@ -70,7 +70,7 @@ std::string packed_vector(const data::Cells& lists, std::size_t row) {
   return cell;
 }
 
-std::vector<float> unpacked_vector(std::string_view cell) {
+std::vector<float> unpack_vector_cell(std::string_view cell) {
   std::vector<float> values((cell.size() - 1) / sizeof(float));
   std::memcpy(values.data(), &cell[1], values.size() * sizeof(float));
   return values;
@@ -93,7 +93,7 @@ std::string quoted_name(std::string_view name) {
 }
 
 const data::Fields& CellSplitter::split(std::string_view cell, char separator) {
-  if (is_packed_vector(cell)) cell = unpacked_ = fmt::format("[{}]", fmt::join(unpacked_vector(cell), ","));
+  if (is_packed_vector(cell)) cell = unpacked_ = fmt::format("[{}]", fmt::join(unpack_vector_cell(cell), ","));
   had_brackets_ = (cell.starts_with('[') || cell.starts_with('{')) && lists_.split(cell) == data::ListKind::kFlat;
   if (had_brackets_) return lists_.elements();
   elements_.clear();

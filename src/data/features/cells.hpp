@@ -16,15 +16,15 @@ namespace concerto {
 ///
 /// This function parses the elements of embeddings and the numbers of version 1 encodings, so its behavior must not
 /// change. See column_numbers.hpp for other columns.
-[[nodiscard]] std::optional<float> number_in_cell(std::string_view cell);
+[[nodiscard]] std::optional<float> parse_cell_number(std::string_view cell);
 
 /// Packs a list of floating-point numbers into a cell, which consists of the byte 0xFF (never used in UTF-8) and the
 /// raw bytes of the floats. Returns an empty string if the list is null or empty.
-[[nodiscard]] std::string packed_vector(const data::Cells& lists, std::size_t row);
+[[nodiscard]] std::string pack_vector_cell(const data::Cells& lists, std::size_t row);
 [[nodiscard]] inline bool is_packed_vector(std::string_view cell) noexcept {
   return cell.starts_with('\xff') && cell.size() > sizeof(float);
 }
-[[nodiscard]] std::vector<float> unpacked_vector(std::string_view cell);
+[[nodiscard]] std::vector<float> unpack_vector_cell(std::string_view cell);
 
 using data::is_word_of;
 

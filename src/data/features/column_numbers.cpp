@@ -20,7 +20,7 @@ namespace {
 
 /// Parses a date in both day-first and month-first order. A month such as "2021-03", "03/2021" or "March 2021" stands
 /// for its first day.
-data::DateReadings date_in_cell(std::string_view cell) {
+data::DateReadings parse_cell_date(std::string_view cell) {
   constexpr std::size_t kLongest = 80;
   if (cell.size() > kLongest) return {};
   std::string scratch;
@@ -45,7 +45,7 @@ bool holds_dates(const Vocabulary& texts) {
   std::size_t years = 0;
   for (std::uint32_t k = 0; k < texts.size() && 2 * others <= texts.size(); ++k) {
     if (data::cell_kind(texts[k]) != data::CellKind::kData) continue;
-    if (date_in_cell(texts[k])) {
+    if (parse_cell_date(texts[k])) {
       ++(data::is_number(texts[k]) ? numeric : written);
     } else {
       ++(is_year_cell(texts[k]) ? years : others);
@@ -54,18 +54,18 @@ bool holds_dates(const Vocabulary& texts) {
   return written > 0 ? written + numeric > others : numeric > 0 && others + years == 0;
 }
 
-void read_column_dates(FeatureColumn& column, NumberReading& reading) {
+void read_column_dates(FeatureColumn& column, DetectedNumberStyle& reading) {
   std::vector<data::DateReadings> dates;
   std::size_t day_first = 0;
   std::size_t month_first = 0;
   std::string_view ambiguous;
-  data::ShortYears years;
+  data::YearPositionEvidence years;
   for (std::uint32_t k = 0; k < column.texts.size(); ++k) {
     const std::string_view text = column.texts[k];
     const auto& date =
-        dates.emplace_back(is_year_cell(text) ? date_in_cell(fmt::format("{}-01", text)) : date_in_cell(text));
-    if (const auto ticks = data::read_time(text); ticks >= data::YearLast::kBegin)
-      years.add(data::YearLast::of(*ticks));
+        dates.emplace_back(is_year_cell(text) ? parse_cell_date(fmt::format("{}-01", text)) : parse_cell_date(text));
+    if (const auto ticks = data::read_time(text); ticks >= data::AmbiguousDate::kBegin)
+      years.add(data::AmbiguousDate::unpack(*ticks));
     if (date && !date.month_first) ++day_first;
     if (date && !date.day_first) ++month_first;
     if (date.day_first && date.month_first && date.day_first != date.month_first) ambiguous = text;
@@ -74,12 +74,12 @@ void read_column_dates(FeatureColumn& column, NumberReading& reading) {
   if (day_first != month_first) style.is_day_first = day_first > month_first;
   if (day_first + month_first > 0) style.is_order_known = day_first == 0 || month_first == 0;
   if (!ambiguous.empty() && !style.is_order_known) {
-    reading.doubt =
+    reading.warning =
         fmt::format("has ambiguous dates such as {}, which are read with the {} first; write them as YYYY-MM-DD",
                     quoted_name(ambiguous), style.is_day_first ? "day" : "month");
   }
-  if (years.are_first()) {
-    reading.doubt =
+  if (years.is_year_first()) {
+    reading.warning =
         "has dates that seem to begin with a year of two digits, which are not read; write them as YYYY-MM-DD";
     return;
   }
@@ -113,14 +113,14 @@ struct AmountEvidence {
     }
   }
 
-  void settle(bool is_trained, NumberReading& reading) const {
+  void infer_style(bool is_trained, DetectedNumberStyle& reading) const {
     NumberStyle& style = reading.style;
     const auto usual = std::ranges::max_element(units, {}, [](const auto& unit) { return unit.second; });
     if (usual != units.end() && style.unit.empty() &&
         (is_currency(usual->first) || (!is_trained && usual->second > without_unit)))
       style.unit = usual->first;
     if (!is_trained && without_unit > 0 && !style.unit.empty() && !is_currency(style.unit))
-      reading.doubt =
+      reading.warning =
           fmt::format("has numbers with and without the unit {}, which is assumed for all; write them alike",
                       quoted_name(style.unit));
     bool is_guess = points > 0 && commas > 0;
@@ -135,13 +135,13 @@ struct AmountEvidence {
       is_guess = integers > 0 && !style.has_grouping_point;
     }
     if (is_guess && !ambiguous.empty()) {
-      reading.doubt = fmt::format(
+      reading.warning = fmt::format(
           "has ambiguous numbers such as {}, which are read with a decimal {}; remove any thousands separators",
           quoted_name(ambiguous), style.has_decimal_comma ? "comma" : "point");
     }
     const auto is_foreign = [&](const auto& unit) { return unit.first != style.unit && is_currency(unit.first); };
     if (std::ranges::any_of(units, is_foreign))
-      reading.doubt = "has more than one currency sign, and its amounts are not converted; use one currency";
+      reading.warning = "has more than one currency sign, and its amounts are not converted; use one currency";
   }
 };
 
@@ -156,16 +156,17 @@ std::optional<double> value_in_style(const Amount& amount, const NumberStyle& st
   return *value * *factor;
 }
 
-void read_column_amounts(FeatureColumn& column, bool is_trained, NumberReading& reading) {
+void read_column_amounts(FeatureColumn& column, bool is_trained, DetectedNumberStyle& reading) {
   std::vector<std::optional<Amount>> amounts(column.texts.size());
   AmountEvidence evidence;
   for (std::uint32_t k = 0; k < column.texts.size(); ++k) {
     std::optional<Amount>& amount = amounts[k];
-    amount = k < column.named_measures.size() ? Amount{column.named_measures[k], {}} : parse_amount(column.texts[k]);
+    amount =
+        k < column.converted_numbers.size() ? Amount{column.converted_numbers[k], {}} : parse_amount(column.texts[k]);
     if (amount && amount->with_point && column.is_typed) amount->with_comma.reset();
     if (amount) evidence.add(*amount, column.texts[k]);
   }
-  evidence.settle(is_trained, reading);
+  evidence.infer_style(is_trained, reading);
   for (std::uint32_t k = 0; k < column.texts.size(); ++k) {
     const std::optional<bool> flag = data::parse_boolean(column.texts[k]);
     // A single letter is not read as a boolean, because "F" may mean female.
@@ -176,11 +177,11 @@ void read_column_amounts(FeatureColumn& column, bool is_trained, NumberReading& 
 
 }  // namespace
 
-NumberReading read_column_numbers(FeatureColumn& column, const NumberStyle* trained, bool is_first_version) {
-  NumberReading reading{trained != nullptr ? *trained : NumberStyle{holds_dates(column.texts)}};
+DetectedNumberStyle read_column_numbers(FeatureColumn& column, const NumberStyle* trained, bool is_first_version) {
+  DetectedNumberStyle reading{trained != nullptr ? *trained : NumberStyle{holds_dates(column.texts)}};
   column.numbers.assign(column.texts.size(), std::nullopt);
   if (is_first_version) {
-    for (std::uint32_t k = 0; k < column.texts.size(); ++k) column.numbers[k] = number_in_cell(column.texts[k]);
+    for (std::uint32_t k = 0; k < column.texts.size(); ++k) column.numbers[k] = parse_cell_number(column.texts[k]);
   } else if (reading.style.has_dates) {
     read_column_dates(column, reading);
   } else {

@@ -18,13 +18,14 @@ struct NumberStyle {
   std::string unit{};
 };
 
-struct NumberReading {
+struct DetectedNumberStyle {
   NumberStyle style;
-  std::string doubt{};  ///< A warning about what had to be guessed, or empty. It continues the phrase "the column X".
+  std::string warning{};  ///< A warning about what had to be guessed, or empty. It continues the phrase "the column X".
 };
 
 /// Parses the texts of `column` into `column.numbers`, and returns the format that was used. `trained` is the format
 /// that a model has stored for the column, or null to detect the format. For `is_first_version`, see `FeatureEncoding`.
-NumberReading read_column_numbers(FeatureColumn& column, const NumberStyle* trained, bool is_first_version = false);
+DetectedNumberStyle read_column_numbers(FeatureColumn& column, const NumberStyle* trained,
+                                        bool is_first_version = false);
 
 }  // namespace concerto

@@ -21,8 +21,8 @@ std::string_view role_name(FeatureRole role) noexcept {
   return kRoleNames[static_cast<std::size_t>(role)];
 }
 
-std::vector<GivenRole> parse_column_roles(const std::vector<std::string>& texts) {
-  std::vector<GivenRole> roles;
+std::vector<RoleOverride> parse_column_roles(const std::vector<std::string>& texts) {
+  std::vector<RoleOverride> roles;
   for (const std::string& text : texts) {
     const std::size_t equals = text.rfind('=');
     const auto* const found = std::ranges::find(kRoleNames, std::string_view(text).substr(equals + 1));
@@ -36,9 +36,9 @@ std::vector<GivenRole> parse_column_roles(const std::vector<std::string>& texts)
   return roles;
 }
 
-std::optional<FeatureRole> role_given_for(std::string_view column, const std::vector<GivenRole>& roles) {
+std::optional<FeatureRole> find_role_override(std::string_view column, const std::vector<RoleOverride>& roles) {
   const auto found = std::ranges::find_if(roles.rbegin(), roles.rend(),
-                                          [column](const GivenRole& one) { return one.applies_to(column); });
+                                          [column](const RoleOverride& one) { return one.applies_to(column); });
   return found == roles.rend() ? std::nullopt : std::optional(found->role);
 }
 

@@ -22,7 +22,7 @@ enum class FeatureRole : std::uint8_t {
 
 [[nodiscard]] std::string_view role_name(FeatureRole role) noexcept;
 
-struct GivenRole {
+struct RoleOverride {
   std::string column;  ///< The column's name, or its 1-based number in a file without a header.
   FeatureRole role = FeatureRole::kIgnore;
 
@@ -32,10 +32,11 @@ struct GivenRole {
 };
 
 /// Parses COLUMN=ROLE settings such as "year=number". Throws Error{kBadInput} if a setting is malformed.
-[[nodiscard]] std::vector<GivenRole> parse_column_roles(const std::vector<std::string>& texts);
+[[nodiscard]] std::vector<RoleOverride> parse_column_roles(const std::vector<std::string>& texts);
 
 /// Returns the last role in `roles` that applies to `column`, or nullopt. A role that is assigned to a nested object
 /// applies to all its fields.
-[[nodiscard]] std::optional<FeatureRole> role_given_for(std::string_view column, const std::vector<GivenRole>& roles);
+[[nodiscard]] std::optional<FeatureRole> find_role_override(std::string_view column,
+                                                            const std::vector<RoleOverride>& roles);
 
 }  // namespace concerto

@@ -18,7 +18,7 @@
 namespace concerto {
 namespace {
 
-constexpr std::uint64_t kEnoughToTell = 20;
+constexpr std::uint64_t kMinCellsForStatistics = 20;
 
 /// Returns the last word of a column name in lower case, ignoring digits. For example, returns "no" for
 /// "department_no", "departmentNo" and "Department No. 2".
@@ -75,43 +75,46 @@ class ColumnSurvey {
   }
 
   [[nodiscard]] std::uint64_t cells() const noexcept { return cells_; }
-  [[nodiscard]] bool has_few_values() const noexcept { return texts_.size() <= kMostExactKnots; }
+  [[nodiscard]] bool has_few_values() const noexcept { return texts_.size() <= kMaxExactKnots; }
 
   [[nodiscard]] FeatureRole likely_role(Side side) {
-    const double gaps = share([](std::string_view text) { return data::cell_kind(text) != data::CellKind::kData; });
+    const double gaps =
+        fraction_matching([](std::string_view text) { return data::cell_kind(text) != data::CellKind::kData; });
     const bool has_numbers =
         numbers_ > 0 && static_cast<double>(numbers_) >= 0.9 * (1.0 - gaps) * static_cast<double>(cells_);
     if (has_numbers && !is_named_like_a_code(name_)) return FeatureRole::kNumber;
     if (embedding_length(true) > 0) return FeatureRole::kEmbedding;
     const bool is_varied = 2 * texts_.size() > cells_;
     const auto is_link = [](std::string_view text) { return text.substr(0, 10).find("://") != std::string_view::npos; };
-    if (!has_few_values() && 10 * texts_.size() > cells_ && share(is_link) > 0.5) return FeatureRole::kIgnore;
+    if (!has_few_values() && 10 * texts_.size() > cells_ && fraction_matching(is_link) > 0.5)
+      return FeatureRole::kIgnore;
     // Only items get the text role automatically, because free text about users is mostly names and addresses.
     const bool may_be_text = side == Side::kItems && !has_numbers && (is_varied || !has_few_values());
     const bool is_title = is_word_of(last_word_, "title name description desc html") && 10 * texts_.size() > cells_;
-    const bool is_bracketed = share([this](auto text) { return is_bracket_list(text); }) > 0.1;
-    if (may_be_text && is_varied && is_bracketed && share_with_words(5) > 0.5) return FeatureRole::kText;
-    const bool has_words = may_be_text && !is_bracketed && share_with_words(is_title || is_varied ? 2 : 6) > 0.3;
+    const bool is_bracketed = fraction_matching([this](auto text) { return is_bracket_list(text); }) > 0.1;
+    if (may_be_text && is_varied && is_bracketed && fraction_with_words(5) > 0.5) return FeatureRole::kText;
+    const bool has_words = may_be_text && !is_bracketed && fraction_with_words(is_title || is_varied ? 2 : 6) > 0.3;
     const auto has_markup = [](std::string_view text) { return text.find("</") != std::string_view::npos; };
-    const bool is_path = share([](std::string_view text) { return text.find(" > ") != std::string_view::npos; }) > 0.5;
-    if (has_words && !is_path && (is_title || share(has_markup) > 0.1)) return FeatureRole::kText;
-    if (is_bracketed || separator(false) != ' ' || name_.ends_with(":token_seq")) return FeatureRole::kList;
+    const bool is_path =
+        fraction_matching([](std::string_view text) { return text.find(" > ") != std::string_view::npos; }) > 0.5;
+    if (has_words && !is_path && (is_title || fraction_matching(has_markup) > 0.1)) return FeatureRole::kText;
+    if (is_bracketed || detect_separator(false) != ' ' || name_.ends_with(":token_seq")) return FeatureRole::kList;
     if (has_words) return FeatureRole::kText;
     const bool is_nearly_unique = 10 * texts_.size() > 9 * cells_;
-    const bool is_clear = cells_ >= kEnoughToTell || share_with_words(2) >= 0.5;
+    const bool is_clear = cells_ >= kMinCellsForStatistics || fraction_with_words(2) >= 0.5;
     return is_nearly_unique && is_clear ? FeatureRole::kIgnore : FeatureRole::kCategory;
   }
 
   /// Returns a warning if the column was probably meant to hold numbers or dates, and otherwise an empty string. Call
   /// this only for a column that did not get the number role.
-  [[nodiscard]] std::string doubt_about_numbers() const {
+  [[nodiscard]] std::string unparsed_number_warning() const {
     const auto unread = std::ranges::find_if(texts_, [](const Text& one) { return !one.number; });
     if (has_few_values() || is_named_like_a_code(name_) || unread == texts_.end()) return "";
     const auto is_numeric = [](std::string_view text) {
       return text.find_first_not_of("0123456789./-: ") == std::string_view::npos;
     };
     const bool is_named = is_word_of(last_word_, "date time at released created price cost amount weight");
-    if (!is_named && 2 * numbers_ < cells_ && share(is_numeric) < 0.5) return "";
+    if (!is_named && 2 * numbers_ < cells_ && fraction_matching(is_numeric) < 0.5) return "";
     return fmt::format("is not read as numbers or dates because of values such as {}; correct them, or give it a role",
                        quoted_name(unread->text));
   }
@@ -119,7 +122,7 @@ class ColumnSurvey {
   /// Returns the beginning of the most frequent text, on one line.
   [[nodiscard]] std::string example() const {
     std::string text(std::ranges::max_element(texts_, {}, &Text::cells)->text);
-    if (is_packed_vector(text)) text = fmt::format("[{}]", fmt::join(unpacked_vector(text), ", "));
+    if (is_packed_vector(text)) text = fmt::format("[{}]", fmt::join(unpack_vector_cell(text), ", "));
     std::ranges::replace_if(
         text, [](unsigned char letter) { return letter < ' '; }, ' ');
     std::size_t end = 48;
@@ -144,7 +147,7 @@ class ColumnSurvey {
     }
     std::vector<std::uint32_t> order(all.size());
     std::iota(order.begin(), order.end(), 0);
-    if (cells_ >= kEnoughToTell)
+    if (cells_ >= kMinCellsForStatistics)
       std::erase_if(order, [&](std::uint32_t k) { return counts[k] == 1 || counts[k] == cells_; });
     std::ranges::sort(order, std::greater(), [&](std::uint32_t k) { return std::pair(counts[k], all[k]); });
     Vocabulary kept;
@@ -155,13 +158,13 @@ class ColumnSurvey {
   /// Returns the separator of the list elements, or a space if the cells do not look like lists. Sentences contain
   /// commas too, but unlike list elements their parts do not repeat. `is_list` says that the user assigned the list
   /// role, which also allows "/".
-  [[nodiscard]] char separator(bool is_list) {
+  [[nodiscard]] char detect_separator(bool is_list) {
     const auto is_sentence = [](std::string_view text) {
       return std::ranges::count(text, ' ') > 3 * (1 + std::ranges::count(text, ',') + std::ranges::count(text, ';'));
     };
-    for (const char mark : std::string_view(share(is_sentence) > 0.5 ? "|>" : is_list ? "|>;,/" : "|>;,")) {
+    for (const char mark : std::string_view(fraction_matching(is_sentence) > 0.5 ? "|>" : is_list ? "|>;,/" : "|>;,")) {
       const double with_mark =
-          share([mark](std::string_view text) { return text.find(mark) != std::string_view::npos; });
+          fraction_matching([mark](std::string_view text) { return text.find(mark) != std::string_view::npos; });
       if (with_mark < (mark == '|' ? 0.01 : 0.1)) continue;
       if (mark == '|' && with_mark >= 0.5) return mark;
       std::uint64_t elements = 0;
@@ -200,8 +203,8 @@ class ColumnSurvey {
     std::vector<double> distinct;
     std::ranges::unique_copy(numbers, std::back_inserter(distinct));
     std::vector<float>& knots = encoding.knots;
-    knots = distinct.size() <= kMostExactKnots ? std::vector<float>(distinct.begin(), distinct.end())
-                                               : quantile_knots(numbers);
+    knots = distinct.size() <= kMaxExactKnots ? std::vector<float>(distinct.begin(), distinct.end())
+                                              : quantile_knots(numbers);
     knots.erase(std::ranges::unique(knots).begin(), knots.end());
     const bool are_blurred = knots.size() < distinct.size() && !encoding.style.has_dates;
     if (are_blurred && kRepeatsOfCode * distinct.size() <= numbers.size() &&
@@ -219,7 +222,7 @@ class ColumnSurvey {
     for (const Text& one : sample) {
       const data::Fields& elements = splitter_.split(one.text, ' ');
       for (const std::string_view element : elements) {
-        const std::optional<float> number = number_in_cell(element);
+        const std::optional<float> number = parse_cell_number(element);
         if (!number && data::cell_kind(element) == data::CellKind::kData) return 0;
         has_fractions = has_fractions || (number && *number != std::round(*number));
       }
@@ -237,7 +240,7 @@ class ColumnSurvey {
   };
 
   template <class Holds>
-  [[nodiscard]] double share(const Holds& holds) const {
+  [[nodiscard]] double fraction_matching(const Holds& holds) const {
     std::uint64_t count = 0;
     for (const Text& one : texts_) count += holds(one.text) ? one.cells : 0;
     return static_cast<double>(count) / static_cast<double>(cells_);
@@ -250,8 +253,8 @@ class ColumnSurvey {
 
   /// Returns the fraction of cells that contain a phrase of at least `least` words. Codes such as "AB-12" do not count
   /// as phrases.
-  [[nodiscard]] double share_with_words(std::size_t least) {
-    return share([&](std::string_view text) {
+  [[nodiscard]] double fraction_with_words(std::size_t least) {
+    return fraction_matching([&](std::string_view text) {
       const data::Fields& elements = splitter_.split(text, '\0');
       const std::string_view start =
           elements.empty() ? "" : std::ranges::max(elements, {}, &std::string_view::size).substr(0, 200);
@@ -277,7 +280,7 @@ std::size_t collect_features(ColumnSurvey& survey, bool is_given, bool is_weight
     encoding.tokens = survey.words();
   } else if (encoding.role != FeatureRole::kIgnore) {
     const bool is_split = encoding.role == FeatureRole::kList && !is_weighted;
-    encoding.separator = is_split ? survey.separator(is_given) : '|';
+    encoding.separator = is_split ? survey.detect_separator(is_given) : '|';
     if (encoding.separator == ' ' && !is_given && !encoding.name.ends_with(":token_seq")) encoding.separator = '|';
     if (encoding.separator == '>') encoding.separator = kPathSeparators;
     encoding.tokens = survey.tokens(is_split ? std::optional(encoding.separator) : std::nullopt);
@@ -287,23 +290,23 @@ std::size_t collect_features(ColumnSurvey& survey, bool is_given, bool is_weight
 
 /// Handles the common case of a typed column that clearly holds continuous values, without converting them to text.
 /// Fills in `encoding` and returns the number of cells in rows that have interactions. Returns 0 for any other column.
-std::size_t survey_measures(const FeatureColumn& column, const std::vector<bool>& is_trained,
-                            ColumnEncoding& encoding) {
-  if (column.measures.empty() || is_named_like_a_code(column.name)) return 0;
+std::size_t survey_continuous_column(const FeatureColumn& column, const std::vector<bool>& is_trained,
+                                     ColumnEncoding& encoding) {
+  if (column.raw_numbers.empty() || is_named_like_a_code(column.name)) return 0;
   std::vector<double> numbers;
   for (std::size_t k = 0; k < column.cells.size(); ++k) {
-    if (is_trained[column.rows[k]]) numbers.push_back(column.measures[column.cells[k]]);
+    if (is_trained[column.rows[k]]) numbers.push_back(column.raw_numbers[column.cells[k]]);
   }
-  std::vector<float> knots = are_measures(numbers) ? quantile_knots(numbers) : std::vector<float>();
+  std::vector<float> knots = are_continuous_values(numbers) ? quantile_knots(numbers) : std::vector<float>();
   if (knots.size() <= 2) return 0;
   encoding.role = FeatureRole::kNumber;
   encoding.weights.assign(knots.size(), 1.0F);
   encoding.knots = std::move(knots);
-  encoding.example = column.measure_text(column.cells.front());
+  encoding.example = column.format_raw_number(column.cells.front());
   return numbers.size();
 }
 
-struct SurveyedNumber {
+struct NumericColumnStats {
   ColumnEncoding* encoding;
   double filled;  // The fraction of the rows with interactions that have a value in this column.
   bool has_few_values;
@@ -312,13 +315,13 @@ struct SurveyedNumber {
 /// Encodes numeric columns linearly instead of with knots if a file has many of them. If they are mostly filled, they
 /// are treated as the dimensions of an embedding and are centered. Otherwise they are treated as tag weights, for which
 /// an empty cell means 0.
-void make_many_numbers_linear(const std::vector<SurveyedNumber>& numbers) {
+void make_many_numbers_linear(const std::vector<NumericColumnStats>& numbers) {
   constexpr std::size_t kMany = 16;
   if (numbers.size() < kMany) return;
   double filled = 0.0;
-  for (const SurveyedNumber& one : numbers) filled += one.filled / static_cast<double>(numbers.size());
+  for (const NumericColumnStats& one : numbers) filled += one.filled / static_cast<double>(numbers.size());
   const bool are_tags = filled < 0.75;
-  for (const SurveyedNumber& one : numbers) {
+  for (const NumericColumnStats& one : numbers) {
     if (are_tags ? one.filled > 0.9 : one.has_few_values || one.filled < 0.9 * filled) continue;
     one.encoding->knots.clear();
     one.encoding->tokens = {};
@@ -330,19 +333,19 @@ void make_many_numbers_linear(const std::vector<SurveyedNumber>& numbers) {
 }  // namespace
 
 std::vector<ColumnEncoding> survey_columns(FeatureTable& table, const std::vector<bool>& is_trained,
-                                           const std::vector<GivenRole>& roles) {
+                                           const std::vector<RoleOverride>& roles) {
   const auto rows = static_cast<double>(std::ranges::count(is_trained, true));
   std::vector<ColumnEncoding> all(table.columns.size());
-  std::vector<SurveyedNumber> numbers;
+  std::vector<NumericColumnStats> numbers;
   for (std::size_t k = 0; k < all.size(); ++k) {
     FeatureColumn& column = table.columns[k];
     ColumnEncoding& encoding = all[k] = {column.name};
-    const std::optional<FeatureRole> given = role_given_for(column.name, roles);
-    if (const std::size_t cells = given ? 0 : survey_measures(column, is_trained, encoding); cells > 0) {
+    const std::optional<FeatureRole> given = find_role_override(column.name, roles);
+    if (const std::size_t cells = given ? 0 : survey_continuous_column(column, is_trained, encoding); cells > 0) {
       numbers.push_back({&encoding, static_cast<double>(cells) / rows, false});
       continue;
     }
-    column.spell_out();
+    column.convert_to_text();
     auto [style, doubt] = read_column_numbers(column, nullptr);
     ColumnSurvey survey(column, is_trained);
     if (survey.cells() == 0) continue;
@@ -362,7 +365,7 @@ std::vector<ColumnEncoding> survey_columns(FeatureTable& table, const std::vecto
     // An ignored column of users may hold names or addresses, which a model must not store as an example.
     if (encoding.role != FeatureRole::kIgnore || table.side == Side::kItems) encoding.example = survey.example();
     if (encoding.role != FeatureRole::kNumber) {
-      doubt = given || is_weighted || encoding.role == FeatureRole::kEmbedding ? "" : survey.doubt_about_numbers();
+      doubt = given || is_weighted || encoding.role == FeatureRole::kEmbedding ? "" : survey.unparsed_number_warning();
       column.numbers = decltype(column.numbers)();
     } else if (encoding.knots.size() > 2 && !style.has_dates && style.unit.empty()) {
       numbers.push_back({&encoding, static_cast<double>(survey.cells()) / rows, survey.has_few_values()});
@@ -374,7 +377,7 @@ std::vector<ColumnEncoding> survey_columns(FeatureTable& table, const std::vecto
 }
 
 char list_separator(const FeatureColumn& column, RowIndex rows) {
-  const char mark = ColumnSurvey(column, std::vector<bool>(rows, true)).separator(false);
+  const char mark = ColumnSurvey(column, std::vector<bool>(rows, true)).detect_separator(false);
   if (mark == ' ' && !column.name.ends_with(":token_seq")) return '|';
   if (mark != ',') return mark;
   // In real lists, some element comes first in one cell and later in another. This does not happen with names such as

@@ -11,7 +11,7 @@ namespace concerto {
 /// learned yet. `is_trained` marks the rows that have interactions. Also parses the numeric columns of `table` and adds
 /// warnings to it. Throws Error{kBadInput} if a column has no values for the role that `roles` assigns to it.
 [[nodiscard]] std::vector<ColumnEncoding> survey_columns(FeatureTable& table, const std::vector<bool>& is_trained,
-                                                         const std::vector<GivenRole>& roles);
+                                                         const std::vector<RoleOverride>& roles);
 
 /// Returns the separator with which `CellSplitter` should split the cells of `column`. `rows` is the number of rows in
 /// the table.

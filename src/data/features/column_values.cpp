@@ -21,17 +21,18 @@ class TextEncoder {
  public:
   TextEncoder(const FeatureColumn& column, const ColumnEncoding& encoding) : column_(column), encoding_(encoding) {}
 
-  /// Appends a row for `cell`, which is an index into the column's texts or `measures`. Returns false for an embedding
-  /// of the wrong length.
+  /// Appends a row for `cell`, which is an index into the column's texts or `raw_numbers`. Returns false for an
+  /// embedding of the wrong length.
   bool add(std::uint32_t cell) {
-    const std::string_view text = column_.measures.empty() ? column_.texts[cell] : "";
+    const std::string_view text = column_.raw_numbers.empty() ? column_.texts[cell] : "";
     bool fits = true;
     if (encoding_.role == FeatureRole::kNumber) {
-      const std::optional<double> number = column_.measures.empty() ? column_.numbers[cell] : column_.measures[cell];
+      const std::optional<double> number =
+          column_.raw_numbers.empty() ? column_.numbers[cell] : column_.raw_numbers[cell];
       if (number) add_number(static_cast<float>(*number));
-      if (number && encoding_.tokens.size() > 0) add_exact(fmt::to_string(*number));
+      if (number && encoding_.tokens.size() > 0) add_normalized_token(fmt::to_string(*number));
     } else if (encoding_.role == FeatureRole::kText) {
-      for (const std::string& word : words_in_text(text)) add_exact(word);
+      for (const std::string& word : words_in_text(text)) add_normalized_token(word);
     } else if (encoding_.role == FeatureRole::kEmbedding) {
       fits = is_missing_feature(text) || add_embedding(text);
     } else if (!column_.weights.empty()) {
@@ -54,7 +55,7 @@ class TextEncoder {
     matrix_.values.push_back(value);
   }
 
-  void add_exact(std::string_view token) {
+  void add_normalized_token(std::string_view token) {
     if (const auto found = encoding_.tokens.find(token)) put(encoding_.knots.size() + *found, 1.0F);
   }
 
@@ -81,7 +82,7 @@ class TextEncoder {
 
   bool add_embedding(std::string_view text) {
     if (is_packed_vector(text)) {
-      const std::vector<float> values = unpacked_vector(text);
+      const std::vector<float> values = unpack_vector_cell(text);
       for (std::size_t k = 0; k < values.size(); ++k) {
         if (std::isfinite(values[k])) put(k, values[k]);
       }
@@ -90,7 +91,7 @@ class TextEncoder {
     const data::Fields& elements = splitter_.split(text, ' ');
     if (elements.size() != encoding_.weights.size()) return elements.empty();
     for (std::size_t k = 0; k < elements.size(); ++k) {
-      if (const std::optional<float> number = number_in_cell(elements[k])) put(k, *number);
+      if (const std::optional<float> number = parse_cell_number(elements[k])) put(k, *number);
     }
     return true;
   }
@@ -104,14 +105,14 @@ class TextEncoder {
 
 /// Implements the fast path for a typed numeric column that has no knots or tokens. The column must have at most one
 /// cell for each row, in ascending row order.
-ColumnValues plain_measures(const FeatureColumn& column, const std::vector<bool>& is_wanted) {
+ColumnValues copy_raw_numbers(const FeatureColumn& column, const std::vector<bool>& is_wanted) {
   ColumnValues values{column.rows, {}};
   CompressedMatrix& matrix = values.matrix;
   matrix.values.resize(column.cells.size());
   RowIndex kept = 0;
   for (std::size_t k = 0; k < column.cells.size(); ++k) {
     values.rows[kept] = column.rows[k];
-    matrix.values[kept] = static_cast<float>(column.measures[column.cells[k]]);
+    matrix.values[kept] = static_cast<float>(column.raw_numbers[column.cells[k]]);
     kept += is_wanted[column.rows[k]] ? 1 : 0;
   }
   matrix.rows = kept;
@@ -127,11 +128,11 @@ ColumnValues plain_measures(const FeatureColumn& column, const std::vector<bool>
 
 ColumnValues values_of_column(const FeatureTable& table, const FeatureColumn& column, const ColumnEncoding& encoding,
                               const std::vector<bool>& is_wanted) {
-  if (!column.measures.empty() && encoding.knots.empty() && encoding.tokens.size() == 0 &&
+  if (!column.raw_numbers.empty() && encoding.knots.empty() && encoding.tokens.size() == 0 &&
       std::ranges::adjacent_find(column.rows, std::greater_equal()) == column.rows.end())
-    return plain_measures(column, is_wanted);
+    return copy_raw_numbers(column, is_wanted);
   TextEncoder encoder(column, encoding);
-  std::vector<RowIndex> places(column.texts.size() + column.measures.size(), kNoRow);
+  std::vector<RowIndex> places(column.texts.size() + column.raw_numbers.size(), kNoRow);
   std::vector<std::size_t> cells;
   std::size_t entries = 0;
   for (std::size_t k = 0; k < column.cells.size(); ++k) {

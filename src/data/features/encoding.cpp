@@ -83,9 +83,9 @@ void for_each_encoded(const CompressedRows& matrix, RowIndex row, const ColumnEn
 }
 
 /// Builds a CSR matrix whose rows can be filled in any order, each up to a capacity that is fixed in advance.
-class OpenRows {
+class SparseRowBuilder {
  public:
-  OpenRows(std::size_t rows, const auto& capacity_of) : matrix_{static_cast<RowIndex>(rows), 0, {0}, {}, {}} {
+  SparseRowBuilder(std::size_t rows, const auto& capacity_of) : matrix_{static_cast<RowIndex>(rows), 0, {0}, {}, {}} {
     for (std::size_t row = 0; row < rows; ++row) matrix_.offsets.push_back(matrix_.offsets.back() + capacity_of(row));
     ends_ = matrix_.offsets;
     matrix_.columns = large_array<RowIndex>(ends_.back());
@@ -97,7 +97,7 @@ class OpenRows {
     matrix_.values[ends_[row]++] = value;
   }
 
-  [[nodiscard]] CompressedMatrix close(RowIndex columns) && {
+  [[nodiscard]] CompressedMatrix finish(RowIndex columns) && {
     EntryIndex kept = 0;
     for (RowIndex row = 0; row <= matrix_.rows; ++row) {
       for (EntryIndex e = std::exchange(matrix_.offsets[row], kept); e < ends_[row]; ++e) {
@@ -171,8 +171,8 @@ std::string names_of_columns(const Columns& columns) {
   return fmt::format("{}{}", fmt::join(names, ", "), columns.size() > kMostNames ? ", ..." : "");
 }
 
-void require_given_columns(const FeatureTable& table, const std::vector<GivenRole>& roles) {
-  for (const GivenRole& given : roles) {
+void validate_role_overrides(const FeatureTable& table, const std::vector<RoleOverride>& roles) {
+  for (const RoleOverride& given : roles) {
     const bool is_id = given.column == table.id_column;
     const bool is_feature =
         std::ranges::any_of(table.columns, [&](const FeatureColumn& one) { return given.applies_to(one.name); });
@@ -207,7 +207,7 @@ std::string role_text(const ColumnEncoding& column) {
 }
 
 /// Returns whether any cell of `column` is the name of a column of `encoding`, as in a file in long format.
-bool names_columns(const FeatureColumn& column, const FeatureEncoding& encoding) {
+bool contains_column_names(const FeatureColumn& column, const FeatureEncoding& encoding) {
   return encoding.has_header && std::ranges::any_of(encoding.columns, [&column](const ColumnEncoding& one) {
            return column.texts.find(one.name).has_value();
          });
@@ -237,16 +237,16 @@ RowIndex FeatureEncoding::features() const noexcept {
 }
 
 FeatureEncoding learn_encoding(FeatureTable& table, const std::vector<bool>& is_trained,
-                               const std::vector<GivenRole>& roles, bool has_intercept) {
+                               const std::vector<RoleOverride>& roles, bool has_intercept) {
   FeatureEncoding encoding{table.id_column};
   const auto has_role = [&roles](const FeatureColumn& column) {
-    return role_given_for(column.name, roles).has_value();
+    return find_role_override(column.name, roles).has_value();
   };
   if (has_long_rows(table) && std::ranges::none_of(std::span(table.columns).first(2), has_role)) {
     encoding.is_weighted = has_weighted_features(table);
-    encoding.is_weighted ? weigh_long_rows(table, false) : pivot_long_rows(table);
+    encoding.is_weighted ? convert_to_weighted_column(table, false) : pivot_long_rows(table);
   }
-  require_given_columns(table, roles);
+  validate_role_overrides(table, roles);
   encoding.has_header = table.has_header;
   encoding.has_intercept = has_intercept;
   encoding.columns = survey_columns(table, is_trained, roles);
@@ -286,9 +286,9 @@ void match_columns(FeatureTable& table, const FeatureEncoding& encoding, const L
   const bool is_in_step = may_have_long_rows(table);
   const bool has_no_tokens = has_one_list && encoding.columns.front().tokens.size() == 0;
   if (is_in_step && (encoding.is_weighted || has_no_tokens)) {
-    weigh_long_rows(table, encoding.is_first_version);
+    convert_to_weighted_column(table, encoding.is_first_version);
   } else if (is_in_step && std::ranges::none_of(std::span(table.columns).first(2), is_known) &&
-             (has_long_rows(table) || names_columns(table.columns[0], encoding))) {
+             (has_long_rows(table) || contains_column_names(table.columns[0], encoding))) {
     pivot_long_rows(table);
   } else if (table.columns.size() == encoding.columns.size() && (!table.has_header || !encoding.has_header)) {
     for (std::size_t k = 0; k < table.columns.size(); ++k) table.columns[k].name = encoding.columns[k].name;
@@ -313,9 +313,10 @@ void match_columns(FeatureTable& table, const FeatureEncoding& encoding, const L
     }
     has_any = true;
     column->name = wanted.name;
-    if (wanted.role != FeatureRole::kNumber || wanted.tokens.size() > 0 || wanted.style.has_dates) column->spell_out();
+    if (wanted.role != FeatureRole::kNumber || wanted.tokens.size() > 0 || wanted.style.has_dates)
+      column->convert_to_text();
     if (wanted.role != FeatureRole::kNumber) continue;
-    const std::string doubt = read_column_numbers(*column, &wanted.style, encoding.is_first_version).doubt;
+    const std::string doubt = read_column_numbers(*column, &wanted.style, encoding.is_first_version).warning;
     if (!doubt.empty()) table.warnings.push_back(fmt::format("the column {} {}", quoted_name(wanted.name), doubt));
   }
   log_warnings(table, log);
@@ -348,7 +349,7 @@ CompressedMatrix encode_rows(const FeatureTable& table, const FeatureEncoding& e
     const CompressedRows matrix = blocks[k].matrix.view();
     for (RowIndex row = 0; row < matrix.rows; ++row) most[blocks[k].rows[row]] += matrix.count(row);
   }
-  OpenRows encoded(rows.size(), [&](std::size_t target) {
+  SparseRowBuilder encoded(rows.size(), [&](std::size_t target) {
     const RowIndex row = rows[target];
     return 1 + (row == kNoRow ? 0 : table.matrix ? table.matrix->view().count(row) : most[row]);
   });
@@ -368,7 +369,7 @@ CompressedMatrix encode_rows(const FeatureTable& table, const FeatureEncoding& e
   }
   for (RowIndex target = 0; encoding.has_intercept && target < rows.size(); ++target)
     encoded.add(target, first_feature, 1.0F);
-  return std::move(encoded).close(encoding.features());
+  return std::move(encoded).finish(encoding.features());
 }
 
 void log_warnings(const FeatureTable& table, const Log& log) {

@@ -59,7 +59,7 @@ struct EncodedRows {
 /// in long format is reshaped in place. Throws Error{kBadInput} if no column can be used, or if a role in `roles` does
 /// not fit its column.
 [[nodiscard]] FeatureEncoding learn_encoding(FeatureTable& table, const std::vector<bool>& is_trained,
-                                             const std::vector<GivenRole>& roles, bool has_intercept);
+                                             const std::vector<RoleOverride>& roles, bool has_intercept);
 
 /// Reshapes and renames the columns of `table` to match an encoding that was learned from another file, and logs a
 /// warning about missing columns. Throws Error{kBadInput} if the table has none of the encoding's columns.

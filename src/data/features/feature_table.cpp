@@ -37,9 +37,9 @@ namespace concerto {
 namespace data {
 namespace {
 
-class FeatureText {
+class FeatureTextReader {
  public:
-  FeatureText(TextInput& input, const FeatureFileOptions& options, const std::string& source)
+  FeatureTextReader(TextInput& input, const FeatureFileOptions& options, const std::string& source)
       : input_(input), options_(options), source_(source), builder_(source, options) {}
 
   FeatureTable read() && {
@@ -47,18 +47,21 @@ class FeatureText {
     if (!sample.is_whole && std::ranges::count(sample.text, '\n') < 20) sample = input_.sample(32 * kSampleBytes);
     const bool has_objects = sample.text.starts_with("{'") || is_json_lines(sample.text, input_.file());
     if (has_objects && !options_.is_first_version) {
-      for_each_line(input_.open(), source_, Delimiter::kTab, 0, 0, std::bind_front(&FeatureText::take_object, this));
+      for_each_line(input_.open(), source_, Delimiter::kTab, 0, 0,
+                    std::bind_front(&FeatureTextReader::parse_object_line, this));
     } else {
-      has_objects ? look_at_json(sample) : look_at_text(std::move(sample));
+      has_objects ? detect_json_layout(sample) : detect_text_layout(std::move(sample));
       for (const std::string& name : names_) builder_.add_column(name);
       for_each_line(input_.open(), source_, delimiter_, skip_bytes_, skip_lines_,
-                    std::bind_front(&FeatureText::take_line, this));
+                    std::bind_front(&FeatureTextReader::parse_delimited_line, this));
     }
     return std::move(builder_).finish(has_header_, [this](RowIndex line) { return input_.format_location(line, 0); });
   }
 
  private:
-  [[noreturn]] void refuse(const std::string& problem) const { throw Error(ErrorCode::kBadInput, problem, source_); }
+  [[noreturn]] void throw_bad_input(const std::string& problem) const {
+    throw Error(ErrorCode::kBadInput, problem, source_);
+  }
 
   void split(std::string_view line, Fields& fields) {
     const bool may_have_lists = line.find('[') != std::string_view::npos && delimiter_ != Delimiter::kDoubleColon;
@@ -69,9 +72,9 @@ class FeatureText {
 
   /// Sets up JSON input for a version 1 encoding. Such models were trained on the tab-separated table that the
   /// interaction reader produces from JSON.
-  void look_at_json(const TextSample& sample) {
+  void detect_json_layout(const TextSample& sample) {
     const std::vector<JsonField> fields = json_fields(sample.text);
-    if (fields.empty()) refuse("the file has no JSON object with fields; write one object per line");
+    if (fields.empty()) throw_bad_input("the file has no JSON object with fields; write one object per line");
     input_.set_json_fields(fields);
     delimiter_ = Delimiter::kTab;
     for (const JsonField& field : fields) names_.push_back(field.name);
@@ -79,7 +82,7 @@ class FeatureText {
 
   /// Detects the field delimiter. Lists such as Action|Comedy must not be mistaken for fields, so a pipe is chosen only
   /// if the other separators do not fit.
-  static Delimiter delimiter_of(const SampleLines& lines) {
+  static Delimiter choose_delimiter(const SampleLines& lines) {
     if (!lines.separator.empty()) return parse_separator(std::string(lines.separator), lines.text);
     for (const char* separator : {"::", "\t", ";", ",", "|"}) {
       const Delimiter delimiter = parse_separator(separator, lines.text);
@@ -93,12 +96,12 @@ class FeatureText {
     return detect_delimiter(lines.text);
   }
 
-  void look_at_text(TextSample sample) {
+  void detect_text_layout(TextSample sample) {
     text_ = std::move(sample.text);
-    refuse_foreign(text_, input_.file().string());
+    reject_unsupported_text(text_, input_.file().string());
     SampleLines lines = sample_lines(text_, sample.is_whole, 0);
-    if (lines.text.empty()) refuse("the file is empty");
-    delimiter_ = delimiter_of(lines);
+    if (lines.text.empty()) throw_bad_input("the file is empty");
+    delimiter_ = choose_delimiter(lines);
     join_quoted(lines, delimiter_);
     for (const std::string_view line : lines.text) split(line, first_lines_.emplace_back());
     const auto is_title = [&] {  // Detects a spreadsheet title above the header.
@@ -114,7 +117,7 @@ class FeatureText {
     skip_bytes_ = static_cast<std::uint64_t>(first.data() - text_.data());
     skip_lines_ = lines.numbers[titles];
     const Fields top = first_lines_.front();
-    if (top.empty()) refuse("the first line has no fields");
+    if (top.empty()) throw_bad_input("the first line has no fields");
     has_header_ = has_header();
     for (std::size_t k = 0; k < top.size(); ++k)
       names_.push_back(has_header_ ? std::string(top[k]) : std::to_string(k + 1));
@@ -134,9 +137,9 @@ class FeatureText {
     if (is_known(top.front())) return false;
     const auto is_name = [this](std::string_view cell) {
       return !is_digits(cell) &&
-             (role_given_for(cell, options_.roles) || std::ranges::count(options_.column_names, cell) > 0);
+             (find_role_override(cell, options_.roles) || std::ranges::count(options_.column_names, cell) > 0);
     };
-    if (top.front().empty() || id_likelihood(top.front(), options_) != std::string::npos ||
+    if (top.front().empty() || id_name_priority(top.front(), options_) != std::string::npos ||
         std::ranges::any_of(top, is_name))
       return true;
     if (is_number(top.front()) || options_.had_header == false) return false;
@@ -150,7 +153,7 @@ class FeatureText {
            std::ranges::none_of(first_lines_, recurs) && first_lines_.size() > 1;
   }
 
-  void take_object(std::string_view line, std::uint64_t number) {
+  void parse_object_line(std::string_view line, std::uint64_t number) {
     if (is_ignorable_json_line(line)) return;
     builder_.begin_line(number);
     if (line[line.find_first_not_of(" \t\r")] == '{' && builder_.add_nested("", line)) return;
@@ -160,13 +163,13 @@ class FeatureText {
                 input_.format_location(number, 0));
   }
 
-  void take_line(std::string_view line, std::uint64_t number) {
+  void parse_delimited_line(std::string_view line, std::uint64_t number) {
     if (line == header_) return;
     split(line, fields_);
     if (has_escapes_) unescape_quotes(line, fields_, unescaped_);
     while (fields_.size() > names_.size() && fields_.back().empty()) fields_.pop_back();
     if (std::ranges::all_of(fields_, &std::string_view::empty)) return;
-    if (fields_.size() != names_.size() && (is_remark(line) || is_client_output(line))) return;
+    if (fields_.size() != names_.size() && (is_comment_line(line) || is_sql_client_decoration(line))) return;
     if (fields_.size() > names_.size()) {
       throw Error(
           ErrorCode::kBadInput,
@@ -214,7 +217,7 @@ FeatureTable read_typed_features(std::unique_ptr<Table> table, const std::string
   return std::move(builder).finish(true, [&](RowIndex row) { return fmt::format("{}: row {}", source, row + 1); });
 }
 
-CompressedMatrix dense_features(const std::filesystem::path& path, const FeatureFileOptions& options) {
+CompressedMatrix read_dense_features(const std::filesystem::path& path, const FeatureFileOptions& options) {
   const NpyMatrix dense =
       read_npy_matrix(path, true, [&](std::uint64_t values) { options.require_memory(values * kBytesOfFeatureValue); });
   CompressedMatrix matrix{static_cast<RowIndex>(dense.values.size() / dense.columns), dense.columns, {0}, {}, {}};
@@ -230,7 +233,7 @@ CompressedMatrix dense_features(const std::filesystem::path& path, const Feature
   return matrix;
 }
 
-CompressedMatrix sparse_features(const std::filesystem::path& path, const FeatureFileOptions& options) {
+CompressedMatrix read_sparse_features(const std::filesystem::path& path, const FeatureFileOptions& options) {
   constexpr std::uint64_t kBytesOfRowOrColumn = 32;
   options.require_memory(InputFile(path).size());
   const RawRatings raw = read_npz(path, {});
@@ -253,7 +256,8 @@ FeatureTable read_feature_matrix(const std::filesystem::path& path, const Featur
   FeatureTable table{path.string()};
   table.is_dense = path.extension() == ".npy";
   const RowIndex rows =
-      table.matrix.emplace(table.is_dense ? dense_features(path, options) : sparse_features(path, options)).rows;
+      table.matrix.emplace(table.is_dense ? read_dense_features(path, options) : read_sparse_features(path, options))
+          .rows;
   const std::filesystem::path id_file = std::filesystem::path(path).replace_extension(".ids.txt");
   if (!storage::is_file(id_file)) {
     for (RowIndex row = 0; row < rows; ++row) table.ids.add(std::to_string(row));
@@ -278,29 +282,29 @@ FeatureTable read_feature_matrix(const std::filesystem::path& path, const Featur
 }  // namespace
 }  // namespace data
 
-void FeatureColumn::spell_out() {
-  if (measures.empty()) return;
+void FeatureColumn::convert_to_text() {
+  if (raw_numbers.empty()) return;
   std::unordered_map<std::uint64_t, std::uint32_t> by_bits;
   for (std::uint32_t& cell : cells) {
-    const auto [named, is_new] = by_bits.try_emplace(std::bit_cast<std::uint64_t>(measures[cell]));
+    const auto [named, is_new] = by_bits.try_emplace(std::bit_cast<std::uint64_t>(raw_numbers[cell]));
     if (is_new) {
-      named->second = texts.add(measure_text(cell));
-      named_measures.push_back(measures[cell]);
+      named->second = texts.add(format_raw_number(cell));
+      converted_numbers.push_back(raw_numbers[cell]);
     }
     cell = named->second;
   }
-  measures = std::vector<double>();
+  raw_numbers = std::vector<double>();
 }
 
-std::string FeatureColumn::measure_text(std::uint32_t cell) const {
-  return has_floats ? fmt::to_string(static_cast<float>(measures[cell])) : fmt::to_string(measures[cell]);
+std::string FeatureColumn::format_raw_number(std::uint32_t cell) const {
+  return has_floats ? fmt::to_string(static_cast<float>(raw_numbers[cell])) : fmt::to_string(raw_numbers[cell]);
 }
 
-bool are_measures(std::span<const double> numbers) {
+bool are_continuous_values(std::span<const double> numbers) {
   constexpr double kFirstUnixTime = 5e8;
   std::set<double> distinct;
-  for (std::size_t k = 0; k < numbers.size() && distinct.size() <= kMostExactKnots; ++k) distinct.insert(numbers[k]);
-  return distinct.size() > kMostExactKnots && std::ranges::any_of(distinct, [](double number) {
+  for (std::size_t k = 0; k < numbers.size() && distinct.size() <= kMaxExactKnots; ++k) distinct.insert(numbers[k]);
+  return distinct.size() > kMaxExactKnots && std::ranges::any_of(distinct, [](double number) {
            return number != std::trunc(number) && number < kFirstUnixTime;
          });
 }
@@ -310,7 +314,7 @@ bool is_missing_feature(std::string_view cell) noexcept {
 }
 
 std::string_view feature_token(std::string_view text, std::string& scratch) {
-  text = data::tidy_id(text, scratch);
+  text = data::normalize_id(text, scratch);
   const std::string_view whole = data::whole_number(text);
   return whole.empty() ? text : whole;
 }
@@ -320,7 +324,7 @@ FeatureTable read_feature_table(const std::filesystem::path& path, const Feature
   if (path.extension() == ".npy" || path.extension() == ".npz") return data::read_feature_matrix(path, options);
   if (auto table = data::open_table(path)) return data::read_typed_features(std::move(table), path.string(), options);
   data::TextInput input(path, options.encoding, true);
-  return input.with_encoding_fallback([&] { return data::FeatureText(input, options, path.string()).read(); });
+  return input.with_encoding_fallback([&] { return data::FeatureTextReader(input, options, path.string()).read(); });
 }
 
 }  // namespace concerto

@@ -18,7 +18,7 @@
 
 namespace concerto {
 
-inline constexpr std::size_t kMostFeatureColumns = 100'000;
+inline constexpr std::size_t kMaxFeatureColumns = 100'000;
 /// The memory needed for each encoded value, which is stored with its index both by row and by feature.
 inline constexpr std::uint64_t kBytesOfFeatureValue = 16;
 
@@ -34,15 +34,15 @@ struct FeatureColumn {
   std::vector<std::optional<double>> numbers{};
   /// The numbers of a typed table, which are kept without converting them to text. If this is not empty, `cells`
   /// indexes it instead of `texts`.
-  std::vector<double> measures{};
-  bool has_floats = false;  ///< Whether the file stored `measures` as 32-bit floats.
-  /// The original numbers of the first elements of `texts`, which `spell_out` created.
-  std::vector<double> named_measures{};
+  std::vector<double> raw_numbers{};
+  bool has_floats = false;  ///< Whether the file stored `raw_numbers` as 32-bit floats.
+  /// The original numbers of the first elements of `texts`, which `convert_to_text` created.
+  std::vector<double> converted_numbers{};
 
-  /// Converts `measures` to texts and makes `cells` index `texts`. Call this before using the column as anything other
-  /// than plain numbers.
-  void spell_out();
-  [[nodiscard]] std::string measure_text(std::uint32_t cell) const;
+  /// Converts `raw_numbers` to texts and makes `cells` index `texts`. Call this before using the column as anything
+  /// other than plain numbers.
+  void convert_to_text();
+  [[nodiscard]] std::string format_raw_number(std::uint32_t cell) const;
 
   void add(RowIndex row, std::string_view text) {
     cells.push_back(texts.add(text));
@@ -51,11 +51,11 @@ struct FeatureColumn {
 };
 
 /// A column with at most this many distinct numbers gets one knot for each of them.
-inline constexpr std::size_t kMostExactKnots = 32;
+inline constexpr std::size_t kMaxExactKnots = 32;
 
 /// Returns whether `numbers` are continuous measurements rather than ids, codes or dates, which means that there are
 /// many distinct values and some are not integers.
-[[nodiscard]] bool are_measures(std::span<const double> numbers);
+[[nodiscard]] bool are_continuous_values(std::span<const double> numbers);
 
 struct FeatureTable {
   std::string source;  ///< The name of the input, for messages.
@@ -80,7 +80,7 @@ struct FeatureTable {
 struct FeatureFileOptions {
   Side side = Side::kItems;
   const IdMap* known = nullptr;  ///< The ids that are already known, which help to detect the id column and the header.
-  std::vector<GivenRole> roles{};
+  std::vector<RoleOverride> roles{};
   std::vector<std::string> id_names{};      ///< Likely names of the id column, the most likely first.
   std::vector<std::string> column_names{};  ///< Column names that a header is likely to contain.
   std::string encoding{};                   ///< The character encoding of a text file that is not UTF-8.

@@ -14,12 +14,12 @@ namespace {
 
 struct IdCandidate {
   const FeatureColumn* column;
-  std::size_t likelihood;
+  std::size_t name_priority;
   bool is_unique;
-  double trust = 1.0;  // The weight of `matches`, based on the column's name and position.
+  double prior_weight = 1.0;  // The weight of `matches`, based on the column's name and position.
   double matches = 0.0;
 
-  [[nodiscard]] bool is_named() const { return likelihood != std::string::npos; }
+  [[nodiscard]] bool is_named() const { return name_priority != std::string::npos; }
   [[nodiscard]] bool is_index() const { return column->name == kFrameIndex; }
 };
 
@@ -27,16 +27,17 @@ data::ColumnRole role_of_ids(const FeatureFileOptions& options) {
   return options.side == Side::kUsers ? data::ColumnRole::kUser : data::ColumnRole::kItem;
 }
 
-/// The `trust` of a column whose name is not a standard one but contains words that suggest an id, as in "ProductKey".
-constexpr double kTrustInWords = 1.45;
+/// The `prior_weight` of a column whose name is not a standard one but contains words that suggest an id, as in
+/// "ProductKey".
+constexpr double kIdLikeNameWeight = 1.45;
 
-double trust_in(const IdCandidate& one, bool is_first, const FeatureFileOptions& options) {
+double id_prior_weight(const IdCandidate& one, bool is_first, const FeatureFileOptions& options) {
   if (one.is_index()) return 0.9;
-  if (one.likelihood < options.id_names.size()) return 10.0;
+  if (one.name_priority < options.id_names.size()) return 10.0;
   if (data::name_key(one.column->name) == "id") return 1.5;  // It may hold just row numbers.
   if (one.is_named()) return one.is_unique ? 3.0 : 1.6;      // A table of tracks may have an "artist" column.
-  if (one.is_unique && data::name_score(one.column->name, role_of_ids(options)) >= data::kClearName)
-    return kTrustInWords;
+  if (one.is_unique && data::name_score(one.column->name, role_of_ids(options)) >= data::kClearNameScore)
+    return kIdLikeNameWeight;
   return is_first && one.is_unique ? 1.4 : 1.0;
 }
 
@@ -59,11 +60,11 @@ std::vector<IdCandidate> id_candidates(const FeatureTable& table, const FeatureF
   std::vector<IdCandidate> all;
   for (std::size_t k = 0; k < table.columns.size(); ++k) {
     const FeatureColumn& column = table.columns[k];
-    IdCandidate one{&column, id_likelihood(column.name, options),
+    IdCandidate one{&column, id_name_priority(column.name, options),
                     column.texts.size() * 10ULL >= column.cells.size() * 9};
     const bool may_be_ids = has_labels || one.is_named() || k <= first || (one.is_unique && table.has_header);
     if (column.cells.empty() || (!one.is_index() && (!may_be_ids || features.find(column.name)))) continue;
-    one.trust = trust_in(one, k == first, options);
+    one.prior_weight = id_prior_weight(one, k == first, options);
     one.matches = count_known_ids(column.texts, *options.known);
     all.push_back(one);
   }
@@ -74,28 +75,28 @@ std::vector<IdCandidate> id_candidates(const FeatureTable& table, const FeatureF
   const auto outranks_index = [&](const IdCandidate& one) {
     const std::string key = data::name_key(one.column->name);
     const bool is_plain = is_word_of(key, "item user sku") || (one.is_named() && one.is_unique && key.ends_with("id"));
-    return !one.is_index() && (was_column || is_plain || one.likelihood < options.id_names.size());
+    return !one.is_index() && (was_column || is_plain || one.name_priority < options.id_names.size());
   };
   if (!has_labels && std::ranges::any_of(all, outranks_index)) std::erase_if(all, std::mem_fn(&IdCandidate::is_index));
-  std::ranges::stable_sort(all, {},
-                           [](const IdCandidate& one) { return std::pair(-one.trust * one.matches, one.likelihood); });
+  std::ranges::stable_sort(
+      all, {}, [](const IdCandidate& one) { return std::pair(-one.prior_weight * one.matches, one.name_priority); });
   return all;
 }
 
 /// Returns the reason why the first candidate may be the wrong column, or an empty string.
-std::string doubt_about_ids(const std::vector<IdCandidate>& all, const FeatureFileOptions& options) {
+std::string id_column_warning(const std::vector<IdCandidate>& all, const FeatureFileOptions& options) {
   const IdCandidate& best = all.front();
   const bool has_integers = options.known->kind() != IdKind::kLabel;
-  const double enough = best.matches * (best.likelihood < options.id_names.size() ? 2.0 : 0.9);
+  const double enough = best.matches * (best.name_priority < options.id_names.size() ? 2.0 : 0.9);
   // In a name such as "RelatedProductID", the first word may indicate that the column refers to other items.
   const bool is_clear =
-      best.is_named() || data::name_score(best.column->name, role_of_ids(options)) >= data::kPlainIdName;
+      best.is_named() || data::name_score(best.column->name, role_of_ids(options)) >= data::kPlainIdNameScore;
   for (const IdCandidate& other : std::span(all).subspan(1)) {
     if (other.is_index() || other.column->texts == best.column->texts) continue;
-    const bool fits_too =
-        other.matches >= enough && other.is_unique && (other.trust >= kTrustInWords || other.is_named() || !is_clear);
-    const bool looks_likelier = has_integers && other.trust > std::max(best.trust, 1.0);
-    if (fits_too || (looks_likelier && (other.matches > 0 || other.likelihood < options.id_names.size())))
+    const bool fits_too = other.matches >= enough && other.is_unique &&
+                          (other.prior_weight >= kIdLikeNameWeight || other.is_named() || !is_clear);
+    const bool looks_likelier = has_integers && other.prior_weight > std::max(best.prior_weight, 1.0);
+    if (fits_too || (looks_likelier && (other.matches > 0 || other.name_priority < options.id_names.size())))
       return quoted_name(other.column->name) + " could be the id column too";
   }
   const bool is_weak =
@@ -105,7 +106,7 @@ std::string doubt_about_ids(const std::vector<IdCandidate>& all, const FeatureFi
 
 }  // namespace
 
-std::size_t id_likelihood(std::string_view name, const FeatureFileOptions& options) {
+std::size_t id_name_priority(std::string_view name, const FeatureFileOptions& options) {
   const std::string key = data::name_key(name);
   if (name == kFrameIndex || data::is_digits(name)) return std::string::npos;
   for (std::size_t k = 0; k < options.id_names.size(); ++k) {
@@ -121,12 +122,12 @@ std::size_t find_id_column(FeatureTable& table, const FeatureFileOptions& option
   for (std::size_t k = 0; k < table.columns.size(); ++k) {
     const std::string& name = table.columns[k].name;
     const bool is_as_trained = options.had_header && name != kFrameIndex &&
-                               (name == options.id_names.front() || id_likelihood(name, options) == 0);
-    if (is_as_trained || role_given_for(name, options.roles) == FeatureRole::kId) return k;
+                               (name == options.id_names.front() || id_name_priority(name, options) == 0);
+    if (is_as_trained || find_role_override(name, options.roles) == FeatureRole::kId) return k;
   }
   const std::vector<IdCandidate> all = id_candidates(table, options);
   if (all.empty()) return 0;
-  const std::string doubt = all.front().matches > 0 && table.has_header ? doubt_about_ids(all, options) : "";
+  const std::string doubt = all.front().matches > 0 && table.has_header ? id_column_warning(all, options) : "";
   if (!doubt.empty() && !options.had_header) {
     const std::string remedy = options.takes_roles ? fmt::format(R"(set data.{}_feature_roles = ["NAME=id"])",
                                                                  options.side == Side::kUsers ? "user" : "item")

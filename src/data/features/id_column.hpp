@@ -14,7 +14,7 @@ inline constexpr std::string_view kFrameIndex = "(index)";
 
 /// Ranks `name` as a name for the id column. A lower result means a more likely name. Returns npos if `name` is not a
 /// known name of an id column.
-[[nodiscard]] std::size_t id_likelihood(std::string_view name, const FeatureFileOptions& options);
+[[nodiscard]] std::size_t id_name_priority(std::string_view name, const FeatureFileOptions& options);
 
 /// Returns the position of the id column, based on the name of each column and the number of known ids in it. Adds a
 /// warning to `table` if the choice is uncertain.

@@ -18,12 +18,12 @@ namespace {
 
 bool holds_only_numbers(const FeatureColumn& column) {
   for (std::uint32_t k = 0; k < column.texts.size(); ++k) {
-    if (!is_missing_feature(column.texts[k]) && !number_in_cell(column.texts[k])) return false;
+    if (!is_missing_feature(column.texts[k]) && !parse_cell_number(column.texts[k])) return false;
   }
   return true;
 }
 
-bool names_features(const FeatureColumn& column) {
+bool is_feature_name_column(const FeatureColumn& column) {
   return is_word_of(data::name_key(column.name),
                     "feature featurename featureid attribute attributename attributeid attributecode attr key metakey "
                     "variable property propertyname field fieldname");
@@ -36,22 +36,23 @@ bool is_value_column(const FeatureColumn& column) {
 
 /// Returns whether the column's name suggests feature weights. A numeric column with any other name is an ordinary
 /// property, such as the price in a table of product variants.
-bool names_weights(const FeatureColumn& column) {
+bool is_weight_column(const FeatureColumn& column) {
   return is_word_of(data::name_key(column.name), "count n weight score relevance freq frequency tf tfidf");
 }
 
 }  // namespace
 
 void align_long_rows(std::vector<FeatureColumn>& columns, RowIndex lines) {
-  if (std::ranges::count_if(columns, names_features) == 1 && std::ranges::count_if(columns, is_value_column) == 1) {
+  if (std::ranges::count_if(columns, is_feature_name_column) == 1 &&
+      std::ranges::count_if(columns, is_value_column) == 1) {
     std::ranges::stable_partition(columns, is_value_column);
-    std::ranges::stable_partition(columns, names_features);
+    std::ranges::stable_partition(columns, is_feature_name_column);
   } else if (columns.size() != 2) {
     return;
-  } else if (is_value_column(columns[0]) || (names_weights(columns[0]) && !names_weights(columns[1]))) {
+  } else if (is_value_column(columns[0]) || (is_weight_column(columns[0]) && !is_weight_column(columns[1]))) {
     std::swap(columns[0], columns[1]);
   }
-  for (FeatureColumn& column : std::span(columns).first(2)) column.spell_out();
+  for (FeatureColumn& column : std::span(columns).first(2)) column.convert_to_text();
   if (columns[0].rows == columns[1].rows) return;
   for (FeatureColumn& column : std::span(columns).first(2)) {
     if (std::ranges::adjacent_find(column.rows) != column.rows.end()) return;  // A line has several cells.
@@ -65,27 +66,28 @@ void align_long_rows(std::vector<FeatureColumn>& columns, RowIndex lines) {
 
 bool may_have_long_rows(const FeatureTable& table) {
   const std::vector<FeatureColumn>& columns = table.columns;
-  return columns.size() >= 2 && columns[0].measures.empty() && columns[1].measures.empty() &&
+  return columns.size() >= 2 && columns[0].raw_numbers.empty() && columns[1].raw_numbers.empty() &&
          columns[0].rows == columns[1].rows &&
-         (columns.size() == 2 || (names_features(columns[0]) && is_value_column(columns[1])));
+         (columns.size() == 2 || (is_feature_name_column(columns[0]) && is_value_column(columns[1])));
 }
 
 bool has_long_rows(const FeatureTable& table) {
   if (!may_have_long_rows(table)) return false;
   const FeatureColumn& values = table.columns[1];
   const bool do_ids_repeat = values.cells.size() > table.ids.size() + table.ids.size() / 5;
-  if (names_features(table.columns[0])) return do_ids_repeat || (is_value_column(values) && table.columns.size() == 2);
-  const bool may_be_weights = !table.has_header || names_weights(values);
+  if (is_feature_name_column(table.columns[0]))
+    return do_ids_repeat || (is_value_column(values) && table.columns.size() == 2);
+  const bool may_be_weights = !table.has_header || is_weight_column(values);
   return do_ids_repeat && (is_value_column(values) || (may_be_weights && holds_only_numbers(values)));
 }
 
 bool has_weighted_features(const FeatureTable& table) {
   constexpr std::size_t kMostNumberColumns = 16;
   return table.columns[0].texts.size() >
-         (holds_only_numbers(table.columns[1]) ? kMostNumberColumns : kMostFeatureColumns);
+         (holds_only_numbers(table.columns[1]) ? kMostNumberColumns : kMaxFeatureColumns);
 }
 
-void weigh_long_rows(FeatureTable& table, bool is_first_version) {
+void convert_to_weighted_column(FeatureTable& table, bool is_first_version) {
   FeatureColumn& features = table.columns[0];
   FeatureColumn& values = table.columns[1];
   const NumberStyle plain;

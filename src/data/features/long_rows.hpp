@@ -23,7 +23,7 @@ void align_long_rows(std::vector<FeatureColumn>& columns, RowIndex lines);
 
 /// Merges the feature and value columns into one column of weighted features. Throws Error{kBadInput} if a value is not
 /// a number.
-void weigh_long_rows(FeatureTable& table, bool is_first_version);
+void convert_to_weighted_column(FeatureTable& table, bool is_first_version);
 
 /// Pivots a long-format table, so that each distinct feature becomes a column.
 void pivot_long_rows(FeatureTable& table);

@@ -29,7 +29,7 @@ void inherit_product_fields(std::vector<FeatureColumn>& columns, std::size_t id_
   const auto named = [&columns](std::string_view names) {
     const auto has_name = [names](const FeatureColumn& one) { return is_word_of(data::name_key(one.name), names); };
     const auto found = std::ranges::find_if(columns, has_name);
-    if (found != columns.end()) found->spell_out();
+    if (found != columns.end()) found->convert_to_text();
     return found == columns.end() ? nullptr : &*found;
   };
   const FeatureColumn* const handle = named("handle urlhandle itemgroupid");

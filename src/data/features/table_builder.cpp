@@ -40,7 +40,7 @@ bool holds_vectors(const data::Cells& cells, std::size_t rows) {
 
 /// Returns a numeric cell as a double. Returns NaN for a null, and infinity for an integer that is too large for a
 /// double to hold exactly.
-double measure_in(const data::Cells& cells, std::size_t row) {
+double cell_as_double(const data::Cells& cells, std::size_t row) {
   if (cells.is_null(row)) return std::nan("");
   if (cells.is_real()) return cells.real(row);
   const auto number = static_cast<double>(cells.at<std::int64_t>(row));
@@ -49,27 +49,28 @@ double measure_in(const data::Cells& cells, std::size_t row) {
 
 }  // namespace
 
-void FeatureTableBuilder::refuse(const std::string& problem) const {
+void FeatureTableBuilder::throw_bad_input(const std::string& problem) const {
   throw Error(ErrorCode::kBadInput, problem, table_.source);
 }
 
 std::size_t FeatureTableBuilder::add_column(const std::string& name) {
-  if (table_.columns.size() == kMostFeatureColumns) {
-    refuse("the file has more than 100,000 columns or keys, such as " + data::quote(name) +
-           "; write them as a list, or as long rows of id, feature and value");
+  if (table_.columns.size() == kMaxFeatureColumns) {
+    throw_bad_input("the file has more than 100,000 columns or keys, such as " + data::quote(name) +
+                    "; write them as a list, or as long rows of id, feature and value");
   }
   const bool is_index = name.empty() || name == "Unnamed: 0" || name.starts_with("__index_level_");
   table_.columns.push_back({is_index ? std::string(kFrameIndex) : name});
   return positions_[name] = table_.columns.size() - 1;
 }
 
-std::size_t FeatureTableBuilder::column(const std::string& name) {
+std::size_t FeatureTableBuilder::find_or_add_column(const std::string& name) {
   const auto found = positions_.find(name);
   return found == positions_.end() ? add_column(name) : found->second;
 }
 
 void FeatureTableBuilder::begin_line(std::uint64_t number) {
-  if (number >= 4'000'000'000) refuse("the file has more than four billion lines; pass a sparse matrix instead");
+  if (number >= 4'000'000'000)
+    throw_bad_input("the file has more than four billion lines; pass a sparse matrix instead");
   line_ = static_cast<RowIndex>(number);
   ++table_.lines_without_id;
 }
@@ -78,14 +79,14 @@ void FeatureTableBuilder::store(std::size_t column, std::string_view text, bool 
   if (text.empty() || (is_missing_feature(text) && !options_.known->find(text))) return;
   FeatureColumn& target = table_.columns[column];
   target.is_typed = is_typed && (target.is_typed || target.cells.empty());
-  target.spell_out();
+  target.convert_to_text();
   target.add(line_, text);
   count_cells(1, text.size());
 }
 
 // Stores a batch of numeric cells for the next `rows` lines without converting them to text. Returns false, and stores
 // nothing, if they must be added as text instead.
-bool FeatureTableBuilder::store_measures(std::size_t column, const data::Cells& cells, std::size_t rows) {
+bool FeatureTableBuilder::store_raw_numbers(std::size_t column, const data::Cells& cells, std::size_t rows) {
   FeatureColumn& target = table_.columns[column];
   const bool has_floats = cells.type() == data::Cells::Type::kFloat;
   if (!cells.is_real() && cells.type() != data::Cells::Type::kInteger) return false;
@@ -94,7 +95,7 @@ bool FeatureTableBuilder::store_measures(std::size_t column, const data::Cells& 
   std::vector<RowIndex> lines(rows);
   std::size_t filled = 0;
   for (std::size_t row = 0; row < rows; ++row) {
-    const double measure = measures[filled] = measure_in(cells, row);
+    const double measure = measures[filled] = cell_as_double(cells, row);
     if (std::fabs(measure) > std::numeric_limits<float>::max()) return false;
     lines[filled] = static_cast<RowIndex>(table_.lines_without_id + row);
     filled += std::isnan(measure) ? 0 : 1;
@@ -102,9 +103,9 @@ bool FeatureTableBuilder::store_measures(std::size_t column, const data::Cells& 
   target.is_typed = true;
   target.has_floats = has_floats;
   target.cells.resize(target.cells.size() + filled);
-  std::iota(target.cells.end() - filled, target.cells.end(), static_cast<std::uint32_t>(target.measures.size()));
+  std::iota(target.cells.end() - filled, target.cells.end(), static_cast<std::uint32_t>(target.raw_numbers.size()));
   target.rows.insert(target.rows.end(), lines.data(), lines.data() + filled);
-  target.measures.insert(target.measures.end(), measures.data(), measures.data() + filled);
+  target.raw_numbers.insert(target.raw_numbers.end(), measures.data(), measures.data() + filled);
   count_cells(filled, 0);
   return true;
 }
@@ -112,17 +113,17 @@ bool FeatureTableBuilder::store_measures(std::size_t column, const data::Cells& 
 void FeatureTableBuilder::add_rows(const data::Table& table) {
   keeps_spellings_ = table.frame.has_value();
   const std::optional<data::PandasIndex::Range>& range = table.index.range;
-  const std::size_t range_column = range ? column(range->name) : 0;
-  for (const std::string& name : table.index.columns) column(name);
+  const std::size_t range_column = range ? find_or_add_column(range->name) : 0;
+  for (const std::string& name : table.index.columns) find_or_add_column(name);
   std::vector<std::size_t> places;
   places.reserve(table.columns.size());
-  for (const data::TableColumn& one : table.columns) places.push_back(column(one.name));
+  for (const data::TableColumn& one : table.columns) places.push_back(find_or_add_column(one.name));
   const std::unique_ptr<data::TableRows> pass = table.rows({table.all_columns()});
   std::int64_t steps = 0;
   while (const data::BatchLoader load = pass->reserve()) {
     const data::RowBatch batch = load();
     std::vector<std::size_t> others = table.all_columns();
-    std::erase_if(others, [&](std::size_t k) { return store_measures(places[k], batch.columns[k], batch.rows); });
+    std::erase_if(others, [&](std::size_t k) { return store_raw_numbers(places[k], batch.columns[k], batch.rows); });
     std::vector<bool> are_vectors(places.size());
     for (const std::size_t k : others) are_vectors[k] = holds_vectors(batch.columns[k], batch.rows);
     for (std::size_t row = 0; row < batch.rows; ++row) {
@@ -132,9 +133,9 @@ void FeatureTableBuilder::add_rows(const data::Table& table) {
         const data::Cells& cells = batch.columns[k];
         const bool is_typed = table.columns[k].content == data::TableColumn::Content::kNumber;
         if (are_vectors[k]) {
-          add_cell(places[k], packed_vector(cells, row));
+          add_cell(places[k], pack_vector_cell(cells, row));
         } else {
-          add_cell(places[k], keeps_spellings_ && cells.is_text() ? cells.text(row) : cells.written(row), is_typed);
+          add_cell(places[k], keeps_spellings_ && cells.is_text() ? cells.text(row) : cells.to_text(row), is_typed);
         }
       }
     }
@@ -163,9 +164,9 @@ bool FeatureTableBuilder::add_nested(const std::string& name, std::string_view t
   if (!values) return false;
   for (const data::NestedValue& value : *values) {
     if (name.empty()) {
-      add_cell(column(value.path.substr(1)), value.text, value.is_bare);
+      add_cell(find_or_add_column(value.path.substr(1)), value.text, value.is_bare);
     } else {
-      store(column(name + value.path), value.text, value.is_bare);
+      store(find_or_add_column(name + value.path), value.text, value.is_bare);
     }
   }
   if (!values->empty()) flattened_.insert(name);
@@ -173,8 +174,8 @@ bool FeatureTableBuilder::add_nested(const std::string& name, std::string_view t
 }
 
 // Adds the ids to the table, and returns the table row of each line, or `kNoRow` for a line without an id.
-std::vector<RowIndex> FeatureTableBuilder::take_ids(const FeatureColumn& ids,
-                                                    const std::function<std::string(RowIndex)>& place_of) {
+std::vector<RowIndex> FeatureTableBuilder::assign_rows_to_ids(const FeatureColumn& ids,
+                                                              const std::function<std::string(RowIndex)>& place_of) {
   table_.id_column = ids.name;
   std::vector<RowIndex> rows(line_ + 1, kNoRow);
   std::string scratch;
@@ -200,20 +201,21 @@ FeatureTable FeatureTableBuilder::finish(bool has_header, const std::function<st
   std::vector<FeatureColumn>& columns = table_.columns;
   std::erase_if(columns,
                 [this](const FeatureColumn& one) { return one.cells.empty() && flattened_.contains(one.name); });
-  if (columns.empty()) refuse("the file has no rows with an id");
+  if (columns.empty()) throw_bad_input("the file has no rows with an id");
   table_.has_header = has_header;
   table_.side = options_.side;
   for (FeatureColumn& one : columns) {
-    if (!are_measures(one.measures) || id_likelihood(one.name, options_) != std::string::npos) one.spell_out();
+    if (!are_continuous_values(one.raw_numbers) || id_name_priority(one.name, options_) != std::string::npos)
+      one.convert_to_text();
   }
   const std::size_t id = find_id_column(table_, options_);
-  columns[id].spell_out();
-  const std::vector<RowIndex> rows = take_ids(columns[id], place_of);
+  columns[id].convert_to_text();
+  const std::vector<RowIndex> rows = assign_rows_to_ids(columns[id], place_of);
   if (!options_.is_first_version) inherit_product_fields(columns, id, line_ + 1);
   columns.erase(columns.begin() + static_cast<std::ptrdiff_t>(id));
   std::erase_if(columns, [](const FeatureColumn& one) { return one.name == kFrameIndex; });
-  if (table_.ids.size() == 0) refuse("the file has no rows with an id");
-  if (columns.empty()) refuse("the file has only one column; it needs an id and at least one feature");
+  if (table_.ids.size() == 0) throw_bad_input("the file has no rows with an id");
+  if (columns.empty()) throw_bad_input("the file has only one column; it needs an id and at least one feature");
   align_long_rows(columns, line_ + 1);
   for (FeatureColumn& one : columns) {
     std::size_t kept = 0;

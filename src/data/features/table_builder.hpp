@@ -22,7 +22,7 @@ class FeatureTableBuilder {
   /// Adds a column even if another has the same name, and returns its position.
   std::size_t add_column(const std::string& name);
   /// Returns the position of the column `name`, and adds the column if it does not exist.
-  std::size_t column(const std::string& name);
+  std::size_t find_or_add_column(const std::string& name);
 
   /// Starts a line, to which the following cells belong. Line numbers must be ascending.
   void begin_line(std::uint64_t number);
@@ -42,10 +42,11 @@ class FeatureTableBuilder {
 
  private:
   void store(std::size_t column, std::string_view text, bool is_typed);
-  [[nodiscard]] bool store_measures(std::size_t column, const data::Cells& cells, std::size_t rows);
+  [[nodiscard]] bool store_raw_numbers(std::size_t column, const data::Cells& cells, std::size_t rows);
   void count_cells(std::size_t cells, std::size_t text_bytes);
-  std::vector<RowIndex> take_ids(const FeatureColumn& ids, const std::function<std::string(RowIndex)>& place_of);
-  [[noreturn]] void refuse(const std::string& problem) const;
+  std::vector<RowIndex> assign_rows_to_ids(const FeatureColumn& ids,
+                                           const std::function<std::string(RowIndex)>& place_of);
+  [[noreturn]] void throw_bad_input(const std::string& problem) const;
 
   const FeatureFileOptions& options_;
   FeatureTable table_;  // Until `finish` is called, the `rows` of its columns hold line numbers.

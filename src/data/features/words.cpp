@@ -36,7 +36,7 @@ std::vector<std::string> words_in_text(std::string_view text) {
   std::string composed;
   std::string unspaced;  // The previous character, if it is in a script without spaces.
   bool is_in_word = false;
-  for (text = data::tidy_id(text, composed); !text.empty();) {
+  for (text = data::normalize_id(text, composed); !text.empty();) {
     utf8proc_int32_t code = 0;
     const auto length =
         utf8proc_iterate(reinterpret_cast<const utf8proc_uint8_t*>(text.data()), std::ssize(text), &code);

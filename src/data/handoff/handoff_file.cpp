@@ -51,7 +51,7 @@ bool is_handoff_file(std::string_view head) noexcept {
   return head.starts_with(kHandoffMagic);
 }
 
-std::uint64_t handoff_entries(std::string_view head) noexcept {
+std::uint64_t handoff_entry_count(std::string_view head) noexcept {
   return handoff_head_of(head).entries;
 }
 

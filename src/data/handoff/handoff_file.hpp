@@ -15,7 +15,7 @@ namespace concerto::data {
 [[nodiscard]] bool is_handoff_file(std::string_view head) noexcept;
 
 /// Returns the number of interactions, given the first bytes of a handoff file.
-[[nodiscard]] std::uint64_t handoff_entries(std::string_view head) noexcept;
+[[nodiscard]] std::uint64_t handoff_entry_count(std::string_view head) noexcept;
 
 /// Writes `ratings` to a handoff file. Throws Error{kIo} if writing fails.
 void write_handoff_file(const RawRatings& ratings, const std::filesystem::path& path);

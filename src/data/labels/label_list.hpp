@@ -16,9 +16,9 @@ namespace concerto::data {
 class LabelList {
  public:
   /// Appends a copy of `text` and returns its position.
-  std::uint32_t insert(std::string_view text) { return refer(copies_.copy(text)); }
+  std::uint32_t insert(std::string_view text) { return insert_view(copies_.copy(text)); }
   /// Appends `text` without copying it, and returns its position. `text` must stay valid until `clear` is called.
-  [[gnu::always_inline]] std::uint32_t refer(std::string_view text) {
+  [[gnu::always_inline]] std::uint32_t insert_view(std::string_view text) {
     if (size_ == texts_.size()) texts_.resize(2 * size_ + 1);
     texts_[size_] = text;
     return static_cast<std::uint32_t>(size_++);

@@ -30,7 +30,7 @@ constexpr std::size_t kSamplesPerBucket = 16;
   return __builtin_bswap64(word);
 }
 
-[[nodiscard]] std::size_t common_length(std::string_view one, std::string_view other) noexcept {
+[[nodiscard]] std::size_t common_prefix_length(std::string_view one, std::string_view other) noexcept {
   const std::size_t most = std::min(one.size(), other.size());
   std::size_t length = 0;
   while (length < most && one[length] == other[length]) ++length;
@@ -45,14 +45,14 @@ class Splitters {
     std::sort(sample.begin(), sample.end());
     for (std::size_t k = 1; k < buckets; ++k) texts_.push_back(sample[k * sample.size() / buckets]);
     if (texts_.empty()) return;
-    prefix_ = texts_.front().substr(0, common_length(texts_.front(), texts_.back()));
+    prefix_ = texts_.front().substr(0, common_prefix_length(texts_.front(), texts_.back()));
     for (const std::string_view text : texts_) keys_.push_back(key_of(text, prefix_.size()));
   }
 
   [[nodiscard]] std::uint32_t bucket(std::string_view text) const noexcept {
     if (!text.starts_with(prefix_)) return text < prefix_ ? 0 : static_cast<std::uint32_t>(texts_.size());
     const std::uint64_t key = key_of(text, prefix_.size());
-    std::size_t bucket = below(key);
+    std::size_t bucket = count_smaller_keys(key);
     if (bucket < keys_.size() && keys_[bucket] == key) {
       const auto equal = std::upper_bound(keys_.begin() + static_cast<std::ptrdiff_t>(bucket), keys_.end(), key);
       const auto last = texts_.begin() + (equal - keys_.begin());
@@ -64,7 +64,7 @@ class Splitters {
 
  private:
   /// Returns the number of keys that are less than `key`, using a branchless binary search.
-  [[nodiscard]] std::size_t below(std::uint64_t key) const noexcept {
+  [[nodiscard]] std::size_t count_smaller_keys(std::uint64_t key) const noexcept {
     const std::uint64_t* at = keys_.data();
     for (std::size_t count = keys_.size(); count > 0;) {
       const std::size_t half = (count + 1) / 2;
@@ -103,7 +103,7 @@ void visit_sorted(std::span<const NumberedLabel> labels, const Take& take) {
   constexpr std::size_t kAhead = 16;  // The strings are scattered in memory, so prefetch this far ahead.
   for (std::size_t k = 0; k < labels.size(); ++k) {
     __builtin_prefetch(labels[std::min(k + kAhead, labels.size() - 1)].label);
-    prefix = common_length(first.substr(0, prefix), label_text(labels[k].label));
+    prefix = common_prefix_length(first.substr(0, prefix), label_text(labels[k].label));
   }
   std::vector<Keyed> order(labels.size());
   for (std::uint32_t k = 0; k < labels.size(); ++k) order[k] = {key_of(label_text(labels[k].label), prefix), k};

@@ -54,16 +54,16 @@ class ListCollector {
         has_numbers_(layout.has_numbers || known.kind() != IdKind::kLabel),
         is_listed_(known.size()) {}
 
-  ListRead read(TextInput& input);
-  ListRead read(const Table& table);
+  ListReadResult read(TextInput& input);
+  ListReadResult read(const Table& table);
 
  private:
-  ListRead finish();
-  void take_line(std::string_view line, bool is_json);
-  void take_cell(std::string_view cell);
-  void take_bracket_line(std::string_view line);
-  void take_id(std::string_view id);
-  bool take_known(std::string_view id);
+  ListReadResult finish();
+  void parse_line(std::string_view line, bool is_json);
+  void parse_cell(std::string_view cell);
+  void parse_bracket_line(std::string_view line);
+  void add_id(std::string_view id);
+  bool add_if_known(std::string_view id);
 
   std::function<std::string()> place_;  // Returns the location of the current line, for errors.
   const ListLayout& layout_;
@@ -80,18 +80,18 @@ class ListCollector {
   std::string unescaped_;
 };
 
-bool ListCollector::take_known(std::string_view id) {
-  const auto row = used_row_of(id, known_);
+bool ListCollector::add_if_known(std::string_view id) {
+  const auto row = find_trained_row(id, known_);
   if (row) is_listed_[*row] = true;
   return row.has_value();
 }
 
-void ListCollector::take_id(std::string_view id) {
-  if (take_known(id)) return;
+void ListCollector::add_id(std::string_view id) {
+  if (add_if_known(id)) return;
   std::string scratch;
-  id = tidy_id(id, scratch);
+  id = normalize_id(id, scratch);
   const CellKind kind = keeps_words_ && !id.empty() ? CellKind::kData : cell_kind(id);
-  if (kind == CellKind::kMissing || (kind == CellKind::kMissingOfNumbers && has_numbers_)) {
+  if (kind == CellKind::kMissing || (kind == CellKind::kMissingAmongNumbers && has_numbers_)) {
     missing_ += id.empty() && layout_.shape == ListShape::kFields ? 0 : 1;
     return;
   }
@@ -102,8 +102,8 @@ void ListCollector::take_id(std::string_view id) {
   if (unknown_.emplace(id).second) list_.unknown.emplace_back(id);
 }
 
-void ListCollector::take_cell(std::string_view cell) {
-  if (take_known(cell)) return;
+void ListCollector::parse_cell(std::string_view cell) {
+  if (add_if_known(cell)) return;
   const ListKind kind = splitter_.split(cell);
   const Fields& elements = splitter_.elements();
   if (kind == ListKind::kNested || kind == ListKind::kAbbreviated) {
@@ -114,64 +114,64 @@ void ListCollector::take_cell(std::string_view cell) {
   }
   // An id such as "[deleted]" is not a list.
   const bool is_list = kind == ListKind::kFlat && (layout_.shape == ListShape::kBrackets || splitter_.is_certain() ||
-                                                   elements.size() != 1 || used_row_of(elements.front(), known_));
-  if (!is_list) return take_id(cell);
+                                                   elements.size() != 1 || find_trained_row(elements.front(), known_));
+  if (!is_list) return add_id(cell);
   for (const std::string_view element : elements) {
-    const bool is_null = (element == "null" || element == "None") && !used_row_of(element, known_);
-    take_id(is_null ? std::string_view() : element);
+    const bool is_null = (element == "null" || element == "None") && !find_trained_row(element, known_);
+    add_id(is_null ? std::string_view() : element);
   }
 }
 
 /// Parses a line that holds a list in brackets, or a part of such a list.
-void ListCollector::take_bracket_line(std::string_view line) {
+void ListCollector::parse_bracket_line(std::string_view line) {
   line.remove_prefix(line.find_first_not_of(" \t,"));
   line = line.substr(0, line.find_last_not_of(" \t,") + 1);
-  take_cell(fmt::format("{}{}{}", line.starts_with('[') ? "" : "[", line, line.ends_with(']') ? "" : "]"));
+  parse_cell(fmt::format("{}{}{}", line.starts_with('[') ? "" : "[", line, line.ends_with(']') ? "" : "]"));
 }
 
-void ListCollector::take_line(std::string_view line, bool is_json) {
+void ListCollector::parse_line(std::string_view line, bool is_json) {
   if (line.starts_with("\xef\xbb\xbf")) line.remove_prefix(3);
   if (line.find_first_not_of(" \t,;|") == std::string_view::npos || line == layout_.header) return;
   const bool is_whole = layout_.shape == ListShape::kLines || layout_.shape == ListShape::kBrackets;
-  if (is_whole && take_known(line)) return;
+  if (is_whole && add_if_known(line)) return;
   const bool is_comment = !is_json && is_list_comment(line);
   if (is_whole && is_comment) return;
-  if (layout_.shape == ListShape::kBrackets) return take_bracket_line(line);
+  if (layout_.shape == ListShape::kBrackets) return parse_bracket_line(line);
   const bool may_have_lists = layout_.shape == ListShape::kColumn && line.find_first_of("[{") != std::string_view::npos;
   const QuoteFacts quotes = may_have_lists ? split_around_lists(line, layout_.delimiter, fields_, unescaped_)
                                            : split_fields(line, layout_.delimiter, fields_);
   if (quotes.has_escapes) unescape_quotes(line, fields_, unescaped_);
-  if (is_whole) return take_cell(fields_.size() == 1 ? fields_.front() : line);
+  if (is_whole) return parse_cell(fields_.size() == 1 ? fields_.front() : line);
   const bool is_row = fields_.size() == layout_.columns && layout_.column < fields_.size();
-  if (is_comment && !(is_row && used_row_of(fields_[layout_.column], known_))) return;
+  if (is_comment && !(is_row && find_trained_row(fields_[layout_.column], known_))) return;
   const std::size_t end = layout_.shape == ListShape::kFields ? fields_.size() : layout_.column + 1;
   fields_.resize(std::max(fields_.size(), end));
-  for (std::size_t column = layout_.column; column < end; ++column) take_cell(fields_[column]);
+  for (std::size_t column = layout_.column; column < end; ++column) parse_cell(fields_[column]);
 }
 
-ListRead ListCollector::read(TextInput& input) {
+ListReadResult ListCollector::read(TextInput& input) {
   place_ = [&] { return input.format_location(line_, 0); };
   // A list in brackets does not follow the quoting rules of CSV.
   const Delimiter delimiter = layout_.shape == ListShape::kBrackets ? Delimiter::kTab : layout_.delimiter;
   for_each_line(std::make_unique<ListLineLimit>(input), input.file().string(), delimiter, layout_.skip_bytes,
                 layout_.skip_lines, [&](std::string_view line, std::uint64_t number) {
                   line_ = number;
-                  take_line(line, input.is_json());
+                  parse_line(line, input.is_json());
                 });
   return finish();
 }
 
-ListRead ListCollector::read(const Table& table) {
+ListReadResult ListCollector::read(const Table& table) {
   const std::unique_ptr<TableRows> rows = table.rows({{layout_.column}});
-  place_ = [&] { return rows->place_of(line_); };
+  place_ = [&] { return rows->format_location(line_); };
   while (const BatchLoader load = rows->reserve()) {
     const RowBatch batch = load();
-    for (std::size_t row = 0; row < batch.rows; ++row, ++line_) take_cell(batch.columns[layout_.column].written(row));
+    for (std::size_t row = 0; row < batch.rows; ++row, ++line_) parse_cell(batch.columns[layout_.column].to_text(row));
   }
   return finish();
 }
 
-ListRead ListCollector::finish() {
+ListReadResult ListCollector::finish() {
   for (RowIndex row = 0; row < known_.size(); ++row) {
     if (is_listed_[row]) list_.rows.push_back(row);
   }
@@ -182,17 +182,18 @@ ListRead ListCollector::finish() {
   return {std::move(list_), layout_.has_given_column, layout_.warning};
 }
 
-ListRead read_list_input(TextInput& input, const IdMap& known, Side side, const ListOptions& options) {
+ListReadResult read_list_input(TextInput& input, const IdMap& known, Side side, const ListOptions& options) {
   const std::optional<ListLayout> layout = find_list_layout(input, known, side, options);
   if (layout) return ListCollector(*layout, known, options).read(input);
-  ListRead empty;
+  ListReadResult empty;
   empty.list.read_as = "because the file is empty";
   return empty;
 }
 
 }  // namespace
 
-ListRead read_id_list(const std::filesystem::path& path, const IdMap& known, Side side, const ListOptions& options) {
+ListReadResult read_id_list(const std::filesystem::path& path, const IdMap& known, Side side,
+                            const ListOptions& options) {
   const storage::ListingCache listings;
   if (const std::unique_ptr<Table> table = open_table(path))
     return ListCollector(find_list_layout(*table, known, side, options), known, options).read(*table);

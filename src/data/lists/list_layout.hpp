@@ -40,7 +40,7 @@ struct ListLayout {
 };
 
 /// Returns the row of `id`, or nullopt if the id is unknown or has no training interactions.
-[[nodiscard]] std::optional<RowIndex> used_row_of(std::string_view id, const IdMap& known);
+[[nodiscard]] std::optional<RowIndex> find_trained_row(std::string_view id, const IdMap& known);
 
 /// Whether the line is a comment, or a rule or footer of an SQL client, such as "---+---" and "(3 rows)".
 [[nodiscard]] bool is_list_comment(std::string_view line);

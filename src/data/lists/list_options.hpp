@@ -24,7 +24,7 @@ struct ListOptions {
   bool must_be_certain = false;
 };
 
-struct ListRead {
+struct ListReadResult {
   IdList list;
   bool has_given_column = false;  ///< Whether the ids came from a column that `ListOptions::given` selects.
   std::string warning;            ///< A warning if the layout of the file is ambiguous, and otherwise empty.
@@ -32,7 +32,7 @@ struct ListRead {
 
 /// Reads a list of ids like the public overload of `read_id_list`, but with `options`. Also throws Error{kBadInput} if
 /// a table lacks the column that `options.given` selects, unless `options.is_shared` is set.
-[[nodiscard]] ListRead read_id_list(const std::filesystem::path& path, const IdMap& known, Side side,
-                                    const ListOptions& options);
+[[nodiscard]] ListReadResult read_id_list(const std::filesystem::path& path, const IdMap& known, Side side,
+                                          const ListOptions& options);
 
 }  // namespace concerto::data

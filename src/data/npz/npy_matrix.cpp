@@ -22,14 +22,14 @@ namespace concerto::data {
 namespace {
 
 template <class Stored>
-float npy_number(const char* bytes) {
+float decode_npy_number(const char* bytes) {
   Stored number{};
   std::memcpy(&number, bytes, sizeof number);
   return static_cast<float>(number);
 }
 
-float npy_half(const char* bytes) {
-  const auto bits = static_cast<unsigned>(npy_number<std::uint16_t>(bytes));
+float decode_npy_half(const char* bytes) {
+  const auto bits = static_cast<unsigned>(decode_npy_number<std::uint16_t>(bytes));
   const auto exponent = static_cast<int>(bits >> 10U & 31U);
   if (exponent == 31) return std::numeric_limits<float>::quiet_NaN();
   const float size =
@@ -42,19 +42,19 @@ struct NpyType {
   std::size_t bytes;
   float (*read)(const char*);
 };
-constexpr std::array<NpyType, 9> kNpyTypes{{{"'<f4'", 4, npy_number<float>},
-                                            {"'<f8'", 8, npy_number<double>},
-                                            {"'<f2'", 2, npy_half},
-                                            {"'<i8'", 8, npy_number<std::int64_t>},
-                                            {"'<i4'", 4, npy_number<std::int32_t>},
-                                            {"'<i2'", 2, npy_number<std::int16_t>},
-                                            {"'|i1'", 1, npy_number<std::int8_t>},
-                                            {"'|u1'", 1, npy_number<std::uint8_t>},
-                                            {"'|b1'", 1, npy_number<std::uint8_t>}}};
+constexpr std::array<NpyType, 9> kNpyTypes{{{"'<f4'", 4, decode_npy_number<float>},
+                                            {"'<f8'", 8, decode_npy_number<double>},
+                                            {"'<f2'", 2, decode_npy_half},
+                                            {"'<i8'", 8, decode_npy_number<std::int64_t>},
+                                            {"'<i4'", 4, decode_npy_number<std::int32_t>},
+                                            {"'<i2'", 2, decode_npy_number<std::int16_t>},
+                                            {"'|i1'", 1, decode_npy_number<std::int8_t>},
+                                            {"'|u1'", 1, decode_npy_number<std::uint8_t>},
+                                            {"'|b1'", 1, decode_npy_number<std::uint8_t>}}};
 
 /// Parses (rows, columns) from a .npy header whose spaces have been removed. Returns 0 columns unless the shape has one
 /// or two dimensions.
-std::pair<std::uint64_t, std::uint64_t> npy_shape(std::string_view header) {
+std::pair<std::uint64_t, std::uint64_t> parse_npy_shape(std::string_view header) {
   constexpr std::string_view kKey = "'shape':(";
   if (header.find(kKey) == std::string_view::npos) return {};
   std::string_view sizes = header.substr(header.find(kKey) + kKey.size());
@@ -86,7 +86,7 @@ NpyMatrix read_npy_matrix(const std::filesystem::path& path, bool takes_any_numb
   const auto types = std::span(kNpyTypes).first(takes_any_number ? kNpyTypes.size() : 2);
   const auto type = std::ranges::find_if(types, has, &NpyType::name);
   if (type == types.end()) throw refusal("the array must have the type float32 or float64");
-  const auto [rows, columns] = npy_shape(header);
+  const auto [rows, columns] = parse_npy_shape(header);
   if (columns == 0) throw refusal("the array must have one or two dimensions");
   const std::uint64_t count = rows * columns;
   if (file.size() - begin != count * type->bytes)

@@ -53,8 +53,8 @@ void ValueCapping::survey(std::span<const float> values) {
   }
 }
 
-bool ValueCapping::finds_outliers() {
-  survey_.unite(team_);
+bool ValueCapping::detect_outliers() {
+  survey_.merge_across_team(team_);
   range_ = survey_.range();
   extreme_ = range_.low;
   return range_.has_outliers;
@@ -89,12 +89,12 @@ void ValueCapping::report(const std::function<std::string(Side, std::uint32_t)>&
 }
 
 void cap_values(RawRatings& ratings, const DatasetOptions& options, BuildCounts& counts) {
-  if (!ValueCapping::is_wanted(options)) return;
+  if (!ValueCapping::is_enabled(options)) return;
   ValueCapping capping(options, ratings.size());
   capping.survey(ratings.values);
-  if (!capping.finds_outliers()) return;
+  if (!capping.detect_outliers()) return;
   capping.cap(ratings.users.values, ratings.items.values, ratings.values);
-  capping.report(id_text_of(ratings), counts);
+  capping.report(make_id_formatter(ratings), counts);
 }
 
 Outliers find_outliers(const CompressedRows& matrix, const IdMap& users, const IdMap& items, bool are_ratings) {

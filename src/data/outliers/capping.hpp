@@ -14,8 +14,8 @@
 namespace concerto::data {
 
 /// A function that returns the original id for a number in the user or item column.
-using IdText = std::function<std::string(Side, std::uint32_t)>;
-[[nodiscard]] inline IdText id_text_of(const RawRatings& ratings) {
+using IdFormatter = std::function<std::string(Side, std::uint32_t)>;
+[[nodiscard]] inline IdFormatter make_id_formatter(const RawRatings& ratings) {
   return [&ratings](Side side, std::uint32_t id) {
     return (side == Side::kUsers ? ratings.users : ratings.items).text(id);
   };
@@ -40,7 +40,7 @@ struct Outliers {
 void report_outliers(const Outliers& outliers, OutlierAction action, BuildCounts& counts);
 
 /// Clamps outlying values to the range of the ordinary ones, in two passes. First pass all values to `survey`. If
-/// `finds_outliers` returns true, pass all interactions to `cap` and then call `report`.
+/// `detect_outliers` returns true, pass all interactions to `cap` and then call `report`.
 ///
 /// Values that the options filter out are ignored. `entries` is the total number of interactions, and each worker of a
 /// team passes only its own share of them.
@@ -48,12 +48,12 @@ class ValueCapping {
  public:
   ValueCapping(const DatasetOptions& options, EntryIndex entries, Team team = {});
 
-  [[nodiscard]] static bool is_wanted(const DatasetOptions& options) noexcept {
+  [[nodiscard]] static bool is_enabled(const DatasetOptions& options) noexcept {
     return options.use_values && options.events.empty() && options.outliers != OutlierAction::kKeep;
   }
   void survey(std::span<const float> values);
   /// Ends the first pass, combines the results of all workers, and returns whether there are outliers.
-  [[nodiscard]] bool finds_outliers();
+  [[nodiscard]] bool detect_outliers();
   void cap(std::span<const std::uint32_t> users, std::span<const std::uint32_t> items, std::span<float> values);
   /// Reports the outliers of all workers with `report_outliers`. `id_text` returns the original id for a user or item
   /// number that was passed to `cap`.

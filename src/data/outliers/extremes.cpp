@@ -9,19 +9,19 @@ namespace concerto::data {
 namespace {
 
 /// Returns the maximum number of outliers, which is 1% of `total`, or up to three in a small data set.
-std::size_t most_outliers(std::uint64_t total) {
+std::size_t max_outlier_count(std::uint64_t total) {
   constexpr std::uint64_t kMostOutliers = 10'000;
   return std::min(std::max(total / 100, std::min<std::uint64_t>(total / 10, 3)), kMostOutliers);
 }
 
 /// Returns how many ordinary values below a gap are used to judge it.
-std::size_t neighbors_of_gap(std::uint64_t total) {
+std::size_t gap_comparison_count(std::uint64_t total) {
   return std::min<std::uint64_t>(total / 4, 100);
 }
 
 /// Returns Hill's estimate of how heavy a tail is. In a Pareto tail, the logarithm of the ratio between the two largest
 /// values is exponentially distributed with this mean.
-double tail_weight(std::span<const double> descending) {
+double hill_estimate(std::span<const double> descending) {
   while (descending.back() <= 0.0) descending = descending.first(descending.size() - 1);
   double sum = 0.0;
   for (const double distance : descending) sum += std::log(distance / descending.back());
@@ -31,21 +31,21 @@ double tail_weight(std::span<const double> descending) {
 /// Returns the minimum ratio between the smallest of `count` outliers and the next value. The ratio is lower at the end
 /// of a rating scale, which is a clear limit. It is higher for many large weights, which probably belong to a rare
 /// event type such as a purchase.
-double least_ratio(bool are_ratings, bool is_scale_end, std::size_t count) {
+double min_outlier_ratio(bool are_ratings, bool is_scale_end, std::size_t count) {
   if (are_ratings) return is_scale_end ? 2.0 : 5.0;
   return count < 10 ? 50.0 : 1000.0;
 }
 
 /// Counts the outliers among the largest of `total` values, by their distances from `origin`.
-std::size_t count_far(std::vector<double> descending, double origin, std::uint64_t total, bool are_ratings) {
+std::size_t count_upper_outliers(std::vector<double> descending, double origin, std::uint64_t total, bool are_ratings) {
   constexpr double kUnlikelyGap = 7.0;  // A Pareto tail has such a gap in about 1 of 1,000 data sets.
   for (double& value : descending) value -= origin;
-  for (std::size_t count = most_outliers(total); count > 0; --count) {
+  for (std::size_t count = max_outlier_count(total); count > 0; --count) {
     const double ordinary = std::max(descending[count], std::fabs(origin));
-    const bool is_scale_end = descending[count] == descending[count + neighbors_of_gap(total)];
-    const double ratio = least_ratio(are_ratings, is_scale_end, count);
+    const bool is_scale_end = descending[count] == descending[count + gap_comparison_count(total)];
+    const double ratio = min_outlier_ratio(are_ratings, is_scale_end, count);
     if (descending[count] <= 0.0 || descending[count - 1] <= ratio * ordinary) continue;
-    const double weight = tail_weight(std::span(descending).subspan(count, neighbors_of_gap(total) + 1));
+    const double weight = hill_estimate(std::span(descending).subspan(count, gap_comparison_count(total) + 1));
     if (std::log(descending[count - 1] / ordinary) > kUnlikelyGap * weight) return count;
   }
   return 0;
@@ -53,7 +53,8 @@ std::size_t count_far(std::vector<double> descending, double origin, std::uint64
 
 }  // namespace
 
-LargestNumbers::LargestNumbers(std::uint64_t total) : capacity_(most_outliers(total) + neighbors_of_gap(total) + 1) {}
+LargestNumbers::LargestNumbers(std::uint64_t total)
+    : capacity_(max_outlier_count(total) + gap_comparison_count(total) + 1) {}
 
 void LargestNumbers::insert(double number) {
   kept_.push_back(number);
@@ -63,13 +64,13 @@ void LargestNumbers::insert(double number) {
   floor_ = kept_.back();
 }
 
-void LargestNumbers::unite(const Team& team) {
+void LargestNumbers::merge_across_team(const Team& team) {
   if (team.size() == 1) return;
   // Send fewer numbers by agreeing on a threshold. If every worker has its share of the capacity at or above the
   // threshold, further numbers at or below it cannot affect the result.
   std::vector<double> own = descending();
   const std::size_t share = capacity_ / team.size() + 1;
-  const double least = team.least(own.size() >= share ? own[share - 1] : -std::numeric_limits<double>::infinity());
+  const double least = team.min(own.size() >= share ? own[share - 1] : -std::numeric_limits<double>::infinity());
   while (own.size() > share && own.back() <= least) own.pop_back();
   std::vector<std::vector<double>> others = team.gather(own);
   others[team.index()].clear();
@@ -92,10 +93,10 @@ double OrdinaryRange::excess(float value) const noexcept {
 OrdinaryRange ValueSurvey::range() const {
   const std::vector<double> highest = highest_.descending();
   const std::vector<double> lowest = lowest_.descending();
-  const std::size_t most = most_outliers(count_);
-  if (std::min(highest.size(), lowest.size()) <= most + neighbors_of_gap(count_)) return {};
-  const std::size_t above = count_far(highest, std::min(-lowest[most], 0.0), count_, are_ratings_);
-  std::size_t below = count_far(lowest, std::min(-highest[most], 0.0), count_, are_ratings_);
+  const std::size_t most = max_outlier_count(count_);
+  if (std::min(highest.size(), lowest.size()) <= most + gap_comparison_count(count_)) return {};
+  const std::size_t above = count_upper_outliers(highest, std::min(-lowest[most], 0.0), count_, are_ratings_);
+  std::size_t below = count_upper_outliers(lowest, std::min(-highest[most], 0.0), count_, are_ratings_);
   if (!are_ratings_ && lowest[below] <= 0.0) below = 0;  // A negative weight must not become a positive one.
   return {static_cast<float>(-lowest[below]), static_cast<float>(highest[above]), above + below > 0};
 }

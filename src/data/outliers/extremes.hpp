@@ -24,7 +24,7 @@ class LargestNumbers {
     if (number > floor_) insert(number);
   }
   /// Merges in the numbers of the other workers. All workers must call this together.
-  void unite(const Team& team);
+  void merge_across_team(const Team& team);
   [[nodiscard]] std::vector<double> descending() const;
 
  private:
@@ -56,9 +56,9 @@ class ValueSurvey {
     lowest_.add(-value);
     ++count_;
   }
-  void unite(const Team& team) {
-    highest_.unite(team);
-    lowest_.unite(team);
+  void merge_across_team(const Team& team) {
+    highest_.merge_across_team(team);
+    lowest_.merge_across_team(team);
     count_ = team.sum(count_);
   }
   [[nodiscard]] OrdinaryRange range() const;

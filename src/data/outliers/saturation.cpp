@@ -14,7 +14,7 @@ namespace concerto::data {
 
 namespace {
 
-float total_of(std::span<const float> sums) {
+float sum_positive_weights(std::span<const float> sums) {
   const double total = std::transform_reduce(sums.begin(), sums.end(), 0.0, std::plus(),
                                              [](float sum) { return std::max(double{sum}, 0.0); });
   return static_cast<float>(std::min<double>(total, std::numeric_limits<float>::max()));
@@ -22,21 +22,21 @@ float total_of(std::span<const float> sums) {
 
 }  // namespace
 
-void Saturation::Histogram::add(float number) noexcept {
+void PairWeightCapping::Histogram::add(float number) noexcept {
   const std::uint32_t bin = std::bit_cast<std::uint32_t>(number) >> kBinShift;
   ++users[bin];
   largest[bin] = std::max(largest[bin], number);
 }
 
-void Saturation::Histogram::combine(const Team& team) {
+void PairWeightCapping::Histogram::combine(const Team& team) {
   team.reduce(std::span<std::uint64_t>(users));
   team.reduce(std::span<float>(largest), [](float one, float other) { return std::max(one, other); });
 }
 
-Saturation::Saturation(const DatasetOptions& options, Team team)
+PairWeightCapping::PairWeightCapping(const DatasetOptions& options, Team team)
     : action_(options.outliers), keeps_marks_(options.shows_events()), team_(std::move(team)) {}
 
-void Saturation::survey_lines(std::span<const float> values) {
+void PairWeightCapping::survey_lines(std::span<const float> values) {
   static constexpr float kOne = 1.0F;
   for (const float value : values.empty() ? std::span(&kOne, 1) : values) {
     if (value > 0.0F) smallest_line_ = std::min(smallest_line_, value);
@@ -44,22 +44,23 @@ void Saturation::survey_lines(std::span<const float> values) {
   }
 }
 
-void Saturation::survey_sums(const CompressedRows& by_user) {
+void PairWeightCapping::survey_sums(const CompressedRows& by_user) {
   for (RowIndex user = 0; user < by_user.rows; ++user) {
     if (by_user.count(user) == 0) continue;
     const float most = by_user.values.empty() ? 1.0F : std::ranges::max(by_user.row_values(user));
     if (most <= 0.0F) continue;
     largest_sums_.add(most);
-    totals_.add(by_user.values.empty() ? static_cast<float>(by_user.count(user)) : total_of(by_user.row_values(user)));
+    totals_.add(by_user.values.empty() ? static_cast<float>(by_user.count(user))
+                                       : sum_positive_weights(by_user.row_values(user)));
   }
 }
 
-void Saturation::continue_from(const CompressedRows& earlier, float highest) {
+void PairWeightCapping::continue_from(const CompressedRows& earlier, float highest) {
   earlier_ = earlier;
   highest_earlier_ = highest;
 }
 
-void Saturation::find_crawlers(std::uint64_t users) {
+void PairWeightCapping::find_crawlers(std::uint64_t users) {
   constexpr std::uint64_t kLeastUsers = 100;
   constexpr std::uint64_t kMostCrawlers = 3;
   constexpr double kLeastShare = 0.05;
@@ -78,7 +79,7 @@ void Saturation::find_crawlers(std::uint64_t users) {
   }
 }
 
-bool Saturation::finds_extremes() {
+bool PairWeightCapping::detect_extremes() {
   constexpr float kTimesTheUsers = 10.0F;
   constexpr float kLeastLines = 50.0F;
   largest_sums_.combine(team_);
@@ -89,25 +90,26 @@ bool Saturation::finds_extremes() {
   const std::uint64_t most_above = std::min(std::max<std::uint64_t>(users / 100, 3), (users - 1) / 2);
   std::size_t bin = kBins - 1;
   for (std::uint64_t above = counts[bin]; above <= most_above;) above += counts[--bin];
-  largest_line_ = team_.most(largest_line_);
+  largest_line_ = team_.max(largest_line_);
   ordinary_ = std::max(largest_line_, highest_earlier_);
-  limit_ = std::max({kTimesTheUsers * largest[bin], kLeastLines * team_.least(smallest_line_), ordinary_});
+  limit_ = std::max({kTimesTheUsers * largest[bin], kLeastLines * team_.min(smallest_line_), ordinary_});
   for (const float sum : largest) ordinary_ = sum > limit_ ? ordinary_ : std::max(ordinary_, sum);
   find_crawlers(users);
   return std::ranges::max(largest) > limit_ || std::ranges::max(totals_.largest) > ordinary_total_;
 }
 
-void Saturation::Capped::add(const Capped& more) noexcept {
+void PairWeightCapping::CappedSums::add(const CappedSums& more) noexcept {
   const EntryIndex both = count + more.count;
   if (more.sum > sum) *this = more;
   count = both;
 }
 
-Saturation::Capped Saturation::cap(const CompressedRows& by_user, std::span<float> sums, RowIndex first) const {
-  Capped capped;
+PairWeightCapping::CappedSums PairWeightCapping::cap(const CompressedRows& by_user, std::span<float> sums,
+                                                     RowIndex first) const {
+  CappedSums capped;
   for (RowIndex user = 0; user < by_user.rows && !sums.empty(); ++user) {
     const std::span<float> own = sums.subspan(by_user.offsets[user], by_user.count(user));
-    const float of_crawler = total_of(own) > ordinary_total_
+    const float of_crawler = sum_positive_weights(own) > ordinary_total_
                                  ? std::max(ordinary_total_ / static_cast<float>(own.size()), largest_line_)
                                  : std::numeric_limits<float>::infinity();
     for (std::size_t k = 0; k < own.size(); ++k) {
@@ -128,9 +130,9 @@ Saturation::Capped Saturation::cap(const CompressedRows& by_user, std::span<floa
   return capped;
 }
 
-void Saturation::report(const Capped& own, const IdText& id_text, BuildCounts& counts) const {
-  Capped most;
-  for (const Capped& capped : team_.gather(own)) most.add(capped);
+void PairWeightCapping::report(const CappedSums& own, const IdFormatter& id_text, BuildCounts& counts) const {
+  CappedSums most;
+  for (const CappedSums& capped : team_.gather(own)) most.add(capped);
   const EntryIndex count = most.count;
   if (count == 0) return;
   const std::string user = id_text(Side::kUsers, most.user);

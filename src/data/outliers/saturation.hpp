@@ -22,13 +22,13 @@
 namespace concerto::data {
 
 /// Finds and caps extreme sums. First pass the values of all input lines to `survey_lines`, and the sums of all users
-/// to `survey_sums`. If `finds_extremes` returns true, pass the same sums to `cap` and then call `report`. Each worker
+/// to `survey_sums`. If `detect_extremes` returns true, pass the same sums to `cap` and then call `report`. Each worker
 /// of a team passes only its own share.
-class Saturation {
+class PairWeightCapping {
  public:
-  explicit Saturation(const DatasetOptions& options, Team team = {});
+  explicit PairWeightCapping(const DatasetOptions& options, Team team = {});
 
-  [[nodiscard]] static bool is_wanted(const DatasetOptions& options) noexcept {
+  [[nodiscard]] static bool is_enabled(const DatasetOptions& options) noexcept {
     return !options.has_ratings && options.use_values && options.duplicates == Duplicates::kSum &&
            options.outliers != OutlierAction::kKeep;
   }
@@ -38,24 +38,24 @@ class Saturation {
   /// Prepares for an update of a trained model. No sum is then lowered below its value in `earlier`, and sums up to
   /// `highest` do not count as extreme.
   void continue_from(const CompressedRows& earlier, float highest);
-  [[nodiscard]] bool finds_extremes();
+  [[nodiscard]] bool detect_extremes();
 
   /// The number of sums that were capped, and the largest of them.
-  struct Capped {
+  struct CappedSums {
     EntryIndex count = 0;
     float sum = 0.0F;
     RowIndex user = 0;
     RowIndex item = 0;
     float replacement = 0.0F;
 
-    void add(const Capped& more) noexcept;
+    void add(const CappedSums& more) noexcept;
   };
   /// Caps `sums`, which are the values of `by_user`, in place. Row 0 of `by_user` is the user `first`. May be called
   /// from several threads at once.
-  [[nodiscard]] Capped cap(const CompressedRows& by_user, std::span<float> sums, RowIndex first = 0) const;
+  [[nodiscard]] CappedSums cap(const CompressedRows& by_user, std::span<float> sums, RowIndex first = 0) const;
   /// Adds the capped sums of all workers and a warning to `counts`, or throws Error{kBadInput} for
   /// `OutlierAction::kError`. All workers call `id_text` with the same rows, so it may be a collective.
-  void report(const Capped& own, const IdText& id_text, BuildCounts& counts) const;
+  void report(const CappedSums& own, const IdFormatter& id_text, BuildCounts& counts) const;
 
  private:
   // A bin holds the floats with the same exponent and the same three leading mantissa bits.

@@ -21,9 +21,9 @@ struct OwnUsers {
 
   /// Returns the `OwnUsers` of a worker that owns `rows` out of `users` rows in total. The worker that owns the last
   /// user also owns any rows that are added later, and the held-out interactions of unknown users.
-  [[nodiscard]] static OwnUsers of(Team team, std::vector<RowRange> rows, RowIndex users);
+  [[nodiscard]] static OwnUsers from_rows(Team team, std::vector<RowRange> rows, RowIndex users);
   /// Divides the users so that each worker owns about the same number of consecutive chunks of rows.
-  [[nodiscard]] static OwnUsers evenly(const Team& team, RowIndex users);
+  [[nodiscard]] static OwnUsers divide_evenly(const Team& team, RowIndex users);
 
   [[nodiscard]] bool has_all() const { return numbers == LocalRows(); }
   [[nodiscard]] bool has_last() const noexcept {
@@ -32,11 +32,11 @@ struct OwnUsers {
   /// Returns this worker's ranges of global rows in a matrix with `users` rows.
   [[nodiscard]] std::vector<RowRange> rows(RowIndex users) const;
   /// Converts a range of local rows to ranges of global rows.
-  [[nodiscard]] std::vector<RowRange> rows_of(RowRange local) const;
+  [[nodiscard]] std::vector<RowRange> to_global_rows(RowRange local) const;
 };
 
 /// A range of consecutive rows that this worker holds of a matrix that is divided among the workers.
-struct OwnRun {
+struct OwnedRowRange {
   RowRange rows;
   RowRange local;    ///< The same rows in the worker's local numbering.
   EntryIndex first;  ///< The number of nonzeros that precede these rows in the whole matrix.
@@ -44,9 +44,10 @@ struct OwnRun {
 
 /// Locates each range of `rows` in the whole matrix. `own` has the lengths of only these rows. All workers must call
 /// this together.
-[[nodiscard]] std::vector<OwnRun> place_rows(std::span<const RowRange> rows, const RowLengths& own, const Team& team);
+[[nodiscard]] std::vector<OwnedRowRange> locate_owned_rows(std::span<const RowRange> rows, const RowLengths& own,
+                                                           const Team& team);
 /// Returns the combined statistics of a held-out set of which each worker passes its own part. All workers must call
 /// this together.
-[[nodiscard]] HeldOutFacts facts_of_team(const HeldOut& own, const Team& team);
+[[nodiscard]] HeldOutFacts gather_held_out_facts(const HeldOut& own, const Team& team);
 
 }  // namespace concerto::data

@@ -21,8 +21,8 @@ void ArraySink::append_array(std::vector<T>& all, const T* more, std::size_t cou
     const double guess = kMargin * size / std::max(progress, 1e-6);
     reserve_large(all, std::max(all.size() + count, static_cast<std::size_t>(std::min(guess, 1e4 * size))));
   }
-  // When the array enters a new huge page, queue the following page for `look_ahead`, provided that the array is
-  // expected to reach it.
+  // When the array enters a new huge page, queue the following page for `prepare_next_append`, provided that the array
+  // is expected to reach it.
   constexpr std::size_t kPage = (std::size_t{1} << 21U) / sizeof(T);
   const bool is_first = all.empty();
   all.insert(all.end(), more, more + count);
@@ -37,7 +37,7 @@ void ArraySink::append_array(std::vector<T>& all, const T* more, std::size_t cou
 
 // Faults in one queued page. Otherwise the kernel would zero the page during `append`, while all other threads wait for
 // their turn.
-void ArraySink::look_ahead() {
+void ArraySink::prepare_next_append() {
   std::unique_lock lock(mutex_);
   if (soon_written_.empty()) return;
   const std::span<std::byte> page = soon_written_.back();
@@ -57,7 +57,7 @@ void ArraySink::begin(const ParseRules& rules) {
   }
 }
 
-void ArraySink::take_ids(TextParser& chunk) {
+void ArraySink::number_labels(TextParser& chunk) {
   for (std::size_t side = 0; side < 2; ++side) {
     if (labels_[side]) chunk.number_labels(side, *labels_[side]);
   }
@@ -73,7 +73,8 @@ std::string ArraySink::sort_labels(std::size_t side, bool saw_decimal, IdColumn&
   // For now, `column.values` maps each label's number in the table to its sorted position.
   column.labels = labels_[side]->take_sorted(column.values, *pool_);
   if (!keeps_spellings_) {
-    if (const auto cut = std::ranges::find_if(column.labels, is_cut_number); cut != column.labels.end()) return *cut;
+    if (const auto cut = std::ranges::find_if(column.labels, is_rounded_number); cut != column.labels.end())
+      return *cut;
     if (saw_decimal || std::ranges::any_of(column.labels, has_exponent)) fold_whole_numbers(column);
   }
   const std::vector<std::uint32_t> ranks = std::exchange(column.values, {});
@@ -84,8 +85,8 @@ std::string ArraySink::sort_labels(std::size_t side, bool saw_decimal, IdColumn&
   return {};
 }
 
-std::string ArraySink::busiest_word(std::size_t side, const IdColumn& column) {
-  return std::string(busiest_missing_word(column, [&] {
+std::string ArraySink::dominant_missing_word(std::size_t side, const IdColumn& column) {
+  return std::string(find_dominant_missing_word(column, [&] {
     std::vector<EntryIndex> counts(column.labels.size());
     for (const std::uint32_t id : ids_of(side)) ++counts[id];
     return counts;

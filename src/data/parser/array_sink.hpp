@@ -20,12 +20,12 @@ class ArraySink final : public EntrySink {
   explicit ArraySink(ThreadPool& pool) : pool_(&pool) {}
 
   void begin(const ParseRules& rules) override;
-  void take_ids(TextParser& chunk) override;
+  void number_labels(TextParser& chunk) override;
   void append(const TextParser& chunk, double progress) override;
-  void look_ahead() override;
+  void prepare_next_append() override;
   [[nodiscard]] unsigned groups_ahead() const override { return std::min(pool_->size() / 2, 8U); }
   [[nodiscard]] std::string sort_labels(std::size_t side, bool saw_decimal, IdColumn& column) override;
-  [[nodiscard]] std::string busiest_word(std::size_t side, const IdColumn& column) override;
+  [[nodiscard]] std::string dominant_missing_word(std::size_t side, const IdColumn& column) override;
   void mirror(int sign, const std::string& file) override;
 
   /// Moves the id, value and time arrays into `ratings`, and leaves its other fields unchanged.

@@ -15,8 +15,8 @@
 namespace concerto::data {
 namespace {
 
-[[gnu::always_inline]] inline bool plain_value(const Cells& cells, std::size_t row, std::optional<float> missing,
-                                               float& value) noexcept {
+[[gnu::always_inline]] inline bool read_plain_value(const Cells& cells, std::size_t row, std::optional<float> missing,
+                                                    float& value) noexcept {
   value = missing.value_or(1.0F);
   if (cells.is_null(row) || (cells.is_real() && std::isnan(cells.real(row)))) return missing.has_value();
   if (cells.type() == Cells::Type::kInteger || cells.type() == Cells::Type::kBoolean) {
@@ -28,7 +28,7 @@ namespace {
   return true;
 }
 
-[[gnu::always_inline]] inline bool plain_time(const Cells& cells, std::size_t row, std::int64_t& time) {
+[[gnu::always_inline]] inline bool read_plain_time(const Cells& cells, std::size_t row, std::int64_t& time) {
   if (cells.is_null(row) || cells.type() == Cells::Type::kBoolean || cells.is_list()) return false;
   if (cells.is_text() || cells.is_real()) {
     const std::optional<std::int64_t> ticks = cells.is_text() ? read_time(cells.text(row)) : read_time(cells.real(row));
@@ -41,7 +41,7 @@ namespace {
 }
 
 /// Returns the integer id in a cell, or a negative number if the cell holds anything else.
-[[gnu::always_inline]] inline std::int64_t plain_number(const Cells& cells, std::size_t row) noexcept {
+[[gnu::always_inline]] inline std::int64_t read_plain_integer_id(const Cells& cells, std::size_t row) noexcept {
   std::int64_t number = -1;
   if (!cells.is_text()) return cells.read_integer(row, number) ? number : -1;
   const std::string_view text = cells.text(row);
@@ -52,7 +52,7 @@ namespace {
 
 /// Returns the common length of the cells of `row` in the `lists` columns. Returns nullopt if their lengths differ, or
 /// if one is null or not a typed list.
-std::optional<std::size_t> common_length(const RowBatch& batch, std::span<const unsigned> lists, std::size_t row) {
+std::optional<std::size_t> common_list_length(const RowBatch& batch, std::span<const unsigned> lists, std::size_t row) {
   for (const unsigned column : lists) {
     const Cells& cells = batch.columns[column];
     if (!cells.is_list() || cells.is_null(row) || cells.length(row) != batch.columns[lists.front()].length(row))
@@ -63,11 +63,11 @@ std::optional<std::size_t> common_length(const RowBatch& batch, std::span<const 
 
 /// Expands consecutive rows of lists to one row per element, repeating the other cells. `lines` holds the source row of
 /// each element.
-RowBatch exploded(const RowBatch& batch, std::span<const unsigned> lists, const std::vector<std::int32_t>& lines) {
+RowBatch explode_lists(const RowBatch& batch, std::span<const unsigned> lists, const std::vector<std::int32_t>& lines) {
   RowBatch flat{lines.size(), batch.columns};
   for (unsigned column = 0; column < flat.columns.size(); ++column) {
     Cells& cells = flat.columns[column];
-    cells = std::ranges::count(lists, column) > 0 ? cells.elements().from(cells.offset(lines.front()))
+    cells = std::ranges::count(lists, column) > 0 ? cells.elements().slice_from(cells.offset(lines.front()))
                                                   : cells.select(lines, batch.rows);
   }
   return flat;
@@ -78,7 +78,7 @@ RowBatch exploded(const RowBatch& batch, std::span<const unsigned> lists, const 
 [[gnu::always_inline]] inline bool TextParser::take_plain_id(const Cells& cells, std::size_t row, std::size_t side,
                                                              std::uint32_t& id) {
   if (!rules_.is_label[side]) {
-    const std::int64_t number = plain_number(cells, row);
+    const std::int64_t number = read_plain_integer_id(cells, row);
     id = static_cast<std::uint32_t>(number);
     return number >= 0 && number < std::int64_t{rules_.limit[side]};
   }
@@ -98,14 +98,14 @@ std::size_t TextParser::take_plain_labels(const Cells& cells, std::size_t first,
   // Cache the dictionary only if it is not much larger than the batch, which bounds the memory.
   constexpr std::size_t kMostCodesPerRow = 16;
   if (!cells.dictionary().empty() && cells.dictionary().size() <= kMostCodesPerRow * batch_.rows) {
-    coded_[side].use(cells);
-    return coded_[side].take(cells, first, {ids, count}, is_plain);
+    coded_[side].set_dictionary(cells);
+    return coded_[side].read_codes(cells, first, {ids, count}, is_plain);
   }
   std::size_t taken = 0;
   for (; taken < count; ++taken) {
     const std::string_view label = cells.text(first + taken);
     if (!is_plain(label)) break;
-    ids[taken] = labels_[side].refer(label);
+    ids[taken] = labels_[side].insert_view(label);
   }
   return taken;
 }
@@ -121,12 +121,12 @@ std::size_t TextParser::take_plain_rows(const RowBatch& batch, std::size_t first
   };
   if (rules_.layout.has_values()) {
     take_column(places.value, values_.get() + count_, [&](const Cells& cells, std::size_t row, float& value) {
-      if (!places.has_events) return plain_value(cells, row, rules_.missing_value, value);
-      return cells.is_text() ? take_plain_event(cells.text(row), value) : take_plain_event(cells.written(row), value);
+      if (!places.has_events) return read_plain_value(cells, row, rules_.missing_value, value);
+      return cells.is_text() ? take_plain_event(cells.text(row), value) : take_plain_event(cells.to_text(row), value);
     });
   }
   if (rules_.keep_times)
-    take_column(places.time, times_.get() + count_, [](auto&&... cell) { return plain_time(cell...); });
+    take_column(places.time, times_.get() + count_, [](auto&&... cell) { return read_plain_time(cell...); });
   const std::array<std::size_t, 2> known = {labels_[0].size(), labels_[1].size()};
   for (std::size_t side = 0; side < 2; ++side) {
     const unsigned column = side == 0 ? places.user : places.item;
@@ -156,7 +156,7 @@ bool TextParser::write_row(const RowBatch& batch, std::size_t row) {
     // Assigning from a view reuses the buffer, so an equal text keeps its address. The cached key of a repeated id may
     // point to it.
     if (!is_kept)
-      text->assign(std::string_view(cells.read_integer(row, number) ? std::to_string(number) : cells.written(row)));
+      text->assign(std::string_view(cells.read_integer(row, number) ? std::to_string(number) : cells.to_text(row)));
     fields_[column] = is_kept ? cells.text(row) : *text;
     if (is_id && cells.is_real() && !text->empty() && std::fabs(cells.real(row)) >= Cells::kFirstInexact)
       return fail(column + 1,
@@ -213,11 +213,11 @@ void TextParser::parse_batch(const RowBatch& batch) {
   for (std::size_t row = 0; !lists.empty() && row < batch.rows; ++row) {
     std::vector<std::int32_t> lines;
     for (; can_explode && row < batch.rows; ++row) {
-      const std::optional<std::size_t> length = common_length(batch, lists, row);
+      const std::optional<std::size_t> length = common_list_length(batch, lists, row);
       if (!length) break;
       lines.insert(lines.end(), *length, static_cast<std::int32_t>(row));
     }
-    if (!lines.empty() && !take_flat_rows(exploded(batch, lists, lines), lines)) return;
+    if (!lines.empty() && !take_flat_rows(explode_lists(batch, lists, lines), lines)) return;
     lines_ = row;
     if (row < batch.rows && !(write_row(batch, row) && take_lists())) return;
   }

@@ -23,7 +23,7 @@ class TextChunks final : public ChunkInput {
   TextChunks(TextInput& text, const std::vector<PartFile>& files) : text_(text), files_(files) {}
 
   TextLayout layout(const ReadOptions& options, bool may_have_size) override {
-    return layout_of(text_, files_, options, may_have_size);
+    return detect_input_layout(text_, files_, options, may_have_size);
   }
   void begin(const TextLayout& layout, const ReadOptions& options, unsigned /*groups_ahead*/, Share share) override {
     chunks_.reset();
@@ -41,7 +41,7 @@ class TextChunks final : public ChunkInput {
   bool next(TextChunk& chunk) override { return chunks_->next(chunk); }
 
   [[nodiscard]] std::string file() const override { return text_.file().string(); }
-  [[nodiscard]] std::string place_of(std::uint64_t line, std::uint64_t field) const override {
+  [[nodiscard]] std::string format_location(std::uint64_t line, std::uint64_t field) const override {
     const bool has_name = text_.is_json() && files_.size() > 1 && names_.contains(field - 1);
     return has_name ? text_.format_location(line, 0) + ": column " + quote(names_.at(field - 1))
                     : text_.format_location(line, field);
@@ -115,7 +115,7 @@ class TableChunks final : public ChunkInput {
     ReadOptions used = with_frame_roles(options);
     if (!options.keep_times) used.columns.time = kNoValueColumn;
     pass.check_column = [this, used, fields = all_fields()](const TableColumn& column) {
-      if (takes_open_role(column.name, fields, used)) reject_part_without(column.name, table_.files.front());
+      if (fills_unassigned_role(column.name, fields, used)) reject_part_without(column.name, table_.files.front());
     };
     rows_ = table_.rows(std::move(pass));
   }
@@ -135,8 +135,8 @@ class TableChunks final : public ChunkInput {
   }
 
   [[nodiscard]] std::string file() const override { return table_.name; }
-  [[nodiscard]] std::string place_of(std::uint64_t line, std::uint64_t field) const override {
-    std::string row = rows_ ? rows_->place_of(line) : file();
+  [[nodiscard]] std::string format_location(std::uint64_t line, std::uint64_t field) const override {
+    std::string row = rows_ ? rows_->format_location(line) : file();
     if (field == 0 || field > positions_.size() || !rows_) return row;
     return row + ": column " + quote(table_.columns[positions_[field - 1]].name);
   }
@@ -170,11 +170,11 @@ class TableChunks final : public ChunkInput {
   }
 
   void add_later_columns(const ReadOptions& options) {
-    for (const PartFile& file : later_parts(table_.files)) {
+    for (const PartFile& file : sample_later_parts(table_.files)) {
       const auto part = open_parquet(file, storage::ParquetTypes::kFlat);
       std::vector<JsonField> fields = all_fields();
       for (const TableColumn& column : part->columns()) {
-        if (!takes_open_role(column.name, fields, options) || part->rows() == 0) continue;
+        if (!fills_unassigned_role(column.name, fields, options) || part->rows() == 0) continue;
         table_.columns.push_back(column);
         fields.push_back({column.name});
       }
@@ -227,11 +227,11 @@ class TableChunks final : public ChunkInput {
 
 }  // namespace
 
-std::unique_ptr<ChunkInput> text_chunks(TextInput& text, const std::vector<PartFile>& files) {
+std::unique_ptr<ChunkInput> make_text_chunk_input(TextInput& text, const std::vector<PartFile>& files) {
   return std::make_unique<TextChunks>(text, files);
 }
 
-std::unique_ptr<ChunkInput> table_chunks(Table& table) {
+std::unique_ptr<ChunkInput> make_table_chunk_input(Table& table) {
   return std::make_unique<TableChunks>(table);
 }
 

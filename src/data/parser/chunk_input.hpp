@@ -30,13 +30,13 @@ class ChunkInput {
   [[nodiscard]] virtual std::string file() const = 0;
   /// Formats a location for an error message. `line` is 0-based within the current pass. `field` is 1-based, or 0 for
   /// the whole line.
-  [[nodiscard]] virtual std::string place_of(std::uint64_t line, std::uint64_t field) const = 0;
+  [[nodiscard]] virtual std::string format_location(std::uint64_t line, std::uint64_t field) const = 0;
   [[nodiscard]] virtual std::uint64_t bytes() const = 0;
   [[nodiscard]] virtual FileFormat format(const TextLayout& layout) const = 0;
 };
 
 /// Returns a `ChunkInput` that reads text. For both of these functions, the arguments must outlive the result.
-[[nodiscard]] std::unique_ptr<ChunkInput> text_chunks(TextInput& text, const std::vector<PartFile>& files);
-[[nodiscard]] std::unique_ptr<ChunkInput> table_chunks(Table& table);
+[[nodiscard]] std::unique_ptr<ChunkInput> make_text_chunk_input(TextInput& text, const std::vector<PartFile>& files);
+[[nodiscard]] std::unique_ptr<ChunkInput> make_table_chunk_input(Table& table);
 
 }  // namespace concerto::data

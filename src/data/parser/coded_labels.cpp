@@ -8,7 +8,7 @@
 
 namespace concerto::data {
 
-void CodedLabels::use(const Cells& cells) {
+void DictionaryLabelCache::set_dictionary(const Cells& cells) {
   const std::span<const std::string_view> dictionary = cells.dictionary();
   if (dictionary.data() == cells_.dictionary().data() && dictionary.size() == by_code_.size()) return;
   cells_ = cells;
@@ -16,14 +16,14 @@ void CodedLabels::use(const Cells& cells) {
   by_code_.assign(dictionary.size(), kNoRow);
 }
 
-void CodedLabels::number(std::span<std::uint32_t> ids, LabelList& labels, LabelTable& table) {
+void DictionaryLabelCache::assign_numbers(std::span<std::uint32_t> ids, LabelList& labels, LabelTable& table) {
   if (std::exchange(generation_, table.generation()) != table.generation()) std::ranges::fill(by_code_, kNoRow);
   const std::size_t first_new = labels.size();
   std::vector<std::uint32_t> new_codes;
   for (const std::uint32_t id : by_code_.empty() ? ids.first(0) : ids) {
     if (id < kCoded || by_code_[id - kCoded] != kNoRow) continue;
     // Any value other than `kNoRow` marks the code as added.
-    by_code_[id - kCoded] = labels.refer(cells_.dictionary()[id - kCoded]);
+    by_code_[id - kCoded] = labels.insert_view(cells_.dictionary()[id - kCoded]);
     new_codes.push_back(id - kCoded);
   }
   by_position_.resize(labels.size());

@@ -12,19 +12,19 @@
 
 namespace concerto::data {
 
-class CodedLabels {
+class DictionaryLabelCache {
  public:
   /// The flag that marks an id in a chunk as a dictionary code rather than a position in the chunk's `LabelList`.
   static constexpr std::uint32_t kCoded = std::uint32_t{1} << 31U;
 
   /// Switches to the dictionary of `cells`, and clears the cache if it differs from the previous one. A chunk must use
   /// only one dictionary.
-  void use(const Cells& cells);
+  void set_dictionary(const Cells& cells);
 
   /// Writes the flagged codes of the rows from `first` on to `ids`, and returns how many it wrote. Stops at a null or
   /// at a label that fails `is_plain`. A label that has passed is not checked again.
   template <class IsPlain>
-  std::size_t take(const Cells& cells, std::size_t first, std::span<std::uint32_t> ids, const IsPlain& is_plain) {
+  std::size_t read_codes(const Cells& cells, std::size_t first, std::span<std::uint32_t> ids, const IsPlain& is_plain) {
     for (std::size_t k = 0; k < ids.size(); ++k) {
       const std::int32_t code = cells.code(first + k);
       if (code < 0) return k;
@@ -40,7 +40,7 @@ class CodedLabels {
     return id < kCoded ? labels.texts()[id] : std::string_view(cells_.dictionary()[id - kCoded]);
   }
   /// Replaces each id, whether a flagged code or a position in `labels`, with the number of its label in `table`.
-  void number(std::span<std::uint32_t> ids, LabelList& labels, LabelTable& table);
+  void assign_numbers(std::span<std::uint32_t> ids, LabelList& labels, LabelTable& table);
 
  private:
   Cells cells_;  // Keeps the dictionary alive, so that no other dictionary can reuse its address.

@@ -18,13 +18,13 @@ class EntrySink {
   /// Starts a pass over the file and discards the results of any earlier pass.
   virtual void begin(const ParseRules& rules) = 0;
   /// Assigns numbers to the string ids of a chunk before it is appended. Called from several threads, in any order.
-  virtual void take_ids(TextParser& chunk) = 0;
+  virtual void number_labels(TextParser& chunk) = 0;
   /// Appends the interactions of a chunk. Called for one chunk at a time, in file order. `progress` is the fraction of
   /// the file that has been read.
   virtual void append(const TextParser& chunk, double progress) = 0;
   /// Lets the sink prepare for later chunks. Called by the thread that has just appended, after it has let the next
   /// thread proceed.
-  virtual void look_ahead() {}
+  virtual void prepare_next_append() {}
   /// Returns how many Parquet row groups may be decoded in advance. A sink with a memory limit allows none.
   [[nodiscard]] virtual unsigned groups_ahead() const { return 0; }
   /// Returns the workers that read the file together. Each worker's sink gets only the chunks of its own share.
@@ -33,12 +33,12 @@ class EntrySink {
   virtual void end() {}
 
   /// Sorts the string ids of a side, merges different spellings of the same whole number, and renumbers the
-  /// interactions by sorted position. Returns an empty string on success. If `is_cut_number` holds for an id, returns
-  /// the first such id instead.
+  /// interactions by sorted position. Returns an empty string on success. If `is_rounded_number` holds for an id,
+  /// returns the first such id instead.
   [[nodiscard]] virtual std::string sort_labels(std::size_t side, bool saw_decimal, IdColumn& column) = 0;
-  /// Returns the result of `busiest_missing_word` for a side. `column` must be the one that was passed to
+  /// Returns the result of `find_dominant_missing_word` for a side. `column` must be the one that was passed to
   /// `sort_labels`.
-  [[nodiscard]] virtual std::string busiest_word(std::size_t side, const IdColumn& column) = 0;
+  [[nodiscard]] virtual std::string dominant_missing_word(std::size_t side, const IdColumn& column) = 0;
   /// Adds the other triangle of a symmetric or skew-symmetric matrix. See `add_mirror_images`.
   virtual void mirror(int sign, const std::string& file) = 0;
 };

@@ -119,7 +119,7 @@ TextLayout json_layout(TextInput& input, const std::vector<PartFile>& files, con
 
 // Returns a sample of the input that contains its first records in full, unless they are too long or have too many
 // fields.
-TextSample first_records(TextInput& input) {
+TextSample sample_first_records(TextInput& input) {
   constexpr std::size_t kMostBytes = std::size_t{1} << 26U;
   constexpr std::ptrdiff_t kMostSeparators = std::ptrdiff_t{1} << 21U;
   const auto is_separator = [](char character) {
@@ -153,10 +153,10 @@ TextLayout layout_of_named_fields(std::vector<JsonField>& fields, const DetectLa
   return layout;
 }
 
-TextLayout layout_of(TextInput& input, const std::vector<PartFile>& files, const ReadOptions& options,
-                     bool may_have_size) {
+TextLayout detect_input_layout(TextInput& input, const std::vector<PartFile>& files, const ReadOptions& options,
+                               bool may_have_size) {
   input.set_json_fields({});
-  const TextSample sample = first_records(input);
+  const TextSample sample = sample_first_records(input);
   const bool may_be_json = options.format == FileFormat::kAuto || options.format == FileFormat::kJsonLines;
   const bool is_json = may_be_json && is_json_lines(sample.text, input.file());
   if (options.format == FileFormat::kJsonLines && !is_json) {

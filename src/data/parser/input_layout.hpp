@@ -15,8 +15,8 @@ namespace concerto::data {
 /// Runs `detect_layout` on the beginning of `input`. Also configures `input` with what it needs to read on, namely the
 /// header lines and the JSON fields that become columns. Propagates the errors from opening the file and from
 /// `detect_layout`.
-[[nodiscard]] TextLayout layout_of(TextInput& input, const std::vector<PartFile>& files, const ReadOptions& options,
-                                   bool may_have_size = true);
+[[nodiscard]] TextLayout detect_input_layout(TextInput& input, const std::vector<PartFile>& files,
+                                             const ReadOptions& options, bool may_have_size = true);
 
 /// A function that detects the layout of a table that has only the given fields.
 using DetectLayout = std::function<TextLayout(const std::vector<JsonField>&, const ReadOptions&)>;

@@ -30,7 +30,7 @@ std::string beginning_of_part(const PartFile& file, const ReadOptions& options) 
 
 }  // namespace
 
-std::vector<PartFile> later_parts(std::vector<PartFile> files) {
+std::vector<PartFile> sample_later_parts(std::vector<PartFile> files) {
   std::erase_if(files, [](const PartFile& file) { return file.size == 0; });
   if (files.size() < 2) return {};
   const std::size_t count = storage::is_remote(files.front().path) ? 1 : std::min<std::size_t>(files.size() - 1, 64);
@@ -39,7 +39,7 @@ std::vector<PartFile> later_parts(std::vector<PartFile> files) {
   return chosen;
 }
 
-bool takes_open_role(const std::string& name, const std::vector<JsonField>& fields, const ReadOptions& options) {
+bool fills_unassigned_role(const std::string& name, const std::vector<JsonField>& fields, const ReadOptions& options) {
   const auto takes = [&](const std::string& setting, const auto& is_known) {
     const auto fits = [&](const std::string& one) {
       return setting.empty() ? is_known(one) : name_key(one) == name_key(setting);
@@ -59,10 +59,10 @@ bool takes_open_role(const std::string& name, const std::vector<JsonField>& fiel
 void add_later_fields(std::vector<JsonField>& fields, const std::vector<PartFile>& files, const ReadOptions& options) {
   // The parser skips unknown fields. If no value field has been found yet, check every part so that values are not
   // silently dropped.
-  const bool may_drop_values = files.size() > 1 && takes_open_role("rating", fields, options);
-  for (const PartFile& file : may_drop_values ? files : later_parts(files)) {
+  const bool may_drop_values = files.size() > 1 && fills_unassigned_role("rating", fields, options);
+  for (const PartFile& file : may_drop_values ? files : sample_later_parts(files)) {
     for (const JsonField& field : json_fields(beginning_of_part(file, options))) {
-      if (takes_open_role(field.name, fields, options)) fields.push_back(field);
+      if (fills_unassigned_role(field.name, fields, options)) fields.push_back(field);
     }
   }
 }

@@ -14,14 +14,14 @@ namespace concerto::data {
 
 /// Returns up to 64 evenly spaced parts other than the first, whose columns are inspected before reading begins. On an
 /// object store, where each part costs requests, returns only the last part.
-[[nodiscard]] std::vector<PartFile> later_parts(std::vector<PartFile> files);
+[[nodiscard]] std::vector<PartFile> sample_later_parts(std::vector<PartFile> files);
 
 /// Returns whether a column called `name` would get a role (such as user, value or time) that no name in `fields`
 /// matches.
-[[nodiscard]] bool takes_open_role(const std::string& name, const std::vector<JsonField>& fields,
-                                   const ReadOptions& options);
+[[nodiscard]] bool fills_unassigned_role(const std::string& name, const std::vector<JsonField>& fields,
+                                         const ReadOptions& options);
 
-/// Appends to `fields` the JSON fields of later parts for which `takes_open_role` is true.
+/// Appends to `fields` the JSON fields of later parts for which `fills_unassigned_role` is true.
 void add_later_fields(std::vector<JsonField>& fields, const std::vector<PartFile>& files, const ReadOptions& options);
 
 /// Throws Error{kBadInput} if the header of a part lacks a column that another part has. Opens every part.

@@ -405,7 +405,7 @@ void TableFinder::drop_above(std::size_t count) {
 
 void TableFinder::take_header() {
   if (options_.format == FileFormat::kAdjacency || options_.header == HeaderLine::kNo) return;
-  if (options_.header == HeaderLine::kAuto) drop_above(lines_above(fields_));
+  if (options_.header == HeaderLine::kAuto) drop_above(count_title_lines(fields_));
   if (options_.header == HeaderLine::kYes || contains_configured_names(fields_.front(), options_.columns) ||
       is_header(fields_)) {
     header_ = std::move(fields_.front());
@@ -425,8 +425,8 @@ void TableFinder::take_header() {
     return;
   }
   Fields remark;  // "# user item rating", as numpy writes it
-  split_fields(lines_.remark, layout_.delimiter, remark);
-  if (remark.size() == fields_.front().size() && names_ids(remark)) {
+  split_fields(lines_.last_comment, layout_.delimiter, remark);
+  if (remark.size() == fields_.front().size() && has_user_and_item_names(remark)) {
     header_ = std::move(remark);
     header_line_ = lines_.numbers[0];
   }
@@ -484,7 +484,8 @@ void TableFinder::find_table(const FieldCounts& counts) {
 void TableFinder::take_units() {
   if (!is_row_of_units(fields_, layout_.places)) return;
   if (options_.missing != MissingEntries::kSkip) {
-    throw Error(ErrorCode::kBadInput, std::string("line is a row of units, not an interaction") + kSkipRemedy, where());
+    throw Error(ErrorCode::kBadInput, std::string("line is a row of units, not an interaction") + kSkipMissingHint,
+                where());
   }
   drop_first(1);
   layout_.skipped_lines = 1;
@@ -525,7 +526,7 @@ TextLayout layout_of_cells(const TableSample& table, std::vector<Fields>& lines,
 TextLayout detect_layout(std::string_view sample, bool is_whole, const std::filesystem::path& file,
                          const ReadOptions& options, bool may_have_size, std::span<const std::string> partitions) {
   const std::string name = file.string();
-  refuse_foreign(sample, name);
+  reject_unsupported_text(sample, name);
   if (options.format == FileFormat::kMatrixMarket ||
       (options.format == FileFormat::kAuto && is_matrix_market(sample))) {
     refuse_columns_of(options, "a MatrixMarket file", name);

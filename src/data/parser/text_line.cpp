@@ -18,13 +18,13 @@ namespace {
 
 constexpr std::array<const char*, 2> kSides = {"user", "item"};
 
-const char* skip_remedy(const TextLayout& layout) {
+const char* skip_lines_hint(const TextLayout& layout) {
   return layout.read_as.is_frame ? R"(; drop such rows, or give the estimator settings={"data.missing": "skip"})"
-                                 : kSkipRemedy;
+                                 : kSkipMissingHint;
 }
 
 /// Returns whether `line` repeats the header, as happens in concatenated files.
-bool is_header_again(const TextLayout& layout, std::string_view line) noexcept {
+bool is_repeated_header(const TextLayout& layout, std::string_view line) noexcept {
   if (line.ends_with('\r')) line.remove_suffix(1);
   if (line.starts_with("\xef\xbb\xbf")) line.remove_prefix(3);
   return !layout.header.empty() && line == layout.header;
@@ -46,7 +46,7 @@ std::string column_roles(const TextLayout& layout) {
   return roles + ")";
 }
 
-std::string wrong_field_count(const TextLayout& layout, std::size_t found, std::string_view line) {
+std::string field_count_message(const TextLayout& layout, std::size_t found, std::string_view line) {
   if (line.ends_with('\r')) line.remove_suffix(1);
   return "expected " + counted(layout.columns, "field") + column_roles(layout) + ", found " + std::to_string(found) +
          ": " + quote(line);
@@ -66,7 +66,7 @@ bool encloses_records(std::string_view text, const TextLayout& layout) {
   return records == kManyLines;
 }
 
-std::string why_no_flat_list(std::string_view field, ListKind kind) {
+std::string non_flat_list_message(std::string_view field, ListKind kind) {
   if (kind == ListKind::kAbbreviated) {
     return quote(field) +
            " is a list that was shortened or cut off; export it in full, for example by "
@@ -94,8 +94,8 @@ bool TextParser::take_line(const char*& at, const char* end) {
     return fail(0, "a quote that opens here encloses many lines of interactions; remove it, or close it on this line");
   if (quotes.has_escapes) unescape_quotes(line, fields_, unescaped_);
   const auto is_empty = [](std::string_view field) { return field.empty(); };
-  const bool is_entry = !std::all_of(fields_.begin(), fields_.end(), is_empty) && !is_header_again(layout, line) &&
-                        !(is_remark(line) && fields_.size() != layout.columns) && !is_client_output(line);
+  const bool is_entry = !std::all_of(fields_.begin(), fields_.end(), is_empty) && !is_repeated_header(layout, line) &&
+                        !(is_comment_line(line) && fields_.size() != layout.columns) && !is_sql_client_decoration(line);
   if (is_entry && !(layout.format == FileFormat::kAdjacency ? take_adjacency() : take_row(line))) {
     CONCERTO_CHECK(problem_ || needs_labels_[0] || needs_labels_[1], "the rest of a chunk would be lost");
     return false;
@@ -107,7 +107,7 @@ bool TextParser::take_line(const char*& at, const char* end) {
 
 void TextParser::tidy_key(std::size_t side, unsigned field) {
   Key& key = keys_[side];
-  key.text = tidy_id(fields_[field], key.scratch);
+  key.text = normalize_id(fields_[field], key.scratch);
   key.is_blank = (rules_.keeps_any_id() ? fields_[field] : key.text).empty();
   key.is_damaged = !rules_.keeps_any_id() && !rules_.layout.is_index && has_control_character(key.text);
 }
@@ -122,7 +122,7 @@ bool TextParser::is_missing(std::size_t side) const {
   if (keys_[side].is_blank) return true;
   if (rules_.missing == MissingEntries::kKeep) return false;
   const CellKind kind = cell_kind(cell);
-  if (kind != CellKind::kMissingOfNumbers) return kind == CellKind::kMissing;
+  if (kind != CellKind::kMissingAmongNumbers) return kind == CellKind::kMissing;
   const std::vector<std::string>& words = rules_.missing_words[side];
   return rules_.are_numbers[side] || std::ranges::find(words, cell) != words.end();
 }
@@ -152,7 +152,7 @@ bool TextParser::skip_missing(unsigned field) {
   const std::string_view user = fields_[places.user];
   const std::string_view text = fields_[field];
   if (places.has_events && field == places.value)
-    return fail(field + 1, std::string("the event type is missing") + skip_remedy(rules_.layout));
+    return fail(field + 1, std::string("the event type is missing") + skip_lines_hint(rules_.layout));
   std::string what = field == places.user    ? "the user is missing"
                      : field == places.value ? "the value is missing"
                      : field == places.time  ? "the timestamp is missing"
@@ -164,7 +164,7 @@ bool TextParser::skip_missing(unsigned field) {
   } else if (!text.empty()) {
     what += ": " + quote(text);
   }
-  what += skip_remedy(rules_.layout);
+  what += skip_lines_hint(rules_.layout);
   if (field == places.value && !is_total(user) && !rules_.layout.read_as.is_frame)
     what += "; to ignore all values, use --columns value=none";
   return fail(field + 1, std::move(what));
@@ -177,7 +177,7 @@ bool TextParser::take_row(std::string_view line) {
   const auto is_empty = [](std::string_view field) { return field.empty(); };
   const std::size_t known = std::min<std::size_t>(found, layout.columns);
   if (found < least || !std::all_of(fields_.begin() + static_cast<std::ptrdiff_t>(known), fields_.end(), is_empty)) {
-    return reject_line(0, wrong_field_count(layout, found, line)) || !problem_;
+    return reject_line(0, field_count_message(layout, found, line)) || !problem_;
   }
   return layout.lists.empty() ? take_entry() : take_lists();
 }
@@ -200,7 +200,8 @@ bool TextParser::take_lists() {
     if (column == layout.places.time && !rules_.keep_times) continue;
     const ListKind kind = lists_[lists].split_in_list_column(fields_[column]);
     if (kind == ListKind::kNone) continue;
-    if (kind != ListKind::kFlat) return reject_line(column + 1, why_no_flat_list(fields_[column], kind)) || !problem_;
+    if (kind != ListKind::kFlat)
+      return reject_line(column + 1, non_flat_list_message(fields_[column], kind)) || !problem_;
     if (column == layout.places.user) is_repeated_[0] = false;
     if (column == layout.places.item) is_repeated_[1] = false;
     columns[lists++] = column;
@@ -329,11 +330,11 @@ bool TextParser::take_label(std::size_t side, unsigned field, std::uint32_t& id)
     return true;
   }
   const std::string_view text = keys_[side].text;
-  if (rules_.missing != MissingEntries::kKeep && cell_kind(text) == CellKind::kMissingOfNumbers) {
+  if (rules_.missing != MissingEntries::kKeep && cell_kind(text) == CellKind::kMissingAmongNumbers) {
     if (!no_number_[side]) {
       const std::string what = is_total(text) ? quote(text) + " marks a row of totals, not an interaction"
                                               : std::string("the ") + kSides[side] + " is missing: " + quote(text);
-      no_number_[side] = LineProblem{lines_, field + 1, what + skip_remedy(rules_.layout)};
+      no_number_[side] = LineProblem{lines_, field + 1, what + skip_lines_hint(rules_.layout)};
     }
   } else {
     saw_text_[side] = saw_text_[side] || (whole_number(text).empty() && !has_exponent(text));
@@ -359,7 +360,7 @@ bool TextParser::take_value(unsigned field, float& value) {
     case NumberKind::kFinite:
       return true;
     case NumberKind::kNotANumber:
-      return reject_line(field + 1, text.empty() ? std::string("the value is missing") : why_no_number(text));
+      return reject_line(field + 1, text.empty() ? std::string("the value is missing") : invalid_number_message(text));
     case NumberKind::kNotFinite:
       return reject_line(field + 1, quote(text) + " is not a finite number");
     case NumberKind::kTooLarge:
@@ -380,7 +381,7 @@ bool TextParser::take_time(unsigned field, std::int64_t& time) {
 
 bool TextParser::reject_line(unsigned field, std::string message) {
   if (rules_.missing != MissingEntries::kSkip || rules_.layout.is_index)
-    return fail(field, message + (rules_.layout.is_index ? "" : skip_remedy(rules_.layout)));
+    return fail(field, message + (rules_.layout.is_index ? "" : skip_lines_hint(rules_.layout)));
   if (unreadable_++ == 0) first_unreadable_ = LineProblem{lines_, field, std::move(message)};
   ++skipped_;
   return false;

@@ -67,7 +67,7 @@ bool skip_field(const char*& at, char delimiter, bool may_quote) noexcept {
   if (*at == '"') return may_quote && skip_quoted(at, delimiter);
   if (*at == '\t' && delimiter != '\t') return false;
   if (*at == ' ' || (delimiter == ' ' && (*at == '\r' || *at == '\n'))) return false;
-  const char* text = end_of_plain(at, delimiter);
+  const char* text = find_plain_field_end(at, delimiter);
   while (*text != '\n' && !(*text == delimiter && (!kTwoCharacters || text[1] == delimiter))) {
     if (delimiter == ' ' && *text == '\t') return false;
     ++text;
@@ -81,7 +81,7 @@ bool skip_field(const char*& at, char delimiter, bool may_quote) noexcept {
                                                                 bool may_quote) noexcept {
   const bool is_quoted = *text == '"' && may_quote;
   const char* const begin = text + (is_quoted ? 1 : 0);
-  const char* const end = end_of_plain(begin, delimiter);
+  const char* const end = find_plain_field_end(begin, delimiter);
   if (is_quoted && *end != '"') return {};
   text = end + (is_quoted ? 1 : 0);
   return {begin, end};
@@ -237,7 +237,7 @@ void TextParser::parse_columns(const char* at, const char* end) {
   const auto take_id_at = [&](const char*& text, std::size_t side) __attribute__((always_inline)) {
     if (rules_.is_label[side]) {
       const std::string_view label = take_plain_field(text, delimiter, may_quote);
-      ids_[side][count_] = labels_[side].refer(label);
+      ids_[side][count_] = labels_[side].insert_view(label);
       return is_plain_label(side, label);
     }
     std::uint64_t id = 0;
@@ -328,7 +328,7 @@ bool TextParser::take_plain_event(std::string_view type, float& value) const {
 }
 
 void TextParser::number_labels(std::size_t side, LabelTable& table) {
-  coded_[side].number({ids_[side].get(), count_}, labels_[side], table);
+  coded_[side].assign_numbers({ids_[side].get(), count_}, labels_[side], table);
 }
 
 }  // namespace concerto::data

@@ -159,7 +159,7 @@ class TextParser {
   std::unique_ptr<float[]> values_;
   std::unique_ptr<std::int64_t[]> times_;
   std::array<LabelList, 2> labels_;
-  std::array<CodedLabels, 2> coded_;
+  std::array<DictionaryLabelCache, 2> coded_;
   std::vector<std::string_view> fields_;
   std::optional<LineProblem> problem_;
   std::array<bool, 2> needs_labels_ = {false, false};
@@ -167,7 +167,7 @@ class TextParser {
   std::array<bool, 2> saw_decimal_ = {false, false};
   std::array<bool, 2> saw_strings_ = {false, false};
   struct Key {
-    std::string_view text;  // The id in the form of `tidy_id`.
+    std::string_view text;  // The id in the form of `normalize_id`.
     std::string scratch;
     bool is_blank = false;  // Whether the cell is empty.
     bool is_damaged = false;

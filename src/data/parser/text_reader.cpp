@@ -141,7 +141,7 @@ class TextPass {
   void refuse_many_unreadable() const;
   void refuse_cut_number(std::string_view cut) const;
   [[nodiscard]] Error problem_error(const LineProblem& problem) const {
-    return {ErrorCode::kBadInput, problem.message, input_.place_of(lines_ + problem.line, problem.field)};
+    return {ErrorCode::kBadInput, problem.message, input_.format_location(lines_ + problem.line, problem.field)};
   }
 
   ChunkInput& input_;
@@ -179,7 +179,7 @@ class TextPass {
 
 /// The first share that has stopped decides for all, because a later one may have begun within a quoted field.
 bool TextPass::has_every_share_ended() {
-  const std::size_t first = team_.least(is_stopped_ ? team_.index() : team_.size());
+  const std::size_t first = team_.min(is_stopped_ ? team_.index() : team_.size());
   if (first == team_.size()) return true;
   bool is_not_utf8 = false;
   try {
@@ -202,17 +202,17 @@ void TextPass::add_up_shares() {
     if (!rules_.is_label[side]) continue;
     saw_text_[side] = team_.any(saw_text_[side]);
     saw_decimal_[side] = team_.any(saw_decimal_[side]);
-    share_with_no_number_[side] = team_.least(no_number_[side] ? team_.index() : team_.size());
+    share_with_no_number_[side] = team_.min(no_number_[side] ? team_.index() : team_.size());
     if (share_with_no_number_[side] < team_.size() && !no_number_[side]) no_number_[side].emplace();
   }
 }
 
 void TextPass::reject_word(std::size_t side, const std::string& message) const {
-  team_.together([&] {
+  team_.run_together([&] {
     if (team_.index() != share_with_no_number_[side]) return;
     const LineProblem& problem = *no_number_[side];
     throw Error(ErrorCode::kBadInput, message.empty() ? problem.message : message,
-                input_.place_of(problem.line, problem.field));
+                input_.format_location(problem.line, problem.field));
   });
 }
 
@@ -234,7 +234,7 @@ bool TextPass::take_chunk(TextChunk& chunk, std::uint64_t& sequence, std::except
 
 void TextPass::parse(TextParser& parser, const TextChunk& chunk) {
   parser.parse(chunk);
-  if (!parser.problem()) sink_.take_ids(parser);
+  if (!parser.problem()) sink_.number_labels(parser);
 }
 
 void TextPass::work() {
@@ -261,7 +261,7 @@ void TextPass::work() {
     ++appended_;
     lock.unlock();
     turn_.notify_all();
-    sink_.look_ahead();
+    sink_.prepare_next_append();
   }
 }
 
@@ -296,7 +296,7 @@ void TextPass::append(const TextParser& parser, double progress) {
 }
 
 void TextPass::check_busiest_word(const IdColumn& column, std::size_t side) {
-  const std::string word = sink_.busiest_word(side, column);
+  const std::string word = sink_.dominant_missing_word(side, column);
   if (word.empty()) return;
   if (rules_.missing == MissingEntries::kSkip) {
     // A word that is still there after it was skipped is written with odd spaces, and reading again would not end.
@@ -324,7 +324,7 @@ void TextPass::refuse_cut_number(std::string_view cut) const {
 void TextPass::refuse_many_unreadable() const {
   constexpr std::uint64_t kAlwaysSkipped = 10;
   if (unreadable_ == 0 || (unreadable_ < size() && unreadable_ <= std::max(kAlwaysSkipped, size() / 10))) return;
-  team_.together([&] {
+  team_.run_together([&] {
     if (!first_unreadable_) return;
     throw Error(
         ErrorCode::kBadInput,
@@ -402,14 +402,14 @@ RawRatings read_input(ChunkInput& input, const ReadOptions& options, EntrySink& 
 template <class Read>
 auto in_one_encoding(const std::filesystem::path& path, const ReadOptions& options, const Read& read) {
   const storage::ListingCache listings;
-  if (const std::unique_ptr<Table> table = open_table(path)) return read(*table_chunks(*table));
+  if (const std::unique_ptr<Table> table = open_table(path)) return read(*make_table_chunk_input(*table));
   const std::vector<PartFile> files = list_part_files(path);
   if (options.format == FileFormat::kParquet)
     throw Error(ErrorCode::kBadInput, "not a Parquet file; remove the format setting to detect the format",
                 path.string());
   TextInput input(path, files, options);
   try {
-    return input.with_encoding_fallback([&] { return read(*text_chunks(input, files)); });
+    return input.with_encoding_fallback([&] { return read(*make_text_chunk_input(input, files)); });
   } catch (const Error& error) {  // Different headers cause various errors, none of which names the column.
     if (error.code() == ErrorCode::kBadInput && files.size() > 1) require_same_columns(files, options);
     throw;

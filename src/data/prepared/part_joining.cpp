@@ -19,14 +19,14 @@ namespace {
 constexpr std::string_view kOffsets = ".offsets";
 constexpr std::uint64_t kCopiedBytes = std::uint64_t{256} << 10U;
 
-enum class Placement : std::uint8_t { kByChunks, kByRanges, kJoined, kOfHome };
+enum class Placement : std::uint8_t { kByChunks, kByRanges, kJoined, kHomeOnly };
 
 Placement placement_of(const std::string& name) {
   if (name.ends_with(".columns") || name.ends_with(".values") || name.ends_with(".times")) return Placement::kByChunks;
   const bool has_held_out_offsets = name.ends_with(kOffsets) && !name.starts_with("by_");
   if (name == kMergedName || name.starts_with(kUserIdSection) || has_held_out_offsets) return Placement::kByRanges;
   if (name.ends_with(kOffsets) || name.ends_with(".unknown") || name.ends_with(".names")) return Placement::kJoined;
-  return Placement::kOfHome;
+  return Placement::kHomeOnly;
 }
 
 class PartJoiner {
@@ -44,15 +44,15 @@ class PartJoiner {
   }
 
   void copy_to_homes() const {
-    if (table_.keepers_of(0).size() == 1) return;
+    if (table_.homes_in_copy_order(0).size() == 1) return;
     for (const std::string& name : names_) {
-      if (placement_of(name) != Placement::kOfHome) copy_file(name);
+      if (placement_of(name) != Placement::kHomeOnly) copy_file(name);
     }
   }
 
   void write_directory() {
     StagedDirectory staged(directory_, kFileNames);
-    Header header = sum_of_parts();
+    Header header = combined_header();
     for (const std::string& name : names_) {
       const Placement placement = placement_of(name);
       if (placement == Placement::kByChunks || placement == Placement::kByRanges) {
@@ -111,7 +111,7 @@ class PartJoiner {
     constexpr std::uint64_t kBytesInTransit = std::uint64_t{4} << 20U;
     const std::uint64_t step = kBytesInTransit / team_.size();
     const std::size_t own = team_.index();
-    std::vector<std::uint64_t> homes = table_.keepers_of(own);
+    std::vector<std::uint64_t> homes = table_.homes_in_copy_order(own);
     if (placement_of(name) != Placement::kJoined) homes.resize(std::min<std::uint64_t>(homes.size(), table_.copies));
     std::uint64_t most = 0;
     for (std::size_t part = 0; part < team_.size(); ++part) most = std::max(most, bytes_of(part, name));
@@ -134,7 +134,7 @@ class PartJoiner {
     for (auto& [from, copy] : copies) copy.finish();
   }
 
-  [[nodiscard]] Header sum_of_parts() const {
+  [[nodiscard]] Header combined_header() const {
     Header sum{.merging = parts_.front().merging, .files = {}};
     for (const Header& part : parts_) {
       for (const auto count : {&Header::users, &Header::items}) sum.*count += part.*count;
@@ -168,7 +168,7 @@ class PartJoiner {
     std::vector<std::byte> bytes;
     for (std::size_t part = 0; part < parts_.size(); ++part) {
       const std::uint64_t size = bytes_of(part, name);
-      if (size == 0 || (placement_of(name) == Placement::kOfHome && part != team_.index())) continue;
+      if (size == 0 || (placement_of(name) == Placement::kHomeOnly && part != team_.index())) continue;
       const std::filesystem::path path = part_folder(directory_, part) / name;
       const StoredInput input(path);
       for (std::uint64_t at = 0; at < size; at += kCopiedBytes) {
@@ -195,7 +195,7 @@ void join_parts(const std::filesystem::path& directory, const Header& own, const
                 const data::Team& team) {
   PartJoiner joiner(directory, own, homes, key, team);
   // Wait for all workers, so that no file is removed before it has been sent.
-  team.together([&] { joiner.copy_to_homes(); });
+  team.run_together([&] { joiner.copy_to_homes(); });
   if (homes.homes[team.index()] == team.index()) joiner.write_directory();
 }
 

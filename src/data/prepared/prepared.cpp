@@ -106,7 +106,7 @@ void Dataset::write(const fs::path& directory, const HeldOut* held_out, const Me
                     const SharedKey& key) const {
   prepared::Writer writer(directory, key);
   writer.write_training(*this);
-  if (held_out != nullptr) writer.write_part(prepared::kTestPart, *held_out);
+  if (held_out != nullptr) writer.write_held_out(prepared::kTestPart, *held_out);
   writer.commit(merging);
 }
 

@@ -96,7 +96,7 @@ class PreparedDirectory::PartialOffsets {
   std::mutex reading;
 };
 
-PreparedDirectory::PreparedDirectory(const fs::path& folder, ThreadPool& pool, prepared::ReadElsewhere elsewhere)
+PreparedDirectory::PreparedDirectory(const fs::path& folder, ThreadPool& pool, prepared::RemoteRangeReader elsewhere)
     : folder_(storage::resolve_contents(folder)), pool_(pool) {
   const std::string where = path(std::string(prepared::kHeaderName));
   const StoredInput header(where);

@@ -24,7 +24,7 @@ class PreparedDirectory {
  public:
   /// Reads the header and looks at the lengths of all files it lists: Error{kCorrupt} naming the one that is missing or
   /// has another. `pool` outlives this. `elsewhere` supplies the parts of a job's directory that this machine lacks.
-  PreparedDirectory(const std::filesystem::path& folder, ThreadPool& pool, prepared::ReadElsewhere elsewhere = {});
+  PreparedDirectory(const std::filesystem::path& folder, ThreadPool& pool, prepared::RemoteRangeReader elsewhere = {});
 
   [[nodiscard]] const prepared::Header& header() const noexcept { return header_; }
   /// The checksum of the header's bytes.

@@ -44,7 +44,7 @@ void PieceWriter::append_to_blocks(std::span<const std::byte> bytes, std::uint64
   }
 }
 
-void PieceWriter::begin_storing() {
+void PieceWriter::start_writeback() {
   // Flush whole steps only, or a page that is still growing would be written twice.
   constexpr std::uint64_t kStep = std::uint64_t{1} << 21U;
   const std::uint64_t length = record_.bytes / kStep * kStep;
@@ -66,7 +66,7 @@ FileRecord PieceWriter::finish(std::size_t pieces) {
   return record_;
 }
 
-MatrixWriter::MatrixWriter(const std::filesystem::path& folder, const std::string& name, WrittenRows rows,
+MatrixWriter::MatrixWriter(const std::filesystem::path& folder, const std::string& name, RowLayout rows,
                            const SharedKey& key)
     : rows_(rows),
       offsets_(folder, name + ".offsets", key),
@@ -95,12 +95,12 @@ void MatrixWriter::append(RowIndex first, const CompressedRows& rows, const Entr
   const auto append_to = [&](PieceWriter& file, auto numbers) {
     if (numbers.empty()) return;
     for (RowIndex row = 0; row < rows.rows;) {
-      const RowIndex chunk = (first + row) / rows_.of_chunk;
-      const RowIndex end = row + std::min(rows.rows - row, rows_.of_chunk - (first + row) % rows_.of_chunk);
+      const RowIndex chunk = (first + row) / rows_.rows_per_chunk;
+      const RowIndex end = row + std::min(rows.rows - row, rows_.rows_per_chunk - (first + row) % rows_.rows_per_chunk);
       file.append(chunk, std::as_bytes(numbers.subspan(rows.offsets[row], rows.offsets[end] - rows.offsets[row])));
       row = end;
     }
-    file.begin_storing();
+    file.start_writeback();
   };
   append_to(columns_, rows.columns);
   append_to(values_, rows.values);
@@ -115,7 +115,7 @@ void MatrixWriter::append_merged(std::span<const MergedEntry> merged, EntryIndex
 }
 
 void MatrixWriter::finish(std::vector<FileRecord>& files) {
-  const std::size_t chunks = (std::size_t{rows_.count} + rows_.of_chunk - 1) / rows_.of_chunk;
+  const std::size_t chunks = (std::size_t{rows_.count} + rows_.rows_per_chunk - 1) / rows_.rows_per_chunk;
   write_offsets(std::uint64_t{rows_.count} + 1, [this](std::uint64_t) { return entries(); });
   files.push_back(offsets_.finish(1));
   files.push_back(columns_.finish(chunks));
@@ -131,7 +131,7 @@ void write_header(const std::filesystem::path& folder, const Header& header, con
   output.finish();
 }
 
-void Writer::set_rows(WrittenRows users, WrittenRows items) {
+void Writer::set_rows(RowLayout users, RowLayout items) {
   users_ = users;
   header_.users = users.count;
   header_.items = items.count;
@@ -141,19 +141,19 @@ void Writer::set_rows(WrittenRows users, WrittenRows items) {
 
 void Writer::write_training(const Dataset& train) {
   CONCERTO_CHECK(train.times().places.size() == train.times().times.size(), "a stored time has a place");
-  const auto all_of = [](const IdMap& ids) { return WrittenRows{ids.size(), chunk_rows(ids.size())}; };
+  const auto all_of = [](const IdMap& ids) { return RowLayout{ids.size(), chunk_rows(ids.size())}; };
   set_rows(all_of(train.users()), all_of(train.items()));
   for (const auto& [name, ids] : {std::pair("users.ids", &train.users()), {"items.ids", &train.items()}}) {
     ids->write_image(false, sink(name));  // The row lengths already show which ids are used.
-    file(name).begin_storing();
+    file(name).start_writeback();
   }
   by_user_->append(0, train.by_user(), train.times());
   by_item_->append(0, train.by_item());
 }
 
-void Writer::write_part(const std::string& name, const HeldOut& whole) {
-  part(name).known.append(0, whole.known.view());
-  part(name).append_unknown(whole);
+void Writer::write_held_out(const std::string& name, const HeldOut& whole) {
+  held_out_writer(name).known.append(0, whole.known.view());
+  held_out_writer(name).append_unknown(whole);
 }
 
 PieceWriter& Writer::file(const std::string& name) {
@@ -164,11 +164,11 @@ void Writer::discard(const std::string& name) {
   if (files_.erase(name) > 0) std::filesystem::remove(staged_.path() / name);
 }
 
-PartWriter& Writer::part(const std::string& name) {
+HeldOutWriter& Writer::held_out_writer(const std::string& name) {
   return parts_.try_emplace(name, staged_.path(), name, users_, key_).first->second;
 }
 
-void PartWriter::append_unknown(const HeldOut& piece) {
+void HeldOutWriter::append_unknown(const HeldOut& piece) {
   unknown.append(0, std::as_bytes(std::span(piece.unknown)));
   unknown_users += piece.unknown_users;
   RecordEncoder ids;

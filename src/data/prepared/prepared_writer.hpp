@@ -30,7 +30,7 @@ class PieceWriter {
   /// Appends `bytes`, starting a new piece every `block_bytes` bytes of the file.
   void append_to_blocks(std::span<const std::byte> bytes, std::uint64_t block_bytes = kBlockBytes);
   /// Starts flushing the written data to disk. Does not wait for it.
-  void begin_storing();
+  void start_writeback();
   [[nodiscard]] std::uint64_t bytes() const noexcept { return record_.bytes; }
   /// Flushes the file to disk and returns its record, which has at least `pieces` checksums.
   [[nodiscard]] FileRecord finish(std::size_t pieces);
@@ -48,15 +48,15 @@ class PieceWriter {
 };
 
 /// The number of rows of a matrix, or of one worker's part of it, and the number of rows in a chunk.
-struct WrittenRows {
+struct RowLayout {
   RowIndex count = 0;
-  RowIndex of_chunk = 1;
+  RowIndex rows_per_chunk = 1;
 };
 
 /// Writes the files of one sparse matrix.
 class MatrixWriter {
  public:
-  MatrixWriter(const std::filesystem::path& folder, const std::string& name, WrittenRows rows, const SharedKey& key);
+  MatrixWriter(const std::filesystem::path& folder, const std::string& name, RowLayout rows, const SharedKey& key);
   /// Appends rows that start at row `first`. Rows must be appended in order, but `first` may repeat the last row in
   /// order to continue it.
   void append(RowIndex first, const CompressedRows& rows, const EntryTimes& times = {});
@@ -73,7 +73,7 @@ class MatrixWriter {
   template <class OffsetOf>
   void write_offsets(std::uint64_t end, const OffsetOf& offset_of);
 
-  WrittenRows rows_;
+  RowLayout rows_;
   PieceWriter offsets_;
   PieceWriter columns_;
   PieceWriter values_;
@@ -83,8 +83,8 @@ class MatrixWriter {
 };
 
 /// Writes the files of a held-out set.
-struct PartWriter {
-  PartWriter(const std::filesystem::path& folder, const std::string& name, WrittenRows users, const SharedKey& key)
+struct HeldOutWriter {
+  HeldOutWriter(const std::filesystem::path& folder, const std::string& name, RowLayout users, const SharedKey& key)
       : known(folder, name, users, key), unknown(folder, name + ".unknown", key), names(folder, name + ".names", key) {}
   /// Appends the interactions of `piece` whose user or item is unknown, and their ids if `piece` has them.
   void append_unknown(const HeldOut& piece);
@@ -108,9 +108,9 @@ class Writer {
 
   /// Sets the shape of the matrices. Either this or `write_training` must be called before any other matrix or held-out
   /// set is written.
-  void set_rows(WrittenRows users, WrittenRows items);
+  void set_rows(RowLayout users, RowLayout items);
   void write_training(const Dataset& train);
-  void write_part(const std::string& name, const HeldOut& whole);
+  void write_held_out(const std::string& name, const HeldOut& whole);
 
   [[nodiscard]] MatrixWriter& by_user() noexcept { return *by_user_; }
   [[nodiscard]] MatrixWriter& by_item() noexcept { return *by_item_; }
@@ -121,7 +121,7 @@ class Writer {
   [[nodiscard]] IdSink sink(const std::string& name) { return std::bind_front(&PieceWriter::append, &file(name), 0); }
   void discard(const std::string& name);
   /// Returns the writer of the held-out set `name`. The first call adds that set to the directory.
-  [[nodiscard]] PartWriter& part(const std::string& name);
+  [[nodiscard]] HeldOutWriter& held_out_writer(const std::string& name);
   /// Finishes all files, writes the header and publishes the directory. `last_look` is called just before publishing,
   /// and may throw to prevent it.
   const Header& commit(const MergeFacts& merging, const std::function<void()>& last_look = {});
@@ -130,11 +130,11 @@ class Writer {
   StagedDirectory staged_;
   SharedKey key_;
   Header header_;
-  WrittenRows users_;
+  RowLayout users_;
   std::map<std::string, PieceWriter> files_;
   std::unique_ptr<MatrixWriter> by_user_;
   std::unique_ptr<MatrixWriter> by_item_;
-  std::map<std::string, PartWriter> parts_;
+  std::map<std::string, HeldOutWriter> parts_;
 };
 
 }  // namespace concerto::prepared

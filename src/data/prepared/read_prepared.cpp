@@ -15,7 +15,7 @@ namespace {
 
 /// Returns the number that a file reader would give to the id of each of `rows`. That is the id itself for integer ids,
 /// and the sorted position for string ids and indices.
-std::vector<std::uint32_t> values_of_rows(const IdMap& ids, RowRange rows, const std::string& file) {
+std::vector<std::uint32_t> raw_ids_of_rows(const IdMap& ids, RowRange rows, const std::string& file) {
   std::vector<std::uint32_t> values(rows.size());
   ids.stream([&](RowRange ranks) {
     for (RowIndex rank = ranks.begin; rank < ranks.end; ++rank) {
@@ -69,8 +69,8 @@ prepared::LinesOfRows::LinesOfRows(const PreparedDirectory& files, const RowLeng
     : users_(files.ids(Side::kUsers)),
       items_(files.ids(Side::kItems)),
       first_user_(users.begin),
-      user_values_(values_of_rows(users_, users, files.path("users.ids"))),
-      item_values_(values_of_rows(items_, {0, items_.size()}, files.path("items.ids"))) {
+      user_values_(raw_ids_of_rows(users_, users, files.path("users.ids"))),
+      item_values_(raw_ids_of_rows(items_, {0, items_.size()}, files.path("items.ids"))) {
   about_.users = column_without_entries(users_);
   about_.items = column_without_entries(items_);
   about_.format = FileFormat::kAuto;

@@ -69,7 +69,7 @@ class StoredLines::Cursor {
 
  private:
   std::span<const std::byte> take(std::uint64_t count) {
-    if (count > left()) lines_->refuse();
+    if (count > left()) lines_->throw_corrupt();
     if (offset_ + count > buffer_end_) {
       buffer_end_ = std::min(lines_->file_.size, ((offset_ + count) / kBlockBytes + 1) * kBlockBytes);
       buffer_.resize(buffer_end_ - offset_);
@@ -96,14 +96,14 @@ StoredLines::StoredLines(PreparedDirectory::BlockReader file, std::uint64_t offs
     std::string last;
     for (std::uint64_t k = 0; k < column.labels.count; ++k) {
       const std::string_view label = in.label();
-      if (last >= label && k > 0) refuse();
+      if (last >= label && k > 0) throw_corrupt();
       last = label;
     }
   }
   const auto take_array = [&](std::size_t bytes_of_number, bool is_optional) {
     const auto count = in.number<std::uint64_t>();
     const bool has_right_size = count == 0 ? is_optional : size() == 0 || count == size();
-    if (!has_right_size || count > in.left() / bytes_of_number) refuse();
+    if (!has_right_size || count > in.left() / bytes_of_number) throw_corrupt();
     const Array array{in.offset(), count};
     in.skip(count * bytes_of_number);
     return array;
@@ -111,10 +111,10 @@ StoredLines::StoredLines(PreparedDirectory::BlockReader file, std::uint64_t offs
   for (Ids& column : columns_) column.values = take_array(sizeof(std::uint32_t), false);
   values_ = take_array(sizeof(float), true);
   times_ = take_array(sizeof(std::int64_t), true);
-  if (in.left() > 0) refuse();
+  if (in.left() > 0) throw_corrupt();
 }
 
-void StoredLines::refuse() const {
+void StoredLines::throw_corrupt() const {
   throw Error(ErrorCode::kCorrupt, "file is corrupt: it does not contain valid interactions", where_);
 }
 
@@ -128,11 +128,12 @@ RawRatings StoredLines::read(EntryIndex begin, EntryIndex end) const {
     if (stored->first_index != kNoRow) column->first_index = stored->first_index;
     column->is_label = stored->labels.count > 0;
     copy(stored->values, column->values);
-    if (begin < end && std::ranges::max(column->values) >= (column->is_label ? stored->labels.count : kNoRow)) refuse();
+    if (begin < end && std::ranges::max(column->values) >= (column->is_label ? stored->labels.count : kNoRow))
+      throw_corrupt();
   }
   copy(values_, lines.values);
   copy(times_, lines.times);
-  if (!std::ranges::all_of(lines.values, [](float value) { return std::isfinite(value); })) refuse();
+  if (!std::ranges::all_of(lines.values, [](float value) { return std::isfinite(value); })) throw_corrupt();
   return lines;
 }
 

@@ -59,7 +59,7 @@ class StoredLines {
     Array values;
   };
   class Cursor;
-  [[noreturn]] void refuse() const;
+  [[noreturn]] void throw_corrupt() const;
 
   PreparedDirectory::BlockReader file_;
   std::string where_;

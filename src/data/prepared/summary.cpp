@@ -27,15 +27,15 @@ void TrainingSummary::add(RowIndex first, const CompressedRows& rows) {
     const EntryIndex count = rows.count(row);
     users += count > 0 ? 1 : 0;
     entries += count;
-    second_most_of_user = std::max(second_most_of_user, std::min(count, most_of_user));
-    if (count > most_of_user) busiest_row = first + row;
-    most_of_user = std::max(most_of_user, count);
+    second_largest_user_count = std::max(second_largest_user_count, std::min(count, largest_user_count));
+    if (count > largest_user_count) busiest_row = first + row;
+    largest_user_count = std::max(largest_user_count, count);
     if (!has_repeats && !rows.columns.empty())
       has_repeats = std::ranges::adjacent_find(rows.row_columns(row)) != rows.row_columns(row).end();
   }
 }
 
-void TrainingSummary::add_up(std::span<const float> first_values, const data::Team& team) {
+void TrainingSummary::merge_across_team(std::span<const float> first_values, const data::Team& team) {
   const EntryIndex wanted = kSampledValues - std::min(kSampledValues, team.sum_before(entries));
   const std::span<const float> own = first_values.first(std::min<EntryIndex>(wanted, first_values.size()));
   TrainingSummary sample;
@@ -54,14 +54,14 @@ void TrainingSummary::add_up(std::span<const float> first_values, const data::Te
   users = static_cast<RowIndex>(team.sum(users));
   entries = team.sum(entries);
   has_repeats = team.any(has_repeats);
-  const std::vector<EntryIndex> most = team.gather(most_of_user);
+  const std::vector<EntryIndex> most = team.gather(largest_user_count);
   const auto busiest = static_cast<std::size_t>(std::ranges::max_element(most) - most.begin());
-  second_most_of_user = team.most(busiest == team.index() ? second_most_of_user : most_of_user);
-  most_of_user = most[busiest];
+  second_largest_user_count = team.max(busiest == team.index() ? second_largest_user_count : largest_user_count);
+  largest_user_count = most[busiest];
   busiest_row = team.gather(busiest_row)[busiest];
 }
 
-void TrainingSummary::note_times(std::span<const std::int64_t> sample) try {
+void TrainingSummary::set_latest_time(std::span<const std::int64_t> sample) try {
   if (sample.empty() || std::ranges::max(sample) <= 0) return;
   const data::TimeScale scale(sample);
   latest_time = "the latest training interaction is from " + scale.text(scale.seconds(std::ranges::max(sample)));

@@ -28,8 +28,8 @@ struct TrainingSummary {
   /// The distinct values of the first users in ascending order, with their counts. Counting stops once there are more
   /// than `kMostLevels` of them.
   std::vector<std::pair<float, EntryIndex>> levels;
-  EntryIndex most_of_user = 0;
-  EntryIndex second_most_of_user = 0;
+  EntryIndex largest_user_count = 0;
+  EntryIndex second_largest_user_count = 0;
   RowIndex busiest_row = 0;
   std::string busiest_user;  ///< The id of `busiest_row`. The builder sets it only if `has_dominant_user` is true.
   std::string latest_time;   ///< A log message about the latest timestamp.
@@ -38,11 +38,11 @@ struct TrainingSummary {
   void add(RowIndex first, const CompressedRows& rows);
   /// Combines the summaries of all workers, which must hold consecutive row ranges in worker order. `first_values`
   /// holds the first values that this worker has added, up to `kSampledValues` of them.
-  void add_up(std::span<const float> first_values, const data::Team& team);
+  void merge_across_team(std::span<const float> first_values, const data::Team& team);
   /// Sets `latest_time` from the result of `TimeBatches::sample`.
-  void note_times(std::span<const std::int64_t> sample);
+  void set_latest_time(std::span<const std::int64_t> sample);
   [[nodiscard]] bool has_dominant_user() const noexcept {
-    return 10 * most_of_user > entries && most_of_user > 20 * second_most_of_user;
+    return 10 * largest_user_count > entries && largest_user_count > 20 * second_largest_user_count;
   }
 };
 

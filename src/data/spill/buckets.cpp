@@ -11,13 +11,13 @@
 
 namespace concerto::spill {
 
-EntryIndex most_entries(RowIndex keys, const CountOf& count_of) {
+EntryIndex max_key_count(RowIndex keys, const KeyCountFunction& count_of) {
   EntryIndex most = 0;
   for (RowIndex key = 0; key < keys; ++key) most = std::max(most, count_of(key));
   return most;
 }
 
-std::vector<RowRange> cut_keys(RowIndex keys, const CountOf& count_of, EntryIndex batch) {
+std::vector<RowRange> split_key_ranges(RowIndex keys, const KeyCountFunction& count_of, EntryIndex batch) {
   std::vector<RowRange> ranges;
   EntryIndex filled = 0;
   for (RowIndex key = 0; key < keys; ++key) {
@@ -32,7 +32,7 @@ std::vector<RowRange> cut_keys(RowIndex keys, const CountOf& count_of, EntryInde
   return ranges;
 }
 
-EntrySpans DealtEntries::of(std::size_t bucket) const {
+EntrySpans BucketedEntries::bucket_entries(std::size_t bucket) const {
   const std::size_t first = bucket > 0 ? ends[bucket - 1] : 0;
   const auto slice = [&](const auto& column) {  // The slice of an absent column is empty.
     return column.empty() ? std::span(column) : std::span(column).subspan(first, ends[bucket] - first);
@@ -40,7 +40,7 @@ EntrySpans DealtEntries::of(std::size_t bucket) const {
   return {slice(entries.users), slice(entries.items), slice(entries.values), slice(entries.times)};
 }
 
-DealtEntries deal_entries(const Triples& entries, std::vector<std::uint32_t> buckets, std::size_t count) {
+BucketedEntries sort_into_buckets(const Triples& entries, std::vector<std::uint32_t> buckets, std::size_t count) {
   std::vector<std::uint32_t> next(count);
   for (const std::uint32_t bucket : buckets) ++next[bucket];
   std::exclusive_scan(next.begin(), next.end(), next.begin(), 0U);
@@ -55,7 +55,7 @@ DealtEntries deal_entries(const Triples& entries, std::vector<std::uint32_t> buc
           std::move(next)};
 }
 
-Buckets::Buckets(std::vector<RowRange> ranges, const CountOf& count_of, const Workspace& space)
+Buckets::Buckets(std::vector<RowRange> ranges, const KeyCountFunction& count_of, const Workspace& space)
     : space_(&space), ranges_(std::move(ranges)), begins_{0}, file_(space.place()) {
   const std::uint64_t most_groups = std::max<std::uint64_t>(std::uint64_t{1} << 15U, 16 * size());
   while (size() > 0 && ranges_.back().end >> group_bits_ > most_groups) ++group_bits_;
@@ -74,15 +74,15 @@ std::uint32_t Buckets::bucket_of(RowIndex key) const noexcept {
   return bucket;
 }
 
-DealtEntries Buckets::deal(const Triples& entries, std::span<const RowIndex> keys) const {
+BucketedEntries Buckets::sort_by_bucket(const Triples& entries, std::span<const RowIndex> keys) const {
   std::vector<std::uint32_t> buckets(keys.size());
   std::ranges::transform(keys, buckets.begin(), [this](RowIndex key) { return bucket_of(key); });
-  return deal_entries(entries, std::move(buckets), size());
+  return sort_into_buckets(entries, std::move(buckets), size());
 }
 
-void Buckets::add(const DealtEntries& batch) {
+void Buckets::add(const BucketedEntries& batch) {
   for (std::size_t bucket = 0; bucket < size(); ++bucket) {
-    const EntrySpans own = batch.of(bucket);
+    const EntrySpans own = batch.bucket_entries(bucket);
     CONCERTO_CHECK(ends_[bucket] + own.items.size() <= begins_[bucket + 1], "a bucket gets no more than was counted");
     file_.write(std::exchange(ends_[bucket], ends_[bucket] + own.items.size()), own);
   }
@@ -92,26 +92,26 @@ void Buckets::add_all(const EntryFile& entries, const std::function<std::vector<
   const auto add_batch = [&](EntryIndex begin, EntryIndex end) {
     Triples batch = entries.read(begin, end);
     const std::vector<RowIndex> keys = keys_of(batch);
-    return [this, dealt = deal(batch, keys)] {
+    return [this, dealt = sort_by_bucket(batch, keys)] {
       add(dealt);
       return true;
     };
   };
-  space_->batches_in_lanes(entries.size, add_batch, "grouping the interactions");
+  space_->run_batches_ordered(entries.size, add_batch, "grouping the interactions");
 }
 
 Triples Buckets::read(std::size_t bucket, EntryIndex begin, EntryIndex end) const {
-  space_->end_if_stopped();
+  space_->throw_if_stopped();
   return file_.read(begins_[bucket] + begin, begins_[bucket] + end);
 }
 
-Buckets gather_users(const EntryFile& entries, const Workspace& space) {
+Buckets bucket_by_user(const EntryFile& entries, const Workspace& space) {
   const IdRanks ranks = IdRanks::of_ascending(distinct_ids(entries.users, entries.size, space, {}), space.pool());
   KeyCounts counts(ranks.size());
   counts.count(entries.users, entries.size, ranks, 0, space);
-  const CountOf count_of = [&counts](RowIndex user) { return counts[user]; };
-  space.require_user(most_entries(counts.size(), count_of));
-  Buckets buckets(cut_keys(counts.size(), count_of, space.batch()), count_of, space);
+  const KeyCountFunction count_of = [&counts](RowIndex user) { return counts[user]; };
+  space.require_user_fits(max_key_count(counts.size(), count_of));
+  Buckets buckets(split_key_ranges(counts.size(), count_of, space.batch()), count_of, space);
   buckets.add_all(entries, [&](const Triples& batch) {
     std::vector<RowIndex> keys(batch.size());
     std::ranges::transform(batch.users, keys.begin(), [&](std::uint32_t id) { return ranks.rank(id); });

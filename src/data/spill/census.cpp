@@ -25,7 +25,7 @@ class HighIds {
  public:
   /// Sorts `ids`, and removes duplicates and most of the ids that have already been added. Several threads may call
   /// this at once.
-  void keep_new(std::vector<std::uint32_t>& ids) const {
+  void remove_known(std::vector<std::uint32_t>& ids) const {
     sort_distinct(ids);
     const std::shared_lock lock(mutex_);
     std::erase_if(ids, [this](std::uint32_t id) { return std::ranges::binary_search(known_, id); });
@@ -38,7 +38,7 @@ class HighIds {
 
   /// Returns the union of the ids of all workers. In each round, every worker sends its ids to a worker at twice the
   /// previous distance.
-  [[nodiscard]] AscendingIds take_all(const data::Team& team) {
+  [[nodiscard]] AscendingIds gather_all(const data::Team& team) {
     merge_pending();
     for (std::size_t distance = 1; distance < team.size(); distance *= 2) {
       std::vector<data::Message> messages(team.size());
@@ -63,7 +63,7 @@ class HighIds {
 
 }  // namespace
 
-void KeyCounts::add_up(const data::Team& team) {
+void KeyCounts::merge_across_team(const data::Team& team) {
   constexpr RowIndex kKeysAtATime = RowIndex{1} << 16U;
   std::vector<EntryIndex> sums;
   for (RowIndex first = 0; team.size() > 1 && first < size(); first += static_cast<RowIndex>(sums.size())) {
@@ -79,13 +79,13 @@ std::vector<std::uint32_t> distinct_ids(const Column<std::uint32_t>& column, Ent
   const std::uint64_t most_bits = std::max(std::uint64_t{1} << 26U, 16 * space.ids());
   std::vector<std::uint64_t> low;
   HighIds high_ids;
-  space.batches_in_lanes(entries, [&](EntryIndex begin, EntryIndex end) {
+  space.run_batches_ordered(entries, [&](EntryIndex begin, EntryIndex end) {
     std::vector<std::uint32_t> ids = column.read(begin, end);
     ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
     const auto beyond = std::ranges::partition(ids, [most_bits](std::uint32_t id) { return id < most_bits; });
     std::vector<std::uint32_t> others(beyond.begin(), beyond.end());
     ids.erase(beyond.begin(), beyond.end());
-    high_ids.keep_new(others);
+    high_ids.remove_known(others);
     return [&, ids = std::move(ids), others = std::move(others)] {
       for (const std::uint32_t id : ids) {
         if (id / 64 >= low.size()) low.resize(id / 64 + 1);
@@ -95,9 +95,9 @@ std::vector<std::uint32_t> distinct_ids(const Column<std::uint32_t>& column, Ent
       return true;
     };
   });
-  low.resize(team.most(low.size()));
+  low.resize(team.max(low.size()));
   team.reduce(std::span(low), std::bit_or{});
-  const AscendingIds high = high_ids.take_all(team);
+  const AscendingIds high = high_ids.gather_all(team);
   std::size_t count = high.size();
   for (const std::uint64_t bits : low) count += static_cast<std::size_t>(std::popcount(bits));
   std::vector<std::uint32_t> all;
@@ -113,7 +113,7 @@ std::vector<std::uint32_t> distinct_ids(const Column<std::uint32_t>& column, Ent
 
 void KeyCounts::count(const Column<std::uint32_t>& column, EntryIndex entries, const IdRanks& ranks,
                       std::uint32_t first, const Workspace& space) {
-  space.batches_in_lanes(entries, [&](EntryIndex begin, EntryIndex end) {
+  space.run_batches_ordered(entries, [&](EntryIndex begin, EntryIndex end) {
     std::vector<std::uint32_t> keys = column.read(begin, end);
     for (std::uint32_t& id : keys) id = ranks.rank(id - first);
     return [this, keys = std::move(keys)] {

@@ -31,7 +31,7 @@ class KeyCounts {
   void count(const Column<std::uint32_t>& column, EntryIndex entries, const IdRanks& ranks, std::uint32_t first,
              const Workspace& space);
   /// Adds the counts of the other workers. All workers must call this together.
-  void add_up(const data::Team& team);
+  void merge_across_team(const data::Team& team);
   [[nodiscard]] RowIndex size() const noexcept { return static_cast<RowIndex>(low_.size()); }
 
  private:

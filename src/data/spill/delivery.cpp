@@ -34,10 +34,10 @@ std::vector<data::Message> messages_for_owners(const Triples& entries, const Lab
     to.text += labels[k];
     to.ends.push_back(static_cast<std::uint32_t>(to.text.size()));
   }
-  const DealtEntries dealt = deal_entries(entries, std::move(owners), members);
+  const BucketedEntries dealt = sort_into_buckets(entries, std::move(owners), members);
   std::vector<data::Message> messages(members);
   for (std::size_t to = 0; to < members; ++to) {
-    const EntrySpans own = dealt.of(to);
+    const EntrySpans own = dealt.bucket_entries(to);
     if (own.items.empty()) continue;
     messages[to].reserve(own.items.size() * 24 + texts[to].text.size() + 64);
     append_fields(messages[to], own.users, own.items, own.values, own.times, texts[to].ends, texts[to].text);
@@ -46,7 +46,7 @@ std::vector<data::Message> messages_for_owners(const Triples& entries, const Lab
 }
 
 /// Returns the position at which each sender's interactions start in this worker's file, followed by the total count.
-std::vector<EntryIndex> places_of_senders(EntryIndex entries, const OwnersOf& owners_of, const Workspace& space) {
+std::vector<EntryIndex> sender_offsets(EntryIndex entries, const OwnersOf& owners_of, const Workspace& space) {
   const data::Team& team = space.team();
   std::vector<EntryIndex> counts(team.size());
   space.for_each_batch(entries, [&](EntryIndex begin, EntryIndex end) {
@@ -68,7 +68,7 @@ std::vector<EntryIndex> places_of_senders(EntryIndex entries, const OwnersOf& ow
 EntryFile send_to_owners(const EntryFile& entries, const OwnersOf& owners_of, const Workspace& space,
                          const LabelledUsers* users) {
   const data::Team& team = space.team();
-  std::vector<EntryIndex> next = places_of_senders(entries.size, owners_of, space);
+  std::vector<EntryIndex> next = sender_offsets(entries.size, owners_of, space);
   EntryFile own(space.place());
   own.size = next.back();
   Triples piece;
@@ -82,8 +82,8 @@ EntryFile send_to_owners(const EntryFile& entries, const OwnersOf& owners_of, co
   };
 
   EntryIndex step = space.batch();
-  if (users != nullptr && entries.size > 0) step = std::min(step, users->labels->labels_in(32 * step));
-  const auto send = [&](std::size_t number, ThreadPool& /*pool*/) -> Workspace::InTurn {
+  if (users != nullptr && entries.size > 0) step = std::min(step, users->labels->labels_per_block(32 * step));
+  const auto send = [&](std::size_t number, ThreadPool& /*pool*/) -> Workspace::OrderedStep {
     const EntryIndex begin = std::min(entries.size, number * step);
     const EntryIndex end = std::min(entries.size, begin + step);
     Triples batch = entries.read(begin, end);
@@ -95,7 +95,7 @@ EntryFile send_to_owners(const EntryFile& entries, const OwnersOf& owners_of, co
       return true;
     };
   };
-  space.in_lanes(team.most((entries.size + step - 1) / step), space.batch(), send, "exchanging the interactions");
+  space.run_ordered(team.max((entries.size + step - 1) / step), space.batch(), send, "exchanging the interactions");
   return own;
 }
 

@@ -14,7 +14,7 @@
 
 namespace concerto::spill {
 
-void NamelessFile::fail(const char* action) const {
+void AnonymousFile::fail(const char* action) const {
   const bool is_full = errno == ENOSPC || errno == EDQUOT || errno == EFBIG;
   const Error error = io_error(std::string(action) + " the temporary file for interactions that do not fit in memory",
                                place_.folder.string());
@@ -22,17 +22,17 @@ void NamelessFile::fail(const char* action) const {
               error.where(), error.cause());
 }
 
-void NamelessFile::create() {
+void AnonymousFile::create() {
   if (place_.is_encrypted) cipher_.emplace();
   descriptor_.reset(::open(place_.folder.c_str(), O_TMPFILE | O_RDWR | O_CLOEXEC, 0600));
-  if (is_there()) return;
+  if (exists()) return;
   std::string name = (place_.folder / ".concerto-spill-").string() + std::string(6, 'X');
   descriptor_.reset(::mkostemp(name.data(), O_CLOEXEC));
-  if (!is_there() || ::unlink(name.c_str()) != 0) fail("create");
+  if (!exists() || ::unlink(name.c_str()) != 0) fail("create");
 }
 
-void NamelessFile::write_at(std::uint64_t offset, std::span<const std::byte> bytes) {
-  if (!bytes.empty() && !is_there()) create();
+void AnonymousFile::write_at(std::uint64_t offset, std::span<const std::byte> bytes) {
+  if (!bytes.empty() && !exists()) create();
   if (!cipher_) return put(offset, bytes);
   constexpr std::size_t kEncryptedTogether = std::size_t{256} << 10U;
   std::vector<std::byte> hidden;
@@ -44,7 +44,7 @@ void NamelessFile::write_at(std::uint64_t offset, std::span<const std::byte> byt
   }
 }
 
-void NamelessFile::put(std::uint64_t offset, std::span<const std::byte> bytes) {
+void AnonymousFile::put(std::uint64_t offset, std::span<const std::byte> bytes) {
   while (!bytes.empty()) {
     const ssize_t count = ::pwrite(descriptor_.get(), bytes.data(), bytes.size(), static_cast<off_t>(offset));
     if (count < 0 && errno == EINTR) continue;
@@ -54,7 +54,7 @@ void NamelessFile::put(std::uint64_t offset, std::span<const std::byte> bytes) {
   }
 }
 
-void NamelessFile::read_at(std::uint64_t offset, std::span<std::byte> bytes) const {
+void AnonymousFile::read_at(std::uint64_t offset, std::span<std::byte> bytes) const {
   while (!bytes.empty()) {
     const ssize_t count = ::pread(descriptor_.get(), bytes.data(), bytes.size(), static_cast<off_t>(offset));
     if (count < 0 && errno == EINTR) continue;

@@ -18,18 +18,18 @@
 
 namespace concerto::spill {
 
-struct SpillPlace {
+struct SpillLocation {
   std::filesystem::path folder;
   bool is_encrypted = false;
 };
 
 /// An anonymous temporary file, which is created by the first write. Throws Error{kIo} with the name of the folder if
 /// an operation fails. Move-only.
-class NamelessFile {
+class AnonymousFile {
  public:
-  explicit NamelessFile(SpillPlace place) : place_(std::move(place)) {}
+  explicit AnonymousFile(SpillLocation place) : place_(std::move(place)) {}
 
-  [[nodiscard]] bool is_there() const noexcept { return static_cast<bool>(descriptor_); }
+  [[nodiscard]] bool exists() const noexcept { return static_cast<bool>(descriptor_); }
   void write_at(std::uint64_t offset, std::span<const std::byte> bytes);
   void read_at(std::uint64_t offset, std::span<std::byte> bytes) const;
   void discard() noexcept { descriptor_.reset(); }
@@ -39,7 +39,7 @@ class NamelessFile {
   void put(std::uint64_t offset, std::span<const std::byte> bytes);
   [[noreturn]] void fail(const char* action) const;
 
-  SpillPlace place_;
+  SpillLocation place_;
   std::optional<ScratchCipher> cipher_;
   Descriptor descriptor_;
 };
@@ -47,16 +47,16 @@ class NamelessFile {
 /// An array in an anonymous temporary file. A column that was never written is absent, such as the values of data that
 /// has none.
 template <class T>
-class Column : private NamelessFile {
+class Column : private AnonymousFile {
  public:
-  using NamelessFile::discard;
-  using NamelessFile::is_there;
-  using NamelessFile::NamelessFile;
+  using AnonymousFile::AnonymousFile;
+  using AnonymousFile::discard;
+  using AnonymousFile::exists;
 
   void write(EntryIndex first, std::span<const T> numbers) { write_at(first * sizeof(T), std::as_bytes(numbers)); }
   /// Returns the elements from `begin` to `end`, or an empty vector if the column is absent.
   [[nodiscard]] std::vector<T> read(EntryIndex begin, EntryIndex end) const {
-    std::vector<T> numbers(is_there() ? end - begin : 0);
+    std::vector<T> numbers(exists() ? end - begin : 0);
     read_at(begin * sizeof(T), std::as_writable_bytes(std::span(numbers)));
     return numbers;
   }
@@ -71,7 +71,7 @@ struct EntrySpans {
 };
 
 struct EntryFile {
-  explicit EntryFile(const SpillPlace& place) : users(place), items(place), values(place), times(place) {}
+  explicit EntryFile(const SpillLocation& place) : users(place), items(place), values(place), times(place) {}
 
   void append(const Triples& entries);
   /// Writes `entries` at position `first`. Does not update `size`.

@@ -49,14 +49,14 @@ std::uint64_t IdSurvey::distinct() const noexcept {
   return static_cast<std::uint64_t>(std::ceil(ids));
 }
 
-IdTables IdSurvey::tables(std::uint64_t declared, EntryIndex entries, bool forces_indices,
-                          std::size_t owners) const noexcept {
+IdMemory IdSurvey::estimate_memory(std::uint64_t declared, EntryIndex entries, bool forces_indices,
+                                   std::size_t owners) const noexcept {
   const std::uint64_t seen = distinct();
   const std::uint64_t indices = std::uint64_t{largest_} + 1;
   const bool are_indices = forces_indices ? !is_implausible_row_count(indices, entries)
                                           : smallest_ == 0 && !are_sparse_ids(indices, seen + seen / 10);
   const std::uint64_t rows = std::max({seen, declared, are_indices ? indices : 0});
-  return IdTables::of(rows / owners, rows) + IdTables{0, IdRanks::most_bytes_of_bits(largest_)};
+  return IdMemory::for_worker(rows / owners, rows) + IdMemory{0, IdRanks::most_bytes_of_bits(largest_)};
 }
 
 }  // namespace concerto::spill

@@ -19,14 +19,14 @@ class IdSurvey {
   /// Merges in another survey. The result does not depend on the order of merging.
   void add(const IdSurvey& other) noexcept;
   /// Merges in the surveys of the other workers. All workers must call this together.
-  void add_up(const data::Team& team) {
+  void merge_across_team(const data::Team& team) {
     for (const IdSurvey& survey : team.gather(*this)) add(survey);
   }
 
   /// Returns the estimated memory for the ids on one of `owners` workers that divide the ids among them. The estimate
   /// includes rows for indices that occur in none of the `entries` interactions, and covers at least `declared` rows.
-  [[nodiscard]] IdTables tables(std::uint64_t declared, EntryIndex entries, bool forces_indices = false,
-                                std::size_t owners = 1) const noexcept;
+  [[nodiscard]] IdMemory estimate_memory(std::uint64_t declared, EntryIndex entries, bool forces_indices = false,
+                                         std::size_t owners = 1) const noexcept;
 
  private:
   static constexpr unsigned kRegisterBits = 12;

@@ -20,7 +20,7 @@ void LabelFile::append(const LabelBlock& block) {
   flush();
 }
 
-void LabelFile::place(Origin origin, std::uint64_t first, LabelBlock block) {
+void LabelFile::write_block_at(Origin origin, std::uint64_t first, LabelBlock block) {
   for (std::uint64_t& offset : block.offsets) offset += origin.byte;
   offsets_.write(origin.label + first, block.offsets);
   text_.write(block.offsets.front(), block.text);
@@ -35,7 +35,7 @@ void LabelFile::flush() {
   unwritten_.text.clear();
 }
 
-std::uint64_t LabelFile::labels_in(std::uint64_t bytes) const noexcept {
+std::uint64_t LabelFile::labels_per_block(std::uint64_t bytes) const noexcept {
   return bytes / (sizeof(std::uint64_t) + text_bytes_ / std::max<std::uint64_t>(size_, 1)) + 1;
 }
 

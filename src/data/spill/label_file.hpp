@@ -27,7 +27,7 @@ struct LabelBlock {
 
 class LabelFile {
  public:
-  explicit LabelFile(const SpillPlace& place) : offsets_(place), text_(place) {}
+  explicit LabelFile(const SpillLocation& place) : offsets_(place), text_(place) {}
 
   /// Adds a label. It can be read after the next `flush`.
   void append(std::string_view label);
@@ -40,18 +40,18 @@ class LabelFile {
   };
   /// Writes `block`, which starts at label `first` of another file, to its position relative to `origin`. Blocks may
   /// arrive in any order. Do not mix this with `append`.
-  void place(Origin origin, std::uint64_t first, LabelBlock block);
+  void write_block_at(Origin origin, std::uint64_t first, LabelBlock block);
 
   [[nodiscard]] std::uint64_t size() const noexcept { return size_; }
   [[nodiscard]] std::uint64_t text_bytes() const noexcept { return text_bytes_; }
   /// Returns how many labels of average length fit in a `LabelBlock` of `bytes` bytes. The result is at least 1.
-  [[nodiscard]] std::uint64_t labels_in(std::uint64_t bytes) const noexcept;
+  [[nodiscard]] std::uint64_t labels_per_block(std::uint64_t bytes) const noexcept;
   [[nodiscard]] LabelBlock read(std::uint64_t begin, std::uint64_t end) const;
 
   /// Calls `visit(first, block)` for consecutive blocks that cover `share` of the labels, by default all of them.
   template <class Visit>
   void for_each_block(const Visit& visit, data::Share share = {}) const {
-    const std::uint64_t step = labels_in(kBufferBytes);
+    const std::uint64_t step = labels_per_block(kBufferBytes);
     const std::uint64_t end = share.end(size_);
     for (std::uint64_t begin = share.begin(size_); begin < end; begin += step)
       visit(begin, read(begin, std::min(end, begin + step)));

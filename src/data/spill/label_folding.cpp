@@ -34,7 +34,7 @@ std::vector<std::uint32_t> fold_labels(LabelFile& labels, const Workspace& space
     const bool is_folded = !whole.empty() && whole != label && (are_all_whole || finder.find(whole).has_value());
     folded.insert(is_folded ? std::string_view(whole) : label);
     if (folded.size() < kInsertedTogether && rank + 1 < labels.size()) return;
-    space.end_if_stopped();
+    space.throw_if_stopped();
     sorter.table().insert(folded.texts(), &numbers[rank + 1 - folded.size()]);
     sorter.add_entries(sorter.current_run(), folded.size());
     folded.clear();
@@ -53,9 +53,9 @@ bool fold_labels_of_lines(LabelFile& lines, const LabelFile& own, const IdBorder
   LabelFinder finder(own);
   LabelFile folded(space.place());
   bool has_changed = false;
-  const std::uint64_t step = lines.labels_in(8 * space.batch());
-  for (std::uint64_t left = team.most((lines.size() + step - 1) / step); left > 0; --left) {
-    space.end_if_stopped();
+  const std::uint64_t step = lines.labels_per_block(8 * space.batch());
+  for (std::uint64_t left = team.max((lines.size() + step - 1) / step); left > 0; --left) {
+    space.throw_if_stopped();
     const LabelBlock block = lines.read(folded.size(), std::min(lines.size(), folded.size() + step));
     std::vector<std::string> wholes(block.size());
     std::vector<std::string> asked;

@@ -34,7 +34,7 @@ class LabelSorter::Cursor {
 
  private:
   void read_block() {
-    sorter_->space_->end_if_stopped();
+    sorter_->space_->throw_if_stopped();
     block_ = sorter_->labels_.read(begin_, std::min(end_, begin_ + block_labels_));
     label_ = block_[0];
   }
@@ -79,7 +79,7 @@ LabelFile LabelSorter::merge() {
   end_run(space_->pool());
   labels_.flush();
   const std::uint64_t block_labels =
-      labels_.labels_in(std::min(kMostBlockBytes, space_->label_bytes() / 2 / runs_.size()));
+      labels_.labels_per_block(std::min(kMostBlockBytes, space_->label_bytes() / 2 / runs_.size()));
   std::vector<Cursor> cursors;
   cursors.reserve(runs_.size());
   std::vector<Cursor*> heap;
@@ -128,7 +128,7 @@ void LabelSorter::for_each_range(
 
 void LabelSorter::renumber(Column<std::uint32_t>& column) {
   for_each_range([&](EntryIndex begin, EntryIndex end, std::span<const std::uint32_t> ranks) {
-    change_column(
+    transform_column(
         column, begin, end, [ranks](std::uint32_t number) { return ranks[number]; }, *space_);
   });
 }

@@ -13,10 +13,10 @@ namespace concerto::spill {
 namespace {
 
 /// Returns the position in `own` at which each worker's range starts, followed by the size of `own`.
-std::vector<std::uint64_t> cut_labels(const LabelFile& own, const data::Team& team) {
+std::vector<std::uint64_t> split_label_ranges(const LabelFile& own, const data::Team& team) {
   constexpr std::uint64_t kSamplesOfMember = 256;
   const auto label_at = [&own](std::uint64_t k) { return std::string(own.read(k, k + 1)[0]); };
-  const std::uint64_t stride = team.most(own.size()) / kSamplesOfMember + 1;
+  const std::uint64_t stride = team.max(own.size()) / kSamplesOfMember + 1;
   data::Message drawn;
   for (std::uint64_t k = 0; k < own.size(); k += stride) append_fields(drawn, label_at(k));
   std::vector<std::string> sample;
@@ -34,10 +34,12 @@ std::vector<std::uint64_t> cut_labels(const LabelFile& own, const data::Team& te
 }
 
 /// Returns a message with the labels from `next` up to `end` or a size limit, and advances `next`.
-data::Message next_labels(const LabelFile& labels, std::uint64_t& next, std::uint64_t end, const Workspace& space) {
+data::Message pack_next_labels(const LabelFile& labels, std::uint64_t& next, std::uint64_t end,
+                               const Workspace& space) {
   constexpr std::uint64_t kMostBytes = std::uint64_t{512} << 10U;
-  space.end_if_stopped();
-  const std::uint64_t count = labels.labels_in(std::min(kMostBytes, space.label_bytes() / 4 / space.team().size()));
+  space.throw_if_stopped();
+  const std::uint64_t count =
+      labels.labels_per_block(std::min(kMostBytes, space.label_bytes() / 4 / space.team().size()));
   const std::uint64_t first = std::exchange(next, std::min(end, next + count));
   const LabelBlock block = labels.read(first, next);
   data::Message message;
@@ -45,7 +47,7 @@ data::Message next_labels(const LabelFile& labels, std::uint64_t& next, std::uin
   return message;
 }
 
-LabelBlock labels_in(const data::Message& message) {
+LabelBlock unpack_label_block(const data::Message& message) {
   LabelBlock block;
   RecordDecoder(message).read_trusted(block.offsets, block.text);
   return block;
@@ -53,13 +55,14 @@ LabelBlock labels_in(const data::Message& message) {
 
 LabelFile merge_own_range(const LabelFile& own, const Workspace& space) {
   const data::Team& team = space.team();
-  const std::vector<std::uint64_t> borders = cut_labels(own, team);
+  const std::vector<std::uint64_t> borders = split_label_ranges(own, team);
   std::vector<std::uint64_t> next(borders.begin(), borders.end() - 1);
   LabelSorter sorter(space);
   while (team.any(!std::equal(next.begin(), next.end(), borders.begin() + 1))) {
     std::vector<data::Message> messages(team.size());
-    for (std::size_t to = 0; to < team.size(); ++to) messages[to] = next_labels(own, next[to], borders[to + 1], space);
-    for (const data::Message& message : team.exchange(std::move(messages))) sorter.add_run(labels_in(message));
+    for (std::size_t to = 0; to < team.size(); ++to)
+      messages[to] = pack_next_labels(own, next[to], borders[to + 1], space);
+    for (const data::Message& message : team.exchange(std::move(messages))) sorter.add_run(unpack_label_block(message));
   }
   return sorter.merge();
 }
@@ -77,11 +80,11 @@ LabelFile unite_labels(const LabelFile& own, const Workspace& space) {
   all.flush();  // Even an empty file needs its first offset.
   std::vector<std::uint64_t> received(team.size());
   for (std::uint64_t next = 0; all.size() < origins.back().label;) {
-    const auto messages = team.exchange(std::vector(team.size(), next_labels(range, next, range.size(), space)));
+    const auto messages = team.exchange(std::vector(team.size(), pack_next_labels(range, next, range.size(), space)));
     for (std::size_t member = 0; member < team.size(); ++member) {
-      LabelBlock block = labels_in(messages[member]);
+      LabelBlock block = unpack_label_block(messages[member]);
       const std::uint64_t first = std::exchange(received[member], received[member] + block.size());
-      all.place(origins[member], first, std::move(block));
+      all.write_block_at(origins[member], first, std::move(block));
     }
   }
   return all;
@@ -96,7 +99,7 @@ std::vector<std::uint32_t> positions_in(const LabelFile& all, const LabelFile& o
   all.for_each([&](std::uint32_t position, std::string_view label) {
     if (positions.size() == own.size()) return;
     if (next == block.size()) {
-      block = own.read(positions.size(), std::min(own.size(), positions.size() + own.labels_in(kBlockBytes)));
+      block = own.read(positions.size(), std::min(own.size(), positions.size() + own.labels_per_block(kBlockBytes)));
       next = 0;
     }
     if (block[next] != label) return;

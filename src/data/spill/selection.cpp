@@ -29,8 +29,8 @@ std::vector<Part> filter(RawRatings& batch, const DatasetOptions& options, Build
   return parts;
 }
 
-Triples entries_of(const RawRatings& batch, const std::vector<Part>& parts, Part part, const DatasetOptions& options,
-                   bool with_times) {
+Triples copy_part_entries(const RawRatings& batch, const std::vector<Part>& parts, Part part,
+                          const DatasetOptions& options, bool with_times) {
   Triples entries = copy_entries(batch, parts, part, options.use_values && part != Part::kDropped);
   if (with_times) entries.times = copy_part(batch.times, parts, part);
   return entries;
@@ -55,24 +55,24 @@ void net_spilled_returns(EntryFile& part, Selection& result, const DatasetOption
     has_some = has_some || has_returns(part.values.read(begin, end), options);
   });
   if (!space.team().any(has_some)) return;
-  const Buckets users = gather_users(std::exchange(part, EntryFile(space.place())), space);
+  const Buckets users = bucket_by_user(std::exchange(part, EntryFile(space.place())), space);
   for (std::size_t bucket = 0; bucket < users.size(); ++bucket) {
     RawRatings batch = as_ratings(users.read(bucket));
     std::vector parts(batch.size(), Part::kTrain);
     result.counts.returned += subtract_returns(batch, batch.values, parts, Part::kTrain, space.pool());
-    part.append(entries_of(batch, parts, Part::kTrain, options, true));
+    part.append(copy_part_entries(batch, parts, Part::kTrain, options, true));
     if (options.keep_left_out || options.names_unknown)
-      result.dropped.append(entries_of(batch, parts, Part::kDropped, options, false));
+      result.dropped.append(copy_part_entries(batch, parts, Part::kDropped, options, false));
   }
 }
 
 void cap_spilled_values(EntryFile& all, const SpilledRatings& file, const DatasetOptions& options, BuildCounts& counts,
                         const Workspace& space) {
-  if (!data::ValueCapping::is_wanted(options) || !space.team().any(all.values.is_there())) return;
+  if (!data::ValueCapping::is_enabled(options) || !space.team().any(all.values.exists())) return;
   data::ValueCapping capping(options, space.team().sum(all.size), space.team());
   space.for_each_batch(all.size,
                        [&](EntryIndex begin, EntryIndex end) { capping.survey(all.values.read(begin, end)); });
-  if (!capping.finds_outliers()) return;
+  if (!capping.detect_outliers()) return;
   space.for_each_batch(all.size, [&](EntryIndex begin, EntryIndex end) {
     Triples batch = all.read(begin, end);
     capping.cap(batch.users, batch.items, batch.values);
@@ -119,21 +119,21 @@ class SelectionPass {
     }
     if (!needs_users) {
       find_hashes();
-      return space_->batches_in_lanes(
+      return space_->run_batches_ordered(
           all.size, [&](EntryIndex begin, EntryIndex end) { return select(all.read(begin, end), result); });
     }
     if (filters_ && options_.min_item_entries > 1)
       audiences_.emplace(
           IdRanks::of_ascending(distinct_ids(all.items, all.size, *space_, space_->team()), space_->pool()));
-    const Buckets users = gather_users(all, *space_);
+    const Buckets users = bucket_by_user(all, *space_);
     all.clear();
     release_freed_memory();
     find_hashes();
     EntryIndex most = 1;
     for (std::size_t bucket = 0; bucket < users.size(); ++bucket) most = std::max(most, users.entries(bucket));
     if (audiences_) count_audiences(users, most, *audiences_);
-    space_->in_lanes(users.size(), most,
-                     [&](std::size_t bucket, ThreadPool& /*pool*/) { return select(users.read(bucket), result); });
+    space_->run_ordered(users.size(), most,
+                        [&](std::size_t bucket, ThreadPool& /*pool*/) { return select(users.read(bucket), result); });
   }
 
  private:
@@ -143,7 +143,7 @@ class SelectionPass {
   }
 
   void count_audiences(const Buckets& users, EntryIndex most, ItemAudiences& audiences) const {
-    space_->in_lanes(users.size(), most, [&](std::size_t bucket, ThreadPool& pool) {
+    space_->run_ordered(users.size(), most, [&](std::size_t bucket, ThreadPool& pool) {
       RawRatings batch = as_ratings(users.read(bucket));
       BuildCounts counted_later;
       return [&audiences, pairs = audiences.pairs_of(filter(batch, options_, counted_later, pool), batch)] {
@@ -154,7 +154,7 @@ class SelectionPass {
     space_->team().reduce(audiences.counts());
   }
 
-  [[nodiscard]] Workspace::InTurn select(Triples entries, Selection& result) const {
+  [[nodiscard]] Workspace::OrderedStep select(Triples entries, Selection& result) const {
     if (entries.size() == 0) return {};
     ThreadPool alone(1);
     RawRatings batch = as_ratings(std::move(entries));
@@ -170,11 +170,11 @@ class SelectionPass {
         split_off(parts, split.part, batch, *hashes_, split.options, alone);
       }
       pieces.emplace_back(split.part == Part::kTest ? &result.test : &result.validation,
-                          entries_of(batch, parts, split.part, options_, split.options.by == SplitBy::kTime));
+                          copy_part_entries(batch, parts, split.part, options_, split.options.by == SplitBy::kTime));
     }
     if (options_.keep_left_out || options_.names_unknown)
-      pieces.emplace_back(&result.dropped, entries_of(batch, parts, Part::kDropped, options_, false));
-    pieces.emplace_back(&result.kept, entries_of(batch, parts, Part::kTrain, options_, options_.keep_times));
+      pieces.emplace_back(&result.dropped, copy_part_entries(batch, parts, Part::kDropped, options_, false));
+    pieces.emplace_back(&result.kept, copy_part_entries(batch, parts, Part::kTrain, options_, options_.keep_times));
     return [&result, counts, pieces = std::move(pieces)] {
       for (const auto count : kFilterCounts) result.counts.*count += counts.*count;
       for (const auto& [file, piece] : pieces) file->append(piece);
@@ -199,7 +199,7 @@ data::TimeBatches times_of(const EntryFile& entries, const Workspace& space) {
     space.for_each_batch(entries.size,
                          [&](EntryIndex begin, EntryIndex end) { visit(entries.times.read(begin, end)); });
   };
-  return {space.team().sum(entries.times.is_there() ? entries.size : 0), for_each, space.team()};
+  return {space.team().sum(entries.times.exists() ? entries.size : 0), for_each, space.team()};
 }
 
 Selection select_entries(SpilledRatings& ratings, const DatasetOptions& options, std::span<const HeldOutSplit> splits,
@@ -233,8 +233,8 @@ Selection select_entries(SpilledRatings& ratings, const DatasetOptions& options,
   }
   for (EntryFile* part : {&kept, &result.test, &result.validation}) net_spilled_returns(*part, result, options, space);
   if (!keeps_times) kept.times.discard();
-  if (data::Saturation::is_wanted(options)) {
-    data::Saturation& saturation = result.saturation.emplace(options, team);
+  if (data::PairWeightCapping::is_enabled(options)) {
+    data::PairWeightCapping& saturation = result.saturation.emplace(options, team);
     space.for_each_batch(
         kept.size, [&](EntryIndex begin, EntryIndex end) { saturation.survey_lines(kept.values.read(begin, end)); });
   }

@@ -13,7 +13,7 @@
 namespace concerto::spill {
 
 struct Selection {
-  explicit Selection(const SpillPlace& place) : kept(place), test(place), validation(place), dropped(place) {}
+  explicit Selection(const SpillLocation& place) : kept(place), test(place), validation(place), dropped(place) {}
 
   EntryFile kept;
   EntryFile test;
@@ -23,7 +23,7 @@ struct Selection {
   BuildCounts counts;                    ///< The counts, summed over all workers.
   std::optional<double> reference_time;  ///< See `BuiltDataset::reference_time`.
   /// Set if summed weights are to be capped. The values of `kept` have already been passed to its `survey_lines`.
-  std::optional<data::Saturation> saturation{};
+  std::optional<data::PairWeightCapping> saturation{};
 };
 
 /// A set to hold out from the interactions that earlier splits have left.

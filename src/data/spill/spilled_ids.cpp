@@ -33,12 +33,12 @@ SpilledIds::SpilledIds(Side side, const SpilledRatings& file, const EntryFile& t
       borders_(side == Side::kUsers ? file.borders : IdBorders()),
       first_(file.column(side).first_index.value_or(0)) {
   release_freed_memory();
-  const IdColumnSettings role = id_column_settings(side, file.about, options);
+  const IdColumnSettings role = id_column_settings(side, file.metadata, options);
   std::vector<std::uint32_t> ids =
       distinct_ids(side == Side::kUsers ? training.users : training.items, training.size, space, space.sharers(side));
   used_ = static_cast<RowIndex>(owners_.sum(ids.size()));
   const EntryIndex entries = space.team().sum(training.size);
-  const IdRange range{owners_.least(ids.empty() ? kNoRow : ids.front()), owners_.most(ids.empty() ? 0 : ids.back())};
+  const IdRange range{owners_.min(ids.empty() ? kNoRow : ids.front()), owners_.max(ids.empty() ? 0 : ids.back())};
   const auto are_dense = [this](std::uint64_t count) { return !are_sparse_ids(count, used_); };
   const IdChoice choice = file.column(side).is_label ? choose_ids(file.column(side), entries, role, space.pool())
                                                      : choose_numeric_ids(range, entries, role, are_dense);
@@ -104,13 +104,13 @@ FoundIds SpilledIds::look_up(const SpilledRatings& other) const {
   // matrix.
   const std::uint64_t first = column.first_index && kind_ == IdKind::kIndex ? first_ : column.first_index.value_or(0);
   const std::uint64_t count = column.is_label ? labels.size() : numbers.size();
-  const std::uint64_t step = labels.labels_in(2 * space_->batch());
+  const std::uint64_t step = labels.labels_per_block(2 * space_->batch());
   LabelFinder finder(file_->labels(side_));
   RowLookup lookup;
   lookup.rows.reserve(count);
   std::uint64_t unknown = 0;
-  for (std::uint64_t left = owners_.most((count + step - 1) / step); left > 0; --left) {
-    space_->end_if_stopped();
+  for (std::uint64_t left = owners_.max((count + step - 1) / step); left > 0; --left) {
+    space_->throw_if_stopped();
     const std::uint64_t begin = lookup.rows.size();
     std::vector<std::string> ids(std::min(step, count - begin));
     const LabelBlock block = column.is_label ? labels.read(begin, begin + ids.size()) : LabelBlock();
@@ -132,7 +132,7 @@ void SpilledIds::write_section(std::size_t section, const prepared::IdSink& writ
   const auto put = [&](const auto& numbers) {
     append_array(buffer, numbers);
     if (buffer.size() < kBufferBytes) return;
-    space_->end_if_stopped();
+    space_->throw_if_stopped();
     write(buffer);
     buffer.clear();
   };

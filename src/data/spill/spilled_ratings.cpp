@@ -52,7 +52,7 @@ class FileSink final : public data::EntrySink {
     }
   }
 
-  void take_ids(data::TextParser& chunk) override {
+  void number_labels(data::TextParser& chunk) override {
     std::array<IdSurvey, 2> own;
     std::array<std::size_t, 2> runs{};
     for (std::size_t side = parsed_ ? 1 : 0; side < 2; ++side) {
@@ -71,7 +71,7 @@ class FileSink final : public data::EntrySink {
   }
 
   void append(const data::TextParser& chunk, double /*progress*/) override {
-    space_->end_if_stopped();
+    space_->throw_if_stopped();
     const EntryIndex first = std::exchange(file_.size, file_.size + chunk.size());
     for (std::size_t side = parsed_ ? 1 : 0; side < 2; ++side)
       column(side).write(first, {chunk.ids(side), chunk.size()});
@@ -89,7 +89,7 @@ class FileSink final : public data::EntrySink {
     std::optional<LabelFile> own_items;
     for (std::size_t side = 0; side < 2; ++side) {
       if (!rules_.is_label[side]) {
-        surveys_[side].add_up(team());
+        surveys_[side].merge_across_team(team());
       } else if (side == 1 || !parsed_) {
         labels_[side] = sorters_[side]->merge();
         if (team().size() > 1) own_items = std::exchange(labels_[side], unite_labels(labels_[side], *space_));
@@ -113,7 +113,7 @@ class FileSink final : public data::EntrySink {
         [&](std::uint32_t, std::string_view label) {
           if (!data::has_exponent(label)) return;
           needs_folding = true;
-          if (cut.empty() && data::is_cut_number(label)) cut = label;
+          if (cut.empty() && data::is_rounded_number(label)) cut = label;
         },
         space_->sharers(side_of(side)).share());
     for (const std::string& first : team().gather(cut)) {
@@ -130,17 +130,17 @@ class FileSink final : public data::EntrySink {
     return {};
   }
 
-  std::string busiest_word(std::size_t side, const IdColumn& /*column*/) override {
+  std::string dominant_missing_word(std::size_t side, const IdColumn& /*column*/) override {
     const data::Team owners = space_->owners(side_of(side));
     std::map<RowIndex, std::string> words;
     labels_[side].for_each([&](std::uint32_t rank, std::string_view label) {
-      if (data::cell_kind(label) == data::CellKind::kMissingOfNumbers) words.emplace(rank, label);
+      if (data::cell_kind(label) == data::CellKind::kMissingAmongNumbers) words.emplace(rank, label);
     });
     if (!owners.any(!words.empty())) return {};
     KeyCounts counts(static_cast<RowIndex>(labels_[side].size()));
     counts.count(column(side), file_.size, IdRanks::all_below(counts.size()), 0, *space_);
-    counts.add_up(space_->sharers(side_of(side)));
-    const EntryIndex most = owners.most(most_entries(counts.size(), [&](RowIndex rank) { return counts[rank]; }));
+    counts.merge_across_team(space_->sharers(side_of(side)));
+    const EntryIndex most = owners.max(max_key_count(counts.size(), [&](RowIndex rank) { return counts[rank]; }));
     std::string word;
     std::uint64_t ties = 0;
     for (RowIndex rank = 0; rank < counts.size(); ++rank) {
@@ -163,8 +163,8 @@ class FileSink final : public data::EntrySink {
   }
 
   [[nodiscard]] SpilledRatings finish(RawRatings about, const std::string& file) {
-    if (rules_.keep_times) data::settle_times(std::bind_front(&FileSink::rewrite_times, this), file, {}, team());
-    if (!rules_.is_label[0]) borders_ = send_to_users(file_, *space_);
+    if (rules_.keep_times) data::finalize_times(std::bind_front(&FileSink::rewrite_times, this), file, {}, team());
+    if (!rules_.is_label[0]) borders_ = send_to_user_owners(file_, *space_);
     return {std::move(about), std::move(file_), std::move(labels_[0]), std::move(labels_[1]),
             tables_,          borders_,         parsed_lines_};
   }
@@ -186,17 +186,17 @@ class FileSink final : public data::EntrySink {
     for (std::size_t side = 0; side < 2; ++side) {
       const data::Team owners = space_->owners(side_of(side));
       const std::uint64_t declared = rules_.is_declared[side] ? rules_.limit[side] : 0;
-      const std::uint64_t most = owners.most(labels_[side].size());
-      tables_ =
-          tables_ + (rules_.is_label[side] ? IdTables::of(most, owners.sum(labels_[side].size()))
-                                           : surveys_[side].tables(declared, entries_, forces_indices_, owners.size()));
+      const std::uint64_t most = owners.max(labels_[side].size());
+      tables_ = tables_ + (rules_.is_label[side]
+                               ? IdMemory::for_worker(most, owners.sum(labels_[side].size()))
+                               : surveys_[side].estimate_memory(declared, entries_, forces_indices_, owners.size()));
     }
-    plan_beside(tables_, entries_, other_, *space_);
+    plan_memory_for_files(tables_, entries_, other_, *space_);
   }
 
   void send_labelled_lines() {
     file_.clear();
-    OwnLines own = send_to_users(parsed_->entries, parsed_->users, *space_);
+    OwnLines own = send_to_user_owners(parsed_->entries, parsed_->users, *space_);
     if (team().sum(own.labels.size()) >= kMaxRows) throw data::too_many_labels();
     file_ = std::move(own.entries);
     labels_[0] = std::move(own.labels);
@@ -205,7 +205,7 @@ class FileSink final : public data::EntrySink {
   }
 
   void renumber(std::size_t side, const std::vector<std::uint32_t>& ranks) {
-    change_column(
+    transform_column(
         column(side), 0, file_.size, [&ranks](std::uint32_t id) { return ranks[id]; }, *space_);
   }
 
@@ -235,7 +235,7 @@ class FileSink final : public data::EntrySink {
   std::array<LabelFile, 2> labels_;
   std::optional<Parsed> parsed_;
   IdBorders borders_;
-  IdTables tables_;
+  IdMemory tables_;
   EntryIndex parsed_lines_ = 0;
   EntryIndex entries_ = 0;  // The number of interactions across all workers.
   const SpilledRatings* other_;
@@ -259,7 +259,7 @@ data::ColumnHashes SpilledRatings::hashes(Side side) const {
   return {column(side), std::move(all)};
 }
 
-void plan_beside(const IdTables& tables, EntryIndex entries, const SpilledRatings* other, Workspace& space) {
+void plan_memory_for_files(const IdMemory& tables, EntryIndex entries, const SpilledRatings* other, Workspace& space) {
   if (other == nullptr) return space.plan(tables, entries);
   space.plan(tables + other->tables, entries + space.team().sum(other->entries.size));
 }

@@ -10,16 +10,16 @@
 namespace concerto::spill {
 
 struct SpilledRatings {
-  RawRatings about;       ///< Everything except the interactions and the labels.
+  RawRatings metadata;    ///< Everything except the interactions and the labels.
   EntryFile entries;      ///< All interactions of this worker's users.
   LabelFile user_labels;  ///< The equivalent of `IdColumn::labels`, for this worker's users only.
   LabelFile item_labels;  ///< The labels of all items, on every worker.
-  IdTables tables{};
+  IdMemory tables{};
   IdBorders borders{};    ///< How the users are divided among the workers.
   EntryIndex parsed = 0;  ///< The number of interactions that this worker parsed from its share of the input.
 
   [[nodiscard]] const IdColumn& column(Side side) const noexcept {
-    return side == Side::kUsers ? about.users : about.items;
+    return side == Side::kUsers ? metadata.users : metadata.items;
   }
   [[nodiscard]] const LabelFile& labels(Side side) const noexcept {
     return side == Side::kUsers ? user_labels : item_labels;
@@ -31,7 +31,7 @@ struct SpilledRatings {
 
 /// Plans the memory of `space` for a file with the given `tables` and number of interactions, together with the file
 /// `other`, which may be null.
-void plan_beside(const IdTables& tables, EntryIndex entries, const SpilledRatings* other, Workspace& space);
+void plan_memory_for_files(const IdMemory& tables, EntryIndex entries, const SpilledRatings* other, Workspace& space);
 
 /// Reads a file to disk, and plans the memory of `space` for it together with `other`, which is a file that was read
 /// earlier or null.

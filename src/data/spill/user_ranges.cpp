@@ -8,7 +8,7 @@ namespace concerto::spill {
 namespace {
 
 template <class Id>
-std::vector<Id> draw_borders(EntryIndex lines, const std::function<Id(EntryIndex)>& id_of, const data::Team& team) {
+std::vector<Id> sample_borders(EntryIndex lines, const std::function<Id(EntryIndex)>& id_of, const data::Team& team) {
   constexpr EntryIndex kSamplesOfMember = 1024;
   const EntryIndex stride = team.sum(lines) / (kSamplesOfMember * team.size()) + 1;
   data::Message drawn;
@@ -34,7 +34,7 @@ class LabelOwners {
     for (const std::string& label : borders.labels) keys_.push_back(key_of(label));
   }
 
-  [[nodiscard]] std::uint32_t of(std::string_view label) const {
+  [[nodiscard]] std::uint32_t owner(std::string_view label) const {
     if (!label.starts_with(prefix_)) return borders_->owner(label);
     const std::uint64_t key = key_of(label);
     std::uint32_t owner = 0;
@@ -58,11 +58,11 @@ class LabelOwners {
 
 }  // namespace
 
-IdBorders send_to_users(EntryFile& entries, const Workspace& space, const IdBorders* given) {
+IdBorders send_to_user_owners(EntryFile& entries, const Workspace& space, const IdBorders* given) {
   if (space.team().size() == 1) return {};
   const auto id_of = [&entries](EntryIndex line) { return entries.users.read(line, line + 1).front(); };
   IdBorders borders =
-      given != nullptr ? *given : IdBorders{{}, draw_borders<std::uint32_t>(entries.size, id_of, space.team())};
+      given != nullptr ? *given : IdBorders{{}, sample_borders<std::uint32_t>(entries.size, id_of, space.team())};
   const auto owners_of = [&](EntryIndex begin, EntryIndex end) {
     std::vector<std::uint32_t> owners = entries.users.read(begin, end);
     for (std::uint32_t& user : owners) user = borders.owner(user);
@@ -72,14 +72,15 @@ IdBorders send_to_users(EntryFile& entries, const Workspace& space, const IdBord
   return borders;
 }
 
-OwnLines send_to_users(EntryFile& entries, const LabelFile& users, const Workspace& space, const IdBorders* given) {
+OwnLines send_to_user_owners(EntryFile& entries, const LabelFile& users, const Workspace& space,
+                             const IdBorders* given) {
   const auto id_of = [&users](EntryIndex line) { return std::string(users.read(line, line + 1)[0]); };
   IdBorders borders =
-      given != nullptr ? *given : IdBorders{draw_borders<std::string>(entries.size, id_of, space.team()), {}};
+      given != nullptr ? *given : IdBorders{sample_borders<std::string>(entries.size, id_of, space.team()), {}};
   const LabelOwners label_owners(borders);
   users.for_each_block([&](std::uint64_t first, const LabelBlock& block) {
     std::vector<std::uint32_t> owners(block.size());
-    for (std::size_t k = 0; k < block.size(); ++k) owners[k] = label_owners.of(block[k]);
+    for (std::size_t k = 0; k < block.size(); ++k) owners[k] = label_owners.owner(block[k]);
     entries.users.write(first, owners);
   });
 

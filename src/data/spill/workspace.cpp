@@ -24,7 +24,7 @@ constexpr std::uint64_t kBytesOfEntry = 80;
 constexpr std::uint64_t kFixedBytes = std::uint64_t{6} << 20U;
 /// The memory for parsing a chunk as a multiple of its text size. It covers the resulting arrays and label lists even
 /// for the shortest lines.
-constexpr std::uint64_t kTimesChunk = 16;
+constexpr std::uint64_t kChunkMemoryFactor = 16;
 /// Larger batches do not fit in the CPU cache.
 constexpr EntryIndex kUsualBatch = EntryIndex{1} << 18U;
 constexpr EntryIndex kLeastBatch = EntryIndex{1} << 15U;
@@ -33,7 +33,7 @@ constexpr unsigned kMostLanes = 8;
 
 /// Returns the batch size at which each bucket gets `piece` interactions per write, given that a batch is distributed
 /// over entries / batch buckets.
-EntryIndex batch_for_pieces(EntryIndex entries, double piece) {
+EntryIndex batch_for_write_size(EntryIndex entries, double piece) {
   return static_cast<EntryIndex>(std::sqrt(static_cast<double>(entries) * piece));
 }
 
@@ -44,9 +44,9 @@ Workspace::Workspace(std::filesystem::path folder, SpillOptions options, ThreadP
       options_(std::move(options)),
       pool_(&pool),
       team_(options_.job != nullptr ? options_.job->team : data::Team()),
-      threads_(team_.most(pool.size())),
+      threads_(team_.max(pool.size())),
       chunk_bytes_(std::max<std::size_t>(ReadOptions().chunk_bytes / threads_, std::size_t{1} << 15U)) {
-  options_.memory_bytes = team_.least(options_.memory_bytes);
+  options_.memory_bytes = team_.min(options_.memory_bytes);
 }
 
 /// Returns the memory for the exchange, per interaction of a batch. A worker may receive one batch from each other
@@ -55,8 +55,8 @@ std::uint64_t Workspace::bytes_in_transit() const noexcept {
   return 40 * (team_.size() - 1);
 }
 
-std::uint64_t Workspace::bytes_for(const IdTables& tables, EntryIndex batch) const noexcept {
-  return kFixedBytes + kTimesChunk * chunk_bytes_ * threads_ + tables.bytes + batch * kBytesOfEntry;
+std::uint64_t Workspace::bytes_for(const IdMemory& tables, EntryIndex batch) const noexcept {
+  return kFixedBytes + kChunkMemoryFactor * chunk_bytes_ * threads_ + tables.bytes + batch * kBytesOfEntry;
 }
 
 std::uint64_t Workspace::label_bytes() const noexcept {
@@ -64,26 +64,26 @@ std::uint64_t Workspace::label_bytes() const noexcept {
   return (std::max(options_.memory_bytes, bytes_for({}, kLeastBatch)) - bytes_for({}, 0)) / 2;
 }
 
-void Workspace::plan(const IdTables& tables, EntryIndex entries) {
+void Workspace::plan(const IdMemory& tables, EntryIndex entries) {
   constexpr double kLeastPiece = 256;
   constexpr double kGoodPiece = 8192;
   constexpr std::uint64_t kBatchesOfMember = 4;
   tables_ = tables;
   entries /= team_.size();
-  const EntryIndex least = std::max(kLeastBatch, batch_for_pieces(entries, kLeastPiece));
+  const EntryIndex least = std::max(kLeastBatch, batch_for_write_size(entries, kLeastPiece));
   const std::uint64_t needed = bytes_for(tables, least) + least * bytes_in_transit();
   if (needed > options_.memory_bytes) throw IdShortage(tables.ids, needed);
   const std::uint64_t room = options_.memory_bytes - bytes_for(tables, 0);
   const auto batch_for = [&](unsigned lanes) { return room / (lanes * kBytesOfEntry + bytes_in_transit()); };
-  EntryIndex best = std::max(kUsualBatch, batch_for_pieces(entries, kGoodPiece));
+  EntryIndex best = std::max(kUsualBatch, batch_for_write_size(entries, kGoodPiece));
   if (team_.size() > 1) best = std::clamp(entries / kBatchesOfMember, least, best);
   batch_ = options_.batch_entries > 0 ? std::min(batch_for(1), options_.batch_entries)
                                       : std::clamp(batch_for(std::min(threads_, kMostLanes)), least, best);
   most_entries_ = (room - batch_ * bytes_in_transit()) / kBytesOfEntry;
 }
 
-bool Workspace::in_lanes(std::size_t count, EntryIndex entries,
-                         const std::function<InTurn(std::size_t, ThreadPool&)>& work, const char* name) const {
+bool Workspace::run_ordered(std::size_t count, EntryIndex entries,
+                            const std::function<OrderedStep(std::size_t, ThreadPool&)>& work, const char* name) const {
   LongStep step(name);
   const auto lanes = std::clamp<std::size_t>(most_entries_ / entries, 1, std::min(pool_->size(), kMostLanes));
   std::mutex mutex;  // Guards the next three variables.
@@ -100,9 +100,9 @@ bool Workspace::in_lanes(std::size_t count, EntryIndex entries,
         return goes_on;
       };
       try {
-        end_if_stopped();
+        throw_if_stopped();
         ThreadPool alone(1);
-        const InTurn rest = work(batch, alone);
+        const OrderedStep rest = work(batch, alone);
         goes_on = wait_for_turn() && (!rest || rest());
       } catch (...) {
         if (wait_for_turn()) failure = std::current_exception();
@@ -117,21 +117,21 @@ bool Workspace::in_lanes(std::size_t count, EntryIndex entries,
   return goes_on;
 }
 
-void Workspace::batches_in_lanes(EntryIndex entries, const std::function<InTurn(EntryIndex, EntryIndex)>& work,
-                                 const char* name) const {
+void Workspace::run_batches_ordered(EntryIndex entries, const std::function<OrderedStep(EntryIndex, EntryIndex)>& work,
+                                    const char* name) const {
   const auto work_on_batch = [&](std::size_t number, ThreadPool& /*pool*/) {
     return work(number * batch_, std::min(entries, (number + 1) * batch_));
   };
-  in_lanes((entries + batch_ - 1) / batch_, batch_, work_on_batch, name);
+  run_ordered((entries + batch_ - 1) / batch_, batch_, work_on_batch, name);
 }
 
-void Workspace::require_user(EntryIndex entries) const {
-  entries = team_.most(entries);
+void Workspace::require_user_fits(EntryIndex entries) const {
+  entries = team_.max(entries);
   const std::uint64_t needed = bytes_for(tables_, entries);
   if (needed > options_.memory_bytes) throw MemoryShortage(fmt::format("{} interactions of one user", entries), needed);
 }
 
-void Workspace::end_if_stopped() const {
+void Workspace::throw_if_stopped() const {
   if (options_.stop.stop_requested())
     throw Error(ErrorCode::kCancelled, "stopped while preparing the data; nothing was saved");
 }

@@ -20,22 +20,22 @@ namespace concerto::spill {
 inline constexpr std::uint64_t kBytesOfId = 16;
 
 /// The number of user and item ids of a file, and the peak memory of the tables that are indexed by them.
-struct IdTables {
+struct IdMemory {
   std::uint64_t ids = 0;
   std::uint64_t bytes = 0;
   /// Returns the cost for a worker that holds `own` of `all` ids. Every worker generates the permutation of all rows,
   /// which takes 4 bytes per row.
-  [[nodiscard]] static IdTables of(std::uint64_t own, std::uint64_t all) noexcept {
+  [[nodiscard]] static IdMemory for_worker(std::uint64_t own, std::uint64_t all) noexcept {
     return {own, own * kBytesOfId + (all - own) * sizeof(RowIndex)};
   }
-  IdTables operator+(const IdTables& more) const noexcept { return {ids + more.ids, bytes + more.bytes}; }
+  IdMemory operator+(const IdMemory& more) const noexcept { return {ids + more.ids, bytes + more.bytes}; }
 };
 
 class Workspace {
  public:
   Workspace(std::filesystem::path folder, SpillOptions options, ThreadPool& pool);
 
-  [[nodiscard]] SpillPlace place() const { return {folder_, options_.key != nullptr}; }
+  [[nodiscard]] SpillLocation place() const { return {folder_, options_.key != nullptr}; }
   [[nodiscard]] const SharedKey& key() const noexcept { return options_.key; }
   [[nodiscard]] ThreadPool& pool() const noexcept { return *pool_; }
   [[nodiscard]] const data::Team& team() const noexcept { return team_; }
@@ -59,38 +59,39 @@ class Workspace {
   /// Chooses the batch size from the memory that `tables` leaves. Throws `IdShortage` if that is too little for
   /// `entries` interactions. `tables` must be the largest of any worker and `entries` the total of all workers, so that
   /// all workers get the same plan.
-  void plan(const IdTables& tables, EntryIndex entries);
+  void plan(const IdMemory& tables, EntryIndex entries);
   /// Checks that a user with `entries` interactions fits in memory, because a user is never split across batches.
   /// Throws `MemoryShortage` on all workers if the check fails on any of them.
-  void require_user(EntryIndex entries) const;
-  void end_if_stopped() const;
+  void require_user_fits(EntryIndex entries) const;
+  void throw_if_stopped() const;
 
   /// Divides `entries` interactions into batches, and calls `visit(begin, end)` for each in order.
   template <class Visit>
   void for_each_batch(EntryIndex entries, const Visit& visit) const {
     for (EntryIndex begin = 0; begin < entries; begin += batch_) {
-      end_if_stopped();
+      throw_if_stopped();
       visit(begin, std::min(entries, begin + batch_));
     }
   }
 
   /// The sequential step that finishes a batch, or empty if there is none. It returns false to cancel the remaining
   /// batches.
-  using InTurn = std::function<bool()>;
+  using OrderedStep = std::function<bool()>;
   /// Processes `count` batches of at most `entries` interactions each, running as many in parallel as threads and
   /// memory allow. `work(batch, pool)` gets a private pool and returns the batch's sequential step. These steps run one
   /// at a time in batch order, and an exception from `work` is rethrown in the same order. Returns false if a step
   /// returned false.
-  bool in_lanes(std::size_t count, EntryIndex entries, const std::function<InTurn(std::size_t, ThreadPool&)>& work,
-                const char* name = "preparing the data") const;
-  /// Divides `entries` interactions into batches, and processes them with `in_lanes`, calling `work(begin, end)` for
+  bool run_ordered(std::size_t count, EntryIndex entries,
+                   const std::function<OrderedStep(std::size_t, ThreadPool&)>& work,
+                   const char* name = "preparing the data") const;
+  /// Divides `entries` interactions into batches, and processes them with `run_ordered`, calling `work(begin, end)` for
   /// each.
-  void batches_in_lanes(EntryIndex entries, const std::function<InTurn(EntryIndex, EntryIndex)>& work,
-                        const char* name = "preparing the data") const;
+  void run_batches_ordered(EntryIndex entries, const std::function<OrderedStep(EntryIndex, EntryIndex)>& work,
+                           const char* name = "preparing the data") const;
 
  private:
   [[nodiscard]] std::uint64_t bytes_in_transit() const noexcept;
-  [[nodiscard]] std::uint64_t bytes_for(const IdTables& tables, EntryIndex batch) const noexcept;
+  [[nodiscard]] std::uint64_t bytes_for(const IdMemory& tables, EntryIndex batch) const noexcept;
 
   std::filesystem::path folder_;
   SpillOptions options_;
@@ -99,20 +100,20 @@ class Workspace {
   /// The largest pool size of any worker. The plan assumes this and the smallest memory limit of any worker.
   unsigned threads_;
   std::size_t chunk_bytes_;
-  IdTables tables_;
+  IdMemory tables_;
   EntryIndex batch_ = 1;
   EntryIndex most_entries_ = 1;  ///< The number of interactions that fit in memory across all concurrent batches.
 };
 
 /// Replaces each number of a column from `begin` to `end` with `change(number)`.
 template <class Change>
-void change_column(Column<std::uint32_t>& column, EntryIndex begin, EntryIndex end, const Change& change,
-                   const Workspace& space) {
-  space.batches_in_lanes(end - begin, [&](EntryIndex first, EntryIndex last) {
+void transform_column(Column<std::uint32_t>& column, EntryIndex begin, EntryIndex end, const Change& change,
+                      const Workspace& space) {
+  space.run_batches_ordered(end - begin, [&](EntryIndex first, EntryIndex last) {
     std::vector<std::uint32_t> numbers = column.read(begin + first, begin + last);
     for (std::uint32_t& number : numbers) number = change(number);
     column.write(begin + first, numbers);
-    return Workspace::InTurn();
+    return Workspace::OrderedStep();
   });
 }
 

@@ -42,7 +42,7 @@ struct Stream {
 
 /// Allocates `count` empty Arrow C structures. Their `release` callbacks are called when the last owner is destroyed.
 template <class T>
-std::shared_ptr<T> releasing(std::size_t count = 1) {
+std::shared_ptr<T> make_auto_released(std::size_t count = 1) {
   const auto release = [](std::vector<T>* all) {
     const std::unique_ptr<std::vector<T>> owner(all);
     for (T& one : *all) {

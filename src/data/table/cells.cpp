@@ -75,7 +75,7 @@ Cells Cells::copy_of(Type type, std::span<const std::byte> numbers, std::span<co
   return {type, bytes->data(), validity.empty() ? nullptr : bytes->data() + numbers.size(), bytes};
 }
 
-Cells Cells::of_lists(Cells elements, std::span<const std::int64_t> offsets, std::span<const std::byte> validity) {
+Cells Cells::from_lists(Cells elements, std::span<const std::int64_t> offsets, std::span<const std::byte> validity) {
   return copy_of(Type::kList, std::as_bytes(offsets), validity).with_elements(std::move(elements));
 }
 
@@ -86,7 +86,7 @@ Cells Cells::with_elements(Cells elements) const {
   return lists;
 }
 
-Cells Cells::of_arrow(const arrow::Array& array, const arrow::Schema& schema, const Memory& memory) {
+Cells Cells::from_arrow(const arrow::Array& array, const arrow::Schema& schema, const Memory& memory) {
   const std::string_view format = schema.format;
   if (schema.dictionary != nullptr) {
     Cells coded(Type::kText, array.dictionary->buffers[1], nullptr, memory);
@@ -105,34 +105,34 @@ Cells Cells::of_arrow(const arrow::Array& array, const arrow::Schema& schema, co
                     : format == "g"  ? Type::kDouble
                     : format == "+L" ? Type::kList
                                      : Type::kMicroseconds;
-  const Cells cells =
-      Cells(type, array.buffers[1], array.null_count == 0 ? nullptr : array.buffers[0], memory).from(array.offset);
-  return cells.is_list() ? cells.with_elements(of_arrow(*array.children[0], *schema.children[0], memory)) : cells;
+  const Cells cells = Cells(type, array.buffers[1], array.null_count == 0 ? nullptr : array.buffers[0], memory)
+                          .slice_from(array.offset);
+  return cells.is_list() ? cells.with_elements(from_arrow(*array.children[0], *schema.children[0], memory)) : cells;
 }
 
-std::optional<Cells> Cells::of_strings(arrow::Stream& stream) {
-  const auto schema = arrow::releasing<arrow::Schema>();
+std::optional<Cells> Cells::from_string_stream(arrow::Stream& stream) {
+  const auto schema = arrow::make_auto_released<arrow::Schema>();
   if (stream.get_schema(&stream, schema.get()) != 0) return std::nullopt;
   const std::string_view format = schema->format;
   if (format != "u" && format != "U" && format != "vu") return std::nullopt;
   const auto chunks = std::make_shared<std::vector<std::shared_ptr<arrow::Array>>>();
   for (std::vector<std::string_view> texts;;) {
-    arrow::Array& chunk = *chunks->emplace_back(arrow::releasing<arrow::Array>());
+    arrow::Array& chunk = *chunks->emplace_back(arrow::make_auto_released<arrow::Array>());
     if (stream.get_next(&stream, &chunk) != 0) return std::nullopt;
     if (chunk.release == nullptr) return Cells(std::move(texts), chunks);
     append_texts(chunk, format, texts);
   }
 }
 
-Cells Cells::as(Type type, bool holds_numbers) const {
-  if (is_list()) return with_elements(elements_->as(type, holds_numbers));
+Cells Cells::reinterpret_as(Type type, bool holds_numbers) const {
+  if (is_list()) return with_elements(elements_->reinterpret_as(type, holds_numbers));
   Cells other = *this;
   other.type_ = type;
   other.holds_numbers_ = holds_numbers;
   return other;
 }
 
-Cells Cells::from(std::size_t first) const {
+Cells Cells::slice_from(std::size_t first) const {
   Cells rest = *this;
   rest.first_ += first;
   return rest;
@@ -164,11 +164,11 @@ Cells Cells::select(std::vector<std::int32_t> rows, std::size_t count) const {
   return coded;
 }
 
-std::string Cells::written_list(std::size_t row) const {
+std::string Cells::list_to_text(std::size_t row) const {
   std::string list = "[";
   for (std::size_t k = offset(row); k < offset(row + 1); ++k) {
     list += list.size() > 1 ? ",\"" : "\"";
-    for (const char letter : elements_->is_text() ? std::string(elements_->text(k)) : elements_->written(k)) {
+    for (const char letter : elements_->is_text() ? std::string(elements_->text(k)) : elements_->to_text(k)) {
       if (letter == '"' || letter == '\\') list += '\\';
       list += letter;
     }
@@ -177,7 +177,7 @@ std::string Cells::written_list(std::size_t row) const {
   return list + ']';
 }
 
-std::string Cells::written(std::size_t row) const {
+std::string Cells::to_text(std::size_t row) const {
   if (is_null(row) || (is_real() && std::isnan(real(row)))) return {};
   switch (type_) {
     case Type::kInteger:
@@ -193,7 +193,7 @@ std::string Cells::written(std::size_t row) const {
     case Type::kDay:
       return date_text(at<std::int64_t>(row)).substr(0, std::size("YYYY-MM-DD") - 1);
     case Type::kList:
-      return written_list(row);
+      return list_to_text(row);
     default:
       return std::string(trimmed(text(row)));
   }

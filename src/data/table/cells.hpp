@@ -46,20 +46,20 @@ class Cells {
                                      std::span<const std::byte> validity);
   /// Creates a column of lists. List k consists of the elements from `offsets[k]` to `offsets[k + 1]`. See `copy_of`
   /// for `validity`.
-  [[nodiscard]] static Cells of_lists(Cells elements, std::span<const std::int64_t> offsets,
-                                      std::span<const std::byte> validity);
+  [[nodiscard]] static Cells from_lists(Cells elements, std::span<const std::int64_t> offsets,
+                                        std::span<const std::byte> validity);
   /// Wraps an Arrow array without copying its data. It must have one of the types that Concerto's Arrow module
   /// produces.
-  [[nodiscard]] static Cells of_arrow(const arrow::Array& array, const arrow::Schema& schema, const Memory& memory);
+  [[nodiscard]] static Cells from_arrow(const arrow::Array& array, const arrow::Schema& schema, const Memory& memory);
   /// Reads a whole stream of strings in any of Arrow's string layouts. Returns nullopt if the stream has another type
   /// or fails.
-  [[nodiscard]] static std::optional<Cells> of_strings(arrow::Stream& stream);
+  [[nodiscard]] static std::optional<Cells> from_string_stream(arrow::Stream& stream);
 
   /// Returns the same data reinterpreted as `type`, such as `kDay` instead of `kMicroseconds`, or `kNested` instead of
   /// `kText`. For lists, it reinterprets the elements.
-  [[nodiscard]] Cells as(Type type, bool holds_numbers) const;
+  [[nodiscard]] Cells reinterpret_as(Type type, bool holds_numbers) const;
   /// Returns a view of the cells from row `first` on.
-  [[nodiscard]] Cells from(std::size_t first) const;
+  [[nodiscard]] Cells slice_from(std::size_t first) const;
   /// Returns the cells at the positions `rows`, which must be less than `count`. A negative position gives a null, as
   /// with the codes of a categorical column. The result for a text column is dictionary-encoded. List columns are not
   /// supported.
@@ -114,13 +114,13 @@ class Cells {
   [[nodiscard]] std::size_t offset(std::size_t row) const noexcept { return at<std::int64_t>(row); }
   [[nodiscard]] std::size_t length(std::size_t row) const noexcept { return offset(row + 1) - offset(row); }
   /// Formats a cell as it would appear in a CSV file, without surrounding blanks. Nulls and NaN give an empty string.
-  [[nodiscard]] std::string written(std::size_t row) const;
+  [[nodiscard]] std::string to_text(std::size_t row) const;
 
  private:
   Cells(Type type, const void* numbers, const void* validity, Memory memory);
 
   [[nodiscard]] Cells with_elements(Cells elements) const;
-  [[nodiscard]] std::string written_list(std::size_t row) const;
+  [[nodiscard]] std::string list_to_text(std::size_t row) const;
 
   Type type_ = Type::kText;
   bool holds_numbers_ = false;

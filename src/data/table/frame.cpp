@@ -39,7 +39,7 @@ void append_cells(std::vector<std::byte>& bytes, const Cells& cells, std::size_t
     }
   }
   if (!cells.is_list()) return;
-  append_cells(bytes, cells.elements().from(cells.offset(0)), cells.offset(rows) - cells.offset(0));
+  append_cells(bytes, cells.elements().slice_from(cells.offset(0)), cells.offset(rows) - cells.offset(0));
 }
 
 /// Reads one stored column. `most` is the last `Cells::Type` that is allowed. The result must not be used if `in` has
@@ -52,7 +52,7 @@ Cells read_cells(LittleEndianReader& in, std::uint64_t rows, Cells::Type most, c
   if (type == Cells::Type::kText || type == Cells::Type::kNested) {
     std::vector<std::string_view> texts(rows);
     for (std::string_view& text : texts) text = in.text(in.number<std::uint64_t>());
-    return Cells(std::move(texts), memory).as(type, holds_numbers);
+    return Cells(std::move(texts), memory).reinterpret_as(type, holds_numbers);
   }
   const std::span<const std::byte> bitmap = in.bytes((rows + 7) / 8);
   if (type != Cells::Type::kList)
@@ -63,7 +63,7 @@ Cells read_cells(LittleEndianReader& in, std::uint64_t rows, Cells::Type most, c
     if (length > in.rest().size() || offsets.back() + length > in.rest().size()) in.fail();
     if (in.ok()) offsets.push_back(offsets.back() + static_cast<std::int64_t>(length));
   }
-  return Cells::of_lists(read_cells(in, offsets.back(), Cells::Type::kNested, memory), offsets, bitmap);
+  return Cells::from_lists(read_cells(in, offsets.back(), Cells::Type::kNested, memory), offsets, bitmap);
 }
 
 }  // namespace
@@ -85,7 +85,7 @@ class Frame::Rows final : public TableRows {
   [[nodiscard]] double progress() const override {
     return static_cast<double>(next_) / static_cast<double>(frame_.length_);
   }
-  [[nodiscard]] std::string place_of(std::uint64_t row) const override {
+  [[nodiscard]] std::string format_location(std::uint64_t row) const override {
     return fmt::format("{}: position {}", frame_.name, first_ + row);
   }
 
@@ -137,7 +137,7 @@ Frame Frame::load(const std::filesystem::path& path) {
   }
   if (!in.ok()) throw Error(ErrorCode::kCorrupt, "the temporary copy of a data frame is damaged", path.string());
   return {path.stem().string(), names, length,
-          [whole](std::size_t column, std::size_t first, std::size_t) { return whole[column].from(first); }};
+          [whole](std::size_t column, std::size_t first, std::size_t) { return whole[column].slice_from(first); }};
 }
 
 }  // namespace concerto::data

@@ -16,11 +16,13 @@ namespace {
 Cells with_stored_type(const Cells& cells, const TableColumn& column) {
   const std::string& stored = column.stored_type;
   const Cells::Type type = (cells.is_list() ? cells.elements() : cells).type();
-  if (type == Cells::Type::kMicroseconds && stored.starts_with("date")) return cells.as(Cells::Type::kDay, false);
+  if (type == Cells::Type::kMicroseconds && stored.starts_with("date"))
+    return cells.reinterpret_as(Cells::Type::kDay, false);
   if (type != Cells::Type::kText) return cells;
   const bool is_nested = column.content == TableColumn::Content::kList && !cells.is_list();
-  return cells.as(is_nested ? Cells::Type::kNested : type,
-                  stored.starts_with("int") || stored.starts_with("uint") || stored == "double" || stored == "float");
+  return cells.reinterpret_as(is_nested ? Cells::Type::kNested : type, stored.starts_with("int") ||
+                                                                           stored.starts_with("uint") ||
+                                                                           stored == "double" || stored == "float");
 }
 
 }  // namespace
@@ -49,18 +51,19 @@ ParquetPart::ParquetPart(const std::vector<TableColumn>& columns, const PartFile
       places_.push_back(column);
     } else if (partition != file.partitions.end()) {
       const std::optional<std::int64_t> number = parse_time(partition->value);
-      constants_[column] = Cells(std::vector<std::string_view>(batch_rows_, partition->value), nullptr)
-                               .as(Cells::Type::kText, number && std::to_string(*number) == partition->value);
+      constants_[column] =
+          Cells(std::vector<std::string_view>(batch_rows_, partition->value), nullptr)
+              .reinterpret_as(Cells::Type::kText, number && std::to_string(*number) == partition->value);
     } else if (all_rows_ > 0 && column != pass.optional_column) {
       reject_part_without(name, file);
     }
   }
   if (pass.check_column && all_rows_ > 0) std::ranges::for_each(present, pass.check_column);
   batch_rows_ = static_cast<std::size_t>(reader_->set_batch_rows(positions_, static_cast<std::int64_t>(batch_rows_)));
-  cut_sections(range, file.size);
+  split_into_sections(range, file.size);
 }
 
-void ParquetPart::cut_sections(ByteRange range, std::uint64_t file_bytes) {
+void ParquetPart::split_into_sections(ByteRange range, std::uint64_t file_bytes) {
   constexpr std::size_t kFewestBatches = 4;
   std::uint64_t row = 0;
   int group = 0;
@@ -83,12 +86,12 @@ void ParquetPart::cut_sections(ByteRange range, std::uint64_t file_bytes) {
 }
 
 void ParquetPart::open(Section& section) {
-  const auto streams = arrow::releasing<arrow::Stream>(positions_.size());
+  const auto streams = arrow::make_auto_released<arrow::Stream>(positions_.size());
   reader_->read(positions_, section.groups, streams.get());
   std::vector<Column> columns(positions_.size());
   for (std::size_t k = 0; k < columns.size(); ++k) {
     arrow::Stream* const stream = streams.get() + k;
-    const auto schema = arrow::releasing<arrow::Schema>();
+    const auto schema = arrow::make_auto_released<arrow::Schema>();
     if (stream->get_schema(stream, schema.get()) != 0) reader_->fail("a column has an unknown type");
     columns[k].stream = {streams, stream};
     columns[k].schema = schema;
@@ -146,13 +149,14 @@ void ParquetPart::decode_next(Column& column, std::unique_lock<std::mutex>& lock
   column.is_busy = true;
   lock.unlock();
   try {
-    const auto array = arrow::releasing<arrow::Array>();
+    const auto array = arrow::make_auto_released<arrow::Array>();
     if (stream->get_next(stream, array.get()) != 0) {
       const char* const message = stream->get_last_error(stream);
       reader_->fail(message != nullptr ? message : "unknown error");
     }
     const auto rows = static_cast<std::uint64_t>(array->release == nullptr ? 0 : array->length);
-    const Cells cells = rows == 0 ? Cells() : Cells::of_arrow(*array->children[0], *column.schema->children[0], array);
+    const Cells cells =
+        rows == 0 ? Cells() : Cells::from_arrow(*array->children[0], *column.schema->children[0], array);
     lock.lock();
     if (rows != wanted)
       reader_->fail(

@@ -55,7 +55,7 @@ class ParquetPart : public std::enable_shared_from_this<ParquetPart> {
     std::vector<Column> columns{};
   };
 
-  void cut_sections(ByteRange range, std::uint64_t file_bytes);
+  void split_into_sections(ByteRange range, std::uint64_t file_bytes);
   void open(Section& section);
   [[nodiscard]] RowBatch load(std::size_t section, std::uint64_t first_row, std::size_t rows);
   [[nodiscard]] Column* idle_column(std::size_t first_section);

@@ -26,7 +26,7 @@ class ParquetRows final : public TableRows {
   BatchLoader reserve() override;
   [[nodiscard]] double progress() const override;
   [[nodiscard]] std::uint64_t bytes() const override { return all_bytes_; }
-  [[nodiscard]] std::string place_of(std::uint64_t row) const override;
+  [[nodiscard]] std::string format_location(std::uint64_t row) const override;
 
  private:
   const Table& table_;
@@ -124,7 +124,7 @@ double ParquetRows::progress() const {
   return std::min(1.0, (static_cast<double>(finished_bytes_) + own) / static_cast<double>(all_bytes_));
 }
 
-std::string ParquetRows::place_of(std::uint64_t row) const {
+std::string ParquetRows::format_location(std::uint64_t row) const {
   const std::scoped_lock lock(mutex_);
   const auto part = static_cast<std::size_t>(std::ranges::upper_bound(first_rows_, row) - first_rows_.begin()) - 1;
   return fmt::format("{}: row {}", table_.files[part].path.string(), rows_before_[part] + row - first_rows_[part] + 1);

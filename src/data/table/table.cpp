@@ -14,25 +14,25 @@
 namespace concerto::data {
 namespace {
 
-struct Loan {
+struct TableRegistration {
   std::string name;
-  LentTable::Open open;
+  RegisteredTable::Open open;
 };
 
-struct Loans {
+struct TableRegistry {
   std::mutex mutex;
-  std::map<std::string, Loan> by_path;
+  std::map<std::string, TableRegistration> by_path;
 };
 
-Loans& loans() {
-  static Loans all;
+TableRegistry& table_registry() {
+  static TableRegistry all;
   return all;
 }
 
-std::optional<Loan> loan_at(const std::filesystem::path& path) {
-  const std::scoped_lock lock(loans().mutex);
-  const auto found = loans().by_path.find(path.string());
-  return found == loans().by_path.end() ? std::nullopt : std::optional(found->second);
+std::optional<TableRegistration> find_table_registration(const std::filesystem::path& path) {
+  const std::scoped_lock lock(table_registry().mutex);
+  const auto found = table_registry().by_path.find(path.string());
+  return found == table_registry().by_path.end() ? std::nullopt : std::optional(found->second);
 }
 
 }  // namespace
@@ -50,33 +50,34 @@ std::vector<std::vector<std::string>> Table::first_rows(std::vector<std::size_t>
   const RowBatch batch = load ? load() : RowBatch();
   std::vector<std::vector<std::string>> sample(batch.rows);
   for (std::size_t row = 0; row < batch.rows; ++row) {
-    for (const Cells& column : batch.columns) sample[row].push_back(column.written(row));
+    for (const Cells& column : batch.columns) sample[row].push_back(column.to_text(row));
   }
   return sample;
 }
 
 std::unique_ptr<Table> open_table(const std::filesystem::path& path) {
-  if (const std::optional<Loan> loan = loan_at(path)) return loan->open();
+  if (const std::optional<TableRegistration> loan = find_table_registration(path)) return loan->open();
   if (path.extension() == kStoredFrameExtension) return std::make_unique<Frame>(Frame::load(path));
   std::vector<PartFile> files = list_part_files(path);
   return are_parquet(files) ? std::make_unique<ParquetTable>(std::move(files)) : nullptr;
 }
 
-LentTable::LentTable(const std::string& name, Open open) {
+RegisteredTable::RegisteredTable(const std::string& name, Open open) {
   const std::string label = name.find('/') == std::string::npos ? name : "table";
-  const Loan loan{name, std::move(open)};
-  const std::scoped_lock lock(loans().mutex);
+  const TableRegistration loan{name, std::move(open)};
+  const std::scoped_lock lock(table_registry().mutex);
   path_ = fmt::format("<{}>", label);
-  for (int copy = 2; !loans().by_path.emplace(path_, loan).second; ++copy) path_ = fmt::format("<{} {}>", label, copy);
+  for (int copy = 2; !table_registry().by_path.emplace(path_, loan).second; ++copy)
+    path_ = fmt::format("<{} {}>", label, copy);
 }
 
-LentTable::~LentTable() {
-  const std::scoped_lock lock(loans().mutex);
-  loans().by_path.erase(path_);
+RegisteredTable::~RegisteredTable() {
+  const std::scoped_lock lock(table_registry().mutex);
+  table_registry().by_path.erase(path_);
 }
 
-std::optional<std::string> LentTable::name_at(const std::filesystem::path& path) {
-  const std::optional<Loan> loan = loan_at(path);
+std::optional<std::string> RegisteredTable::name_at(const std::filesystem::path& path) {
+  const std::optional<TableRegistration> loan = find_table_registration(path);
   return loan ? std::optional(loan->name) : std::nullopt;
 }
 

@@ -46,7 +46,7 @@ class TableRows {
   [[nodiscard]] virtual double progress() const = 0;
   [[nodiscard]] virtual std::uint64_t bytes() const { return 0; }
   /// Formats the location of a 0-based row of this pass for an error message. May be called while another thread reads.
-  [[nodiscard]] virtual std::string place_of(std::uint64_t row) const = 0;
+  [[nodiscard]] virtual std::string format_location(std::uint64_t row) const = 0;
 };
 
 /// The column roles and options that the calling program supplies with its data frame.
@@ -85,14 +85,14 @@ class Table : public TableSchema {
 
 /// Registers a table under a pseudo-path such as "<X>" for the lifetime of this object, so that it can be passed
 /// wherever a file is expected.
-class LentTable {
+class RegisteredTable {
  public:
   using Open = std::function<std::unique_ptr<Table>()>;
 
-  LentTable(const std::string& name, Open open);
-  ~LentTable();
-  LentTable(const LentTable&) = delete;
-  LentTable& operator=(const LentTable&) = delete;
+  RegisteredTable(const std::string& name, Open open);
+  ~RegisteredTable();
+  RegisteredTable(const RegisteredTable&) = delete;
+  RegisteredTable& operator=(const RegisteredTable&) = delete;
 
   [[nodiscard]] const std::string& path() const noexcept { return path_; }
   /// Returns the name of the table that is registered under `path`, or nullopt.

@@ -13,7 +13,7 @@
 namespace concerto::data {
 namespace {
 
-/// Signals that a worker has failed. It does not derive from `Error`, so that only `Team::together` catches it.
+/// Signals that a worker has failed. It does not derive from `Error`, so that only `Team::run_together` catches it.
 class MemberFailure final : public std::exception {
  public:
   explicit MemberFailure(Error error) : error_(std::move(error)) {}
@@ -24,7 +24,7 @@ class MemberFailure final : public std::exception {
   Error error_;
 };
 
-Message message_of_failure(const std::exception& failure) {
+Message encode_member_failure(const std::exception& failure) {
   const auto* const known = dynamic_cast<const Error*>(&failure);
   const bool lacks_memory = dynamic_cast<const std::bad_alloc*>(&failure) != nullptr;
   const Error error = known != nullptr ? *known
@@ -35,7 +35,7 @@ Message message_of_failure(const std::exception& failure) {
   return message;
 }
 
-Error error_in(const Message& message) {
+Error decode_member_failure(const Message& message) {
   ErrorCode code{};
   ErrorReason reason{};
   std::string text;
@@ -48,7 +48,7 @@ Error error_in(const Message& message) {
 /// All-gathers one row from each worker. The rows must have the same length. Each message has a fixed cost, so in a
 /// large team each worker forwards what it has to only three others per round, for log4(size) rounds (Bruck et al.
 /// 1997).
-std::vector<std::size_t> rows_of_all(std::vector<std::size_t> rows, Share share, const Team::AllToAll& all_to_all) {
+std::vector<std::size_t> all_gather_rows(std::vector<std::size_t> rows, Share share, const Team::AllToAll& all_to_all) {
   const std::size_t width = rows.size();
   const std::size_t members = share.count;
   const std::size_t radix = members > 8 ? 4 : members;
@@ -79,7 +79,7 @@ std::vector<std::size_t> rows_of_all(std::vector<std::size_t> rows, Share share,
 
 }  // namespace
 
-void Team::together(const std::function<void()>& work) const {
+void Team::run_together(const std::function<void()>& work) const {
   if (size() == 1) return work();
   (void)exchange(std::vector<Message>(size()));  // Lets the enclosing call handle any earlier failure.
   try {
@@ -89,7 +89,7 @@ void Team::together(const std::function<void()>& work) const {
     throw Error(failure.error());
   } catch (const std::exception& own) {
     try {
-      (void)exchange(std::vector(size(), message_of_failure(own)), true);
+      (void)exchange(std::vector(size(), encode_member_failure(own)), true);
     } catch (const MemberFailure& first) {
       if (std::string(first.what()) != own.what()) throw Error(first.error());
     }
@@ -116,7 +116,7 @@ std::vector<Message> Team::exchange(std::vector<Message> messages, bool has_fail
     rows[size() + 1] = 1;
     std::ranges::copy(messages[0], short_part(0).begin());
   }
-  rows = rows_of_all(std::move(rows), share_, all_to_all_);
+  rows = all_gather_rows(std::move(rows), share_, all_to_all_);
   std::vector<std::size_t> sizes(size() * size());
   std::size_t given_bytes = 0;
   std::size_t received_bytes = 0;
@@ -143,7 +143,7 @@ std::vector<Message> Team::exchange(std::vector<Message> messages, bool has_fail
       const std::byte* const first = is_short(from) ? short_part(from).data() : std::exchange(next, next + bytes);
       messages[from].assign(first, first + bytes);
     }
-    if (rows[from * width + size()] != 0) throw MemberFailure(error_in(messages[from]));
+    if (rows[from * width + size()] != 0) throw MemberFailure(decode_member_failure(messages[from]));
   }
   return messages;
 }

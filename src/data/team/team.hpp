@@ -46,7 +46,7 @@ class Team {
   /// Runs `work` and propagates errors between the workers. If it throws on some workers, the others abort it at their
   /// next exchange, and all throw the error of the first worker that failed. Errors may be caught only outside of such
   /// a call, or by code that exchanges no messages.
-  void together(const std::function<void()>& work) const;
+  void run_together(const std::function<void()>& work) const;
 
   /// Sends `messages[k]` to worker k, and returns the message received from each worker.
   [[nodiscard]] std::vector<Message> exchange(std::vector<Message> messages) const;
@@ -63,7 +63,7 @@ class Team {
   }
   /// Returns the value of the first worker that has one.
   template <class T>
-  [[nodiscard]] std::optional<T> first(const std::optional<T>& own) const {
+  [[nodiscard]] std::optional<T> first_present(const std::optional<T>& own) const {
     for (const std::optional<T>& value : gather(own)) {
       if (value) return value;
     }
@@ -74,11 +74,11 @@ class Team {
   [[nodiscard]] std::uint64_t sum_before(std::uint64_t own) const;
   [[nodiscard]] bool any(bool own) const { return sum(own ? 1 : 0) > 0; }
   template <class T>
-  [[nodiscard]] T least(T own) const {
+  [[nodiscard]] T min(T own) const {
     return std::ranges::min(gather(own));
   }
   template <class T>
-  [[nodiscard]] T most(T own) const {
+  [[nodiscard]] T max(T own) const {
     return std::ranges::max(gather(own));
   }
 

@@ -106,7 +106,7 @@ int id_score(std::string_view name, std::string_view nouns, std::string_view oth
   const int label = is_key ? 0 : take_ending(kLabelWords);
   if (words.empty() || !is_noun(words.back()) || (!is_key && is_word_of(words.back(), "stock kd kun art mat")))
     return 0;
-  const int score = is_key ? kPlainIdName : kClearName - 20 - 2 * label;
+  const int score = is_key ? kPlainIdNameScore : kClearNameScore - 20 - 2 * label;
   return (score - (words.size() > 1 ? 30 : 0)) / (is_word_of(words.back(), nouns) ? 1 : 2);
 }
 
@@ -119,9 +119,9 @@ int value_score(std::string_view name) {
   const bool is_clear = std::ranges::all_of(words_of_name(name),
                                             [&](const std::string& word) { return is_word_of(word, kOfInteraction); });
   const bool is_rating = has_word_of(name, "rating ratings stars overall") || name_key(name) == "reviewscore";
-  if (is_rating && !has_word_of(name, "count number num total")) return is_clear ? kClearName + 1 : 1;
-  if (name_key(name) == "quantityordered") return kClearName;
-  if (has_word_of(name, "quantity quantities qty units")) return is_clear ? kClearName : 0;
+  if (is_rating && !has_word_of(name, "count number num total")) return is_clear ? kClearNameScore + 1 : 1;
+  if (name_key(name) == "quantityordered") return kClearNameScore;
+  if (has_word_of(name, "quantity quantities qty units")) return is_clear ? kClearNameScore : 0;
   return name_key(name) == "eventvalue" ? 1 : 0;
 }
 
@@ -146,7 +146,7 @@ int time_score(std::string_view name) {
   const bool is_of_event =
       contains({"order", "tran", "txn",    "trx",  "purchas", "invoice", "sale",     "sold", "event",  "visit",
                 "click", "view", "listen", "play", "watch",   "rat",     "checkout", "loan", "borrow", "action"});
-  return is_of_event ? kClearName : kClearName / 2;
+  return is_of_event ? kClearNameScore : kClearNameScore / 2;
 }
 
 }  // namespace
@@ -197,7 +197,7 @@ int basket_name_score(std::string_view name) {
 int name_score(std::string_view name, ColumnRole role) {
   const std::span<const std::string_view> known = known_names(role);
   if (const auto found = std::ranges::find(known, name_key(name)); found != known.end())
-    return kKnownName + static_cast<int>(known.end() - found);
+    return kKnownNameScore + static_cast<int>(known.end() - found);
   if (role == ColumnRole::kUser) return id_score(name, kUserNouns, kOtherUserNouns);
   if (role == ColumnRole::kItem) return id_score(name, kItemNouns, kOtherItemNouns);
   return role == ColumnRole::kValue ? value_score(name) : time_score(name);

@@ -27,11 +27,11 @@ enum class ColumnRole : std::uint8_t { kUser, kItem, kValue, kTime };
 [[nodiscard]] bool has_word_of(std::string_view name, std::string_view words);
 
 /// The minimum `name_score` of a standard name.
-inline constexpr int kKnownName = 1000;
+inline constexpr int kKnownNameScore = 1000;
 /// The minimum `name_score` of a name whose words leave little doubt, such as "CustomerKey" or "transaction_date".
-inline constexpr int kClearName = 200;
+inline constexpr int kClearNameScore = 200;
 /// The `name_score` of a name that consists only of a noun for its role and a word such as "key".
-inline constexpr int kPlainIdName = kClearName + 40;
+inline constexpr int kPlainIdNameScore = kClearNameScore + 40;
 
 /// Returns how strongly a name suggests a role. The score is 0 if the name gives no hint, and negative if it rules the
 /// role out, as "birth_date" does for the time.

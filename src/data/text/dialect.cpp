@@ -23,7 +23,7 @@ constexpr std::array<std::pair<std::string_view, Delimiter>, 6> kSeparators = {{
                                                                                 {"space", Delimiter::kSpace}}};
 
 /// Returns the number of fields that at least 90% of the lines from `first` on have, or 0 if there is no such number.
-std::size_t usual_size(const std::vector<Fields>& lines, std::size_t first) {
+std::size_t dominant_field_count(const std::vector<Fields>& lines, std::size_t first) {
   std::map<std::size_t, std::size_t> seen;
   for (std::size_t line = first; line < lines.size(); ++line) ++seen[lines[line].size()];
   const auto usual = std::max_element(seen.begin(), seen.end(),
@@ -34,10 +34,10 @@ std::size_t usual_size(const std::vector<Fields>& lines, std::size_t first) {
 // Scores how well `lines` were split. Returns 2 if they have a consistent number of fields, 3 if their first two fields
 // are also integers, and otherwise the fraction of lines with more than one field. A few damaged lines may differ. The
 // first line may be a header, which may lack a name for the column of row names.
-double points_of(std::vector<Fields> lines) {
-  lines.erase(lines.begin(), lines.begin() + static_cast<std::ptrdiff_t>(lines_above(lines)));
+double delimiter_score(std::vector<Fields> lines) {
+  lines.erase(lines.begin(), lines.begin() + static_cast<std::ptrdiff_t>(count_title_lines(lines)));
   const std::size_t first = lines.size() > 1 ? 1 : 0;
-  const std::size_t count = usual_size(lines, first);
+  const std::size_t count = dominant_field_count(lines, first);
   const std::size_t top = lines.front().size();
   if (count >= 2 && (top == count || top + 1 == count)) {
     const auto has_ids = [count](const Fields& fields) {
@@ -60,7 +60,7 @@ bool is_quoted(std::string_view line, std::string_view field) {
 // Returns the quoted variant of a tab or space delimiter if `lines` use quoting. With these delimiters, quotes may be
 // literal text, as in the title "Heroes". They count as quoting only if they enclose all fields of the first line, or
 // all fields of a column.
-Delimiter with_quotes(const std::vector<std::string_view>& lines, Delimiter delimiter) {
+Delimiter detect_quoting(const std::vector<std::string_view>& lines, Delimiter delimiter) {
   if (delimiter != Delimiter::kTab && delimiter != Delimiter::kSpace) return delimiter;
   const Delimiter quoted = delimiter == Delimiter::kTab ? Delimiter::kQuotedTab : Delimiter::kQuotedSpace;
   const std::vector<Fields> all = split_lines(lines, quoted);
@@ -80,9 +80,9 @@ Delimiter with_quotes(const std::vector<std::string_view>& lines, Delimiter deli
 
 Delimiter parse_separator(const std::string& text, const std::vector<std::string_view>& lines) {
   for (const auto& [word, delimiter] : kSeparators) {
-    if (text == word || text == delimiter_text(delimiter)) return with_quotes(lines, delimiter);
+    if (text == word || text == delimiter_text(delimiter)) return detect_quoting(lines, delimiter);
   }
-  if (text == "\\t") return with_quotes(lines, Delimiter::kTab);
+  if (text == "\\t") return detect_quoting(lines, Delimiter::kTab);
   throw Error(ErrorCode::kBadInput,
               R"(unknown separator; use "," (comma), ";" (semicolon), "|" (pipe), "::" (colons), tab or space)",
               "separator " + quote(text));
@@ -111,9 +111,9 @@ Delimiter detect_delimiter(const std::vector<std::string_view>& lines) {
   double best_points = 0.0;
   std::size_t best_columns = 0;
   for (const auto& [word, separator] : kSeparators) {
-    const Delimiter delimiter = with_quotes(lines, separator);
+    const Delimiter delimiter = detect_quoting(lines, separator);
     const std::vector<Fields> fields = split_lines(join_quoted(lines, delimiter), delimiter);
-    const double points = points_of(fields);
+    const double points = delimiter_score(fields);
     // Break ties by the number of columns, because one separator may occur inside the fields of another. Examples are
     // "4,5" between semicolons, "rock;pop" between commas, and "Jan 31, 2021" between pipes.
     const std::size_t columns = fields.back().size();

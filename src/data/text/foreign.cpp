@@ -18,7 +18,7 @@ namespace {
 
 using namespace std::string_view_literals;
 
-struct Kind {
+struct FileSignature {
   std::string_view begins;
   const char* what;
   // A shell command, or a Python program (if it starts with "import") that takes the input and output paths.
@@ -28,33 +28,36 @@ constexpr std::string_view kFromWorkbook =
     "import pandas, sys; pandas.read_excel(sys.argv[1], dtype=str).to_csv(sys.argv[2], index=False)";
 constexpr std::string_view kFromFeather =
     "import pandas, sys; pandas.read_feather(sys.argv[1]).to_csv(sys.argv[2], index=False)";
-constexpr std::array kKinds = {
-    Kind{"PAR1"sv, "this Parquet file is compressed as a whole, or lies among text files; convert it with",
-         "import pandas, sys; pandas.read_parquet(sys.argv[1]).to_csv(sys.argv[2], index=False)"},
-    Kind{"ORC"sv, "this is an ORC file; convert it with",
-         "import pandas, sys; pandas.read_orc(sys.argv[1]).to_csv(sys.argv[2], index=False)"},
-    Kind{"ARROW1\0"sv, "this is an Arrow or Feather file; convert it with", kFromFeather},
-    Kind{"FEA1"sv, "this is a Feather file; convert it with", kFromFeather},
-    Kind{"\xff\xff\xff\xff"sv, "this is an Arrow stream; convert it with",
-         "import pyarrow.ipc, sys; "
-         "pyarrow.ipc.open_stream(sys.argv[1]).read_pandas().to_csv(sys.argv[2], index=False)"},
-    Kind{"Obj\x01"sv, "this is an Avro file; convert it with", "fastavro FILE > FILE.jsonl"},
-    Kind{"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1"sv, "this is a legacy Excel workbook (.xls); convert it with",
-         kFromWorkbook},
-    Kind{"7z\xbc\xaf\x27\x1c"sv, "this is a 7z archive; extract it with", "7z x FILE"},
-    Kind{"Rar!\x1a\x07"sv, "this is a RAR archive; extract it with", "unar FILE"},
-    Kind{"\x04\x22\x4d\x18"sv, "file is compressed with lz4; decompress it with", "lz4 -d FILE FILE.csv"},
-    Kind{"\x1f\x9d"sv, "file is compressed with Unix compress (.Z); decompress it with", "gzip -dc FILE > FILE.csv"},
-    Kind{"\x89HDF\r\n\x1a\n"sv, "this is an HDF5 file; convert it with",
-         "import pandas, sys; pandas.read_hdf(sys.argv[1]).to_csv(sys.argv[2], index=False)"},
-    Kind{"MATLAB 5.0 MAT-file"sv, "this is a MATLAB file; convert it with",
-         "python3 -c 'import scipy.io, scipy.sparse, sys; scipy.sparse.save_npz(sys.argv[2], "
-         "scipy.sparse.csr_matrix(next(v "
-         "for k, v in scipy.io.loadmat(sys.argv[1]).items() if k[0] != \"_\")))' FILE FILE.npz"},
-    Kind{"RDX"sv, "this is an RData file; convert it with",
-         "Rscript -e 'a <- commandArgs(TRUE); write.csv(get(load(a[1])[1]), a[2], row.names = FALSE)' FILE FILE.csv"},
-    Kind{"X\n\0\0\0"sv, "this is an RDS file; convert it with",
-         "Rscript -e 'a <- commandArgs(TRUE); write.csv(readRDS(a[1]), a[2], row.names = FALSE)' FILE FILE.csv"},
+constexpr std::array kFileSignatures = {
+    FileSignature{"PAR1"sv, "this Parquet file is compressed as a whole, or lies among text files; convert it with",
+                  "import pandas, sys; pandas.read_parquet(sys.argv[1]).to_csv(sys.argv[2], index=False)"},
+    FileSignature{"ORC"sv, "this is an ORC file; convert it with",
+                  "import pandas, sys; pandas.read_orc(sys.argv[1]).to_csv(sys.argv[2], index=False)"},
+    FileSignature{"ARROW1\0"sv, "this is an Arrow or Feather file; convert it with", kFromFeather},
+    FileSignature{"FEA1"sv, "this is a Feather file; convert it with", kFromFeather},
+    FileSignature{"\xff\xff\xff\xff"sv, "this is an Arrow stream; convert it with",
+                  "import pyarrow.ipc, sys; "
+                  "pyarrow.ipc.open_stream(sys.argv[1]).read_pandas().to_csv(sys.argv[2], index=False)"},
+    FileSignature{"Obj\x01"sv, "this is an Avro file; convert it with", "fastavro FILE > FILE.jsonl"},
+    FileSignature{"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1"sv, "this is a legacy Excel workbook (.xls); convert it with",
+                  kFromWorkbook},
+    FileSignature{"7z\xbc\xaf\x27\x1c"sv, "this is a 7z archive; extract it with", "7z x FILE"},
+    FileSignature{"Rar!\x1a\x07"sv, "this is a RAR archive; extract it with", "unar FILE"},
+    FileSignature{"\x04\x22\x4d\x18"sv, "file is compressed with lz4; decompress it with", "lz4 -d FILE FILE.csv"},
+    FileSignature{"\x1f\x9d"sv, "file is compressed with Unix compress (.Z); decompress it with",
+                  "gzip -dc FILE > FILE.csv"},
+    FileSignature{"\x89HDF\r\n\x1a\n"sv, "this is an HDF5 file; convert it with",
+                  "import pandas, sys; pandas.read_hdf(sys.argv[1]).to_csv(sys.argv[2], index=False)"},
+    FileSignature{"MATLAB 5.0 MAT-file"sv, "this is a MATLAB file; convert it with",
+                  "python3 -c 'import scipy.io, scipy.sparse, sys; scipy.sparse.save_npz(sys.argv[2], "
+                  "scipy.sparse.csr_matrix(next(v "
+                  "for k, v in scipy.io.loadmat(sys.argv[1]).items() if k[0] != \"_\")))' FILE FILE.npz"},
+    FileSignature{
+        "RDX"sv, "this is an RData file; convert it with",
+        "Rscript -e 'a <- commandArgs(TRUE); write.csv(get(load(a[1])[1]), a[2], row.names = FALSE)' FILE FILE.csv"},
+    FileSignature{
+        "X\n\0\0\0"sv, "this is an RDS file; convert it with",
+        "Rscript -e 'a <- commandArgs(TRUE); write.csv(readRDS(a[1]), a[2], row.names = FALSE)' FILE FILE.csv"},
 };
 constexpr std::string_view kFromPickle =
     "import pandas, sys; pandas.DataFrame(pandas.read_pickle(sys.argv[1])).to_csv(sys.argv[2], index=False)";
@@ -65,12 +68,12 @@ constexpr std::string_view kFromTriples =
 constexpr std::string_view kFromMatrix =
     "python3 -c 'import numpy, scipy.sparse, sys; scipy.sparse.save_npz(sys.argv[2], "
     "scipy.sparse.csr_matrix(numpy.load(sys.argv[1])))' FILE FILE.npz";
-constexpr std::string_view kFromCells =
+constexpr std::string_view kFromAnnData =
     "python3 -c 'import anndata, scipy.sparse, sys; scipy.sparse.save_npz(sys.argv[2], "
     "scipy.sparse.csr_matrix(anndata.read_h5ad(sys.argv[1]).X))' FILE FILE.npz";
 
 /// Returns whether `text` starts with `prefix`, ignoring case. `prefix` must be in lower case.
-bool begins_with(std::string_view text, std::string_view prefix) {
+bool starts_with_ignoring_case(std::string_view text, std::string_view prefix) {
   if (text.size() < prefix.size()) return false;
   return std::equal(prefix.begin(), prefix.end(), text.begin(), [](char wanted, char found) {
     return wanted == (found >= 'A' && found <= 'Z' ? static_cast<char>(found - 'A' + 'a') : found);
@@ -81,7 +84,7 @@ bool is_tag_within(std::string_view text, std::string_view tag) {
   constexpr std::size_t kFar = 4096;
   text = text.substr(0, kFar);
   while (text.size() >= tag.size()) {
-    if (begins_with(text, tag)) return true;
+    if (starts_with_ignoring_case(text, tag)) return true;
     text.remove_prefix(1);
   }
   return false;
@@ -95,7 +98,7 @@ std::string name_of_table(std::string_view definition) {
 }
 
 /// Returns whether a table definition `name (column type, ...)` has a user column and an item column.
-bool defines_entries(std::string_view definition) {
+bool has_user_and_item_columns(std::string_view definition) {
   const std::size_t open = std::min(definition.find('('), definition.size());
   std::string_view columns = definition.substr(open).substr(0, definition.substr(open).find(')'));
   Fields names;
@@ -106,44 +109,44 @@ bool defines_entries(std::string_view definition) {
     const std::size_t begin = std::min(column.find_first_not_of(" \t\r\n\"`["), column.size());
     names.push_back(column.substr(begin, column.find_first_of(" \t\r\n\"`]", begin) - begin));
   }
-  return names_ids(names);
+  return has_user_and_item_names(names);
 }
 
 /// Returns the name of the table in an SQLite file that has user and item columns. Falls back to the first table that
 /// is found, and then to "ratings".
-std::string table_of(std::string_view head) {
+std::string find_sqlite_table(std::string_view head) {
   constexpr std::string_view kCreate = "CREATE TABLE ";
   std::string first;
   for (std::size_t at = head.find(kCreate); at != std::string_view::npos; at = head.find(kCreate, at + 1)) {
     const std::string_view definition = head.substr(at + kCreate.size());
-    if (defines_entries(definition)) return name_of_table(definition);
+    if (has_user_and_item_columns(definition)) return name_of_table(definition);
     if (first.empty()) first = name_of_table(definition);
   }
   return first.empty() ? "ratings" : first;
 }
 
-void refuse_numpy(std::string_view head, const std::filesystem::path& file) {
+void reject_numpy_array(std::string_view head, const std::filesystem::path& file) {
   const std::size_t shape = head.find("'shape': (");
   const std::string_view sizes = shape == std::string_view::npos ? "" : head.substr(shape + 10, 40);
   const std::string_view columns = sizes.substr(std::min(sizes.find(' ') + 1, sizes.size()));
   const bool is_table = columns.starts_with("2)") || columns.starts_with("3)") || columns.starts_with("4)");
-  refuse_with_command(file, "this is a NumPy array; convert it with", is_table ? kFromTriples : kFromMatrix);
+  reject_with_command(file, "this is a NumPy array; convert it with", is_table ? kFromTriples : kFromMatrix);
 }
 
-void refuse_html_and_xml(std::string_view text, const std::string& file) {
-  const bool is_html = begins_with(text, "<!doctype html") || begins_with(text, "<html") ||
+void reject_html_and_xml(std::string_view text, const std::string& file) {
+  const bool is_html = starts_with_ignoring_case(text, "<!doctype html") || starts_with_ignoring_case(text, "<html") ||
                        (text.starts_with('<') && is_tag_within(text, "<html"));
   if (is_html) {
     throw Error(ErrorCode::kBadInput,
                 "this is an HTML page, not data (perhaps a sign-in or error page); download the file again", file);
   }
-  if (!begins_with(text, "<?xml")) return;
-  refuse_with_command(file, "this is an XML file; convert it with", kFromXml);
+  if (!starts_with_ignoring_case(text, "<?xml")) return;
+  reject_with_command(file, "this is an XML file; convert it with", kFromXml);
 }
 
 /// Rejects LIBSVM lines such as `1 3:0.5 7:1`, and libFM lines such as `4 17:1 9001:1`, in which the columns 17 and
 /// 9001 are a user and an item.
-void refuse_index_values(std::string_view text, const std::string& file) {
+void reject_libsvm_lines(std::string_view text, const std::string& file) {
   constexpr std::size_t kEnough = 20;
   std::size_t lines = 0;
   std::size_t lines_of_pairs = 0;
@@ -167,7 +170,7 @@ void refuse_index_values(std::string_view text, const std::string& file) {
     lines_of_pairs += fields.size() == 3 && fields[1].ends_with(":1") && fields[2].ends_with(":1") ? 1 : 0;
   }
   if (lines == 0) return;
-  refuse_with_command(
+  reject_with_command(
       file, "file has index:value lines (LIBSVM or libFM format); convert it with",
       lines_of_pairs == lines
           ? R"(awk '{split($2, u, ":"); split($3, i, ":"); print u[1], i[1], $1}' FILE > FILE.txt)"
@@ -175,7 +178,7 @@ void refuse_index_values(std::string_view text, const std::string& file) {
 }
 
 /// Rejects SQL dumps, and output of SQL clients in formats that cannot be read as a table.
-void refuse_database_output(std::string_view text, const std::string& file) {
+void reject_database_output(std::string_view text, const std::string& file) {
   constexpr const char* kExport = "export the table as CSV or tab-separated text";
   const auto refuse = [&](const char* what) {
     throw Error(ErrorCode::kBadInput, fmt::format("{} {}", what, kExport), file);
@@ -191,9 +194,10 @@ void refuse_database_output(std::string_view text, const std::string& file) {
   }
   const std::string_view first = statement.substr(0, statement.find('\n'));
   const bool is_copy = first.starts_with("COPY ") && first.find(" FROM stdin") != std::string_view::npos;
-  if (has_title || is_copy || begins_with(first, "create table ") || begins_with(first, "insert into ") ||
-      first.starts_with("DROP TABLE ") || first.starts_with("PRAGMA foreign_keys") ||
-      first.starts_with("BEGIN TRANSACTION;") || first.starts_with("SET statement_timeout")) {
+  if (has_title || is_copy || starts_with_ignoring_case(first, "create table ") ||
+      starts_with_ignoring_case(first, "insert into ") || first.starts_with("DROP TABLE ") ||
+      first.starts_with("PRAGMA foreign_keys") || first.starts_with("BEGIN TRANSACTION;") ||
+      first.starts_with("SET statement_timeout")) {
     refuse("this is an SQL dump; load it into a database and");
   }
   if (text.starts_with("-[ RECORD 1 ]") || text.starts_with("*************************** 1. row")) {
@@ -217,7 +221,7 @@ bool is_like_text(std::string_view head) {
 
 }  // namespace
 
-void refuse_with_command(const std::filesystem::path& file, const std::string& what, std::string_view command) {
+void reject_with_command(const std::filesystem::path& file, const std::string& what, std::string_view command) {
   constexpr std::string_view kFile = "FILE";
   const std::string program = fmt::format("python3 -c '{}' FILE FILE.csv", command);
   if (command.starts_with("import ")) command = program;
@@ -231,7 +235,7 @@ void refuse_with_command(const std::filesystem::path& file, const std::string& w
   throw Error(ErrorCode::kBadInput, fmt::format("{}: {}", what, line), file.string());
 }
 
-void refuse_other_archive(std::string_view head, const std::filesystem::path& file) {
+void reject_non_numpy_archive(std::string_view head, const std::filesystem::path& file) {
   // The first member's header has 30 bytes, with the length of the name in bytes 26 and 27. The name follows it.
   constexpr std::size_t kHeaderBytes = 30;
   if (!head.starts_with("PK\x03\x04") || head.size() < kHeaderBytes) return;
@@ -243,37 +247,39 @@ void refuse_other_archive(std::string_view head, const std::filesystem::path& fi
   const bool is_excel = head.find("xl/") != std::string_view::npos;
   const bool is_open_document = name == "mimetype" && head.find("opendocument.spreadsheet") != std::string_view::npos;
   if (is_excel || name == "[Content_Types].xml")
-    refuse_with_command(file, "this is an Excel workbook (.xlsx); convert it with", kFromWorkbook);
+    reject_with_command(file, "this is an Excel workbook (.xlsx); convert it with", kFromWorkbook);
   if (is_open_document)
-    refuse_with_command(file, "this is an OpenDocument spreadsheet (.ods); convert it with", kFromWorkbook);
-  refuse_with_command(file, fmt::format("this is a zip archive that contains {}; extract it with", quote(name)),
+    reject_with_command(file, "this is an OpenDocument spreadsheet (.ods); convert it with", kFromWorkbook);
+  reject_with_command(file, fmt::format("this is a zip archive that contains {}; extract it with", quote(name)),
                       "unzip FILE");
 }
 
-void refuse_binary(std::string_view head, const std::filesystem::path& file, bool is_part) {
-  for (const Kind& kind : kKinds) {
+void reject_binary_format(std::string_view head, const std::filesystem::path& file, bool is_part) {
+  for (const FileSignature& kind : kFileSignatures) {
     if (!head.starts_with(kind.begins) || (kind.begins.size() <= 4 && is_like_text(head))) continue;
-    if (file.extension() == ".h5ad") refuse_with_command(file, "this is an AnnData file; convert it with", kFromCells);
+    if (file.extension() == ".h5ad")
+      reject_with_command(file, "this is an AnnData file; convert it with", kFromAnnData);
     // Suggest converting the whole folder, because pandas reads all parts of a Parquet table at once.
-    refuse_with_command(is_part && kind.begins == "PAR1" ? file.parent_path() : file, kind.what, kind.command);
+    reject_with_command(is_part && kind.begins == "PAR1" ? file.parent_path() : file, kind.what, kind.command);
   }
   if (head.starts_with("PK\x03\x04")) {
-    refuse_other_archive(head, file);
+    reject_non_numpy_archive(head, file);
     throw Error(ErrorCode::kBadInput, "file is a zip archive (.npz), not text", file.string());
   }
   if (head.starts_with("SQLite format 3\0"sv)) {
-    refuse_with_command(file, "this is an SQLite database; export the table with",
-                        fmt::format("sqlite3 -header -csv FILE 'SELECT * FROM \"{}\"' > FILE.csv", table_of(head)));
+    reject_with_command(
+        file, "this is an SQLite database; export the table with",
+        fmt::format("sqlite3 -header -csv FILE 'SELECT * FROM \"{}\"' > FILE.csv", find_sqlite_table(head)));
   }
-  if (head.starts_with("\x93NUMPY")) refuse_numpy(head, file);
+  if (head.starts_with("\x93NUMPY")) reject_numpy_array(head, file);
   if (head.size() > 2 && head[0] == '\x80' && head[1] >= 2 && head[1] <= 5) {
-    refuse_with_command(
+    reject_with_command(
         file, "this is a Python pickle, which can run arbitrary code when loaded; if you trust it, convert it with",
         kFromPickle);
   }
   constexpr std::size_t kTarMark = 257;
   if (head.size() > kTarMark && head.substr(kTarMark).starts_with("ustar")) {
-    refuse_with_command(file, "this is a tar archive; extract it with", "tar -xf FILE");
+    reject_with_command(file, "this is a tar archive; extract it with", "tar -xf FILE");
   }
   const auto refuse = [&](const char* what) { throw Error(ErrorCode::kBadInput, what, file.string()); };
   if (head.starts_with("%PDF-")) refuse("this is a PDF document, not data; look for the data in a text format");
@@ -282,28 +288,28 @@ void refuse_binary(std::string_view head, const std::filesystem::path& file, boo
   }
 }
 
-void refuse_foreign(std::string_view sample, const std::string& file) {
+void reject_unsupported_text(std::string_view sample, const std::string& file) {
   std::string_view text = sample;
   if (text.starts_with("\xef\xbb\xbf")) text.remove_prefix(3);
   text.remove_prefix(std::min(text.find_first_not_of(" \t\r\n"), text.size()));
-  refuse_html_and_xml(text, file);
+  reject_html_and_xml(text, file);
   if (text.starts_with("version https://git-lfs")) {
-    refuse_with_command(file, "this is a Git LFS pointer, not the data itself; download the data with",
+    reject_with_command(file, "this is a Git LFS pointer, not the data itself; download the data with",
                         "git lfs pull --include FILE");
   }
   if (text.starts_with("{\"") || text.starts_with("[{")) {
     throw Error(ErrorCode::kBadInput, "file is JSON, not a delimited table; use format \"auto\" to read JSON lines",
                 file);
   }
-  refuse_database_output(text, file);
+  reject_database_output(text, file);
   std::string_view first = text;
   // Skip comment lines.
   while (first.starts_with('%')) first.remove_prefix(std::min(first.find('\n'), first.size() - 1) + 1);
   first.remove_prefix(std::min(first.find_first_not_of(" \t\r\n"), first.size()));
-  if (begins_with(first, "@relation")) {
-    refuse_with_command(file, "this is an ARFF file; convert it with", "sed '1,/^@data/Id' FILE > FILE.csv");
+  if (starts_with_ignoring_case(first, "@relation")) {
+    reject_with_command(file, "this is an ARFF file; convert it with", "sed '1,/^@data/Id' FILE > FILE.csv");
   }
-  refuse_index_values(text, file);
+  reject_libsvm_lines(text, file);
   const std::size_t zero = sample.find('\0');
   if (zero == std::string_view::npos) return;
   const auto line = std::count(sample.begin(), sample.begin() + static_cast<std::ptrdiff_t>(zero), '\n') + 1;

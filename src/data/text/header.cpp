@@ -9,10 +9,10 @@
 
 namespace concerto::data {
 
-bool names_ids(const Fields& fields) {
+bool has_user_and_item_names(const Fields& fields) {
   const auto names = [&](ColumnRole role) {
     return std::any_of(fields.begin(), fields.end(),
-                       [&](std::string_view field) { return name_score(field, role) >= kClearName; });
+                       [&](std::string_view field) { return name_score(field, role) >= kClearNameScore; });
   };
   return !std::any_of(fields.begin(), fields.end(), is_number) && names(ColumnRole::kUser) && names(ColumnRole::kItem);
 }
@@ -50,12 +50,13 @@ bool is_header(const std::vector<Fields>& lines) {
       filled += lines[line][column].empty() ? 0 : 1;
     }
     const bool is_missing = cell_kind(top[column]) != CellKind::kData && !is_total(top[column]);
-    if (column > 0 && is_missing && filled > 0 && !names_ids(top) &&
+    if (column > 0 && is_missing && filled > 0 && !has_user_and_item_names(top) &&
         !(names_id && is_over_numbers && std::ranges::none_of(top, is_number)))
       return false;
     is_over_numbers = is_over_numbers || 2 * numbers > lines.size() - 1;
   }
-  return is_over_numbers || names_id || names_ids(top) || std::all_of(top.begin(), top.end(), has_type_suffix);
+  return is_over_numbers || names_id || has_user_and_item_names(top) ||
+         std::all_of(top.begin(), top.end(), has_type_suffix);
 }
 
 }  // namespace concerto::data

@@ -9,7 +9,7 @@
 namespace concerto::data {
 
 /// Returns whether `fields` include a clear name of a user column and of an item column, and no number.
-[[nodiscard]] bool names_ids(const Fields& fields);
+[[nodiscard]] bool has_user_and_item_names(const Fields& fields);
 
 /// Returns whether the first line is a header. `lines` holds the fields of the file's first lines.
 [[nodiscard]] bool is_header(const std::vector<Fields>& lines);

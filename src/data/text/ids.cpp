@@ -18,7 +18,7 @@ namespace concerto::data {
 namespace {
 
 /// Returns whether a character is replaced by a plain space. This includes the line breaks and tabs in quoted fields.
-bool is_odd_space(utf8proc_int32_t code) noexcept {
+bool is_special_space(utf8proc_int32_t code) noexcept {
   return code == '\t' || code == '\n' || code == '\r' || code == 0xa0 || code == 0x1680 ||
          (code >= 0x2000 && code <= 0x200a) || code == 0x202f || code == 0x205f || code == 0x3000;
 }
@@ -129,7 +129,7 @@ std::size_t visible_length(std::string_view text) noexcept {
   return is_visible ? static_cast<std::size_t>(length) : 0;
 }
 
-std::string_view tidy_id(std::string_view text, std::string& scratch) {
+std::string_view normalize_id(std::string_view text, std::string& scratch) {
   if (is_printable_ascii(text)) return without_spaces_around(text);
   const auto* const bytes = reinterpret_cast<const utf8proc_uint8_t*>(text.data());
   const auto size = static_cast<utf8proc_ssize_t>(text.size());
@@ -140,7 +140,7 @@ std::string_view tidy_id(std::string_view text, std::string& scratch) {
     utf8proc_int32_t code = 0;
     const utf8proc_ssize_t length = utf8proc_iterate(bytes + at, size - at, &code);
     if (length <= 0) return text;  // The text is not valid UTF-8.
-    if (is_odd_space(code)) {
+    if (is_special_space(code)) {
       if (code != '\n' || !scratch.ends_with(' ')) scratch += ' ';  // A Windows line end (CR LF) becomes one space.
       is_as_written = false;
     } else if (is_invisible(code)) {
@@ -155,7 +155,7 @@ std::string_view tidy_id(std::string_view text, std::string& scratch) {
   return without_spaces_around(is_as_written && is_known_composed ? text : std::string_view(scratch));
 }
 
-bool is_cut_number(std::string_view text) noexcept {
+bool is_rounded_number(std::string_view text) noexcept {
   const std::optional<Scientific> number = parse_scientific(text);
   return number && !number->is_from_java && !exact_integer(text);
 }
@@ -167,7 +167,7 @@ std::string integer_text(std::string_view id) {
 
 std::optional<std::uint64_t> number_of_id(std::string_view text) {
   std::string scratch;
-  text = tidy_id(text, scratch);
+  text = normalize_id(text, scratch);
   if (const auto exact = exact_integer(text)) return exact;
   if (const std::string_view whole = whole_number(text); !whole.empty()) text = whole;
   std::uint64_t number = 0;
@@ -177,7 +177,7 @@ std::optional<std::uint64_t> number_of_id(std::string_view text) {
   return number;
 }
 
-bool is_own_key(std::string_view id) noexcept {
+bool is_normalized_id(std::string_view id) noexcept {
   if (!is_printable_ascii(id) || id.starts_with(' ') || id.ends_with(' ')) return false;
   const std::string_view whole = whole_number(id);
   return whole.empty() ? !has_exponent(id) : whole.size() == id.size();
@@ -186,7 +186,7 @@ bool is_own_key(std::string_view id) noexcept {
 std::optional<RowIndex> find_spelling(std::string_view written, const FindLabel& find_label) {
   if (const auto row = find_label(written)) return row;
   std::string scratch;
-  const std::string_view id = tidy_id(written, scratch);
+  const std::string_view id = normalize_id(written, scratch);
   if (const auto row = find_label(id)) return row;
   if (const auto exact = exact_integer(id)) return find_label(std::to_string(*exact));
   const std::string_view whole = whole_number(id);

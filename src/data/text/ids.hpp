@@ -46,7 +46,7 @@ namespace concerto::data {
 /// Returns the normalized form in which ids are compared. Applies Unicode composition (NFC), replaces line breaks and
 /// special spaces with plain spaces, removes invisible characters, and trims spaces. The result points into `text` or
 /// `scratch`. Printable ASCII is only trimmed.
-[[nodiscard]] std::string_view tidy_id(std::string_view text, std::string& scratch);
+[[nodiscard]] std::string_view normalize_id(std::string_view text, std::string& scratch);
 
 [[nodiscard]] bool has_control_character(std::string_view text) noexcept;
 
@@ -54,7 +54,7 @@ namespace concerto::data {
 [[nodiscard]] std::size_t visible_length(std::string_view text) noexcept;
 
 /// Returns whether `text` is a rounded number such as "9.78014E+12", which is how a spreadsheet mangles a long id.
-[[nodiscard]] bool is_cut_number(std::string_view text) noexcept;
+[[nodiscard]] bool is_rounded_number(std::string_view text) noexcept;
 
 /// Returns the plain integer spelling of an id such as "15.0" or "1e+05", or an empty string if it is not an integer.
 [[nodiscard]] std::string integer_text(std::string_view id);
@@ -63,9 +63,9 @@ namespace concerto::data {
 /// integer.
 [[nodiscard]] std::optional<std::uint64_t> number_of_id(std::string_view text);
 
-/// Returns true only if neither `tidy_id` nor `integer_text` would respell `id`. This is a quick test that nearly all
-/// ids pass.
-[[nodiscard]] bool is_own_key(std::string_view id) noexcept;
+/// Returns true only if neither `normalize_id` nor `integer_text` would respell `id`. This is a quick test that nearly
+/// all ids pass.
+[[nodiscard]] bool is_normalized_id(std::string_view id) noexcept;
 
 using FindLabel = std::function<std::optional<RowIndex>(std::string_view)>;
 /// Looks up an id with `find_label`, first as it is written and then in its other spellings.

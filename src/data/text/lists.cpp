@@ -205,7 +205,7 @@ ListKind ListSplitter::split_in_list_column(std::string_view field) {
   return ListKind::kFlat;
 }
 
-bool is_joined_column(const std::vector<Fields>& lines, unsigned column, std::string_view name) {
+bool is_unbracketed_list_column(const std::vector<Fields>& lines, unsigned column, std::string_view name) {
   const bool is_plural = name.ends_with('s') || name.ends_with("list") || name.ends_with("seq") || name == "history";
   ListSplitter list;
   std::set<std::size_t> lengths;

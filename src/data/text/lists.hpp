@@ -54,7 +54,7 @@ std::size_t append_unescaped(std::string_view text, std::string& into);
 /// Decides from the first lines of a table whether a column holds lists of numbers without brackets, as SQL's
 /// GROUP_CONCAT writes them. Their lengths must vary. Spaces count as separators only if the column's `name` is a
 /// plural, because telephone numbers contain spaces too.
-[[nodiscard]] bool is_joined_column(const std::vector<Fields>& lines, unsigned column, std::string_view name);
+[[nodiscard]] bool is_unbracketed_list_column(const std::vector<Fields>& lines, unsigned column, std::string_view name);
 
 /// Copies `line` to `masked`, with the contents of all lists that are not in quotes overwritten by letters, so that
 /// their commas and spaces do not separate fields. Returns whether there was such a list with several elements.

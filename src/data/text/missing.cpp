@@ -59,11 +59,11 @@ CellKind cell_kind(std::string_view text) noexcept {
   if (((lengths >> text.size()) & 1U) == 0) return CellKind::kData;
   if (std::ranges::binary_search(kMissing, text)) return CellKind::kMissing;
   const bool is_word = std::ranges::binary_search(kMissingOfNumbers, text) || is_total(text);
-  return is_word ? CellKind::kMissingOfNumbers : CellKind::kData;
+  return is_word ? CellKind::kMissingAmongNumbers : CellKind::kData;
 }
 
-std::string_view busiest_missing_word(const IdColumn& column,
-                                      const std::function<std::vector<EntryIndex>()>& count_entries) {
+std::string_view find_dominant_missing_word(const IdColumn& column,
+                                            const std::function<std::vector<EntryIndex>()>& count_entries) {
   const auto place_of = [&](std::string_view word) {
     const auto found = std::ranges::lower_bound(column.labels, word);
     return found != column.labels.end() && *found == word ? static_cast<std::size_t>(found - column.labels.begin())
@@ -75,7 +75,7 @@ std::string_view busiest_missing_word(const IdColumn& column,
   const auto most = std::ranges::max_element(entries);
   const std::string_view busiest = column.labels[static_cast<std::size_t>(most - entries.begin())];
   const bool is_alone = std::ranges::count(entries, *most) == 1;
-  return is_alone && cell_kind(busiest) == CellKind::kMissingOfNumbers ? busiest : std::string_view();
+  return is_alone && cell_kind(busiest) == CellKind::kMissingAmongNumbers ? busiest : std::string_view();
 }
 
 }  // namespace concerto::data

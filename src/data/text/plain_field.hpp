@@ -12,7 +12,7 @@ namespace concerto::data {
 
 /// Returns a pointer to the first character from `text` on that is `delimiter`, a double quote, a control character or
 /// non-ASCII. Such a character must exist, and must be followed by `kReadAhead` readable bytes.
-[[nodiscard]] inline const char* end_of_plain(const char* text, char delimiter) noexcept {
+[[nodiscard]] inline const char* find_plain_field_end(const char* text, char delimiter) noexcept {
   constexpr std::uint64_t kOnes = 0x0101010101010101U;
   constexpr std::uint64_t kHighBits = kOnes * 0x80U;
   const std::uint64_t delimiters = kOnes * static_cast<unsigned char>(delimiter);

@@ -26,11 +26,11 @@ std::string_view separator_hint(std::string_view line) noexcept {
   return is_hint ? line.substr(4) : std::string_view();
 }
 
-std::size_t filled(const Fields& fields) {
+std::size_t count_filled_fields(const Fields& fields) {
   return static_cast<std::size_t>(std::ranges::count_if(fields, [](auto field) { return !field.empty(); }));
 }
 
-std::size_t usual_size(const std::vector<Fields>& lines) {
+std::size_t most_common_field_count(const std::vector<Fields>& lines) {
   std::map<std::size_t, std::size_t> seen;
   for (const Fields& fields : lines) ++seen[fields.size()];
   return std::ranges::max_element(seen, {}, [](const auto& entry) { return entry.second; })->first;
@@ -43,7 +43,7 @@ bool has_word(const Fields& fields) {
 }
 
 /// Returns whether all lines have the same number of fields and start with two unsigned integers.
-bool are_numbered(const std::vector<Fields>& lines) {
+bool start_with_integer_ids(const std::vector<Fields>& lines) {
   return std::ranges::all_of(lines, [&](const Fields& fields) {
     return fields.size() == lines.front().size() && fields.size() >= 2 && is_digits(fields[0]) && is_digits(fields[1]);
   });
@@ -80,7 +80,8 @@ bool has_three_size_lines(const std::vector<Fields>& lines) {
   const auto fits = [&sizes](const Fields& fields) {
     return digits_value(fields[0]).value_or(0) <= sizes[0] && digits_value(fields[1]).value_or(0) <= sizes[1];
   };
-  return are_numbered(rest) && rest.front().size() <= 3 && rest.size() <= sizes[2] && std::ranges::all_of(rest, fits);
+  return start_with_integer_ids(rest) && rest.front().size() <= 3 && rest.size() <= sizes[2] &&
+         std::ranges::all_of(rest, fits);
 }
 
 /// Recognizes "(3 rows)" from psql, "(3 rows affected)" from sqlcmd, "3 rows in set" from MySQL and "3 rows selected."
@@ -100,7 +101,7 @@ bool is_row_count(std::string_view line) noexcept {
 
 }  // namespace
 
-bool is_client_output(std::string_view line) noexcept {
+bool is_sql_client_decoration(std::string_view line) noexcept {
   line = line.substr(0, line.find_last_not_of(" \r") + 1);
   if (line.find_first_not_of("+-") == std::string_view::npos) {
     return line.find('+') != std::string_view::npos && line.find("--") != std::string_view::npos;
@@ -123,7 +124,7 @@ std::size_t end_of_first_records(std::string_view text, bool is_whole) {
       const std::size_t length = quoted_line_end(text.substr(end), delimiter, is_whole);
       if (length == std::string_view::npos) return length;
       const std::string_view line = text.substr(end, length);
-      if (!is_blank(line) && !is_remark(line)) ++record;
+      if (!is_blank(line) && !is_comment_line(line)) ++record;
       end += length + 1;
     }
     last = std::max(last, end);
@@ -138,7 +139,7 @@ void SampleLines::drop_first(std::size_t count) {
 
 // A comment starts with '#' or '%' followed by a blank or the end of the line, as in graph data sets. A Markdown code
 // fence, which text copied from a web page may have, also counts.
-bool is_remark(std::string_view line) noexcept {
+bool is_comment_line(std::string_view line) noexcept {
   if (line.starts_with("```")) return true;
   if (line.empty() || (line[0] != '#' && line[0] != '%')) return false;
   return line.size() == 1 || line[1] == ' ' || line[1] == '\t' || line[1] == '\r';
@@ -156,17 +157,17 @@ SampleLines sample_lines(std::string_view sample, bool is_whole, std::size_t beg
     const std::string_view text = sample.substr(begin, end == std::string_view::npos ? end : end - begin);
     begin = end == std::string_view::npos ? sample.size() : end + 1;
     if (is_blank(text)) continue;
-    if (is_client_output(text)) {
+    if (is_sql_client_decoration(text)) {
       lines.is_boxed = lines.is_boxed || (text.starts_with('+') && sample.substr(begin).starts_with('|'));
       continue;
     }
-    if (is_top && is_remark(text)) {
-      lines.remark = text.substr(1);
+    if (is_top && is_comment_line(text)) {
+      lines.last_comment = text.substr(1);
       continue;
     }
     // Skip later comments, so that they do not influence the separator. A line with a quote is kept, because it may end
     // a quoted field.
-    if (lines.text.size() > 1 && is_remark(text) && text.find('"') == std::string_view::npos) continue;
+    if (lines.text.size() > 1 && is_comment_line(text) && text.find('"') == std::string_view::npos) continue;
     if (is_top && lines.separator.empty()) {
       lines.separator = separator_hint(text);
       if (!lines.separator.empty()) continue;
@@ -208,25 +209,25 @@ bool join_quoted(SampleLines& lines, Delimiter delimiter) {
 // Leading lines with an unusual number of fields, or with only one filled field, are titles if they contain words and
 // are followed by a header or a table of numbers. A sparser line directly above a header with known id names holds the
 // names of column groups.
-std::size_t lines_above(const std::vector<Fields>& lines) {
+std::size_t count_title_lines(const std::vector<Fields>& lines) {
   constexpr std::size_t kMost = 20;
-  const std::size_t columns = usual_size(lines);
+  const std::size_t columns = most_common_field_count(lines);
   const auto has_columns = [&](const Fields& fields) {
     return fields.size() == columns || fields.size() + 1 == columns;
   };
   const auto is_title = [&](const Fields& fields) {
-    return (!has_columns(fields) || filled(fields) < 2) && !names_ids(fields);
+    return (!has_columns(fields) || count_filled_fields(fields) < 2) && !has_user_and_item_names(fields);
   };
   std::size_t above = 0;
   while (above < lines.size() && is_title(lines[above])) ++above;
   if (above >= std::min(kMost, lines.size()) || columns < 2) return 0;
-  if (above + 1 < lines.size() && !names_ids(lines[above]) && names_ids(lines[above + 1]) &&
-      filled(lines[above]) < filled(lines[above + 1])) {
+  if (above + 1 < lines.size() && !has_user_and_item_names(lines[above]) && has_user_and_item_names(lines[above + 1]) &&
+      count_filled_fields(lines[above]) < count_filled_fields(lines[above + 1])) {
     return above + 1;
   }
   if (above == 0 || !std::all_of(lines.begin(), lines.begin() + static_cast<std::ptrdiff_t>(above), has_word)) return 0;
   const std::vector<Fields> rest(lines.begin() + static_cast<std::ptrdiff_t>(above), lines.end());
-  return is_header(rest) || (rest.size() > 1 && are_numbered(rest)) ? above : 0;
+  return is_header(rest) || (rest.size() > 1 && start_with_integer_ids(rest)) ? above : 0;
 }
 
 std::optional<SizeLine> find_size_line(const std::vector<Fields>& lines, bool is_whole) {
@@ -237,7 +238,7 @@ std::optional<SizeLine> find_size_line(const std::vector<Fields>& lines, bool is
   if (top.size() == 1) split_fields(std::string_view(top[0]), Delimiter::kSpace, top);
   if (lines.size() < 3 || top.size() > 3 || !std::ranges::all_of(top, is_digits)) return std::nullopt;
   const std::vector<Fields> rest(lines.begin() + 1, lines.end());
-  if (!are_numbered(rest) || rest.front().size() > kMostColumns) return std::nullopt;
+  if (!start_with_integer_ids(rest) || rest.front().size() > kMostColumns) return std::nullopt;
   std::array<std::uint64_t, 3> sizes{};
   for (std::size_t field = 0; field < top.size(); ++field) sizes[field] = digits_value(top[field]).value_or(0);
   if (top.size() == 1) return SizeLine{};

@@ -17,7 +17,7 @@ struct SampleLines {
   std::vector<std::string_view> text;
   std::vector<std::uint64_t> numbers;  ///< The 0-based line number of each line in the file.
   bool is_whole = false;               ///< Whether the sample reaches the end of the file.
-  std::string_view remark;             ///< The last leading comment, without its marker. It may name the columns.
+  std::string_view last_comment;       ///< The last leading comment, without its marker. It may name the columns.
   std::string_view separator;          ///< The separator that a line such as "sep=;" declares.
   bool is_boxed = false;               ///< Whether the table has a frame, as MySQL and Spark print it.
   bool is_cut = false;                 ///< Whether the only line continues past the end of the sample.
@@ -30,11 +30,11 @@ struct SampleLines {
 [[nodiscard]] SampleLines sample_lines(std::string_view sample, bool is_whole, std::size_t begin);
 
 /// Returns whether `line` is a comment, such as "# made by hand".
-[[nodiscard]] bool is_remark(std::string_view line) noexcept;
+[[nodiscard]] bool is_comment_line(std::string_view line) noexcept;
 
 /// Returns whether `line` is something that SQL clients print around a table, such as "+----+----+", "(3 rows)" or "3
 /// rows in set (0.00 sec)".
-[[nodiscard]] bool is_client_output(std::string_view line) noexcept;
+[[nodiscard]] bool is_sql_client_decoration(std::string_view line) noexcept;
 
 /// Returns the length in bytes of the first few records of `text`, whose quoted fields may contain line breaks. Returns
 /// npos if `text` does not contain that many whole records. `is_whole` says that no more text follows.
@@ -48,7 +48,7 @@ struct SampleLines {
 bool join_quoted(SampleLines& lines, Delimiter delimiter);
 
 /// Returns how many of the first lines precede the table, such as titles and the names of column groups.
-[[nodiscard]] std::size_t lines_above(const std::vector<Fields>& lines);
+[[nodiscard]] std::size_t count_title_lines(const std::vector<Fields>& lines);
 
 /// Describes a first line that gives the numbers of users, items and interactions, or only some of them.
 struct SizeLine {

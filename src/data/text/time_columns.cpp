@@ -17,13 +17,13 @@
 namespace concerto::data {
 namespace {
 
-using DateOrder = YearLast::Order;
+using DateOrder = AmbiguousDate::Order;
 
 template <class Visit>
-void for_each_open_date(const TimePieces& pieces, const Visit& visit) {
+void for_each_ambiguous_date(const TimePieces& pieces, const Visit& visit) {
   pieces([&](std::span<std::int64_t> times) {
     for (std::int64_t& time : times) {
-      if (time >= YearLast::kBegin) visit(YearLast::of(time), time);
+      if (time >= AmbiguousDate::kBegin) visit(AmbiguousDate::unpack(time), time);
     }
   });
 }
@@ -34,7 +34,7 @@ void for_each_open_date(const TimePieces& pieces, const Visit& visit) {
 bool continues_log(const TimePieces& pieces, DateOrder order, double end_of_log, double days_after = 14.0,
                    double days_before = 7.0) {
   bool continues = true;
-  for_each_open_date(pieces, [&](const YearLast& date, std::int64_t) {
+  for_each_ambiguous_date(pieces, [&](const AmbiguousDate& date, std::int64_t) {
     const double days =
         (static_cast<double>(date.time(order).value_or(kMissingTime)) / kTicksPerSecond - end_of_log) / 86'400.0;
     continues = continues && days > -days_before && days < days_after;
@@ -42,7 +42,7 @@ bool continues_log(const TimePieces& pieces, DateOrder order, double end_of_log,
   return continues;
 }
 
-std::string written_date(const YearLast& date) {
+std::string format_ambiguous_date(const AmbiguousDate& date) {
   return fmt::format("{:02}/{:02}/{:02}", date.first, date.second, date.is_short ? date.year % 100 : date.year);
 }
 
@@ -52,21 +52,23 @@ DateOrder order_of_dates(const TimePieces& pieces, const std::string& file, std:
     if (end_of_log && !team.any(!continues_log(pieces, order, *end_of_log))) return order;
   }
   constexpr int kMonths = 12;
-  std::optional<YearLast> day_first;
-  std::optional<YearLast> month_first;
-  std::optional<YearLast> unclear;
-  ShortYears years;
-  for_each_open_date(pieces, [&](const YearLast& date, std::int64_t) {
+  std::optional<AmbiguousDate> day_first;
+  std::optional<AmbiguousDate> month_first;
+  std::optional<AmbiguousDate> unclear;
+  YearPositionEvidence years;
+  for_each_ambiguous_date(pieces, [&](const AmbiguousDate& date, std::int64_t) {
     years.add(date);
-    std::optional<YearLast>& example = date.first > kMonths ? day_first : date.second > kMonths ? month_first : unclear;
+    std::optional<AmbiguousDate>& example = date.first > kMonths    ? day_first
+                                            : date.second > kMonths ? month_first
+                                                                    : unclear;
     const bool has_one_reading =
         date.first == date.second && (!date.time(DateOrder::kYearFirst) || date.first == date.year % 100);
     if (!example && !date.is_dotted && !has_one_reading) example = date;
   });
-  for (std::optional<YearLast>* date : {&day_first, &month_first, &unclear}) *date = team.first(*date);
-  for (const ShortYears& other : team.gather(years))
+  for (std::optional<AmbiguousDate>* date : {&day_first, &month_first, &unclear}) *date = team.first_present(*date);
+  for (const YearPositionEvidence& other : team.gather(years))
     years = {years.firsts | other.firsts, years.months | other.months, years.lasts | other.lasts,
-             years.may_be_first && other.may_be_first, years.end_months && other.end_months};
+             years.may_be_first && other.may_be_first, years.are_month_ends && other.are_month_ends};
   const auto refuse = [&](const std::string& problem) {
     throw Error(ErrorCode::kBadInput, problem + "; write dates as YYYY-MM-DD", file);
   };
@@ -74,30 +76,30 @@ DateOrder order_of_dates(const TimePieces& pieces, const std::string& file, std:
   const auto is_near = [&](DateOrder order) {
     return end_of_log && !team.any(!continues_log(pieces, order, *end_of_log, 180.0));
   };
-  const bool is_last = years.are_last() || is_near(DateOrder::kDayFirst) || is_near(DateOrder::kMonthFirst);
-  if (years.are_first() || (!is_last && is_near(DateOrder::kYearFirst))) return DateOrder::kYearFirst;
+  const bool is_last = years.is_year_last() || is_near(DateOrder::kDayFirst) || is_near(DateOrder::kMonthFirst);
+  if (years.is_year_first() || (!is_last && is_near(DateOrder::kYearFirst))) return DateOrder::kYearFirst;
   if (day_first && month_first) {
     refuse(fmt::format("file mixes dates with the day first, such as {}, and with the month first, such as {}",
-                       written_date(*day_first), written_date(*month_first)));
+                       format_ambiguous_date(*day_first), format_ambiguous_date(*month_first)));
   }
   if (day_first ? !is_last : unclear && !month_first) {
     refuse(fmt::format("the date {} is ambiguous, and no other date shows whether the day or the {} comes first",
-                       written_date(day_first ? *day_first : *unclear), day_first ? "year" : "month"));
+                       format_ambiguous_date(day_first ? *day_first : *unclear), day_first ? "year" : "month"));
   }
-  if (!is_last && !month_first && years.speak_against_last())
+  if (!is_last && !month_first && years.is_year_last_implausible())
     refuse("the dates are ambiguous, because they may be YY.MM.DD or DD.MM.YY");
   return month_first ? DateOrder::kMonthFirst : DateOrder::kDayFirst;
 }
 
-struct TimeCensus {
+struct TimeColumnStats {
   std::int64_t unit = kTicksPerSecond;  // The largest unit, in ticks, of which all times are multiples.
   std::int64_t latest = 0;
 
   void add(std::span<const std::int64_t> times) noexcept {
-    TimeCensus own = *this;
+    TimeColumnStats own = *this;
     for (const std::int64_t time : times) {
       own.latest = std::max(own.latest, time);
-      if (time % kTicksPerSecond != 0 && time < YearLast::kBegin)
+      if (time % kTicksPerSecond != 0 && time < AmbiguousDate::kBegin)
         own.unit = std::min<std::int64_t>(own.unit, time % 1000 == 0 ? 1000 : 1);
     }
     *this = own;
@@ -106,16 +108,16 @@ struct TimeCensus {
 
 /// Returns a warning if `order` may have been chosen wrongly because of `end_of_log`, and otherwise an empty string.
 /// That is the case if the dates, read with the day and month swapped, lie shortly before `end_of_log`.
-std::string doubt_about(DateOrder order, const TimePieces& pieces, const std::string& file, double end_of_log) {
+std::string date_order_warning(DateOrder order, const TimePieces& pieces, const std::string& file, double end_of_log) {
   const DateOrder other = order == DateOrder::kDayFirst ? DateOrder::kMonthFirst : DateOrder::kDayFirst;
   std::string doubt;
   if (order == DateOrder::kYearFirst || !continues_log(pieces, other, end_of_log, 0.0, 100.0)) return doubt;
-  for_each_open_date(pieces, [&](const YearLast& date, std::int64_t) {
+  for_each_ambiguous_date(pieces, [&](const AmbiguousDate& date, std::int64_t) {
     if (!doubt.empty() || date.time(order) == date.time(other)) return;
     doubt = fmt::format(
         "{}: {} is read with the {} first, because it then continues the model's data; if it is older, "
         "write dates as YYYY-MM-DD",
-        file, written_date(date), order == DateOrder::kDayFirst ? "day" : "month");
+        file, format_ambiguous_date(date), order == DateOrder::kDayFirst ? "day" : "month");
   });
   return doubt;
 }
@@ -133,24 +135,25 @@ bool are_day_numbers(const TimePieces& pieces, const Team& team) {
 
 }  // namespace
 
-std::string settle_times(std::vector<std::int64_t>& times, const std::string& file, std::optional<double> end_of_log) {
-  return settle_times([&times](const auto& visit) { visit(times); }, file, end_of_log);
+std::string finalize_times(std::vector<std::int64_t>& times, const std::string& file,
+                           std::optional<double> end_of_log) {
+  return finalize_times([&times](const auto& visit) { visit(times); }, file, end_of_log);
 }
 
-std::string settle_times(const TimePieces& pieces, const std::string& file, std::optional<double> end_of_log,
-                         const Team& team) {
+std::string finalize_times(const TimePieces& pieces, const std::string& file, std::optional<double> end_of_log,
+                           const Team& team) {
   std::string doubt;
-  TimeCensus census;
+  TimeColumnStats census;
   pieces([&](std::span<std::int64_t> times) { census.add(times); });
-  if (team.any(census.latest >= YearLast::kBegin)) {
+  if (team.any(census.latest >= AmbiguousDate::kBegin)) {
     const DateOrder order = order_of_dates(pieces, file, end_of_log, team);
-    if (end_of_log) doubt = doubt_about(order, pieces, file, *end_of_log);
-    for_each_open_date(pieces, [&](const YearLast& date, std::int64_t& time) {
+    if (end_of_log) doubt = date_order_warning(order, pieces, file, *end_of_log);
+    for_each_ambiguous_date(pieces, [&](const AmbiguousDate& date, std::int64_t& time) {
       time = date.time(order).value();
       census.add({&time, 1});
     });
   }
-  const std::int64_t unit = team.least(census.unit);
+  const std::int64_t unit = team.min(census.unit);
   // Fractional day numbers, such as a spreadsheet's 45292.5, stay in ticks. In thousandths, `TimeScale` could not
   // distinguish them from seconds.
   if (unit == 1 || (unit == 1000 && are_day_numbers(pieces, team))) return doubt;
@@ -209,7 +212,7 @@ std::vector<std::int64_t> ticks_of_column(const Microseconds& column, const std:
 std::vector<std::int64_t> read_times(const TimeColumn& column, const std::string& where) {
   std::vector<std::int64_t> times =
       std::visit([&](const auto& cells) { return ticks_of_column(cells, where); }, column);
-  data::settle_times(times, where);
+  data::finalize_times(times, where);
   return times;
 }
 

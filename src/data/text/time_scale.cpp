@@ -20,7 +20,7 @@ constexpr double kSecondsPerDay = 86'400.0;
 constexpr const char* kTimeUnitRemedy = "write the times as dates such as 2024-01-31, or as seconds since 1970";
 
 /// Converts a number of the form YYYYMMDD, with any further digits as hhmmss, to seconds since 1970. The number of
-/// digits varies even for one format, because `settle_times` removes three trailing zeros if all times have them.
+/// digits varies even for one format, because `finalize_times` removes three trailing zeros if all times have them.
 std::optional<double> compact_seconds(std::int64_t number) noexcept {
   constexpr std::int64_t kSmallestWithSeconds = 10'000'000'000'000;
   if (number < 10'000'000) return std::nullopt;
@@ -57,7 +57,7 @@ bool holds_for_most_times(std::span<const std::int64_t> times, std::size_t posit
 
 /// Throws if the times are small numbers whose range in seconds is negligible compared with the half-life. Such numbers
 /// probably have another unit, such as day 1 to 365, the month 202401 or the date 240131.
-void refuse_small_counts(std::span<const std::int64_t> times, double half_life_seconds, const char* key) {
+void reject_unclear_time_unit(std::span<const std::int64_t> times, double half_life_seconds, const char* key) {
   constexpr std::int64_t kLargestCount = 1'000'000;
   constexpr double kNoticeableShare = 0.01;
   std::int64_t earliest = std::numeric_limits<std::int64_t>::max();
@@ -88,7 +88,7 @@ TimeScale::TimeScale(std::span<const std::int64_t> times, double half_life_secon
   } else if (are_most([](std::int64_t time) { return is_day_number(time / kTicksPerSecond); })) {
     unit_ = Unit::kMillionthOfDay;
   } else {
-    refuse_small_counts(times, half_life_seconds, key);
+    reject_unclear_time_unit(times, half_life_seconds, key);
   }
 }
 

@@ -8,7 +8,7 @@
 
 namespace concerto::data {
 
-/// Converts the numbers of one column, as `settle_times` leaves them, to seconds. They may be seconds since 1970 or a
+/// Converts the numbers of one column, as `finalize_times` leaves them, to seconds. They may be seconds since 1970 or a
 /// finer unit, compact dates such as 20240101 and 20240101103000, or day numbers such as a spreadsheet's 45292.5.
 class TimeScale {
  public:

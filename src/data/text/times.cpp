@@ -16,7 +16,7 @@
 namespace concerto::data {
 namespace {
 
-using enum YearLast::Order;
+using enum AmbiguousDate::Order;
 
 constexpr int kMostMonths = 12;
 constexpr int kMostDays = 31;
@@ -60,7 +60,7 @@ std::int64_t take_fraction(std::string_view& text) noexcept {
 
 /// Consumes an optional "AM" or "PM", and converts `hour` to the 24-hour clock. Returns false if the suffix or the hour
 /// is invalid.
-bool take_half_of_day(std::string_view& text, int& hour) noexcept {
+bool take_am_pm(std::string_view& text, int& hour) noexcept {
   std::string_view rest = text;
   take_any(rest, {" ", "\u202f"});
   if (rest.size() < 2 || (rest[1] | 0x20) != 'm' || rest.starts_with("GMT")) return true;
@@ -116,7 +116,7 @@ std::optional<std::int64_t> read_time_of_day(std::string_view text) noexcept {
   if (take_one(text, ':')) second = take_digits(text, 2, 2);
   if (!minute || *minute > 59 || !second || *second > 60) return std::nullopt;
   const std::int64_t fraction = take_one(text, '.') || take_one(text, ',') ? take_fraction(text) : 0;
-  if (!take_half_of_day(text, *hour)) return std::nullopt;
+  if (!take_am_pm(text, *hour)) return std::nullopt;
   const auto zone = read_zone(text);
   if (!zone) return std::nullopt;
   return (*hour * 3600 + *minute * 60 + *second) * kTicksPerSecond + fraction - *zone;
@@ -146,7 +146,7 @@ std::optional<std::int64_t> read_date(std::string_view text, bool may_be_short) 
   if (!second || !take_one(text, between) || (is_spaced && !take_one(text, ' '))) return std::nullopt;
   if (*first > kMostDays) {
     const auto day = take_digits(text, 1, 2);
-    const auto begin = day ? first_tick(*first, *second, *day) : std::nullopt;
+    const auto begin = day ? day_start_ticks(*first, *second, *day) : std::nullopt;
     const auto time = read_time_of_day(text);
     return begin && time ? std::optional(*begin + *time) : std::nullopt;
   }
@@ -155,7 +155,7 @@ std::optional<std::int64_t> read_date(std::string_view text, bool may_be_short) 
   const bool has_short_year = before_year - text.size() == 2;
   const auto time = read_time_of_day(text);
   if (!year || !time) return std::nullopt;
-  const YearLast date{*first, *second, *year, *time, has_short_year && length - before_year >= 6, between == '.'};
+  const AmbiguousDate date{*first, *second, *year, *time, has_short_year && length - before_year >= 6, between == '.'};
   if (date.is_dotted && !has_short_year) return date.time(kDayFirst);
   return date.time(kDayFirst) || date.time(kMonthFirst) ? std::optional(date.packed()) : std::nullopt;
 }
@@ -218,7 +218,7 @@ std::optional<std::int64_t> read_worded_date(std::string_view text) {
     if (!day || (!year && !take_gap())) return std::nullopt;
   }
   if (!year) year = take_year(text, true);
-  const auto begin = year ? first_tick(*year, *month, *day) : std::nullopt;
+  const auto begin = year ? day_start_ticks(*year, *month, *day) : std::nullopt;
   const auto time = read_time_of_day(text);
   return begin && time ? std::optional(*begin + *time) : std::nullopt;
 }
@@ -336,8 +336,8 @@ DateReadings read_date_both_ways(std::string_view text) {
   const bool is_compact = is_compact_date(text);
   if (!is_compact && parse_float(text).kind != NumberKind::kNotANumber && !is_unix_time(text)) return {};
   const auto time = is_compact ? read_rewritten_date(text) : read_time(text);
-  if (!time || *time < YearLast::kBegin) return {time, time};
-  return {YearLast::of(*time).time(kDayFirst), YearLast::of(*time).time(kMonthFirst)};
+  if (!time || *time < AmbiguousDate::kBegin) return {time, time};
+  return {AmbiguousDate::unpack(*time).time(kDayFirst), AmbiguousDate::unpack(*time).time(kMonthFirst)};
 }
 
 bool is_unix_time(std::string_view text) noexcept {

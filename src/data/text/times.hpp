@@ -17,10 +17,10 @@ namespace concerto::data {
 /// The parsing functions below return times in ticks, which are microseconds.
 inline constexpr std::int64_t kTicksPerSecond = 1'000'000;
 
-/// The marker for a missing time. It is earlier than all real times, even after `settle_times` has rescaled them.
+/// The marker for a missing time. It is earlier than all real times, even after `finalize_times` has rescaled them.
 inline constexpr std::int64_t kMissingTime = -9'000'000'000'000 * kTicksPerSecond;
 
-/// Whether a time that `settle_times` has converted was missing.
+/// Whether a time that `finalize_times` has converted was missing.
 [[nodiscard]] constexpr bool is_missing_time(std::int64_t time) noexcept {
   return time == kMissingTime || time == kMissingTime / 1000 || time == kMissingTime / kTicksPerSecond;
 }
@@ -33,8 +33,8 @@ inline constexpr const char* kNoTimestamp =
 /// with the year last, such as "31/01/2021" and "1/31/2021 8:26 PM". A time of day such as "10:20" or "10:20:30.5" may
 /// follow after a space or "T", with an optional zone ("Z" or "+02:00", by default UTC).
 ///
-/// A date with the year last may be returned as a packed `YearLast`, for which `settle_times` decides whether the day
-/// or the month is first.
+/// A date with the year last may be returned as a packed `AmbiguousDate`, for which `finalize_times` decides whether
+/// the day or the month is first.
 [[nodiscard]] std::optional<std::int64_t> parse_date(std::string_view text) noexcept;
 
 /// Converts a number of seconds since 1970 to ticks. A number that is too large for seconds is taken as milliseconds,
@@ -74,15 +74,15 @@ struct DateReadings {
 /// Throws Error{kBadInput} with the location `file` if dates such as 03/04/2021 are ambiguous and no date of the column
 /// decides the order, unless one order puts them all near `end_of_log`, the latest time of the earlier data. Returns a
 /// warning if that choice is doubtful, and otherwise an empty string.
-std::string settle_times(std::vector<std::int64_t>& times, const std::string& file,
-                         std::optional<double> end_of_log = {});
+std::string finalize_times(std::vector<std::int64_t>& times, const std::string& file,
+                           std::optional<double> end_of_log = {});
 
 /// A function that passes a whole column, piece by piece and in order, to a callback that may modify it.
 using TimePieces = std::function<void(const std::function<void(std::span<std::int64_t>)>&)>;
 /// Finalizes a column of times like the overload for a vector. The column need not be in memory, and each worker of
 /// `team` passes its own share.
-std::string settle_times(const TimePieces& pieces, const std::string& file, std::optional<double> end_of_log = {},
-                         const Team& team = {});
+std::string finalize_times(const TimePieces& pieces, const std::string& file, std::optional<double> end_of_log = {},
+                           const Team& team = {});
 
 /// Returns whether `text` is a Unix time between 1985 and 2128, in seconds (with or without decimals) or in a finer
 /// unit.

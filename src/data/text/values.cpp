@@ -9,22 +9,22 @@ namespace concerto::data {
 namespace {
 
 /// The digits before and after the only point or comma of a number.
-struct Parts {
+struct DecimalParts {
   std::string_view whole;
   std::string_view decimals;
 };
 
-Parts split_at(char mark, std::string_view text) {
+DecimalParts split_at(char mark, std::string_view text) {
   if (text.starts_with('-') || text.starts_with('+')) text.remove_prefix(1);
   const std::size_t place = text.find(mark);
   if (place == std::string_view::npos) return {};
-  const Parts parts{text.substr(0, place), text.substr(place + 1)};
-  return is_digits(parts.whole) && is_digits(parts.decimals) ? parts : Parts{};
+  const DecimalParts parts{text.substr(0, place), text.substr(place + 1)};
+  return is_digits(parts.whole) && is_digits(parts.decimals) ? parts : DecimalParts{};
 }
 
 /// Returns whether the mark must be a decimal mark. A thousands separator would follow one to three digits without a
 /// leading zero, and be followed by exactly three.
-bool are_decimals(const Parts& parts) {
+bool are_decimals(const DecimalParts& parts) {
   constexpr std::size_t kGroup = 3;
   const auto& [whole, decimals] = parts;
   return !whole.empty() && (decimals.size() != kGroup || whole.size() > kGroup || whole[0] == '0');
@@ -41,7 +41,7 @@ bool has_decimal_point(std::string_view text) {
 }
 
 bool has_grouping_point(std::string_view text) {
-  const Parts parts = split_at('.', text);
+  const DecimalParts parts = split_at('.', text);
   return !parts.whole.empty() && !are_decimals(parts);
 }
 
@@ -75,7 +75,7 @@ bool is_boolean(std::string_view text) {
   return parse_boolean(text).has_value();
 }
 
-std::string why_no_number(std::string_view text) {
+std::string invalid_number_message(std::string_view text) {
   const auto may_group = [](char character) {
     return (character >= '0' && character <= '9') ||
            std::string_view(".,' -\xc2\xa0\xe2\x80\xaf").find(character) != std::string_view::npos;

@@ -36,6 +36,6 @@ enum class DecimalMark : std::uint8_t {
 [[nodiscard]] bool is_boolean(std::string_view text);
 
 /// Returns an error message that explains why `text` is not a number.
-[[nodiscard]] std::string why_no_number(std::string_view text);
+[[nodiscard]] std::string invalid_number_message(std::string_view text);
 
 }  // namespace concerto::data

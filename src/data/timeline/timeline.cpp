@@ -36,7 +36,7 @@ double nth_of_team(std::vector<double> times, std::uint64_t before, const Team& 
     while (before >= counts.at(digit)) before -= counts[digit++];
     std::erase_if(times, [&](double time) { return digit_of(time) != digit; });
   }
-  return team.most(times.empty() ? kUndated : times.front());
+  return team.max(times.empty() ? kUndated : times.front());
 }
 
 }  // namespace
@@ -57,7 +57,7 @@ double start_of_latest(const RowLengths& by_user, std::span<const double> second
   constexpr std::size_t kSampledTimes = 1'000'000;
   const EntryIndex stride = own.team.sum(seconds.size()) / kSampledTimes + 1;
   std::vector<double> sample;
-  for (const OwnRun& run : place_rows(own.rows_of({0, by_user.rows}), by_user, own.team)) {
+  for (const OwnedRowRange& run : locate_owned_rows(own.to_global_rows({0, by_user.rows}), by_user, own.team)) {
     const EntryIndex skipped = (stride - run.first % stride) % stride;
     for (EntryIndex e = by_user.offsets[run.local.begin] + skipped; e < by_user.offsets[run.local.end]; e += stride) {
       if (seconds[e] > kUndated) sample.push_back(seconds[e]);

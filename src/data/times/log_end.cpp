@@ -48,7 +48,7 @@ class HourlyCounts::Collector {
 
 HourlyCounts::HourlyCounts(const TimeBatches& times, const TimeScale& scale) {
   Collector own;
-  times.team.together([&] {
+  times.team.run_together([&] {
     times.for_each([&](std::span<const std::int64_t> batch) {
       for (const std::int64_t time : batch) own.add({in_seconds(scale, time), time, 1});
     });
@@ -123,7 +123,8 @@ LogEnd HourlyCounts::end(const LateShare& late) const {
   return {seconds, static_cast<std::uint64_t>(until(seconds) - until(seconds - kWeekInSeconds))};
 }
 
-LateTimes::LateTimes(const TimeBatches& times, IdText id_text, const LateShare& late) : id_text_(std::move(id_text)) {
+LateTimes::LateTimes(const TimeBatches& times, IdFormatter id_text, const LateShare& late)
+    : id_text_(std::move(id_text)) {
   if (times.total < late.least_lines) return;
   try {
     const HourlyCounts counts(times, scale_.emplace(times.sample(/*with_extremes=*/false)));
@@ -159,14 +160,14 @@ Outliers LateTimes::outliers(const Team& team) const {
   Outliers late = outliers_;
   late.count = team.sum(late.count);
   if (late.count == 0) return late;
-  const std::size_t first = team.least(late.extreme.empty() ? team.size() : team.index());
+  const std::size_t first = team.min(late.extreme.empty() ? team.size() : team.index());
   for (std::string* text : {&late.column, &late.extreme, &late.user, &late.item, &late.others})
     *text = team.gather(*text).at(first);
   return late;
 }
 
 Outliers cap_late_times(const RawRatings& lines, std::span<std::int64_t> times, const LateShare& late) {
-  LateTimes capping(TimeBatches::of(times), id_text_of(lines), late);
+  LateTimes capping(TimeBatches::of(times), make_id_formatter(lines), late);
   capping.cap(lines.users.values, lines.items.values, times);
   return capping.outliers();
 }

@@ -67,7 +67,7 @@ class HourlyCounts {
 /// unclear.
 class LateTimes {
  public:
-  LateTimes(const TimeBatches& times, IdText id_text, const LateShare& late = {});
+  LateTimes(const TimeBatches& times, IdFormatter id_text, const LateShare& late = {});
 
   [[nodiscard]] bool are_there() const noexcept { return end_.seconds < last_; }
   void cap(std::span<const std::uint32_t> users, std::span<const std::uint32_t> items, std::span<std::int64_t> times);
@@ -76,7 +76,7 @@ class LateTimes {
 
  private:
   std::optional<TimeScale> scale_;
-  IdText id_text_;
+  IdFormatter id_text_;
   HourlyCounts::Hour end_;
   double last_ = kUndated;
   Outliers outliers_;

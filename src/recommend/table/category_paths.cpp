@@ -58,7 +58,7 @@ bool separates_paths(const Vocabulary& texts, char separator, char mark) {
 
 CellSyntax::CellSyntax(const FeatureColumn& column, RowIndex rows)
     : level_mark(level_mark_of(column.texts)), separator(list_separator(column, rows)) {
-  const auto is_number = [](std::string_view cell) { return number_in_cell(cell).has_value(); };
+  const auto is_number = [](std::string_view cell) { return parse_cell_number(cell).has_value(); };
   if (separator == '>' || (separator == ',' && std::ranges::all_of(cells_with(column.texts, ','), is_number)))
     separator = '|';
   if (level_mark == '\0' || separator != '|' || !cells_with(column.texts, '|').empty()) return;

@@ -197,7 +197,7 @@ void ColumnValues::check(const ItemCondition& condition, std::vector<std::string
   std::ranges::for_each(condition.none_of, check_value);
   for (const ItemBound& bound : condition.bounds) {
     const double limit = limit_of(bound);
-    std::string doubt = numbers().reading.doubt;
+    std::string doubt = numbers().reading.warning;
     if (undo_float_rounding(number_in_style(bound.value, numbers().reading.style).value_or(limit)) != limit)
       doubt = fmt::format("is compared with {}, in which the point is a decimal point", quoted_name(bound.value));
     const std::string warning = fmt::format("the column {} of the catalog {}", quoted_name(column_.name), doubt);

@@ -38,7 +38,7 @@ class ColumnValues {
   // In the members below, a cell is an index into the column's distinct texts.
 
   struct Numbers {
-    NumberReading reading;
+    DetectedNumberStyle reading;
     std::vector<std::pair<double, std::uint32_t>> cells;  ///< Pairs of a number and its cell, sorted by number.
     bool are_amounts = false;  ///< Whether "=" also matches equal numbers with another spelling.
   };

@@ -29,7 +29,7 @@ int title_likelihood(const FeatureColumn& column) {
   const auto is_phrase = [&](std::uint32_t cell) {
     const std::string_view text = column.texts[cell];
     return !is_packed_vector(text) && !text.starts_with('[') && text.find(' ') != std::string_view::npos &&
-           !number_in_cell(text);
+           !parse_cell_number(text);
   };
   return 3 * std::ranges::count_if(column.cells, is_phrase) > std::ssize(column.cells) ? 1 : 0;
 }
@@ -50,7 +50,7 @@ ItemTable::ItemTable(const std::string& path, const Model& model, const std::str
     throw Error(ErrorCode::kBadInput, "a catalog must be a table, such as a CSV file, and not a matrix", path);
   if (table_.lines_without_id > 0)
     log.warn(fmt::format("{}: skipped {} lines without an id", path, table_.lines_without_id));
-  for (FeatureColumn& column : table_.columns) column.spell_out();
+  for (FeatureColumn& column : table_.columns) column.convert_to_text();
   if (has_long_rows(table_) && !has_weighted_features(table_)) pivot_long_rows(table_);
   values_.resize(table_.columns.size());
 

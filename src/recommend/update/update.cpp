@@ -187,12 +187,12 @@ void saturate_sums(CompressedMatrix& all, const CompressedRows& before, const Mo
                    : action == "cap" ? OutlierAction::kCap
                                      : OutlierAction::kError;
   rules.has_ratings = !model.objective.is_implicit();
-  if (!data::Saturation::is_wanted(rules)) return;
-  data::Saturation saturation(rules);
+  if (!data::PairWeightCapping::is_enabled(rules)) return;
+  data::PairWeightCapping saturation(rules);
   saturation.survey_lines(data.added.values);
   saturation.continue_from(before, model.highest_value);
   saturation.survey_sums(all.view());
-  if (!saturation.finds_extremes()) return;
+  if (!saturation.detect_extremes()) return;
   BuildCounts counts;
   const auto id_text = [&](Side side, RowIndex row) {
     return (side == Side::kUsers ? model.user_ids : model.item_ids).text(row);

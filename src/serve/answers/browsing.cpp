@@ -45,7 +45,7 @@ std::string model_members(const Reading& reading) {
     texts.reserve(names.size());
     for (std::uint32_t k = 0; k < names.size(); ++k) texts.emplace_back(names[k]);
     const auto is_amount = [](const std::string& text) {
-      return text.find('.') != std::string::npos && number_in_cell(text);
+      return text.find('.') != std::string::npos && parse_cell_number(text);
     };
     if (2 * std::ranges::count_if(texts, is_amount) > std::ssize(texts)) continue;
     std::string values;

@@ -26,7 +26,7 @@ std::string require_storable_text(std::string text, const char* name) {
 std::string checked_id(const Catalog& catalog, Side side, const std::string& given) {
   const char* const name = side == Side::kUsers ? "user" : "item";
   std::string id = require_storable_text(stored_id(catalog.ids(side), require_storable_text(given, name)), name);
-  if (std::string scratch; has_leading_zero(data::tidy_id(given, scratch)) && !has_leading_zero(id))
+  if (std::string scratch; has_leading_zero(data::normalize_id(given, scratch)) && !has_leading_zero(id))
     throw invalid_request(
         fmt::format("the model's {} ids have no leading zeros; write {} as {}", name, quote_for_error(given), id));
   const IdType type = side == Side::kUsers ? catalog.model().user_id_type : catalog.model().item_id_type;

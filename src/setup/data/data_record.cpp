@@ -29,8 +29,8 @@ constexpr auto kDataRecordCodec = make_codec<DataRecord>([](auto& fields, auto& 
   fields.each(counts.filtered_items, plain);
 
   auto& summary = record.summary;
-  fields(summary.users, summary.items, summary.entries, summary.has_repeats, summary.most_of_user,
-         summary.second_most_of_user, summary.busiest_user, summary.latest_time);
+  fields(summary.users, summary.items, summary.entries, summary.has_repeats, summary.largest_user_count,
+         summary.second_largest_user_count, summary.busiest_user, summary.latest_time);
   fields.each(summary.extremes, plain);
   fields.each(summary.levels, [&](auto& level) { fields(level.first, level.second); });
   for (auto* set : {&record.test_facts, &record.validation_facts}) {

@@ -79,7 +79,7 @@ void warn_of_trained_entries(const std::string& part, const Overlap& shared, con
 }
 
 Overlap overlap_of_team(Overlap own, const data::Team& team) {
-  return {team.sum(own.compared), team.sum(own.common), team.most(own.sampled)};
+  return {team.sum(own.compared), team.sum(own.common), team.max(own.sampled)};
 }
 
 void check_covers_training_data(const std::filesystem::path& path, const CompressedRows& seen, const Model& model,

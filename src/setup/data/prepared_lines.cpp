@@ -89,7 +89,7 @@ RawRatings PreparedSource::lines(const ReadOptions& options, bool only_training)
 
 spill::StoredSource PreparedSource::share(const ReadOptions& options, data::Share share) const {
   spill::StoredSource own = record.is_lossless() ? share_of_matrix(files, share) : share_of_lines(*files, share);
-  set_source_metadata(*this, false, own.about);
+  set_source_metadata(*this, false, own.metadata);
   own.for_each_batch = [this, options, all = own.for_each_batch](const spill::StoredSource::VisitBatch& visit) {
     all([&](RawRatings batch) {
       keep_wanted_lines(*this, options, batch);

@@ -101,7 +101,7 @@ void check_lost_lines(const prepared::Header& header, const DataConfig& data, co
 }  // namespace
 
 PreparedSource::PreparedSource(const std::filesystem::path& directory, ThreadPool& pool,
-                               prepared::ReadElsewhere elsewhere)
+                               prepared::RemoteRangeReader elsewhere)
     : files(std::make_shared<const PreparedDirectory>(directory, pool, std::move(elsewhere))),
       has_record(files->has_file(prepared::kRecordName)),
       record(has_record ? read_record(*files) : DataRecord()) {}

@@ -21,7 +21,7 @@ struct StoredSource;
 
 struct PreparedSource {
   /// Opens the directory, reading only its header and its `DataRecord`. `pool` must outlive this object.
-  PreparedSource(const std::filesystem::path& directory, ThreadPool& pool, prepared::ReadElsewhere elsewhere = {});
+  PreparedSource(const std::filesystem::path& directory, ThreadPool& pool, prepared::RemoteRangeReader elsewhere = {});
 
   /// Sets the unset `[data]` keys of `config` to the values that the directory was prepared with.
   void complete_settings(Config& config) const;

@@ -50,9 +50,9 @@ void add_other_lines(const Preparation& task, const StoredInteractions& events, 
                      spill::Workspace& space) {
   if (!task.data.event_store.empty()) add_spilled_events(file, events, space);
   if (!task.joins_validation_file()) return;
-  const bool has_times = space.team().any(file.entries.times.is_there());
-  const bool has_values = space.team().any(file.entries.values.is_there());
-  const FileRules rules = task.validation_rules(has_times, has_values, file.about.format, file.about.read_as);
+  const bool has_times = space.team().any(file.entries.times.exists());
+  const bool has_values = space.team().any(file.entries.values.exists());
+  const FileRules rules = task.validation_rules(has_times, has_values, file.metadata.format, file.metadata.read_as);
   const std::string& path = task.data.validation_file;
   spill::SpilledRatings more = spill::read_spilled(path, rules.layouts.options_for(rules.reading, path), &file, space);
   drop_erased_lines(more, events.state, space);
@@ -121,13 +121,13 @@ DataRecord prepare_in_memory(Preparation task) {
     throw Error(ErrorCode::kCancelled, "stopped while preparing the data; nothing was saved");
   if (task.on_last_step) task.on_last_step();
   writer->write_training(loaded.train);
-  if (loaded.test.whole) writer->write_part(prepared::kTestPart, *loaded.test.whole);
-  if (loaded.validation.whole) writer->write_part(prepared::kValidationPart, *loaded.validation.whole);
+  if (loaded.test.whole) writer->write_held_out(prepared::kTestPart, *loaded.test.whole);
+  if (loaded.validation.whole) writer->write_held_out(prepared::kValidationPart, *loaded.validation.whole);
   if (const RawRatings unknown = std::exchange(loaded.unknown_left_out, {}); unknown.size() > 0)
     prepared::write_lines(unknown, writer->file(prepared::kLeftOutLines));
   if (!loaded.left_out.empty())
-    writer->write_part(prepared::kLeftOutPart,
-                       {loaded.left_out_pairs(loaded.train.users(), loaded.train.items()).items, {}});
+    writer->write_held_out(prepared::kLeftOutPart,
+                           {loaded.left_out_pairs(loaded.train.users(), loaded.train.items()).items, {}});
   loaded.pairs = sample_pairs(loaded.train.by_user(), loaded.train.users(), loaded.train.items(), *task.pool);
   complete_directory(loaded, *writer);
   writer->commit(loaded.merging);
@@ -190,7 +190,7 @@ DataRecord prepare_spilled(const Preparation& task, const data::Team& team, cons
   };
   if (source) job.stored = [&](const ReadOptions& options) { return source->share(options, team.share()); };
   StoredInteractions events;
-  team.together([&] {
+  team.run_together([&] {
     if (task.joins_validation_file()) require_joinable_validation(task.data, task.rules, "data.validation");
     if (team.index() == 0) events = task.stored_events();
   });
@@ -235,7 +235,7 @@ bool can_prepare_together(const Preparation& task, const data::Team& team) {
   if (team.any(source ? !source->has_record || has_two_test_sets || !can_spill_added_lines(task) : !can_spill(task)))
     return false;
   const std::uint64_t digest = source ? source->files->digest() : 0;
-  if (team.least(digest) != team.most(digest) || (!source && !data::have_same_files(team, data.train))) return false;
+  if (team.min(digest) != team.max(digest) || (!source && !data::have_same_files(team, data.train))) return false;
   return std::ranges::all_of(std::array{data.test, data.validation_file}, [&team](const std::string& file) {
     return !team.any(!file.empty() && !Dataset::is_prepared(file)) || data::have_same_files(team, file);
   });

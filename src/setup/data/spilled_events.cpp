@@ -43,7 +43,7 @@ spill::SpilledRatings spill_first_worker_lines(RawRatings lines, const spill::Wo
   const data::Team& team = space.team();
   const auto spill_ids = [&](const IdColumn& column, IdColumn& about) {
     about.is_label = team.any(column.is_label);
-    about.first_index = team.first(column.first_index);
+    about.first_index = team.first_present(column.first_index);
     spill::LabelFile labels(space.place());
     for (const std::string& label : column.labels) labels.append(label);
     labels.flush();
@@ -102,14 +102,14 @@ void add_spilled_events(spill::SpilledRatings& file, StoredInteractions stored, 
   IdColumn users = known_spellings(file, Side::kUsers, added.users.labels, space);
   std::erase_if(users.labels, [&erased](const std::string& id) { return std::ranges::binary_search(erased, id); });
   const IdColumn items = known_spellings(file, Side::kItems, added.items.labels, space);
-  RawRatings& about = file.about;
-  about.shape_users = team.most(team.index() == 0 ? match_id_representation(users, about.shape_users, added.users) : 0);
-  about.shape_items = team.most(team.index() == 0 ? match_id_representation(items, about.shape_items, added.items) : 0);
+  RawRatings& about = file.metadata;
+  about.shape_users = team.max(team.index() == 0 ? match_id_representation(users, about.shape_users, added.users) : 0);
+  about.shape_items = team.max(team.index() == 0 ? match_id_representation(items, about.shape_items, added.items) : 0);
 
   spill::EntryFile& entries = file.entries;
   const std::vector<std::int64_t> sample = spill::times_of(entries, space).sample();
   const TimeConversion convert = sample.empty() ? nullptr : align_times(sample, added.times);
-  const bool has_values = team.any(entries.values.is_there());
+  const bool has_values = team.any(entries.values.exists());
   const bool gains_values = !has_values && team.any(std::ranges::count(added.values, 1.0F) < std::ssize(added.values));
   float lowest = std::numeric_limits<float>::max();
   float highest = -lowest;
@@ -123,8 +123,8 @@ void add_spilled_events(spill::SpilledRatings& file, StoredInteractions stored, 
     convert(times);
     entries.times.write(begin, times);
   });
-  lowest = team.least(lowest);
-  highest = team.most(highest);
+  lowest = team.min(lowest);
+  highest = team.max(highest);
   if (stored.cap && lowest <= highest) stored.cap(added.values, lowest, highest);
   spill::append_spilled(file, spill_first_worker_lines(std::move(added), space), space);
 }

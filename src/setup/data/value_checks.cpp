@@ -101,7 +101,7 @@ void log_unrated_marks(const TrainingSummary& train, const Log& log) {
 void warn_of_suspicious_users(const TrainingSummary& train, const Log& log) {
   constexpr RowIndex kEnoughUsers = 100;
   if (train.users < kEnoughUsers) return;
-  if (train.most_of_user == 1) {
+  if (train.largest_user_count == 1) {
     log.warn(
         "every user has only one interaction, so there is nothing to learn; check that data.columns.user names the "
         "user and not the event");
@@ -109,7 +109,7 @@ void warn_of_suspicious_users(const TrainingSummary& train, const Log& log) {
     log.warn(
         fmt::format("user {:.100} has {} of the {} interactions, and no other user has more than {}; if this is a "
                     "bot or a guest account, remove its interactions",
-                    train.busiest_user, train.most_of_user, train.entries, train.second_most_of_user));
+                    train.busiest_user, train.largest_user_count, train.entries, train.second_largest_user_count));
   }
 }
 

@@ -30,7 +30,7 @@ std::vector<RowRange> local_batches(const Model& model, const data::OwnUsers& ow
 }
 
 FactorTable local_user_rows(const Model& model, const data::OwnUsers& own, RowRange local) {
-  const std::vector<RowRange> ranges = own.rows_of(local);
+  const std::vector<RowRange> ranges = own.to_global_rows(local);
   if (ranges.size() == 1) return user_rows(model, ranges.front());
   FactorTable table({local.size(), model.users.rank(), model.users.shape().biases});
   for (const RowRange rows : ranges)

@@ -158,7 +158,8 @@ void DistributedPublisher::finalize_and_judge(const data::Team& team, const Mode
   const OutputConfig& output = run_.config.output;
   const Log log = is_first_ ? run_.console.log : Log();
   TrainResult& result = outcome_.result;
-  const auto own = data::OwnUsers::of(team, owned_rows(plan_.users, static_cast<Rank>(team.index())), plan_.users.rows);
+  const auto own =
+      data::OwnUsers::from_rows(team, owned_rows(plan_.users, static_cast<Rank>(team.index())), plan_.users.rows);
   const bool has_conditions = !output.publish_if.empty();
   add_run_facts(run_, data(), result.kept_epoch, model_,
                 is_first_ || has_conditions || data().features.for_side(Side::kUsers));

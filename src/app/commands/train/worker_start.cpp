@@ -163,7 +163,7 @@ void WorkerStart::start_as_initial_worker(const Roster& roster) {
       if (!memory_) prepare_initial_factors();
       compare_workers(team);
       if (!team.any(!warm_)) run_.check_held_out_sets(*warm_, data_->data, run_.engine.pool(), coordinator_log(), team);
-      least_workers = team.most(memory_->least_workers);
+      least_workers = team.max(memory_->least_workers);
     });
   } catch (const Error& error) {
     if (error.code() == ErrorCode::kCancelled && !run_.signals.token().stop_requested() &&
@@ -239,7 +239,7 @@ void WorkerStart::load(const data::Team& team, const std::stop_token& stop) {
   Config given = original_config_;
   if (!given.data.event_store.empty()) {
     // Use the earliest position, which is that of any worker that has already loaded its data or is resuming a run.
-    const EventPosition position = team.least(run_.config.data.event_position);
+    const EventPosition position = team.min(run_.config.data.event_position);
     given.data.event_position = run_.config.data.event_position = run_.source.events.begin()->second.position =
         position;
   }

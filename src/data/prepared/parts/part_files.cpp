@@ -50,9 +50,9 @@ void PartFiles::read_at(const std::string& name, std::uint64_t offset, std::span
     if (bytes.empty() || offset >= end) continue;
     const std::span<std::byte> some = bytes.first(std::min<std::uint64_t>(bytes.size(), end - offset));
     if (!read_local_range(directory_, range, offset - first, some)) {
-      if (!elsewhere_)
+      if (!read_remote_)
         throw Error(ErrorCode::kCorrupt, "file is missing", part_folder(directory_, range.part) / range.name);
-      elsewhere_(range, first, offset - first, some);
+      read_remote_(range, first, offset - first, some);
     }
     offset += some.size();
     bytes = bytes.subspan(some.size());

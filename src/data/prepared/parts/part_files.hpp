@@ -17,7 +17,7 @@ namespace concerto::prepared {
 
 /// A function that fills `bytes` from a range that is not stored on this machine. `offset` is relative to the range,
 /// and `first` is the range's offset in the whole file.
-using ReadElsewhere =
+using RemoteRangeReader =
     std::function<void(const FileRange& range, std::uint64_t first, std::uint64_t offset, std::span<std::byte> bytes)>;
 
 /// Reads `bytes` at `offset` within `range`. Returns false if the range is not stored on this machine.
@@ -32,11 +32,11 @@ void copy_into_file(const std::filesystem::path& path, std::uint64_t bytes, cons
 class PartFiles {
  public:
   PartFiles() = default;
-  PartFiles(std::filesystem::path directory, PartTable table, SharedKey key, ReadElsewhere elsewhere)
+  PartFiles(std::filesystem::path directory, PartTable table, SharedKey key, RemoteRangeReader elsewhere)
       : directory_(std::move(directory)),
         table_(std::move(table)),
         key_(std::move(key)),
-        elsewhere_(std::move(elsewhere)) {}
+        read_remote_(std::move(elsewhere)) {}
 
   [[nodiscard]] const PartTable& table() const noexcept { return table_; }
   /// Returns the length of each range of a file, or an empty vector if the file is stored whole.
@@ -49,7 +49,7 @@ class PartFiles {
   std::filesystem::path directory_;
   PartTable table_;
   SharedKey key_;
-  ReadElsewhere elsewhere_;
+  RemoteRangeReader read_remote_;
 };
 
 }  // namespace concerto::prepared

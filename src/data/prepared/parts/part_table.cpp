@@ -17,7 +17,7 @@ constexpr auto kPartTableCodec = make_codec<PartTable>([](auto& record, auto& ta
 
 }  // namespace
 
-std::vector<std::uint64_t> PartHomes::keepers_of(std::uint64_t part) const {
+std::vector<std::uint64_t> PartHomes::homes_in_copy_order(std::uint64_t part) const {
   std::vector<std::uint64_t> keepers = homes;
   sort_distinct(keepers);
   std::ranges::rotate(keepers, std::ranges::find(keepers, homes.at(part)));

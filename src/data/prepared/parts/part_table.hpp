@@ -28,7 +28,7 @@ struct PartHomes {
   std::uint64_t copies = kCopiesForRecovery;
 
   /// Returns all homes in the order in which they keep copies of a part. The part's own home comes first.
-  [[nodiscard]] std::vector<std::uint64_t> keepers_of(std::uint64_t part) const;
+  [[nodiscard]] std::vector<std::uint64_t> homes_in_copy_order(std::uint64_t part) const;
 };
 
 struct PartTable : PartHomes {

@@ -39,7 +39,7 @@ void name_user_in_error(const SpilledIds& users, const data::Team& team, const s
     own = error.user();
     message = error.message();
   }
-  const std::optional<RowIndex> user = team.first(own);
+  const std::optional<RowIndex> user = team.first_present(own);
   if (!user) return;
   message = std::ranges::max(team.gather(own == user ? message : ""));
   throw Error(ErrorCode::kBadInput, "user " + users.text(*user) + message, "data.duplicates");
@@ -52,18 +52,18 @@ GroupedEntries group_bucket(RowEntries entries, RowRange rows, RowIndex columns,
 }
 
 /// Subtracts `first` from each of `rows`, and returns a copy of the result.
-std::vector<RowIndex> keys_from(RowIndex first, std::vector<RowIndex>& rows) {
+std::vector<RowIndex> rebase_rows(RowIndex first, std::vector<RowIndex>& rows) {
   for (RowIndex& row : rows) row -= first;
   return rows;
 }
 
 /// Sorts the interactions of `by_user`, whose first row is `first`, by item bucket. If `items` is null, just copies
 /// them.
-DealtEntries deal_to_items(CompressedMatrix& by_user, RowIndex first, const Buckets* items) {
+BucketedEntries bucket_by_item(CompressedMatrix& by_user, RowIndex first, const Buckets* items) {
   Triples lent{{}, std::move(by_user.columns), std::move(by_user.values), {}};
   lent.users.reserve(lent.items.size());
   for (RowIndex row = 0; row < by_user.rows; ++row) lent.users.resize(by_user.offsets[row + 1], first + row);
-  DealtEntries dealt = items != nullptr ? items->deal(lent, lent.items) : DealtEntries{lent, {}};
+  BucketedEntries dealt = items != nullptr ? items->sort_by_bucket(lent, lent.items) : BucketedEntries{lent, {}};
   by_user.columns = std::move(lent.items);
   by_user.values = std::move(lent.values);
   return dealt;
@@ -90,35 +90,35 @@ Assembly::Assembly(prepared::Writer& writer, const SpilledRatings& file, Selecti
       merged_(space.place()),
       saturation_(std::move(training.saturation)) {
   const FileRows rows{&file, &users_.lookup(), &items_.lookup()};
-  results_->pairs = put_into_rows(train_, rows, space);
+  results_->pairs = replace_ids_with_rows(train_, rows, space);
   item_counts_.count(train_.items, train_.size, IdRanks::all_below(items_.size()), 0, space);
-  item_counts_.add_up(space.team());
+  item_counts_.merge_across_team(space.team());
   const auto entries_of_chunk = [this](RowIndex first) {
     const RowRange chunk = chunk_range(items_.size(), first / chunk_rows(items_.size()));
     EntryIndex sum = chunk.size();
     for (RowIndex item = chunk.begin; item < chunk.end; ++item) sum += item_counts_[item];
     return sum;
   };
-  writer.set_rows(user_owners_.written(),
-                  item_owners_.emplace(Side::kItems, items_.size(), entries_of_chunk, space).written());
+  writer.set_rows(user_owners_.row_layout(),
+                  item_owners_.emplace(Side::kItems, items_.size(), entries_of_chunk, space).row_layout());
   write_ids();
   results_->counts = training.counts;
   results_->reference_time = training.reference_time;
-  if (options.keep_times) results_->summary.note_times(times_of(train_, space).sample());
+  if (options.keep_times) results_->summary.set_latest_time(times_of(train_, space).sample());
   if (options.names_unknown) results_->counts.filtered_items = filtered_items(training.dropped, file, items_, space);
   const FoundIds users = validation != nullptr ? users_.look_up(*validation) : FoundIds();
   const FoundIds items = validation != nullptr ? items_.look_up(*validation) : FoundIds();
-  if (options.keep_left_out) take_left_out(training, rows, {validation, &users.lookup, &items.lookup});
-  if (validation != nullptr) take_file(prepared::kValidationPart, *validation, users, items);
+  if (options.keep_left_out) add_left_out_pairs(training, rows, {validation, &users.lookup, &items.lookup});
+  if (validation != nullptr) add_held_out_file(prepared::kValidationPart, *validation, users, items);
   if (space.team().any(training.test.size > 0))
-    take_held_out(prepared::kTestPart, "data.split", std::move(training.test), rows);
+    add_held_out_set(prepared::kTestPart, "data.split", std::move(training.test), rows);
   if (space.team().any(training.validation.size > 0))
-    take_held_out(prepared::kValidationPart, "data.validation", std::move(training.validation), rows);
+    add_held_out_set(prepared::kValidationPart, "data.validation", std::move(training.validation), rows);
 }
 
 void Assembly::write_ids() {
   for (std::size_t section = 0; section < SpilledIds::kSections; ++section) {
-    const std::string name = is_alone() ? "users.ids" : prepared::kUserIdSection + std::to_string(section);
+    const std::string name = is_single_worker() ? "users.ids" : prepared::kUserIdSection + std::to_string(section);
     users_.write_section(section, writer_->sink(name));
     if (is_home_) items_.write_section(section, writer_->sink("items.ids"));
   }
@@ -127,51 +127,53 @@ void Assembly::write_ids() {
 void Assembly::add_test(SpilledRatings file) {
   const FoundIds users = users_.look_up(file);
   const FoundIds items = items_.look_up(file);
-  take_file(prepared::kTestPart, file, users, items);
+  add_held_out_file(prepared::kTestPart, file, users, items);
 }
 
-void Assembly::take_file(const char* name, SpilledRatings& file, const FoundIds& users, const FoundIds& items) {
+void Assembly::add_held_out_file(const char* name, SpilledRatings& file, const FoundIds& users, const FoundIds& items) {
   DatasetOptions options = options_;
   options.min_item_entries = 1;
   options.keep_left_out = options.names_unknown = false;
   options.keep_times = true;  // Timestamps, if any, order `HeldOut::visits`.
   options.half_life_seconds = 0.0;
   options.outliers = OutlierAction::kKeep;
-  if (!space_->team().any(file.entries.values.is_there())) options.accept_all_values();
+  if (!space_->team().any(file.entries.values.exists())) options.accept_all_values();
   Selection selected = select_entries(file, options, {}, *space_, /*is_training=*/false);
   if (!space_->team().any(selected.kept.size > 0))
     throw all_values_dropped("all interactions in the held-out file", options);
   const EntryIndex lines = space_->team().sum(selected.kept.size) + selected.counts.merged_duplicates;
-  OtherPart& part = take_held_out(name, nullptr, std::move(selected.kept), {&file, &users.lookup, &items.lookup});
+  NonTrainingSet& part =
+      add_held_out_set(name, nullptr, std::move(selected.kept), {&file, &users.lookup, &items.lookup});
   part.facts = {0, 0, 0, 0, users.match, items.match, selected.counts.not_positive};
   part.lines = lines;
 }
 
 void Assembly::add_test(const SpilledPreparation::MakeTest& make) {
   HeldOut part = make(users_.id_map(), items_.id_map());
-  OtherPart& test = others_.emplace_back(
-      OtherPart{prepared::kTestPart, nullptr, Duplicates::kKeep, false, false, EntryFile(space_->place())});
+  NonTrainingSet& test = others_.emplace_back(
+      NonTrainingSet{prepared::kTestPart, nullptr, Duplicates::kKeep, false, false, EntryFile(space_->place())});
   test.facts = {0, 0, 0, 0, part.user_ids, part.item_ids, part.not_positive};
   test.unknown = part.unknown.size();
   results_->test_visits = std::move(part.visits);
   test.lines = part.entries() + part.merged;
-  made_test_ = is_alone() ? std::move(part.known) : local_rows(part.known.view(), std::array{user_owners_.own()});
-  writer_->part(test.name).known.append(0, made_test_.view());
-  if (space_->team().index() == 0) writer_->part(test.name).append_unknown(part);
+  made_test_ =
+      is_single_worker() ? std::move(part.known) : local_rows(part.known.view(), std::array{user_owners_.own()});
+  writer_->held_out_writer(test.name).known.append(0, made_test_.view());
+  if (space_->team().index() == 0) writer_->held_out_writer(test.name).append_unknown(part);
 }
 
 /// Adds a held-out set. Interactions with an unknown user or item are written now. The others are written later,
 /// together with their users' training interactions.
-Assembly::OtherPart& Assembly::take_held_out(const char* name, const char* key, EntryFile entries,
-                                             const FileRows& rows) {
+Assembly::NonTrainingSet& Assembly::add_held_out_set(const char* name, const char* key, EntryFile entries,
+                                                     const FileRows& rows) {
   const data::Team& team = space_->team();
   const bool drops_trained = key != nullptr && options_.duplicates != Duplicates::kKeep && !options_.keeps_repeats;
-  OtherPart& part = others_.emplace_back(
-      OtherPart{name, key, options_.duplicates, options_.use_values, drops_trained, EntryFile(space_->place())});
+  NonTrainingSet& part = others_.emplace_back(
+      NonTrainingSet{name, key, options_.duplicates, options_.use_values, drops_trained, EntryFile(space_->place())});
   EntryFile unknown(space_->place());
-  divide_by_rows(entries, rows, part.known, unknown, *space_);
+  split_known_and_unknown(entries, rows, part.known, unknown, *space_);
   entries.clear();
-  prepared::PartWriter& files = writer_->part(name);
+  prepared::HeldOutWriter& files = writer_->held_out_writer(name);
   std::vector<VisitEntry>& visits =
       part.name == prepared::kTestPart ? results_->test_visits : results_->validation_visits;
   part.unknown = merge_unknown_entries(unknown, rows, options_, files, visits, *space_);
@@ -180,22 +182,23 @@ Assembly::OtherPart& Assembly::take_held_out(const char* name, const char* key, 
   return part;
 }
 
-void Assembly::take_left_out(const Selection& selection, const FileRows& rows, const FileRows& validation) {
-  OtherPart part{prepared::kLeftOutPart,
-                 nullptr,
-                 Duplicates::kLast,
-                 false,
-                 options_.keeps_repeats && !options_.hides_rejected(),
-                 EntryFile(space_->place())};
+void Assembly::add_left_out_pairs(const Selection& selection, const FileRows& rows, const FileRows& validation) {
+  NonTrainingSet part{prepared::kLeftOutPart,
+                      nullptr,
+                      Duplicates::kLast,
+                      false,
+                      options_.keeps_repeats && !options_.hides_rejected(),
+                      EntryFile(space_->place())};
   EntryFile unknown(space_->place());
   for (const EntryFile* entries : {&selection.dropped, &selection.test, &selection.validation}) {
     if (entries == &selection.dropped || !options_.keeps_repeats)
-      divide_by_rows(*entries, rows, part.known, unknown, *space_, options_.shows_events());
+      split_known_and_unknown(*entries, rows, part.known, unknown, *space_, options_.shows_events());
   }
   EntryFile unknown_of_file(space_->place());
   const bool hides_file = validation.file != nullptr && !options_.keeps_repeats;
   if (hides_file)
-    divide_by_rows(validation.file->entries, validation, part.known, unknown_of_file, *space_, options_.shows_events());
+    split_known_and_unknown(validation.file->entries, validation, part.known, unknown_of_file, *space_,
+                            options_.shows_events());
   part.known.values.discard();
   constexpr std::uint64_t kBytesOfPair = 50;
   results_->lacks_unknown_left_out =
@@ -209,7 +212,7 @@ void Assembly::take_left_out(const Selection& selection, const FileRows& rows, c
   }
   if (pairs.size() > 0) prepared::write_lines(pairs, writer_->file(prepared::kLeftOutLines));
   if (!space_->team().any(part.known.size > 0)) return;
-  (void)writer_->part(part.name);  // Even a worker without rows must create the files.
+  (void)writer_->held_out_writer(part.name);  // Even a worker without rows must create the files.
   others_.push_back(std::move(part));
 }
 
@@ -222,20 +225,20 @@ Buckets Assembly::group_users() {
   KeyCounts trained(own.size());
   KeyCounts held_out(own.size());
   receive(train_, trained);
-  for (OtherPart& part : others_) receive(part.known, held_out);
-  const CountOf in_all = [&](RowIndex user) { return trained[user] + held_out[user]; };
-  space_->require_user(std::max(space_->batch(), most_entries(own.size(), in_all)));
-  const std::vector<RowRange> ranges = cut_keys(own.size(), in_all, space_->batch());
+  for (NonTrainingSet& part : others_) receive(part.known, held_out);
+  const KeyCountFunction in_all = [&](RowIndex user) { return trained[user] + held_out[user]; };
+  space_->require_user_fits(std::max(space_->batch(), max_key_count(own.size(), in_all)));
+  const std::vector<RowRange> ranges = split_key_ranges(own.size(), in_all, space_->batch());
 
   const auto group = [&](EntryFile& entries, const KeyCounts& counts) {
     Buckets buckets(
         ranges, [&counts](RowIndex user) { return counts[user]; }, *space_);
-    buckets.add_all(entries, [own](Triples& batch) { return keys_from(own.begin, batch.users); });
+    buckets.add_all(entries, [own](Triples& batch) { return rebase_rows(own.begin, batch.users); });
     entries.clear();
     return buckets;
   };
   Buckets train = group(train_, trained);
-  for (OtherPart& part : others_) {
+  for (NonTrainingSet& part : others_) {
     part.buckets = std::make_unique<Buckets>(group(part.known, held_out));
     part.gains_values = gains_values(*part.buckets, part.rule());
   }
@@ -251,7 +254,7 @@ GroupedEntries Assembly::merge(const Buckets& users, std::size_t bucket, MergeRu
       group_bucket({std::move(batch.users), std::move(batch.items), std::move(batch.values), std::move(batch.times)},
                    rows, items_.size(), pool);
   // The places are needed only to rebuild the data set, which a distributed job never does with its own directory.
-  if (options_.keep_times && is_alone()) grouped.times.places.resize(grouped.times.times.size());
+  if (options_.keep_times && is_single_worker()) grouped.times.places.resize(grouped.times.times.size());
   RowIndex named_user = kNoRow;
   rule.pair_text = [&](RowIndex user, RowIndex item) {
     named_user = user_owners_.own().begin + rows.begin + user;
@@ -284,12 +287,12 @@ void Assembly::survey_sums(const Buckets& users, const MergeRule& rule, EntryInd
       return true;
     };
   };
-  name_user_in_error(users_, space_->team(), [&] { space_->in_lanes(users.size(), most, sum_bucket); });
-  if (!saturation_->finds_extremes()) saturation_.reset();
+  name_user_in_error(users_, space_->team(), [&] { space_->run_ordered(users.size(), most, sum_bucket); });
+  if (!saturation_->detect_extremes()) saturation_.reset();
 }
 
-Workspace::InTurn Assembly::merge_other(OtherPart& part, std::size_t bucket, const CompressedRows& train,
-                                        ThreadPool& pool) {
+Workspace::OrderedStep Assembly::merge_non_training_bucket(NonTrainingSet& part, std::size_t bucket,
+                                                           const CompressedRows& train, ThreadPool& pool) {
   const RowIndex first = part.buckets->keys(bucket).begin;
   MergeRule rule = part.rule();
   rule.keeps_marks = options_.shows_events();
@@ -310,14 +313,14 @@ Workspace::InTurn Assembly::merge_other(OtherPart& part, std::size_t bucket, con
       repeats_.held_out_known += dropped;
       repeats_.held_out_merged += merged;
     }
-    if (!is_made) writer_->part(part.name).known.append(first, known.view());
+    if (!is_made) writer_->held_out_writer(part.name).known.append(first, known.view());
     return true;
   };
 }
 
 void Assembly::append_users(RowIndex first, GroupedEntries& users) {
   results_->summary.add(user_owners_.own().begin + first, users.matrix.view());
-  if (!is_alone()) {
+  if (!is_single_worker()) {
     const std::size_t wanted = prepared::TrainingSummary::kSampledValues - first_values_.size();
     std::copy_n(users.matrix.values.begin(), std::min(wanted, users.matrix.values.size()),
                 std::back_inserter(first_values_));
@@ -336,36 +339,38 @@ bool Assembly::write_users(Buckets& items, EntryFile& for_other_items, bool stop
   const auto must_stop = [&] {
     return stops_at_repeat && (found_duplicate_pairs(repeats_) || found_duplicate_pairs(results_->counts));
   };
-  data::Saturation::Capped saturated;
+  data::PairWeightCapping::CappedSums saturated;
   const auto sort_bucket = [&](std::size_t bucket, ThreadPool& pool) {
     GroupedEntries merged = merge(train, bucket, rule, train_gains, pool);
     const RowIndex first = train.keys(bucket).begin;
-    data::Saturation::Capped capped;
+    data::PairWeightCapping::CappedSums capped;
     if (saturation_)
       capped = saturation_->cap(merged.matrix.view(), merged.matrix.values, user_owners_.own().begin + first);
-    std::vector<Workspace::InTurn> others;
+    std::vector<Workspace::OrderedStep> others;
     others.reserve(others_.size());
-    for (OtherPart& part : others_) others.push_back(merge_other(part, bucket, merged.matrix.view(), pool));
-    DealtEntries dealt = deal_to_items(merged.matrix, user_owners_.own().begin + first, is_alone() ? &items : nullptr);
+    for (NonTrainingSet& part : others_)
+      others.push_back(merge_non_training_bucket(part, bucket, merged.matrix.view(), pool));
+    BucketedEntries dealt =
+        bucket_by_item(merged.matrix, user_owners_.own().begin + first, is_single_worker() ? &items : nullptr);
     return [&, bucket, first, capped, merged = std::move(merged), others = std::move(others),
             dealt = std::move(dealt)]() mutable {
       repeats_.merged_duplicates += train.entries(bucket) - merged.matrix.columns.size();
       saturated.add(capped);
-      for (const Workspace::InTurn& write_other : others) write_other();
+      for (const Workspace::OrderedStep& write_other : others) write_other();
       append_users(first, merged);
-      is_alone() ? items.add(dealt) : for_other_items.append(dealt.entries);
+      is_single_worker() ? items.add(dealt) : for_other_items.append(dealt.entries);
       return !must_stop();
     };
   };
   EntryIndex most = space_->batch();
   for (std::size_t bucket = 0; bucket < train.size(); ++bucket) {
     EntryIndex entries = train.entries(bucket);
-    for (const OtherPart& part : others_) entries += part.buckets->entries(bucket);
+    for (const NonTrainingSet& part : others_) entries += part.buckets->entries(bucket);
     most = std::max(most, entries);
   }
   survey_sums(train, rule, most);
   name_user_in_error(users_, space_->team(),
-                     [&] { space_->in_lanes(train.size(), most, sort_bucket, "sorting the interactions by user"); });
+                     [&] { space_->run_ordered(train.size(), most, sort_bucket, "sorting the interactions by user"); });
   const auto id_text = [this](Side side, RowIndex row) { return (side == Side::kUsers ? users_ : items_).text(row); };
   if (saturation_) saturation_->report(saturated, id_text, results_->counts);
   return !space_->team().any(must_stop());
@@ -400,19 +405,19 @@ void Assembly::write_items(const Buckets& items) {
       return true;
     };
   };
-  space_->in_lanes(batches.size(), space_->batch(), sort_batch, "sorting the interactions by item");
+  space_->run_ordered(batches.size(), space_->batch(), sort_batch, "sorting the interactions by item");
 }
 
-void Assembly::add_up() {
+void Assembly::combine_team_results() {
   const data::Team& team = space_->team();
   for (const auto count :
        {&BuildCounts::merged_duplicates, &BuildCounts::held_out_merged, &BuildCounts::held_out_known})
     results_->counts.*count += team.sum(repeats_.*count);
   prepared::TrainingSummary& summary = results_->summary;
-  if (!is_alone()) summary.add_up(first_values_, team);
+  if (!is_single_worker()) summary.merge_across_team(first_values_, team);
   summary.items = items_.used();
   if (summary.has_dominant_user()) summary.busiest_user = users_.text(summary.busiest_row);
-  for (OtherPart& part : std::exchange(others_, {})) {
+  for (NonTrainingSet& part : std::exchange(others_, {})) {
     for (const auto count : kTestCounts) part.facts.*count = team.sum(part.facts.*count);
     part.facts.entries = part.facts.known + part.unknown;
     if (part.lines > 0) part.facts.merged = part.lines - part.facts.entries;
@@ -427,14 +432,14 @@ bool Assembly::write(bool stops_at_repeat) {
   release_freed_memory();
   const RowOwners& owners = item_owners_.value();
   const RowRange own = owners.own();
-  const CountOf count_of = [&](RowIndex item) { return item_counts_[own.begin + item]; };
-  Buckets items(cut_keys(own.size(), count_of, space_->batch()), count_of, *space_);
+  const KeyCountFunction count_of = [&](RowIndex item) { return item_counts_[own.begin + item]; };
+  Buckets items(split_key_ranges(own.size(), count_of, space_->batch()), count_of, *space_);
   EntryFile for_other_items(space_->place());
   if (!write_users(items, for_other_items, stops_at_repeat)) return false;
   write_repeats();
-  add_up();
+  combine_team_results();
   owners.send(for_other_items);
-  items.add_all(for_other_items, [own](Triples& batch) { return keys_from(own.begin, batch.items); });
+  items.add_all(for_other_items, [own](Triples& batch) { return rebase_rows(own.begin, batch.items); });
   for_other_items.clear();
   write_items(items);
   return true;

@@ -37,8 +37,8 @@ class Assembly {
 
  private:
   /// A set that is not trained on (test, validation or left-out). Unless noted otherwise, its counts cover only this
-  /// worker until `add_up` is called.
-  struct OtherPart {
+  /// worker until `combine_team_results` is called.
+  struct NonTrainingSet {
     std::string name;
     const char* key;  ///< The configuration key of the split that created the set, or null.
     Duplicates duplicates;
@@ -55,13 +55,13 @@ class Assembly {
     [[nodiscard]] MergeRule rule() const { return {duplicates, use_values, {}}; }
   };
 
-  [[nodiscard]] bool is_alone() const noexcept { return space_->team().size() == 1; }
+  [[nodiscard]] bool is_single_worker() const noexcept { return space_->team().size() == 1; }
   void write_ids();
-  OtherPart& take_held_out(const char* name, const char* key, EntryFile entries, const FileRows& rows);
-  void take_file(const char* name, SpilledRatings& file, const FoundIds& users, const FoundIds& items);
+  NonTrainingSet& add_held_out_set(const char* name, const char* key, EntryFile entries, const FileRows& rows);
+  void add_held_out_file(const char* name, SpilledRatings& file, const FoundIds& users, const FoundIds& items);
   /// Collects the dropped and held-out pairs that count as seen. These may include all lines of a separate validation
   /// file. `validation.file` is null if there is none.
-  void take_left_out(const Selection& selection, const FileRows& rows, const FileRows& validation);
+  void add_left_out_pairs(const Selection& selection, const FileRows& rows, const FileRows& validation);
   /// Sends all interactions to the owners of their user rows, distributes them to buckets, and returns the training
   /// buckets. Afterwards, user rows and bucket keys are relative to this worker's first row.
   [[nodiscard]] Buckets group_users();
@@ -71,13 +71,13 @@ class Assembly {
   [[nodiscard]] bool gains_values(const Buckets& users, const MergeRule& rule) const;
   /// Makes an extra merging pass over all users to find extreme sums. Resets `saturation_` if there are none.
   void survey_sums(const Buckets& users, const MergeRule& rule, EntryIndex most);
-  [[nodiscard]] Workspace::InTurn merge_other(OtherPart& part, std::size_t bucket, const CompressedRows& train,
-                                              ThreadPool& pool);
+  [[nodiscard]] Workspace::OrderedStep merge_non_training_bucket(NonTrainingSet& part, std::size_t bucket,
+                                                                 const CompressedRows& train, ThreadPool& pool);
   void append_users(RowIndex first, GroupedEntries& users);
   [[nodiscard]] bool write_users(Buckets& items, EntryFile& for_other_items, bool stops_at_repeat);
   void write_repeats();
   void write_items(const Buckets& items);
-  void add_up();
+  void combine_team_results();
 
   const Workspace* space_;
   DatasetOptions options_;
@@ -90,7 +90,7 @@ class Assembly {
   KeyCounts item_counts_;  ///< The interactions of each item on all workers, before duplicates are merged.
   RowOwners user_owners_;
   std::optional<RowOwners> item_owners_;
-  std::vector<OtherPart> others_;
+  std::vector<NonTrainingSet> others_;
   CompressedMatrix made_test_;  ///< This worker's rows of a test set that was built in memory.
   BuildCounts repeats_;         ///< The counts of repeated pairs that this worker has found.
   /// With several workers, this and `merged_` buffer data until the number of interactions on the preceding workers is
@@ -98,7 +98,7 @@ class Assembly {
   std::vector<float> first_values_;
   Column<MergedEntry> merged_;
   EntryIndex merged_count_ = 0;
-  std::optional<data::Saturation> saturation_;
+  std::optional<data::PairWeightCapping> saturation_;
 };
 
 }  // namespace concerto::spill

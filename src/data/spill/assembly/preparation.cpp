@@ -20,7 +20,7 @@ namespace {
 
 /// Returns the folder for temporary files, which is the parent of a local `directory`. Symbolic links are resolved,
 /// because their target is the disk that has space for the data.
-std::filesystem::path folder_around(const std::filesystem::path& directory) {
+std::filesystem::path spill_folder_for(const std::filesystem::path& directory) {
   if (storage::is_remote(directory)) return storage::folder_beside(directory);
   const std::filesystem::path real = std::filesystem::weakly_canonical(std::filesystem::absolute(directory));
   return (real.has_filename() ? real : real.parent_path()).parent_path();
@@ -33,7 +33,7 @@ void write_spilled_lines(const spill::SpilledRatings& file, prepared::LinesWrite
   }
   const spill::EntryFile& entries = file.entries;
   const auto write = [&](const auto& column) {
-    out.begin_array(column.is_there() ? entries.size : 0);
+    out.begin_array(column.exists() ? entries.size : 0);
     space.for_each_batch(entries.size,
                          [&](EntryIndex begin, EntryIndex end) { out.add_numbers(column.read(begin, end)); });
   };
@@ -64,7 +64,7 @@ struct SpilledPreparation::State {
 SpilledPreparation::SpilledPreparation(const std::filesystem::path& directory, const SpillOptions& options,
                                        ThreadPool& pool)
     : state_(std::make_unique<State>(State{
-          directory, {folder_around(directory), options, pool}, {}, {}, {}, options.returns_labels, options.job})) {
+          directory, {spill_folder_for(directory), options, pool}, {}, {}, {}, options.returns_labels, options.job})) {
   (void)remove_abandoned(directory);  // Its disk space may be needed.
 }
 
@@ -77,26 +77,26 @@ const RawRatings& SpilledPreparation::read(Input input, const std::filesystem::p
   release_freed_memory();
   const data::Team& team = state_->space.team();
   spill::JobPreparation* const job = input == Input::kTraining ? state_->job : nullptr;
-  team.together([&] {
+  team.run_together([&] {
     own = std::make_unique<spill::SpilledRatings>(
         job != nullptr && job->stored ? spill::read_spilled(job->stored(options), other.get(), state_->space)
                                       : spill::read_spilled(path, options, other.get(), state_->space));
   });
   if (job != nullptr)
-    job->largest_share = static_cast<double>(team.most(own->parsed)) / static_cast<double>(team.sum(own->entries.size));
-  if (job != nullptr && job->amend) team.together([&] { job->amend(*own, state_->space); });
+    job->largest_share = static_cast<double>(team.max(own->parsed)) / static_cast<double>(team.sum(own->entries.size));
+  if (job != nullptr && job->amend) team.run_together([&] { job->amend(*own, state_->space); });
   release_freed_memory();
   if (state_->returns_labels) {
-    own->user_labels.for_each([&](std::uint32_t, std::string_view id) { own->about.users.labels.emplace_back(id); });
-    own->item_labels.for_each([&](std::uint32_t, std::string_view id) { own->about.items.labels.emplace_back(id); });
+    own->user_labels.for_each([&](std::uint32_t, std::string_view id) { own->metadata.users.labels.emplace_back(id); });
+    own->item_labels.for_each([&](std::uint32_t, std::string_view id) { own->metadata.items.labels.emplace_back(id); });
   }
-  return own->about;
+  return own->metadata;
 }
 
 bool SpilledPreparation::has_repeats(Input input) {
   const auto& own = state_->file(input);
   CONCERTO_CHECK(own != nullptr, "the input was read");
-  const spill::Buckets users = spill::gather_users(own->entries, state_->space);
+  const spill::Buckets users = spill::bucket_by_user(own->entries, state_->space);
   bool has_some = false;
   for (std::size_t bucket = 0; bucket < users.size() && !has_some; ++bucket)
     has_some = concerto::has_repeats(spill::as_ratings(users.read(bucket)), state_->space.pool());
@@ -120,7 +120,7 @@ std::optional<PreparedFacts> SpilledPreparation::write(const DatasetOptions& opt
     // The `make_test` callback needs id maps in memory. They take a row, a 64-bit word, an offset and a rank for each
     // id, plus the text of the labels.
     const std::uint64_t text = team.sum(training->user_labels.text_bytes()) + training->item_labels.text_bytes();
-    state_->space.plan(training->tables + spill::IdTables{0, 24 * training->tables.ids * team.size() + text},
+    state_->space.plan(training->tables + spill::IdMemory{0, 24 * training->tables.ids * team.size() + text},
                        team.sum(training->entries.size));
   }
   spill::JobPreparation alone;
@@ -135,7 +135,7 @@ std::optional<PreparedFacts> SpilledPreparation::write(const DatasetOptions& opt
       job.results.has_undated_lines |= std::ranges::any_of(times, data::is_missing_time);
     });
     const spill::EntryFile& entries = training->entries;
-    state_->space.for_each_batch(entries.values.is_there() ? entries.size : 0, [&](EntryIndex begin, EntryIndex end) {
+    state_->space.for_each_batch(entries.values.exists() ? entries.size : 0, [&](EntryIndex begin, EntryIndex end) {
       job.results.has_missing_values |=
           std::ranges::count(entries.values.read(begin, end), prepared::kMissingValue) > 0;
     });
@@ -163,7 +163,7 @@ std::optional<PreparedFacts> SpilledPreparation::write(const DatasetOptions& opt
   const prepared::BuildResults& results = job.results;
   if (job.complete && job.is_home()) job.complete(writer);
   const prepared::Header& header = writer.commit({options.duplicates, results.counts.merged_duplicates, options.events},
-                                                 [this] { state_->space.end_if_stopped(); });
+                                                 [this] { state_->space.throw_if_stopped(); });
   if (team.size() > 1) prepared::join_parts(directory, header, job.homes, state_->space.key(), team);
   const prepared::TrainingSummary& summary = results.summary;
   return PreparedFacts{

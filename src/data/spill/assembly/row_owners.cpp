@@ -10,7 +10,7 @@
 
 namespace concerto::spill {
 
-RowOwners::RowOwners(Side side, RowIndex rows, const CountOf& work_of, const Workspace& space)
+RowOwners::RowOwners(Side side, RowIndex rows, const KeyCountFunction& work_of, const Workspace& space)
     : side_(side), space_(&space), rows_of_chunk_(chunk_rows(rows)) {
   const data::Team& team = space.team();
   std::vector<EntryIndex> before{0};

@@ -12,10 +12,10 @@ class RowOwners {
  public:
   /// Divides the chunks so that the workers get about equal sums of `work_of`, which is called with the first row of
   /// each chunk.
-  RowOwners(Side side, RowIndex rows, const CountOf& work_of, const Workspace& space);
+  RowOwners(Side side, RowIndex rows, const KeyCountFunction& work_of, const Workspace& space);
 
   [[nodiscard]] RowRange own() const noexcept { return own_; }
-  [[nodiscard]] prepared::WrittenRows written() const noexcept { return {own_.size(), rows_of_chunk_}; }
+  [[nodiscard]] prepared::RowLayout row_layout() const noexcept { return {own_.size(), rows_of_chunk_}; }
   /// Redistributes `entries`, which must hold rows rather than ids, so that each worker has the interactions of its own
   /// rows. All workers must call this together.
   void send(EntryFile& entries) const;

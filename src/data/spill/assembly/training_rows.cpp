@@ -28,10 +28,10 @@ PairSample sample_of_batch(std::span<const std::uint32_t> users, std::span<const
 
 }  // namespace
 
-PairSample put_into_rows(EntryFile& entries, const FileRows& rows, const Workspace& space) {
+PairSample replace_ids_with_rows(EntryFile& entries, const FileRows& rows, const Workspace& space) {
   const IdHashes hashes(rows.file->hashes(Side::kUsers), rows.file->hashes(Side::kItems));
   PairSample own;
-  space.batches_in_lanes(entries.size, [&](EntryIndex begin, EntryIndex end) {
+  space.run_batches_ordered(entries.size, [&](EntryIndex begin, EntryIndex end) {
     ThreadPool alone(1);
     std::vector<std::uint32_t> users = entries.users.read(begin, end);
     std::vector<std::uint32_t> items = entries.items.read(begin, end);

@@ -24,9 +24,9 @@ void attach_labels(IdColumn& column, const LabelFile& labels, ThreadPool& pool) 
 
 }  // namespace
 
-void divide_by_rows(const EntryFile& entries, const FileRows& rows, EntryFile& known, EntryFile& unknown,
-                    const Workspace& space, bool skips_shown) {
-  space.batches_in_lanes(entries.size, [&](EntryIndex begin, EntryIndex end) {
+void split_known_and_unknown(const EntryFile& entries, const FileRows& rows, EntryFile& known, EntryFile& unknown,
+                             const Workspace& space, bool skips_shown) {
+  space.run_batches_ordered(entries.size, [&](EntryIndex begin, EntryIndex end) {
     const Triples batch = entries.read(begin, end);
     Triples in_rows;
     Triples in_ids;
@@ -50,11 +50,12 @@ void divide_by_rows(const EntryFile& entries, const FileRows& rows, EntryFile& k
 }
 
 EntryIndex merge_unknown_entries(const EntryFile& entries, const FileRows& rows, const DatasetOptions& options,
-                                 prepared::PartWriter& files, std::vector<VisitEntry>& visits, const Workspace& space) {
-  const Buckets buckets = gather_users(entries, space);
+                                 prepared::HeldOutWriter& files, std::vector<VisitEntry>& visits,
+                                 const Workspace& space) {
+  const Buckets buckets = bucket_by_user(entries, space);
   const auto id_text = std::bind_front(&SpilledRatings::id_text, rows.file);
   std::optional<data::ColumnHashes> hashes;
-  if (entries.times.is_there()) hashes = rows.file->hashes(Side::kUsers);
+  if (entries.times.exists()) hashes = rows.file->hashes(Side::kUsers);
   EntryIndex left = 0;
   for (std::size_t bucket = 0; bucket < buckets.size(); ++bucket) {
     HeldOutSource source{buckets.read(bucket), rows.users, rows.items, 0, 0, id_text, options.names_unknown};
@@ -73,8 +74,8 @@ RawRatings collect_pairs(const EntryFile& entries, const SpilledRatings& file, b
                          const Workspace& space) {
   const data::Team& team = space.team();
   RawRatings pairs;
-  pairs.users = file.about.users;
-  pairs.items = file.about.items;
+  pairs.users = file.metadata.users;
+  pairs.items = file.metadata.items;
   pairs.users.values = entries.users.read(0, entries.size);
   pairs.items.values = entries.items.read(0, entries.size);
   sort_distinct_pairs(pairs);

@@ -19,13 +19,14 @@ struct FileRows {
 /// Appends the interactions whose user and item both have rows to `known`, with rows in place of ids. Appends the
 /// others to `unknown`, with their ids and times. With `skips_shown`, skips the interactions for which
 /// `EventWeights::is_shown` is true.
-void divide_by_rows(const EntryFile& entries, const FileRows& rows, EntryFile& known, EntryFile& unknown,
-                    const Workspace& space, bool skips_shown = false);
+void split_known_and_unknown(const EntryFile& entries, const FileRows& rows, EntryFile& known, EntryFile& unknown,
+                             const Workspace& space, bool skips_shown = false);
 
 /// Merges the duplicates in `entries` and writes the result to `files`, one bucket of users at a time. Returns the
 /// number of remaining interactions across all workers. All workers get the same `visits`.
 EntryIndex merge_unknown_entries(const EntryFile& entries, const FileRows& rows, const DatasetOptions& options,
-                                 prepared::PartWriter& files, std::vector<VisitEntry>& visits, const Workspace& space);
+                                 prepared::HeldOutWriter& files, std::vector<VisitEntry>& visits,
+                                 const Workspace& space);
 
 /// Returns the distinct user-item pairs of all workers with their ids. The result is empty on a worker that passes
 /// false for `wants_them`.

@@ -14,7 +14,7 @@ namespace {
 
 /// Converts integer user ids to strings if necessary, and sends the interactions to the owners of their users.
 void send_as_labels(SpilledRatings& file, const IdBorders* borders, const Workspace& space) {
-  IdColumn& users = file.about.users;
+  IdColumn& users = file.metadata.users;
   const LabelBlock labels = users.is_label ? file.user_labels.read(0, file.user_labels.size()) : LabelBlock();
   LabelFile of_lines(space.place());
   space.for_each_batch(file.entries.size, [&](EntryIndex begin, EntryIndex end) {
@@ -22,7 +22,7 @@ void send_as_labels(SpilledRatings& file, const IdBorders* borders, const Worksp
       users.is_label ? of_lines.append(labels[user]) : of_lines.append(users.text(user));
   });
   of_lines.flush();
-  OwnLines own = send_to_users(file.entries, of_lines, space, borders);
+  OwnLines own = send_to_user_owners(file.entries, of_lines, space, borders);
   file.entries = std::move(own.entries);
   file.user_labels = std::move(own.labels);
   file.borders = std::move(own.borders);
@@ -30,7 +30,7 @@ void send_as_labels(SpilledRatings& file, const IdBorders* borders, const Worksp
 }
 
 void make_item_labels(SpilledRatings& file, const Workspace& space) {
-  IdColumn& items = file.about.items;
+  IdColumn& items = file.metadata.items;
   if (items.is_label) return;
   const IdRanks ranks =
       IdRanks::of_ascending(distinct_ids(file.entries.items, file.entries.size, space, space.team()), space.pool());
@@ -44,12 +44,12 @@ void make_item_labels(SpilledRatings& file, const Workspace& space) {
   }
   file.item_labels.flush();
   const auto place_of = [&](std::uint32_t item) { return places[ranks.rank(item)]; };
-  change_column(file.entries.items, 0, file.entries.size, place_of, space);
+  transform_column(file.entries.items, 0, file.entries.size, place_of, space);
   items = {{}, true, {}, std::nullopt};
 }
 
 /// Returns the union of this worker's labels in both files, and renumbers the interactions of both files to index it.
-LabelFile number_alike(Side side, SpilledRatings& file, SpilledRatings& more, const Workspace& space) {
+LabelFile unify_label_numbers(Side side, SpilledRatings& file, SpilledRatings& more, const Workspace& space) {
   LabelSorter sorter(space);
   for (const SpilledRatings* one : {&file, &more})
     one->labels(side).for_each_block([&sorter](std::uint64_t, const LabelBlock& block) { sorter.add_run(block); });
@@ -57,8 +57,8 @@ LabelFile number_alike(Side side, SpilledRatings& file, SpilledRatings& more, co
   for (SpilledRatings* one : {&file, &more}) {
     const std::vector<std::uint32_t> places = positions_in(all, one->labels(side));
     const auto place_of = [&places](std::uint32_t id) { return places[id]; };
-    change_column(side == Side::kUsers ? one->entries.users : one->entries.items, 0, one->entries.size, place_of,
-                  space);
+    transform_column(side == Side::kUsers ? one->entries.users : one->entries.items, 0, one->entries.size, place_of,
+                     space);
   }
   return all;
 }
@@ -73,23 +73,23 @@ void append_spilled(SpilledRatings& file, SpilledRatings more, Workspace& space)
   };
   if (needs_labels(Side::kItems)) {
     for (SpilledRatings* one : {&file, &more}) make_item_labels(*one, space);
-    file.item_labels = number_alike(Side::kItems, file, more, space);
+    file.item_labels = unify_label_numbers(Side::kItems, file, more, space);
   }
   if (needs_labels(Side::kUsers)) {
-    if (!file.about.users.is_label) send_as_labels(file, nullptr, space);
+    if (!file.metadata.users.is_label) send_as_labels(file, nullptr, space);
     send_as_labels(more, &file.borders, space);
-    file.user_labels = number_alike(Side::kUsers, file, more, space);
+    file.user_labels = unify_label_numbers(Side::kUsers, file, more, space);
   } else {
-    send_to_users(more.entries, space, &file.borders);
+    send_to_user_owners(more.entries, space, &file.borders);
   }
-  const bool has_values = team.any(file.entries.values.is_there()) && team.any(more.entries.values.is_there());
-  const bool has_times = team.any(file.entries.times.is_there()) && team.any(more.entries.times.is_there());
+  const bool has_values = team.any(file.entries.values.exists()) && team.any(more.entries.values.exists());
+  const bool has_times = team.any(file.entries.times.exists()) && team.any(more.entries.times.exists());
   space.for_each_batch(more.entries.size,
                        [&](EntryIndex begin, EntryIndex end) { file.entries.append(more.entries.read(begin, end)); });
   if (!has_values) file.entries.values.discard();
   if (!has_times) file.entries.times.discard();
-  file.about.shape_users = std::max(file.about.shape_users, more.about.shape_users);
-  file.about.shape_items = std::max(file.about.shape_items, more.about.shape_items);
+  file.metadata.shape_users = std::max(file.metadata.shape_users, more.metadata.shape_users);
+  file.metadata.shape_items = std::max(file.metadata.shape_items, more.metadata.shape_items);
   file.tables = file.tables + more.tables;
   space.plan(file.tables, team.sum(file.entries.size));
 }

@@ -11,31 +11,31 @@ namespace concerto::spill {
 
 SpilledRatings read_spilled(const StoredSource& source, const SpilledRatings* other, Workspace& space) {
   const data::Team& team = space.team();
-  SpilledRatings file{source.about, EntryFile(space.place()), LabelFile(space.place()), LabelFile(space.place())};
+  SpilledRatings file{source.metadata, EntryFile(space.place()), LabelFile(space.place()), LabelFile(space.place())};
   std::array<IdSurvey, 2> surveys;
   source.for_each_batch([&](RawRatings batch) {
-    space.end_if_stopped();
+    space.throw_if_stopped();
     surveys[0].add(batch.users.values);
     surveys[1].add(batch.items.values);
     file.entries.append({std::move(batch.users.values), std::move(batch.items.values), std::move(batch.values),
                          std::move(batch.times)});
   });
   const EntryIndex entries = team.sum(file.entries.size);
-  for (IdSurvey& survey : surveys) survey.add_up(team);
-  file.tables = surveys[0].tables(file.about.shape_users, entries, false, team.size()) +
-                surveys[1].tables(file.about.shape_items, entries);
-  plan_beside(file.tables, entries, other, space);
-  file.borders = send_to_users(file.entries, space);
+  for (IdSurvey& survey : surveys) survey.merge_across_team(team);
+  file.tables = surveys[0].estimate_memory(file.metadata.shape_users, entries, false, team.size()) +
+                surveys[1].estimate_memory(file.metadata.shape_items, entries);
+  plan_memory_for_files(file.tables, entries, other, space);
+  file.borders = send_to_user_owners(file.entries, space);
 
   const auto copy_labels = [&source](Side side, RowRange places, LabelFile& labels) {
     source.for_each_label(side, places, [&labels](std::string_view label) { labels.append(label); });
     labels.flush();
   };
-  if (file.about.items.is_label) copy_labels(Side::kItems, {0, kNoRow}, file.item_labels);
-  if (!file.about.users.is_label) return file;
+  if (file.metadata.items.is_label) copy_labels(Side::kItems, {0, kNoRow}, file.item_labels);
+  if (!file.metadata.users.is_label) return file;
   const RowRange own = file.borders.numbers_of(team.index(), kNoRow);
   copy_labels(Side::kUsers, own, file.user_labels);
-  change_column(
+  transform_column(
       file.entries.users, 0, file.entries.size, [own](std::uint32_t id) { return id - own.begin; }, space);
   // A worker without users gets the same border as the next worker.
   const std::string first = file.user_labels.size() > 0 ? file.id_text(Side::kUsers, 0) : "";

@@ -12,7 +12,7 @@ namespace concerto::spill {
 struct StoredSource {
   using VisitBatch = std::function<void(RawRatings)>;
 
-  RawRatings about;  ///< Everything except the interactions and the labels.
+  RawRatings metadata;  ///< Everything except the interactions and the labels.
   /// Calls its argument for each batch of this worker's share, in order. A string id is represented by its position
   /// among the sorted labels.
   std::function<void(const VisitBatch&)> for_each_batch;

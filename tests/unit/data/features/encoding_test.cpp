@@ -104,11 +104,11 @@ TEST_F(FeatureEncodingTest, EveryWayOfWritingATableGivesTheSameFeatures) {
 
 TEST_F(FeatureEncodingTest, PricesAndDatesAreNumbers) {
   for (const char* price : {"1299.5", "$1,299.50", "1.299,50 \u20ac", "EUR 1 299,5", "1299,5%", "1'299.50"})
-    EXPECT_EQ(number_in_cell(price), 1299.5F) << price;
-  EXPECT_EQ(number_in_cell("1,234,567"), 1234567.0F);
-  EXPECT_EQ(number_in_cell("1970-01-11"), 10.0F);
+    EXPECT_EQ(parse_cell_number(price), 1299.5F) << price;
+  EXPECT_EQ(parse_cell_number("1,234,567"), 1234567.0F);
+  EXPECT_EQ(parse_cell_number("1970-01-11"), 10.0F);
   for (const char* text : {"4K", "1,2,3", "1,2345.6", "$", "500 g", "10.0.0.1"})
-    EXPECT_EQ(number_in_cell(text), std::nullopt) << text;
+    EXPECT_EQ(parse_cell_number(text), std::nullopt) << text;
 }
 
 TEST_F(FeatureEncodingTest, VariantsOfAProductAreNotLongRows) {
@@ -193,7 +193,7 @@ TEST_F(FeatureEncodingTest, JsonInACellKeepsItsEscapedQuotes) {
 
 TEST_F(FeatureEncodingTest, TooManyKeysAreRefused) {
   std::string text = "{'id':'a0'";
-  for (std::size_t k = 0; k < kMostFeatureColumns; ++k) text += fmt::format(",'{}':1", k);
+  for (std::size_t k = 0; k < kMaxFeatureColumns; ++k) text += fmt::format(",'{}':1", k);
   EXPECT_THAT([&] { read(text + "}"); }, testing::ThrowsMessage<Error>(testing::HasSubstr("100,000 columns")));
 }
 

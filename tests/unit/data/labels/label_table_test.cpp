@@ -88,7 +88,8 @@ TEST(PlainField, EndsAtWhatIsNotPlain) {
       std::string text(64, 'a');
       text[25] = ';';
       text[place] = character;
-      EXPECT_EQ(end_of_plain(text.data(), ';') - text.data(), is_plain ? 25 : static_cast<std::ptrdiff_t>(place))
+      EXPECT_EQ(find_plain_field_end(text.data(), ';') - text.data(),
+                is_plain ? 25 : static_cast<std::ptrdiff_t>(place))
           << code << " at " << place;
     }
   }

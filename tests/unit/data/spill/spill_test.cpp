@@ -88,7 +88,7 @@ class SpillTest : public ReaderTest {
       room.memory_bytes += std::uint64_t{4} << 20U;  // for the messages
       ThreadPool pool(own == 0 ? 2 : 1);
       try {
-        team.together([&] {
+        team.run_together([&] {
           SpilledPreparation preparation(directory_of(homes.homes[own]), room, pool);
           preparation.read(Input::kTraining, directory_ / "train.txt", reading_);
           if (has_test) preparation.read(Input::kTest, directory_ / "test.txt", reading_);
@@ -155,8 +155,8 @@ class SpillTest : public ReaderTest {
     prepared::TrainingSummary summary;
     summary.add(0, built.train.by_user());
     const auto facts_of = [](const prepared::TrainingSummary& one) {
-      return std::tie(one.users, one.entries, one.has_repeats, one.extremes, one.levels, one.most_of_user,
-                      one.second_most_of_user, one.busiest_row);
+      return std::tie(one.users, one.entries, one.has_repeats, one.extremes, one.levels, one.largest_user_count,
+                      one.second_largest_user_count, one.busiest_row);
     };
     EXPECT_EQ(facts_of(results_of_team_.summary), facts_of(summary));
     const auto fields = [](const BuildCounts& counts) {

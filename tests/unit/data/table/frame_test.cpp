@@ -26,14 +26,14 @@ data::Frame padded_orders() {
   const Cells users({"b ", "b", "b ", " c"}, nullptr);
   const std::vector columns{users, Cells::copy_of(Cells::Type::kDouble, std::as_bytes(std::span(kItems)), {}),
                             Cells::copy_of(Cells::Type::kDouble, std::as_bytes(std::span(kItems)), kValidity),
-                            Cells::of_lists(users.select({3, 0, -1, 1}, 4), kOffsets, kValidity)};
+                            Cells::from_lists(users.select({3, 0, -1, 1}, 4), kOffsets, kValidity)};
   return {"X", {"user", "item", "other_id", "tags"}, 4, [columns](std::size_t column, std::size_t first, std::size_t) {
-            return columns[column].from(first);
+            return columns[column].slice_from(first);
           }};
 }
 
 TEST_F(FrameReader, ComparesIdsLikeAFileAndRestoresTheirSpelling) {
-  const data::LentTable lent("X", [] { return std::make_unique<data::Frame>(padded_orders()); });
+  const data::RegisteredTable lent("X", [] { return std::make_unique<data::Frame>(padded_orders()); });
   RawRatings ratings = read(lent.path());
   EXPECT_THAT(ratings.items.values, ElementsAre(7, 8, 7, 9));
   const std::vector<std::string> spellings = data::normalize_ids(ratings.users);
@@ -55,14 +55,14 @@ TEST_F(FrameReader, CodesAreLookedUpAgainAfterTheTableWasEmptied) {
   const Cells cells = Cells({"a", "b", "c"}, nullptr).select({2, 1, 2, 0, 2, -1}, 3);
   ThreadPool pool(1);
   data::LabelTable table;
-  data::CodedLabels coded;
+  data::DictionaryLabelCache coded;
   const auto labels_from = [&](std::size_t first) {
     std::vector<std::uint32_t> ids(3);
     data::LabelList list;
-    coded.use(cells);
-    ids.resize(coded.take(cells, first, ids, [](std::string_view) { return true; }));
+    coded.set_dictionary(cells);
+    ids.resize(coded.read_codes(cells, first, ids, [](std::string_view) { return true; }));
     ids.push_back(list.insert("d"));
-    coded.number(ids, list, table);
+    coded.assign_numbers(ids, list, table);
     std::vector<std::uint32_t> ranks;
     const std::vector<std::string> sorted = table.take_sorted(ranks, pool);
     std::string joined;
