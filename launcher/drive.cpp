@@ -106,7 +106,9 @@ class Loop {
 
  private:
   /// Its result is then in files, and the output is only a log.
-  [[nodiscard]] bool is_training_done() const { return recovery_.view().has_trained() && finish_->status == 0; }
+  [[nodiscard]] bool is_training_done() const {
+    return recovery_.view().has_started_training() && finish_->status == 0;
+  }
 
   void open_log(Rank rank) {
     const std::filesystem::path path = options_.log_folder / fmt::format("rank-{}.log", rank);
@@ -205,7 +207,7 @@ class Loop {
     }
   }
   void perform(const PrintLine& effect) {
-    if (!errors_.holds(effect, now())) show(effect);
+    if (!errors_.hold_if_error(effect, now())) show(effect);
     if (const auto log = logs_.find(effect.rank); log != logs_.end()) log->second.file.write_line(formatted(effect));
   }
   void perform(const Notice& effect) { say(effect.text, effect.level); }
@@ -216,7 +218,7 @@ class Loop {
   void perform(const Finish& effect) { finish_ = effect; }
   void perform(const ReadRun& effect) { run_.read(effect); }
   void perform(const CreateKey& effect) { run_.create(effect); }
-  void perform(const StartLife& effect) { run_.admit(effect); }
+  void perform(const StartIncarnation& effect) { run_.admit(effect); }
   void perform(const InheritJob& /*effect*/) {
     services_.inherit_job();
     options_.on_inheritance();
@@ -227,7 +229,7 @@ class Loop {
     if (!roster || recovery_.view().is_done() || supervisor_.is_failing() || supervisor_.is_guest()) return;
     run_.follow_heartbeats(roster->members.size() <= kMostAlwaysFollowed ||
                            (supervisor_.is_first_remaining() && witness_.has_suspects(*roster)));
-    const auto is_stopped_here = [this](const LifeId& life) {
+    const auto is_stopped_here = [this](const IncarnationId& life) {
       const auto found = processes_.find(life.first);
       return found != processes_.end() && recovery_.is_running(life) && is_stopped(found->second.id);
     };
@@ -246,7 +248,7 @@ class Loop {
   }
 
   void show_errors() {
-    for (ErrorLines::Held& held : errors_.release()) {
+    for (ErrorLines::HeldLine& held : errors_.release()) {
       std::ranges::sort(held.ranks);
       show({held.ranks.front(), OutputStream::kErr, held.text});
       if (held.ranks.size() == 1) continue;
@@ -312,7 +314,7 @@ class Loop {
     }
     supervisor_.tick(now());
     if (now() - kills_aged_at_ >= kLongestDying) {
-      memory_kills_.age();
+      memory_kills_.expire_old_kills();
       kills_aged_at_ = now();
     }
   }
@@ -344,7 +346,7 @@ class Loop {
   void take(const StoreWavers& event) {
     say(event.words);
     supervisor_.store_wavers(event.is_silent, now());
-    if (!event.is_silent) run_.watch_anew();
+    if (!event.is_silent) run_.restart_watches();
   }
 
   void take_run_events() {
@@ -355,7 +357,7 @@ class Loop {
   void take(const StoreWatch::Batch& batch) {
     if (batch.is_reset) witness_.forget_suspicions();
     for (const auto& [is_deletion, entry] : batch.events) {
-      witness_.take(entry.key, is_deletion);
+      witness_.observe_key(entry.key, is_deletion);
       if (!is_deletion) recovery_.key_written(entry.key, entry.value);
     }
   }
@@ -363,7 +365,7 @@ class Loop {
     for (const StoreEntry& entry : found.entries) recovery_.key_written(entry.key, entry.value);
     if (found.ticket != 0) recovery_.read_done(found.ticket);
   }
-  void take(LifeAdmitted& event) {
+  void take(AdmissionResult& event) {
     if (!recovery_.is_awaited(event.start.life)) return;
     const Rank rank = event.start.life.first;
     const RankGrant grant{event.start.life.second, std::move(event.credentials)};
@@ -454,7 +456,8 @@ class Loop {
       say(fmt::format("standard output: cannot write: {}; the output is incomplete", std::strerror(out_.error())),
           is_training_done() ? events::Level::kWarning : events::Level::kError);
     }
-    if (finish_->failure && !finish_->job_goes_on && recovery_.view().has_trained() && !recovery_.view().is_done()) {
+    if (finish_->failure && !finish_->job_goes_on && recovery_.view().has_started_training() &&
+        !recovery_.view().is_done()) {
       advise(*finish_->failure);
     }
     if (finish_->failure) say_failure(*finish_->failure);
@@ -475,7 +478,7 @@ class Loop {
 
   void say_failure(const JobFailure& failure) {
     const std::string where = supervisor_.peers() > 0 ? supervisor_.name_of(failure.node) + ": " : "";
-    const std::vector<std::string> lines = errors_.to_quote(failure, failure.node == options_.supervisor.node);
+    const std::vector<std::string> lines = errors_.lines_to_quote(failure, failure.node == options_.supervisor.node);
     say(fmt::format("{}{}{}", where, failure.message, lines.empty() ? "" : "; its last lines:"), events::Level::kError,
         events::Fields{{"reason", failure.is_join_timeout ? "join_timeout" : "other"}});
     for (const std::string& line : lines) say("  | " + line, events::Level::kInfo, events::Fields{{"quoted", line}});
@@ -506,7 +509,7 @@ class Loop {
 
   const DriveOptions& options_;
   JobServices& services_;
-  RunLink& run_;
+  AsyncRunStore& run_;
   int guard_;
   Descriptor signals_;
   Supervisor supervisor_;
@@ -516,7 +519,7 @@ class Loop {
   OutputSink err_;
   bool is_one_sink_;
   ErrorLines errors_;
-  MemoryKills memory_kills_{control_groups("memory")};
+  OomKillDetector memory_kills_{control_groups("memory")};
   Tick kills_aged_at_ = now();
   std::map<Rank, Log> logs_;
   std::map<Rank, Process> processes_;

@@ -20,7 +20,7 @@ struct DriveOptions {
   /// What to start for a rank; the credentials of its grant are filled in.
   std::function<ProcessSpec(Rank, const RankGrant&)> process_of;
   /// The same for a life that joins the run.
-  std::function<ProcessSpec(const StartLife&, const RankGrant&)> joining_process_of;
+  std::function<ProcessSpec(const StartIncarnation&, const RankGrant&)> joining_process_of;
   /// Called when all launchers before this one are gone. Must not wait.
   std::function<void()> on_inheritance = [] {};
   std::filesystem::path log_folder;  ///< empty: no files

@@ -158,8 +158,8 @@ RecoveryOptions recovery_of(const LaunchPlan& plan, const JobSeat& seat) {
   RecoveryOptions options;
   options.policy = seat.policy;
   options.node = seat.node;
-  if (seat.node >= seat.policy.nodes) options.entries = plan.assignment.ranks_per_node;
-  options.is_successor = options.entries > 0 && !plan.options.joins;
+  if (seat.node >= seat.policy.nodes) options.joining_workers = plan.assignment.ranks_per_node;
+  options.is_successor = options.joining_workers > 0 && !plan.options.joins;
   options.serves_store = seat.node == 0 && !is_etcd(plan.assignment.rendezvous);
   if (has_devices(plan)) options.slots = plan.assignment.ranks_per_node;
   options.leaves_on_sigterm = plan.options.leaves_on_sigterm;
@@ -203,10 +203,10 @@ int run_job(LaunchPlan plan, const Machine& machine, const Descriptor& guard) {
   if (!plan.options.is_grace_given) options.supervisor.keeping_grace = std::chrono::minutes(10) - plan.options.grace;
   options.supervisor.fails_on_sigterm = fails_on_sigterm(plan);
   options.supervisor.time_limit = plan.options.time_limit;
-  if (options.recovery.entries == 0) {
+  if (options.recovery.joining_workers == 0) {
     for (const RankPlan& rank : plan.ranks) options.supervisor.ranks.push_back(rank.job.rank);
   }
-  options.joining_process_of = [&](const StartLife& start, const RankGrant& grant) {
+  options.joining_process_of = [&](const StartIncarnation& start, const RankGrant& grant) {
     return process_of(plan, plan_joining(plan, start.life.first, start.slot), machine, *services, grant);
   };
   options.on_inheritance = [&] { metrics.take_over(*services); };

@@ -10,7 +10,7 @@
 namespace concerto {
 namespace {
 
-void log_of_metrics(LogLevel level, const std::string& line) {
+void print_metrics_log(LogLevel level, const std::string& line) {
   events::print(std::cerr, line, level == LogLevel::kWarning ? events::Level::kWarning : events::Level::kInfo);
 }
 
@@ -20,7 +20,7 @@ LauncherMetrics::LauncherMetrics(const LaunchPlan& plan)
     : options_(plan.options.metrics), is_first_(plan.assignment.node_rank == 0 && !plan.options.joins) {
   if (options_.listen.empty() || !is_first_) return;
   try {
-    server_.emplace(options_, Log(log_of_metrics));
+    server_.emplace(options_, Log(print_metrics_log));
   } catch (const Error& error) {
     // With etcd, this launcher may be replacing a lost launcher 0. The launcher that took over meanwhile may run on
     // this machine and hold the port.
@@ -42,11 +42,11 @@ void LauncherMetrics::take_over(JobServices& services) {
     constexpr int kWarnAtAttempt = 25;
     for (int attempt = 1; serve::sleep_unless_stopped(std::chrono::milliseconds(200), stop); ++attempt) {
       try {
-        return server_.emplace(options_, Log(log_of_metrics)).serve(*watch_);
+        return server_.emplace(options_, Log(print_metrics_log)).serve(*watch_);
       } catch (const std::exception& error) {
         if (attempt == kWarnAtAttempt)
-          log_of_metrics(LogLevel::kWarning,
-                         std::string("this launcher cannot serve the metrics yet: ") + error.what());
+          print_metrics_log(LogLevel::kWarning,
+                            std::string("this launcher cannot serve the metrics yet: ") + error.what());
       }
     }
   });

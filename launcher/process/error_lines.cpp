@@ -10,21 +10,21 @@ namespace concerto {
 namespace {
 
 constexpr Tick kLongestHold{2'000};
-constexpr std::size_t kMostHeld = 64;
+constexpr std::size_t kMaxHeldLines = 64;
 constexpr std::size_t kScreenLines = 24;
 /// This is less than the length to which a `JobFailure` truncates a line.
 constexpr std::size_t kComparedBytes = 900;
 
 }  // namespace
 
-bool ErrorLines::holds(const PrintLine& line, Tick now) {
+bool ErrorLines::hold_if_error(const PrintLine& line, Tick now) {
   if (events::is_json() || line.stream != OutputStream::kErr || !events::is_error_line(line.text) ||
-      held_.size() == kMostHeld) {
+      held_.size() == kMaxHeldLines) {
     note_shown(line.text);
     return false;
   }
   if (!deadline_) deadline_ = now + kLongestHold;
-  const auto same = std::ranges::find_if(held_, [&](const Held& held) {
+  const auto same = std::ranges::find_if(held_, [&](const HeldLine& held) {
     return held.text == line.text && std::ranges::find(held.ranks, line.rank) == held.ranks.end();
   });
   if (same == held_.end()) {
@@ -35,10 +35,10 @@ bool ErrorLines::holds(const PrintLine& line, Tick now) {
   return true;
 }
 
-std::vector<ErrorLines::Held> ErrorLines::release() {
+std::vector<ErrorLines::HeldLine> ErrorLines::release() {
   deadline_.reset();
   std::ranges::reverse(held_);
-  for (const Held& held : held_) note_shown(held.text);
+  for (const HeldLine& held : held_) note_shown(held.text);
   return std::exchange(held_, {});
 }
 
@@ -47,7 +47,7 @@ void ErrorLines::note_shown(const std::string& text) {
   screen_.push_back(text.substr(0, kComparedBytes));
 }
 
-std::vector<std::string> ErrorLines::to_quote(const JobFailure& failure, bool is_here) const {
+std::vector<std::string> ErrorLines::lines_to_quote(const JobFailure& failure, bool is_here) const {
   const std::vector<std::string>& lines = failure.last_lines;
   const auto error = std::find_if(lines.rbegin(), lines.rend(), events::is_error_line);
   if (lines.empty() || (error == lines.rend() && !is_here)) return lines;

@@ -15,27 +15,27 @@ namespace concerto {
 
 class ErrorLines {
  public:
-  struct Held {
+  struct HeldLine {
     std::string text;
     std::vector<Rank> ranks;  ///< The workers that wrote the line, in order of arrival.
   };
 
   /// Call this for every line of every worker. Returns true if the line is held back. Otherwise the caller must print
   /// it now.
-  [[nodiscard]] bool holds(const PrintLine& line, Tick now);
+  [[nodiscard]] bool hold_if_error(const PrintLine& line, Tick now);
   /// Returns when `release` must be called even if workers are still running, or nullopt if no line is held.
   [[nodiscard]] std::optional<Tick> deadline() const noexcept { return deadline_; }
   /// Returns the held lines, to be printed now. The earliest line comes last, because it is the most likely cause.
-  [[nodiscard]] std::vector<Held> release();
+  [[nodiscard]] std::vector<HeldLine> release();
   /// Returns which of the failed worker's last lines to quote under the final message. This is its last error line,
   /// unless that line is still on the screen. Without an error line, the last line of a local worker (`is_here`) is
   /// used in the same way, and all lines of a remote worker are returned.
-  [[nodiscard]] std::vector<std::string> to_quote(const JobFailure& failure, bool is_here) const;
+  [[nodiscard]] std::vector<std::string> lines_to_quote(const JobFailure& failure, bool is_here) const;
 
  private:
   void note_shown(const std::string& text);
 
-  std::vector<Held> held_;
+  std::vector<HeldLine> held_;
   std::optional<Tick> deadline_;
   std::deque<std::string> screen_;  ///< The beginnings of the most recently printed lines.
 };

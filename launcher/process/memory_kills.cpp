@@ -9,9 +9,10 @@
 
 namespace concerto {
 
-MemoryKills::MemoryKills(std::vector<ControlGroup> groups) : groups_(std::move(groups)), explained_(kills()) {}
+OomKillDetector::OomKillDetector(std::vector<ControlGroup> groups)
+    : groups_(std::move(groups)), explained_(read_kill_count()) {}
 
-std::uint64_t MemoryKills::kills() const {
+std::uint64_t OomKillDetector::read_kill_count() const {
   for (const ControlGroup& group : groups_) {
     std::ifstream file(group.folder / (group.is_unified ? "memory.events" : "memory.oom_control"));
     std::string name;
@@ -23,12 +24,12 @@ std::uint64_t MemoryKills::kills() const {
   return 0;
 }
 
-void MemoryKills::age() {
-  explained_ = std::max(explained_, std::exchange(aged_, kills()));
+void OomKillDetector::expire_old_kills() {
+  explained_ = std::max(explained_, std::exchange(aged_, read_kill_count()));
 }
 
-std::string MemoryKills::explain_kill() {
-  if (kills() <= explained_) return {};
+std::string OomKillDetector::explain_kill() {
+  if (read_kill_count() <= explained_) return {};
   ++explained_;
   // For no limit, version 1 reports about 2^63 and version 2 reports "max".
   constexpr std::uint64_t kNoLimit = std::uint64_t{1} << 60U;

@@ -13,7 +13,7 @@
 namespace concerto {
 
 RankLog::RankLog(const std::filesystem::path& path, std::uint64_t most_bytes)
-    : path_(path.string()), most_bytes_(most_bytes) {
+    : path_(path.string()), max_bytes_(most_bytes) {
   if (!open()) throw io_error("write", path_);
 }
 
@@ -21,7 +21,7 @@ bool RankLog::open() {
   file_ = Descriptor(::open(path_.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0666));
   struct stat facts {};
   if (!file_ || ::lstat(path_.c_str(), &facts) != 0) return false;
-  if (!S_ISREG(facts.st_mode)) most_bytes_ = 0;
+  if (!S_ISREG(facts.st_mode)) max_bytes_ = 0;
   bytes_ = static_cast<std::uint64_t>(facts.st_size);
   sink_ = OutputSink(file_.get());
   return true;
@@ -37,7 +37,7 @@ bool RankLog::rotate() {
 }
 
 void RankLog::write_line(std::string_view line) {
-  if (most_bytes_ > 0 && bytes_ > 0 && bytes_ + line.size() + 1 > most_bytes_) {
+  if (max_bytes_ > 0 && bytes_ > 0 && bytes_ + line.size() + 1 > max_bytes_) {
     pump();
     if (error() == 0 && !rotate()) error_ = errno;
   }

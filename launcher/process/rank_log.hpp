@@ -32,7 +32,7 @@ class RankLog {
   [[nodiscard]] bool rotate();
 
   std::string path_;
-  std::uint64_t most_bytes_;
+  std::uint64_t max_bytes_;
   std::uint64_t bytes_ = 0;
   int error_ = 0;
   Descriptor file_;

@@ -19,7 +19,7 @@ bool is_sigterm_pending() noexcept {
   return sigpending(&pending) == 0 && sigismember(&pending, SIGTERM) == 1;
 }
 
-StopWatcher::StopWatcher(const Descriptor& guard, Ending ending)
+StopWatcher::StopWatcher(const Descriptor& guard, ExitOptions ending)
     : guard_(guard.get()), dismissed_(eventfd(0, EFD_CLOEXEC)) {
   sigset_t set;
   sigemptyset(&set);
@@ -40,9 +40,9 @@ void StopWatcher::dismiss() noexcept {
   thread_.join();
 }
 
-void StopWatcher::watch(const Ending& ending) const {
+void StopWatcher::watch(const ExitOptions& ending) const {
   std::array<pollfd, 3> waits{{{dismissed_.get(), POLLIN, 0}, {signals_.get(), POLLIN, 0}, {guard_, POLLIN, 0}}};
-  for (bool is_woken = ending.is_wished_already; !is_woken;) is_woken = poll(waits.data(), waits.size(), -1) > 0;
+  for (bool is_woken = ending.is_already_requested; !is_woken;) is_woken = poll(waits.data(), waits.size(), -1) > 0;
   if (poll(waits.data(), 1, static_cast<int>(ending.delay.count())) > 0) return;
   [[maybe_unused]] const ssize_t count = write(STDERR_FILENO, ending.line.data(), ending.line.size());
   _exit(ending.fails_on_sigterm && is_sigterm_pending() ? 128 + SIGTERM : ending.status);

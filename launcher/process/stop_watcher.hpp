@@ -16,17 +16,17 @@ namespace concerto {
 
 class StopWatcher {
  public:
-  struct Ending {
+  struct ExitOptions {
     int status = 0;
     std::string line;                      ///< Printed to standard error. Includes its newline, and may be empty.
     std::chrono::milliseconds delay{500};  ///< The time that the main thread gets to exit cleanly.
-    bool is_wished_already = false;
+    bool is_already_requested = false;
     bool fails_on_sigterm = false;  ///< If true, the exit status after SIGTERM is 143 instead of `status`.
   };
   /// Exits the process, without running destructors, `ending.delay` after SIGINT, SIGTERM or SIGHUP arrives or `guard`
   /// hangs up. Does not consume the signal, so other code can still read it. The signals must be blocked, as
   /// `run_guarded` leaves them.
-  StopWatcher(const Descriptor& guard, Ending ending);
+  StopWatcher(const Descriptor& guard, ExitOptions ending);
   ~StopWatcher() { dismiss(); }
   StopWatcher(const StopWatcher&) = delete;
   StopWatcher& operator=(const StopWatcher&) = delete;
@@ -37,7 +37,7 @@ class StopWatcher {
   void dismiss() noexcept;
 
  private:
-  void watch(const Ending& ending) const;
+  void watch(const ExitOptions& ending) const;
 
   int guard_;
   Descriptor signals_;

@@ -17,15 +17,15 @@ namespace concerto {
 namespace {
 
 /// The buffer is bounded because most jobs never configure an audit log.
-constexpr std::size_t kMostWaitingEvents = 10'000;
-constexpr std::string_view kFollowedKey = "audit/followed";
+constexpr std::size_t kMaxBufferedEvents = 10'000;
+constexpr std::string_view kAuditProgressKey = "audit/followed";
 
-void warn_of_audit(LogLevel level, const std::string& line) {
+void print_audit_message(LogLevel level, const std::string& line) {
   const bool is_marked = events::is_json() && level == LogLevel::kWarning;
   events::print(std::cerr, line, is_marked ? events::Level::kWarning : events::Level::kInfo);
 }
 
-std::string event_of_change(RosterChange change) {
+std::string audit_event_kind(RosterChange change) {
   switch (change) {
     case RosterChange::kAdvanced:
       return "stage";
@@ -41,7 +41,7 @@ std::string event_of_change(RosterChange change) {
 }
 
 /// Parses a reported event. The reporter's identity is taken from the key, which only that reporter may write.
-std::optional<AuditEvent> reported_event(const std::string& job, const StoreEntry& entry) {
+std::optional<AuditEvent> parse_reported_event(const std::string& job, const StoreEntry& entry) {
   const std::string_view name = std::string_view(entry.key).substr(run_keys::kAuditEvents.size());
   const std::optional<Identity> who = parse_name_in_keys(job, name.substr(0, name.rfind('/')));
   const std::size_t space = entry.value.find(' ');
@@ -51,65 +51,65 @@ std::optional<AuditEvent> reported_event(const std::string& job, const StoreEntr
 
 }  // namespace
 
-void AuditScribe::add(const AuditEvent& event) {
+void AuditWriter::add(const AuditEvent& event) {
   const std::scoped_lock lock(mutex_);
   if (log_) return log_->add(event);
   // Any client can cause "refused" events, so they may fill only half of the buffer.
-  if (waiting_.size() < kMostWaitingEvents / (event.kind == "refused" ? 2 : 1)) return waiting_.push_back(event);
+  if (waiting_.size() < kMaxBufferedEvents / (event.kind == "refused" ? 2 : 1)) return waiting_.push_back(event);
   ++dropped_;
 }
 
-void AuditScribe::add_once(Revision revision, const AuditEvent& event) {
-  if (revision <= taken_) return;
-  taken_ = revision;
+void AuditWriter::add_once(Revision revision, const AuditEvent& event) {
+  if (revision <= logged_revision_) return;
+  logged_revision_ = revision;
   add(event);
 }
 
-void AuditScribe::open(const std::string& path, Store& store) {
+void AuditWriter::open(const std::string& path, Store& store) {
   if (!path_.empty()) return;
   path_ = path;
-  if (const auto before = store.get(kFollowedKey); before && before.value())
-    std::istringstream(before.value()->value) >> followed_ >> taken_;
+  if (const auto before = store.get(kAuditProgressKey); before && before.value())
+    std::istringstream(before.value()->value) >> logged_roster_ >> logged_revision_;
   try_to_open(store);
 }
 
-void AuditScribe::try_to_open(Store& store) {
+void AuditWriter::try_to_open(Store& store) {
   constexpr std::chrono::seconds kReopenAfter{5};
   try {
     const std::scoped_lock lock(mutex_);
-    log_.emplace(path_, name_, "job " + job_, Log(warn_of_audit), AuditLog::Open::kContinue);
+    log_.emplace(path_, name_, "job " + job_, Log(print_audit_message), AuditLog::Open::kContinue);
     for (const AuditEvent& event : std::exchange(waiting_, {})) log_->add(event);
     if (dropped_ > 0) {
       log_->add({"gap", name_, fmt::format("{} events were dropped before the log was opened", dropped_)});
     }
   } catch (const Error& error) {
     if (std::exchange(retry_at_, std::chrono::steady_clock::now() + kReopenAfter)) return;
-    warn_of_audit(LogLevel::kWarning, fmt::format("the audit log is NOT being written: {}", error.what()));
-    untold_failure_ = error.what();
-    return tell_failure(store);
+    print_audit_message(LogLevel::kWarning, fmt::format("the audit log is NOT being written: {}", error.what()));
+    unreported_failure_ = error.what();
+    return report_failure(store);
   }
-  if (retry_at_) warn_of_audit(LogLevel::kInfo, "the audit log is being written again");
-  untold_failure_ = "";
-  tell_failure(store);
+  if (retry_at_) print_audit_message(LogLevel::kInfo, "the audit log is being written again");
+  unreported_failure_ = "";
+  report_failure(store);
 }
 
-void AuditScribe::tell_failure(Store& store) {
-  if (!untold_failure_) return;
-  if (untold_failure_->empty() ? store.erase(run_keys::kAuditFailure).ok()
-                               : store.put(run_keys::kAuditFailure, *untold_failure_).ok())
-    untold_failure_.reset();
+void AuditWriter::report_failure(Store& store) {
+  if (!unreported_failure_) return;
+  if (unreported_failure_->empty() ? store.erase(run_keys::kAuditFailure).ok()
+                                   : store.put(run_keys::kAuditFailure, *unreported_failure_).ok())
+    unreported_failure_.reset();
 }
 
-void AuditScribe::follow(const Roster& roster) {
-  if (roster.epoch <= followed_ || path_.empty()) return;
-  followed_ = roster.epoch;
-  add({event_of_change(roster.change), "the ranks",
+void AuditWriter::log_roster(const Roster& roster) {
+  if (roster.epoch <= logged_roster_ || path_.empty()) return;
+  logged_roster_ = roster.epoch;
+  add({audit_event_kind(roster.change), "the ranks",
        fmt::format("membership view {}: {}", roster.epoch, describe(roster))});
 }
 
-void AuditScribe::collect(Store& store) {
+void AuditWriter::collect(Store& store) {
   if (!log_ && retry_at_ && std::chrono::steady_clock::now() >= *retry_at_) try_to_open(store);
-  tell_failure(store);
+  report_failure(store);
   if (!log_) return;
   auto listing = store.list(run_keys::kAuditEvents);
   std::vector<StoreEntry> entries = listing ? std::move(listing).value().entries : std::vector<StoreEntry>();
@@ -117,13 +117,13 @@ void AuditScribe::collect(Store& store) {
   for (const StoreEntry& entry : entries) {
     if (entry.modified <= collected_) continue;  // Already logged, but erasing it failed.
     collected_ = entry.modified;
-    if (const auto event = reported_event(job_, entry)) log_->add(*event);
+    if (const auto event = parse_reported_event(job_, entry)) log_->add(*event);
   }
   // Publish the head before erasing the events, so that a reporter who sees its event disappear finds a head that
   // covers it.
   if (const AuditHead head = log_->sync(); head.records != published_) {
     if (!store.put(run_keys::kAuditHead, encode_audit_head(head)) ||
-        !store.put(kFollowedKey, fmt::format("{} {}", followed_, taken_))) {
+        !store.put(kAuditProgressKey, fmt::format("{} {}", logged_roster_, logged_revision_))) {
       return;
     }
     published_ = head.records;

@@ -16,9 +16,9 @@
 namespace concerto {
 
 /// `add` may be called from any thread. All other methods must be called from one thread.
-class AuditScribe {
+class AuditWriter {
  public:
-  AuditScribe(std::string job, std::string name) : job_(std::move(job)), name_(std::move(name)) {}
+  AuditWriter(std::string job, std::string name) : job_(std::move(job)), name_(std::move(name)) {}
 
   [[nodiscard]] const std::string& name() const noexcept { return name_; }
   [[nodiscard]] bool is_open() const noexcept { return log_.has_value(); }
@@ -31,23 +31,23 @@ class AuditScribe {
   /// of who supplied the path. A failure is reported to the store and to standard error, and `collect` retries.
   void open(const std::string& path, Store& store);
   /// Logs a membership view, unless this launcher or its predecessor has already logged it.
-  void follow(const Roster& roster);
+  void log_roster(const Roster& roster);
   /// Logs the events that workers and operators have reported, flushes the log to disk, and publishes its head in the
   /// store.
   void collect(Store& store);
 
  private:
   void try_to_open(Store& store);
-  void tell_failure(Store& store);
+  void report_failure(Store& store);
 
   std::string job_;
   std::string name_;
   std::string path_;
   /// A failure that is still to be written to the store. An empty string means that the failure is to be erased there.
-  std::optional<std::string> untold_failure_;
+  std::optional<std::string> unreported_failure_;
   std::optional<std::chrono::steady_clock::time_point> retry_at_;  ///< Set once opening has failed.
-  Revision taken_ = 0;                                             ///< The last revision that `add_once` has logged.
-  std::uint32_t followed_ = 0;                                     ///< The number of the last logged membership view.
+  Revision logged_revision_ = 0;                                   ///< The last revision that `add_once` has logged.
+  std::uint32_t logged_roster_ = 0;                                ///< The number of the last logged membership view.
   std::uint64_t published_ = 0;
   Revision collected_ = 0;
   std::mutex mutex_;  // Held by `add`, and to change the members below.

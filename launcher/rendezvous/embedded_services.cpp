@@ -126,7 +126,7 @@ class FirstServices final : public EmbeddedServices {
     keyring_ = std::make_shared<Keyring>(authority_.issue({assignment.job, Role::kLauncher, 0, 0}));
     const std::string control_secret = draw_join_secret();
     desk_.stay_open(control_secret, advance.has_value());
-    desk_.observe({audit(), std::bind_front(&Gatekeeper::granted, &keeper_),
+    desk_.observe({audit(), std::bind_front(&AccessMonitor::record_grant, &keeper_),
                    [this] { return keeper_.has_revoked_a_launcher(); }});
     invitation_ = desk_.token();
     invitation_.address = listen(assignment);
@@ -178,11 +178,11 @@ class FirstServices final : public EmbeddedServices {
   }
 
   void require_to_be_the_only(const Assignment& assignment) const {
-    const auto other = other_first_launcher(assignment.rendezvous, authority_.fingerprint(), std::chrono::seconds(5));
+    const auto other = find_duplicate_leader(assignment.rendezvous, authority_.fingerprint(), std::chrono::seconds(5));
     if (other) throw Error(ErrorCode::kIo, *other, "--rendezvous");
   }
 
-  [[nodiscard]] AuditSink audit() { return std::bind_front(&Gatekeeper::audit, &keeper_); }
+  [[nodiscard]] AuditSink audit() { return std::bind_front(&AccessMonitor::audit, &keeper_); }
 
   /// Returns where others find it. A lone launcher does without a rendezvous, also where its port is taken.
   [[nodiscard]] std::string listen(const Assignment& assignment) {
@@ -245,8 +245,8 @@ class FirstServices final : public EmbeddedServices {
   std::mutex mutex_;
   bool is_linked_ = false;
   std::optional<JobFailure> refusal_;
-  std::optional<Lookout> lookout_;  ///< is waited for only when the port is free again
-  Gatekeeper keeper_;               ///< outlives the network and the store, which tell it of events
+  std::optional<DuplicateLeaderCheck> lookout_;  ///< is waited for only when the port is free again
+  AccessMonitor keeper_;                         ///< outlives the network and the store, which tell it of events
   JobAuthority authority_;
   JoinDesk desk_;                    ///< outlives the network, whose strangers come to it
   JoinToken invitation_;             ///< the desk's token, with the address that the store has got
@@ -270,7 +270,7 @@ class JoinedServices final : public EmbeddedServices {
     connect(options, joined.credentials.address, joined.job);
     renewer_.emplace(keyring_, *client_);
     if (!joined.refusal.empty()) {
-      if (!await_succession(*client_, options)) throw Error(ErrorCode::kIo, joined.refusal, "--rendezvous");
+      if (!should_replace_lost_launcher(*client_, options)) throw Error(ErrorCode::kIo, joined.refusal, "--rendezvous");
       options.is_late = true;
     }
     meet_peers(options);

@@ -24,7 +24,7 @@ class EtcdServices final : public StoreServices {
     ServiceOptions meeting = options;
     if (options.is_late) {
       require_running_job(options);
-    } else if (await_succession(*client_, options)) {
+    } else if (should_replace_lost_launcher(*client_, options)) {
       meeting.is_late = true;
     } else if (assignment.node_rank == 0) {
       ClaimLimits waiting = limits_;
@@ -59,7 +59,7 @@ class EtcdServices final : public StoreServices {
   }
   void require_running_job(const ServiceOptions& options) {
     const auto list = [this] { return working_launchers(*client_); };
-    if (!patiently("listing launchers", options.store_silence, options.pause, list).empty()) return;
+    if (!retry_store_call("listing launchers", options.store_silence, options.pause, list).empty()) return;
     throw Error(ErrorCode::kBadInput,
                 "no job " + job_ + " is running at " + address_ + "; check --job, or start the job first", "--join");
   }
@@ -78,7 +78,7 @@ class EtcdServices final : public StoreServices {
   ClaimLimits limits_;
   std::unique_ptr<Store> claim_client_;  ///< of its own: the link gives its client up when last words are slow
   std::unique_ptr<JobClaim> claim_;
-  std::optional<Gatekeeper> keeper_;
+  std::optional<AccessMonitor> keeper_;
 };
 
 }  // namespace

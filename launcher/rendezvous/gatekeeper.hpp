@@ -19,14 +19,14 @@
 
 namespace concerto {
 
-class Gatekeeper {
+class AccessMonitor {
  public:
   /// The time that a departing worker gets to finish its last store calls.
   static constexpr std::chrono::seconds kRankIsRevokedAfter{2};
 
   /// `name` identifies this launcher in the audit log.
-  Gatekeeper(const std::string& job, const std::string& name, bool revokes)
-      : job_(job), revokes_(revokes), scribe_(job, name) {}
+  AccessMonitor(const std::string& job, const std::string& name, bool revokes)
+      : job_(job), revokes_(revokes), audit_writer_(job, name) {}
 
   /// Starts watching for changes after `job_revision`. `store` must stay alive until `stop` is called.
   void start(Store& store, Revision job_revision);
@@ -34,30 +34,30 @@ class Gatekeeper {
   void stop();
 
   // Adds an event to the audit log. May be called from any thread at any time.
-  void audit(const AuditEvent& event) { scribe_.add(event); }
+  void audit(const AuditEvent& event) { audit_writer_.add(event); }
   /// Records a granted certificate in the store, and revokes it at `until`. The revocation is needed because
   /// certificates are checked only during a handshake.
-  void granted(const Identity& identity, WallTime until);
+  void record_grant(const Identity& identity, WallTime until);
   [[nodiscard]] bool has_revoked_a_launcher() const noexcept { return has_revoked_a_launcher_; }
 
  private:
-  struct DueKey {
+  struct ScheduledWrite {
     std::string key;
     std::string value;
   };
   void run(Store& store, Revision after, const std::stop_token& stop);
-  void take(Store& store, std::vector<StoreEvent> events);
-  void take_roster(const Roster& roster);
-  void write_due(Store& store);
-  void write_at(WallTime time, DueKey due);
+  void handle_events(Store& store, std::vector<StoreEvent> events);
+  void handle_roster(const Roster& roster);
+  void perform_due_writes(Store& store);
+  void schedule_write(WallTime time, ScheduledWrite due);
 
   std::string job_;
   bool revokes_;
-  AuditScribe scribe_;
-  Revision taken_ = 0;
+  AuditWriter audit_writer_;
+  Revision handled_revision_ = 0;
   std::atomic<bool> has_revoked_a_launcher_{false};
   std::mutex mutex_;
-  std::multimap<WallTime, DueKey> due_;
+  std::multimap<WallTime, ScheduledWrite> due_;
   std::jthread thread_;
 };
 

@@ -56,11 +56,11 @@ JobClaim::JobClaim(Store& store, const Assignment& assignment, const ClaimLimits
     : store_(store), limits_(limits), shape_(shape_of(assignment)), holder_(this_process()) {
   take_name(assignment);
   keeper_ = std::jthread([this](const std::stop_token& stop) { keep(stop); });
-  patiently("deleting the keys of an earlier run", limits_.store_silence, limits_.pause,
-            [this] { return erase_all(); });
+  retry_store_call("deleting the keys of an earlier run", limits_.store_silence, limits_.pause,
+                   [this] { return erase_all(); });
   if (assignment.nodes == 1) return;
-  patiently("announcing the job", limits_.store_silence, limits_.pause,
-            [this] { return store_.put(kOpen, shape_, lease_); });
+  retry_store_call("announcing the job", limits_.store_silence, limits_.pause,
+                   [this] { return store_.put(kOpen, shape_, lease_); });
   const std::lock_guard lock(mutex_);
   is_announcing_ = true;
 }
@@ -131,7 +131,7 @@ void JobClaim::take_name(const Assignment& assignment) {
   const Clock::time_point end = Clock::now() + limits_.patience;
   for (;;) {
     const std::string holder =
-        patiently("claiming the job name", limits_.store_silence, limits_.pause, [this] { return hold(); });
+        retry_store_call("claiming the job name", limits_.store_silence, limits_.pause, [this] { return hold(); });
     if (has_name_) return;
     if (Clock::now() >= end) {
       throw Error(ErrorCode::kBadInput,

@@ -15,7 +15,7 @@
 
 namespace concerto {
 
-class RunLink;
+class AsyncRunStore;
 class Store;
 
 /// A launcher's place in its job.
@@ -84,7 +84,7 @@ class JobServices {
   [[nodiscard]] virtual std::string rendezvous() const { return {}; }
   [[nodiscard]] virtual JobSeat seat() const { return {}; }
   /// Lives as long as this; null where there is no store.
-  [[nodiscard]] virtual RunLink* run_link() { return nullptr; }
+  [[nodiscard]] virtual AsyncRunStore* run_link() { return nullptr; }
   /// Likewise.
   [[nodiscard]] virtual Store* store_client() { return nullptr; }
   /// From now on this launcher keeps what launcher 0 has kept, and clears it away in the end. Never waits.

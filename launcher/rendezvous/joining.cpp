@@ -18,12 +18,12 @@ namespace concerto {
 namespace {
 
 /// Even the last attempt gets enough time to diagnose the problem.
-constexpr std::chrono::milliseconds kShortestTry{1'000};
+constexpr std::chrono::milliseconds kMinAttemptTimeout{1'000};
 /// The initial time limit of an attempt, after which a port that drops packets is reported.
-constexpr std::chrono::milliseconds kFirstTry{6'000};
+constexpr std::chrono::milliseconds kInitialAttemptTimeout{6'000};
 
 /// Adds a hint about firewalls to a timeout, because a timeout is the only symptom of a blocked port.
-Failure with_port_named(Failure failure, const std::string& address) {
+Failure add_firewall_hint(Failure failure, const std::string& address) {
   if (failure.kind != FailureKind::kTimeout) return failure;
   const std::size_t colon = address.rfind(':');
   failure.message = fmt::format("port {} of {} cannot be reached; is it open in the firewall? ({})",
@@ -31,15 +31,15 @@ Failure with_port_named(Failure failure, const std::string& address) {
   return failure;
 }
 
-bool is_of_another_job(const AnyToken& given, const Assignment& assignment) {
+bool is_for_another_job(const AnyToken& given, const Assignment& assignment) {
   const auto* token = std::get_if<JoinToken>(&given);
   return token != nullptr && !assignment.job.empty() && assignment.job != token->job;
 }
 
-Result<JoinToken> token_of_the_job(const AnyToken& given, const Assignment& assignment,
-                                   std::chrono::milliseconds limit) {
+Result<JoinToken> resolve_join_token(const AnyToken& given, const Assignment& assignment,
+                                     std::chrono::milliseconds limit) {
   if (const auto* token = std::get_if<JoinToken>(&given)) {
-    if (!is_of_another_job(given, assignment)) return *token;
+    if (!is_for_another_job(given, assignment)) return *token;
     return Failure{FailureKind::kMismatch,
                    fmt::format("the join token is for job {}, not {}", token->job, assignment.job)};
   }
@@ -48,7 +48,7 @@ Result<JoinToken> token_of_the_job(const AnyToken& given, const Assignment& assi
                 "--rendezvous");
   }
   const Result<ShownJob> shown = look_at_job(assignment.rendezvous, limit);
-  if (!shown) return with_port_named(shown.failure(), assignment.rendezvous);
+  if (!shown) return add_firewall_hint(shown.failure(), assignment.rendezvous);
   if (!assignment.job.empty() && assignment.job != shown.value().job) {
     throw Error(
         ErrorCode::kBadInput,
@@ -61,19 +61,19 @@ Result<JoinToken> token_of_the_job(const AnyToken& given, const Assignment& assi
 Result<JoinedJob> try_to_join(const JoinApplicant& applicant, const Result<AnyToken>& given,
                               const Assignment& assignment, std::chrono::milliseconds limit) {
   if (!given) return given.failure();
-  const Result<JoinToken> token = token_of_the_job(given.value(), assignment, limit);
+  const Result<JoinToken> token = resolve_join_token(given.value(), assignment, limit);
   if (!token) return token.failure();
   Result<JoinedCredentials> joined = applicant.ask(token.value(), limit);
   if (!joined && joined.failure().kind == FailureKind::kMismatch &&
       std::holds_alternative<AdvanceToken>(given.value())) {
     return Failure{FailureKind::kLost, token.value().address + ": another launcher 0 has just started at this address"};
   }
-  if (!joined) return with_port_named(joined.failure(), token.value().address);
+  if (!joined) return add_firewall_hint(joined.failure(), token.value().address);
   return JoinedJob{token.value().job, std::move(joined).value()};
 }
 
 /// Returns the token of a late launcher, and the name of the option or variable that it came from.
-std::pair<AnyToken, const char*> late_token_of(const ServiceOptions& options) {
+std::pair<AnyToken, const char*> find_late_join_token(const ServiceOptions& options) {
   if (!options.join_token.empty()) return {parse_any_token(options.join_token, kJoinTokenVariable), kJoinTokenVariable};
   if (!options.join_file.empty()) {
     const Result<AnyToken> given = read_join_file(options.join_file);
@@ -99,7 +99,7 @@ std::pair<AnyToken, const char*> late_token_of(const ServiceOptions& options) {
 }
 
 JoinedJob join_late(const ServiceOptions& options) {
-  const auto [given, source] = late_token_of(options);
+  const auto [given, source] = find_late_join_token(options);
   const bool is_advance = std::holds_alternative<AdvanceToken>(given);
   if (is_advance && options.assignment.rendezvous.empty()) {
     throw Error(ErrorCode::kBadInput, "required with a token from --new-join-token, which contains no address",
@@ -108,7 +108,7 @@ JoinedJob join_late(const ServiceOptions& options) {
   const JoinApplicant applicant(JoinPurpose::kLate);
   const auto end = std::chrono::steady_clock::now() + options.join_limit;
   for (;;) {
-    Result<JoinedJob> joined = try_to_join(applicant, given, options.assignment, kFirstTry);
+    Result<JoinedJob> joined = try_to_join(applicant, given, options.assignment, kInitialAttemptTimeout);
     if (joined) return std::move(joined).value();
     const Failure& failure = joined.failure();
     if (!may_pass(failure)) throw Error(ErrorCode::kBadInput, failure.message, source);
@@ -125,7 +125,7 @@ JoinedJob join_late(const ServiceOptions& options) {
 /// Joins as a late launcher when the token is valid but another launcher has already used this node rank. That may have
 /// been this launcher's dead predecessor, so a failure throws Error{kIo}, which schedulers retry.
 JoinedJob join_as_successor(const AnyToken& given, const Assignment& assignment, const std::string& refusal) {
-  Result<JoinedJob> joined = try_to_join(JoinApplicant(JoinPurpose::kLate), given, assignment, kFirstTry);
+  Result<JoinedJob> joined = try_to_join(JoinApplicant(JoinPurpose::kLate), given, assignment, kInitialAttemptTimeout);
   if (!joined) throw Error(ErrorCode::kIo, refusal, "--rendezvous");
   joined.value().refusal = refusal;
   return std::move(joined).value();
@@ -144,11 +144,12 @@ JoinedJob join_job(const ServiceOptions& options) {
                                 {assignment.nodes, assignment.ranks_per_node, assignment.has_coordinator});
   const bool is_in_file = options.join_token.empty();
   const char* const source = is_in_file ? "--join-file" : kJoinTokenVariable;
-  std::chrono::milliseconds longest = kFirstTry;
+  std::chrono::milliseconds longest = kInitialAttemptTimeout;
   for (;;) {
     const Result<AnyToken> given =
         is_in_file ? read_join_file(options.join_file) : Result<AnyToken>(parse_any_token(options.join_token, source));
-    Result<JoinedJob> joined = try_to_join(applicant, given, assignment, std::clamp(left(), kShortestTry, longest));
+    Result<JoinedJob> joined =
+        try_to_join(applicant, given, assignment, std::clamp(left(), kMinAttemptTimeout, longest));
     if (joined) return std::move(joined).value();
     const FailureKind kind = joined.failure().kind;
     std::string reason = joined.failure().message;
@@ -158,7 +159,7 @@ JoinedJob join_job(const ServiceOptions& options) {
     if (kind == FailureKind::kRefused && given && std::holds_alternative<AdvanceToken>(given.value())) {
       return join_as_successor(given.value(), assignment, reason);
     }
-    const bool is_other_job = given && is_of_another_job(given.value(), assignment);
+    const bool is_other_job = given && is_for_another_job(given.value(), assignment);
     const char* const place = is_other_job ? "--job" : source;
     // The file may be left over from a dead job, for example after a requeue. The right file is then still to be
     // written.

@@ -9,8 +9,8 @@
 
 namespace concerto {
 
-std::optional<std::string> other_first_launcher(const std::string& rendezvous, const std::string& own_fingerprint,
-                                                std::chrono::milliseconds limit) {
+std::optional<std::string> find_duplicate_leader(const std::string& rendezvous, const std::string& own_fingerprint,
+                                                 std::chrono::milliseconds limit) {
   const Result<ShownJob> shown = look_at_job(rendezvous, limit);
   if (!shown || shown.value().fingerprint == own_fingerprint) return std::nullopt;
   return fmt::format(
@@ -19,24 +19,25 @@ std::optional<std::string> other_first_launcher(const std::string& rendezvous, c
       shown.value().job, rendezvous);
 }
 
-Lookout::Lookout(std::string rendezvous, std::string own_fingerprint, std::chrono::milliseconds every,
-                 std::function<void(const std::string&)> found)
+DuplicateLeaderCheck::DuplicateLeaderCheck(std::string rendezvous, std::string own_fingerprint,
+                                           std::chrono::milliseconds every,
+                                           std::function<void(const std::string&)> found)
     : thread_([this, place = std::move(rendezvous), own = std::move(own_fingerprint), every, tell = std::move(found)] {
         std::unique_lock lock(mutex_);
         while (!changed_.wait_for(lock, every, [this] { return is_stopped_; })) {
           lock.unlock();
-          const auto other = other_first_launcher(place, own, std::chrono::milliseconds(500));
+          const auto other = find_duplicate_leader(place, own, std::chrono::milliseconds(500));
           lock.lock();
           if (other && !std::exchange(is_stopped_, true)) tell(*other);
         }
       }) {}
 
-Lookout::~Lookout() {
+DuplicateLeaderCheck::~DuplicateLeaderCheck() {
   stop();
   thread_.join();
 }
 
-void Lookout::stop() {
+void DuplicateLeaderCheck::stop() {
   const std::lock_guard lock(mutex_);
   is_stopped_ = true;
   changed_.notify_all();

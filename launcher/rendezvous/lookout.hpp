@@ -15,20 +15,20 @@ namespace concerto {
 
 /// Returns a one-line error with a remedy if a launcher 0 answers at `rendezvous` and its authority's fingerprint
 /// differs from `own_fingerprint`. Blocks for the name lookup plus at most `limit`.
-[[nodiscard]] std::optional<std::string> other_first_launcher(const std::string& rendezvous,
-                                                              const std::string& own_fingerprint,
-                                                              std::chrono::milliseconds limit);
+[[nodiscard]] std::optional<std::string> find_duplicate_leader(const std::string& rendezvous,
+                                                               const std::string& own_fingerprint,
+                                                               std::chrono::milliseconds limit);
 
-/// Calls `other_first_launcher` periodically on its own thread.
-class Lookout {
+/// Calls `find_duplicate_leader` periodically on its own thread.
+class DuplicateLeaderCheck {
  public:
   /// `found` is called at most once, and never after `stop`.
-  Lookout(std::string rendezvous, std::string own_fingerprint, std::chrono::milliseconds every,
-          std::function<void(const std::string&)> found);
+  DuplicateLeaderCheck(std::string rendezvous, std::string own_fingerprint, std::chrono::milliseconds every,
+                       std::function<void(const std::string&)> found);
   /// Waits for a check that is in progress.
-  ~Lookout();
-  Lookout(const Lookout&) = delete;
-  Lookout& operator=(const Lookout&) = delete;
+  ~DuplicateLeaderCheck();
+  DuplicateLeaderCheck(const DuplicateLeaderCheck&) = delete;
+  DuplicateLeaderCheck& operator=(const DuplicateLeaderCheck&) = delete;
   /// Ends the checks, without waiting for one that is in progress.
   void stop();
 

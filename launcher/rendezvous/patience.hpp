@@ -20,7 +20,7 @@ using Pause = std::function<void(const std::string& awaited)>;
 /// Retries an idempotent store call and returns its value. Throws Error{kIo} if the call fails permanently, or keeps
 /// failing for `limit`.
 template <class Call>
-auto patiently(const char* doing, std::chrono::milliseconds limit, const Pause& pause, const Call& call) {
+auto retry_store_call(const char* doing, std::chrono::milliseconds limit, const Pause& pause, const Call& call) {
   const auto end = std::chrono::steady_clock::now() + limit;
   for (;;) {
     auto result = call();

@@ -105,7 +105,7 @@ class PeerLink::Impl {
     // While a thousand launchers join, the first is slow and not gone.
     const Tick patience = options_.store_silence.value_or(options_.join_limit);
     const auto required = [&](const char* doing, const auto& call) {
-      return patiently(doing, patience, options_.pause, call);
+      return retry_store_call(doing, patience, options_.pause, call);
     };
     take_seat(patience);
     // Those that have no key any more are not waited for.
@@ -117,7 +117,7 @@ class PeerLink::Impl {
     seen_ = listing.revision;
     watch_ = required("watching launchers", [&] { return store_.watch(kPrefix, seen_); });
     required("registering this launcher", [&] { return take_lease(); });
-    judge_.answered(link_time());
+    judge_.note_store_answer(link_time());
     writer_ = std::thread([this] { write(); });
     watcher_ = std::thread([this] { watch(); });
   }
@@ -128,7 +128,7 @@ class PeerLink::Impl {
       is_ending_ = true;
       changed_.notify_all();
       while (!changed_.wait_for(lock, kLastWords, [this] { return is_gone_.load(); })) {
-        if (has_failed_ || judge_.store(link_time()) != StoreHealth::kAnswering) give_store_up();
+        if (has_failed_ || judge_.store_health(link_time()) != StoreHealth::kAnswering) give_store_up();
       }
     }
     writer_.join();
@@ -165,8 +165,8 @@ class PeerLink::Impl {
     if (options_.is_late) options_.node = options_.nodes;
     for (;; ++options_.node) {
       seat_ = fmt::format("seats/{}", options_.node);
-      const SwapOutcome seat = patiently("claiming the node rank", patience, options_.pause,
-                                         [&] { return store_.compare_and_swap(seat_, 0, occupant_); });
+      const SwapOutcome seat = retry_store_call("claiming the node rank", patience, options_.pause,
+                                                [&] { return store_.compare_and_swap(seat_, 0, occupant_); });
       if (seat.swapped || !seat.present || seat.present->value == occupant_) return;
       if (options_.is_late) continue;
       const std::string& other = seat.present->value;
@@ -219,7 +219,7 @@ class PeerLink::Impl {
 
   void write() {
     std::unique_lock lock(mutex_);
-    Tick renew_at = link_time() + judge_.renewal();
+    Tick renew_at = link_time() + judge_.renewal_interval();
     while (!is_gone_ && !(is_ending_ && words_.empty())) {
       const bool is_due = link_time() >= renew_at;
       if (!is_due && words_.empty()) {
@@ -235,8 +235,8 @@ class PeerLink::Impl {
         renew_at = link_time();
         changed_.wait_for(lock, kBetweenTries, [this] { return is_gone_.load(); });
       } else if (is_due) {
-        judge_.answered(link_time());
-        renew_at = link_time() + judge_.renewal();
+        judge_.note_store_answer(link_time());
+        renew_at = link_time() + judge_.renewal_interval();
       } else {
         words_.pop_front();
       }
@@ -268,7 +268,7 @@ class PeerLink::Impl {
 
   [[nodiscard]] bool has_just_woken() {
     const std::lock_guard lock(mutex_);
-    judge_.running(link_time());
+    judge_.note_running(link_time());
     return judge_.has_just_woken(link_time());
   }
 
@@ -350,13 +350,13 @@ class PeerLink::Impl {
     }
     if (node == options_.node || left_.contains(node)) return;
     const std::lock_guard lock(mutex_);
-    host != nullptr ? judge_.forget(node) : judge_.vanished(node, link_time());
+    host != nullptr ? judge_.forget(node) : judge_.note_vanished(node, link_time());
   }
 
   void judge_store() {
     std::unique_lock lock(mutex_);
-    judge_.running(link_time());
-    const StoreHealth health = judge_.store(link_time());
+    judge_.note_running(link_time());
+    const StoreHealth health = judge_.store_health(link_time());
     lock.unlock();
     if (std::exchange(health_, health) == health) return;
     const double limit = in_seconds(options_.store_silence.value_or(Tick{0}));
@@ -377,7 +377,7 @@ class PeerLink::Impl {
 
   void judge_peers() {
     std::unique_lock lock(mutex_);
-    judge_.running(link_time());
+    judge_.note_running(link_time());
     for (const std::uint32_t node : judge_.suspects(link_time())) {
       lock.unlock();
       // A watch of etcd may be behind, and show the end of a lease before the new one.
@@ -418,7 +418,7 @@ class PeerLink::Impl {
 
   std::mutex mutex_;
   std::condition_variable changed_;
-  PeerJudge judge_;
+  LauncherFailureDetector judge_;
   std::unique_ptr<StoreWatch> watch_;  ///< exchanged by the watching thread alone
   std::deque<Word> words_;
   std::vector<PeerEvent> events_;

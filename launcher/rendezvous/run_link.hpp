@@ -28,39 +28,39 @@ struct KeysFound {
   /// The ticket of the `ReadRun` that this answers, along with all earlier ones. 0 for a write.
   std::uint64_t ticket = 0;
 };
-/// The result of a `StartLife`: the credentials, or the reason why they were denied.
-struct LifeAdmitted {
-  StartLife start;
+/// The result of a `StartIncarnation`: the credentials, or the reason why they were denied.
+struct AdmissionResult {
+  StartIncarnation start;
   Descriptor credentials;
   std::optional<Error> refusal;
 };
 /// A batch that is marked as a reset contains all keys of the run.
-using RunEvent = std::variant<StoreWatch::Batch, KeysFound, LifeAdmitted>;
+using RunEvent = std::variant<StoreWatch::Batch, KeysFound, AdmissionResult>;
 
 /// Must be used from one thread. Requests are performed in order, and are retried until the store answers. Once the
 /// store holds a different job than at the start, nothing more is read or written.
-class RunLink {
+class AsyncRunStore {
  public:
   using Admission = std::function<Descriptor(Rank, Incarnation)>;
 
   /// `store` must outlive this object. `job_revision` is the revision at which `kPolicyKey` was created. `admit` may
   /// block and may throw `Error`.
-  RunLink(Store& store, Revision job_revision, Admission admit);
+  AsyncRunStore(Store& store, Revision job_revision, Admission admit);
   /// Drops pending requests, and waits for the calls that are in progress.
-  ~RunLink();
-  RunLink(const RunLink&) = delete;
-  RunLink& operator=(const RunLink&) = delete;
+  ~AsyncRunStore();
+  AsyncRunStore(const AsyncRunStore&) = delete;
+  AsyncRunStore& operator=(const AsyncRunStore&) = delete;
 
   void read(const ReadRun& what);
   void create(const CreateKey& what);
   void erase(const std::string& key);
-  void admit(const StartLife& what);
+  void admit(const StartIncarnation& what);
   /// Waits until all requested store calls are done, for at most `limit`.
   void flush(Tick limit);
   /// Sets whether the events include the workers' heartbeats.
   void follow_heartbeats(bool is_wanted);
   /// Restarts the watches. Call this after a store outage, which the connection of a watch may not have noticed.
-  void watch_anew();
+  void restart_watches();
   /// Prevents any further calls from starting.
   void stop() noexcept;
 
@@ -71,10 +71,10 @@ class RunLink {
  private:
   using Task = std::function<Result<void>()>;
 
-  void tell(RunEvent event);
+  void push_event(RunEvent event);
   void enqueue(std::deque<Task>& tasks, Task task);
-  void work(std::deque<Task>& tasks, const std::stop_token& stop);
-  [[nodiscard]] bool is_worth_repeating(const Result<void>& outcome, const std::stop_token& stop);
+  void run_tasks(std::deque<Task>& tasks, const std::stop_token& stop);
+  [[nodiscard]] bool should_retry(const Result<void>& outcome, const std::stop_token& stop);
   [[nodiscard]] Result<void> confirm_job();
   [[nodiscard]] Result<Store::Listing> list_run();
   void keep_watching(bool is_heartbeats, const std::stop_token& stop);
@@ -92,7 +92,7 @@ class RunLink {
   std::vector<RunEvent> events_;
   std::uint64_t last_ticket_ = 0;
   bool wants_heartbeats_ = false;
-  std::stop_source renewal_;  ///< Interrupts the current watches.
+  std::stop_source watch_restart_;  ///< Interrupts the current watches.
 
   std::vector<std::jthread> threads_;
 };

@@ -65,8 +65,8 @@ void StoreServices::meet_peers(const ServiceOptions& options) {
                                 options.host, options.pause, options.is_late});
   seat_ = {policy, peers_->node()};
   job_revision_ = revision;
-  run_ = std::make_unique<RunLink>(*client_, revision,
-                                   [this](Rank rank, Incarnation life) { return credentials_of(rank, life); });
+  run_ = std::make_unique<AsyncRunStore>(*client_, revision,
+                                         [this](Rank rank, Incarnation life) { return credentials_of(rank, life); });
 }
 
 void StoreServices::leave() noexcept {

@@ -21,7 +21,7 @@ class StoreServices : public JobServices {
   /// Its first life: nobody else has this launcher's seat, so nobody else has started this rank.
   [[nodiscard]] RankGrant admit(Rank rank) final;
   [[nodiscard]] JobSeat seat() const final { return seat_; }
-  [[nodiscard]] RunLink* run_link() final { return run_.get(); }
+  [[nodiscard]] AsyncRunStore* run_link() final { return run_.get(); }
   [[nodiscard]] Store* store_client() final { return client_.get(); }
   void publish_failure(const JobFailure& failure) final;
   void publish_stopping(int signal) final;
@@ -48,7 +48,7 @@ class StoreServices : public JobServices {
 
  private:
   JobSeat seat_;
-  std::unique_ptr<RunLink> run_;
+  std::unique_ptr<AsyncRunStore> run_;
 };
 
 /// A text that a child can read from a descriptor and nobody finds in a file system.

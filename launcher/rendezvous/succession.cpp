@@ -21,8 +21,8 @@ namespace {
 constexpr Tick kLeaseSlack{2'500};
 
 bool is_run_under_way(Store& store, const ServiceOptions& options) {
-  const Store::Listing rosters = patiently("looking for a run", options.store_silence, options.pause,
-                                           [&] { return store.list(run_keys::kRosters); });
+  const Store::Listing rosters = retry_store_call("looking for a run", options.store_silence, options.pause,
+                                                  [&] { return store.list(run_keys::kRosters); });
   if (rosters.entries.size() < 2) return false;
   const auto newest = parse_roster(rosters.entries.back().value);
   return newest && newest->stage != RunStage::kDone;
@@ -35,8 +35,8 @@ void publish_policy(Store& store, const ServiceOptions& options) {
   policy.has_coordinator = options.assignment.has_coordinator;
   policy.max_ranks = std::max(policy.max_ranks, policy.world_size());
   const auto write = [&](std::string_view key, const std::string& value) {
-    patiently("writing the job's policy", options.store_silence, options.pause,
-              [&] { return store.compare_and_swap(key, 0, value); });
+    retry_store_call("writing the job's policy", options.store_silence, options.pause,
+                     [&] { return store.compare_and_swap(key, 0, value); });
   };
   if (policy.min_ranks > 0) write(run_keys::kMinRanks, std::to_string(policy.min_ranks));
   write(kPolicyKey, encode_policy(policy));
@@ -44,13 +44,13 @@ void publish_policy(Store& store, const ServiceOptions& options) {
 
 }  // namespace
 
-bool await_succession(Store& store, const ServiceOptions& options) {
+bool should_replace_lost_launcher(Store& store, const ServiceOptions& options) {
   const std::uint32_t node = options.assignment.node_rank;
   const auto leases_end = std::chrono::steady_clock::now() + options.lost_after + kLeaseSlack;
   while (is_run_under_way(store, options)) {
     const bool is_certain = std::chrono::steady_clock::now() >= leases_end;
-    std::set<std::uint32_t> living =
-        patiently("listing launchers", options.store_silence, options.pause, [&] { return working_launchers(store); });
+    std::set<std::uint32_t> living = retry_store_call("listing launchers", options.store_silence, options.pause,
+                                                      [&] { return working_launchers(store); });
     const bool has_twin = living.erase(node) > 0;
     if (living.empty()) return false;
     // If the built-in store answers, the launcher that serves it is alive, so there is no need to wait for leases to
@@ -65,8 +65,8 @@ AgreedPolicy agree_on_policy(Store& store, const ServiceOptions& options) {
   if (!options.is_late && options.assignment.node_rank == 0) publish_policy(store, options);
   const auto end = std::chrono::steady_clock::now() + options.join_limit;
   for (;;) {
-    const auto found =
-        patiently("reading the job's policy", options.join_limit, options.pause, [&] { return store.get(kPolicyKey); });
+    const auto found = retry_store_call("reading the job's policy", options.join_limit, options.pause,
+                                        [&] { return store.get(kPolicyKey); });
     if (found) {
       if (const auto policy = parse_policy(found->value)) return {.policy = *policy, .revision = found->created};
       throw Error(ErrorCode::kCorrupt, "the job policy is corrupt or was written by another version", kPolicyKey);

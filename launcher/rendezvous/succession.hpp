@@ -15,7 +15,7 @@ namespace concerto {
 /// of a dead launcher remain until its lease expires. While a run appears to be in progress, this can therefore take
 /// `options.lost_after` plus a few seconds. Otherwise it takes one store call. Throws Error{kIo} if the store does not
 /// answer. Exceptions from `options.pause` propagate.
-[[nodiscard]] bool await_succession(Store& store, const ServiceOptions& options);
+[[nodiscard]] bool should_replace_lost_launcher(Store& store, const ServiceOptions& options);
 
 struct AgreedPolicy {
   JobPolicy policy;

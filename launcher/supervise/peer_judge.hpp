@@ -18,33 +18,33 @@ namespace concerto {
 
 enum class StoreHealth : std::uint8_t { kAnswering, kSilent, kLost };
 
-class PeerJudge {
+class LauncherFailureDetector {
  public:
   /// `store_silence` is how long to wait for etcd, or nullopt for the built-in store. The store is assumed to have
   /// answered at `now`.
-  PeerJudge(Tick lost_after, std::optional<Tick> store_silence, Tick now)
+  LauncherFailureDetector(Tick lost_after, std::optional<Tick> store_silence, Tick now)
       : lost_after_(lost_after), store_silence_(store_silence), answered_at_(now), running_at_(now) {}
 
   /// Returns the interval at which a launcher renews its lease, which lasts for `lost_after`.
-  [[nodiscard]] Tick renewal() const noexcept;
+  [[nodiscard]] Tick renewal_interval() const noexcept;
   /// Records that this launcher is running, in order to detect suspensions. Call it several times a second, and before
   /// each query.
-  void running(Tick now);
+  void note_running(Tick now);
   /// Returns true shortly after this launcher was suspended. Leases of the built-in store may then have expired only
   /// because the whole job was suspended.
   [[nodiscard]] bool has_just_woken(Tick now) const noexcept { return now < awake_at_; }
   /// Records that the store has renewed this launcher's lease.
-  void answered(Tick now);
-  void vanished(std::uint32_t node, Tick now) { vanished_at_.emplace(node, now); }
+  void note_store_answer(Tick now);
+  void note_vanished(std::uint32_t node, Tick now) { vanished_at_.emplace(node, now); }
   /// Forgets a missing launcher that has come back or has been dealt with.
   void forget(std::uint32_t node) { vanished_at_.erase(node); }
 
-  [[nodiscard]] StoreHealth store(Tick now) const noexcept;
+  [[nodiscard]] StoreHealth store_health(Tick now) const noexcept;
   /// Returns the launchers whose absence is not explained by a store outage, in ascending order.
   [[nodiscard]] std::vector<std::uint32_t> suspects(Tick now) const;
 
  private:
-  [[nodiscard]] bool may_have_cost_leases(Tick now) const noexcept { return now - answered_at_ > lost_after_ / 2; }
+  [[nodiscard]] bool may_have_expired_leases(Tick now) const noexcept { return now - answered_at_ > lost_after_ / 2; }
 
   Tick lost_after_;
   std::optional<Tick> store_silence_;

@@ -16,7 +16,7 @@ namespace concerto {
 namespace {
 
 /// How long to wait for a read of the store. Afterwards, whatever can be decided without the store is decided.
-constexpr Tick kReadingPatience{3'000};
+constexpr Tick kStoreReadTimeout{3'000};
 
 /// Delays the departure of the first launcher. If all launchers are drained at once, its workers then remain to write
 /// the checkpoint.
@@ -31,13 +31,13 @@ int ending_signal(const ExitStatus& status) {
 
 /// Returns true if a signal killed the process and a restart may help. Ctrl-C is deliberate, and after SIGPIPE the
 /// reader would be gone for the next incarnation too.
-bool is_accident(const ExitStatus& status) {
+bool is_restartable_signal_exit(const ExitStatus& status) {
   const int number = ending_signal(status);
   return number != 0 && number != SIGINT && number != SIGPIPE;
 }
 
 /// Returns true for the exit status of a worker that finds itself evicted or cannot reach the members.
-bool is_shut_out(const ExitStatus& status) {
+bool is_disconnection_exit(const ExitStatus& status) {
   return status.code() == exit_status(ErrorCode::kIo);
 }
 
@@ -45,39 +45,39 @@ bool is_shut_out(const ExitStatus& status) {
 
 JobRecovery::JobRecovery(const RecoveryOptions& options, Supervisor& supervisor, Tick now)
     : options_(options), supervisor_(&supervisor), view_(options.policy), began_at_(now) {
-  for (const auto& [rank, posting] : view_.postings()) {
+  for (const auto& [rank, posting] : view_.worker_assignments()) {
     if (posting.node != options_.node) continue;
-    Local& local = locals_[rank];
+    LocalWorker& local = locals_[rank];
     local.life = posting.life;
     local.slot = rank % options_.policy.ranks_per_node;
     local.since = now;
   }
-  if (options_.entries > 0) supervisor_->expect_lives(true, now);
+  if (options_.joining_workers > 0) supervisor_->expect_lives(true, now);
 }
 
 std::vector<RecoveryEffect> JobRecovery::take_effects() {
   return std::exchange(effects_, {});
 }
 
-bool JobRecovery::is_running(const LifeId& life) const {
+bool JobRecovery::is_running(const IncarnationId& life) const {
   const auto found = locals_.find(life.first);
-  return found != locals_.end() && found->second.life == life && found->second.state == Local::State::kRunning;
+  return found != locals_.end() && found->second.life == life && found->second.state == LocalWorker::State::kRunning;
 }
 
-bool JobRecovery::has_local(Local::State state) const {
+bool JobRecovery::has_local(LocalWorker::State state) const {
   return std::ranges::any_of(locals_, [state](const auto& one) { return one.second.state == state; });
 }
 
 bool JobRecovery::is_closing() const {
   return view_.is_past_training() || has_member_finished_ || supervisor_->is_stopping() ||
-         (!view_.has_begun() && is_deserted_);
+         (!view_.has_begun() && has_start_failed_);
 }
 
 /// Detects that all initial workers ended before a run began. A late launcher first reads the store, because it may
 /// learn of their end before it learns that their replacements are training.
-void JobRecovery::note_desertion(Tick now) {
-  if (is_deserted_ || view_.has_begun() || !supervisor_->have_founders_ended()) return;
-  is_deserted_ = options_.node < options_.policy.nodes || has_read(desertion_reading_, now);
+void JobRecovery::detect_failed_start(Tick now) {
+  if (has_start_failed_ || view_.has_begun() || !supervisor_->have_founders_ended()) return;
+  has_start_failed_ = options_.node < options_.policy.nodes || has_read(failed_start_read_, now);
 }
 
 bool JobRecovery::is_due(Tick when, Tick now) {
@@ -86,10 +86,10 @@ bool JobRecovery::is_due(Tick when, Tick now) {
 }
 
 void JobRecovery::exited(Rank rank, const ExitStatus& status, Tick now, const std::string& cause) {
-  Local& local = locals_.at(rank);
-  if (now - local.since >= options_.short_life) local.backoff = Tick{0};
-  local.state = Local::State::kExited;
-  open_case({.rank = rank, .status = status, .words = cause}, now);
+  LocalWorker& local = locals_.at(rank);
+  if (now - local.since >= options_.min_stable_uptime) local.backoff = Tick{0};
+  local.state = LocalWorker::State::kExited;
+  add_pending_loss({.rank = rank, .status = status, .cause = cause}, now);
 }
 
 void JobRecovery::seen_stopped(Rank rank, bool is_stopped, Tick now) {
@@ -98,7 +98,7 @@ void JobRecovery::seen_stopped(Rank rank, bool is_stopped, Tick now) {
 }
 
 void JobRecovery::node_lost(std::uint32_t node, const std::string& evidence, Tick now) {
-  open_case({.node = node, .status = {}, .words = evidence}, now);
+  add_pending_loss({.node = node, .status = {}, .cause = evidence}, now);
 }
 
 void JobRecovery::signalled(int number, Tick now) {
@@ -106,13 +106,13 @@ void JobRecovery::signalled(int number, Tick now) {
     held_signal_ = number;
     return;
   }
-  heed_signal(number, now);
+  handle_signal(number, now);
 }
 
-void JobRecovery::heed_signal(int number, Tick now) {
+void JobRecovery::handle_signal(int number, Tick now) {
   const bool is_joiner = options_.node >= options_.policy.nodes && !options_.is_successor;
-  const bool takes_part = view_.has_trained() && !is_closing() && !supervisor_->is_guest();
-  const bool do_others_train = std::ranges::any_of(view_.postings(), [this](const auto& one) {
+  const bool takes_part = view_.has_started_training() && !is_closing() && !supervisor_->is_guest();
+  const bool do_others_train = std::ranges::any_of(view_.worker_assignments(), [this](const auto& one) {
     return one.second.node != options_.node && view_.is_member(one.second.life);
   });
   const bool is_drained = options_.leaves_on_sigterm && number == SIGTERM;
@@ -132,7 +132,7 @@ void JobRecovery::heed_signal(int number, Tick now) {
               .refusal = {},
               .status = is_drained ? ExitStatus{.is_signal = true, .value = number}.code() : 0,
               .not_before = is_drained && supervisor_->is_first_remaining() ? now + kFirstLeavesAfter : now};
-    options_.entries = 0;
+    options_.joining_workers = 0;
     supervisor_->notice(
         signal_name(number) +
         ": the workers on this node are handing over their work and leaving; send it again to kill them");
@@ -170,7 +170,7 @@ void JobRecovery::leave_run(Tick now) {
 void JobRecovery::relay_stop() {
   const auto& stopping = supervisor_->stopping_nodes();
   if (stopping.empty() || !view_.has_begun() || view_.is_past_training()) return;
-  const bool has_messenger = std::ranges::any_of(view_.postings(), [&](const auto& one) {
+  const bool has_messenger = std::ranges::any_of(view_.worker_assignments(), [&](const auto& one) {
     return stopping.contains(one.second.node) && view_.is_member(one.second.life);
   });
   if (!has_messenger) supervisor_->stop_for_others();
@@ -187,30 +187,31 @@ void JobRecovery::abandoned(const std::string& reason, Tick now) {
   supervisor_->withdraw(launcher_failure(options_.node, killed.code(), reason), now);
 }
 
-JobRecovery::Reading JobRecovery::begin_reading(Tick now) {
-  effects_.emplace_back(ReadRun{++asked_});
-  return {.ticket = asked_, .since = now};
+JobRecovery::StoreRead JobRecovery::begin_store_read(Tick now) {
+  effects_.emplace_back(ReadRun{++last_requested_read_});
+  return {.ticket = last_requested_read_, .since = now};
 }
 
-bool JobRecovery::is_over(const Reading& reading, Tick now) {
-  return reading.ticket <= read_ || supervisor_->is_store_away() || is_due(reading.since + kReadingPatience, now);
+bool JobRecovery::is_read_finished(const StoreRead& reading, Tick now) {
+  return reading.ticket <= last_finished_read_ || supervisor_->is_store_away() ||
+         is_due(reading.since + kStoreReadTimeout, now);
 }
 
-bool JobRecovery::has_read(std::optional<Reading>& reading, Tick now) {
-  if (!reading) reading = begin_reading(now);
-  return is_over(*reading, now);
+bool JobRecovery::has_read(std::optional<StoreRead>& reading, Tick now) {
+  if (!reading) reading = begin_store_read(now);
+  return is_read_finished(*reading, now);
 }
 
 bool JobRecovery::knows_last_members(Tick now) {
   return view_.is_past_training() || has_read(closing_reading_, now);
 }
 
-void JobRecovery::open_case(Case one, Tick now) {
-  if (needs_reading(one)) one.reading = begin_reading(now);
-  cases_.push_back(std::move(one));
+void JobRecovery::add_pending_loss(PendingLoss one, Tick now) {
+  if (needs_store_read(one)) one.reading = begin_store_read(now);
+  pending_losses_.push_back(std::move(one));
 }
 
-bool JobRecovery::needs_reading(const Case& one) const {
+bool JobRecovery::needs_store_read(const PendingLoss& one) const {
   if (supervisor_->is_failing() || view_.is_done()) return false;
   if (view_.roster()) return true;
   const bool is_success = one.rank != kNoRank && one.status == ExitStatus{};
@@ -231,90 +232,91 @@ void JobRecovery::tick(Tick now) {
                                            "and the job has continued without it; use --join to rejoin"),
                           now);
   }
-  note_desertion(now);
-  if (held_signal_ != 0 && knows_last_members(now)) heed_signal(std::exchange(held_signal_, 0), now);
-  judge_cases(now);
-  follow_nodes(now);
+  detect_failed_start(now);
+  if (held_signal_ != 0 && knows_last_members(now)) handle_signal(std::exchange(held_signal_, 0), now);
+  judge_pending_losses(now);
+  handle_lost_launchers(now);
   if (!supervisor_->is_failing()) fail_without_members(now);
-  stand_in_for_first_member(now);
-  fill_vacancies(now);
-  if (!supervisor_->is_failing()) enter(now);
-  if (supervisor_->is_failing()) judge_cases(now);
-  start_lives(now);
-  relieve_adopters();
-  end_outsiders(now);
-  end_stuck_lives(now);
+  propagate_final_status(now);
+  handle_lost_workers(now);
+  if (!supervisor_->is_failing()) claim_late_ranks(now);
+  if (supervisor_->is_failing()) judge_pending_losses(now);
+  start_incarnations(now);
+  release_adopted_workers();
+  kill_non_members(now);
+  kill_stuck_workers(now);
   leave_run(now);
   relay_stop();
   const bool have_all_left =
       (leave_ || !locals_.empty()) && std::ranges::all_of(locals_, [this](const auto& one) {
-        return one.second.state == Local::State::kOver && (leave_ || view_.has_left(one.second.life));
+        return one.second.state == LocalWorker::State::kOver && (leave_ || view_.has_left(one.second.life));
       });
-  if (have_all_left && !options_.serves_store && !is_closing() && !expects_lives())
+  if (have_all_left && !options_.serves_store && !is_closing() && !expects_incarnations())
     supervisor_->depart(leave_ ? leave_->status : 0);
-  supervisor_->expect_lives(expects_lives(), now);
+  supervisor_->expect_lives(expects_incarnations(), now);
 }
 
-void JobRecovery::judge_cases(Tick now) {
-  for (; !cases_.empty(); cases_.pop_front()) {
-    const Case& one = cases_.front();
-    if (one.reading.ticket > read_ && needs_reading(one) && !judge_unread(one, now)) return;
-    one.rank == kNoRank ? judge_node(one, now) : judge_exit(one, now);
+void JobRecovery::judge_pending_losses(Tick now) {
+  for (; !pending_losses_.empty(); pending_losses_.pop_front()) {
+    const PendingLoss& one = pending_losses_.front();
+    if (one.reading.ticket > last_finished_read_ && needs_store_read(one) && !can_judge_without_store(one, now)) return;
+    one.rank == kNoRank ? judge_launcher_loss(one, now) : judge_exit(one, now);
   }
 }
 
 /// Returns true if a case should be judged although the store has not answered. A disconnected launcher cannot know
 /// whether its workers were evicted, so it exits alone rather than fail a job that may have continued.
-bool JobRecovery::judge_unread(const Case& one, Tick now) {
-  if (!is_over(one.reading, now)) return false;
+bool JobRecovery::can_judge_without_store(const PendingLoss& one, Tick now) {
+  if (!is_read_finished(one.reading, now)) return false;
   if (!view_.has_begun() || !options_.policy.survives_losses()) return true;
   if (one.rank == kNoRank) return false;
-  if (one.status == ExitStatus{} || is_accident(one.status)) return true;
+  if (one.status == ExitStatus{} || is_restartable_signal_exit(one.status)) return true;
   if (options_.serves_store || supervisor_->working_nodes().empty()) return true;
-  if (has_local(Local::State::kRunning)) return false;
+  if (has_local(LocalWorker::State::kRunning)) return false;
   // A launcher that was suspended considers the store silent until it has tried to reach it again.
-  if (!is_due(one.reading.since + kReadingPatience, now)) return false;
+  if (!is_due(one.reading.since + kStoreReadTimeout, now)) return false;
   supervisor_->notice("the store is not responding; the job may have continued without this launcher");
   supervisor_->withdraw(supervisor_->failure_of(one.rank, one.status), now);
   return true;
 }
 
 /// Returns true if the exit goes to the supervisor unchanged, as in a job that survives no losses.
-bool JobRecovery::is_fatal(const Case& one, const Local& local) const {
+bool JobRecovery::is_fatal(const PendingLoss& one, const LocalWorker& local) const {
   if (local.is_killed || view_.has_left(local.life)) return false;
   if (supervisor_->is_failing() || !view_.has_begun()) return true;
-  const bool is_out_of_memory = !one.words.empty();
-  const bool is_own_failure = one.status != ExitStatus{} && !is_accident(one.status);
+  const bool is_out_of_memory = !one.cause.empty();
+  const bool is_own_failure = one.status != ExitStatus{} && !is_restartable_signal_exit(one.status);
   if (view_.has_joined(local.life)) {
     if (is_out_of_memory || !options_.policy.survives_losses()) return true;
     // The other workers may have evicted it before its exit was judged here.
-    if (view_.expulsion(local.life)) return is_own_failure && !is_shut_out(one.status) && !is_closing();
+    if (view_.eviction_evidence(local.life))
+      return is_own_failure && !is_disconnection_exit(one.status) && !is_closing();
     // The process is a script that went on to other work after the run, and its status describes that work.
     if (view_.is_done() && !one.status.is_signal && ending_signal(one.status) != SIGKILL) return true;
-    return !is_accident(one.status) || ending_signal(one.status) == supervisor_->stop_signal();
+    return !is_restartable_signal_exit(one.status) || ending_signal(one.status) == supervisor_->stop_signal();
   }
   // The exit is harmless if the job no longer needs the worker, never counted on it, or has already survived the same
   // network partition.
-  if (is_closing() || view_.postings().at(one.rank).is_entry) return false;
-  if (local.may_be_cut_off && is_shut_out(one.status)) return false;
+  if (is_closing() || view_.worker_assignments().at(one.rank).is_late_addition) return false;
+  if (local.may_be_cut_off && is_disconnection_exit(one.status)) return false;
   return is_out_of_memory || is_own_failure;
 }
 
-void JobRecovery::judge_exit(const Case& one, Tick now) {
-  Local& local = locals_.at(one.rank);
-  local.state = Local::State::kOver;
+void JobRecovery::judge_exit(const PendingLoss& one, Tick now) {
+  LocalWorker& local = locals_.at(one.rank);
+  local.state = LocalWorker::State::kOver;
   if (is_fatal(one, local)) {
     if (view_.has_joined(local.life)) has_member_finished_ = true;
-    supervisor_->exited(one.rank, one.status, now, one.words);
+    supervisor_->exited(one.rank, one.status, now, one.cause);
     return;
   }
   local.loss = supervisor_->failure_of(one.rank, one.status);
   local.loss->status = std::max(local.loss->status, 1);
-  if (!one.words.empty()) local.loss->message += ": " + one.words;
+  if (!one.cause.empty()) local.loss->message += ": " + one.cause;
   if (!view_.has_joined(local.life)) {
-    local.is_unfit = one.status == ExitStatus{};
+    local.exited_before_joining = one.status == ExitStatus{};
   } else if (!local.is_killed) {
-    local.may_be_cut_off = is_shut_out(one.status);
+    local.may_be_cut_off = is_disconnection_exit(one.status);
     if (view_.is_done() && view_.is_member(local.life)) {
       supervisor_->notice(fmt::format("{} after the run had finished", local.loss->message), events::Level::kWarning);
     }
@@ -322,20 +324,20 @@ void JobRecovery::judge_exit(const Case& one, Tick now) {
   supervisor_->exited(one.rank, {}, now);
 }
 
-void JobRecovery::judge_node(const Case& one, Tick now) {
-  const bool has_members = std::ranges::any_of(view_.postings(), [&](const auto& entry) {
+void JobRecovery::judge_launcher_loss(const PendingLoss& one, Tick now) {
+  const bool has_members = std::ranges::any_of(view_.worker_assignments(), [&](const auto& entry) {
     return entry.second.node == one.node && view_.is_member(entry.second.life);
   });
   const bool is_survived =
       (view_.has_begun() || one.node >= options_.policy.nodes) && (options_.policy.survives_losses() || !has_members);
   if (is_survived && !supervisor_->is_failing()) {
-    lost_nodes_.emplace(one.node, one.words);
+    lost_nodes_.emplace(one.node, one.cause);
   } else {
-    supervisor_->node_lost(one.node, one.words, now);
+    supervisor_->node_lost(one.node, one.cause, now);
   }
 }
 
-void JobRecovery::follow_nodes(Tick now) {
+void JobRecovery::handle_lost_launchers(Tick now) {
   for (const std::uint32_t node : view_.gone_nodes()) {
     if (node != options_.node) supervisor_->node_given_up(node, view_.has_taken_part(node), now);
   }
@@ -353,9 +355,9 @@ void JobRecovery::follow_nodes(Tick now) {
 }
 
 /// Kills processes that are not members of the run and will not become members.
-void JobRecovery::end_outsiders(Tick now) {
+void JobRecovery::kill_non_members(Tick now) {
   for (auto& [rank, local] : locals_) {
-    if (local.state != Local::State::kRunning || local.is_killed || !view_.has_begun()) continue;
+    if (local.state != LocalWorker::State::kRunning || local.is_killed || !view_.has_begun()) continue;
     if (view_.is_member(local.life)) continue;
     if (!view_.has_joined(local.life)) {
       if (!is_closing() || !knows_last_members(now)) continue;
@@ -372,18 +374,18 @@ void JobRecovery::end_outsiders(Tick now) {
   }
 }
 
-void JobRecovery::end_stuck_lives(Tick now) {
+void JobRecovery::kill_stuck_workers(Tick now) {
   const std::optional<Roster>& roster = view_.roster();
   if (!roster || !view_.has_begun()) return;
-  if (!start_took_ && view_.has_trained()) start_took_ = now - began_at_;
+  if (!startup_duration_ && view_.has_started_training()) startup_duration_ = now - began_at_;
   const bool is_open = roster->stage == RunStage::kTraining && !supervisor_->is_store_away();
   open_since_ = is_open ? std::optional(open_since_.value_or(now)) : std::nullopt;
   const auto is_dead = [this](const RosterMember& one) { return view_.is_dead({one.rank, one.incarnation}); };
   const bool is_unheeded = !supervisor_->is_store_away() && std::ranges::any_of(roster->members, is_dead);
-  unheeded_since_ = is_unheeded ? std::optional(unheeded_since_.value_or(now)) : std::nullopt;
+  dead_member_since_ = is_unheeded ? std::optional(dead_member_since_.value_or(now)) : std::nullopt;
   for (auto& [rank, local] : locals_) {
-    if (local.state != Local::State::kRunning || local.is_killed) continue;
-    const std::string why = why_stuck(local, now);
+    if (local.state != LocalWorker::State::kRunning || local.is_killed) continue;
+    const std::string why = stuck_reason(local, now);
     if (why.empty()) continue;
     supervisor_->notice(fmt::format("rank {} {}; killing it", rank, why));
     local.is_killed = true;
@@ -392,19 +394,19 @@ void JobRecovery::end_stuck_lives(Tick now) {
 }
 
 /// After the run, a process that is not suspended has no time limit, because it can be a script with more work to do.
-std::string JobRecovery::why_stuck(const Local& local, Tick now) {
+std::string JobRecovery::stuck_reason(const LocalWorker& local, Tick now) {
   const bool has_joined = view_.has_joined(local.life);
-  if (local.stopped_at && is_due(*local.stopped_at + options_.stop_patience, now)) {
+  if (local.stopped_at && is_due(*local.stopped_at + options_.suspension_timeout, now)) {
     if (!has_joined) return "is suspended and has not joined";
     if (view_.is_done()) return "is still suspended after the run has finished";
     if (supervisor_->is_failing()) return "is still suspended after the job has failed";
-    if (unheeded_since_ && is_due(*unheeded_since_ + options_.fencing_grace, now)) {
+    if (dead_member_since_ && is_due(*dead_member_since_ + options_.fencing_grace, now)) {
       return "is suspended, and no other worker is left to continue";
     }
   }
-  if (has_joined || !open_since_ || !start_took_) return {};
+  if (has_joined || !open_since_ || !startup_duration_) return {};
   // A worker on another machine may have to do alone the data preparation that the initial workers shared.
-  const Tick limit = options_.join_limit + std::max<Rank>(2, options_.policy.world_size()) * *start_took_;
+  const Tick limit = options_.join_limit + std::max<Rank>(2, options_.policy.world_size()) * *startup_duration_;
   if (!is_due(std::max(local.since, *open_since_) + limit, now)) return {};
   return fmt::format("has not joined within {} s (raise --join-limit to wait longer)", limit.count() / 1000);
 }
@@ -412,38 +414,38 @@ std::string JobRecovery::why_stuck(const Local& local, Tick now) {
 void JobRecovery::fail_without_members(Tick now) {
   const std::optional<Roster>& roster = view_.roster();
   if (!roster || !view_.has_begun() || view_.is_done()) return;
-  const Posting* last = nullptr;
+  const WorkerAssignment* last = nullptr;
   for (const RosterMember& member : roster->members) {
-    const auto found = view_.postings().find(member.rank);
-    if (found == view_.postings().end()) return;
-    const Posting& posting = found->second;
-    const LifeId life{member.rank, member.incarnation};
-    const bool is_over = posting.life == life && (is_vacant(posting) || lost_nodes_.contains(posting.node));
+    const auto found = view_.worker_assignments().find(member.rank);
+    if (found == view_.worker_assignments().end()) return;
+    const WorkerAssignment& posting = found->second;
+    const IncarnationId life{member.rank, member.incarnation};
+    const bool is_over = posting.life == life && (needs_replacement(posting) || lost_nodes_.contains(posting.node));
     if (!is_over && !view_.is_dead(life)) return;
     if (is_over || last == nullptr) last = &posting;
   }
   if (last == nullptr) return;
   supervisor_->notice("no workers are left; use --resume to resume from the last complete checkpoint");
-  supervisor_->fail_job(loss_of(*last), now);
+  supervisor_->fail_job(describe_loss(*last), now);
 }
 
 /// Fails the job with the status of a finished run if the first member was lost. Only the first member exits with that
 /// status, but the last membership view also records it.
-void JobRecovery::stand_in_for_first_member(Tick now) {
+void JobRecovery::propagate_final_status(Tick now) {
   const std::optional<Roster>& roster = view_.roster();
   if (!roster || !view_.is_done()) return;
   const auto status = static_cast<int>(whole_number(roster->note).value_or(0));
-  const auto first = view_.postings().find(roster->members.front().rank);
-  if (status == 0 || first == view_.postings().end()) return;
-  if (!is_vacant(first->second) && !lost_nodes_.contains(first->second.node)) return;
-  JobFailure failure = loss_of(first->second);
+  const auto first = view_.worker_assignments().find(roster->members.front().rank);
+  if (status == 0 || first == view_.worker_assignments().end()) return;
+  if (!needs_replacement(first->second) && !lost_nodes_.contains(first->second.node)) return;
+  JobFailure failure = describe_loss(first->second);
   failure.status = status;
   failure.message += fmt::format("; the run had ended with status {}", status);
   supervisor_->fail_job(std::move(failure), now);
 }
 
-void JobRecovery::declare_dead(const LifeId& life, const std::string& evidence) {
-  if (view_.expulsion(life) || !declared_.insert(life).second) return;
+void JobRecovery::declare_dead(const IncarnationId& life, const std::string& evidence) {
+  if (view_.eviction_evidence(life) || !declared_.insert(life).second) return;
   effects_.emplace_back(CreateKey{.key = run_keys::death(life.first, life.second), .value = evidence});
 }
 

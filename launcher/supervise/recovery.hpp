@@ -35,8 +35,8 @@ namespace concerto {
 
 struct RecoveryOptions {
   JobPolicy policy;
-  std::uint32_t node = 0;     ///< This launcher's number. It is `policy.nodes` or more for a late launcher.
-  std::uint32_t entries = 0;  ///< The number of workers that a late launcher adds.
+  std::uint32_t node = 0;             ///< This launcher's number. It is `policy.nodes` or more for a late launcher.
+  std::uint32_t joining_workers = 0;  ///< The number of workers that a late launcher adds.
   /// True if this launcher replaces a lost one. For each worker that it adds, one worker that another launcher had
   /// adopted leaves.
   bool is_successor = false;
@@ -44,13 +44,13 @@ struct RecoveryOptions {
   bool leaves_on_sigterm = false;
   /// The maximum number of workers on this node, if each needs a GPU.
   std::uint32_t slots = std::numeric_limits<std::uint32_t>::max();
-  Tick join_limit{300'000};    ///< The time limit for the run to begin, and for a worker to join.
-  Tick fencing_grace{10'000};  ///< The time that a worker that is no longer a member gets to exit by itself.
-  Tick stop_patience{5'000};   ///< How long to tolerate a suspended process that no member monitors.
-  /// The delay before a restart. It doubles after each incarnation that ends within `short_life`.
+  Tick join_limit{300'000};        ///< The time limit for the run to begin, and for a worker to join.
+  Tick fencing_grace{10'000};      ///< The time that a worker that is no longer a member gets to exit by itself.
+  Tick suspension_timeout{5'000};  ///< How long to tolerate a suspended process that no member monitors.
+  /// The delay before a restart. It doubles after each incarnation that ends within `min_stable_uptime`.
   Tick first_backoff{100};
   Tick longest_backoff{10'000};
-  Tick short_life{5'000};
+  Tick min_stable_uptime{5'000};
 };
 
 // -- Effects --
@@ -66,8 +66,8 @@ struct CreateKey {
 };
 /// Requests getting credentials for an incarnation and starting it, if `is_awaited` is still true by then. Answer with
 /// `started` or `start_failed`.
-struct StartLife {
-  LifeId life;
+struct StartIncarnation {
+  IncarnationId life;
   /// The index of the worker's share of this machine's GPUs and processors. An index beyond the available shares
   /// denotes an extra worker.
   std::uint32_t slot = 0;
@@ -75,7 +75,7 @@ struct StartLife {
 /// Says that all lower-numbered launchers are gone. This launcher must keep the job's name reserved, and clean up at
 /// the end.
 struct InheritJob {};
-using RecoveryEffect = std::variant<ReadRun, CreateKey, StartLife, InheritJob>;
+using RecoveryEffect = std::variant<ReadRun, CreateKey, StartIncarnation, InheritJob>;
 
 class JobRecovery {
  public:
@@ -87,8 +87,8 @@ class JobRecovery {
 
   // -- Events. If the supervisor has an event of the same name, call the one here instead. --
   void key_written(const std::string& key, const std::string& value);
-  void read_done(std::uint64_t ticket) { read_ = ticket; }
-  /// Reports that a `StartLife` has succeeded. First incarnations are reported to the supervisor instead.
+  void read_done(std::uint64_t ticket) { last_finished_read_ = ticket; }
+  /// Reports that a `StartIncarnation` has succeeded. First incarnations are reported to the supervisor instead.
   void started(Rank rank, std::int64_t process, Tick now);
   void start_failed(Rank rank, int status, const std::string& message);
   /// Reports that a worker has exited. `cause` is not empty if it was killed for lack of memory.
@@ -103,16 +103,16 @@ class JobRecovery {
   /// `next_deadline`.
   void tick(Tick now);
 
-  [[nodiscard]] bool is_awaited(const LifeId& life) const;
-  [[nodiscard]] bool is_running(const LifeId& life) const;
+  [[nodiscard]] bool is_awaited(const IncarnationId& life) const;
+  [[nodiscard]] bool is_running(const IncarnationId& life) const;
   [[nodiscard]] const RunView& view() const noexcept { return view_; }
   [[nodiscard]] std::optional<Tick> next_deadline() const noexcept { return deadline_; }
 
  private:
   /// The latest incarnation of a rank on this launcher.
-  struct Local {
+  struct LocalWorker {
     enum class State : std::uint8_t { kBackingOff, kStarting, kRunning, kExited, kOver };
-    LifeId life;
+    IncarnationId life;
     State state = State::kRunning;
     std::uint32_t slot = 0;
     Tick since{0};  ///< When the current state began.
@@ -122,94 +122,95 @@ class JobRecovery {
     bool is_killed = false;
     /// True if the last incarnation that joined was evicted while alive, which suggests a network partition.
     bool may_be_cut_off = false;
-    bool is_unfit = false;  ///< True if the process exited with status 0 before joining, as a restarted one would too.
+    bool exited_before_joining =
+        false;  ///< True if the process exited with status 0 before joining, as a restarted one would too.
     Rank relieves = kNoRank;  ///< An adopted worker that is to leave once this incarnation has joined.
     std::optional<JobFailure> loss;
   };
-  struct Reading {
+  struct StoreRead {
     std::uint64_t ticket = 0;
     Tick since{0};
   };
   /// The loss of a process or a launcher, whose judgment waits for a read of the store.
-  struct Case {
-    Reading reading{};
+  struct PendingLoss {
+    StoreRead reading{};
     Rank rank = kNoRank;  ///< The worker that exited, or `kNoRank` if launcher `node` was lost.
     std::uint32_t node = 0;
     ExitStatus status;
-    std::string words;
+    std::string cause;
   };
   enum class Remedy : std::uint8_t { kRestart, kDrop, kNone };
 
   // Defined in recovery.cpp: judging exits and losses.
-  [[nodiscard]] Reading begin_reading(Tick now);
+  [[nodiscard]] StoreRead begin_store_read(Tick now);
   /// Returns true if the read has been answered, or is not worth waiting for any longer.
-  [[nodiscard]] bool is_over(const Reading& reading, Tick now);
+  [[nodiscard]] bool is_read_finished(const StoreRead& reading, Tick now);
   /// Starts a read of the store on the first call with this `reading`. Returns true once that read is over (see
-  /// `is_over`).
-  [[nodiscard]] bool has_read(std::optional<Reading>& reading, Tick now);
+  /// `is_read_finished`).
+  [[nodiscard]] bool has_read(std::optional<StoreRead>& reading, Tick now);
   /// Returns true once the store has been read since the job began to shut down. A worker may have joined just before
   /// that.
   [[nodiscard]] bool knows_last_members(Tick now);
-  void open_case(Case one, Tick now);
-  void judge_cases(Tick now);
-  [[nodiscard]] bool needs_reading(const Case& one) const;
-  [[nodiscard]] bool judge_unread(const Case& one, Tick now);
-  void judge_exit(const Case& one, Tick now);
-  [[nodiscard]] bool is_fatal(const Case& one, const Local& local) const;
-  void judge_node(const Case& one, Tick now);
-  void follow_nodes(Tick now);
-  void heed_signal(int number, Tick now);
+  void add_pending_loss(PendingLoss one, Tick now);
+  void judge_pending_losses(Tick now);
+  [[nodiscard]] bool needs_store_read(const PendingLoss& one) const;
+  [[nodiscard]] bool can_judge_without_store(const PendingLoss& one, Tick now);
+  void judge_exit(const PendingLoss& one, Tick now);
+  [[nodiscard]] bool is_fatal(const PendingLoss& one, const LocalWorker& local) const;
+  void judge_launcher_loss(const PendingLoss& one, Tick now);
+  void handle_lost_launchers(Tick now);
+  void handle_signal(int number, Tick now);
   void leave_run(Tick now);
   void relay_stop();
-  void note_desertion(Tick now);
-  void end_outsiders(Tick now);
-  void end_stuck_lives(Tick now);
+  void detect_failed_start(Tick now);
+  void kill_non_members(Tick now);
+  void kill_stuck_workers(Tick now);
   /// Returns why a worker should be killed as stuck. The result is empty if it is not stuck, or if the other members
   /// monitor it.
-  [[nodiscard]] std::string why_stuck(const Local& local, Tick now);
+  [[nodiscard]] std::string stuck_reason(const LocalWorker& local, Tick now);
   void fail_without_members(Tick now);
-  void stand_in_for_first_member(Tick now);
-  void declare_dead(const LifeId& life, const std::string& evidence);
+  void propagate_final_status(Tick now);
+  void declare_dead(const IncarnationId& life, const std::string& evidence);
   [[nodiscard]] bool is_closing() const;
   [[nodiscard]] bool is_due(Tick when, Tick now);
-  [[nodiscard]] bool has_local(Local::State state) const;
+  [[nodiscard]] bool has_local(LocalWorker::State state) const;
 
   // Defined in recovery_lives.cpp: starting new incarnations.
-  [[nodiscard]] bool is_vacant(const Posting& posting) const;
-  [[nodiscard]] JobFailure loss_of(const Posting& posting) const;
-  [[nodiscard]] Remedy remedy_for(const Posting& posting) const;
-  void fill_vacancies(Tick now);
-  void fill(const Posting& posting, Tick now);
-  void adopt(const Posting& posting, Tick now);
-  void fail_at_limit(const Posting& posting, const std::string& limit, Tick now);
-  void enter(Tick now);
-  void relieve_adopters();
+  [[nodiscard]] bool needs_replacement(const WorkerAssignment& posting) const;
+  [[nodiscard]] JobFailure describe_loss(const WorkerAssignment& posting) const;
+  [[nodiscard]] Remedy remedy_for(const WorkerAssignment& posting) const;
+  void handle_lost_workers(Tick now);
+  void restart_or_drop(const WorkerAssignment& posting, Tick now);
+  void adopt(const WorkerAssignment& posting, Tick now);
+  void fail_at_limit(const WorkerAssignment& posting, const std::string& limit, Tick now);
+  void claim_late_ranks(Tick now);
+  void release_adopted_workers();
   void propose(const LedgerRecord& record, std::string notice = {});
-  void start_lives(Tick now);
-  void prepare(const Posting& posting, Tick now);
+  void start_incarnations(Tick now);
+  void prepare_incarnation(const WorkerAssignment& posting, Tick now);
   [[nodiscard]] std::uint32_t free_slot(Rank rank) const;
-  [[nodiscard]] bool expects_lives() const;
+  [[nodiscard]] bool expects_incarnations() const;
 
   RecoveryOptions options_;
   Supervisor* supervisor_;
   RunView view_;
   Tick began_at_;
   /// How long it took for training to begin. A new incarnation must load the same data.
-  std::optional<Tick> start_took_;
+  std::optional<Tick> startup_duration_;
   std::optional<Tick> open_since_;  ///< Since when the run has continuously accepted joining workers.
   /// Since when the membership view has contained a dead member that no worker evicts.
-  std::optional<Tick> unheeded_since_;
+  std::optional<Tick> dead_member_since_;
   std::vector<RecoveryEffect> effects_;
   std::optional<Tick> deadline_;
-  std::map<Rank, Local> locals_;
-  std::deque<Case> cases_;
-  std::uint64_t asked_ = 0;
-  std::uint64_t read_ = 0;
-  std::optional<Reading> closing_reading_;
-  int held_signal_ = 0;        ///< A signal that is deferred until it is known whether this launcher is still a guest.
-  std::set<LifeId> declared_;  ///< The incarnations that this launcher has declared dead.
+  std::map<Rank, LocalWorker> locals_;
+  std::deque<PendingLoss> pending_losses_;
+  std::uint64_t last_requested_read_ = 0;
+  std::uint64_t last_finished_read_ = 0;
+  std::optional<StoreRead> closing_reading_;
+  int held_signal_ = 0;  ///< A signal that is deferred until it is known whether this launcher is still a guest.
+  std::set<IncarnationId> declared_;                 ///< The incarnations that this launcher has declared dead.
   std::map<std::uint32_t, std::string> lost_nodes_;  ///< The launchers that this one considers lost, with the evidence.
-  std::map<LifeId, Tick> orphaned_at_;
+  std::map<IncarnationId, Tick> orphaned_at_;
   std::set<Rank> relieved_;
   struct Proposal {
     std::uint32_t index = 0;
@@ -226,9 +227,9 @@ class JobRecovery {
   };
   std::optional<Leave> leave_;
   bool has_member_finished_ = false;
-  bool is_deserted_ = false;  ///< True if all initial workers ended before a run had begun.
-  std::optional<Reading> desertion_reading_;
-  std::optional<Reading> room_reading_;
+  bool has_start_failed_ = false;  ///< True if all initial workers ended before a run had begun.
+  std::optional<StoreRead> failed_start_read_;
+  std::optional<StoreRead> room_reading_;
   bool has_inherited_ = false;
 };
 

@@ -24,31 +24,32 @@ constexpr Tick kAdoptionLimit{15'000};
 
 void JobRecovery::propose(const LedgerRecord& record, std::string notice) {
   if (proposal_) return;  // If still needed, the record is proposed again later.
-  proposal_ = {.index = view_.records(), .record = record, .notice = std::move(notice)};
-  effects_.emplace_back(CreateKey{.key = ledger_key(view_.records()), .value = encode_record(record)});
+  proposal_ = {.index = view_.record_count(), .record = record, .notice = std::move(notice)};
+  effects_.emplace_back(CreateKey{.key = ledger_key(view_.record_count()), .value = encode_record(record)});
 }
 
 void JobRecovery::key_written(const std::string& key, const std::string& value) {
-  view_.take(key, value);
+  view_.ingest(key, value);
   if (leave_ && key == run_keys::answer(leave_->request)) leave_->refusal = value;
   if (!proposal_ || key != ledger_key(proposal_->index)) return;
   const Proposal proposal = std::move(*proposal_);
   proposal_.reset();
   if (value != encode_record(proposal.record)) return;
-  if (proposal.record.kind == LedgerRecord::Kind::kEntry && options_.entries > 0) --options_.entries;
+  if (proposal.record.kind == LedgerRecord::Kind::kLateAddition && options_.joining_workers > 0)
+    --options_.joining_workers;
   if (!proposal.notice.empty()) supervisor_->notice(proposal.notice);
 }
 
 /// Returns true if this incarnation is lost, and the ledger does not yet record a restart or a drop.
-bool JobRecovery::is_vacant(const Posting& posting) const {
+bool JobRecovery::needs_replacement(const WorkerAssignment& posting) const {
   if (posting.is_dropped || view_.has_left(posting.life)) return false;
   if (posting.node != options_.node) return view_.gone_nodes().contains(posting.node);
   const auto local = locals_.find(posting.life.first);
   if (local == locals_.end() || local->second.life != posting.life) return false;
-  return local->second.loss || (is_running(posting.life) && view_.expulsion(posting.life));
+  return local->second.loss || (is_running(posting.life) && view_.eviction_evidence(posting.life));
 }
 
-JobFailure JobRecovery::loss_of(const Posting& posting) const {
+JobFailure JobRecovery::describe_loss(const WorkerAssignment& posting) const {
   const Rank rank = posting.life.first;
   if (const auto local = locals_.find(rank); local != locals_.end() && local->second.life == posting.life) {
     if (const std::optional<JobFailure>& loss = local->second.loss) return *loss;
@@ -56,35 +57,36 @@ JobFailure JobRecovery::loss_of(const Posting& posting) const {
   std::string message = fmt::format("rank {} is lost", rank);
   if (view_.gone_nodes().contains(posting.node) || lost_nodes_.contains(posting.node)) {
     message = fmt::format("the launcher of rank {} is lost", rank);
-  } else if (const auto evidence = view_.expulsion(posting.life)) {
+  } else if (const auto evidence = view_.eviction_evidence(posting.life)) {
     message = fmt::format("rank {} was expelled ({})", rank, *evidence);
   }
   return launcher_failure(posting.node, 1, std::move(message));
 }
 
-JobRecovery::Remedy JobRecovery::remedy_for(const Posting& posting) const {
+JobRecovery::Remedy JobRecovery::remedy_for(const WorkerAssignment& posting) const {
   if (!view_.counts_on(posting)) return Remedy::kDrop;
   const JobPolicy& policy = options_.policy;
   const bool is_here = posting.node == options_.node;
-  const bool has_enough = view_.strength() > policy.min_ranks;
-  if (is_here && locals_.at(posting.life.first).is_unfit) return has_enough ? Remedy::kDrop : Remedy::kNone;
+  const bool has_enough = view_.expected_worker_count() > policy.min_ranks;
+  if (is_here && locals_.at(posting.life.first).exited_before_joining)
+    return has_enough ? Remedy::kDrop : Remedy::kNone;
   const bool may_restart = view_.restarts() < policy.max_restarts;
   if (may_restart && is_here) return Remedy::kRestart;
   if (policy.min_ranks > 0 && has_enough) return Remedy::kDrop;
   return may_restart ? Remedy::kRestart : Remedy::kNone;
 }
 
-void JobRecovery::fill_vacancies(Tick now) {
+void JobRecovery::handle_lost_workers(Tick now) {
   if (view_.is_done()) return;
-  for (const auto& [rank, posting] : view_.postings()) {
+  for (const auto& [rank, posting] : view_.worker_assignments()) {
     const bool is_ours = posting.node == options_.node || !supervisor_->is_guest();
-    if (is_ours && is_vacant(posting) && !supervisor_->is_failing()) fill(posting, now);
+    if (is_ours && needs_replacement(posting) && !supervisor_->is_failing()) restart_or_drop(posting, now);
   }
 }
 
-void JobRecovery::fill(const Posting& posting, Tick now) {
+void JobRecovery::restart_or_drop(const WorkerAssignment& posting, Tick now) {
   const Rank rank = posting.life.first;
-  const std::string loss = loss_of(posting).message;
+  const std::string loss = describe_loss(posting).message;
   const std::uint32_t most = options_.policy.max_restarts;
   const Remedy remedy = remedy_for(posting);
   if (remedy == Remedy::kNone && !is_closing()) {
@@ -109,11 +111,11 @@ void JobRecovery::fill(const Posting& posting, Tick now) {
   }
 }
 
-void JobRecovery::adopt(const Posting& posting, Tick now) {
+void JobRecovery::adopt(const WorkerAssignment& posting, Tick now) {
   const Rank rank = posting.life.first;
   const Tick since = orphaned_at_.emplace(posting.life, now).first->second;
   std::map<std::uint32_t, std::uint32_t> loads;
-  for (const auto& [other, one] : view_.postings()) {
+  for (const auto& [other, one] : view_.worker_assignments()) {
     if (!one.is_dropped && !view_.has_left(one.life)) ++loads[one.node];
   }
   const std::pair own(loads[options_.node], options_.node);
@@ -125,7 +127,7 @@ void JobRecovery::adopt(const Posting& posting, Tick now) {
             fmt::format("starting rank {} on this node because its launcher is lost (restart {} of {})", rank,
                         view_.restarts() + 1, options_.policy.max_restarts));
   } else if (is_due(since + kAdoptionLimit, now)) {
-    if (view_.strength() <= options_.policy.min_ranks) {
+    if (view_.expected_worker_count() <= options_.policy.min_ranks) {
       fail_at_limit(posting, "no node has a free GPU for the worker", now);
       return;
     }
@@ -135,8 +137,8 @@ void JobRecovery::adopt(const Posting& posting, Tick now) {
   }
 }
 
-void JobRecovery::fail_at_limit(const Posting& posting, const std::string& limit, Tick now) {
-  JobFailure failure = loss_of(posting);
+void JobRecovery::fail_at_limit(const WorkerAssignment& posting, const std::string& limit, Tick now) {
+  JobFailure failure = describe_loss(posting);
   const Rank least = options_.policy.min_ranks;
   failure.message +=
       least == 0
@@ -146,15 +148,16 @@ void JobRecovery::fail_at_limit(const Posting& posting, const std::string& limit
 }
 
 /// Claims rank numbers for a late launcher, one at a time. The launcher fails if all its workers end without joining.
-void JobRecovery::enter(Tick now) {
+void JobRecovery::claim_late_ranks(Tick now) {
   const auto refuse = [&](ErrorCode code, std::string why) {
     supervisor_->fail_job(launcher_failure(options_.node, exit_status(code), std::move(why)), now);
   };
   if (is_closing()) {
-    if (std::exchange(options_.entries, 0) > 0) supervisor_->notice("the job is ending and no longer accepts workers");
-  } else if (options_.entries == 0) {
-    if (!supervisor_->is_guest() || expects_lives() || locals_.empty()) return;
-    if (has_local(Local::State::kRunning) || has_local(Local::State::kExited)) return;
+    if (std::exchange(options_.joining_workers, 0) > 0)
+      supervisor_->notice("the job is ending and no longer accepts workers");
+  } else if (options_.joining_workers == 0) {
+    if (!supervisor_->is_guest() || expects_incarnations() || locals_.empty()) return;
+    if (has_local(LocalWorker::State::kRunning) || has_local(LocalWorker::State::kExited)) return;
     if (const std::optional<JobFailure>& loss = locals_.begin()->second.loss) supervisor_->fail_job(*loss, now);
   } else if (!view_.has_begun()) {
     if (is_due(began_at_ + options_.join_limit, now)) {
@@ -164,27 +167,27 @@ void JobRecovery::enter(Tick now) {
     // Prefer numbers above the initial ones, because the lowest rank writes the model and the report, using its own
     // command line and working directory.
     const Rank from = options_.is_successor ? 0 : options_.policy.world_size();
-    const std::vector<Rank> free = view_.free_ranks(options_.entries, from);
-    if (free.size() == options_.entries) {
-      propose({.kind = LedgerRecord::Kind::kEntry, .node = options_.node, .rank = free.front()},
+    const std::vector<Rank> free = view_.free_ranks(options_.joining_workers, from);
+    if (free.size() == options_.joining_workers) {
+      propose({.kind = LedgerRecord::Kind::kLateAddition, .node = options_.node, .rank = free.front()},
               fmt::format("joining the job as rank {}", free.front()));
       return;
     }
     if (!has_read(room_reading_, now)) return;  // Workers may have left without this launcher knowing yet.
     const std::string why =
         fmt::format("the job has room for {} more worker{}, not {}, because it was started with --max-ranks {}",
-                    free.size(), free.size() == 1 ? "" : "s", options_.entries, options_.policy.max_ranks);
-    options_.entries = 0;
+                    free.size(), free.size() == 1 ? "" : "s", options_.joining_workers, options_.policy.max_ranks);
+    options_.joining_workers = 0;
     locals_.empty() ? refuse(ErrorCode::kBadInput, "--nproc-per-node: " + why) : supervisor_->notice(why);
   }
 }
 
 /// For each joined worker of a replacement launcher, asks one worker that a surviving launcher had adopted to leave.
-void JobRecovery::relieve_adopters() {
+void JobRecovery::release_adopted_workers() {
   if (is_closing()) return;
   for (auto& [rank, local] : locals_) {
     if (local.relieves == kNoRank || !view_.is_member(local.life)) continue;
-    const Posting& posting = view_.postings().at(local.relieves);
+    const WorkerAssignment& posting = view_.worker_assignments().at(local.relieves);
     if (!posting.is_adopted || !view_.is_member(posting.life)) continue;
     const auto [adopted, incarnation] = posting.life;
     effects_.emplace_back(CreateKey{.key = run_keys::request(fmt::format("relief-{}-{}", adopted, incarnation)),
@@ -196,7 +199,7 @@ void JobRecovery::relieve_adopters() {
 std::uint32_t JobRecovery::free_slot(Rank rank) const {
   std::set<std::uint32_t> taken;
   for (const auto& [other, local] : locals_) {
-    const Posting& posting = view_.postings().at(other);
+    const WorkerAssignment& posting = view_.worker_assignments().at(other);
     const bool is_kept = posting.node == options_.node && !posting.is_dropped && !view_.has_left(posting.life);
     if (other != rank && is_kept) taken.insert(local.slot);
   }
@@ -208,18 +211,18 @@ std::uint32_t JobRecovery::free_slot(Rank rank) const {
   return slot;
 }
 
-void JobRecovery::prepare(const Posting& posting, Tick now) {
+void JobRecovery::prepare_incarnation(const WorkerAssignment& posting, Tick now) {
   const Rank rank = posting.life.first;
-  Local next;
+  LocalWorker next;
   next.life = posting.life;
-  next.state = Local::State::kBackingOff;
+  next.state = LocalWorker::State::kBackingOff;
   next.slot = free_slot(rank);
   next.since = now;
   if (const auto last = locals_.find(rank); last != locals_.end()) {
     next.backoff = std::clamp(2 * last->second.backoff, options_.first_backoff, options_.longest_backoff);
     next.may_be_cut_off = last->second.may_be_cut_off;
-  } else if (posting.is_entry && options_.is_successor) {
-    for (const auto& [other, one] : view_.postings()) {
+  } else if (posting.is_late_addition && options_.is_successor) {
+    for (const auto& [other, one] : view_.worker_assignments()) {
       if (!one.is_adopted || !view_.counts_on(one) || !relieved_.insert(other).second) continue;
       next.relieves = other;
       break;
@@ -228,49 +231,50 @@ void JobRecovery::prepare(const Posting& posting, Tick now) {
   locals_[rank] = std::move(next);
 }
 
-void JobRecovery::start_lives(Tick now) {
+void JobRecovery::start_incarnations(Tick now) {
   if (is_closing()) return;
-  for (const auto& [rank, posting] : view_.postings()) {
+  for (const auto& [rank, posting] : view_.worker_assignments()) {
     if (posting.node != options_.node) continue;
     // Wait for the previous incarnation to end, because it holds the ports and the GPU.
     const auto last = locals_.find(rank);
-    if (last == locals_.end() || (last->second.life != posting.life && last->second.state == Local::State::kOver)) {
-      prepare(posting, now);
+    if (last == locals_.end() ||
+        (last->second.life != posting.life && last->second.state == LocalWorker::State::kOver)) {
+      prepare_incarnation(posting, now);
     }
-    Local& local = locals_.at(rank);
-    if (local.state != Local::State::kBackingOff || !is_due(local.since + local.backoff, now)) continue;
-    local.state = Local::State::kStarting;
-    effects_.emplace_back(StartLife{.life = local.life, .slot = local.slot});
+    LocalWorker& local = locals_.at(rank);
+    if (local.state != LocalWorker::State::kBackingOff || !is_due(local.since + local.backoff, now)) continue;
+    local.state = LocalWorker::State::kStarting;
+    effects_.emplace_back(StartIncarnation{.life = local.life, .slot = local.slot});
   }
 }
 
-bool JobRecovery::is_awaited(const LifeId& life) const {
-  const Local& local = locals_.at(life.first);
-  return local.life == life && local.state == Local::State::kStarting && !is_closing() && !view_.is_dead(life);
+bool JobRecovery::is_awaited(const IncarnationId& life) const {
+  const LocalWorker& local = locals_.at(life.first);
+  return local.life == life && local.state == LocalWorker::State::kStarting && !is_closing() && !view_.is_dead(life);
 }
 
 void JobRecovery::started(Rank rank, std::int64_t process, Tick now) {
-  Local& local = locals_.at(rank);
-  local.state = Local::State::kRunning;
+  LocalWorker& local = locals_.at(rank);
+  local.state = LocalWorker::State::kRunning;
   local.since = now;
   supervisor_->started_anew(rank, process);
 }
 
 void JobRecovery::start_failed(Rank rank, int status, const std::string& message) {
-  Local& local = locals_.at(rank);
-  local.state = Local::State::kOver;
+  LocalWorker& local = locals_.at(rank);
+  local.state = LocalWorker::State::kOver;
   local.loss = launcher_failure(options_.node, status, fmt::format("rank {} could not be started: {}", rank, message));
 }
 
-bool JobRecovery::expects_lives() const {
+bool JobRecovery::expects_incarnations() const {
   if (is_closing()) return false;
-  if (options_.entries > 0 || proposal_) return true;
-  return std::ranges::any_of(view_.postings(), [this](const auto& entry) {
-    const Posting& posting = entry.second;
+  if (options_.joining_workers > 0 || proposal_) return true;
+  return std::ranges::any_of(view_.worker_assignments(), [this](const auto& entry) {
+    const WorkerAssignment& posting = entry.second;
     if (posting.node != options_.node || posting.is_dropped) return false;
     const auto local = locals_.find(entry.first);
     return local == locals_.end() || local->second.life != posting.life ||
-           local->second.state < Local::State::kRunning || is_vacant(posting);
+           local->second.state < LocalWorker::State::kRunning || needs_replacement(posting);
   });
 }
 

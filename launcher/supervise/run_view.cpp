@@ -52,13 +52,14 @@ std::vector<std::uint32_t> numbers_in_key(std::string_view key, std::string_view
 
 RunView::RunView(const JobPolicy& policy) : policy_(policy) {
   for (Rank rank = 0; rank < policy.world_size(); ++rank) {
-    postings_[rank] = {.life = {rank, 1}, .node = policy.first_working_node() + (rank / policy.ranks_per_node)};
+    worker_assignments_[rank] = {.life = {rank, 1},
+                                 .node = policy.first_working_node() + (rank / policy.ranks_per_node)};
   }
 }
 
-void RunView::take(const std::string& key, const std::string& value) {
+void RunView::ingest(const std::string& key, const std::string& value) {
   if (key.starts_with(run_keys::kRosters)) {
-    if (auto roster = parse_roster(value)) take(std::move(*roster));
+    if (auto roster = parse_roster(value)) ingest(std::move(*roster));
   } else if (const auto life = numbers_in_key(key, run_keys::kDeaths); life.size() == 2) {
     dead_.emplace(life[0], life[1]);
   } else if (const auto index = numbers_in_key(key, kLedger); index.size() == 1 && index[0] >= records_) {
@@ -70,10 +71,10 @@ void RunView::take(const std::string& key, const std::string& value) {
   }
 }
 
-void RunView::take(Roster roster) {
-  const LifeId subject{roster.subject.rank, roster.subject.incarnation};
+void RunView::ingest(Roster roster) {
+  const IncarnationId subject{roster.subject.rank, roster.subject.incarnation};
   if (roster.change == RosterChange::kJoined) joined_.insert(subject);
-  const auto note_leaving = [&](const LifeId& life, bool is_leaving) {
+  const auto note_leaving = [&](const IncarnationId& life, bool is_leaving) {
     auto& known = leaving_[life];
     known = std::max(known, std::pair(roster.epoch, is_leaving));
   };
@@ -92,55 +93,58 @@ void RunView::apply(const LedgerRecord& record) {
     gone_.insert(record.node);
     return;
   }
-  Posting& posting = postings_[record.rank];
+  WorkerAssignment& posting = worker_assignments_[record.rank];
   posting.is_dropped = record.kind == LedgerRecord::Kind::kDrop;
   if (posting.is_dropped) return;
   posting.life = {record.rank, posting.life.second + 1};
-  posting.is_entry = record.kind == LedgerRecord::Kind::kEntry;
-  posting.is_adopted = !posting.is_entry && (posting.is_adopted || posting.node != record.node);
+  posting.is_late_addition = record.kind == LedgerRecord::Kind::kLateAddition;
+  posting.is_adopted = !posting.is_late_addition && (posting.is_adopted || posting.node != record.node);
   posting.node = record.node;
-  if (posting.is_entry) entries_[posting.life] = record.node;
-  if (!posting.is_entry) ++restarts_;
+  if (posting.is_late_addition) late_additions_[posting.life] = record.node;
+  if (!posting.is_late_addition) ++restarts_;
 }
 
-bool RunView::has_joined(const LifeId& life) const {
+bool RunView::has_joined(const IncarnationId& life) const {
   const bool is_founder = life.first < policy_.world_size() && life.second == 1;
   return is_founder ? has_begun() : joined_.contains(life);
 }
 
-std::optional<std::string> RunView::expulsion(const LifeId& life) const {
+std::optional<std::string> RunView::eviction_evidence(const IncarnationId& life) const {
   const auto found = expelled_.find(life);
   return found == expelled_.end() ? std::nullopt : std::optional(found->second);
 }
 
-bool RunView::is_dead(const LifeId& life) const {
+bool RunView::is_dead(const IncarnationId& life) const {
   if (dead_.contains(life)) return true;
-  const auto found = postings_.find(life.first);
-  if (found == postings_.end() || found->second.life < life) return false;
+  const auto found = worker_assignments_.find(life.first);
+  if (found == worker_assignments_.end() || found->second.life < life) return false;
   return life < found->second.life || found->second.is_dropped || gone_.contains(found->second.node);
 }
 
-bool RunView::counts_on(const Posting& posting) const {
+bool RunView::counts_on(const WorkerAssignment& posting) const {
   if (posting.is_dropped || has_left(posting.life)) return false;
   if (const auto found = leaving_.find(posting.life); found != leaving_.end() && found->second.second) return false;
-  return !posting.is_entry || has_joined(posting.life);
+  return !posting.is_late_addition || has_joined(posting.life);
 }
 
-Rank RunView::strength() const {
-  return static_cast<Rank>(std::ranges::count_if(postings_, [this](const auto& one) { return counts_on(one.second); }));
+Rank RunView::expected_worker_count() const {
+  return static_cast<Rank>(
+      std::ranges::count_if(worker_assignments_, [this](const auto& one) { return counts_on(one.second); }));
 }
 
 bool RunView::has_taken_part(std::uint32_t node) const {
-  return node < policy_.nodes ||
-         std::ranges::any_of(entries_, [&](const auto& one) { return one.second == node && has_joined(one.first); });
+  return node < policy_.nodes || std::ranges::any_of(late_additions_, [&](const auto& one) {
+           return one.second == node && has_joined(one.first);
+         });
 }
 
 std::vector<Rank> RunView::free_ranks(std::uint32_t count, Rank from) const {
   std::vector<Rank> ranks;
   for (Rank i = 0; i < policy_.max_ranks && ranks.size() < count; ++i) {
     const Rank rank = (from + i) % policy_.max_ranks;
-    const auto found = postings_.find(rank);
-    if (found == postings_.end() || found->second.is_dropped || has_left(found->second.life)) ranks.push_back(rank);
+    const auto found = worker_assignments_.find(rank);
+    if (found == worker_assignments_.end() || found->second.is_dropped || has_left(found->second.life))
+      ranks.push_back(rank);
   }
   return ranks;
 }

@@ -22,14 +22,14 @@
 namespace concerto {
 
 /// Identifies one incarnation of a worker.
-using LifeId = std::pair<Rank, Incarnation>;
+using IncarnationId = std::pair<Rank, Incarnation>;
 
 struct LedgerRecord {
   enum class Kind : std::uint8_t {
-    kRestart,  ///< `node` starts the next incarnation of `rank`. This counts as a restart.
-    kEntry,    ///< The late launcher `node` claims the free number `rank`.
-    kDrop,     ///< The job continues without `rank`.
-    kGone,     ///< Launcher `node` is declared lost, with all its workers.
+    kRestart,       ///< `node` starts the next incarnation of `rank`. This counts as a restart.
+    kLateAddition,  ///< The late launcher `node` claims the free number `rank`.
+    kDrop,          ///< The job continues without `rank`.
+    kGone,          ///< Launcher `node` is declared lost, with all its workers.
   };
   Kind kind = Kind::kRestart;
   std::uint32_t node = 0;
@@ -46,11 +46,11 @@ struct LedgerRecord {
 [[nodiscard]] std::vector<std::uint32_t> numbers_in_key(std::string_view key, std::string_view prefix);
 
 /// The newest incarnation of a rank, and the launcher that runs it.
-struct Posting {
-  LifeId life;
+struct WorkerAssignment {
+  IncarnationId life;
   std::uint32_t node = 0;
-  bool is_entry = false;    ///< True for the first incarnation that a late launcher starts for this rank.
-  bool is_adopted = false;  ///< True if the worker moved to `node` from a lost launcher.
+  bool is_late_addition = false;  ///< True for the first incarnation that a late launcher starts for this rank.
+  bool is_adopted = false;        ///< True if the worker moved to `node` from a lost launcher.
   bool is_dropped = false;
 };
 
@@ -60,7 +60,7 @@ class RunView {
 
   /// Applies a membership view, a death or a ledger record, and ignores other keys. Keys may be passed in any order and
   /// any number of times.
-  void take(const std::string& key, const std::string& value);
+  void ingest(const std::string& key, const std::string& value);
 
   /// Returns the newest membership view. Returns nullopt before the rendezvous is complete, or if the launched program
   /// is not a training run.
@@ -68,50 +68,54 @@ class RunView {
   /// Returns true once the workers have completed the rendezvous. From then on, a loss can be survived.
   [[nodiscard]] bool has_begun() const noexcept { return roster_.has_value(); }
   /// Whether the workers have loaded their data and begun to train.
-  [[nodiscard]] bool has_trained() const noexcept { return roster_ && !roster_->is_first_start(); }
+  [[nodiscard]] bool has_started_training() const noexcept { return roster_ && !roster_->is_first_start(); }
   [[nodiscard]] bool is_past_training() const noexcept { return roster_ && roster_->stage > RunStage::kTraining; }
   [[nodiscard]] bool is_done() const noexcept { return roster_ && roster_->stage == RunStage::kDone; }
 
-  [[nodiscard]] bool is_member(const LifeId& life) const { return roster_ && roster_->has(life.first, life.second); }
+  [[nodiscard]] bool is_member(const IncarnationId& life) const {
+    return roster_ && roster_->has(life.first, life.second);
+  }
   /// Returns true if this incarnation has ever joined the run.
-  [[nodiscard]] bool has_joined(const LifeId& life) const;
-  [[nodiscard]] bool has_left(const LifeId& life) const { return left_.contains(life); }
+  [[nodiscard]] bool has_joined(const IncarnationId& life) const;
+  [[nodiscard]] bool has_left(const IncarnationId& life) const { return left_.contains(life); }
   /// Returns the evidence on which the other workers evicted this incarnation, or nullopt if they did not.
-  [[nodiscard]] std::optional<std::string> expulsion(const LifeId& life) const;
+  [[nodiscard]] std::optional<std::string> eviction_evidence(const IncarnationId& life) const;
   /// Returns true if a launcher has declared this incarnation dead, its launcher is lost, or it was dropped or
   /// replaced. The membership view may not reflect this yet.
-  [[nodiscard]] bool is_dead(const LifeId& life) const;
+  [[nodiscard]] bool is_dead(const IncarnationId& life) const;
 
-  [[nodiscard]] const std::map<Rank, Posting>& postings() const noexcept { return postings_; }
+  [[nodiscard]] const std::map<Rank, WorkerAssignment>& worker_assignments() const noexcept {
+    return worker_assignments_;
+  }
   [[nodiscard]] const std::set<std::uint32_t>& gone_nodes() const noexcept { return gone_; }
   /// Returns the number of ledger records, which is the index of the next one.
-  [[nodiscard]] std::uint32_t records() const noexcept { return records_; }
+  [[nodiscard]] std::uint32_t record_count() const noexcept { return records_; }
   [[nodiscard]] std::uint32_t restarts() const noexcept { return restarts_; }
   /// Returns true if the job counts on this worker: it has joined, was not asked to leave, and is alive or will be
   /// restarted.
-  [[nodiscard]] bool counts_on(const Posting& posting) const;
+  [[nodiscard]] bool counts_on(const WorkerAssignment& posting) const;
   /// Returns the number of workers that the job counts on.
-  [[nodiscard]] Rank strength() const;
+  [[nodiscard]] Rank expected_worker_count() const;
   /// Returns up to `count` unused rank numbers. The search starts at `from` and wraps around at the policy's limit.
   [[nodiscard]] std::vector<Rank> free_ranks(std::uint32_t count, Rank from = 0) const;
   /// Returns true if this launcher is an initial one, or if a worker that it added has joined.
   [[nodiscard]] bool has_taken_part(std::uint32_t node) const;
 
  private:
-  void take(Roster roster);
+  void ingest(Roster roster);
   void apply(const LedgerRecord& record);
 
   JobPolicy policy_;
   std::optional<Roster> roster_;
-  std::set<LifeId> joined_;
+  std::set<IncarnationId> joined_;
   /// The number of the last membership view that said whether the incarnation is leaving, and what it said.
-  std::map<LifeId, std::pair<std::uint32_t, bool>> leaving_;
-  std::set<LifeId> left_;
-  std::set<LifeId> dead_;
-  std::map<LifeId, std::string> expelled_;
-  std::map<Rank, Posting> postings_;
+  std::map<IncarnationId, std::pair<std::uint32_t, bool>> leaving_;
+  std::set<IncarnationId> left_;
+  std::set<IncarnationId> dead_;
+  std::map<IncarnationId, std::string> expelled_;
+  std::map<Rank, WorkerAssignment> worker_assignments_;
   /// The first incarnations that late launchers added, with their launchers.
-  std::map<LifeId, std::uint32_t> entries_;
+  std::map<IncarnationId, std::uint32_t> late_additions_;
   std::set<std::uint32_t> gone_;
   std::map<std::uint32_t, std::string> early_records_;  ///< Ledger records that arrived before their predecessors.
   std::uint32_t records_ = 0;

@@ -16,7 +16,7 @@ constexpr std::size_t kMissedHeartbeats = 3;
 
 }  // namespace
 
-void Witness::take(const std::string& key, bool is_deletion) {
+void Witness::observe_key(const std::string& key, bool is_deletion) {
   if (const auto numbers = numbers_in_key(key, run_keys::kSuspicions); numbers.size() == 3) {
     const Suspicion suspicion{numbers[0], {numbers[1], numbers[2]}};
     suspicions_.erase(suspicion);
@@ -31,13 +31,13 @@ void Witness::take(const std::string& key, bool is_deletion) {
   if (recent.size() > kMissedHeartbeats) recent.pop_front();
 }
 
-bool Witness::is_among(const Suspicion& suspicion, const Roster& roster) {
+bool Witness::is_between_members(const Suspicion& suspicion, const Roster& roster) {
   const auto& [observer, suspect] = suspicion;
   return roster.index_of(observer).has_value() && roster.has(suspect.first, suspect.second);
 }
 
 bool Witness::has_suspects(const Roster& roster) const {
-  return std::ranges::any_of(suspicions_, [&](const Suspicion& one) { return is_among(one, roster); });
+  return std::ranges::any_of(suspicions_, [&](const Suspicion& one) { return is_between_members(one, roster); });
 }
 
 bool Witness::is_silent(Rank suspect, Rank observer) const {
@@ -48,10 +48,10 @@ bool Witness::is_silent(Rank suspect, Rank observer) const {
 }
 
 std::vector<Witness::Change> Witness::review(const Roster& roster,
-                                             const std::function<bool(const LifeId&)>& is_stopped) {
-  std::map<LifeId, std::string> shared;
+                                             const std::function<bool(const IncarnationId&)>& is_stopped) {
+  std::map<IncarnationId, std::string> shared;
   for (const Suspicion& suspicion : suspicions_) {
-    if (!is_among(suspicion, roster)) continue;
+    if (!is_between_members(suspicion, roster)) continue;
     const auto& [observer, suspect] = suspicion;
     if (is_stopped(suspect)) {
       shared[suspect] = "its process is stopped";
@@ -61,7 +61,7 @@ std::vector<Witness::Change> Witness::review(const Roster& roster,
     }
   }
   std::vector<Change> changes;
-  for (const LifeId& suspect : witnessed_) {
+  for (const IncarnationId& suspect : witnessed_) {
     if (!shared.contains(suspect)) changes.push_back({.suspect = suspect, .evidence = std::nullopt});
   }
   for (const Change& change : changes) witnessed_.erase(change.suspect);

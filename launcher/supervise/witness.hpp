@@ -23,32 +23,33 @@ class Witness {
  public:
   /// A change to make to a `run_keys::witness` key.
   struct Change {
-    LifeId suspect;
+    IncarnationId suspect;
     std::optional<std::string> evidence;  ///< The value to write, or nullopt to withdraw the confirmation.
   };
 
   /// Reports that a key was written or deleted. Calls must be in the store's order. Keys other than suspicions and
   /// heartbeats are ignored.
-  void take(const std::string& key, bool is_deletion);
+  void observe_key(const std::string& key, bool is_deletion);
   /// Call this before the suspicions are read again from scratch.
   void forget_suspicions() { suspicions_.clear(); }
   /// Returns true if a member suspects another member.
   [[nodiscard]] bool has_suspects(const Roster& roster) const;
   /// Returns the changes since the last call. `is_stopped` says whether an incarnation is a local process that a signal
   /// has suspended.
-  [[nodiscard]] std::vector<Change> review(const Roster& roster, const std::function<bool(const LifeId&)>& is_stopped);
+  [[nodiscard]] std::vector<Change> review(const Roster& roster,
+                                           const std::function<bool(const IncarnationId&)>& is_stopped);
 
  private:
-  using Suspicion = std::pair<Rank, LifeId>;  ///< The observer and the suspect.
+  using Suspicion = std::pair<Rank, IncarnationId>;  ///< The observer and the suspect.
 
-  [[nodiscard]] static bool is_among(const Suspicion& suspicion, const Roster& roster);
+  [[nodiscard]] static bool is_between_members(const Suspicion& suspicion, const Roster& roster);
   [[nodiscard]] bool is_silent(Rank suspect, Rank observer) const;
 
   std::set<Suspicion> suspicions_;
   std::uint64_t heartbeats_ = 0;  ///< The number of heartbeats seen from all workers.
   /// For each worker, the values of `heartbeats_` at its last few heartbeats.
   std::map<Rank, std::deque<std::uint64_t>> recent_;
-  std::set<LifeId> witnessed_;
+  std::set<IncarnationId> witnessed_;
 };
 
 }  // namespace concerto

@@ -8,10 +8,10 @@
 namespace concerto {
 namespace {
 
-constexpr auto kRoleWords =
+constexpr auto kRoleNamesByValue =
     std::to_array<std::string_view>({"launcher", "rank", "operator", "reader", "monitor", "writer"});
 
-bool is_share_of(const Identity& who, KeySpace::Share share, std::string_view rest) {
+bool matches_key_share(const Identity& who, KeySpace::Share share, std::string_view rest) {
   const auto is_under = [rest](const std::string& folder) {
     return rest.size() > folder.size() + 1 && rest.starts_with(folder) && rest[folder.size()] == '/';
   };
@@ -52,7 +52,7 @@ Privilege privilege_to_read(std::string_view key) noexcept {
 
 Privilege privilege_to_write(const Identity& who, std::string_view key) {
   for (const KeySpace& space : kKeySpaces) {
-    if (key.starts_with(space.prefix) && is_share_of(who, space.share, key.substr(space.prefix.size()))) {
+    if (key.starts_with(space.prefix) && matches_key_share(who, space.share, key.substr(space.prefix.size()))) {
       return space.privilege;
     }
   }
@@ -64,12 +64,13 @@ bool may_write(const Identity& who, std::string_view key) {
 }
 
 std::string_view to_string(Role role) noexcept {
-  return kRoleWords[static_cast<std::size_t>(role)];
+  return kRoleNamesByValue[static_cast<std::size_t>(role)];
 }
 
 std::optional<Role> parse_role(std::string_view word) noexcept {
-  const auto* const found = std::ranges::find(kRoleWords, word);
-  return found != kRoleWords.end() ? std::optional(static_cast<Role>(found - kRoleWords.begin())) : std::nullopt;
+  const auto* const found = std::ranges::find(kRoleNamesByValue, word);
+  return found != kRoleNamesByValue.end() ? std::optional(static_cast<Role>(found - kRoleNamesByValue.begin()))
+                                          : std::nullopt;
 }
 
 std::string name_in_keys(const Identity& identity) {

@@ -42,7 +42,7 @@ bool poll_until(std::vector<pollfd>& waits, Deadline deadline, const std::stop_t
   return is_ready && !stop.stop_requested();
 }
 
-void switch_on(const Socket& socket, int level, int option) {
+void enable_socket_option(const Socket& socket, int level, int option) {
   const int on = 1;
   (void)::setsockopt(socket.descriptor(), level, option, &on, sizeof on);
 }
@@ -89,8 +89,8 @@ Result<Socket> Socket::listen(const std::string& address) {
   if (!place) return socket_failure(EADDRNOTAVAIL);
   Socket socket(place->storage.ss_family, SOCK_STREAM);
   if (socket.descriptor_ < 0) return socket_failure();
-  switch_on(socket, SOL_SOCKET, SO_REUSEADDR);
-  switch_on(socket, IPPROTO_TCP, TCP_NODELAY);
+  enable_socket_option(socket, SOL_SOCKET, SO_REUSEADDR);
+  enable_socket_option(socket, IPPROTO_TCP, TCP_NODELAY);
   if (::bind(socket.descriptor_, place->get(), place->size) != 0 || ::listen(socket.descriptor_, SOMAXCONN) != 0) {
     return socket_failure();
   }
@@ -102,7 +102,7 @@ Result<Socket> Socket::connect(const std::string& address, Deadline deadline, co
   if (!place) return socket_failure(EADDRNOTAVAIL);
   Socket socket(place->storage.ss_family, SOCK_STREAM);
   if (socket.descriptor_ < 0) return socket_failure();
-  switch_on(socket, IPPROTO_TCP, TCP_NODELAY);
+  enable_socket_option(socket, IPPROTO_TCP, TCP_NODELAY);
   if (::connect(socket.descriptor_, place->get(), place->size) != 0 && errno != EINPROGRESS) return socket_failure();
   std::vector waits{pollfd{socket.descriptor_, POLLOUT, 0}};
   if (!poll_until(waits, deadline, stop)) return Failure{FailureKind::kTimeout, "no answer"};

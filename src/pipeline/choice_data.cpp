@@ -202,14 +202,14 @@ ChoiceData split_sample(const DatedSample& sample, const HeldCounts& cut, const 
     }
     for (CompressedMatrix* part : {&kept, &held}) part->offsets.push_back(part->columns.size());
   }
-  const data::TimeScale scale(data::TimeBatches::of(times).sample(/*with_extremes=*/false));
+  const data::TimeScale scale(data::TimeBatches::from_span(times).sample(/*with_extremes=*/false));
   for (std::size_t k = 0; k < earlier_times.size(); ++k)
     earlier_entries[k].seconds = data::in_seconds(scale, earlier_times[k]);
   CompressedMatrix by_item = transpose(kept.view(), pool);
   return {{IdMap::indices(all.rows, kRowOrderSeed, 0), items, std::move(kept), std::move(by_item)},
           {std::move(held), {}},
           {},
-          times.empty() ? nullptr : std::make_shared<const std::vector<double>>(data::seconds_of(times)),
+          times.empty() ? nullptr : std::make_shared<const std::vector<double>>(data::times_to_seconds(times)),
           std::move(earlier_entries)};
 }
 

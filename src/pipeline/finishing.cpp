@@ -50,14 +50,14 @@ DatedRows training_times(const Config& config, const Dataset& train, const Prepa
                 rules.key_requiring_times);
   }
   if (!config.model.trend.empty())
-    (void)data::TimeScale(data::TimeBatches::of(times, team).sample(/*with_extremes=*/false),
+    (void)data::TimeScale(data::TimeBatches::from_span(times, team).sample(/*with_extremes=*/false),
                           parse_duration(config.model.trend, ""), "model.trend");
   std::vector<double> seconds;
   std::vector<data::EarlierTime> earlier;
   try {
     team.run_together([&] {
-      const data::TimeScale scale(data::TimeBatches::of(times, team).sample(/*with_extremes=*/false));
-      seconds = data::seconds_of(times, team);
+      const data::TimeScale scale(data::TimeBatches::from_span(times, team).sample(/*with_extremes=*/false));
+      seconds = data::times_to_seconds(times, team);
       if (!rules.keeps_repeats) return;
       for_each_repeat(train, stored, users, [&](const MergedEntry& one) {
         earlier.push_back({one.entry, data::in_seconds(scale, one.time)});

@@ -101,7 +101,7 @@ FoldedUsers users_with(IdMap ids, const RawRatings& raw, const DatasetOptions& r
   if (days) users.counts = counts_of_histories(dated, users.seen.view(), *days);
   if (recency > 0.0) {
     std::vector<double> seconds(users.seen.columns.size(), data::kUndated);
-    for (const auto& [user, item, time] : dated) data::note_time(users.seen.view(), user, item, time, seconds);
+    for (const auto& [user, item, time] : dated) data::update_latest_time(users.seen.view(), user, item, time, seconds);
     data::weigh_by_recency(users.seen, seconds, recency);
   }
   return users;

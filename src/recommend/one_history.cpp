@@ -37,7 +37,8 @@ std::vector<float> age_weights_of(const Model& model, const std::vector<std::int
   std::vector<float> weights;
   const double half_life = times.empty() ? 0.0 : history_rules(model, {}).half_life_seconds;
   if (half_life > 0.0)
-    data::AgeWeights(data::TimeBatches::of(times), half_life, {.least_lines = times.size() + 1}).apply(times, weights);
+    data::AgeWeights(data::TimeBatches::from_span(times), half_life, {.least_lines = times.size() + 1})
+        .apply(times, weights);
   return weights;
 }
 
@@ -69,7 +70,7 @@ FoldedUser fold_in_one(const Catalog& catalog, std::span<const HistoryEntry> his
   std::vector<std::pair<RowIndex, float>> entries;
   const std::vector<std::int64_t> times = times_of_history(catalog.model(), history, rules.hides_rejected());
   const std::vector<float> weights = age_weights_of(catalog.model(), times);
-  const std::vector<double> seconds = data::seconds_of(times);
+  const std::vector<double> seconds = data::times_to_seconds(times);
   std::vector<std::pair<RowIndex, double>> dated;
   std::vector<std::size_t> order(history.size());
   std::iota(order.begin(), order.end(), std::size_t{0});
@@ -131,7 +132,7 @@ FoldedUser fold_in_one(const Catalog& catalog, std::span<const HistoryEntry> his
   require_weights(row.view(), catalog.model().objective, "history");
   if (const double recency = adjustments_of(catalog.model()).recency; recency > 0.0 && !seconds.empty()) {
     std::vector<double> latest(items.size(), data::kUndated);
-    for (const auto& [item, time] : dated) data::note_time(row.view(), 0, item, time, latest);
+    for (const auto& [item, time] : dated) data::update_latest_time(row.view(), 0, item, time, latest);
     data::weigh_by_recency(row, latest, recency);
   }
   if (const auto& days = catalog.day_counting()) user.counts = count_days_of_history(std::move(dated), *days);

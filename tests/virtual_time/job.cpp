@@ -173,12 +173,12 @@ class Worker final : public ServiceHost {
   [[nodiscard]] double seconds() const override { return job_.now; }
   [[nodiscard]] RunCounters counters() const override { return {}; }
   [[nodiscard]] std::function<void()> waker() override { return {}; }
-  void act(NodeEvent event) override { tell(event, {}); }
+  void submit_event(NodeEvent event) override { tell(event, {}); }
 
   bool send(Rank peer, std::uint16_t type, std::vector<std::byte> payload) override {
     transmit(peer, payload.size(), [type, payload, from = rank_](Worker& to) {
       const auto service = std::ranges::find(to.services_, type, &RunService::message_type);
-      if (!(*service)->received(to, from, payload)) throw std::runtime_error("a service has rejected a message");
+      if (!(*service)->on_message(to, from, payload)) throw std::runtime_error("a service has rejected a message");
     });
     return true;
   }
@@ -207,7 +207,7 @@ class Worker final : public ServiceHost {
   void connect() {
     for (Rank peer = 0; peer < job_.setup.workers; ++peer) {
       if (peer != rank_)
-        act([peer](AsynchronousNode& node, AsynchronousEffects& out) { node.connected(peer, 1, out); });
+        submit_event([peer](AsynchronousNode& node, AsynchronousEffects& out) { node.connected(peer, 1, out); });
     }
     keep_polling();
   }
@@ -219,19 +219,20 @@ class Worker final : public ServiceHost {
   void follow(const Roster& roster, const Membership& record) {
     record_ = record;
     allow_steps(false);
-    act([this](AsynchronousNode& node, AsynchronousEffects& out) { node.membership(record_, out); });
-    for (const auto& service : services_) service->follow(*this, roster);
+    submit_event([this](AsynchronousNode& node, AsynchronousEffects& out) { node.membership(record_, out); });
+    for (const auto& service : services_) service->on_roster(*this, roster);
   }
 
   void allow_steps(bool are_allowed) {
     if (std::exchange(are_steps_allowed_, are_allowed) == are_allowed) return;
-    act([are_allowed](AsynchronousNode& node, AsynchronousEffects& out) { node.allow_steps(are_allowed, out); });
+    submit_event(
+        [are_allowed](AsynchronousNode& node, AsynchronousEffects& out) { node.allow_steps(are_allowed, out); });
   }
 
   /// Queues one turn of the product's event loop.
   void at(double time, Event event) {
     job_.events.emplace(processor_.end_of(time, 0.0), [this, event = std::move(event)] {
-      act([this](AsynchronousNode& node, AsynchronousEffects& out) { node.time_passed(job_.now, out); });
+      submit_event([this](AsynchronousNode& node, AsynchronousEffects& out) { node.time_passed(job_.now, out); });
       event();
       for (const auto& service : services_) service->poll(*this);
       allow_steps(occupied_ == 0 &&
@@ -305,7 +306,7 @@ class Worker final : public ServiceHost {
     });
     pay(unpacking_until_);
     if (job_.plan.blocks[effect.block].table != last_step_.table) set_apart_.insert(effect.block);
-    for (const auto& service : services_) service->performed(*this, effect);
+    for (const auto& service : services_) service->on_effect_performed(*this, effect);
     if (is_own) job_.judge.take(effect.block, trainer_.copy_state(effect.block));
   }
 
@@ -316,7 +317,8 @@ class Worker final : public ServiceHost {
       effect.kind == ReplicaEffectKind::kSend ? send_block(effect.peer, effect.message) : perform(effect, payload);
     for (const auto& sent : out.sends) {
       transmit(sent.peer, encode_run_message(sent.message).size(), [sent, from = rank_](Worker& to) {
-        to.act([&](AsynchronousNode& node, AsynchronousEffects& more) { node.received(from, sent.message, more); });
+        to.submit_event(
+            [&](AsynchronousNode& node, AsynchronousEffects& more) { node.received(from, sent.message, more); });
       });
     }
     if (out.step) begin(*out.step);
@@ -340,7 +342,7 @@ class Worker final : public ServiceHost {
     for (const auto& service : services_) service->step_begins(*this, step);
     occupy([this, step](double taken) {
       send_gram_part(trainer_.gram_part(step));
-      act(&AsynchronousNode::step_finished);
+      submit_event(&AsynchronousNode::step_finished);
       for (const auto& service : services_) service->step_done(*this, step, taken);
     });
   }

@@ -31,7 +31,7 @@ BlockSnapshots::BlockSnapshots(const Setup& setup) : setup_(setup), round_(kRepe
 void BlockSnapshots::follow(const Roster& roster) {
   if (std::exchange(formed_, roster.formed) == roster.formed) return;
   members_ = roster.ranks();
-  epoch_ = blind_ = 0;
+  epoch_ = members_without_folder_ = 0;
   part_ = {};
   round_ = SnapshotRound(kRepeatShortQuestion);
   setup_.snapshots.follow(roster);
@@ -47,13 +47,13 @@ void BlockSnapshots::ask_all(std::uint32_t subject) {
 }
 
 void BlockSnapshots::begin_rounds() {
-  if (!setup_.snapshots.are_writers_known()) setup_.snapshots.choose_writers(blind_);
+  if (!setup_.snapshots.are_writers_known()) setup_.snapshots.choose_writers(members_without_folder_);
   if (!setup_.snapshots.do_all_write()) round_ = SnapshotRound(kRepeatQuestionForBlock);
 }
 
 void BlockSnapshots::tick(Tick now, const AsynchronousNode& node, const Send& send) {
   if (!is_first()) return;
-  if (round_.is_over() && std::exchange(looked_at_, now) != now) begin_if_due(node);
+  if (round_.is_over() && std::exchange(checked_at_, now) != now) begin_if_due(node);
   for (const auto& [peer, epoch, subject] : round_.due(now)) {
     std::vector<std::byte> message;
     append_numbers(message, formed_, epoch, subject);
@@ -84,7 +84,7 @@ void BlockSnapshots::begin_if_due(const AsynchronousNode& node) {
   for (BlockId b = 0; b < blocks.size(); ++b) {
     owners_.push_back(replicator.owner(b));
     if (replicator.owns(b) || (is_alone && blocks[b].is_read_by_all)) {
-      copy_held(b, node);
+      copy_local_block(b, node);
     } else if (is_alone) {
       round_.add({replicator.owner(b), epoch, b});
     }
@@ -101,10 +101,10 @@ bool BlockSnapshots::receive(Rank peer, std::span<const std::byte> message, cons
   const auto subject = in.number<BlockId>();
   if (!in.ok() || (subject < kSeesFolder && subject >= setup_.plan.blocks.size())) return false;
   if (formed != formed_) return true;
-  if (is_first()) return take_answer({peer, epoch, subject}, in);
+  if (is_first()) return handle_answer({peer, epoch, subject}, in);
   if (peer != members_.front()) return false;
   if (subject == kSeesFolder) {
-    const bool sees = setup_.snapshots.look_at(std::string(in.text(in.rest().size())));
+    const bool sees = setup_.snapshots.try_access_folder(std::string(in.text(in.rest().size())));
     std::vector<std::byte> reply;
     append_numbers(reply, formed_, epoch, subject, static_cast<std::uint8_t>(sees));
     send(peer, std::move(reply));
@@ -117,7 +117,7 @@ bool BlockSnapshots::receive(Rank peer, std::span<const std::byte> message, cons
   return true;
 }
 
-bool BlockSnapshots::take_answer(const SnapshotRound::Question& question, LittleEndianReader& in) {
+bool BlockSnapshots::handle_answer(const SnapshotRound::Question& question, LittleEndianReader& in) {
   const BlockId subject = question.subject;
   const bool is_of_block = subject < kSeesFolder;
   const bool is_blind = subject == kSeesFolder && in.number<std::uint8_t>() == 0;
@@ -132,10 +132,10 @@ bool BlockSnapshots::take_answer(const SnapshotRound::Question& question, Little
   if (!round_.answered(question)) return true;
   if (is_of_block) {
     setup_.snapshots.spill_blocks(epoch_, part_);
-    copy(subject, version, clock, state);
+    add_to_part(subject, version, clock, state);
     if (round_.is_over()) write();
   } else if (subject == kSeesFolder) {
-    if (is_blind) ++blind_;
+    if (is_blind) ++members_without_folder_;
     if (round_.is_over()) begin_rounds();
   }
   return true;
@@ -146,7 +146,7 @@ void BlockSnapshots::answer(std::uint32_t epoch, BlockId subject, std::span<cons
   if (setup_.snapshots.is_busy()) return;
   if (subject == kOwnBlocksWritten && epoch > epoch_) {
     epoch_ = epoch;
-    for (const BlockId b : own) copy_held(b, node);
+    for (const BlockId b : own) copy_local_block(b, node);
     write();
     return;
   }
@@ -160,7 +160,7 @@ void BlockSnapshots::answer(std::uint32_t epoch, BlockId subject, std::span<cons
   send(members_.front(), std::move(message));
 }
 
-std::vector<SnapshotTable> BlockSnapshots::tables_of(Side side, RowIndex rows) const {
+std::vector<SnapshotTable> BlockSnapshots::snapshot_tables(Side side, RowIndex rows) const {
   const std::string name = side == Side::kUsers ? "users" : "items";
   std::vector<SnapshotTable> tables = {{name, rows, setup_.options.rank}};
   if (setup_.options.objective.biases) tables.push_back({name + ".biases", rows, 1});
@@ -168,20 +168,22 @@ std::vector<SnapshotTable> BlockSnapshots::tables_of(Side side, RowIndex rows) c
   return tables;
 }
 
-void BlockSnapshots::copy(BlockId block, const Version& version, SweepClock clock, std::span<const float> state) {
+void BlockSnapshots::add_to_part(BlockId block, const Version& version, SweepClock clock,
+                                 std::span<const float> state) {
   const RowRange rows = setup_.plan.rows[block];
   if (rows.size() == 0) return;
   const float* first = state.data();
-  for (const SnapshotTable& table : tables_of(setup_.plan.blocks[block].table, rows.size())) {
+  for (const SnapshotTable& table : snapshot_tables(setup_.plan.blocks[block].table, rows.size())) {
     part_.add({table.name, rows, version.term, version.serial, setup_.epochs_before + clock}, table.width, first,
               state.size() / rows.size());
     first += table.width;
   }
 }
 
-void BlockSnapshots::copy_held(BlockId block, const AsynchronousNode& node) {
+void BlockSnapshots::copy_local_block(BlockId block, const AsynchronousNode& node) {
   const Replicator& replicator = node.replicator();
-  copy(block, replicator.version(block), node.epoch_of(replicator.clock(block)), setup_.trainer.stored_rows(block));
+  add_to_part(block, replicator.version(block), node.epoch_of(replicator.clock(block)),
+              setup_.trainer.stored_rows(block));
 }
 
 void BlockSnapshots::write() {
@@ -194,7 +196,7 @@ void BlockSnapshots::write() {
     for (BlockId b = 0; b < setup_.plan.blocks.size(); ++b) {
       if (setup_.plan.blocks[b].table == side) rows += setup_.plan.rows[b].size();
     }
-    std::ranges::move(tables_of(side, rows), std::back_inserter(tables));
+    std::ranges::move(snapshot_tables(side, rows), std::back_inserter(tables));
   }
   setup_.snapshots.write_blocks(course, std::move(tables), std::exchange(part_, {}));
 }

@@ -59,22 +59,22 @@ class BlockSnapshots {
   [[nodiscard]] bool is_first() const { return setup_.rank == members_.front(); }
   void ask_all(std::uint32_t subject);
   void begin_rounds();
-  [[nodiscard]] bool take_answer(const SnapshotRound::Question& question, LittleEndianReader& in);
+  [[nodiscard]] bool handle_answer(const SnapshotRound::Question& question, LittleEndianReader& in);
   void begin_if_due(const AsynchronousNode& node);
   void answer(std::uint32_t epoch, BlockId subject, std::span<const BlockId> own, const AsynchronousNode& node,
               const Send& send);
   /// Returns the checkpoint tables that the values of a state's row belong to, in their order within the row.
-  [[nodiscard]] std::vector<SnapshotTable> tables_of(Side side, RowIndex rows) const;
-  void copy(BlockId block, const Version& version, SweepClock clock, std::span<const float> state);
-  void copy_held(BlockId block, const AsynchronousNode& node);
+  [[nodiscard]] std::vector<SnapshotTable> snapshot_tables(Side side, RowIndex rows) const;
+  void add_to_part(BlockId block, const Version& version, SweepClock clock, std::span<const float> state);
+  void copy_local_block(BlockId block, const AsynchronousNode& node);
   void write();
 
   Setup setup_;
   std::uint32_t formed_ = 0;
   std::vector<Rank> members_;
-  Rank blind_ = 0;  ///< The number of members that reported that they cannot access the folder.
+  Rank members_without_folder_ = 0;  ///< The number of members that reported that they cannot access the folder.
   SnapshotRound round_;
-  Tick looked_at_{0};
+  Tick checked_at_{0};
   std::uint32_t epoch_ = 0;   ///< The epoch of the last checkpoint that was begun.
   std::vector<Rank> owners_;  ///< The owner of each block when that checkpoint began.
   SnapshotPart part_;

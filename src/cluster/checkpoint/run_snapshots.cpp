@@ -44,13 +44,13 @@ bool RunSnapshots::is_busy() const {
   return std::ranges::any_of(terms_, [](const Term& term) { return term.writer && term.writer->is_busy(); });
 }
 
-void RunSnapshots::count_from(std::uint64_t turn) {
-  last_turn_ = turn;
+void RunSnapshots::restart_interval(std::uint64_t turn) {
+  last_sequence_ = turn;
   last_time_ = std::chrono::steady_clock::now();
 }
 
 bool RunSnapshots::is_due(std::uint32_t epoch) const {
-  const std::uint64_t last = last_turn_ / 2;
+  const std::uint64_t last = last_sequence_ / 2;
   if (interval_.epochs > 0) return epoch / interval_.epochs > last / interval_.epochs;
   return epoch > last &&
          std::chrono::steady_clock::now() - last_time_ >= std::chrono::duration<double>(interval_.seconds);
@@ -65,10 +65,10 @@ StateWish RunSnapshots::wish(std::uint32_t epoch) {
   return {place_ == 0 && is_due(epoch), is_busy()};
 }
 
-RunSnapshots::Taken& RunSnapshots::begin_turn(std::uint64_t turn, const TrainingCourse& course) {
-  count_from(turn);
+RunSnapshots::PendingSnapshot& RunSnapshots::begin_snapshot(std::uint64_t turn, const TrainingCourse& course) {
+  restart_interval(turn);
   if (place_ == 0) ++begun_;
-  Taken& taken = taken_.emplace(Taken{turn, {}, {}});
+  PendingSnapshot& taken = pending_.emplace(PendingSnapshot{turn, {}, {}});
   if (place_ == 0)
     taken.head = {course.epoch,          ranks_, origin_.data, settings_for_checkpoint(config_, lineage_.get()),
                   encode_course(course), {}};
@@ -77,9 +77,9 @@ RunSnapshots::Taken& RunSnapshots::begin_turn(std::uint64_t turn, const Training
 
 void RunSnapshots::take(const StateView& state) {
   const std::uint32_t epoch = state.course.epoch;
-  if (turn_of(epoch, true) <= last_turn_) return;
+  if (sequence_number(epoch, true) <= last_sequence_) return;
   if (ranks_ == 1 && is_busy()) wait();  // Waiting avoids holding two copies.
-  Taken& taken = begin_turn(turn_of(epoch, true), state.course);
+  PendingSnapshot& taken = begin_snapshot(sequence_number(epoch, true), state.course);
   std::vector<StateArray> of_owners;
   for (const StateArray& array : state.arrays) {
     taken.head.tables.push_back({array.name, array.rows, array.width});
@@ -89,7 +89,7 @@ void RunSnapshots::take(const StateView& state) {
     };
     if (do_all_write_) {
       for (const RowRange rows : owned_rows(plan_.of(array.side), place_)) copy(rows);
-    } else if (state.are_users_apart && array.side == apart_) {
+    } else if (state.are_users_apart && array.side == partitioned_side_) {
       of_owners.push_back(array);
     } else if (ranks_ == 1) {
       copy({0, array.rows});
@@ -101,10 +101,10 @@ void RunSnapshots::take(const StateView& state) {
     }
   }
   if (!of_owners.empty()) copy_for_gather(of_owners);
-  if (!do_all_write_ && place_ != 0) taken_.reset();
+  if (!do_all_write_ && place_ != 0) pending_.reset();
   // The writer is busy here only for the checkpoint of a stopped run. That one is left to `wait`, in which the worker
   // does not appear stalled.
-  if (gather_.tables.empty() && !is_busy()) hand_over();
+  if (gather_.tables.empty() && !is_busy()) submit_to_writer();
 }
 
 void RunSnapshots::copy_for_gather(std::span<const StateArray> users) {
@@ -113,7 +113,7 @@ void RunSnapshots::copy_for_gather(std::span<const StateArray> users) {
     gather_.tables.push_back({array.name, array.rows, array.width});
     width += array.width;
   }
-  const std::vector<RowRange> own = owned_rows(plan_.of(apart_), place_);
+  const std::vector<RowRange> own = owned_rows(plan_.of(partitioned_side_), place_);
   for (const RowRange batch : cut_batches(users.front().rows, width * sizeof(float), kBatchBytes)) {
     std::vector<float>& mine = gather_.batches.emplace_back(Gather::Batch{batch, {}}).mine;
     for (const StateArray& array : users) {
@@ -127,14 +127,14 @@ void RunSnapshots::copy_for_gather(std::span<const StateArray> users) {
   }
 }
 
-std::optional<PartialGather> RunSnapshots::gathering() {
+std::optional<PartialGather> RunSnapshots::next_gather_batch() {
   if (gather_.batches.empty()) return std::nullopt;
   const Gather::Batch& batch = gather_.batches.front();
   std::size_t width = 0;
   for (const SnapshotTable& table : gather_.tables) width += table.width;
   std::vector<std::size_t> sizes(ranks_);
   for (Rank owner = 0; owner < ranks_; ++owner) {
-    for (const RowRange rows : rows_within(owned_rows(plan_.of(apart_), owner), batch.rows)) {
+    for (const RowRange rows : rows_within(owned_rows(plan_.of(partitioned_side_), owner), batch.rows)) {
       sizes[owner] += rows.size() * width * sizeof(float);
     }
   }
@@ -143,26 +143,26 @@ std::optional<PartialGather> RunSnapshots::gathering() {
                        std::move(sizes)};
 }
 
-void RunSnapshots::gathered() {
+void RunSnapshots::finish_gather_batch() {
   if (gather_.batches.empty()) return;
   const RowRange batch = gather_.batches.front().rows;
   gather_.batches.pop_front();
   const float* next = gather_.all.data();
-  for (Rank owner = 0; owner < ranks_ && taken_; ++owner) {
-    const std::uint32_t epoch = taken_->head.epoch;
+  for (Rank owner = 0; owner < ranks_ && pending_; ++owner) {
+    const std::uint32_t epoch = pending_->head.epoch;
     for (const SnapshotTable& table : gather_.tables) {
-      for (const RowRange rows : rows_within(owned_rows(plan_.of(apart_), owner), batch)) {
-        taken_->part.add({table.name, rows, formed_, epoch, epoch}, table.width, next, table.width);
+      for (const RowRange rows : rows_within(owned_rows(plan_.of(partitioned_side_), owner), batch)) {
+        pending_->part.add({table.name, rows, formed_, epoch, epoch}, table.width, next, table.width);
         next += std::size_t{rows.size()} * table.width;
       }
     }
   }
   if (!gather_.batches.empty()) {
-    if (taken_) spill(taken_->turn, taken_->part);
+    if (pending_) spill(pending_->turn, pending_->part);
     return;
   }
   gather_ = {};
-  if (!is_busy()) hand_over();
+  if (!is_busy()) submit_to_writer();
 }
 
 void RunSnapshots::spill(std::uint64_t turn, SnapshotPart& part) {
@@ -172,7 +172,7 @@ void RunSnapshots::spill(std::uint64_t turn, SnapshotPart& part) {
   SnapshotPart written = std::exchange(part, {});
   const std::optional<SnapshotFolder>& held = terms_.back().folder;
   if (!held) return;
-  if (std::exchange(spilled_turn_, turn) != turn) spilled_parts_ = 0;
+  if (std::exchange(spilled_sequence_, turn) != turn) spilled_parts_ = 0;
   written.key = finishing_.key;
   try {
     write_snapshot_part(held->path(), held->run(), turn, kFirstSpilledPart + spilled_parts_++, written);
@@ -183,25 +183,25 @@ void RunSnapshots::spill(std::uint64_t turn, SnapshotPart& part) {
 }
 
 void RunSnapshots::write_blocks(const TrainingCourse& course, std::vector<SnapshotTable> tables, SnapshotPart part) {
-  Taken& taken = begin_turn(turn_of(course.epoch, false), course);
+  PendingSnapshot& taken = begin_snapshot(sequence_number(course.epoch, false), course);
   taken.head.tables = std::move(tables);
   taken.part = std::move(part);
-  hand_over();
+  submit_to_writer();
 }
 
-void RunSnapshots::hand_over() {
-  std::optional<Taken> taken = std::exchange(taken_, std::nullopt);
+void RunSnapshots::submit_to_writer() {
+  std::optional<PendingSnapshot> taken = std::exchange(pending_, std::nullopt);
   std::optional<SnapshotWriter>& writer = terms_.back().writer;
   if (!taken || !writer) return;
   taken->part.key = finishing_.key;
   writer->write(taken->turn, std::move(taken->part));
-  const Rank spilled = spilled_turn_ == taken->turn ? spilled_parts_ : 0;
+  const Rank spilled = spilled_sequence_ == taken->turn ? spilled_parts_ : 0;
   if (place_ == 0) writer->finish(taken->turn, std::move(taken->head), do_all_write_ ? ranks_ : 1 + spilled);
 }
 
 void RunSnapshots::wait() {
   const OpaqueWait waiting;
-  hand_over();
+  submit_to_writer();
   for (Term& term : terms_) {
     if (term.writer) term.writer->wait();
   }

@@ -50,7 +50,7 @@ class RunSnapshots final : public StateTaker {
   void set_lineage(std::shared_ptr<const Lineage> lineage) { lineage_ = std::move(lineage); }
 
   /// If the items are partitioned, what this class says about users applies to them instead.
-  void set_partitioned_side(Side side) noexcept { apart_ = side; }
+  void set_partitioned_side(Side side) noexcept { partitioned_side_ = side; }
   /// The user rows of a state that this worker needs if users are partitioned, or nullopt if it needs all.
   using NeededUsers = std::optional<std::vector<RowRange>>;
 
@@ -71,7 +71,7 @@ class RunSnapshots final : public StateTaker {
   /// Returns why the run cannot roll back to this checkpoint. Returns an empty string if it can, and then protects the
   /// checkpoint from removal until the rollback. Reads the whole checkpoint. May be called from any thread once the run
   /// has begun.
-  [[nodiscard]] std::string refuse_rollback(const std::string& name);
+  [[nodiscard]] std::string prepare_rollback(const std::string& name);
   /// Rolls back to the checkpoint that `roster` names, and sets newer checkpoints aside. All members must call this.
   /// They get the state from the first member that can read it, or else an error. May be repeated under a later
   /// membership view.
@@ -94,10 +94,10 @@ class RunSnapshots final : public StateTaker {
   [[nodiscard]] StateWish wish(std::uint32_t epoch) override;
   void take(const StateView& state) override;
   /// Returns the next batch of rows that rank 0 must gather after the last `take`. Either all workers or none get a
-  /// batch. Call `gathered` once it has arrived.
-  [[nodiscard]] std::optional<PartialGather> gathering();
+  /// batch. Call `finish_gather_batch` once it has arrived.
+  [[nodiscard]] std::optional<PartialGather> next_gather_batch();
   [[nodiscard]] bool is_last_batch() const noexcept { return gather_.batches.size() <= 1; }
-  void gathered();
+  void finish_gather_batch();
 
   // For checkpoints in the middle of epochs (block_snapshots.hpp).
   [[nodiscard]] bool is_due(std::uint32_t epoch) const;
@@ -107,12 +107,12 @@ class RunSnapshots final : public StateTaker {
   /// Returns the absolute path of the folder, which the first member sends to the others.
   [[nodiscard]] std::string folder() const;
   /// Returns true if this worker can access the first member's `folder`, and then prepares to write its own rows there.
-  [[nodiscard]] bool look_at(const std::string& folder);
+  [[nodiscard]] bool try_access_folder(const std::string& folder);
   /// Decides which workers write, given that `blind` members cannot access the folder.
   void choose_writers(std::uint64_t blind);
   /// Writes and empties `part` now if it is large. Called on the first member while it collects all rows for
   /// `write_blocks`.
-  void spill_blocks(std::uint32_t epoch, SnapshotPart& part) { spill(turn_of(epoch, false), part); }
+  void spill_blocks(std::uint32_t epoch, SnapshotPart& part) { spill(sequence_number(epoch, false), part); }
   /// Starts writing this worker's part of a checkpoint. Call this only if `is_busy` is false. On workers other than the
   /// first, only the epoch and `part` are used.
   void write_blocks(const TrainingCourse& course, std::vector<SnapshotTable> tables, SnapshotPart part);
@@ -128,7 +128,7 @@ class RunSnapshots final : public StateTaker {
 
  private:
   /// A checkpoint that has been copied but not yet passed to the writer.
-  struct Taken {
+  struct PendingSnapshot {
     std::uint64_t turn = 0;
     SnapshotHead head;
     SnapshotPart part;
@@ -150,34 +150,34 @@ class RunSnapshots final : public StateTaker {
   };
   /// Returns the sequence number of a checkpoint. An asynchronous checkpoint of `epoch` is ordered before the
   /// checkpoint at the end of that epoch.
-  [[nodiscard]] static std::uint64_t turn_of(std::uint32_t epoch, bool is_at_its_end) {
+  [[nodiscard]] static std::uint64_t sequence_number(std::uint32_t epoch, bool is_at_its_end) {
     return 2 * std::uint64_t{epoch} + (is_at_its_end ? 1 : 0);
   }
   [[nodiscard]] std::optional<TrainingState> take_folder(bool is_partitioned);
   void take_folder_over();
-  void count_from_newest();
+  void restart_interval_from_disk();
   void forget_past_terms();
-  void require_own(const Snapshot& snapshot) const;
-  /// Returns the epoch history of a checkpoint. Throws the errors of `require_fit`, and Error{kUnsupported} if the
-  /// history cannot be parsed.
-  [[nodiscard]] TrainingCourse course_of(const Snapshot& snapshot) const;
+  void require_same_run(const Snapshot& snapshot) const;
+  /// Returns the epoch history of a checkpoint. Throws the errors of `require_compatible_snapshot`, and
+  /// Error{kUnsupported} if the history cannot be parsed.
+  [[nodiscard]] TrainingCourse read_course(const Snapshot& snapshot) const;
   /// Allocates `state` for a checkpoint, and returns the targets to load it into. These are all tables, or with
   /// `is_partitioned` only those of the items.
-  [[nodiscard]] std::vector<SnapshotTarget> make_room(const Snapshot& snapshot, bool is_partitioned,
-                                                      std::optional<TrainingState>& state) const;
-  void spread(Rank root, const std::string& name, const NeededUsers& needed, std::optional<TrainingState>& state,
-              RankSteps& steps);
-  void spread_users(Rank root, const std::string& name, std::span<const RowRange> needed, TrainingState& state,
-                    RankSteps& steps);
+  [[nodiscard]] std::vector<SnapshotTarget> allocate_state(const Snapshot& snapshot, bool is_partitioned,
+                                                           std::optional<TrainingState>& state) const;
+  void broadcast_state(Rank root, const std::string& name, const NeededUsers& needed,
+                       std::optional<TrainingState>& state, RankSteps& steps);
+  void distribute_users(Rank root, const std::string& name, std::span<const RowRange> needed, TrainingState& state,
+                        RankSteps& steps);
   /// Reads the checkpoint `name`. Logs a warning and returns nullopt if this process cannot read it.
-  [[nodiscard]] std::optional<TrainingState> state_of(const std::string& name, bool is_partitioned) const;
+  [[nodiscard]] std::optional<TrainingState> try_load_state(const std::string& name, bool is_partitioned) const;
   void set_newer_aside(const std::string& name) const;
   void find_writers(RankSteps& steps);
-  void count_from(std::uint64_t turn);
-  Taken& begin_turn(std::uint64_t turn, const TrainingCourse& course);
+  void restart_interval(std::uint64_t turn);
+  PendingSnapshot& begin_snapshot(std::uint64_t turn, const TrainingCourse& course);
   void copy_for_gather(std::span<const StateArray> users);
   void spill(std::uint64_t turn, SnapshotPart& part);
-  void hand_over();
+  void submit_to_writer();
 
   const Config& config_;
   const TrainOptions& options_;
@@ -195,18 +195,18 @@ class RunSnapshots final : public StateTaker {
   std::uint32_t formed_ = kFirstMembership;
   Rank ranks_ = 1;
   ShardPlan plan_;  ///< The assignment of rows to workers.
-  Side apart_ = Side::kUsers;
+  Side partitioned_side_ = Side::kUsers;
   bool do_all_write_ = false;
   bool are_writers_known_ = false;
   SnapshotOrigin origin_;
-  std::uint64_t last_turn_ = 0;
+  std::uint64_t last_sequence_ = 0;
   std::chrono::steady_clock::time_point last_time_;
   std::uint64_t begun_ = 0;  ///< The number of checkpoints that this worker began as the first member.
   SnapshotFacts facts_;      ///< The statistics of terms that are no longer in `terms_`, and of early writes.
-  std::optional<Taken> taken_;
+  std::optional<PendingSnapshot> pending_;
   Gather gather_;
-  std::uint64_t spilled_turn_ = 0;
-  Rank spilled_parts_ = 0;  ///< The number of parts written early for `spilled_turn_`.
+  std::uint64_t spilled_sequence_ = 0;
+  Rank spilled_parts_ = 0;  ///< The number of parts written early for `spilled_sequence_`.
 
   mutable std::mutex mutex_;  ///< Held to change the members below, and by other threads to read them.
   std::string path_;          ///< The path at which this process last found the folder.

@@ -22,7 +22,7 @@ namespace {
 /// Runs `work` on the first worker only. If it fails, all workers throw its error, so that the job's exit status does
 /// not depend on which worker exits first.
 template <class Work>
-void do_for_all_ranks(RankSteps& steps, const Work& work) {
+void run_on_first_worker(RankSteps& steps, const Work& work) {
   ErrorCode code = ErrorCode::kIo;
   std::string message;
   steps.work_together([&] {
@@ -39,7 +39,7 @@ void do_for_all_ranks(RankSteps& steps, const Work& work) {
 }
 
 /// Broadcasts the rows in pieces, so that the time limit of an operation applies to each piece separately.
-void spread_rows(RankSteps& steps, Rank root, TrainingState& state, Side side, RowRange rows) {
+void broadcast_state_rows(RankSteps& steps, Rank root, TrainingState& state, Side side, RowRange rows) {
   constexpr std::size_t kPieceFloats = std::size_t{4} << 20U;
   for (const StateArray& array : state.arrays()) {
     if (array.side != side) continue;
@@ -73,8 +73,8 @@ void load_state_rows(const Snapshot& snapshot, Side side, std::span<const RowRan
 
 }  // namespace
 
-TrainingCourse RunSnapshots::course_of(const Snapshot& snapshot) const {
-  require_fit(snapshot, origin_.data, config_);
+TrainingCourse RunSnapshots::read_course(const Snapshot& snapshot) const {
+  require_compatible_snapshot(snapshot, origin_.data, config_);
   std::optional<TrainingCourse> course = parse_course(snapshot.head.record);
   if (!course || course->epoch != snapshot.head.epoch) {
     throw Error(ErrorCode::kUnsupported,
@@ -85,12 +85,12 @@ TrainingCourse RunSnapshots::course_of(const Snapshot& snapshot) const {
   return *std::move(course);
 }
 
-std::vector<SnapshotTarget> RunSnapshots::make_room(const Snapshot& snapshot, bool is_partitioned,
-                                                    std::optional<TrainingState>& state) const {
-  TrainingState& made = state.emplace(course_of(snapshot), train_, options_, is_partitioned, apart_);
+std::vector<SnapshotTarget> RunSnapshots::allocate_state(const Snapshot& snapshot, bool is_partitioned,
+                                                         std::optional<TrainingState>& state) const {
+  TrainingState& made = state.emplace(read_course(snapshot), train_, options_, is_partitioned, partitioned_side_);
   std::vector<SnapshotTarget> targets;
-  if (!is_partitioned) add_targets(made, apart_, targets);
-  add_targets(made, other_side(apart_), targets);
+  if (!is_partitioned) add_targets(made, partitioned_side_, targets);
+  add_targets(made, other_side(partitioned_side_), targets);
   return targets;
 }
 
@@ -100,13 +100,13 @@ std::optional<TrainingState> RunSnapshots::take_folder(bool is_partitioned) {
   SnapshotFolder& held = term.folder.emplace(output.snapshots, output.snapshot_keep, log_, finishing_);
   term.writer.emplace(held, rank_, log_);
   if (const auto spared = std::exchange(spared_of_earlier_run_, std::nullopt)) clear_snapshots(held, *spared);
-  require_own_snapshots(output, resumes_);  // Check again, now that no other run can write there.
+  check_snapshot_folder_use(output, resumes_);  // Check again, now that no other run can write there.
   origin_.run = held.run();
   origin_.began = std::time(nullptr);
   std::optional<TrainingState> state;
   if (!resumes_) return state;
   if (const auto there = list_snapshots(output.snapshots); !there.empty()) origin_.last_number = there.front().number;
-  const auto targets_of = [&](const Snapshot& snapshot) { return make_room(snapshot, is_partitioned, state); };
+  const auto targets_of = [&](const Snapshot& snapshot) { return allocate_state(snapshot, is_partitioned, state); };
   const std::optional<Snapshot> restored = restore_snapshot(output.snapshots, targets_of, pool_, log_);
   if (!restored) {
     log_.info(fmt::format("no checkpoint found in {}; training starts at epoch 1", output.snapshots));
@@ -121,10 +121,10 @@ std::optional<TrainingState> RunSnapshots::take_folder(bool is_partitioned) {
 }
 
 std::optional<TrainingState> RunSnapshots::begin_alone(const HeldOut* validation) {
-  origin_.data = data_line(train_, validation != nullptr ? validation->entries() : 0,
-                           digest_of_users(train_.by_user(), validation, {}, pool_));
+  origin_.data = describe_training_data(train_, validation != nullptr ? validation->entries() : 0,
+                                        digest_of_users(train_.by_user(), validation, {}, pool_));
   std::optional<TrainingState> state = take_folder(false);
-  count_from(turn_of(origin_.resumed_epoch, true));
+  restart_interval(sequence_number(origin_.resumed_epoch, true));
   return state;
 }
 
@@ -132,13 +132,13 @@ std::optional<TrainingState> RunSnapshots::begin_together(const LoadedData& data
                                                           RankSteps& steps, const NeededUsers& needed) {
   place_ = steps.rank();
   ranks_ = steps.ranks();
-  origin_.data =
-      data_line(train_, data.validation.facts().entries(),
-                sum_over_ranks(steps, digest_of_users(share.by_user, share.validation, share.user_numbers, pool_)));
+  origin_.data = describe_training_data(
+      train_, data.validation.facts().entries(),
+      sum_over_ranks(steps, digest_of_users(share.by_user, share.validation, share.user_numbers, pool_)));
   std::optional<TrainingState> state;
-  do_for_all_ranks(steps, [&] { state = take_folder(needed.has_value()); });
+  run_on_first_worker(steps, [&] { state = take_folder(needed.has_value()); });
   origin_ = parse_origin(steps.text_of_first(encode_origin({.snapshots = origin_}))).snapshots;
-  spread(0, origin_.resumed_from, needed, state, steps);
+  broadcast_state(0, origin_.resumed_from, needed, state, steps);
   return state;
 }
 
@@ -146,46 +146,48 @@ void RunSnapshots::begin_late(SnapshotOrigin origin) {
   origin_ = std::move(origin);
 }
 
-void RunSnapshots::spread(Rank root, const std::string& name, const NeededUsers& needed,
-                          std::optional<TrainingState>& state, RankSteps& steps) {
+void RunSnapshots::broadcast_state(Rank root, const std::string& name, const NeededUsers& needed,
+                                   std::optional<TrainingState>& state, RankSteps& steps) {
   std::string record = state ? encode_course(state->course) : "";
   broadcast_list(steps, root, record);
   auto course = parse_course(record);
-  if (course && !state) state.emplace(*std::move(course), train_, options_, needed.has_value(), apart_);
+  if (course && !state) state.emplace(*std::move(course), train_, options_, needed.has_value(), partitioned_side_);
   find_writers(steps);
   if (state) {
-    spread_rows(steps, root, *state, other_side(apart_), {0, state->of(other_side(apart_)).factors.rows()});
-    needed ? spread_users(root, name, *needed, *state, steps)
-           : spread_rows(steps, root, *state, apart_, {0, state->of(apart_).factors.rows()});
+    broadcast_state_rows(steps, root, *state, other_side(partitioned_side_),
+                         {0, state->of(other_side(partitioned_side_)).factors.rows()});
+    needed ? distribute_users(root, name, *needed, *state, steps)
+           : broadcast_state_rows(steps, root, *state, partitioned_side_,
+                                  {0, state->of(partitioned_side_).factors.rows()});
   }
-  count_from(turn_of(state ? state->course.epoch : 0, true));
+  restart_interval(sequence_number(state ? state->course.epoch : 0, true));
 }
 
 /// Workers that share the directory read their own users. Otherwise `root` sends all, and each keeps its own.
-void RunSnapshots::spread_users(Rank root, const std::string& name, std::span<const RowRange> needed,
-                                TrainingState& state, RankSteps& steps) {
+void RunSnapshots::distribute_users(Rank root, const std::string& name, std::span<const RowRange> needed,
+                                    TrainingState& state, RankSteps& steps) {
   const bool do_all_read = do_all_write_ && root == 0;
   Snapshot snapshot;
   steps.work_together([&] {
     if (do_all_read || steps.rank() == root) snapshot = read_snapshot(find_snapshot(folder(), name).path);
-    if (do_all_read) load_state_rows(snapshot, apart_, needed, state, pool_);
+    if (do_all_read) load_state_rows(snapshot, partitioned_side_, needed, state, pool_);
   });
   if (do_all_read) return;
-  for (const RowRange batch : cut_batches(state.of(apart_).factors.rows(), options_.rank * sizeof(float))) {
+  for (const RowRange batch : cut_batches(state.of(partitioned_side_).factors.rows(), options_.rank * sizeof(float))) {
     const auto all = std::span(&batch, 1);
     steps.work_together([&] {
-      steps.rank() == root ? load_state_rows(snapshot, apart_, all, state, pool_)
-                           : hold_state_rows(state.of(apart_), all);
+      steps.rank() == root ? load_state_rows(snapshot, partitioned_side_, all, state, pool_)
+                           : hold_state_rows(state.of(partitioned_side_), all);
     });
-    spread_rows(steps, root, state, apart_, batch);
+    broadcast_state_rows(steps, root, state, partitioned_side_, batch);
     for (const RowRange rows : rows_without(all, needed)) {
-      state.of(apart_).factors.release(rows);
-      state.of(apart_).best.release(rows);
+      state.of(partitioned_side_).factors.release(rows);
+      state.of(partitioned_side_).best.release(rows);
     }
   }
 }
 
-std::string RunSnapshots::refuse_rollback(const std::string& name) {
+std::string RunSnapshots::prepare_rollback(const std::string& name) {
   const auto spare = [this](const std::string& spared) {
     const std::scoped_lock lock(mutex_);
     spared_ = spared;
@@ -195,8 +197,8 @@ std::string RunSnapshots::refuse_rollback(const std::string& name) {
     const SnapshotEntry entry = find_snapshot(folder(), name);
     spare(entry.name);
     const Snapshot snapshot = read_snapshot(entry.path);
-    (void)course_of(snapshot);
-    require_own(snapshot);
+    (void)read_course(snapshot);
+    require_same_run(snapshot);
     ThreadPool alone(1);  // The run's threads are busy training.
     load_snapshot(snapshot, {}, alone);
     return "";
@@ -217,13 +219,13 @@ TrainingState RunSnapshots::roll_back_together(const Roster& roster, RankSteps& 
   for (Rank reader = 0; reader < steps.ranks(); ++reader) {
     std::optional<TrainingState> state;
     steps.work_together([&] {
-      if (steps.rank() == reader) state = state_of(roster.snapshot, needed.has_value());
+      if (steps.rank() == reader) state = try_load_state(roster.snapshot, needed.has_value());
     });
     if (sum_over_ranks(steps, state ? 1 : 0) == 0) continue;
     steps.work_together([&] {
       if (steps.rank() == 0) set_newer_aside(roster.snapshot);
     });
-    spread(reader, roster.snapshot, needed, state, steps);
+    broadcast_state(reader, roster.snapshot, needed, state, steps);
     return std::move(state).value();
   }
   steps.fail_together(Error(ErrorCode::kIo,
@@ -232,12 +234,12 @@ TrainingState RunSnapshots::roll_back_together(const Roster& roster, RankSteps& 
                             "checkpoint " + roster.snapshot));
 }
 
-std::optional<TrainingState> RunSnapshots::state_of(const std::string& name, bool is_partitioned) const {
+std::optional<TrainingState> RunSnapshots::try_load_state(const std::string& name, bool is_partitioned) const {
   try {
     std::optional<TrainingState> state;
     const Snapshot snapshot = read_snapshot(find_snapshot(folder(), name).path);
-    require_own(snapshot);
-    load_snapshot(snapshot, make_room(snapshot, is_partitioned, state), pool_);
+    require_same_run(snapshot);
+    load_snapshot(snapshot, allocate_state(snapshot, is_partitioned, state), pool_);
     return state;
   } catch (const Error& error) {
     log_.warn(fmt::format("rank {} cannot read the checkpoint for the rollback: {}", rank_, error.what()));
@@ -259,15 +261,15 @@ void RunSnapshots::set_newer_aside(const std::string& name) const {
 std::optional<TrainingState> RunSnapshots::last_state(std::span<const RowRange> users) const {
   std::optional<TrainingState> state;
   const auto targets_of = [&](const Snapshot& snapshot) {
-    require_own(snapshot);
-    return make_room(snapshot, true, state);
+    require_same_run(snapshot);
+    return allocate_state(snapshot, true, state);
   };
   try {
     ThreadPool alone(1);
     const std::optional<Snapshot> restored = restore_snapshot(folder(), targets_of, alone, log_);
     if (!restored || !state) return std::nullopt;
-    state->of(apart_).best = {};
-    load_state_rows(*restored, apart_, users, *state, alone);
+    state->of(partitioned_side_).best = {};
+    load_state_rows(*restored, partitioned_side_, users, *state, alone);
     return state;
   } catch (const Error& error) {
     log_.warn(fmt::format("cannot restore the lost rows from a checkpoint: {}", error.what()));

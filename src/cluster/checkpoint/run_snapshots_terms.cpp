@@ -47,7 +47,7 @@ void RunSnapshots::follow(const Roster& roster) {
   place_ = roster.index_of(rank_).value_or(kNoRank);
   ranks_ = static_cast<Rank>(roster.members.size());
   are_writers_known_ = do_all_write_ = false;
-  taken_.reset();
+  pending_.reset();
   gather_ = {};
   spilled_parts_ = 0;
   const std::scoped_lock lock(mutex_);
@@ -73,30 +73,30 @@ void RunSnapshots::forget_past_terms() {
 
 /// Rejects a checkpoint of a different run. On another machine than that of the initial first worker, the same path may
 /// lead to another run's folder.
-void RunSnapshots::require_own(const Snapshot& snapshot) const {
+void RunSnapshots::require_same_run(const Snapshot& snapshot) const {
   if (is_same_run(snapshot.run, origin_.run)) return;
   if (origin_.resumed_from.empty()) {
     throw Error(ErrorCode::kBadInput, "the checkpoint belongs to a different run; remove its directory on this machine",
                 snapshot.path.string());
   }
-  require_fit(snapshot, origin_.data, config_);
+  require_compatible_snapshot(snapshot, origin_.data, config_);
 }
 
 void RunSnapshots::take_folder_over() {
-  if (const std::optional<Snapshot> newest = newest_manifest(path_)) require_own(*newest);
+  if (const std::optional<Snapshot> newest = newest_manifest(path_)) require_same_run(*newest);
   Term& term = terms_.back();
   SnapshotFolder& held =
       term.folder.emplace(path_, config_.output.snapshot_keep, log_, run_in_term(origin_.run, formed_), finishing_);
   held.spare(spared_);
   term.writer.emplace(held, rank_, log_);
-  count_from_newest();
+  restart_interval_from_disk();
 }
 
 /// Measures the interval to the next checkpoint from the newest one on disk. Otherwise, frequent membership changes
 /// could postpone checkpoints forever.
-void RunSnapshots::count_from_newest() {
+void RunSnapshots::restart_interval_from_disk() {
   const std::optional<Snapshot> newest = newest_manifest(path_);
-  count_from(turn_of(newest ? newest->head.epoch : 0, !newest || !config_.replication.is_asynchronous()));
+  restart_interval(sequence_number(newest ? newest->head.epoch : 0, !newest || !config_.replication.is_asynchronous()));
   const std::int64_t since = std::max(origin_.began, newest ? newest->finished : 0);
   last_time_ -= std::chrono::seconds(std::max<std::int64_t>(0, std::time(nullptr) - since));
 }
@@ -105,12 +105,12 @@ void RunSnapshots::follow_together(const Roster& roster, const ShardPlan& plan, 
   follow(roster);
   plan_ = plan;
   find_writers(steps);
-  steps.broadcast(0, std::as_writable_bytes(std::span(&last_turn_, 1)));
+  steps.broadcast(0, std::as_writable_bytes(std::span(&last_sequence_, 1)));
 }
 
 void RunSnapshots::find_writers(RankSteps& steps) {
   const std::string held = steps.text_of_first(folder());
-  choose_writers(sum_over_ranks(steps, place_ == 0 || look_at(held) ? 0 : 1));
+  choose_writers(sum_over_ranks(steps, place_ == 0 || try_access_folder(held) ? 0 : 1));
 }
 
 std::string RunSnapshots::folder() const {
@@ -118,7 +118,7 @@ std::string RunSnapshots::folder() const {
   return normalized_absolute_path(path_).string();
 }
 
-bool RunSnapshots::look_at(const std::string& folder) {
+bool RunSnapshots::try_access_folder(const std::string& folder) {
   if (terms_.back().writer) return true;
   const std::uint64_t run = run_in_term(origin_.run, formed_);
   if (!sees_snapshot_folder(folder, run)) return false;

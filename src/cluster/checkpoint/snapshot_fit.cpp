@@ -38,7 +38,7 @@ std::uint64_t sum_of_row_digests(const CompressedRows& rows, const LocalRows& nu
   return all;
 }
 
-bool shapes_the_state(const std::string& key, const Config& config) {
+bool affects_training_state(const std::string& key, const Config& config) {
   if (key == "evaluate.clip" || key == "model.repeats")
     return config.solver.stop_after > 0;  // They affect how the best score was measured.
   if (key == "solver.epochs" || key == "solver.tolerance" || key == "solver.refit" || key == "model.warm_start")
@@ -66,13 +66,14 @@ std::vector<std::string> differing_settings(const Snapshot& snapshot, const Conf
     // A feature file may move or grow, because the mapping from features to factors is fitted again.
     const bool has_other_features =
         key.ends_with("_features") && (shown(both.first) == shown("")) != (shown(both.second) == shown(""));
-    if (!has_other_features && (shown(both.first) == shown(both.second) || !shapes_the_state(key, config))) continue;
+    if (!has_other_features && (shown(both.first) == shown(both.second) || !affects_training_state(key, config)))
+      continue;
     found.push_back(fmt::format("{} was {} and is now {}", key, shown(both.first), shown(both.second)));
   }
   return found;
 }
 
-void require_own_snapshots(const OutputConfig& output, bool resumes) {
+void check_snapshot_folder_use(const OutputConfig& output, bool resumes) {
   if (resumes && output.snapshots.empty()) {
     throw Error(ErrorCode::kBadInput,
                 "output.checkpoints is not set; set it to the directory of the checkpoints to resume from", "--resume");
@@ -93,14 +94,14 @@ std::uint64_t digest_of_users(const CompressedRows& train, const HeldOut* valida
          (validation != nullptr ? sum_of_row_digests(validation->known.view(), numbers, 1, pool) : 0);
 }
 
-std::string data_line(const Dataset& train, EntryIndex validation_entries, std::uint64_t digest) {
+std::string describe_training_data(const Dataset& train, EntryIndex validation_entries, std::uint64_t digest) {
   return fmt::format("{} users, {} items, {} entries{}, digest {}", train.lengths(Side::kUsers).rows,
                      train.lengths(Side::kItems).rows, train.entries(),
                      validation_entries > 0 ? fmt::format(", {} for validation", validation_entries) : "",
                      checksum_text(digest));
 }
 
-std::string data_line(const Dataset& train, const SharedHeldOut& validation, ThreadPool& pool) {
+std::string describe_training_data(const Dataset& train, const SharedHeldOut& validation, ThreadPool& pool) {
   const RowLengths users = train.lengths(Side::kUsers);
   const std::uint64_t bytes_of_user = sizeof(EntryIndex) * (1 + train.entries() / std::max<RowIndex>(users.rows, 1));
   std::uint64_t digest = 0;
@@ -111,10 +112,10 @@ std::string data_line(const Dataset& train, const SharedHeldOut& validation, Thr
     digest += digest_of_users(train.local_rows(Side::kUsers, numbers.ranges()).view(), held_out ? &*held_out : nullptr,
                               numbers, pool);
   }
-  return data_line(train, validation.facts().entries(), digest);
+  return describe_training_data(train, validation.facts().entries(), digest);
 }
 
-void require_fit(const Snapshot& snapshot, const std::string& data, const Config& config) {
+void require_compatible_snapshot(const Snapshot& snapshot, const std::string& data, const Config& config) {
   std::vector<std::string> found = differing_settings(snapshot, config);
   if (snapshot.head.data != data) {
     found.insert(found.begin(), fmt::format("the data was ({}) and is now ({})", snapshot.head.data, data));

@@ -16,7 +16,7 @@ namespace concerto {
 
 /// Throws Error{kBadInput} if the run resumes but no checkpoint folder is set, or if a new run would displace the
 /// checkpoints of another run.
-void require_own_snapshots(const OutputConfig& output, bool resumes);
+void check_snapshot_folder_use(const OutputConfig& output, bool resumes);
 
 /// Returns a digest of the users that have interactions here. The digests of all workers add up to that of a single
 /// process. `validation` may be null. Makes one pass over the interactions.
@@ -24,16 +24,18 @@ void require_own_snapshots(const OutputConfig& output, bool resumes);
                                             const LocalRows& numbers, ThreadPool& pool);
 
 /// Returns the description of the data that is stored in `SnapshotHead::data`.
-[[nodiscard]] std::string data_line(const Dataset& train, EntryIndex validation_entries, std::uint64_t digest);
+[[nodiscard]] std::string describe_training_data(const Dataset& train, EntryIndex validation_entries,
+                                                 std::uint64_t digest);
 
 /// Returns the description for `SnapshotHead::data`, and computes the digest by reading all the data in batches.
-[[nodiscard]] std::string data_line(const Dataset& train, const SharedHeldOut& validation, ThreadPool& pool);
+[[nodiscard]] std::string describe_training_data(const Dataset& train, const SharedHeldOut& validation,
+                                                 ThreadPool& pool);
 
 /// Returns a sentence for each setting that affects the training state and differs from the checkpoint. The number of
 /// epochs is not compared.
 [[nodiscard]] std::vector<std::string> differing_settings(const Snapshot& snapshot, const Config& config);
 
 /// Throws Error{kBadInput}, naming all differences, if the checkpoint does not match this run's data and settings.
-void require_fit(const Snapshot& snapshot, const std::string& data, const Config& config);
+void require_compatible_snapshot(const Snapshot& snapshot, const std::string& data, const Config& config);
 
 }  // namespace concerto

@@ -26,13 +26,13 @@ namespace concerto {
 namespace {
 
 /// Long enough to outlast a leader election in etcd or a busy launcher 0.
-constexpr std::chrono::milliseconds kOperatorPatience{10'000};
+constexpr std::chrono::milliseconds kOperatorTimeout{10'000};
 /// After this time without events, the client checks whether the job is still alive.
-constexpr std::chrono::milliseconds kOperatorStep{1'000};
+constexpr std::chrono::milliseconds kOperatorPollInterval{1'000};
 
 template <class Call>
-auto answer_of_job(const std::string& job, const Call& call) {
-  auto result = repeat_until(std::chrono::steady_clock::now() + kOperatorPatience, call);
+auto call_job_store(const std::string& job, const Call& call) {
+  auto result = repeat_until(std::chrono::steady_clock::now() + kOperatorTimeout, call);
   if (!result && result.failure().kind == FailureKind::kRefused) {
     throw Error(ErrorCode::kBadInput, "request denied: " + result.failure().message, "job " + job);
   }
@@ -45,7 +45,7 @@ auto answer_of_job(const std::string& job, const Call& call) {
 JoinedCredentials credentials_for_owner(const FoundJob& found, const JoinApplicant& applicant) {
   const JobContact& contact = found.contact;
   const JoinToken token{contact.job, contact.address_from(machine_name()), contact.fingerprint, contact.secret};
-  Result<JoinedCredentials> granted = applicant.ask(token, kOperatorPatience);
+  Result<JoinedCredentials> granted = applicant.ask(token, kOperatorTimeout);
   if (granted) return std::move(granted).value();
   const Failure& failure = granted.failure();
   const std::string file = found.file.string();
@@ -82,13 +82,13 @@ JobClient::JobClient(const JobAccess& access) {
 void JobClient::connect(const Credentials& credentials, const std::string& address) {
   job_ = holder_of(credentials).job;
   credentials_ = credentials;
-  network_ = make_tls_network(credentials, {.linger = kOperatorStep});
+  network_ = make_tls_network(credentials, {.linger = kOperatorPollInterval});
   store_ = make_embedded_store(*network_, address, {job_, Role::kLauncher, 0, 0});
 }
 
 JobClient::JobClient(const EtcdConfig& config)
     : job_(config.job), store_(open_etcd_store(config, {"--rendezvous", "--store-credentials"})) {
-  if (!answer_of_job(job_, [this] { return is_running(); })) {
+  if (!call_job_store(job_, [this] { return is_running(); })) {
     throw Error(ErrorCode::kBadInput,
                 fmt::format("no such job is running in {}; specify the name that was passed to concerto-launch --job",
                             store_->description()),
@@ -116,14 +116,14 @@ void JobClient::audit(const std::string& kind, const std::string& what) const {
   if (credentials_ || !audit_head_in(*store_)) return;
   const StoreEntry entry = reported_entry({job_, Role::kOperator, 0, 0}, draw_join_secret().substr(0, 12),
                                           {kind, "", fmt::format("{}, from {}", what, machine_name())});
-  (void)repeat_until(std::chrono::steady_clock::now() + kOperatorPatience,
+  (void)repeat_until(std::chrono::steady_clock::now() + kOperatorTimeout,
                      [&] { return store_->put(entry.key, entry.value); });
 }
 
-std::vector<AccessStatus> JobClient::access() const {
+std::vector<AccessStatus> JobClient::list_access() const {
   std::map<std::string, AccessStatus> all;
   for (const std::string_view prefix : {run_keys::kGranted, run_keys::kReaders, run_keys::kRevoked}) {
-    for (const StoreEntry& entry : answer_of_job(job_, [&] { return store_->list(prefix); }).entries) {
+    for (const StoreEntry& entry : call_job_store(job_, [&] { return store_->list(prefix); }).entries) {
       const auto identity = parse_name_in_keys(job_, std::string_view(entry.key).substr(prefix.size()));
       if (!identity || identity->role == Role::kRank) continue;
       AccessStatus& status = all.try_emplace(name_in_keys(*identity), AccessStatus{*identity}).first->second;
@@ -142,11 +142,11 @@ std::vector<AccessStatus> JobClient::access() const {
 
 void JobClient::revoke(const Identity& identity) const {
   const std::string by = credentials_ ? to_string(holder_of(*credentials_)) : "an operator";
-  (void)answer_of_job(job_, [&] { return store_->compare_and_swap(revocation_key(identity), 0, "by " + by); });
+  (void)call_job_store(job_, [&] { return store_->compare_and_swap(revocation_key(identity), 0, "by " + by); });
 }
 
 std::vector<Roster> JobClient::rosters() const {
-  const Store::Listing listing = answer_of_job(job_, [this] { return store_->list(run_keys::kRosters); });
+  const Store::Listing listing = call_job_store(job_, [this] { return store_->list(run_keys::kRosters); });
   std::vector<Roster> all;
   for (const StoreEntry& entry : listing.entries) {
     std::optional<Roster> roster = parse_roster(entry.value);
@@ -168,7 +168,7 @@ std::vector<MemberStatus> JobClient::members(const Roster& roster) const {
       status.host = facts->place.host;
       status.process = facts->process;
     }
-    const auto entry = answer_of_job(job_, [&] { return store_->get(run_keys::heartbeat(member.rank)); });
+    const auto entry = call_job_store(job_, [&] { return store_->get(run_keys::heartbeat(member.rank)); });
     const std::optional<Beat> beat = entry ? parse_beat(entry->value) : std::nullopt;
     if (beat && beat->node.incarnation == member.incarnation) status.epoch = beat->node.epoch;
   }
@@ -179,7 +179,7 @@ std::vector<monitor::WorkerProgress> JobClient::progress(const Roster& roster) c
   std::vector<monitor::WorkerProgress> all;
   if (!may_read_any_key()) return all;
   for (const RosterMember& member : roster.members) {
-    const auto entry = answer_of_job(job_, [&] { return store_->get(monitor::progress_key(member.rank)); });
+    const auto entry = call_job_store(job_, [&] { return store_->get(monitor::progress_key(member.rank)); });
     if (auto one = entry ? monitor::parse_progress(entry->value) : std::nullopt) all.push_back(*std::move(one));
   }
   return all;
@@ -189,10 +189,10 @@ RequestOutcome JobClient::request(const std::string& what, const std::stop_token
   const std::string name = fmt::format("request-{:.12}", draw_join_secret());
   const std::string key = run_keys::request(name);
   audit("request", what);
-  const Revision before = answer_of_job(job_, [&] { return store_->list(key); }).revision;
-  (void)answer_of_job(job_, [&] { return store_->compare_and_swap(key, 0, what); });
+  const Revision before = call_job_store(job_, [&] { return store_->list(key); }).revision;
+  (void)call_job_store(job_, [&] { return store_->compare_and_swap(key, 0, what); });
   std::optional<RequestOutcome> outcome = await_outcome(name, before, stop);
-  store_->limit_calls(2 * kOperatorStep);  // The job may have just ended.
+  store_->limit_calls(2 * kOperatorPollInterval);  // The job may have just ended.
   const bool is_withdrawn = store_->erase(key).ok();
   if (outcome) return *std::move(outcome);
   throw Error(
@@ -205,20 +205,20 @@ RequestOutcome JobClient::request(const std::string& what, const std::stop_token
 
 std::optional<RequestOutcome> JobClient::await_outcome(const std::string& name, Revision after,
                                                        const std::stop_token& stop) const {
-  const auto watch = answer_of_job(job_, [&] { return store_->watch(run_keys::kAll, after); });
+  const auto watch = call_job_store(job_, [&] { return store_->watch(run_keys::kAll, after); });
   const std::stop_callback interrupt(stop, [&watch] { watch->interrupt(); });
   RequestTracker tracker(name);
   while (!stop.stop_requested()) {
-    std::vector<StoreEvent> events = answer_of_job(job_, [&] { return watch->next(kOperatorStep); }).events;
+    std::vector<StoreEvent> events = call_job_store(job_, [&] { return watch->next(kOperatorPollInterval); }).events;
     // The events of a reset may be in any order.
     std::ranges::sort(events, {}, [](const StoreEvent& event) { return event.entry.modified; });
     for (const StoreEvent& event : events) {
       if (event.is_deletion) continue;
-      if (auto outcome = tracker.take(event.entry)) return outcome;
+      if (auto outcome = tracker.process_entry(event.entry)) return outcome;
     }
     if (events.empty() &&
-        !answer_of_job(job_, [&] { return stop.stop_requested() ? Result<bool>(true) : is_running(); })) {
-      return RequestOutcome{RequestOutcome::Kind::kOvertaken, "the job ended before the request was completed"};
+        !call_job_store(job_, [&] { return stop.stop_requested() ? Result<bool>(true) : is_running(); })) {
+      return RequestOutcome{RequestOutcome::Kind::kInterrupted, "the job ended before the request was completed"};
     }
   }
   return std::nullopt;

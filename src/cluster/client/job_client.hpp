@@ -65,7 +65,7 @@ class JobClient {
   /// Reports an operator's action to the audit log, on a best-effort basis. This is needed only with etcd, which does
   /// not log requests there, and does nothing otherwise.
   void audit(const std::string& kind, const std::string& what) const;
-  [[nodiscard]] std::vector<AccessStatus> access() const;
+  [[nodiscard]] std::vector<AccessStatus> list_access() const;
   void revoke(const Identity& identity) const;
   /// Returns all membership views in order. There are none before the rendezvous is complete.
   [[nodiscard]] std::vector<Roster> rosters() const;

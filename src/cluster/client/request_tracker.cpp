@@ -20,23 +20,23 @@ std::optional<RequestOutcome> outcome_of_grant(const Roster& grant, const Roster
   if (later.has(leaver.rank, leaver.incarnation)) {
     const bool is_leaving = later.members[later.index_of(leaver.rank).value_or(0)].is_leaving;
     if (is_leaving || later.change != RosterChange::kLost) return std::nullopt;
-    return RequestOutcome{kOvertaken, fmt::format("rank {} cannot leave: the run needs it because rank {} was lost",
-                                                  leaver.rank, later.subject.rank)};
+    return RequestOutcome{kInterrupted, fmt::format("rank {} cannot leave: the run needs it because rank {} was lost",
+                                                    leaver.rank, later.subject.rank)};
   }
   if (later.change == RosterChange::kLeft) return RequestOutcome{kDone, fmt::format("rank {} has left", leaver.rank)};
-  return RequestOutcome{kOvertaken, fmt::format("rank {} was lost before it had handed over its blocks: {}",
-                                                leaver.rank, later.evidence)};
+  return RequestOutcome{kInterrupted, fmt::format("rank {} was lost before it had handed over its blocks: {}",
+                                                  leaver.rank, later.evidence)};
 }
 
 }  // namespace
 
-std::optional<RequestOutcome> RequestTracker::take(const StoreEntry& entry) {
+std::optional<RequestOutcome> RequestTracker::process_entry(const StoreEntry& entry) {
   using enum RequestOutcome::Kind;
   if (entry.key == run_keys::answer(name_) && !grant_) {
     if (!entry.value.starts_with(run_keys::kIsSoAlready)) return RequestOutcome{kRefused, entry.value};
     return RequestOutcome{kDone, entry.value.substr(run_keys::kIsSoAlready.size())};
   }
-  if (entry.key == run_keys::kFailure) return RequestOutcome{kOvertaken, "the job has failed: " + entry.value};
+  if (entry.key == run_keys::kFailure) return RequestOutcome{kInterrupted, "the job has failed: " + entry.value};
   const auto roster = entry.key.starts_with(run_keys::kRosters) ? parse_roster(entry.value) : std::nullopt;
   if (!roster) return std::nullopt;
   if (!grant_ && granted_request(*roster) == name_) grant_ = roster;
@@ -44,7 +44,7 @@ std::optional<RequestOutcome> RequestTracker::take(const StoreEntry& entry) {
     if (auto outcome = outcome_of_grant(*grant_, *roster)) return outcome;
   }
   if (roster->stage == RunStage::kDone)
-    return RequestOutcome{kOvertaken, "the run ended before the request was completed"};
+    return RequestOutcome{kInterrupted, "the run ended before the request was completed"};
   return std::nullopt;
 }
 

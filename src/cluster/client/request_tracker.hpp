@@ -13,12 +13,12 @@ namespace concerto {
 
 struct RequestOutcome {
   enum class Kind : std::uint8_t {
-    kDone,       ///< The worker has left, the level is set, or training has resumed from the checkpoint.
-    kRefused,    ///< The request was rejected, and nothing has changed.
-    kOvertaken,  ///< The run ended or a worker was lost before the request completed.
+    kDone,         ///< The worker has left, the level is set, or training has resumed from the checkpoint.
+    kRefused,      ///< The request was rejected, and nothing has changed.
+    kInterrupted,  ///< The run ended or a worker was lost before the request completed.
   };
   Kind kind = Kind::kDone;
-  std::string words;  ///< A one-line description.
+  std::string message;  ///< A one-line description.
 };
 
 class RequestTracker {
@@ -27,7 +27,7 @@ class RequestTracker {
   explicit RequestTracker(std::string name) : name_(std::move(name)) {}
   /// Processes an entry under `run_keys::kAll`, and returns the outcome once it is known. Entries must be passed in the
   /// order in which they were written, but may be replayed from the beginning.
-  [[nodiscard]] std::optional<RequestOutcome> take(const StoreEntry& entry);
+  [[nodiscard]] std::optional<RequestOutcome> process_entry(const StoreEntry& entry);
 
  private:
   std::string name_;

@@ -56,7 +56,7 @@ class ReadService final : public RunService {
       : setup_(setup), server_(server), start_(start) {}
 
   [[nodiscard]] std::uint16_t message_type() const override { return 0; }
-  [[nodiscard]] bool received(ServiceHost&, Rank, std::span<const std::byte>) override { return false; }
+  [[nodiscard]] bool on_message(ServiceHost&, Rank, std::span<const std::byte>) override { return false; }
 
   void poll(ServiceHost& host) override {
     if (!inbox_) make_offer(host);

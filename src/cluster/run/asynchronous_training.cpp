@@ -229,9 +229,9 @@ void AsynchronousTraining::Impl::make_services() {
   if (setup_.readers != nullptr) add(make_read_service(for_services_, *setup_.readers, start_.epoch));
   if (node_.is_leased) add(make_lease_service(for_services_));
   if (config().replication.control != "auto" || node_.has_deadlines) return;
-  AutoLinks links;
-  links.ask = std::bind_front(&DialService::wish, dial);
-  links.is_held = [dial] { return dial->position().is_held; };
+  AutoServiceCallbacks links;
+  links.request_change = std::bind_front(&DialService::wish, dial);
+  links.is_fixed_by_operator = [dial] { return dial->position().is_held; };
   links.drift = [sentinel](Side side) { return sentinel->drift()[static_cast<std::size_t>(side)]; };
   links.loss = [this] { return epoch_service_->last_loss(); };
   add(make_auto_service(for_services_, std::move(links)));
@@ -247,7 +247,7 @@ Roster AsynchronousTraining::Impl::train(const TrainObserver& observer, const st
   run.sampling = {config().replication.sample_seconds, sampled_};
   run.last_snapshot = setup_.last_snapshot;
   run.on_loss = [this](const std::string& line) { setup_.group.setup().log.warn(line); };
-  run.on_sweep = [this](SweepClock sweep, double seconds) { epoch_service_->swept(sweep, seconds); };
+  run.on_sweep = [this](SweepClock sweep, double seconds) { epoch_service_->sweep_finished(sweep, seconds); };
   for (const auto& service : services_) run.services.push_back(service.get());
   on_epoch_ = observer.on_epoch;
   if (setup_.snapshots != nullptr) {

@@ -199,7 +199,7 @@ std::string RankedTraining::refuse_rollback(const std::string& snapshot) const {
     return "this run does not write checkpoints because output.checkpoints is not set";
 
   if (refit_epochs_of(roster()) > 0) return "the run is refitting, and a refit has no checkpoints";
-  return first_inputs_.snapshots->refuse_rollback(snapshot);
+  return first_inputs_.snapshots->prepare_rollback(snapshot);
 }
 
 // -- the loop --

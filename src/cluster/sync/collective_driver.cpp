@@ -415,7 +415,7 @@ void Driver::end_epoch(bool goes_on) {
 
 /// Collectives must begin in the same order on all workers, so only the last batch travels beside the next epoch.
 void Driver::gather_snapshot(std::uint32_t epoch, const std::function<void()>& go_on) {
-  const auto gather = run_.snapshots != nullptr ? run_.snapshots->gathering() : std::nullopt;
+  const auto gather = run_.snapshots != nullptr ? run_.snapshots->next_gather_batch() : std::nullopt;
   if (!gather) return go_on();
   const bool is_last = run_.snapshots->is_last_batch();
   const auto next = [this, epoch, go_on, is_last] {
@@ -423,7 +423,7 @@ void Driver::gather_snapshot(std::uint32_t epoch, const std::function<void()>& g
   };
   const OperationTag tag{run_.membership, Purpose::kUserRows, epoch, 1};
   await(communicator_.gather(tag, 0, gather->mine, gather->received, gather->sizes),
-        [this, next] { compute([this] { run_.snapshots->gathered(); }, next); });
+        [this, next] { compute([this] { run_.snapshots->finish_gather_batch(); }, next); });
   if (is_last) go_on();
 }
 

@@ -43,7 +43,7 @@ class LogFile {
 
 /// Returns the last record, or nullopt if the file does not end with a complete record.
 std::optional<audit::Record> last_record(const InputFile& file) {
-  std::string tail(std::min<std::uint64_t>(file.size(), audit::kMostLineBytes + 1), '\0');
+  std::string tail(std::min<std::uint64_t>(file.size(), audit::kMaxLineBytes + 1), '\0');
   file.read_at(file.size() - tail.size(), std::as_writable_bytes(std::span(tail)));
   if (!tail.ends_with('\n')) return std::nullopt;
   tail.pop_back();
@@ -51,14 +51,14 @@ std::optional<audit::Record> last_record(const InputFile& file) {
 }
 
 /// Returns why `record` cannot follow `head`, or an empty string if it can.
-std::string break_in_chain(const AuditHead& head, const audit::Record& record, bool is_closed) {
+std::string describe_chain_break(const AuditHead& head, const audit::Record& record, bool is_closed) {
   if (record.head.records != head.records + 1) {
     return fmt::format("found record {} where record {} was expected; records were removed, inserted or reordered",
                        record.head.records, head.records + 1);
   }
   if (is_closed && record.kind != audit::kOpened)
     return "the record is not preceded by an \"opened\" record of its writer; it was inserted";
-  if (!audit::is_signed(record.head)) return "the signature is invalid; the record was modified";
+  if (!audit::has_valid_signature(record.head)) return "the signature is invalid; the record was modified";
   return record.previous == head.hash
              ? ""
              : "the record does not chain to the previous line; one of the two comes from a different log";
@@ -92,13 +92,13 @@ class AuditLog::Impl {
 
   void add(const AuditEvent& event) noexcept {
     const std::scoped_lock lock(mutex_);
-    if (event.kind == "refused" && !has_room_for_refusal()) return;
+    if (event.kind == "refused" && !admit_refusal()) return;
     try_to_write(event);
   }
 
   AuditHead sync() {
     std::unique_lock lock(mutex_);
-    if (Clock::now() >= second_ends_) tell_of_surplus();
+    if (Clock::now() >= second_ends_) log_suppressed_refusals();
     AuditHead head = head_;
     const bool is_news = std::exchange(synced_, head.records) != head.records;
     lock.unlock();
@@ -108,7 +108,7 @@ class AuditLog::Impl {
 
   void close() noexcept {
     const std::scoped_lock lock(mutex_);
-    tell_of_surplus();
+    log_suppressed_refusals();
     try_to_write({std::string(audit::kClosed), by_, ""});
     ::fdatasync(file_.get());
   }
@@ -150,20 +150,21 @@ class AuditLog::Impl {
     }
   }
 
-  bool has_room_for_refusal() {
+  bool admit_refusal() {
     if (const Clock::time_point now = Clock::now(); now >= second_ends_) {
-      tell_of_surplus();
+      log_suppressed_refusals();
       second_ends_ = now + std::chrono::seconds(1);
       refusals_ = 0;
     }
     if (refusals_++ < kMostRefusalsASecond) return true;
-    ++surplus_;
+    ++suppressed_refusals_;
     return false;
   }
 
-  void tell_of_surplus() {
-    if (surplus_ == 0) return;
-    try_to_write({"refused", by_, fmt::format("{} more within the same second", std::exchange(surplus_, 0))});
+  void log_suppressed_refusals() {
+    if (suppressed_refusals_ == 0) return;
+    try_to_write(
+        {"refused", by_, fmt::format("{} more within the same second", std::exchange(suppressed_refusals_, 0))});
   }
 
   std::string path_;
@@ -172,13 +173,13 @@ class AuditLog::Impl {
   audit::Signer signer_;
   LogFile file_;
   std::mutex mutex_;  // Guards the members below.
-  AuditHead head_ = audit::first_head();
+  AuditHead head_ = audit::empty_log_head();
   std::uint64_t size_ = 0;
   std::uint64_t synced_ = 0;
   std::uint64_t lost_ = 0;
   Clock::time_point second_ends_;
   std::uint64_t refusals_ = 0;  ///< The number of "refused" events in the current second.
-  std::uint64_t surplus_ = 0;
+  std::uint64_t suppressed_refusals_ = 0;
 };
 
 AuditLog::AuditLog(const std::filesystem::path& path, const std::string& by, const std::string& purpose, Log log,
@@ -199,19 +200,19 @@ AuditHead AuditLog::sync() {
 
 AuditVerdict verify_audit_log(const std::filesystem::path& path, std::span<const AuditHead> heads) {
   const auto is_being_written = [&] { return !LogFile(path, O_RDONLY | O_NONBLOCK).lock(LOCK_SH); };
-  AuditVerdict verdict{audit::first_head(), 0, {}, is_being_written()};
+  AuditVerdict verdict{audit::empty_log_head(), 0, {}, is_being_written()};
   const auto damage = [&](const std::string& what) {
     return Error(ErrorCode::kCorrupt, what, fmt::format("{}:{}", path.string(), verdict.head.records + 1));
   };
   std::ifstream in(path, std::ios::binary);
-  std::string line(audit::kMostLineBytes, '\0');
+  std::string line(audit::kMaxLineBytes, '\0');
   bool is_closed = true;
   while (in.getline(line.data(), std::ssize(line)) && !in.eof()) {
     auto record = audit::parse_record(std::string_view(line).substr(0, static_cast<std::size_t>(in.gcount()) - 1));
     if (!record) throw damage("the line is not a valid audit record; it was modified");
     const bool is_opening = record->kind == audit::kOpened;
     if (!is_opening) record->head.signer = verdict.head.signer;
-    if (const std::string why = break_in_chain(verdict.head, *record, is_closed); !why.empty()) throw damage(why);
+    if (const std::string why = describe_chain_break(verdict.head, *record, is_closed); !why.empty()) throw damage(why);
     const auto differs = [&](const AuditHead& one) {
       return one.records == record->head.records && one != record->head;
     };

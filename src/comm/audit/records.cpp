@@ -35,27 +35,27 @@ const unsigned char* unsigned_bytes(std::string_view text) {
 }
 
 template <std::size_t Count>
-std::string digits_of(const std::array<unsigned char, Count>& bytes) {
+std::string encode_hex_digits(const std::array<unsigned char, Count>& bytes) {
   return fmt::format("{:02x}", fmt::join(bytes, ""));
 }
 
-bool is_digits(std::string_view text, std::size_t bytes) {
+bool is_hex_of_size(std::string_view text, std::size_t bytes) {
   return text.size() == 2 * bytes && text.find_first_not_of("0123456789abcdef") == std::string_view::npos;
 }
 
-std::vector<unsigned char> bytes_of_digits(std::string_view digits) {
+std::vector<unsigned char> decode_hex_digits(std::string_view digits) {
   std::vector<unsigned char> bytes(digits.size() / 2);
   for (std::size_t k = 0; k < bytes.size(); ++k) std::from_chars(&digits[2 * k], &digits[2 * k] + 2, bytes[k], 16);
   return bytes;
 }
 
-std::string hash_of(std::string_view text) {
+std::string sha256_hex_digest(std::string_view text) {
   std::array<unsigned char, kHashBytes> digest{};
   SHA256(unsigned_bytes(text), text.size(), digest.data());
-  return digits_of(digest);
+  return encode_hex_digits(digest);
 }
 
-std::string time_of_record() {
+std::string current_timestamp() {
   const auto now = std::chrono::system_clock::now();
   const auto milliseconds = std::chrono::duration_cast<std::chrono::milliseconds>(now.time_since_epoch()).count();
   return fmt::format("{:%Y-%m-%dT%H:%M:%S}.{:03}Z", fmt::gmtime(std::time_t{milliseconds / 1000}), milliseconds % 1000);
@@ -63,18 +63,18 @@ std::string time_of_record() {
 
 /// Parses a JSON object and drops anything nested more deeply than its members. The result is not an object if the text
 /// is too long or is not a JSON object.
-Json flat_object(std::string_view text) {
-  if (text.size() > kMostLineBytes) return {};
+Json parse_flat_object(std::string_view text) {
+  if (text.size() > kMaxLineBytes) return {};
   return Json::parse(
       text, [](int depth, nlohmann::json::parse_event_t, const Json&) { return depth <= 1; }, false);
 }
 
-std::string text_in(const Json& object, const char* name) {
+std::string string_member(const Json& object, const char* name) {
   const auto found = object.find(name);
   return found != object.end() && found->is_string() ? found->get<std::string>() : "";
 }
 
-std::uint64_t count_in(const Json& object, const char* name) {
+std::uint64_t unsigned_member(const Json& object, const char* name) {
   const auto found = object.find(name);
   return found != object.end() && found->is_number_unsigned() ? found->get<std::uint64_t>() : 0;
 }
@@ -86,7 +86,7 @@ std::uint64_t count_in(const Json& object, const char* name) {
 
 }  // namespace
 
-AuditHead first_head() {
+AuditHead empty_log_head() {
   return {0, std::string(2 * kHashBytes, '0'), "", ""};
 }
 
@@ -94,22 +94,22 @@ Signer::Signer() : key_(EVP_PKEY_Q_keygen(nullptr, nullptr, "ED25519"), EVP_PKEY
   std::array<unsigned char, kPublicKeyBytes> bytes{};
   std::size_t size = bytes.size();
   if (!key_ || EVP_PKEY_get_raw_public_key(key_.get(), bytes.data(), &size) != 1) fail_to_sign();
-  public_key_ = digits_of(bytes);
+  public_key_ = encode_hex_digits(bytes);
 }
 
 std::string Signer::next_line(const AuditEvent& event, AuditHead& head) const {
-  constexpr std::size_t kMostName = 256;  // JSON escaping can expand a byte to six.
-  constexpr std::size_t kMostWhat = 4096;
+  constexpr std::size_t kMaxNameBytes = 256;  // JSON escaping can expand a byte to six.
+  constexpr std::size_t kMaxDescriptionBytes = 4096;
   Json json = {{"n", head.records + 1},
-               {"time", time_of_record()},
-               {"event", event.kind.substr(0, kMostName)},
-               {"by", event.by.substr(0, kMostName)},
-               {"what", event.what.substr(0, kMostWhat)}};
+               {"time", current_timestamp()},
+               {"event", event.kind.substr(0, kMaxNameBytes)},
+               {"by", event.by.substr(0, kMaxNameBytes)},
+               {"what", event.what.substr(0, kMaxDescriptionBytes)}};
   if (event.kind == kOpened) json["signer"] = public_key_;
   json["previous"] = head.hash;
   std::string line = json.dump(-1, ' ', true, Json::error_handler_t::replace);
   line.pop_back();
-  const std::string hash = hash_of(line);
+  const std::string hash = sha256_hex_digest(line);
   std::array<unsigned char, kSignatureBytes> signature{};
   std::size_t size = signature.size();
   const SigningContext context(EVP_MD_CTX_new(), EVP_MD_CTX_free);
@@ -117,29 +117,29 @@ std::string Signer::next_line(const AuditEvent& event, AuditHead& head) const {
       EVP_DigestSign(context.get(), signature.data(), &size, unsigned_bytes(hash), hash.size()) != 1) {
     fail_to_sign();
   }
-  head = {head.records + 1, hash, public_key_, digits_of(signature)};
+  head = {head.records + 1, hash, public_key_, encode_hex_digits(signature)};
   return fmt::format("{}{}{}{}\n", line, kSignatureMember, head.signature, kRecordEnd);
 }
 
 std::optional<Record> parse_record(std::string_view line) {
-  const Json json = flat_object(line);
+  const Json json = parse_flat_object(line);
   if (!json.is_object()) return std::nullopt;
-  Record record{text_in(json, "event"),
-                text_in(json, "previous"),
-                {count_in(json, "n"), "", text_in(json, "signer"), text_in(json, "signature")}};
+  Record record{string_member(json, "event"),
+                string_member(json, "previous"),
+                {unsigned_member(json, "n"), "", string_member(json, "signer"), string_member(json, "signature")}};
   const std::string end = fmt::format("{}{}{}", kSignatureMember, record.head.signature, kRecordEnd);
-  const bool has_signer = is_digits(record.head.signer, kPublicKeyBytes);
-  if (record.head.records == 0 || !is_digits(record.head.signature, kSignatureBytes) || !line.ends_with(end) ||
+  const bool has_signer = is_hex_of_size(record.head.signer, kPublicKeyBytes);
+  if (record.head.records == 0 || !is_hex_of_size(record.head.signature, kSignatureBytes) || !line.ends_with(end) ||
       (record.kind == kOpened ? !has_signer : json.contains("signer"))) {
     return std::nullopt;
   }
-  record.head.hash = hash_of(line.substr(0, line.size() - end.size()));
+  record.head.hash = sha256_hex_digest(line.substr(0, line.size() - end.size()));
   return record;
 }
 
-bool is_signed(const AuditHead& head) {
-  const std::vector<unsigned char> signer = bytes_of_digits(head.signer);
-  const std::vector<unsigned char> signature = bytes_of_digits(head.signature);
+bool has_valid_signature(const AuditHead& head) {
+  const std::vector<unsigned char> signer = decode_hex_digits(head.signer);
+  const std::vector<unsigned char> signature = decode_hex_digits(head.signature);
   const std::unique_ptr<EVP_PKEY, decltype(&EVP_PKEY_free)> key(
       EVP_PKEY_new_raw_public_key(EVP_PKEY_ED25519, nullptr, signer.data(), signer.size()), EVP_PKEY_free);
   const SigningContext context(EVP_MD_CTX_new(), EVP_MD_CTX_free);
@@ -158,13 +158,13 @@ std::string encode_audit_head(const AuditHead& head) {
 }
 
 std::optional<AuditHead> parse_audit_head(std::string_view text) {
-  const audit::Json json = audit::flat_object(text);
+  const audit::Json json = audit::parse_flat_object(text);
   if (!json.is_object()) return std::nullopt;
-  AuditHead head{audit::count_in(json, "records"), audit::text_in(json, "hash"), audit::text_in(json, "signer"),
-                 audit::text_in(json, "signature")};
-  const bool is_whole = head.records > 0 && audit::is_digits(head.hash, audit::kHashBytes) &&
-                        audit::is_digits(head.signer, audit::kPublicKeyBytes) &&
-                        audit::is_digits(head.signature, audit::kSignatureBytes);
+  AuditHead head{audit::unsigned_member(json, "records"), audit::string_member(json, "hash"),
+                 audit::string_member(json, "signer"), audit::string_member(json, "signature")};
+  const bool is_whole = head.records > 0 && audit::is_hex_of_size(head.hash, audit::kHashBytes) &&
+                        audit::is_hex_of_size(head.signer, audit::kPublicKeyBytes) &&
+                        audit::is_hex_of_size(head.signature, audit::kSignatureBytes);
   return is_whole ? std::optional(std::move(head)) : std::nullopt;
 }
 

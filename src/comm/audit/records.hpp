@@ -21,10 +21,10 @@ namespace concerto::audit {
 inline constexpr std::string_view kOpened = "opened";
 inline constexpr std::string_view kClosed = "closed";
 /// The maximum length of a line. The fields of an event are truncated to fit.
-inline constexpr std::size_t kMostLineBytes = std::size_t{32} << 10U;
+inline constexpr std::size_t kMaxLineBytes = std::size_t{32} << 10U;
 
 /// Returns the head of an empty log.
-[[nodiscard]] AuditHead first_head();
+[[nodiscard]] AuditHead empty_log_head();
 
 class Signer {
  public:
@@ -46,6 +46,6 @@ struct Record {
 };
 /// Parses a line without its newline. Returns nullopt if the line is not a valid record.
 [[nodiscard]] std::optional<Record> parse_record(std::string_view line);
-[[nodiscard]] bool is_signed(const AuditHead& head);
+[[nodiscard]] bool has_valid_signature(const AuditHead& head);
 
 }  // namespace concerto::audit

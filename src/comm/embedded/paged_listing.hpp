@@ -30,9 +30,9 @@ class PagedListing {
     if (!page.entries.empty()) next_.last_key = page.entries.back().key;
     for (StoreEntry& entry : page.entries) insert(std::move(entry));
     next_.revision = page.revision;
-    is_whole_ = !page.has_more;
+    is_complete_ = !page.has_more;
   }
-  [[nodiscard]] bool is_whole() const noexcept { return is_whole_; }
+  [[nodiscard]] bool is_complete() const noexcept { return is_complete_; }
   [[nodiscard]] Store::Listing take() && {
     Store::Listing listing{next_.revision, {}};
     listing.entries.reserve(entries_.size());
@@ -48,11 +48,11 @@ class PagedListing {
 
   ListMore next_;
   std::map<std::string, StoreEntry> entries_;
-  bool is_whole_ = false;
+  bool is_complete_ = false;
 };
 
 /// Returns the reset message that a watch receives in place of the changes that it has missed.
-[[nodiscard]] inline Changed reset_to(Store::Listing listing) {
+[[nodiscard]] inline Changed make_watch_reset(Store::Listing listing) {
   Changed reset{true, listing.revision, {}};
   for (StoreEntry& entry : listing.entries) reset.events.push_back({false, std::move(entry)});
   std::ranges::sort(reset.events, {}, [](const StoreEvent& event) { return event.entry.modified; });

@@ -9,25 +9,25 @@
 namespace concerto::embedded {
 namespace {
 
-struct AccessOfRequest {
+struct RequiredAccessVisitor {
   using Access = std::optional<StoreAccess>;
   const Identity& who;
 
-  [[nodiscard]] Access writing(const std::string& key, const std::string& value) const {
-    constexpr std::size_t kMostTold = 200;
-    return StoreAccess{privilege_to_write(who, key), "write", key, value.substr(0, kMostTold)};
+  [[nodiscard]] Access write_access(const std::string& key, const std::string& value) const {
+    constexpr std::size_t kMaxLoggedBytes = 200;
+    return StoreAccess{privilege_to_write(who, key), "write", key, value.substr(0, kMaxLoggedBytes)};
   }
   Access operator()(const Hello&) const { return {}; }
   Access operator()(const Ping&) const { return {}; }
   Access operator()(const Cancel&) const { return {}; }
-  Access operator()(const Get& get) const { return access_of_reading(get.key); }
-  Access operator()(const List& list) const { return access_of_reading(list.prefix); }
-  Access operator()(const ListMore& more) const { return access_of_reading(more.prefix); }
-  Access operator()(const Poll& poll) const { return access_of_reading(poll.prefix); }
-  Access operator()(const Put& put) const { return writing(put.key, put.value); }
-  Access operator()(const Swap& swap) const { return writing(swap.key, swap.value); }
-  Access operator()(const Lock& lock) const { return writing("locks/" + lock.name, ""); }
-  Access operator()(const Unlock& unlock) const { return writing("locks/" + unlock.name, ""); }
+  Access operator()(const Get& get) const { return required_read_access(get.key); }
+  Access operator()(const List& list) const { return required_read_access(list.prefix); }
+  Access operator()(const ListMore& more) const { return required_read_access(more.prefix); }
+  Access operator()(const Poll& poll) const { return required_read_access(poll.prefix); }
+  Access operator()(const Put& put) const { return write_access(put.key, put.value); }
+  Access operator()(const Swap& swap) const { return write_access(swap.key, swap.value); }
+  Access operator()(const Lock& lock) const { return write_access("locks/" + lock.name, ""); }
+  Access operator()(const Unlock& unlock) const { return write_access("locks/" + unlock.name, ""); }
   Access operator()(const Grant&) const { return StoreAccess{Privilege::kHoldLeases}; }
   Access operator()(const KeepAlive&) const { return StoreAccess{Privilege::kHoldLeases}; }
   Access operator()(const Revoke&) const { return StoreAccess{Privilege::kHoldLeases}; }
@@ -40,12 +40,12 @@ struct AccessOfRequest {
 
 }  // namespace
 
-StoreAccess access_of_reading(const std::string& key) {
+StoreAccess required_read_access(const std::string& key) {
   return {privilege_to_read(key), "read", key};
 }
 
-std::optional<StoreAccess> access_of(const Identity& who, const RequestBody& request) {
-  return std::visit(AccessOfRequest{who}, request);
+std::optional<StoreAccess> required_access(const Identity& who, const RequestBody& request) {
+  return std::visit(RequiredAccessVisitor{who}, request);
 }
 
 std::string describe(const StoreAccess& access) {

@@ -19,9 +19,9 @@ struct StoreAccess {
   [[nodiscard]] bool is_read() const noexcept { return verb == "read"; }
 };
 
-[[nodiscard]] StoreAccess access_of_reading(const std::string& key);
+[[nodiscard]] StoreAccess required_read_access(const std::string& key);
 /// Returns the access that a request needs, or nullopt if the request only maintains the connection.
-[[nodiscard]] std::optional<StoreAccess> access_of(const Identity& who, const RequestBody& request);
+[[nodiscard]] std::optional<StoreAccess> required_access(const Identity& who, const RequestBody& request);
 /// Returns a description such as "write 'run/requests/a': leave 2 1".
 [[nodiscard]] std::string describe(const StoreAccess& access);
 

@@ -238,7 +238,7 @@ Result<Store::Listing> StoreClient::list(const std::string& prefix, std::optiona
   const std::string what = fmt::format("list '{}'", prefix);
   PagedListing listing(prefix);
   if (first) listing.add(std::move(*first));
-  for (int beginnings = 1; !listing.is_whole();) {
+  for (int beginnings = 1; !listing.is_complete();) {
     auto answer = call(listing.request(), StoreDeadline(call_limit_, is_interrupted), Repeat::kSafe, what);
     if (!answer) {
       if (answer.failure().kind != FailureKind::kConflict) return answer.failure();
@@ -259,7 +259,7 @@ Result<std::optional<Changed>> StoreClient::reset(Cursor& cursor, Page first) {
   auto listing = list(cursor.prefix, std::move(first), &cursor.is_interrupted);
   if (listing) {
     cursor.after = listing.value().revision;
-    return std::optional(reset_to(std::move(listing).value()));
+    return std::optional(make_watch_reset(std::move(listing).value()));
   }
   const FailureKind kind = listing.failure().kind;
   if (kind != FailureKind::kTimeout && kind != FailureKind::kUnreachable) return listing.failure();

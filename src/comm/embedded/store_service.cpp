@@ -188,7 +188,7 @@ StoreService::Reply StoreService::changes_of(const WaitingPoll& poll, Revision c
   if (!changes) {
     StoreMachine::Keys keys = machine_.list(poll.prefix);
     if (keys.has_more) return Page{machine_.revision(), {}, std::move(keys.entries), true};
-    return reset_to({machine_.revision(), std::move(keys.entries)});
+    return make_watch_reset({machine_.revision(), std::move(keys.entries)});
   }
   // Without events too, before the history has moved past the revision that a new connection would ask from.
   if (changes->events.empty() && !is_falling_behind(poll.after)) return std::nullopt;
@@ -260,7 +260,7 @@ StoreService::Reply StoreService::reply(const Caller& caller, Unlock& unlock) {
 
 StoreService::Reply StoreService::answer(ClientId id, Request& request) {
   Client& client = clients_.at(id);
-  const std::optional<StoreAccess> access = access_of(client.identity, request.body);
+  const std::optional<StoreAccess> access = required_access(client.identity, request.body);
   std::string why;
   if (client.identity.job != job_) {
     why = fmt::format("this store belongs to job '{}' and does not accept {}", job_, to_uri(client.identity));
@@ -315,7 +315,7 @@ void StoreService::serve_waiting(std::vector<Outgoing>& out) {
   for (const PollId id : polls_concerned()) {
     const WaitingPoll& poll = polls_.at(id);
     Client& client = clients_.at(poll.client);
-    const auto refusal = objection(client.identity, access_of_reading(poll.prefix));
+    const auto refusal = objection(client.identity, required_read_access(poll.prefix));
     if (refusal) note(client, {"refused", "the store", refusal->message});
     Reply body = refusal ? failed(*refusal) : changes_of(poll, served_);
     if (!body) continue;

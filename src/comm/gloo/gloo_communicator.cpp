@@ -62,7 +62,7 @@ Result<std::unique_ptr<Transport>> connect_all(Store& store, Rank rank, Rank siz
   const auto reach_limit = std::min(limits.connect, limits.reach);
   const std::string address = gloo_address(options);
   const ReservedPort own_port(address, options.ports);
-  Introductions introductions(host_and_port(address, own_port.number()), group, rank, formation.stop);
+  PeerConnector introductions(host_and_port(address, own_port.number()), group, rank, formation.stop);
   const std::string mine = fmt::format("{}{}", introductions.address(), has_gloo() ? "" : kWithoutGloo);
   const auto addresses = trade_addresses(store, rank, size, options, mine, deadline);
   if (!addresses) return addresses.failure();
@@ -77,9 +77,9 @@ Result<std::unique_ptr<Transport>> connect_all(Store& store, Rank rank, Rank siz
     const Rank lower = std::min(peer, rank);
     const std::string& place = addresses.value()[lower];
     for (std::uint8_t way = 0; way < GlooTransport::kWays; ++way) {
-      Result<Socket> connection = peer < rank
-                                      ? introductions.call(place, way, std::chrono::steady_clock::now() + reach_limit)
-                                      : introductions.await(peer, way, deadline);
+      Result<Socket> connection =
+          peer < rank ? introductions.connect_to(place, way, std::chrono::steady_clock::now() + reach_limit)
+                      : introductions.accept_from(peer, way, deadline);
       if (!connection) {
         return not_connected(formation.rank_at(std::max(peer, rank)), formation.rank_at(lower), options.hosts, place,
                              connection.failure().message);

@@ -11,14 +11,14 @@
 
 namespace concerto {
 
-Introductions::Introductions(const std::string& address, std::uint64_t group, Rank self, std::stop_token stop)
+PeerConnector::PeerConnector(const std::string& address, std::uint64_t group, Rank self, std::stop_token stop)
     : group_(group), self_(self), stop_(std::move(stop)) {
   Result<Socket> listener = Socket::listen(address);
   if (!listener) throw Error(ErrorCode::kIo, "cannot listen on this address: " + listener.failure().message, address);
   listener_ = std::move(listener).value();
 }
 
-Result<Socket> Introductions::call(const std::string& address, std::uint8_t way, Deadline deadline) const {
+Result<Socket> PeerConnector::connect_to(const std::string& address, std::uint8_t way, Deadline deadline) const {
   Result<Socket> connection = Socket::connect(address, deadline, stop_);
   if (!connection) return connection;
   std::vector<std::byte> name;
@@ -28,7 +28,7 @@ Result<Socket> Introductions::call(const std::string& address, std::uint8_t way,
   return connection;
 }
 
-void Introductions::hear_out(Socket caller) {
+void PeerConnector::read_identification(Socket caller) {
   const Result<std::string> name = caller.read(sizeof group_ + sizeof self_ + 1, std::chrono::steady_clock::now());
   if (!name) return;
   LittleEndianReader in(std::as_bytes(std::span(name.value())));
@@ -37,23 +37,23 @@ void Introductions::hear_out(Socket caller) {
   waiting_.try_emplace({peer, in.number<std::uint8_t>()}, std::move(caller));
 }
 
-Result<Socket> Introductions::await(Rank peer, std::uint8_t way, Deadline deadline) {
+Result<Socket> PeerConnector::accept_from(Rank peer, std::uint8_t way, Deadline deadline) {
   while (!waiting_.contains({peer, way})) {
     std::vector<const Socket*> sockets;
-    sockets.reserve(silent_.size() + 1);
-    for (const Socket& caller : silent_) sockets.push_back(&caller);
+    sockets.reserve(unidentified_.size() + 1);
+    for (const Socket& caller : unidentified_) sockets.push_back(&caller);
     sockets.push_back(&listener_);
     const auto ready = Socket::await_any(sockets, deadline, stop_);
     if (!ready) return Failure{FailureKind::kTimeout, "no incoming connection"};
-    if (*ready < silent_.size()) {
-      std::swap(silent_[*ready], silent_.back());
-      hear_out(std::move(silent_.back()));
-      silent_.pop_back();
+    if (*ready < unidentified_.size()) {
+      std::swap(unidentified_[*ready], unidentified_.back());
+      read_identification(std::move(unidentified_.back()));
+      unidentified_.pop_back();
       continue;
     }
     Result<Socket> caller = listener_.accept();
     if (!caller) return caller;
-    silent_.push_back(std::move(caller).value());
+    unidentified_.push_back(std::move(caller).value());
   }
   return std::move(waiting_.extract({peer, way}).mapped());
 }

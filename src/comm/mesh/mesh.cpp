@@ -114,7 +114,7 @@ class MeshState : public std::enable_shared_from_this<MeshState> {
       const std::lock_guard lock(mutex_);
       const LinkOwner& current = peers_.at(rank).current;
       if (!current || current->number != number) return;
-      current->verdict = verdict;
+      current->close_reason = verdict;
       channel = current->channel;
     }
     channel->cut(verdict);
@@ -340,7 +340,7 @@ void MeshState::close(const LinkOwner& link, const Failure& failure) {
     const std::lock_guard lock(mutex_);
     was = std::exchange(link->phase, Phase::kOver);
     if (was == Phase::kOver) return;
-    if (link->verdict) told = *link->verdict;
+    if (link->close_reason) told = *link->close_reason;
     MeshPeer& peer = peers_.at(link->peer);
     if (peer.current == link) {
       add(peer.counters.channel, link->channel->counters());
@@ -372,8 +372,8 @@ void MeshState::cut_links(const std::function<bool(const MeshLink&)>& is_chosen,
     for (const auto& weak : links_) {
       const LinkOwner link = weak.lock();
       if (!link || link->phase == Phase::kOver || !is_chosen(*link)) continue;
-      link->verdict = Failure{FailureKind::kLost, fmt::format("rank {} {}", link->peer, why)};
-      if (link->channel) ended.emplace_back(link->channel, *link->verdict);
+      link->close_reason = Failure{FailureKind::kLost, fmt::format("rank {} {}", link->peer, why)};
+      if (link->channel) ended.emplace_back(link->channel, *link->close_reason);
       if (link->phase == Phase::kOpen) continue;
       // An attempt at a stopped process lasts until its limit, for which the next one does not wait.
       link->phase = Phase::kOver;
@@ -440,13 +440,14 @@ Clock::time_point MeshState::end_slow_greetings() {
     const std::lock_guard lock(mutex_);
     for (const auto& weak : links_) {
       const LinkOwner link = weak.lock();
-      if (!link || link->phase != Phase::kGreeting || !link->channel || link->verdict) continue;
+      if (!link || link->phase != Phase::kGreeting || !link->channel || link->close_reason) continue;
       const Clock::time_point end = link->since + options_.connect_limit;
       if (end > now) {
         next = std::min(next, end);
         continue;
       }
-      link->verdict = Failure{FailureKind::kTimeout, fmt::format("the handshake with rank {} timed out", link->peer)};
+      link->close_reason =
+          Failure{FailureKind::kTimeout, fmt::format("the handshake with rank {} timed out", link->peer)};
       slow.push_back(link->channel);
     }
   }

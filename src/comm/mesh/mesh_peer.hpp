@@ -31,13 +31,13 @@ struct MeshLink {
   ConnectionNumber number = 0;
   std::chrono::steady_clock::time_point since;  ///< When the current phase began.
   std::shared_ptr<Channel> channel;
-  std::optional<Failure> verdict;  ///< The reason why this side ended the connection, if it did.
+  std::optional<Failure> close_reason;  ///< The reason why this side ended the connection, if it did.
 };
 
 struct MeshPeer {
-  static constexpr Incarnation kAnyLife = 0;
+  static constexpr Incarnation kAnyIncarnation = 0;
 
-  std::optional<Incarnation> wanted = kAnyLife;
+  std::optional<Incarnation> wanted = kAnyIncarnation;
   Incarnation dropped_below = 0;
   MeshPlace place;  ///< The incarnation and address that the peer published. Set only for lower-numbered peers.
   std::shared_ptr<MeshLink> current;
@@ -51,7 +51,7 @@ struct MeshPeer {
 
   [[nodiscard]] bool has_dropped(Incarnation life) const { return life < dropped_below; }
   [[nodiscard]] bool wants(Incarnation life) const {
-    return !has_dropped(life) && (wanted == kAnyLife || wanted == life);
+    return !has_dropped(life) && (wanted == kAnyIncarnation || wanted == life);
   }
   /// Expects the incarnation `life` from now on, and rejects all earlier ones. With nullopt, expects none and also
   /// rejects the incarnation that was expected or connected so far.

@@ -21,7 +21,7 @@ namespace concerto {
 class HostTransfers {
  public:
   HostTransfers(NcclDevice& device, Communicator& hosts, OperationBook& book)
-      : device_(&device), hosts_(&hosts), book_(&book) {}
+      : device_(&device), hosts_(&hosts), operations_(&book) {}
 
   void push(NcclWork work);
   /// Advances the queued transfers as far as possible without waiting for other workers.
@@ -31,19 +31,20 @@ class HostTransfers {
   void drop_all();
 
  private:
-  struct Passage {
+  struct QueuedTransfer {
     NcclWork work;
     std::vector<std::byte> bytes;
     OperationHandle between_hosts;  ///< Null until the transfer between the hosts has begun.
   };
-  [[nodiscard]] bool advance(Passage& passage);
+  [[nodiscard]] bool advance(QueuedTransfer& passage);
   [[nodiscard]] StagingPath& path();
 
   NcclDevice* device_;
   Communicator* hosts_;
-  OperationBook* book_;
-  std::unique_ptr<StagingPath> path_;                            ///< Created on first use, because it pins memory.
-  std::map<std::pair<Rank, bool>, std::deque<Passage>> queues_;  ///< One FIFO queue for each partner and direction.
+  OperationBook* operations_;
+  std::unique_ptr<StagingPath> path_;  ///< Created on first use, because it pins memory.
+  std::map<std::pair<Rank, bool>, std::deque<QueuedTransfer>>
+      queues_;  ///< One FIFO queue for each partner and direction.
 };
 
 }  // namespace concerto

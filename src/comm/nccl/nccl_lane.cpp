@@ -236,18 +236,19 @@ void NcclLane::put(const NcclCall& one) {
   switch (one.kind) {
     case NcclCall::Kind::kSend:
       add_device_count(DeviceCount::kSends);
-      return call(api_.send(one.give, one.bytes, nccl::kBytes, peer, comm_, stream_), "send");
+      return call(api_.send(one.source, one.bytes, nccl::kBytes, peer, comm_, stream_), "send");
     case NcclCall::Kind::kReceive:
       add_device_count(DeviceCount::kReceives);
-      return call(api_.receive(one.take, one.bytes, nccl::kBytes, peer, comm_, stream_), "receive");
+      return call(api_.receive(one.destination, one.bytes, nccl::kBytes, peer, comm_, stream_), "receive");
     case NcclCall::Kind::kBroadcast:
       add_device_count(DeviceCount::kBroadcasts);
-      return call(api_.broadcast(one.give, one.take, one.bytes, nccl::kBytes, peer, comm_, stream_), "broadcast");
+      return call(api_.broadcast(one.source, one.destination, one.bytes, nccl::kBytes, peer, comm_, stream_),
+                  "broadcast");
     case NcclCall::Kind::kAllGather:
       add_device_count(DeviceCount::kAllGathers);
-      return call(api_.all_gather(one.give, one.take, one.bytes, nccl::kBytes, comm_, stream_), "gather");
+      return call(api_.all_gather(one.source, one.destination, one.bytes, nccl::kBytes, comm_, stream_), "gather");
     case NcclCall::Kind::kCopy:
-      return device_.copy(stream_, one.take, one.give, one.bytes);
+      return device_.copy(stream_, one.destination, one.source, one.bytes);
   }
 }
 

@@ -20,8 +20,8 @@ struct NcclCall {
   enum class Kind : std::uint8_t { kSend, kReceive, kBroadcast, kAllGather, kCopy };
   Kind kind = Kind::kSend;
   Rank peer = 0;  ///< The other worker, or the root of a broadcast. Unused for an all-gather.
-  const std::byte* give = nullptr;
-  std::byte* take = nullptr;
+  const std::byte* source = nullptr;
+  std::byte* destination = nullptr;
   std::size_t bytes = 0;  ///< For an all-gather, the size of each worker's share.
 };
 

@@ -30,7 +30,7 @@
 namespace concerto {
 namespace {
 
-constexpr std::size_t kMostContactBytes = 4'096;
+constexpr std::size_t kMaxContactBytes = 4'096;
 constexpr const char* kControlExtension = ".control";
 
 std::vector<std::filesystem::path> control_folders() {
@@ -47,7 +47,7 @@ bool is_own_folder(const std::filesystem::path& folder) {
          (facts.st_mode & 022U) == 0;
 }
 
-std::optional<FoundJob> job_in_file(const std::filesystem::path& file) {
+std::optional<FoundJob> try_read_control_file(const std::filesystem::path& file) {
   try {
     return read_control_file(file);
   } catch (const Error&) {
@@ -57,12 +57,13 @@ std::optional<FoundJob> job_in_file(const std::filesystem::path& file) {
 
 /// Returns the lock to hold between inspecting an explicitly named control file and replacing or removing it. Files in
 /// the private folder need no such lock, because their names are never reused.
-LockFile turn_at(const std::filesystem::path& named) {
+LockFile lock_control_path(const std::filesystem::path& named) {
   return LockFile(named.string() + ".turn");
 }
 
-void require_free_place(const std::filesystem::path& named) {
-  const std::optional<FoundJob> present = job_in_file(named);  // Read first, because its job may remove it meanwhile.
+void require_replaceable_path(const std::filesystem::path& named) {
+  const std::optional<FoundJob> present =
+      try_read_control_file(named);  // Read first, because its job may remove it meanwhile.
   struct stat facts {};
   if (::lstat(named.c_str(), &facts) != 0) return;  // The later write reports any problem with the path.
   if (present ? present->is_stale : S_ISREG(facts.st_mode) && facts.st_size == 0) return;
@@ -111,8 +112,8 @@ std::optional<JobContact> parse_job_contact(std::string_view text) {
 
 ControlFile::ControlFile(const JobContact& contact, const std::filesystem::path& named) {
   if (!named.empty()) {
-    const LockFile turn = turn_at(named);
-    require_free_place(named);
+    const LockFile turn = lock_control_path(named);
+    require_replaceable_path(named);
     write(contact, named);
     return;
   }
@@ -167,7 +168,7 @@ FoundJob read_control_file(const std::filesystem::path& file) {
     throw bad(
         fmt::format("{}; the control file exists only while launcher 0 of the job is running", std::strerror(errno)));
   }
-  std::string text(kMostContactBytes, '\0');
+  std::string text(kMaxContactBytes, '\0');
   const ssize_t count = S_ISREG(facts.st_mode) ? ::read(in.get(), text.data(), text.size()) : 0;
   text.resize(static_cast<std::size_t>(std::max<ssize_t>(count, 0)));
   std::optional<JobContact> contact = parse_job_contact(text);
@@ -185,7 +186,7 @@ std::vector<FoundJob> list_control_files() {
     std::error_code ignored;
     for (const auto& entry : std::filesystem::directory_iterator(folder, ignored)) {
       if (entry.path().extension() != kControlExtension) continue;
-      if (auto found = job_in_file(entry.path())) all.push_back(*std::move(found));
+      if (auto found = try_read_control_file(entry.path())) all.push_back(*std::move(found));
     }
   }
   std::ranges::sort(all, {}, [](const FoundJob& one) { return std::tie(one.contact.job, one.file); });
@@ -222,7 +223,7 @@ void remove_stale_control_files(const std::filesystem::path& named) noexcept {
     if (named.empty()) {
       for (const FoundJob& found : list_control_files()) remove_if_stale(found);
     } else if (std::filesystem::is_regular_file(named)) {
-      const LockFile turn = turn_at(named);
+      const LockFile turn = lock_control_path(named);
       remove_if_stale(read_control_file(named));
     }
   } catch (const std::exception&) {

@@ -18,7 +18,7 @@
 namespace concerto {
 namespace {
 
-Result<ShownJob> job_shown_in(const SSL* session, const std::string& address) {
+Result<ShownJob> read_presented_job(const SSL* session, const std::string& address) {
   const STACK_OF(X509)* const chain = SSL_get_peer_cert_chain(session);
   const bool is_pair = chain != nullptr && sk_X509_num(chain) == 2;
   const std::optional<Identity> who = is_pair ? tls::identity_of(sk_X509_value(chain, 0)) : std::nullopt;
@@ -56,7 +56,7 @@ Result<ShownJob> look_at_job(const std::string& address, std::chrono::millisecon
       return;
     }
     stream.async_handshake(boost::asio::ssl::stream_base::client, [&](const tls::Code& failed) {
-      shown = failed ? met(FailureKind::kLost, failed) : job_shown_in(stream.native_handle(), address);
+      shown = failed ? met(FailureKind::kLost, failed) : read_presented_job(stream.native_handle(), address);
     });
   });
   io.run_for(limit);

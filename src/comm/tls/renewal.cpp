@@ -19,7 +19,7 @@
 namespace concerto {
 namespace {
 
-constexpr std::chrono::milliseconds kSignerStep{1'000};
+constexpr std::chrono::milliseconds kSignerPollInterval{1'000};
 /// The time limit of a renewal. It is long because all workers of a job renew at about the same time.
 constexpr std::chrono::milliseconds kRenewalLimit{30'000};
 constexpr std::chrono::milliseconds kLongestRenewalPause{60'000};
@@ -30,7 +30,7 @@ std::string grant_key(const Identity& identity) {
 
 /// Sleeps until `time`, and returns false if a stop is requested. Uses the wall clock, because a certificate keeps
 /// aging while a machine is suspended.
-bool rest_until(WallTime time, const std::stop_token& stop) {
+bool sleep_until_wall_time(WallTime time, const std::stop_token& stop) {
   std::mutex mutex;
   std::condition_variable_any never;
   std::unique_lock lock(mutex);
@@ -57,14 +57,14 @@ void sign_request(const JobAuthority& authority, const std::string& job, Store& 
 void sign_requests(const JobAuthority& authority, const std::string& job, Store& store, const std::stop_token& stop) {
   auto watch = store.watch(kCertificateRequests, 0);
   while (!watch) {
-    if (!rest_until(std::chrono::system_clock::now() + kSignerStep, stop)) return;
+    if (!sleep_until_wall_time(std::chrono::system_clock::now() + kSignerPollInterval, stop)) return;
     watch = store.watch(kCertificateRequests, 0);
   }
   const std::stop_callback interrupt(stop, [&watch] { watch.value()->interrupt(); });
   while (!stop.stop_requested()) {
-    const auto batch = watch.value()->next(kSignerStep);
+    const auto batch = watch.value()->next(kSignerPollInterval);
     if (!batch) {
-      rest_until(std::chrono::system_clock::now() + kSignerStep, stop);
+      sleep_until_wall_time(std::chrono::system_clock::now() + kSignerPollInterval, stop);
       continue;
     }
     for (const StoreEvent& event : batch.value().events) {
@@ -117,7 +117,7 @@ Result<Credentials> request_credentials(Store& store, const Identity& identity, 
       return Failure{FailureKind::kTimeout, fmt::format("launcher 0 did not issue a certificate for {} within {} ms",
                                                         to_string(identity), limit.count())};
     }
-    const auto batch = watch.value()->next(std::min(left, kSignerStep));
+    const auto batch = watch.value()->next(std::min(left, kSignerPollInterval));
     if (!batch) return batch.failure();
     // Skip answers to earlier requests, which certify a different key.
     for (const StoreEvent& event : batch.value().events) {
@@ -140,7 +140,7 @@ CertificateRenewer::CertificateRenewer(std::shared_ptr<Keyring> keyring, Source 
   thread_ =
       std::jthread([first, keyring = std::move(keyring), source = std::move(source)](const std::stop_token& stop) {
         WallTime due = renewal_time(first, std::chrono::system_clock::now());
-        while (rest_until(due, stop)) {
+        while (sleep_until_wall_time(due, stop)) {
           const std::optional<Validity> renewed = try_renewal(*keyring, source, stop);
           const WallTime now = std::chrono::system_clock::now();
           due = renewed ? renewal_time(*renewed, now) : now + renewal_pause(first);

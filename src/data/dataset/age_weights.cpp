@@ -10,7 +10,7 @@ namespace {
 
 /// Returns the limits for treating late timestamps as outliers. The history of a single user needs many more lines,
 /// because one user may well return after a long time.
-LateShare late_time_limits(const RawRatings& histories) {
+LateLineLimits late_time_limits(const RawRatings& histories) {
   const std::vector<std::uint32_t>& users = histories.users.values;
   return {.least_lines = std::ranges::adjacent_find(users, std::ranges::not_equal_to()) != users.end() ? 10U : 1000U};
 }
@@ -18,10 +18,10 @@ LateShare late_time_limits(const RawRatings& histories) {
 }  // namespace
 
 AgeWeights AgeWeights::for_histories(const RawRatings& histories, double half_life_seconds) {
-  return {TimeBatches::of(histories.times), half_life_seconds, late_time_limits(histories)};
+  return {TimeBatches::from_span(histories.times), half_life_seconds, late_time_limits(histories)};
 }
 
-AgeWeights::AgeWeights(const TimeBatches& times, double half_life_seconds, const LateShare& late)
+AgeWeights::AgeWeights(const TimeBatches& times, double half_life_seconds, const LateLineLimits& late)
     : scale_(times.sample(), half_life_seconds),
       half_life_seconds_(half_life_seconds),
       newest_(HourlyCounts(times, scale_).end(late).seconds) {}

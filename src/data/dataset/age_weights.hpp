@@ -16,7 +16,7 @@ namespace concerto::data {
 class AgeWeights {
  public:
   /// `times` must not be empty. Throws if `TimeScale` cannot determine their unit.
-  AgeWeights(const TimeBatches& times, double half_life_seconds, const LateShare& late = {});
+  AgeWeights(const TimeBatches& times, double half_life_seconds, const LateLineLimits& late = {});
   /// Returns the weights for the histories of fold-in users. The histories must have timestamps.
   [[nodiscard]] static AgeWeights for_histories(const RawRatings& histories, double half_life_seconds);
 

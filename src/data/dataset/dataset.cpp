@@ -102,7 +102,7 @@ struct SplitRatings {
   if (!keeps_times) std::vector<std::int64_t>().swap(raw.times);
   if (data::PairWeightCapping::is_enabled(options)) saturation.survey_lines(raw.values);
   if (options.half_life_seconds > 0.0 && !raw.times.empty()) {
-    const data::AgeWeights weights(data::TimeBatches::of(raw.times), options.half_life_seconds);
+    const data::AgeWeights weights(data::TimeBatches::from_span(raw.times), options.half_life_seconds);
     weights.apply(raw.times, raw.values, options.shows_events());
     result.reference_time = weights.newest();
   }

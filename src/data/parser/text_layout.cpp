@@ -450,7 +450,7 @@ bool TableFinder::find_adjacency(const FieldCounts& counts) {
   }
   const TableSample table{static_cast<unsigned>(counts.modal), {}, fields_, where()};
   if (may_be && !options_.events.empty() && detect_event_column(table, options_.events) != kNoColumn) return false;
-  if (may_be) refuse_counts_as_users(fields_, where());
+  if (may_be) reject_leading_counts(fields_, where());
   layout_.format = FileFormat::kAdjacency;
   layout_.read_as = explain(layout_, {}, fields_.front());
   return true;

@@ -39,7 +39,7 @@ Triples copy_part_entries(const RawRatings& batch, const std::vector<Part>& part
 void cap_spilled_times(EntryFile& all, const SpilledRatings& file, const DatasetOptions& options, BuildCounts& counts,
                        const Workspace& space) {
   data::LateTimes late(times_of(all, space), std::bind_front(&SpilledRatings::id_text, &file));
-  if (!late.are_there()) return;
+  if (!late.has_late_times()) return;
   space.for_each_batch(all.size, [&](EntryIndex begin, EntryIndex end) {
     Triples batch = all.read(begin, end);
     late.cap(batch.users, batch.items, batch.times);

@@ -19,7 +19,7 @@ namespace {
 
 /// Returns the time at the zero-based position `before` in the sorted times of the whole team. A team uses radix
 /// selection, in which each round determines one more byte of the result and keeps only the times that match it.
-double nth_of_team(std::vector<double> times, std::uint64_t before, const Team& team) {
+double distributed_nth_element(std::vector<double> times, std::uint64_t before, const Team& team) {
   if (team.size() == 1) {
     std::ranges::nth_element(times, times.begin() + static_cast<std::ptrdiff_t>(before));
     return times.at(before);
@@ -41,8 +41,8 @@ double nth_of_team(std::vector<double> times, std::uint64_t before, const Team& 
 
 }  // namespace
 
-std::vector<double> seconds_of(std::span<const std::int64_t> times, const Team& team) {
-  const TimeScale scale(TimeBatches::of(times, team).sample(/*with_extremes=*/false));
+std::vector<double> times_to_seconds(std::span<const std::int64_t> times, const Team& team) {
+  const TimeScale scale(TimeBatches::from_span(times, team).sample(/*with_extremes=*/false));
   std::vector<double> seconds = large_array<double>(times.size());
   std::ranges::transform(times, seconds.begin(), [&scale](std::int64_t time) { return in_seconds(scale, time); });
   return seconds;
@@ -65,7 +65,7 @@ double start_of_latest(const RowLengths& by_user, std::span<const double> second
   }
   const auto sampled = static_cast<double>(own.team.sum(sample.size()));
   if (sampled == 0.0) return kUndated;
-  return nth_of_team(std::move(sample), static_cast<std::uint64_t>((1.0 - fraction) * sampled), own.team);
+  return distributed_nth_element(std::move(sample), static_cast<std::uint64_t>((1.0 - fraction) * sampled), own.team);
 }
 
 std::vector<float> trend_counts(const CompressedRows& by_user, std::span<const double> seconds, double end,
@@ -108,7 +108,7 @@ float DayCounting::weight(double seconds) const {
   return half_life > 0.0 ? static_cast<float>(std::exp2(std::min(seconds - end, 0.0) / half_life)) : 1.0F;
 }
 
-float DayCounting::added(double before, double seconds) const {
+float DayCounting::increment(double before, double seconds) const {
   const double day = half_life > 0.0 ? std::min(kDayInSeconds, half_life / 7.0) : kDayInSeconds;
   return before > kUndated && std::floor(before / day) == std::floor(seconds / day) ? 0.0F : weight(seconds);
 }
@@ -122,8 +122,8 @@ std::vector<float> DayCounting::counts(const CompressedRows& by_user, std::span<
       const bool is_duplicate = e > by_user.offsets[user] && by_user.columns[e] == by_user.columns[e - 1];
       double before = is_duplicate ? seconds[e - 1] : kUndated;
       for (; next != earlier.end() && next->entry == e; ++next)
-        all[e] += added(std::exchange(before, next->seconds), next->seconds);
-      all[e] = by_user.value(e) >= 0.0F ? all[e] + added(before, seconds[e]) : 0.0F;
+        all[e] += increment(std::exchange(before, next->seconds), next->seconds);
+      all[e] = by_user.value(e) >= 0.0F ? all[e] + increment(before, seconds[e]) : 0.0F;
     }
   }
   return all;
@@ -156,7 +156,8 @@ void weigh_by_recency(CompressedMatrix& by_user, std::span<const double> seconds
   }
 }
 
-void note_time(const CompressedRows& by_user, RowIndex user, RowIndex item, double time, std::span<double> seconds) {
+void update_latest_time(const CompressedRows& by_user, RowIndex user, RowIndex item, double time,
+                        std::span<double> seconds) {
   // If duplicates are kept, the entries of the pair hold its latest times in ascending order.
   const std::span<const RowIndex> pair = entries_of_pair(by_user, user, item);
   if (pair.empty()) return;
@@ -171,7 +172,7 @@ std::vector<DatedPair> dated_pairs(const RawRatings& raw, const IdMap& users, co
                                    const DatasetOptions& rules, double undated, ThreadPool& pool) {
   const RowLookup user_rows = look_up(raw.users, users, pool);
   const RowLookup item_rows = look_up(raw.items, items, pool);
-  const std::vector<double> seconds = seconds_of(raw.times);
+  const std::vector<double> seconds = times_to_seconds(raw.times);
   std::vector<DatedPair> pairs;
   for (std::size_t k = 0; k < raw.size(); ++k) {
     if (!raw.values.empty() && (!rules.accepts(raw.values[k]) || (rules.nets_returns && raw.values[k] < 0.0F)))

@@ -23,7 +23,7 @@ struct EarlierTime {
 };
 
 /// Converts a column of times to seconds. Small counts of an unknown unit, such as positions, stay as they are.
-[[nodiscard]] std::vector<double> seconds_of(std::span<const std::int64_t> times, const Team& team = {});
+[[nodiscard]] std::vector<double> times_to_seconds(std::span<const std::int64_t> times, const Team& team = {});
 
 /// Returns the approximate time at which the latest `fraction` of the interactions begins.
 [[nodiscard]] double start_of_latest(std::span<const double> seconds, double fraction);
@@ -51,7 +51,7 @@ struct DayCounting {
   [[nodiscard]] float weight(double seconds) const;
   /// Returns what an interaction at `seconds` adds to the count of its user-item pair. `before` is the time of the
   /// pair's previous interaction, or `kUndated` if there is none.
-  [[nodiscard]] float added(double before, double seconds) const;
+  [[nodiscard]] float increment(double before, double seconds) const;
   /// Returns the count for each entry of the matrix. `earlier` must be sorted by entry and time.
   [[nodiscard]] std::vector<float> counts(const CompressedRows& by_user, std::span<const double> seconds,
                                           std::span<const EarlierTime> earlier) const;
@@ -66,7 +66,8 @@ void weigh_by_recency(CompressedMatrix& by_user, std::span<const double> seconds
 [[nodiscard]] std::span<const RowIndex> entries_of_pair(const CompressedRows& by_user, RowIndex user, RowIndex item);
 
 /// Raises the time of a pair to `time`, if the matrix has that pair. The user and the item may be kNoRow.
-void note_time(const CompressedRows& by_user, RowIndex user, RowIndex item, double time, std::span<double> seconds);
+void update_latest_time(const CompressedRows& by_user, RowIndex user, RowIndex item, double time,
+                        std::span<double> seconds);
 
 /// An interaction whose user and item are given as row numbers of a model.
 struct DatedPair {

@@ -14,7 +14,7 @@ namespace {
 using Hour = HourlyCounts::Hour;
 
 /// Activity below this fraction of the usual rate does not count as a continuation of the log.
-constexpr double kThinShare = 0.05;
+constexpr double kMinActivityFraction = 0.05;
 
 void add_lines(Hour& hour, const Hour& more) {
   const std::uint64_t lines = hour.lines + more.lines;
@@ -69,46 +69,49 @@ void HourlyCounts::finish(const Collector& own, const Team& team) {
   }
   hours_ = all.hours();
   std::ranges::sort(hours_, {}, &Hour::seconds);
-  for (const Hour& hour : hours_) at_most_.push_back(hour.lines + (at_most_.empty() ? 0 : at_most_.back()));
+  for (const Hour& hour : hours_)
+    cumulative_lines_.push_back(hour.lines + (cumulative_lines_.empty() ? 0 : cumulative_lines_.back()));
 }
 
-double HourlyCounts::until(double seconds) const {
+double HourlyCounts::lines_until(double seconds) const {
   const auto hours = std::ranges::upper_bound(hours_, seconds, {}, &Hour::seconds) - hours_.begin();
-  return hours == 0 ? 0.0 : static_cast<double>(at_most_[static_cast<std::size_t>(hours) - 1]);
+  return hours == 0 ? 0.0 : static_cast<double>(cumulative_lines_[static_cast<std::size_t>(hours) - 1]);
 }
 
-const Hour& HourlyCounts::last_ordinary(const LateShare& late) const {
-  const auto total = static_cast<double>(at_most_.back());
-  if (at_most_.back() < late.least_lines) return last();
+const Hour& HourlyCounts::last_ordinary(const LateLineLimits& late) const {
+  const auto total = static_cast<double>(cumulative_lines_.back());
+  if (cumulative_lines_.back() < late.least_lines) return last();
   const auto hour_of_line = [this](double line) {
     const auto number = static_cast<std::uint64_t>(std::max(std::ceil(line), 0.0));
-    return static_cast<std::size_t>(std::ranges::lower_bound(at_most_, number) - at_most_.begin());
+    return static_cast<std::size_t>(std::ranges::lower_bound(cumulative_lines_, number) - cumulative_lines_.begin());
   };
   const std::size_t first = hour_of_line(total - std::max(late.share * total, std::min(total / 10.0, 3.0)));
   const double duration = hours_[first].seconds - hours_[hour_of_line(0.01 * total)].seconds;
   const double window = std::clamp(duration / 2.0, 3.0 * kDayInSeconds, kWeekInSeconds);
-  const auto rate_before = [&](double time) { return (until(time) - until(time - window)) / window; };
+  const auto rate_before = [&](double time) { return (lines_until(time) - lines_until(time - window)) / window; };
   const double usual = rate_before(hours_[first].seconds);
 
   const auto resumes_after = [&](double time) {
-    return total - until(time) >= rate_before(time) * std::max(kDayInSeconds, kThinShare * (last().seconds - time));
+    return total - lines_until(time) >=
+           rate_before(time) * std::max(kDayInSeconds, kMinActivityFraction * (last().seconds - time));
   };
   const auto drops_after = [&](double time) {
     const double before = rate_before(time);
-    return 4.0 * before >= usual && kThinShare * before >= rate_before(time + window) + 1.0 / window;
+    return 4.0 * before >= usual && kMinActivityFraction * before >= rate_before(time + window) + 1.0 / window;
   };
   const auto has_gap_after = [&](std::size_t hour) {
     const double time = hours_[hour].seconds;
-    const double span_of_neighbors = time - hours_[hour_of_line(until(time) - std::min(total / 4.0, 100.0))].seconds;
+    const double span_of_neighbors =
+        time - hours_[hour_of_line(lines_until(time) - std::min(total / 4.0, 100.0))].seconds;
     return hours_[hour + 1].seconds - time > std::max(window, 10.0 * span_of_neighbors);
   };
 
   // `end` advances as long as lines arrive faster than the minimum rate `thin`.
-  const double thin = kThinShare * usual;
+  const double thin = kMinActivityFraction * usual;
   for (std::size_t end = first, next = first + 1; next < hours_.size(); ++next) {
     const double time = hours_[end].seconds;
-    const double missing =
-        thin * (hours_[next].seconds - time) - static_cast<double>(at_most_[next - 1] - at_most_[end]);
+    const double missing = thin * (hours_[next].seconds - time) -
+                           static_cast<double>(cumulative_lines_[next - 1] - cumulative_lines_[end]);
     const bool is_silent = missing > thin * window;
     if (is_silent && drops_after(time) && !resumes_after(time)) return hours_[end];
     if (has_gap_after(next - 1) && !resumes_after(hours_[next - 1].seconds)) return hours_[next - 1];
@@ -117,13 +120,13 @@ const Hour& HourlyCounts::last_ordinary(const LateShare& late) const {
   return last();
 }
 
-LogEnd HourlyCounts::end(const LateShare& late) const {
+LogEnd HourlyCounts::end(const LateLineLimits& late) const {
   if (empty()) return {};
   const double seconds = last_ordinary(late).seconds;
-  return {seconds, static_cast<std::uint64_t>(until(seconds) - until(seconds - kWeekInSeconds))};
+  return {seconds, static_cast<std::uint64_t>(lines_until(seconds) - lines_until(seconds - kWeekInSeconds))};
 }
 
-LateTimes::LateTimes(const TimeBatches& times, IdFormatter id_text, const LateShare& late)
+LateTimes::LateTimes(const TimeBatches& times, IdFormatter id_text, const LateLineLimits& late)
     : id_text_(std::move(id_text)) {
   if (times.total < late.least_lines) return;
   try {
@@ -138,7 +141,7 @@ LateTimes::LateTimes(const TimeBatches& times, IdFormatter id_text, const LateSh
 
 void LateTimes::cap(std::span<const std::uint32_t> users, std::span<const std::uint32_t> items,
                     std::span<std::int64_t> times) {
-  if (!scale_ || !are_there()) return;
+  if (!scale_ || !has_late_times()) return;
   const TimeScale& scale = *scale_;
   for (std::size_t k = 0; k < times.size(); ++k) {
     const double seconds = in_seconds(scale, times[k]);
@@ -166,8 +169,8 @@ Outliers LateTimes::outliers(const Team& team) const {
   return late;
 }
 
-Outliers cap_late_times(const RawRatings& lines, std::span<std::int64_t> times, const LateShare& late) {
-  LateTimes capping(TimeBatches::of(times), make_id_formatter(lines), late);
+Outliers cap_late_times(const RawRatings& lines, std::span<std::int64_t> times, const LateLineLimits& late) {
+  LateTimes capping(TimeBatches::from_span(times), make_id_formatter(lines), late);
   capping.cap(lines.users.values, lines.items.values, times);
   return capping.outliers();
 }

@@ -27,7 +27,7 @@ struct LogEnd {
 };
 
 /// Limits how many lines can be classified as late.
-struct LateShare {
+struct LateLineLimits {
   double share = 0.01;
   std::uint64_t least_lines = 50;  ///< A log with fewer lines ends at its latest timestamp.
 };
@@ -49,27 +49,27 @@ class HourlyCounts {
   /// Return the last hour of all lines, and the last hour of the lines that are not late. Both require at least one
   /// line with a timestamp.
   [[nodiscard]] const Hour& last() const noexcept { return hours_.back(); }
-  [[nodiscard]] const Hour& last_ordinary(const LateShare& late = {}) const;
+  [[nodiscard]] const Hour& last_ordinary(const LateLineLimits& late = {}) const;
   /// Returns the end of the log. Its time is `kUndated` if no line has a timestamp.
-  [[nodiscard]] LogEnd end(const LateShare& late = {}) const;
+  [[nodiscard]] LogEnd end(const LateLineLimits& late = {}) const;
 
  private:
   class Collector;
   void finish(const Collector& own, const Team& team);
   /// Returns the number of lines in the hours whose latest time is at most `seconds`.
-  [[nodiscard]] double until(double seconds) const;
+  [[nodiscard]] double lines_until(double seconds) const;
 
-  std::vector<Hour> hours_;             // The hours that have lines, in ascending order.
-  std::vector<std::uint64_t> at_most_;  // The cumulative number of lines up to and including each hour.
+  std::vector<Hour> hours_;                      // The hours that have lines, in ascending order.
+  std::vector<std::uint64_t> cumulative_lines_;  // The cumulative number of lines up to and including each hour.
 };
 
 /// Replaces late timestamps by the end of the log, a batch at a time. Does nothing if the unit of the timestamps is
 /// unclear.
 class LateTimes {
  public:
-  LateTimes(const TimeBatches& times, IdFormatter id_text, const LateShare& late = {});
+  LateTimes(const TimeBatches& times, IdFormatter id_text, const LateLineLimits& late = {});
 
-  [[nodiscard]] bool are_there() const noexcept { return end_.seconds < last_; }
+  [[nodiscard]] bool has_late_times() const noexcept { return end_.seconds < last_; }
   void cap(std::span<const std::uint32_t> users, std::span<const std::uint32_t> items, std::span<std::int64_t> times);
   /// Describes the late timestamps that `cap` has replaced on all members of the team.
   [[nodiscard]] Outliers outliers(const Team& team = {}) const;
@@ -84,6 +84,6 @@ class LateTimes {
 
 /// Replaces the late timestamps in `times` by the end of the log, and returns a description of them. `times` must be
 /// the timestamps of `lines` or a copy of them.
-Outliers cap_late_times(const RawRatings& lines, std::span<std::int64_t> times, const LateShare& late = {});
+Outliers cap_late_times(const RawRatings& lines, std::span<std::int64_t> times, const LateLineLimits& late = {});
 
 }  // namespace concerto::data

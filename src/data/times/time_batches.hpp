@@ -19,7 +19,7 @@ struct TimeBatches {
   Team team{};
 
   /// Wraps timestamps that are in memory. The result refers to `times`, which must outlive it.
-  [[nodiscard]] static TimeBatches of(std::span<const std::int64_t> times, const Team& team = {}) {
+  [[nodiscard]] static TimeBatches from_span(std::span<const std::int64_t> times, const Team& team = {}) {
     return {team.sum(times.size()), [times](const Visit& visit) { visit(times); }, team};
   }
   /// Returns a sample of the team's timestamps that is large enough to infer their unit. With `with_extremes`, the

@@ -124,7 +124,7 @@ RecentByUser::RecentByUser(const Catalog& catalog, const RawRatings& recent, con
       ids_(id_map_of_column(recent.users)),
       stored_(catalog.shape(ids_.size())),
       entries_(ids_.size()) {
-  const std::vector<double> seconds = data::seconds_of(recent.times);
+  const std::vector<double> seconds = data::times_to_seconds(recent.times);
   std::size_t unknown = 0;
   for (std::size_t k = 0; k < recent.size(); ++k) {
     const std::string id = recent.users.text(recent.users.values[k]);

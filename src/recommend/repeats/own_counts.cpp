@@ -54,7 +54,7 @@ std::vector<WeightedItem> count_days(std::vector<std::pair<RowIndex, double>> in
       counts.push_back({item, 0.0F});
       before = data::kUndated;
     }
-    counts.back().weight += seconds > data::kUndated ? days.added(std::exchange(before, seconds), seconds) : 1.0F;
+    counts.back().weight += seconds > data::kUndated ? days.increment(std::exchange(before, seconds), seconds) : 1.0F;
   }
   return counts;
 }

@@ -26,7 +26,7 @@ namespace concerto {
 namespace {
 
 /// In an update, pre-orders with future timestamps can be a large part of the interactions.
-constexpr data::LateShare kLateInUpdate{0.25, 4};
+constexpr data::LateLineLimits kLateInUpdate{0.25, 4};
 
 /// Returns the longest gap between interactions, in seconds, that is still normal for this log.
 double usual_pause(const data::LogEnd& log) {
@@ -112,9 +112,9 @@ void add_days(std::vector<data::DatedPair> added, const CompressedRows& all, std
     const std::span<const RowIndex> pair = data::entries_of_pair(all, user, item);
     if (pair.empty()) continue;
     const auto entry = static_cast<std::size_t>(&pair.back() - all.columns.data());
-    if (all.value(entry) < 0.0F || (!seconds.empty() && days.added(seconds[entry], time) == 0.0F)) continue;
+    if (all.value(entry) < 0.0F || (!seconds.empty() && days.increment(seconds[entry], time) == 0.0F)) continue;
     const bool is_same_pair = k > 0 && added[k - 1].user == user && added[k - 1].item == item;
-    counts[entry] += days.added(is_same_pair ? added[k - 1].time : data::kUndated, time);
+    counts[entry] += days.increment(is_same_pair ? added[k - 1].time : data::kUndated, time);
   }
 }
 
@@ -128,7 +128,7 @@ std::vector<double> earlier_times(const Model& old, const Model& model, const Co
     stream_rows(before, [&](RowRange users) {
       for (RowIndex user = users.begin; user < users.end; ++user) {
         for (EntryIndex e = before.offsets[user]; e < before.offsets[user + 1]; ++e)
-          data::note_time(all, user, before.columns[e], (*stored)[e], seconds);
+          data::update_latest_time(all, user, before.columns[e], (*stored)[e], seconds);
       }
       drop_file_pages(std::as_bytes(*stored));
     });
@@ -140,7 +140,7 @@ std::vector<double> earlier_times(const Model& old, const Model& model, const Co
                 "history");
   for (const auto& [user, item, time] :
        data::dated_pairs(history, model.user_ids, model.item_ids, history_rules(old, history), data::kUndated, pool))
-    data::note_time(all, user, item, time, seconds);
+    data::update_latest_time(all, user, item, time, seconds);
   return seconds;
 }
 
@@ -149,9 +149,9 @@ std::vector<double> earlier_times(const Model& old, const Model& model, const Co
 UpdateEnd end_after_update(const Model& old, const UpdateData& data, const Log& log) {
   data::LogEnd before = end_of_log(old);
   if (before.seconds <= data::kUndated && !old.seen)
-    before = data::HourlyCounts(data::seconds_of(data.history->times)).end();
+    before = data::HourlyCounts(data::times_to_seconds(data.history->times)).end();
   const auto doubts = static_cast<unsigned>(json_number(old.trained_json, "/log_end/doubts").value_or(0.0));
-  const std::vector<double> seconds = data::seconds_of(data.added.times);
+  const std::vector<double> seconds = data::times_to_seconds(data.added.times);
   UpdateEnd result = advance_log_end(before, doubts, data.added, seconds);
   if (result.end.seconds <= data::kUndated ||
       (!adjustments_of(old).uses_times() && !weighs_times(old) && !adjustments_of(old).own_counts.owner))
@@ -253,7 +253,7 @@ std::vector<float> update_times(const Model& old, const Model& model, const Upda
     if (last.time < oldest || first.time > 2.0 * std::ranges::max(seconds) - oldest)
       log.warn(data.name + ": the timestamps are far from those of the model; check that they have the same unit");
   }
-  for (const auto& [user, item, time] : added) data::note_time(pairs, user, item, time, seconds);
+  for (const auto& [user, item, time] : added) data::update_latest_time(pairs, user, item, time, seconds);
   all.seconds = std::make_shared<const std::vector<double>>(std::move(seconds));
   return counts;
 }

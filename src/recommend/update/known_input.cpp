@@ -27,7 +27,8 @@ bool is_whole_log(const Model& model, const UpdateData& data, ThreadPool& pool, 
   std::size_t early = 0;
   std::size_t known = 0;
   // Check all timestamps, because `dated_pairs` leaves out product returns and dislikes.
-  bool has_later = std::ranges::any_of(data::seconds_of(data.added.times), [end](double time) { return time > end; });
+  bool has_later =
+      std::ranges::any_of(data::times_to_seconds(data.added.times), [end](double time) { return time > end; });
   std::vector<std::size_t> entries;
   for (const auto& [user, item, time] : data::dated_pairs(data.added, model.user_ids, model.item_ids,
                                                           history_rules(model, data.added), end + 1.0, pool)) {

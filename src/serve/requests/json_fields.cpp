@@ -145,7 +145,7 @@ StoredEvent parse_json_event(const Json& object) {
   const std::string text = time->is_string() ? time->get<std::string>() : time->is_number() ? time->dump() : "?";
   try {
     const std::array<std::string_view, 1> texts{text};
-    const double seconds = data::seconds_of(read_times(std::span<const std::string_view>(texts), "time")).at(0);
+    const double seconds = data::times_to_seconds(read_times(std::span<const std::string_view>(texts), "time")).at(0);
     if (seconds < 0.0 || seconds > 1e12)
       throw invalid_request("time must be a date or a Unix time after 1970, not " + quote_for_error(text));
     event.time = std::max<std::int64_t>(std::llround(1e6 * seconds), 1);

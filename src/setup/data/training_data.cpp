@@ -91,7 +91,7 @@ void summarize(LoadedData& loaded, const CompressedRows& by_user) {
   summary.add(0, by_user);
   summary.items = loaded.train.lengths(Side::kItems).rows_with_entries();
   if (summary.has_dominant_user()) summary.busiest_user = loaded.train.users().text(summary.busiest_row);
-  summary.set_latest_time(data::TimeBatches::of(loaded.train.times().times).sample());
+  summary.set_latest_time(data::TimeBatches::from_span(loaded.train.times().times).sample());
   loaded.test_facts = facts_of_set(loaded.test);
   loaded.validation_facts = facts_of_set(loaded.validation);
   loaded.unknown_validation_users = loaded.validation.facts().unknown_users;

@@ -186,8 +186,9 @@ class AutoDialRun final : public SmallCluster {
 const RegisteredTrial auto_dial_trial({"auto",
                                        [](std::uint64_t seed) { return AutoDialRun(seed).judge(); },
                                        {{AutoDialBug::kNoMargin, "auto changes the level for any gain"},
-                                        {AutoDialBug::kNoRest, "auto does not rest between changes"},
-                                        {AutoDialBug::kAwaitsTheLost, "auto waits for the figures of a lost rank"}}});
+                                        {AutoDialBug::kNoMinInterval, "auto does not rest between changes"},
+                                        {AutoDialBug::kWaitsForLostWorkers,
+                                         "auto waits for the figures of a lost rank"}}});
 
 }  // namespace
 }  // namespace concerto::sim

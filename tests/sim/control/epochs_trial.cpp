@@ -160,7 +160,7 @@ class EpochsTrial final : public SmallCluster {
 const RegisteredTrial epochs_trial({"epochs",
                                     [](std::uint64_t seed) { return EpochsTrial(seed).judge(); },
                                     {{EpochBug::kCountsTwice, "a block counts for both its owners"},
-                                     {EpochBug::kHasNoPatience, "older sums stand in at once"},
+                                     {EpochBug::kUsesOldSharesAtOnce, "older sums stand in at once"},
                                      {EpochBug::kWaitsForAll, "records wait for a late rank"}}});
 
 }  // namespace

@@ -108,9 +108,9 @@ void send_job_request(const JobArguments& arguments, const std::string& name, co
   const std::string what = word_request(rosters.back());
   signals.cuts_short(nullptr);
   const RequestOutcome outcome = client.request(what, signals.token());
-  if (outcome.kind == RequestOutcome::Kind::kRefused) throw Error(ErrorCode::kBadInput, outcome.words, place);
-  if (outcome.kind == RequestOutcome::Kind::kOvertaken) throw Error(ErrorCode::kIo, outcome.words, place);
-  if (!console.is_quiet) console.out << outcome.words << '\n';
+  if (outcome.kind == RequestOutcome::Kind::kRefused) throw Error(ErrorCode::kBadInput, outcome.message, place);
+  if (outcome.kind == RequestOutcome::Kind::kInterrupted) throw Error(ErrorCode::kIo, outcome.message, place);
+  if (!console.is_quiet) console.out << outcome.message << '\n';
 }
 
 void ask_worker_to_leave(const JobArguments& arguments, Console& console) {

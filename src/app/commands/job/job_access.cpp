@@ -30,9 +30,9 @@ std::string expiry_text(std::int64_t seconds) {
 /// succeed.
 void require_known_identity(const JobClient& client, const Identity& identity, const Log& log) {
   const auto is_it = [&](const AccessStatus& one) { return one.identity == identity; };
-  if (std::ranges::any_of(client.access(), is_it)) return;
+  if (std::ranges::any_of(client.list_access(), is_it)) return;
   std::this_thread::sleep_for(std::chrono::seconds(1));  // The launcher lists a new grant with a short delay.
-  if (std::ranges::any_of(client.access(), is_it)) return;
+  if (std::ranges::any_of(client.list_access(), is_it)) return;
   if (identity.role == Role::kLauncher) {
     const auto found = client.store().get(kPolicyKey);
     const auto policy = found && found.value() ? parse_policy(found.value()->value) : std::nullopt;
@@ -93,7 +93,7 @@ void grant_role(const JobArguments& arguments, const std::string& name, Console&
 void list_access(const JobArguments& arguments, const std::string& name, Console& console) {
   const JobClient client = connect_to_job(arguments.location, name);
   client.audit("read", "who has access");
-  const std::vector<AccessStatus> all = client.access();
+  const std::vector<AccessStatus> all = client.list_access();
   console.out << fmt::format("{:<20}  expires\n", "identity");
   for (const AccessStatus& one : all) {
     std::string remarks = one.place.empty() ? "" : "  " + one.place;

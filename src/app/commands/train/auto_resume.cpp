@@ -46,7 +46,7 @@ std::string reason_not_to_resume(TrainRun& run, const Dataset& train, const Shar
                                  const Snapshot& snapshot) {
   if (!run.config.output.versions.empty()) return "output.factor_log must cover a whole run";
   if (run.would_undo_update(snapshot.head.config)) return "the model that it started from has been updated";
-  if (snapshot.head.data != data_line(train, validation, run.engine.pool())) return "the data has changed";
+  if (snapshot.head.data != describe_training_data(train, validation, run.engine.pool())) return "the data has changed";
   return fmt::format("{}", fmt::join(changed_settings(static_cast<const TrainingSetup&>(run), train, snapshot), "; "));
 }
 

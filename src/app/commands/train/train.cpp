@@ -123,7 +123,7 @@ int run_train(const TrainArguments& arguments, Console& console) {
                 "output.factor_log");
   }
   if (!joins && !config.model.warm_start.empty()) require_model(config.model.warm_start, "model.warm_start");
-  if (is_first) require_own_snapshots(config.output, arguments.resume || is_automatic);
+  if (is_first) check_snapshot_folder_use(config.output, arguments.resume || is_automatic);
   if (arguments.resume && !config.output.versions.empty()) {
     throw Error(ErrorCode::kUnsupported,
                 "the factor log must cover a whole run; remove this setting if you pass --resume", "output.factor_log");

@@ -19,28 +19,28 @@ constexpr std::uint64_t kTicksASignOfLife = 10;
 }  // namespace
 
 bool AsynchronousLoop::follow_members() {
-  is_briefing_ = has_news_.exchange(false);
+  is_notifying_services_ = has_membership_change_.exchange(false);
   // Before every event: a rank that wakes has lost its lease before anybody has told it so.
   if (members_.is_paused() != is_paused_) {
     is_paused_ = !is_paused_;
-    is_briefing_ = true;  // a renewed lease is for the blocks of the newest roster
-    tell([&](AsynchronousEffects& out) {
+    is_notifying_services_ = true;  // a renewed lease is for the blocks of the newest roster
+    dispatch_event([&](AsynchronousEffects& out) {
       node_.pause(is_paused_, out);
       if (is_paused_ && run_.node.is_leased) node_.lease_changed(false, out);
     });
   }
-  if (!is_briefing_) return true;
+  if (!is_notifying_services_) return true;
   const Membership* const record = members_.follow();
   if (record == nullptr) return false;
-  if (std::exchange(told_record_, record->epoch) != record->epoch) follow_record(*record);
+  if (std::exchange(applied_record_, record->epoch) != record->epoch) follow_record(*record);
   for (const Roster& roster : members_.take_rosters()) {
-    for (RunService* service : run_.services) service->follow(*this, roster);
+    for (RunService* service : run_.services) service->on_roster(*this, roster);
   }
   if (!is_paused_ && !node_.replicator().has_lease()) {
-    tell([&](AsynchronousEffects& out) { node_.lease_changed(true, out); });
+    dispatch_event([&](AsynchronousEffects& out) { node_.lease_changed(true, out); });
     if (const auto publish = std::exchange(unpublished_, {})) publish();
   }
-  is_briefing_ = false;
+  is_notifying_services_ = false;
   return true;
 }
 
@@ -60,37 +60,38 @@ void AsynchronousLoop::follow_record(const Membership& record) {
   for (BlockId b = 0; b < plan_.blocks.size(); ++b) {
     if (record.places[b].owner != self_) continue;
     owns_users_ |= plan_.blocks[b].table == Side::kUsers;
-    if (record.places[b].term == 1 && !node_.replicator().is_member()) log(b);
+    if (record.places[b].term == 1 && !node_.replicator().is_member()) log_version(b);
   }
-  tell([&](AsynchronousEffects& out) { node_.membership(record, out); });
+  dispatch_event([&](AsynchronousEffects& out) { node_.membership(record, out); });
 }
 
-void AsynchronousLoop::answer_members() {
-  if (told_departure_ != membership() && node_.may_leave()) {
-    told_departure_ = membership();
+void AsynchronousLoop::report_to_members() {
+  if (reported_departure_ != membership_epoch() && node_.may_leave()) {
+    reported_departure_ = membership_epoch();
     members_.depart();
   }
   const bool has_nothing_to_do =
       node_.is_in_place() && !node_.is_working() && !node_.waits_for() && !is_paused_ && are_steps_allowed_;
-  if (has_nothing_to_do && std::exchange(told_resumed_, membership()) != membership()) members_.resumed(membership());
+  if (has_nothing_to_do && std::exchange(reported_resumed_, membership_epoch()) != membership_epoch())
+    members_.resumed(membership_epoch());
   if (node_.phase() == RunPhase::kFinished && node_.is_coordinator() && !is_paused_) {
     members_.conclude();
-    has_news_ = true;
+    has_membership_change_ = true;
     events_.push([] {});
   }
 }
 
 /// Time has passed, or something was heard.
-void AsynchronousLoop::watch() {
+void AsynchronousLoop::poll_after_event() {
   members_.poll(run_.stop);
   if (run_.stop.stop_requested() && !std::exchange(is_stopping_, true)) {
-    tell([&](AsynchronousEffects& out) { node_.end_training(out); });
+    dispatch_event([&](AsynchronousEffects& out) { node_.end_training(out); });
   }
   const Clock::time_point before = std::exchange(watched_, Clock::now());
   // For longer than a second it was this rank that stood still.
   if (!is_paused_) awake_ += std::min<Clock::duration>(watched_ - before, std::chrono::seconds(1));
   if (watched_ - ticked_ >= kTickEvery) tick();
-  tell([&](AsynchronousEffects& out) { node_.watch(now(), out); });
+  dispatch_event([&](AsynchronousEffects& out) { node_.watch(now(), out); });
   if (node_.is_over()) return;
   if (run_.node.has_deadlines) sweep_done(static_cast<SweepClock>(node_.progress()));
   for (RunService* service : run_.services) service->poll(*this);
@@ -99,16 +100,16 @@ void AsynchronousLoop::watch() {
   if (run_.snapshots != nullptr && node_.phase() == RunPhase::kTraining && node_.is_in_place() && !is_paused_) {
     run_.snapshots->tick(now(), node_, snapshot_sender());
   }
-  answer_members();
+  report_to_members();
 }
 
 void AsynchronousLoop::tick() {
   ticked_ = watched_;
-  tell([&](AsynchronousEffects& out) { node_.tick(out); });
+  dispatch_event([&](AsynchronousEffects& out) { node_.tick(out); });
   members_.report(heartbeat(is_lane_busy_ && !unpublished_), node_.place());
   if (!owns_users_) sweep_done(complete_sweeps());  // it may be the one that shows progress
   if (++ticks_ % kTicksASignOfLife != 0) return;
-  for (const auto& [peer, connection] : connections_) send_sign_of_life(peer);
+  for (const auto& [peer, connection] : connections_) send_keep_alive(peer);
   if (const auto dead = links_.dead_link(now())) {
     members_.miss_link({dead->peer, outcome_.record.members[dead->peer]}, dead->silent_for);
   } else {
@@ -157,7 +158,7 @@ void AsynchronousLoop::finish() {
 
 AsynchronousOutcome AsynchronousLoop::run() {
   const auto listening = members_.on_change([this] {
-    has_news_ = true;
+    has_membership_change_ = true;
     events_.push([] {});
   });
   lane_.emplace();
@@ -165,12 +166,13 @@ AsynchronousOutcome AsynchronousLoop::run() {
   node_.judge().reached_at(run_.reached_at.empty() ? mesh_->address() : run_.reached_at);
   swept_at_ = meter_.seconds();
   for (std::optional<std::function<void()>> event; follow_members(); event = events_.pop(longest_sleep())) {
-    if (run_.node.has_deadlines) tell([&](AsynchronousEffects& out) { node_.time_passed(meter_.seconds(), out); });
+    if (run_.node.has_deadlines)
+      dispatch_event([&](AsynchronousEffects& out) { node_.time_passed(meter_.seconds(), out); });
     if (event) (*event)();
-    watch();
+    poll_after_event();
     if (node_.is_over()) break;
   }
-  is_briefing_ = true;
+  is_notifying_services_ = true;
   // The others learn why before they see connections end.
   if (outcome_.failure) members_.give_up(*outcome_.failure);
   members_.miss_link({}, {});

@@ -47,30 +47,30 @@ void AsynchronousLoop::perform_event(const std::function<void(AsynchronousEffect
   is_performing_ = false;
 }
 
-void AsynchronousLoop::tell(const std::function<void(AsynchronousEffects&)>& event,
-                            const ParsedReplicaMessage* received) {
+void AsynchronousLoop::dispatch_event(const std::function<void(AsynchronousEffects&)>& event,
+                                      const ParsedReplicaMessage* received) {
   perform_event(event, received);
   for (; !deferred_.empty(); deferred_.pop_front()) {
     perform_event([this](AsynchronousEffects& out) { deferred_.front()(node_, out); }, nullptr);
   }
 }
 
-void AsynchronousLoop::act(std::function<void(AsynchronousNode&, AsynchronousEffects&)> event) {
+void AsynchronousLoop::submit_event(std::function<void(AsynchronousNode&, AsynchronousEffects&)> event) {
   if (is_performing_) return deferred_.push_back(std::move(event));
-  tell([&](AsynchronousEffects& out) { event(node_, out); });
+  dispatch_event([&](AsynchronousEffects& out) { event(node_, out); });
 }
 
 void AsynchronousLoop::perform(const ReplicaEffect& effect, const ParsedReplicaMessage* received) {
   switch (effect.kind) {
     case ReplicaEffectKind::kCompareDigest: {
       const bool is_equal = trainer_.digest(effect.block) == received->digest;
-      act([effect, is_equal](AsynchronousNode& node, AsynchronousEffects& out) {
+      submit_event([effect, is_equal](AsynchronousNode& node, AsynchronousEffects& out) {
         node.digest_compared(effect.peer, effect.block, effect.message.version, is_equal, out);
       });
       break;
     }
     case ReplicaEffectKind::kLostDeltas:
-      if (run_.on_loss && std::exchange(told_lost_deltas_, membership()) != membership()) {
+      if (run_.on_loss && std::exchange(reported_lost_deltas_, membership_epoch()) != membership_epoch()) {
         run_.on_loss(fmt::format(
             "the latest updates of rank {} to some items were lost with the workers that stored them", effect.peer));
       }
@@ -84,15 +84,15 @@ void AsynchronousLoop::perform(const ReplicaEffect& effect, const ParsedReplicaM
       if (!trainer_.perform(effect, received != nullptr ? received->body : std::span<const std::byte>{})) {
         return fail(fmt::format("received block {} with an unexpected length", effect.block), kNoRank);
       }
-      for (RunService* service : run_.services) service->performed(*this, effect);
+      for (RunService* service : run_.services) service->on_effect_performed(*this, effect);
       if (makes_version(effect.kind)) {
         meter_.published(effect.block, effect.message.version);
-        log(effect.block);
+        log_version(effect.block);
       }
   }
 }
 
-void AsynchronousLoop::log(BlockId block) {
+void AsynchronousLoop::log_version(BlockId block) {
   if (run_.watch.versions == nullptr) return;
   const std::vector<float> state = trainer_.copy_state(block);
   std::span<const float> rest = state;

@@ -13,13 +13,13 @@
 namespace concerto {
 
 bool AsynchronousLoop::may_step() const {
-  return !is_briefing_ && !is_at_side_job_ && side_jobs_.empty() &&
+  return !is_notifying_services_ && !is_at_side_job_ && side_jobs_.empty() &&
          std::ranges::all_of(run_.services, [this](const RunService* service) { return service->allows_steps(*this); });
 }
 
 void AsynchronousLoop::resume_steps() {
   if (are_steps_allowed_ || !may_step()) return;
-  tell([&](AsynchronousEffects& out) {
+  dispatch_event([&](AsynchronousEffects& out) {
     are_steps_allowed_ = true;
     node_.allow_steps(true, out);
   });
@@ -33,11 +33,11 @@ void AsynchronousLoop::between_steps(std::function<void()> work, std::function<v
 void AsynchronousLoop::feed_lane() {
   if (is_lane_busy_ || !lane_) return;
   if (side_jobs_.empty()) {
-    if (const auto step = std::exchange(next_step_, std::nullopt)) begin(*step);
+    if (const auto step = std::exchange(next_step_, std::nullopt)) begin_step(*step);
     return;
   }
   is_at_side_job_ = true;
-  on_lane([this, job = std::move(side_jobs_.front())] {
+  run_on_lane([this, job = std::move(side_jobs_.front())] {
     job.work();
     events_.push([this, done = job.done] {
       if (done) done();
@@ -51,7 +51,7 @@ void AsynchronousLoop::close_lane() {
   // The results of a running step are discarded. The factor matrices must not be read before that, so side jobs are
   // dropped too.
   if (is_lane_busy_ && !is_at_side_job_) side_jobs_.clear();
-  for (SideJob& job : side_jobs_) on_lane(std::move(job.work));
+  for (SideJob& job : side_jobs_) run_on_lane(std::move(job.work));
   lane_->await_idle(std::chrono::milliseconds(100), [this] { members_.report(heartbeat(true), node_.place()); });
   members_.report(heartbeat(false), "");
   lane_.reset();
@@ -64,7 +64,7 @@ Heartbeat AsynchronousLoop::heartbeat(bool owes) {
   return {run_.node.replicator.incarnation, epoch, 0, lane_ ? lane_->processor_us() : 0, owes};
 }
 
-void AsynchronousLoop::on_lane(std::function<void()> work) {
+void AsynchronousLoop::run_on_lane(std::function<void()> work) {
   is_lane_busy_ = true;
   lane_->push([this, work = std::move(work)] {
     try {
@@ -75,25 +75,26 @@ void AsynchronousLoop::on_lane(std::function<void()> work) {
   });
 }
 
-void AsynchronousLoop::hand_in(std::function<void()> publish) {
+void AsynchronousLoop::publish_when_leased(std::function<void()> publish) {
   events_.push([this, publish = std::move(publish)] {
     if (node_.replicator().has_lease()) return publish();
     unpublished_ = publish;
   });
 }
 
-void AsynchronousLoop::begin(const BlockStep& step) {
+void AsynchronousLoop::begin_step(const BlockStep& step) {
   trainer_.prepare(step, node_.replicator(), node_.level(step).level);
-  if (step.is_recovery) return on_lane([this, step] { recover(step); });
+  if (step.is_recovery) return run_on_lane([this, step] { recover(step); });
   meter_.step_begins(node_, step);
-  const bool resumes = node_.is_in_place() && std::exchange(told_resumed_, membership()) != membership();
-  on_lane([this, step, resumes, record = membership(), sweep = node_.sweep()] {
+  const bool resumes =
+      node_.is_in_place() && std::exchange(reported_resumed_, membership_epoch()) != membership_epoch();
+  run_on_lane([this, step, resumes, record = membership_epoch(), sweep = node_.sweep()] {
     const Clock::time_point began = Clock::now();
     trainer_.load(step);
     if (resumes) events_.push([this, record] { members_.resumed(record); });
     const Clock::time_point loaded = Clock::now();
     run_.watch.paced(sweep, step.table, [&] { trainer_.run(step); });
-    hand_in([this, step, began, loaded, ended = Clock::now()] {
+    publish_when_leased([this, step, began, loaded, ended = Clock::now()] {
       meter_.step_ended(step, std::chrono::duration<double>(ended - began).count());
       step_done(step, std::chrono::duration<double>(ended - loaded).count());
     });
@@ -103,12 +104,12 @@ void AsynchronousLoop::begin(const BlockStep& step) {
 
 void AsynchronousLoop::step_done(const BlockStep& step, double seconds) {
   const SweepClock sweep = node_.sweep();
-  is_briefing_ = true;
+  is_notifying_services_ = true;
   send_gram_part(step);
-  tell([&](AsynchronousEffects& out) { node_.step_finished(out); });
+  dispatch_event([&](AsynchronousEffects& out) { node_.step_finished(out); });
   for (RunService* service : run_.services) service->step_done(*this, step, seconds);
   if (step.ends_sweep && !step.has_deadline) sweep_done(node_.epoch_of(sweep));
-  is_briefing_ = is_lane_busy_ = false;
+  is_notifying_services_ = is_lane_busy_ = false;
 }
 
 void AsynchronousLoop::sweep_done(SweepClock sweep) {
@@ -122,17 +123,17 @@ void AsynchronousLoop::sweep_done(SweepClock sweep) {
 void AsynchronousLoop::recover(const BlockStep& step) {
   const auto snapshot =
       run_.last_snapshot ? run_.last_snapshot(plan_.rows_of(step.blocks, Side::kUsers)) : std::nullopt;
-  hand_in([this, table = step.table, made = trainer_.recover(step, snapshot ? &*snapshot : nullptr)] {
+  publish_when_leased([this, table = step.table, made = trainer_.recover(step, snapshot ? &*snapshot : nullptr)] {
     const std::size_t recomputed = made.clocks.size() - made.restored;
     outcome_.recovered.add(self_, run_.node.replicator.incarnation, {made.restored, recomputed});
-    for (const auto& [peer, connection] : connections_) send_sign_of_life(peer);
+    for (const auto& [peer, connection] : connections_) send_keep_alive(peer);
     if (run_.on_loss) {
       run_.on_loss(fmt::format(
           "all replicas of {} of the blocks of {} were lost: {} restored from the last checkpoint, {} recomputed",
           made.clocks.size(), table == Side::kUsers ? "users" : "items", made.restored, recomputed));
     }
     is_lane_busy_ = false;
-    tell([&](AsynchronousEffects& out) { node_.recovery_finished(made.clocks, out); });
+    dispatch_event([&](AsynchronousEffects& out) { node_.recovery_finished(made.clocks, out); });
   });
 }
 

@@ -25,13 +25,13 @@ MeshEvents AsynchronousLoop::mesh_events() {
   events.on_connected = [this](Rank peer, Incarnation incarnation, ConnectionNumber connection) {
     events_.push([this, peer, incarnation, connection] {
       connections_[peer] = connection;
-      lives_[peer] = incarnation;
+      peer_incarnations_[peer] = incarnation;
       if (run_.epochs != nullptr && run_.node.replicator.founders.at(peer) != incarnation) {
         post(peer, mesh_type::kEpochs, run_.epochs->encode(kMaxPayload / 4));
       }
-      tell([&](AsynchronousEffects& out) { node_.connected(peer, incarnation, out); });
-      send_sign_of_life(peer);
-      for (RunService* service : run_.services) service->reachable(*this, peer);
+      dispatch_event([&](AsynchronousEffects& out) { node_.connected(peer, incarnation, out); });
+      send_keep_alive(peer);
+      for (RunService* service : run_.services) service->on_peer_reachable(*this, peer);
     });
   };
   events.on_message = [this](Rank peer, ConnectionNumber connection, Message message) {
@@ -43,7 +43,7 @@ MeshEvents AsynchronousLoop::mesh_events() {
     events_.push([this, peer, connection] {
       const auto known = connections_.find(peer);
       if (known == connections_.end() || known->second != connection) return;
-      const bool was_member = outcome_.record.members[peer] == lives_[peer];
+      const bool was_member = outcome_.record.members[peer] == peer_incarnations_[peer];
       connections_.erase(known);
       node_.disconnected(peer);
       // A disconnection is normal from the settling phase on, because the first worker to learn that all have settled
@@ -55,8 +55,8 @@ MeshEvents AsynchronousLoop::mesh_events() {
     events_.push([this, peer, connection] {
       const auto known = connections_.find(peer);
       if (known == connections_.end() || known->second != connection) return;
-      tell([&](AsynchronousEffects& out) { node_.room(peer, out); });
-      for (RunService* service : run_.services) service->reachable(*this, peer);
+      dispatch_event([&](AsynchronousEffects& out) { node_.room(peer, out); });
+      for (RunService* service : run_.services) service->on_peer_reachable(*this, peer);
     });
   };
   events.on_not_reached = [this](Rank peer, const std::string& address, const Failure& failure) {
@@ -68,19 +68,19 @@ MeshEvents AsynchronousLoop::mesh_events() {
 void AsynchronousLoop::receive(Rank peer, ConnectionNumber connection, const Message& message) {
   const auto known = connections_.find(peer);
   if (known == connections_.end() || known->second != connection) return;
-  if (take(peer, message)) return links_.heard(peer, now());
+  if (dispatch_message(peer, message)) return links_.heard(peer, now());
   mesh_->reject(peer, connection, fmt::format("an invalid message of type {:#x}", message.type));
 }
 
-bool AsynchronousLoop::take(Rank peer, const Message& message) {
+bool AsynchronousLoop::dispatch_message(Rank peer, const Message& message) {
   // Samples and checkpoints depend on who owns each block, so their messages are ignored while ownership is changing.
-  const bool is_timely = message.epoch == membership() && node_.is_in_place();
+  const bool is_timely = message.epoch == membership_epoch() && node_.is_in_place();
   switch (message.type) {
     case mesh_type::kReplica:
-      return take_of_replicator(peer, message);
+      return handle_replica_message(peer, message);
     case mesh_type::kRun: {
       const auto parsed = parse_run_message(message.payload);
-      if (parsed) tell([&](AsynchronousEffects& out) { node_.received(peer, *parsed, out); });
+      if (parsed) dispatch_event([&](AsynchronousEffects& out) { node_.received(peer, *parsed, out); });
       return parsed.has_value();
     }
     case mesh_type::kMarker:
@@ -93,28 +93,29 @@ bool AsynchronousLoop::take(Rank peer, const Message& message) {
       return run_.epochs != nullptr && run_.epochs->merge(message.payload);
     case mesh_type::kGramPart:
       return trainer_.take_gram_part(peer, message.payload);
-    case mesh_type::kSignOfLife:
+    case mesh_type::kKeepAlive:
       return outcome_.recovered.merge(message.payload);
     default:
-      RunService* const service = service_of(message.type);
-      return service != nullptr && service->received(*this, peer, message.payload);
+      RunService* const service = find_service(message.type);
+      return service != nullptr && service->on_message(*this, peer, message.payload);
   }
 }
 
-RunService* AsynchronousLoop::service_of(std::uint16_t type) const {
+RunService* AsynchronousLoop::find_service(std::uint16_t type) const {
   const auto found = std::ranges::find(run_.services, type, &RunService::message_type);
   return found == run_.services.end() ? nullptr : *found;
 }
 
-bool AsynchronousLoop::take_of_replicator(Rank peer, const Message& message) {
+bool AsynchronousLoop::handle_replica_message(Rank peer, const Message& message) {
   auto parsed = parse_replica_message(message.payload);
   if (!parsed) return false;
   const Rank ranks = run_.node.replicator.ranks;
   if (has_frontier(parsed->message) && parsed->frontier.size() < ranks) parsed->frontier.resize(ranks);
   meter_.received(peer, parsed->message);
   bool is_sound = true;
-  tell([&](AsynchronousEffects& out) { is_sound = node_.received(peer, parsed->message, parsed->frontier, out); },
-       &*parsed);
+  dispatch_event(
+      [&](AsynchronousEffects& out) { is_sound = node_.received(peer, parsed->message, parsed->frontier, out); },
+      &*parsed);
   return is_sound;
 }
 
@@ -127,7 +128,7 @@ bool AsynchronousLoop::send(Rank peer, Outgoing outgoing) {
 }
 
 void AsynchronousLoop::post(Rank peer, std::uint16_t type, std::vector<std::byte> payload) {
-  if (!send(peer, Outgoing(type, membership(), std::move(payload)))) node_.refused(peer);
+  if (!send(peer, Outgoing(type, membership_epoch(), std::move(payload)))) node_.refused(peer);
 }
 
 void AsynchronousLoop::send_gram_part(const BlockStep& step) {
@@ -143,14 +144,14 @@ void AsynchronousLoop::send_gram_part(const BlockStep& step) {
 
 bool AsynchronousLoop::send(Rank peer, std::uint16_t type, std::vector<std::byte> payload) {
   if (peer == self_) {
-    events_.push([this, service = service_of(type), payload = std::move(payload)] {
-      const bool is_sound = service != nullptr && service->received(*this, self_, payload);
+    events_.push([this, service = find_service(type), payload = std::move(payload)] {
+      const bool is_sound = service != nullptr && service->on_message(*this, self_, payload);
       CONCERTO_CHECK(is_sound, "a service understands its own messages");
     });
     return true;
   }
   if (!connections_.contains(peer)) return false;
-  if (send(peer, Outgoing(type, membership(), std::move(payload)))) return true;
+  if (send(peer, Outgoing(type, membership_epoch(), std::move(payload)))) return true;
   node_.refused(peer);
   return false;
 }
@@ -163,7 +164,7 @@ void AsynchronousLoop::send(const ReplicaEffect& effect, std::span<const Frontie
   // Trim unused trailing entries, because most of the possible rank numbers are never used.
   while (!frontier.empty() && frontier.back() == FrontierEntry{}) frontier = frontier.first(frontier.size() - 1);
   const std::uint64_t digest = message.carries_digest ? trainer_.digest(effect.block) : 0;
-  Outgoing outgoing(mesh_type::kReplica, membership(), encode(message, frontier, digest));
+  Outgoing outgoing(mesh_type::kReplica, membership_epoch(), encode(message, frontier, digest));
   SharedPayload payload = trainer_.shared_payload(message, node_.replicator().acknowledged(effect.peer, effect.block));
   outgoing.body = payload.bytes;
   outgoing.owner = std::move(payload.owner);

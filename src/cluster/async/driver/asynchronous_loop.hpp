@@ -46,7 +46,7 @@ class AsynchronousLoop final : public ServiceHost {
   [[nodiscard]] const Membership& record() const override { return outcome_.record; }
   [[nodiscard]] double seconds() const override { return run_.seconds_before + meter_.seconds(); }
   [[nodiscard]] RunCounters counters() const override { return meter_.counters(); }
-  void act(std::function<void(AsynchronousNode&, AsynchronousEffects&)> event) override;
+  void submit_event(std::function<void(AsynchronousNode&, AsynchronousEffects&)> event) override;
   bool send(Rank peer, std::uint16_t type, std::vector<std::byte> payload) override;
   void between_steps(std::function<void()> work, std::function<void()> done) override;
   [[nodiscard]] std::function<void()> waker() override { return bell_.ringer(); }
@@ -63,17 +63,18 @@ class AsynchronousLoop final : public ServiceHost {
   };
 
   [[nodiscard]] Tick now() const { return std::chrono::duration_cast<Tick>(awake_); }
-  [[nodiscard]] std::uint32_t membership() const { return static_cast<std::uint32_t>(outcome_.record.epoch); }
+  [[nodiscard]] std::uint32_t membership_epoch() const { return static_cast<std::uint32_t>(outcome_.record.epoch); }
 
   // Defined in asynchronous_effects.cpp.
   /// Passes an event to the node and performs its effects, followed by any events that were deferred meanwhile.
   /// `received` is the message that caused the event, if any.
-  void tell(const std::function<void(AsynchronousEffects&)>& event, const ParsedReplicaMessage* received = nullptr);
+  void dispatch_event(const std::function<void(AsynchronousEffects&)>& event,
+                      const ParsedReplicaMessage* received = nullptr);
   /// Passes one event to the node and performs its effects. Events that are deferred meanwhile stay queued.
   void perform_event(const std::function<void(AsynchronousEffects&)>& event, const ParsedReplicaMessage* received);
   void perform(const ReplicaEffect& effect, const ParsedReplicaMessage* received);
   /// Adds the block's current state, which this worker produced, to the version log if there is one.
-  void log(BlockId block);
+  void log_version(BlockId block);
   void fail(const std::string& message, Rank blamed, ErrorReason reason = ErrorReason::kOther) {
     node_.judge().decide({{FailureKind::kAborted, message}, blamed, false, reason});
   }
@@ -81,18 +82,18 @@ class AsynchronousLoop final : public ServiceHost {
   // Defined in asynchronous_links.cpp.
   [[nodiscard]] MeshEvents mesh_events();
   /// Returns the service that handles this message type, or null if there is none.
-  [[nodiscard]] RunService* service_of(std::uint16_t type) const;
+  [[nodiscard]] RunService* find_service(std::uint16_t type) const;
   void receive(Rank peer, ConnectionNumber connection, const Message& message);
   /// Dispatches a message by its type. Returns false if the message is invalid.
-  [[nodiscard]] bool take(Rank peer, const Message& message);
-  [[nodiscard]] bool take_of_replicator(Rank peer, const Message& message);
+  [[nodiscard]] bool dispatch_message(Rank peer, const Message& message);
+  [[nodiscard]] bool handle_replica_message(Rank peer, const Message& message);
   void send(const ReplicaEffect& effect, std::span<const FrontierEntry> frontiers);
   /// Returns false if the peer's queue is full. `on_room` is called once it has room again.
   [[nodiscard]] bool send(Rank peer, Outgoing outgoing);
   /// Sends a message, or drops it if the peer's queue is full.
   void post(Rank peer, std::uint16_t type, std::vector<std::byte> payload);
   void send_gram_part(const BlockStep& step);
-  void send_sign_of_life(Rank peer) { post(peer, mesh_type::kSignOfLife, outcome_.recovered.encode()); }
+  void send_keep_alive(Rank peer) { post(peer, mesh_type::kKeepAlive, outcome_.recovered.encode()); }
   [[nodiscard]] BlockSnapshots::Send snapshot_sender() {
     return [this](Rank peer, std::vector<std::byte> message) { post(peer, mesh_type::kSnapshot, std::move(message)); };
   }
@@ -104,11 +105,11 @@ class AsynchronousLoop final : public ServiceHost {
   void resume_steps();
   /// Gives the compute thread its next task if it is idle.
   void feed_lane();
-  void on_lane(std::function<void()> work);
+  void run_on_lane(std::function<void()> work);
   /// Schedules `publish` to run on the node's thread as soon as this worker holds its lease. Called on the compute
   /// thread.
-  void hand_in(std::function<void()> publish);
-  void begin(const BlockStep& step);
+  void publish_when_leased(std::function<void()> publish);
+  void begin_step(const BlockStep& step);
   void step_done(const BlockStep& step, double seconds);
   /// Waits for the compute thread to finish, and destroys it.
   void close_lane();
@@ -120,8 +121,8 @@ class AsynchronousLoop final : public ServiceHost {
   /// Applies membership changes. Returns false if training is over.
   [[nodiscard]] bool follow_members();
   void follow_record(const Membership& record);
-  void answer_members();
-  void watch();
+  void report_to_members();
+  void poll_after_event();
   void tick();
   void send_marker_if_due();
   [[nodiscard]] std::chrono::milliseconds longest_sleep() const;
@@ -139,19 +140,19 @@ class AsynchronousLoop final : public ServiceHost {
   AsynchronousNode node_;
   LinkWatch links_;
   std::map<Rank, ConnectionNumber> connections_;
-  std::map<Rank, Incarnation> lives_;  ///< The incarnation of each connected peer.
+  std::map<Rank, Incarnation> peer_incarnations_;  ///< The incarnation of each connected peer.
   AsynchronousOutcome outcome_;
   AsynchronousMeter meter_{trainer_, plan_, run_, outcome_};
-  std::atomic<bool> has_news_{true};  ///< True if the membership may have changed.
+  std::atomic<bool> has_membership_change_{true};  ///< True if the membership may have changed.
   std::size_t peers_ = 0;
   bool owns_users_ = false;
   bool is_paused_ = false;
   bool is_stopping_ = false;
   // For each kind of notification, the number of the last membership record for which it was sent.
-  std::uint64_t told_record_ = 0;
-  std::uint64_t told_resumed_ = 0;
-  std::uint64_t told_departure_ = 0;
-  std::uint64_t told_lost_deltas_ = 0;
+  std::uint64_t applied_record_ = 0;
+  std::uint64_t reported_resumed_ = 0;
+  std::uint64_t reported_departure_ = 0;
+  std::uint64_t reported_lost_deltas_ = 0;
   Clock::time_point watched_ = Clock::now();
   Clock::time_point ticked_ = watched_;
   /// The elapsed time in which this worker was not paused or suspended, and could have detected a silent peer.
@@ -163,12 +164,13 @@ class AsynchronousLoop final : public ServiceHost {
   /// Events that wait until the current effects have been performed.
   std::deque<std::function<void(AsynchronousNode&, AsynchronousEffects&)>> deferred_;
   bool are_steps_allowed_ = true;  ///< The value last passed to the node's `allow_steps`.
-  bool is_briefing_ = false;       ///< True while services are being told what they must know before the next step.
+  bool is_notifying_services_ =
+      false;                       ///< True while services are being told what they must know before the next step.
   bool is_lane_busy_ = false;      ///< True until the result of the compute thread's task has been processed.
   std::deque<SideJob> side_jobs_;  ///< The side jobs that have not started.
   bool is_at_side_job_ = false;
   std::optional<BlockStep> next_step_;  ///< A step that the node has begun but the compute thread has not.
-  std::function<void()> unpublished_;   ///< A callback of `hand_in` that waits for the lease.
+  std::function<void()> unpublished_;   ///< A callback of `publish_when_leased` that waits for the lease.
   std::unique_ptr<Mesh> mesh_;
   std::optional<ComputeLane> lane_;
 };

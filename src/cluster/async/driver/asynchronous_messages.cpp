@@ -27,19 +27,20 @@ std::optional<RunMessage> parse_run_message(std::span<const std::byte> bytes) {
 }
 
 void RecoveryTally::add(Rank rank, Incarnation life, const BlocksWithoutCopy& blocks) {
-  BlocksWithoutCopy& count = by_life_[{rank, life}];
+  BlocksWithoutCopy& count = by_incarnation_[{rank, life}];
   count = {count.restored + blocks.restored, count.recomputed + blocks.recomputed};
 }
 
 BlocksWithoutCopy RecoveryTally::sum() const {
   BlocksWithoutCopy all;
-  for (const auto& [life, count] : by_life_) all = {all.restored + count.restored, all.recomputed + count.recomputed};
+  for (const auto& [life, count] : by_incarnation_)
+    all = {all.restored + count.restored, all.recomputed + count.recomputed};
   return all;
 }
 
 std::vector<std::byte> RecoveryTally::encode() const {
   std::vector<std::byte> bytes;
-  for (const auto& [life, count] : by_life_)
+  for (const auto& [life, count] : by_incarnation_)
     append_fields(bytes, life.first, life.second, count.restored, count.recomputed);
   return bytes;
 }
@@ -50,7 +51,7 @@ bool RecoveryTally::merge(std::span<const std::byte> bytes) {
     BlocksWithoutCopy theirs;
     fields(life.first, life.second, theirs.restored, theirs.recomputed);
     if (!fields.ok()) return false;
-    BlocksWithoutCopy& count = by_life_[life];
+    BlocksWithoutCopy& count = by_incarnation_[life];
     count = {std::max(count.restored, theirs.restored), std::max(count.recomputed, theirs.recomputed)};
   }
   return true;

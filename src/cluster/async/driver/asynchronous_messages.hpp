@@ -15,13 +15,13 @@ namespace concerto {
 
 /// The values of `Message::type`.
 namespace mesh_type {
-inline constexpr std::uint16_t kReplica = 0x5200;     ///< See replication/message.hpp.
-inline constexpr std::uint16_t kRun = 0x5201;         ///< A `RunMessage`.
-inline constexpr std::uint16_t kMarker = 0x5202;      ///< Requests a numbered sample for the consistency index.
-inline constexpr std::uint16_t kSnapshot = 0x5203;    ///< See block_snapshots.hpp.
-inline constexpr std::uint16_t kEpochs = 0x5204;      ///< The epoch history, for a joining worker.
-inline constexpr std::uint16_t kSignOfLife = 0x5205;  ///< A keep-alive message with a `RecoveryTally`.
-inline constexpr std::uint16_t kGramPart = 0x520b;    ///< See gram_parts.hpp.
+inline constexpr std::uint16_t kReplica = 0x5200;    ///< See replication/message.hpp.
+inline constexpr std::uint16_t kRun = 0x5201;        ///< A `RunMessage`.
+inline constexpr std::uint16_t kMarker = 0x5202;     ///< Requests a numbered sample for the consistency index.
+inline constexpr std::uint16_t kSnapshot = 0x5203;   ///< See block_snapshots.hpp.
+inline constexpr std::uint16_t kEpochs = 0x5204;     ///< The epoch history, for a joining worker.
+inline constexpr std::uint16_t kKeepAlive = 0x5205;  ///< A keep-alive message with a `RecoveryTally`.
+inline constexpr std::uint16_t kGramPart = 0x520b;   ///< See gram_parts.hpp.
 // Each of these types belongs to one `RunService`.
 inline constexpr std::uint16_t kDial = 0x5206;
 inline constexpr std::uint16_t kEpochSums = 0x5207;
@@ -52,7 +52,7 @@ class RecoveryTally {
   [[nodiscard]] bool merge(std::span<const std::byte> bytes);
 
  private:
-  std::map<std::pair<Rank, Incarnation>, BlocksWithoutCopy> by_life_;
+  std::map<std::pair<Rank, Incarnation>, BlocksWithoutCopy> by_incarnation_;
 };
 
 }  // namespace concerto

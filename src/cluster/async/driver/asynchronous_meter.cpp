@@ -26,7 +26,7 @@ AsynchronousMeter::AsynchronousMeter(const AsynchronousTrainer& trainer, const B
       run_(run),
       outcome_(outcome),
       propagation_(plan.blocks.size(), run.node.replicator.ranks),
-      samples_(no_samples()) {}
+      samples_(make_empty_samples()) {}
 
 double AsynchronousMeter::seconds() const {
   return std::chrono::duration<double>(Clock::now() - origin_).count();
@@ -39,12 +39,12 @@ RunCounters AsynchronousMeter::counters() const {
           outcome_.propagation.seconds() + recent.seconds(), outcome_.propagation.samples() + recent.samples()};
 }
 
-ConsistencySamples AsynchronousMeter::no_samples() const {
+ConsistencySamples AsynchronousMeter::make_empty_samples() const {
   return ConsistencySamples(most_samples(run_.sampling.rows.size() * trainer_.row_values() * sizeof(float)));
 }
 
 void AsynchronousMeter::members_changed() {
-  samples_ = no_samples();
+  samples_ = make_empty_samples();
 }
 
 void AsynchronousMeter::owners_changed() {

@@ -44,7 +44,7 @@ class AsynchronousMeter {
   void finish();
 
  private:
-  [[nodiscard]] ConsistencySamples no_samples() const;
+  [[nodiscard]] ConsistencySamples make_empty_samples() const;
   void take_sample(std::uint64_t number, double seconds, std::int64_t sent_us);
 
   const AsynchronousTrainer& trainer_;

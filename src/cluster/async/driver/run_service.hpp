@@ -56,9 +56,10 @@ class ServiceHost {
 
   /// Passes an event to the node and performs its effects. If other effects are being performed, the event is deferred
   /// until they are done.
-  virtual void act(std::function<void(AsynchronousNode&, AsynchronousEffects&)> event) = 0;
+  virtual void submit_event(std::function<void(AsynchronousNode&, AsynchronousEffects&)> event) = 0;
   /// Sends a message. Returns false if there is no connection or its queue is full, in which case
-  /// `RunService::reachable` is called once that changes. A message to this worker itself arrives as a later event.
+  /// `RunService::on_peer_reachable` is called once that changes. A message to this worker itself arrives as a later
+  /// event.
   virtual bool send(Rank peer, std::uint16_t type, std::vector<std::byte> payload) = 0;
   /// Runs `work` on the compute thread before the next step is prepared, and then runs `done` on the node's thread.
   /// Emulated slowdowns (pacing) do not apply to `work`.
@@ -79,12 +80,12 @@ class RunService {
   /// Returns the type of this service's messages (see `mesh_type`).
   [[nodiscard]] virtual std::uint16_t message_type() const = 0;
   /// Handles a message. Returns false if it is invalid, and the driver then cuts the connection.
-  [[nodiscard]] virtual bool received(ServiceHost& host, Rank peer, std::span<const std::byte> payload) = 0;
+  [[nodiscard]] virtual bool on_message(ServiceHost& host, Rank peer, std::span<const std::byte> payload) = 0;
   /// Called when the peer has a new connection, or its queue has room again. Earlier messages may have been lost.
-  virtual void reachable(ServiceHost& /*host*/, Rank /*peer*/) {}
+  virtual void on_peer_reachable(ServiceHost& /*host*/, Rank /*peer*/) {}
   /// Called in order for every membership view of this training, including those from before this worker joined. The
   /// host's `record()` is already the newest one. No step begins until all known views have been delivered.
-  virtual void follow(ServiceHost& /*host*/, const Roster& /*roster*/) {}
+  virtual void on_roster(ServiceHost& /*host*/, const Roster& /*roster*/) {}
 
   /// Called before every event of the node. No step begins while any service returns false.
   [[nodiscard]] virtual bool allows_steps(const ServiceHost& /*host*/) const { return true; }
@@ -93,7 +94,7 @@ class RunService {
   /// slowdowns, and excludes the time to load interactions.
   virtual void step_done(ServiceHost& /*host*/, const BlockStep& /*step*/, double /*seconds*/) {}
   /// Called after the trainer has performed an effect.
-  virtual void performed(ServiceHost& /*host*/, const ReplicaEffect& /*effect*/) {}
+  virtual void on_effect_performed(ServiceHost& /*host*/, const ReplicaEffect& /*effect*/) {}
   /// Called after every event and at least every 20 ms, so it must be cheap.
   virtual void poll(ServiceHost& /*host*/) {}
   /// Called when the driver stops.

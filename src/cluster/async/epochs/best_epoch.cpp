@@ -15,8 +15,8 @@
 namespace concerto {
 namespace {
 
-constexpr std::size_t kLeastCandidates = 3;
-constexpr std::size_t kBytesOfMoreCandidates = std::size_t{32} << 20U;
+constexpr std::size_t kMinCandidates = 3;
+constexpr std::size_t kCandidateByteBudget = std::size_t{32} << 20U;
 
 std::size_t bytes_of_runs(const EpochFactors::Rows& runs) {
   std::size_t bytes = 0;
@@ -59,21 +59,21 @@ void broadcast_own_runs(RankSteps& steps, Rank root, const EpochFactors::Rows& m
 
 }  // namespace
 
-void BestEpoch::offer(std::uint32_t epoch, EpochFactors factors) {
+void BestEpoch::add_candidate(std::uint32_t epoch, EpochFactors factors) {
   if (const auto known = candidates_.find(epoch); known != candidates_.end()) {
     known->second->users.merge(factors.users);
     return;
   }
   candidates_.erase(candidates_.begin(), candidates_.upper_bound(last_.epoch));
-  if (candidates_.size() >= kLeastCandidates) {
+  if (candidates_.size() >= kMinCandidates) {
     const auto newest = std::prev(candidates_.end());
     const std::size_t each = bytes_of_runs(newest->second->users) + bytes_of_runs(newest->second->items);
-    if (each * candidates_.size() > kBytesOfMoreCandidates) candidates_.erase(newest);
+    if (each * candidates_.size() > kCandidateByteBudget) candidates_.erase(newest);
   }
   candidates_[epoch] = std::make_shared<EpochFactors>(std::move(factors));
 }
 
-void BestEpoch::judge(const EpochRecord& record) {
+void BestEpoch::update_best(const EpochRecord& record) {
   // While blocks change owners, consecutive epochs may be computed from the same sums. That does not mean that training
   // has stalled.
   const bool repeats =
@@ -95,10 +95,10 @@ void BestEpoch::judge(const EpochRecord& record) {
       distance_ = std::max(chosen->first, epoch_) - std::min(chosen->first, epoch_);
     }
   }
-  has_waited_in_vain_ = record.epoch - epoch_ >= stop_after_ + unscored_;
+  should_stop_early_ = record.epoch - epoch_ >= stop_after_ + unscored_;
 }
 
-void BestEpoch::describe(AdoptedCourse& course) const {
+void BestEpoch::copy_best_to(AdoptedCourse& course) const {
   if (!best_) return;
   course.best_epoch = epoch_;
   course.best_score = score_;
@@ -106,27 +106,28 @@ void BestEpoch::describe(AdoptedCourse& course) const {
 }
 
 void BestEpoch::gather(RankSteps& steps, AdoptedCourse& course, std::optional<OwnUsers> own) const {
-  struct Holding {
+  struct BestCopySummary {
     double score;
     std::uint32_t epoch;
     std::uint32_t distance;
     std::uint32_t is_settled;
-    std::uint32_t has_waited_in_vain;
+    std::uint32_t should_stop_early;
   };
   const EpochFactors none;
   const EpochFactors& mine = best_ ? *best_ : none;
-  const std::vector<Holding> all = values_of_ranks(
-      steps, Holding{score_, best_ ? epoch_ : 0, distance_, mine.is_settled ? 1U : 0U, has_waited_in_vain_ ? 1U : 0U});
+  const std::vector<BestCopySummary> all = values_of_ranks(
+      steps,
+      BestCopySummary{score_, best_ ? epoch_ : 0, distance_, mine.is_settled ? 1U : 0U, should_stop_early_ ? 1U : 0U});
   std::vector<Rank> holders;
   for (Rank place = 0; place < all.size(); ++place) {
     if (all[place].epoch > 0 && (holders.empty() || all[place].epoch == all[holders[0]].epoch))
       holders.push_back(place);
   }
   if (holders.empty()) return;
-  const Holding& first = all[holders.front()];
+  const BestCopySummary& first = all[holders.front()];
   course.best_epoch = first.epoch;
   course.best_score = first.score;
-  course.stopped_early = first.has_waited_in_vain != 0;
+  course.stopped_early = first.should_stop_early != 0;
   course.best.is_settled = true;
   std::ranges::sort(holders, {}, [&](Rank place) { return std::pair(all[place].distance, place); });
   broadcast_runs(steps, holders.front(), mine.items, course.best.items);

@@ -27,16 +27,16 @@ class BestEpoch {
 
   /// Adds a copy of the factors for an epoch, or more users to an existing copy. Up to three copies are kept while they
   /// wait for their records, or more if they are small.
-  void offer(std::uint32_t epoch, EpochFactors factors);
+  void add_candidate(std::uint32_t epoch, EpochFactors factors);
   /// Updates the best epoch from a record. Call this once for each record, in order.
-  void judge(const EpochRecord& record);
+  void update_best(const EpochRecord& record);
 
   /// Returns the best epoch, or 0 if there is none yet.
   [[nodiscard]] std::uint32_t epoch() const noexcept { return epoch_; }
-  [[nodiscard]] bool has_waited_in_vain() const noexcept { return has_waited_in_vain_; }
+  [[nodiscard]] bool should_stop_early() const noexcept { return should_stop_early_; }
 
   /// Writes the best epoch and this worker's copy of its factors to `course`. Does nothing if this worker has no copy.
-  void describe(AdoptedCourse& course) const;
+  void copy_best_to(AdoptedCourse& course) const;
   /// Assembles the best epoch in `course`, and must be called by all members. The items come from the copy closest to
   /// that epoch. Each worker gets all users, or only those in `own`. Throws Error{kIo} as `RankSteps` does.
   void gather(RankSteps& steps, AdoptedCourse& course, std::optional<OwnUsers> own = std::nullopt) const;
@@ -51,7 +51,7 @@ class BestEpoch {
   std::uint32_t distance_ = 0;  ///< The number of epochs between `epoch_` and the epoch of the copy `best_`.
   std::uint32_t unscored_ = 0;  ///< The number of epochs since `epoch_` that had no score.
   EpochRecord last_;
-  bool has_waited_in_vain_ = false;
+  bool should_stop_early_ = false;
 };
 
 }  // namespace concerto

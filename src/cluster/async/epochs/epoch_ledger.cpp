@@ -117,8 +117,8 @@ bool EpochLedger::cover_from(std::size_t first, bool takes_older) {
 
 std::optional<std::vector<MeasuredShare>> EpochLedger::cover(std::uint32_t epoch, std::uint32_t passed) {
   if (passed < epoch || shares_.empty()) return std::nullopt;
-  const bool is_late =
-      (passed - epoch >= kEpochsOfPatience || planted(EpochBug::kHasNoPatience)) && !planted(EpochBug::kWaitsForAll);
+  const bool is_late = (passed - epoch >= kEpochsOfPatience || planted(EpochBug::kUsesOldSharesAtOnce)) &&
+                       !planted(EpochBug::kWaitsForAll);
   const auto first_from = [&](std::uint32_t from) {
     return static_cast<std::size_t>(std::ranges::lower_bound(shares_, from, {}, &MeasuredShare::epoch) -
                                     shares_.begin());

@@ -7,9 +7,9 @@ namespace concerto {
 
 enum class EpochBug : std::uint8_t {
   kNone,
-  kCountsTwice,    ///< A block that has changed owners is counted in the sums of both.
-  kHasNoPatience,  ///< Older shares are substituted for late ones immediately.
-  kWaitsForAll,    ///< Older shares are never substituted for late ones.
+  kCountsTwice,          ///< A block that has changed owners is counted in the sums of both.
+  kUsesOldSharesAtOnce,  ///< Older shares are substituted for late ones immediately.
+  kWaitsForAll,          ///< Older shares are never substituted for late ones.
 };
 
 }  // namespace concerto

@@ -29,9 +29,9 @@ namespace {
 /// The first byte of a message.
 enum class EpochMessage : std::uint8_t { kShares, kRecords };
 
-constexpr std::size_t kRecordsOfMessage = 1024;
+constexpr std::size_t kRecordsPerMessage = 1024;
 /// Computing the node's progress visits all blocks, which is too expensive to do after every event.
-constexpr double kSecondsBetweenLooks = 0.005;
+constexpr double kSecondsBetweenUpdates = 0.005;
 constexpr std::uint32_t kAllEpochsPassed = std::numeric_limits<std::uint32_t>::max();
 
 class MeasuringService final : public EpochService {
@@ -40,17 +40,17 @@ class MeasuringService final : public EpochService {
                    std::function<void(const EpochRecord&)> on_epoch);
 
   [[nodiscard]] std::uint16_t message_type() const override { return mesh_type::kEpochSums; }
-  [[nodiscard]] bool received(ServiceHost& host, Rank peer, std::span<const std::byte> payload) override;
-  void reachable(ServiceHost& host, Rank peer) override;
-  void follow(ServiceHost& host, const Roster& roster) override;
+  [[nodiscard]] bool on_message(ServiceHost& host, Rank peer, std::span<const std::byte> payload) override;
+  void on_peer_reachable(ServiceHost& host, Rank peer) override;
+  void on_roster(ServiceHost& host, const Roster& roster) override;
   [[nodiscard]] bool allows_steps(const ServiceHost& host) const override;
   void step_begins(ServiceHost& host, const BlockStep& step) override { schedule_.step_begins(host.node(), step); }
   void step_done(ServiceHost& host, const BlockStep& step, double seconds) override;
-  void performed(ServiceHost& host, const ReplicaEffect& effect) override;
+  void on_effect_performed(ServiceHost& host, const ReplicaEffect& effect) override;
   void poll(ServiceHost& host) override;
   void finish(ServiceHost& host) override;
 
-  void swept(SweepClock sweep, double seconds) override;
+  void sweep_finished(SweepClock sweep, double seconds) override;
   [[nodiscard]] std::optional<double> last_loss() const override { return last_loss_; }
   [[nodiscard]] AdoptedCourse conclude(RankSteps& steps, std::uint32_t last, std::optional<OwnUsers> own) override;
   [[nodiscard]] AdoptedCourse salvage() const override;
@@ -69,20 +69,20 @@ class MeasuringService final : public EpochService {
     double until = 0.0;  ///< A time limit, because a share may be lost with its worker.
   };
 
-  [[nodiscard]] std::uint32_t recorded() const { return static_cast<std::uint32_t>(history_.records().size()); }
-  [[nodiscard]] bool is_over() const { return diverged_in_ > 0 || (best_ && best_->has_waited_in_vain()); }
-  void look(ServiceHost& host);
+  [[nodiscard]] std::uint32_t record_count() const { return static_cast<std::uint32_t>(history_.records().size()); }
+  [[nodiscard]] bool is_over() const { return diverged_in_ > 0 || (best_ && best_->should_stop_early()); }
+  void update(ServiceHost& host);
   void note_progress(const ServiceHost& host);
   void measure_if_due(ServiceHost& host);
   /// Adds this worker's measurement to the ledger. Returns false if the measurement was not completed.
-  bool take_own(Measurement& measurement);
-  [[nodiscard]] bool take_shares(std::span<const std::byte> bytes);
+  bool add_own_measurement(Measurement& measurement);
+  [[nodiscard]] bool add_received_shares(std::span<const std::byte> bytes);
   void make_records(std::uint32_t before, std::uint32_t passed);
   /// Records which shares `epoch` uses. Returns true if none of them was used for an earlier epoch.
   [[nodiscard]] bool note_shares(std::uint32_t epoch, const std::vector<MeasuredShare>& shares);
   [[nodiscard]] bool has_loss_converged() const;
   void close_if_converged(ServiceHost& host);
-  void follow_records();
+  void process_new_records();
   void send_records(ServiceHost& host, Rank peer, std::size_t from) const;
   void agree_on_records(RankSteps& steps, std::uint32_t last);
 
@@ -107,29 +107,29 @@ class MeasuringService final : public EpochService {
   bool has_converged_ = false;
   AwaitedRecord awaited_;
   Rank coordinator_ = kNoRank;
-  std::uint32_t passed_ = epochs_.after;  ///< The last epoch that the run's progress has reached.
-  std::uint32_t told_ = epochs_.after;    ///< The last epoch passed to `on_epoch_`.
-  std::uint32_t sent_ = epochs_.after;    ///< The last epoch that this worker broadcast as the coordinator.
-  std::uint32_t shared_ = epochs_.after;  ///< The last epoch that this worker has measured.
-  std::uint32_t disturbed_ = 0;           ///< The last epoch with missed deadlines or reused shares.
-  std::uint32_t borrowed_ = 0;            ///< The last epoch that took most of its shares from other epochs.
-  std::uint32_t untrained_ = 0;           ///< The last epoch with a block that was never solved.
-  std::uint32_t renewed_ = 0;             ///< The last epoch with only new shares, which are in `judged_`.
-  std::vector<MeasuredShare> judged_;
+  std::uint32_t passed_ = epochs_.after;         ///< The last epoch that the run's progress has reached.
+  std::uint32_t last_reported_ = epochs_.after;  ///< The last epoch passed to `on_epoch_`.
+  std::uint32_t sent_ = epochs_.after;           ///< The last epoch that this worker broadcast as the coordinator.
+  std::uint32_t last_measured_ = epochs_.after;  ///< The last epoch that this worker has measured.
+  std::uint32_t last_disturbed_ = 0;             ///< The last epoch with missed deadlines or reused shares.
+  std::uint32_t last_substituted_ = 0;           ///< The last epoch that took most of its shares from other epochs.
+  std::uint32_t untrained_ = 0;                  ///< The last epoch with a block that was never solved.
+  std::uint32_t last_fresh_ = 0;  ///< The last epoch with only new shares, which are in `last_fresh_shares_`.
+  std::vector<MeasuredShare> last_fresh_shares_;
   std::set<std::uint32_t> plateau_;  ///< The stopping rule skips these epochs.
-  std::uint32_t followed_ = 0;
+  std::uint32_t last_processed_ = 0;
   std::uint32_t diverged_in_ = 0;
   std::uint32_t last_epoch_ = 0;             ///< The final epoch, known once training has converged.
   std::map<std::uint32_t, double> seconds_;  ///< The durations of passed epochs that have no record yet.
   SweepClock missed_epochs_ = 0;
   double passed_at_ = 0.0;
-  double looked_at_ = 0.0;
+  double updated_at_ = 0.0;
   std::optional<double> last_loss_;
 };
 
-void send_of_epochs(ServiceHost& host, Rank peer, EpochMessage kind, std::vector<std::byte> body) {
+void send_epoch_message(ServiceHost& host, Rank peer, EpochMessage kind, std::vector<std::byte> body) {
   body.insert(body.begin(), static_cast<std::byte>(kind));
-  host.send(peer, mesh_type::kEpochSums, std::move(body));  // `reachable` resends what is lost.
+  host.send(peer, mesh_type::kEpochSums, std::move(body));  // `on_peer_reachable` resends what is lost.
 }
 
 MeasuringService::MeasuringService(const ServiceSetup& setup, const EpochInputs& inputs, EpochHistory& history,
@@ -147,27 +147,27 @@ MeasuringService::MeasuringService(const ServiceSetup& setup, const EpochInputs&
       knows_history_(!inputs.is_newcomer) {
   if (const std::optional<Metric>& metric = measures_.stop_metric()) {
     BestEpoch& best = best_.emplace(*metric, setup.options.stop_after);
-    if (inputs.best) best.offer(epochs_.after, std::move(*inputs.best));
+    if (inputs.best) best.add_candidate(epochs_.after, std::move(*inputs.best));
     history_.score_by(*metric);
   }
   if (knows_history_) history_.extend_to(epochs_.after);
-  if (is_measuring_) follow_records();
+  if (is_measuring_) process_new_records();
   has_converged_ = converged_epoch(history_.records(), tolerance_).has_value();
 }
 
 // ---- Events ----
 
-void MeasuringService::swept(SweepClock sweep, double seconds) {
+void MeasuringService::sweep_finished(SweepClock sweep, double seconds) {
   if (is_measuring_) return;
   // The sweeps that a fast worker does beyond solver.epochs only add time to the last epoch.
   const bool is_extra = epochs_.after + sweep > epochs_.last + 1;
-  told_ = is_extra ? epochs_.last + 1 : epochs_.after + sweep;
-  if (is_extra && recorded() >= told_) seconds += history_.records()[told_ - 1].seconds;
-  const EpochRecord& record = history_.add(told_, seconds);
+  last_reported_ = is_extra ? epochs_.last + 1 : epochs_.after + sweep;
+  if (is_extra && record_count() >= last_reported_) seconds += history_.records()[last_reported_ - 1].seconds;
+  const EpochRecord& record = history_.add(last_reported_, seconds);
   if (on_epoch_ && !is_extra) on_epoch_(record);
 }
 
-void MeasuringService::follow(ServiceHost& host, const Roster& roster) {
+void MeasuringService::on_roster(ServiceHost& host, const Roster& roster) {
   has_news_ = true;
   if (std::exchange(is_beginning_, false)) passed_at_ = host.seconds();  // A rollback does not reset the host's clock.
   if (roster.change != RosterChange::kDialed || std::exchange(is_measuring_, true)) return;
@@ -176,17 +176,17 @@ void MeasuringService::follow(ServiceHost& host, const Roster& roster) {
   const std::uint32_t past = std::min(passed_, epochs_.last);
   history_.drop_unmeasured_after(past);
   if (knows_history_) {
-    while (recorded() < past) history_.add(recorded() + 1, seconds_[recorded() + 1]);
+    while (record_count() < past) history_.add(record_count() + 1, seconds_[record_count() + 1]);
   }
 }
 
 bool MeasuringService::allows_steps(const ServiceHost& host) const {
   if (has_converged_ && host.node().position().closing == 0) return false;
-  return awaited_.epoch != recorded() + 1 || awaited_.membership != host.record().epoch ||
+  return awaited_.epoch != record_count() + 1 || awaited_.membership != host.record().epoch ||
          host.seconds() > awaited_.until;
 }
 
-void MeasuringService::performed(ServiceHost& /*host*/, const ReplicaEffect& effect) {
+void MeasuringService::on_effect_performed(ServiceHost& /*host*/, const ReplicaEffect& effect) {
   if (effect.kind == ReplicaEffectKind::kReplace && is_measuring_) schedule_.published(effect.block);
 }
 
@@ -195,7 +195,8 @@ void MeasuringService::step_done(ServiceHost& host, const BlockStep& /*step*/, d
 }
 
 void MeasuringService::poll(ServiceHost& host) {
-  if (is_measuring_ && (has_news_ || has_deadlines_ || host.seconds() - looked_at_ >= kSecondsBetweenLooks)) look(host);
+  if (is_measuring_ && (has_news_ || has_deadlines_ || host.seconds() - updated_at_ >= kSecondsBetweenUpdates))
+    update(host);
 }
 
 void MeasuringService::finish(ServiceHost& host) {
@@ -203,25 +204,26 @@ void MeasuringService::finish(ServiceHost& host) {
   if (is_measuring_) note_progress(host);
 }
 
-bool MeasuringService::received(ServiceHost& /*host*/, Rank /*peer*/, std::span<const std::byte> payload) {
+bool MeasuringService::on_message(ServiceHost& /*host*/, Rank /*peer*/, std::span<const std::byte> payload) {
   if (payload.empty()) return false;
   has_news_ = true;
   const auto kind = static_cast<EpochMessage>(payload.front());
-  if (kind == EpochMessage::kShares) return take_shares(payload.subspan(1));
+  if (kind == EpochMessage::kShares) return add_received_shares(payload.subspan(1));
   auto records = kind == EpochMessage::kRecords ? parse_records(payload.subspan(1)) : std::nullopt;
   if (!records) return false;
   for (EpochRecord& record : *records) history_.offer(std::move(record));
   // Other workers have already reported the epochs from before this worker joined.
-  if (records->size() < kRecordsOfMessage && !std::exchange(knows_history_, true)) told_ = std::max(told_, recorded());
+  if (records->size() < kRecordsPerMessage && !std::exchange(knows_history_, true))
+    last_reported_ = std::max(last_reported_, record_count());
   return true;
 }
 
-void MeasuringService::reachable(ServiceHost& host, Rank peer) {
+void MeasuringService::on_peer_reachable(ServiceHost& host, Rank peer) {
   if (peer != coordinator_ && self_ != coordinator_) return;
   send_records(host, peer, 0);
   if (peer != coordinator_) return;
   for (const MeasuredShare& share : ledger_.shares()) {
-    send_of_epochs(host, peer, EpochMessage::kShares, encode_shares({&share, 1}));
+    send_epoch_message(host, peer, EpochMessage::kShares, encode_shares({&share, 1}));
   }
 }
 
@@ -232,9 +234,9 @@ void MeasuringService::measure_if_due(ServiceHost& host) {
   if (!due || is_over()) return;
   // A share that follows a gap also serves for the epochs in the gap. Without deadlines, it may serve for any.
   bool evaluates = !schedule_.is_in_lockstep() && !has_deadlines_;
-  for (std::uint32_t epoch = std::min(shared_ + 1, due->epoch); epoch <= due->epoch; ++epoch)
+  for (std::uint32_t epoch = std::min(last_measured_ + 1, due->epoch); epoch <= due->epoch; ++epoch)
     evaluates |= measures_.is_evaluated(epoch);
-  shared_ = due->epoch;
+  last_measured_ = due->epoch;
   if (tolerance_ > 0.0 && schedule_.is_in_lockstep() && host.node().is_in_place())
     awaited_ = {due->epoch, host.record().epoch, host.seconds() + 1.0 + 2.0 * (host.seconds() - passed_at_)};
   const auto own = under_way_.emplace_back(std::make_shared<Measurement>());
@@ -247,19 +249,19 @@ void MeasuringService::measure_if_due(ServiceHost& host) {
       },
       [this, own, &host] {
         std::erase(under_way_, own);
-        if (!take_own(*own) || coordinator_ == self_ || coordinator_ == kNoRank) return;
-        send_of_epochs(host, coordinator_, EpochMessage::kShares, encode_shares({&own->share, 1}));
+        if (!add_own_measurement(*own) || coordinator_ == self_ || coordinator_ == kNoRank) return;
+        send_epoch_message(host, coordinator_, EpochMessage::kShares, encode_shares({&own->share, 1}));
       });
 }
 
-bool MeasuringService::take_own(Measurement& measurement) {
+bool MeasuringService::add_own_measurement(Measurement& measurement) {
   if (measurement.share.sums.empty()) return false;
-  if (best_) best_->offer(measurement.share.epoch, std::move(measurement.factors));
+  if (best_) best_->add_candidate(measurement.share.epoch, std::move(measurement.factors));
   has_news_ = true;
   return ledger_.add(measurement.share);
 }
 
-bool MeasuringService::take_shares(std::span<const std::byte> bytes) {
+bool MeasuringService::add_received_shares(std::span<const std::byte> bytes) {
   auto shares = parse_shares(bytes);
   return shares && std::ranges::all_of(*shares, [&](MeasuredShare& share) {
            return share.sums.size() == measures_.bytes() && share.epoch <= epochs_.last &&
@@ -270,30 +272,30 @@ bool MeasuringService::take_shares(std::span<const std::byte> bytes) {
 // ---- Records ----
 
 void MeasuringService::note_progress(const ServiceHost& host) {
-  looked_at_ = host.seconds();
+  updated_at_ = host.seconds();
   const std::uint32_t passed = epochs_.after + static_cast<std::uint32_t>(host.node().progress());
   const SweepClock missed = host.node().position().missed_epochs();
-  if (std::exchange(missed_epochs_, missed) < missed) disturbed_ = passed + 1;
+  if (std::exchange(missed_epochs_, missed) < missed) last_disturbed_ = passed + 1;
   if (host.node().position().missed > 0 && host.node().position().completed == 0) untrained_ = passed + 1;
   if (passed <= passed_) return;
-  const double each = (looked_at_ - std::exchange(passed_at_, looked_at_)) / (passed - passed_);
+  const double each = (updated_at_ - std::exchange(passed_at_, updated_at_)) / (passed - passed_);
   while (passed_ < passed) seconds_[std::min(++passed_, epochs_.last + 1)] += each;
   has_news_ = true;
 }
 
-void MeasuringService::look(ServiceHost& host) {
+void MeasuringService::update(ServiceHost& host) {
   const AsynchronousNode& node = host.node();
   if (node.coordinator() == kNoRank) return;
   note_progress(host);
   if (!node.is_working()) measure_if_due(host);  // The rest of its sweep may have moved to other workers.
   if (const Rank before = std::exchange(coordinator_, node.coordinator()); before != coordinator_) {
-    if (before != kNoRank) borrowed_ = recorded() + 1;  // Only the former coordinator knew of plateaus.
+    if (before != kNoRank) last_substituted_ = record_count() + 1;  // Only the former coordinator knew of plateaus.
     sent_ = 0;
-    if (coordinator_ != self_) reachable(host, coordinator_);
+    if (coordinator_ != self_) on_peer_reachable(host, coordinator_);
   }
   close_if_converged(host);
   if (!std::exchange(has_news_, false)) return;
-  follow_records();
+  process_new_records();
   if (coordinator_ != self_) return;
 
   std::vector<Rank> peers;
@@ -303,12 +305,12 @@ void MeasuringService::look(ServiceHost& host) {
   knows_history_ |= peers.empty();
   if (knows_history_) make_records(last_epoch_ > 0 ? last_epoch_ : epochs_.last + 1, passed_);
   close_if_converged(host);
-  follow_records();
-  if (const std::uint32_t from = std::exchange(sent_, recorded()); from < recorded()) {
+  process_new_records();
+  if (const std::uint32_t from = std::exchange(sent_, record_count()); from < record_count()) {
     for (const Rank peer : peers) send_records(host, peer, from);
   }
   if (!is_over() || has_asked_for_end_) return;
-  host.act([this](AsynchronousNode& own, AsynchronousEffects& out) {
+  host.submit_event([this](AsynchronousNode& own, AsynchronousEffects& out) {
     has_asked_for_end_ = own.judge().has_met_all();
     if (has_asked_for_end_) own.end_training(out);
   });
@@ -317,37 +319,38 @@ void MeasuringService::look(ServiceHost& host) {
 /// The loss also stops falling while a worker is stalled, because one of its shares is then reused for several epochs.
 /// The stopping rule tolerates a share that is used in two consecutive epochs, and skips any further such epochs.
 bool MeasuringService::note_shares(std::uint32_t epoch, const std::vector<MeasuredShare>& shares) {
-  if (2 * std::ranges::count(shares, epoch, &MeasuredShare::epoch) < std::ssize(shares)) borrowed_ = epoch;
-  if (std::ranges::find_first_of(shares, judged_) == shares.end()) {
-    judged_ = shares;
-    renewed_ = epoch;
+  if (2 * std::ranges::count(shares, epoch, &MeasuredShare::epoch) < std::ssize(shares)) last_substituted_ = epoch;
+  if (std::ranges::find_first_of(shares, last_fresh_shares_) == shares.end()) {
+    last_fresh_shares_ = shares;
+    last_fresh_ = epoch;
     return true;
   }
-  disturbed_ = std::max(disturbed_, epoch);
-  if (renewed_ + 1 < epoch || std::ranges::min(shares, {}, &MeasuredShare::epoch).epoch < epoch) plateau_.insert(epoch);
+  last_disturbed_ = std::max(last_disturbed_, epoch);
+  if (last_fresh_ + 1 < epoch || std::ranges::min(shares, {}, &MeasuredShare::epoch).epoch < epoch)
+    plateau_.insert(epoch);
   return false;
 }
 
 bool MeasuringService::has_loss_converged() const {
-  if (tolerance_ <= 0.0 || plateau_.contains(recorded()) || borrowed_ + 1 >= recorded()) return false;
+  if (tolerance_ <= 0.0 || plateau_.contains(record_count()) || last_substituted_ + 1 >= record_count()) return false;
   std::vector<EpochRecord> records;
-  for (std::uint32_t epoch = recorded(); epoch > 0 && records.size() < 4; --epoch) {
+  for (std::uint32_t epoch = record_count(); epoch > 0 && records.size() < 4; --epoch) {
     if (!plateau_.contains(epoch)) records.insert(records.begin(), history_.records()[epoch - 1]);
   }
   if (records.size() < 4) return false;
   const auto newest = std::span(records).first<4>();
-  return disturbed_ < newest[1].epoch ? converged_epoch(newest, tolerance_).has_value()
-                                      : is_about_to_converge(newest, tolerance_);
+  return last_disturbed_ < newest[1].epoch ? converged_epoch(newest, tolerance_).has_value()
+                                           : is_about_to_converge(newest, tolerance_);
 }
 
 void MeasuringService::close_if_converged(ServiceHost& host) {
   const AsynchronousNode& node = host.node();
-  if (has_converged_ && node.position().closing == 0) host.act(&AsynchronousNode::close_soon);
+  if (has_converged_ && node.position().closing == 0) host.submit_event(&AsynchronousNode::close_soon);
   if (node.position().closing > 0) last_epoch_ = epochs_.after + node.epoch_of(node.last_sweep());
 }
 
 void MeasuringService::make_records(std::uint32_t before, std::uint32_t passed) {
-  for (std::uint32_t epoch = recorded() + 1; epoch < before && epoch <= passed && !is_over(); ++epoch) {
+  for (std::uint32_t epoch = record_count() + 1; epoch < before && epoch <= passed && !is_over(); ++epoch) {
     EpochRecord record;
     if (epoch > epochs_.after && epochs_.every > 0 && epoch % epochs_.every == 0) {
       const auto shares = ledger_.cover(epoch, passed);
@@ -371,31 +374,31 @@ void MeasuringService::make_records(std::uint32_t before, std::uint32_t passed) 
       has_news_ = true;
       return;  // The record is shown when the last epoch has been chosen.
     }
-    follow_records();
+    process_new_records();
   }
 }
 
 /// Processes the new records, whether this worker created or received them.
-void MeasuringService::follow_records() {
-  for (; followed_ < std::min(recorded(), epochs_.last); ++followed_) {
-    EpochRecord record = history_.records()[followed_];
+void MeasuringService::process_new_records() {
+  for (; last_processed_ < std::min(record_count(), epochs_.last); ++last_processed_) {
+    EpochRecord record = history_.records()[last_processed_];
     record.last_epoch = last_epoch_;
     if (record.loss) last_loss_ = record.loss;
-    if (best_) best_->judge(record);
-    if (on_epoch_ && knows_history_ && record.epoch > told_) on_epoch_(record);
+    if (best_) best_->update_best(record);
+    if (on_epoch_ && knows_history_ && record.epoch > last_reported_) on_epoch_(record);
   }
-  ledger_.recorded(followed_);
-  seconds_.erase(seconds_.begin(), seconds_.upper_bound(followed_));
+  ledger_.recorded(last_processed_);
+  seconds_.erase(seconds_.begin(), seconds_.upper_bound(last_processed_));
   // A checkpoint taken during training holds only one model, so with early stopping it must be that of the best epoch.
-  history_.count_snapshots_up_to(!best_ || best_->epoch() == followed_ ? followed_ : 0);
+  history_.count_snapshots_up_to(!best_ || best_->epoch() == last_processed_ ? last_processed_ : 0);
 }
 
 /// Sends the records from index `from` on. A message that is not full marks the end.
 void MeasuringService::send_records(ServiceHost& host, Rank peer, std::size_t from) const {
   const std::span<const EpochRecord> all = history_.records();
-  for (; from <= all.size(); from += kRecordsOfMessage) {
-    const std::size_t count = std::min(kRecordsOfMessage, all.size() - from);
-    send_of_epochs(host, peer, EpochMessage::kRecords, encode_records(all.subspan(from, count)));
+  for (; from <= all.size(); from += kRecordsPerMessage) {
+    const std::size_t count = std::min(kRecordsPerMessage, all.size() - from);
+    send_epoch_message(host, peer, EpochMessage::kRecords, encode_records(all.subspan(from, count)));
   }
 }
 
@@ -403,16 +406,16 @@ void MeasuringService::send_records(ServiceHost& host, Rank peer, std::size_t fr
 
 /// The first member with the most records creates the remaining ones from all workers' shares, and broadcasts them.
 void MeasuringService::agree_on_records(RankSteps& steps, std::uint32_t last) {
-  for (const auto& own : std::exchange(under_way_, {})) take_own(*own);
+  for (const auto& own : std::exchange(under_way_, {})) add_own_measurement(*own);
   std::vector<std::byte> bytes;
-  append_numbers(bytes, recorded());
+  append_numbers(bytes, record_count());
   append_array(bytes, encode_shares(ledger_.shares()));
   std::vector<std::uint32_t> counts;
   bool is_sound = true;
   for (const std::string& message : gather_messages(steps, bytes)) {
     LittleEndianReader in(std::as_bytes(std::span(message)));
     counts.push_back(in.number<std::uint32_t>());
-    is_sound &= take_shares(in.rest());
+    is_sound &= add_received_shares(in.rest());
   }
   const auto leader = static_cast<Rank>(std::ranges::max_element(counts) - counts.begin());
   if (leader == steps.rank()) make_records(last, kAllEpochsPassed);
@@ -426,12 +429,12 @@ void MeasuringService::agree_on_records(RankSteps& steps, std::uint32_t last) {
   if (!is_sound || !records)
     throw Error(ErrorCode::kCorrupt, "cannot parse the epoch history received from another worker");
   for (EpochRecord& record : *records) history_.offer(std::move(record));
-  follow_records();
+  process_new_records();
 }
 
 AdoptedCourse MeasuringService::conclude(RankSteps& steps, std::uint32_t last, std::optional<OwnUsers> own) {
   measures_.release();
-  follow_records();
+  process_new_records();
   if (epochs_.every > 0) {
     agree_on_records(steps, last);
   } else {
@@ -441,7 +444,7 @@ AdoptedCourse MeasuringService::conclude(RankSteps& steps, std::uint32_t last, s
   course.diverged_in = diverged_in_;
   if (best_) best_->gather(steps, course, std::move(own));
   EpochHistory all = history_;
-  if (recorded() < last && !course.stopped_early) all.add(last, seconds_[last]);
+  if (record_count() < last && !course.stopped_early) all.add(last, seconds_[last]);
   course.epochs = all.records();
   if (was_stopped_ && !course.stopped_early) drop_false_convergence(course.epochs, tolerance_);
   return course;
@@ -450,7 +453,7 @@ AdoptedCourse MeasuringService::conclude(RankSteps& steps, std::uint32_t last, s
 AdoptedCourse MeasuringService::salvage() const {
   AdoptedCourse course;
   course.epochs = history_.records();
-  if (best_) best_->describe(course);
+  if (best_) best_->copy_best_to(course);
   return course;
 }
 

@@ -35,7 +35,7 @@ struct EpochInputs {
 class EpochService : public RunService {
  public:
   /// Reports that this worker has finished a sweep. If the run is not being measured, the sweep counts as an epoch.
-  virtual void swept(SweepClock sweep, double seconds) = 0;
+  virtual void sweep_finished(SweepClock sweep, double seconds) = 0;
   /// Returns the loss of the last epoch that has one. Returns nullopt with `evaluate.every = 0`.
   [[nodiscard]] virtual std::optional<double> last_loss() const = 0;
 

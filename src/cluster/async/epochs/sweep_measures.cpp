@@ -28,7 +28,7 @@ constexpr auto kOfItems = static_cast<std::size_t>(Side::kItems);
 
 /// Returns the held-out interactions of `users`. Prepared data is read in whole chunks, but a block may end inside a
 /// chunk, so surplus rows are removed.
-HeldOut part_of(const SharedHeldOut& whole, const std::vector<RowRange>& users, bool takes_unknown) {
+HeldOut select_held_out_users(const SharedHeldOut& whole, const std::vector<RowRange>& users, bool takes_unknown) {
   const std::vector<RowRange> chunks = whole_chunks(users, whole.facts().users);
   HeldOut part = whole.of_users(chunks, takes_unknown);
   if (chunks == users) return part;
@@ -127,8 +127,9 @@ void SweepMeasures::load(std::span<const BlockId> users, Backend& backend) {
   entries->blocks.assign(users.begin(), users.end());
   entries->users = rows_of(users);
   const bool takes_unknown = users.front() == user_blocks_.front();
-  if (setup_.test.is_there()) entries->test = part_of(setup_.test, entries->users, takes_unknown);
-  if (setup_.validation.is_there()) entries->validation = part_of(setup_.validation, entries->users, takes_unknown);
+  if (setup_.test.is_there()) entries->test = select_held_out_users(setup_.test, entries->users, takes_unknown);
+  if (setup_.validation.is_there())
+    entries->validation = select_held_out_users(setup_.validation, entries->users, takes_unknown);
 
   const RowIndex user_count = data.lengths(Side::kUsers).rows;
   const RowLengths lengths = data.lengths(Side::kItems);

@@ -16,12 +16,12 @@ namespace {
 
 /// The grace period as a fraction of the time that the quorum has taken.
 constexpr double kGrace = 0.15;
-constexpr double kPatientGrace = 6.0;
+constexpr double kStartupGrace = 6.0;
 /// A shorter delay says more about the operating system's scheduler than about the worker.
 constexpr double kLeastGraceSeconds = 0.005;
 /// If no peer has answered for this long beyond the duration of a half-sweep, a slow link is not the reason.
 constexpr double kSilentSeconds = 0.3;
-constexpr SweepClock kSweepsOfNeglect = 6;
+constexpr SweepClock kMaxNeglectedSweeps = 6;
 constexpr std::uint32_t kLagOfLastItems = 3;
 
 double exact_epoch(const JobPosition& position) {
@@ -31,7 +31,7 @@ double exact_epoch(const JobPosition& position) {
 /// Returns the number of epochs by which a job may advance without an update of a block. The job must not use up its
 /// epochs while a worker is very slow. The limit is stricter if the worker is stalled, or has died and is not yet
 /// evicted.
-double patience(double epochs, double epochs_done, bool does_owner_deliver) {
+double max_epochs_without_update(double epochs, double epochs_done, bool does_owner_deliver) {
   if (!does_owner_deliver) return (epochs - epochs_done) / 30.0;
   return std::max(std::min(epochs / 4.0, 2.0), epochs / 15.0);
 }
@@ -127,7 +127,8 @@ double AsynchronousNode::worth_of_half_sweep() const {
     if (blocks_[b].table != position_.table()) continue;
     all += static_cast<double>(options_.weights[b]);
     if (replicator_.clock(b) > counted_clocks_[b]) continue;
-    const bool is_overdue = now - updated_in_[b] >= patience(options_.epochs, now, delivers[record_.places[b].owner]);
+    const bool is_overdue =
+        now - updated_in_[b] >= max_epochs_without_update(options_.epochs, now, delivers[record_.places[b].owner]);
     if (is_overdue && !planted(DeadlineBug::kCountsStandstill)) return 0.0;
     unchanged += static_cast<double>(options_.weights[b]);
   }
@@ -166,7 +167,7 @@ std::optional<double> AsynchronousNode::choose_deadline(double began, double fin
   if (done == 0 || (done < late && !planted(DeadlineBug::kNeedsNoQuorum))) return std::nullopt;
   // If the quorum has less than half of the work, scale its time up, so that it does not rush the others.
   const double taken = (seconds_ - began) * std::max(1.0, 0.5 * all / arrived);
-  const double grace = position_.sweep() <= options_.patient_sweeps ? kPatientGrace : kGrace;
+  const double grace = position_.sweep() <= options_.patient_sweeps ? kStartupGrace : kGrace;
   return began + taken + std::max(kLeastGraceSeconds * grace / kGrace, taken * grace);
 }
 
@@ -194,7 +195,7 @@ SweepClock AsynchronousNode::due_by_deadline(BlockId block) const noexcept {
   // A worker whose steps last two half-sweeps, or that alternates with another worker, could otherwise always work on
   // the same matrix.
   const bool is_neglected =
-      last_half_sweep_ < position_.half_sweep && replicator_.clock(block) + kSweepsOfNeglect < position_.sweep();
+      last_half_sweep_ < position_.half_sweep && replicator_.clock(block) + kMaxNeglectedSweeps < position_.sweep();
   const bool repeats_matrix =
       (is_neglected || overruns_ >= kOverrunsOfStarvation) && position_.half_sweep % 2 == last_half_sweep_ % 2;
   const std::uint32_t half_sweep = position_.half_sweep - (repeats_matrix ? 1 : 0);

@@ -23,7 +23,7 @@ std::size_t blocks_to_next_cut(std::size_t all, std::size_t done, std::size_t st
 }
 
 /// Returns `level`, or the staleness bound of a hot block if that is tighter.
-TableLevel with_bound_of(const ReplicatedBlock& block, const TableLevel& level) {
+TableLevel apply_hot_block_bound(const ReplicatedBlock& block, const TableLevel& level) {
   if (!block.max_lag || level.level == Level::kStrong) return level;
   return {Level::kBounded, level.level == Level::kBounded ? std::min(level.max_lag, *block.max_lag) : *block.max_lag};
 }
@@ -114,7 +114,7 @@ TableLevel AsynchronousNode::level(const BlockStep& step) const noexcept {
 }
 
 TableLevel AsynchronousNode::level(const BlockStep& step, BlockId block) const noexcept {
-  return with_bound_of(blocks_[block], level(step));
+  return apply_hot_block_bound(blocks_[block], level(step));
 }
 
 TableLevel AsynchronousNode::permission(const BlockStep& step, BlockId block) const noexcept {

@@ -10,7 +10,7 @@
 namespace concerto {
 namespace {
 
-std::vector<Incarnation> lives_by_rank(const Roster& roster, std::size_t capacity) {
+std::vector<Incarnation> member_incarnations_by_rank(const Roster& roster, std::size_t capacity) {
   std::vector<Incarnation> lives(capacity);
   for (const RosterMember& member : roster.members) lives.at(member.rank) = member.incarnation;
   return lives;
@@ -35,7 +35,7 @@ std::vector<PlacedTable> placed_tables(std::span<const PlacedBlock> placed, std:
 
 BlockOwners::BlockOwners(std::vector<PlacedTable> tables, Rank capacity, const Roster& start)
     : tables_(std::move(tables)),
-      founders_(lives_by_rank(start, capacity)),
+      founders_(member_incarnations_by_rank(start, capacity)),
       record_(balanced_membership(tables_, founders_)) {}
 
 std::optional<std::uint32_t> BlockOwners::follow(const Roster& roster) {
@@ -45,7 +45,7 @@ std::optional<std::uint32_t> BlockOwners::follow(const Roster& roster) {
     record_ = leased_membership(record_, tables_, order->moves);
     return moved_blocks(record_);
   }
-  std::vector<Incarnation> lives = lives_by_rank(roster, founders_.size());
+  std::vector<Incarnation> lives = member_incarnations_by_rank(roster, founders_.size());
   std::vector<Rank> leaving;
   for (const RosterMember& member : roster.members) {
     if (member.is_leaving) leaving.push_back(member.rank);

@@ -64,8 +64,8 @@ AsynchronousTrainer::Impl::Impl(Backend& backend, const Dataset& data, const Tra
     mine.priors->use_backend(backend, [&store = mine.states->store()] {
       return RowPriors::BackendRows{store.buffer(), store.numbers()};
     });
-    if (descends()) mine.counts = counts_of(lengths);
-    begin_with(
+    if (uses_sgd()) mine.counts = counts_of(lengths);
+    set_initial_state(
         side,
         {start_values(options, side, lengths, warm_start, side == Side::kUsers ? own_users : std::nullopt), {}, {}});
   }
@@ -74,10 +74,10 @@ AsynchronousTrainer::Impl::Impl(Backend& backend, const Dataset& data, const Tra
 
 void AsynchronousTrainer::Impl::resume(TrainingState state) {
   epochs_before_ = state.course.epoch;
-  for (const Side side : {Side::kUsers, Side::kItems}) begin_with(side, std::move(state.of(side)));
+  for (const Side side : {Side::kUsers, Side::kItems}) set_initial_state(side, std::move(state.of(side)));
 }
 
-void AsynchronousTrainer::Impl::begin_with(Side side, TableState state) {
+void AsynchronousTrainer::Impl::set_initial_state(Side side, TableState state) {
   BlockStates& table = states(side);
   table.assign(std::move(state));
   for (const BlockId b : table.blocks()) {
@@ -135,13 +135,13 @@ void AsynchronousTrainer::Impl::encode(BlockId block, bool is_of_step) {
 
 void AsynchronousTrainer::Impl::publish(BlockId block, const Version& version, bool is_in_backend) {
   BlockStates& table = states_of(block);
-  if (descends() && is_in_backend) {  // own users, which steps leave there
+  if (uses_sgd() && is_in_backend) {  // own users, which steps leave there
     if (!table.store().is_shared()) {
       const std::scoped_lock lock(inspecting_);
-      if (device_of(backend_) != nullptr) return table.accept_from_device(block);
+      if (device_of(backend_) != nullptr) return table.commit_lent_from_device(block);
       download(Side::kUsers, std::span(&block, 1));
     }
-    return table.accept(block);
+    return table.commit_lent(block);
   }
   Block& mine = blocks_[block];
   if (is_in_backend && !mine.rounded.empty()) {
@@ -158,7 +158,7 @@ void AsynchronousTrainer::Impl::publish(BlockId block, const Version& version, b
   } else {
     payload_ = {block, std::exchange(mine.encoded, {})};
   }
-  table.accept(block);
+  table.commit_lent(block);
 }
 
 bool AsynchronousTrainer::Impl::install(BlockId block, std::span<const std::byte> payload) {
@@ -294,12 +294,12 @@ Floats AsynchronousTrainer::Impl::stored_rows(BlockId block) const {
 
 std::span<const float> AsynchronousTrainer::Impl::state(BlockId block) {
   const Floats now = copy_state(block);
-  return blocks_[block].shown = now;  // into the same memory, which earlier callers may look at
+  return blocks_[block].returned_state = now;  // into the same memory, which earlier callers may look at
 }
 
 const FactorTable& AsynchronousTrainer::Impl::table(Side side) {
   BlockStates& from = states(side);
-  FactorTable& shown = sides_[index(side)].shown;
+  FactorTable& shown = sides_[index(side)].returned_table;
   if (shown.rows() == 0) shown = FactorTable(from.store().factors().shape());
   Floats values(row_values());
   for (const BlockId b : from.blocks()) {
@@ -316,11 +316,11 @@ const FactorTable& AsynchronousTrainer::Impl::table(Side side) {
 
 TableState AsynchronousTrainer::Impl::release(Side side) {
   own({});
-  begun_ = {};
+  active_sweep_ = {};
   sides_[index(side)].priors.reset();  // The trainer that concludes the run needs its memory on a GPU.
   BlockStates& table = states(side);
-  for (const BlockId b : table.lent()) table.take_back(b);
-  table.settle();
+  for (const BlockId b : table.lent()) table.discard_lent(b);
+  table.apply_pending_states();
   return table.release();
 }
 
@@ -366,7 +366,7 @@ std::vector<std::byte> AsynchronousTrainer::gram_part(const BlockStep& step) con
                                                                    : std::vector<std::byte>();
 }
 bool AsynchronousTrainer::take_gram_part(Rank from, std::span<const std::byte> part) {
-  return impl_->gram_parts().take(from, part);
+  return impl_->gram_parts().add_received(from, part);
 }
 bool AsynchronousTrainer::perform(const ReplicaEffect& effect, std::span<const std::byte> payload) {
   return impl_->perform(effect, payload);

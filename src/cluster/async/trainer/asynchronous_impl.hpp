@@ -65,7 +65,7 @@ class AsynchronousTrainer::Impl {
     CompressedMatrix entries;
     std::unique_ptr<Buffer> ratings;  ///< `entries` in the backend, loaded on demand.
     std::vector<EntryIndex> counts;   ///< The interaction count of every row in the whole dataset, for SGD.
-    FactorTable shown;                ///< The copy that `table` returns.
+    FactorTable returned_table;       ///< The copy that `table` returns.
     std::shared_ptr<RowPriors> priors;
     std::uint32_t epoch_of_priors = 0;
     std::any ahead;  ///< See FixedSide::ahead.
@@ -79,7 +79,7 @@ class AsynchronousTrainer::Impl {
     BlockMove move;
     std::span<const std::byte> rounded;  ///< The last step's result as rounded by a GPU. Points into `rounded_`.
     BlockMove rounded_move;
-    Floats shown;           ///< The copy that `state` returns.
+    Floats returned_state;  ///< The copy that `state` returns.
     SharedPayload encoded;  ///< The encoded result of the last step, unless a GPU has rounded it.
     SharedPayload change;   ///< The encoded difference between version `changed_to` and its predecessor.
     Version changed_to;
@@ -94,7 +94,7 @@ class AsynchronousTrainer::Impl {
     std::unique_ptr<Buffer> buffer;
   };
   /// A sweep in progress. `changes` is the fixed matrix's `BlockStates::changes` when the last step was prepared.
-  struct BegunSweep {
+  struct ActiveSweep {
     Side fixed = Side::kUsers;
     std::uint64_t changes = 0;
     std::uint32_t epoch = 0;
@@ -110,16 +110,18 @@ class AsynchronousTrainer::Impl {
   };
 
   [[nodiscard]] static std::size_t index(Side side) noexcept { return static_cast<std::size_t>(side); }
-  [[nodiscard]] static Side across(Side side) noexcept { return side == Side::kUsers ? Side::kItems : Side::kUsers; }
+  [[nodiscard]] static Side opposite_side(Side side) noexcept {
+    return side == Side::kUsers ? Side::kItems : Side::kUsers;
+  }
   [[nodiscard]] BlockStates& states(Side side) const noexcept { return *sides_[index(side)].states; }
   [[nodiscard]] BlockStates& states_of(BlockId block) const noexcept { return states(plan_.blocks[block].table); }
-  [[nodiscard]] bool descends() const noexcept { return !options_.traits().solves_rows; }
+  [[nodiscard]] bool uses_sgd() const noexcept { return !options_.traits().solves_rows; }
   [[nodiscard]] std::size_t exact_bytes(BlockId block) const noexcept {
     return plan_.row_count(block) * state_row_floats(options_) * sizeof(float);
   }
 
   // Defined in asynchronous.cpp.
-  void begin_with(Side side, TableState state);
+  void set_initial_state(Side side, TableState state);
   [[nodiscard]] bool is_to_be_rounded(BlockId block, bool is_exact_wanted) const noexcept;
   /// Decodes a payload. Returns an empty vector if its length is wrong.
   [[nodiscard]] Floats unpack(BlockId block, std::span<const std::byte> payload) const;
@@ -136,9 +138,9 @@ class AsynchronousTrainer::Impl {
 
   // Defined in asynchronous_steps.cpp.
   void prepare_solving(const BlockStep& step, const Replicator& replicator);
-  void take_out_replaced_rows(const BlockStep& step);
+  void subtract_replaced_rows(const BlockStep& step);
   void plan_gram_part(const BlockStep& step, const Replicator& replicator);
-  [[nodiscard]] Floats faint_rows(BlockId block) const;
+  [[nodiscard]] Floats small_positive_rows(BlockId block) const;
   [[nodiscard]] bool starts_positive() const;
   [[nodiscard]] std::optional<double> swept_loss(std::span<const BlockId> blocks) const;
   void prepare_descent(const BlockStep& step, const Replicator& replicator);
@@ -158,9 +160,9 @@ class AsynchronousTrainer::Impl {
 
   // Defined in asynchronous_owning.cpp.
   [[nodiscard]] const Buffer* ratings_of(Side side);
-  void own_also(std::span<const BlockId> blocks);
+  void load_additional_blocks(std::span<const BlockId> blocks);
   Grid& grid_of(const BlockStep& step);
-  void note_owners(const Replicator& replicator);
+  void update_wanted_blocks(const Replicator& replicator);
   void restore(BlockId block, const TableState& from);
   void recompute(Side side, std::span<const BlockId> blocks);
 
@@ -181,7 +183,7 @@ class AsynchronousTrainer::Impl {
   GramPart own_part_;  ///< This worker's part of the Gram matrix. Has no blocks unless the last step adds to it.
   std::uint32_t half_sweep_ = 0;  ///< The half-sweep of the last step.
   PartialGram known_gram_;        ///< The part of the Gram matrix that the next sweep need not compute.
-  BegunSweep begun_;
+  ActiveSweep active_sweep_;
   bool starts_warm_;
   std::vector<BlockId> loaded_;          ///< The blocks whose interactions are loaded, in ascending order.
   std::vector<BlockId> wanted_;          ///< The blocks whose interactions the next step needs.

@@ -25,12 +25,12 @@ void AsynchronousTrainer::Impl::own(std::span<const BlockId> blocks) {
     mine.ratings.reset();
     mine.entries = select_rows(data_, side, rows, mine.entries.view());
     mine.loaded = std::move(rows);
-    if (!descends()) mine.ratings = backend_.load_ratings(mine.entries.view());
+    if (!uses_sgd()) mine.ratings = backend_.load_ratings(mine.entries.view());
   }
   data_.drop_pages();
 }
 
-void AsynchronousTrainer::Impl::own_also(std::span<const BlockId> blocks) {
+void AsynchronousTrainer::Impl::load_additional_blocks(std::span<const BlockId> blocks) {
   std::vector<BlockId> all = loaded_;
   for (const BlockId b : blocks) {
     if (!std::ranges::binary_search(loaded_, b)) all.push_back(b);
@@ -47,10 +47,10 @@ const Buffer* AsynchronousTrainer::Impl::ratings_of(Side side) {
 /// Determines the blocks whose interactions are needed. Blocks that are still being taken over are included, because
 /// takeovers finish one at a time and the data should be read only once. SGD excludes them, because it updates every
 /// user whose interactions are loaded.
-void AsynchronousTrainer::Impl::note_owners(const Replicator& replicator) {
+void AsynchronousTrainer::Impl::update_wanted_blocks(const Replicator& replicator) {
   wanted_.clear();
   for (BlockId b = 0; b < plan_.blocks.size(); ++b) {
-    const bool is_wanted = descends() ? replicator.is_at_work(b) : replicator.owns(b) || replicator.is_taking_over(b);
+    const bool is_wanted = uses_sgd() ? replicator.is_at_work(b) : replicator.owns(b) || replicator.is_taking_over(b);
     if (is_wanted && !plan_.blocks[b].has_many_writers) wanted_.push_back(b);
   }
 }
@@ -58,8 +58,8 @@ void AsynchronousTrainer::Impl::note_owners(const Replicator& replicator) {
 void AsynchronousTrainer::Impl::load(const BlockStep& step) {
   // SGD passes over all loaded interactions, so it needs exactly the wanted ones. Other solvers need not reload after
   // giving blocks away.
-  if (descends() ? loaded_ != wanted_ : !std::ranges::includes(loaded_, wanted_)) own(wanted_);
-  if (descends()) grid_of(step);
+  if (uses_sgd() ? loaded_ != wanted_ : !std::ranges::includes(loaded_, wanted_)) own(wanted_);
+  if (uses_sgd()) grid_of(step);
 }
 
 AsynchronousTrainer::Impl::Grid& AsynchronousTrainer::Impl::grid_of(const BlockStep& step) {
@@ -105,14 +105,15 @@ void AsynchronousTrainer::Impl::restore(BlockId block, const TableState& from) {
   RowStore& to = states_of(block).store();
   for (const RowRange rows : plan_.pieces(block)) {
     to.factors().copy_rows(from.factors, rows, rows.begin);
-    if (descends()) std::copy_n(&from.rates[rows.begin], rows.size(), &to.rates()[rows.begin]);
+    if (uses_sgd()) std::copy_n(&from.rates[rows.begin], rows.size(), &to.rates()[rows.begin]);
   }
 }
 
 void AsynchronousTrainer::Impl::recompute(Side side, std::span<const BlockId> blocks) {
   const std::vector<RowRange> rows = plan_.rows_of(blocks, side);
   RowStore& target = states(side).store();
-  const LostRowSolver lost(backend_, data_, options_, side, states(across(side)).store(), *sides_[index(side)].priors);
+  const LostRowSolver lost(backend_, data_, options_, side, states(opposite_side(side)).store(),
+                           *sides_[index(side)].priors);
   lost.solve(rows, target.factors());
   lost.estimate_rates(rows, target.rates());
 }

@@ -19,25 +19,25 @@ namespace {
 
 /// The number of solver calls per step if the backend can download rows while it computes. The step then waits only for
 /// the rows of the last call. More calls would give a GPU too few rows at a time.
-constexpr std::size_t kCallsOfStep = 4;
+constexpr std::size_t kSolverCallsPerStep = 4;
 
 }  // namespace
 
 void AsynchronousTrainer::Impl::prepare(const BlockStep& step, const Replicator& replicator, Level level) {
   is_strong_ = level == Level::kStrong;
-  note_owners(replicator);
+  update_wanted_blocks(replicator);
   for (const TableSide& side : sides_) {
     // Only the user blocks of SGD stay lent for longer than one step.
     for (const BlockId b : side.states->lent()) {
-      if (!descends() || !replicator.is_at_work(b)) side.states->take_back(b);
+      if (!uses_sgd() || !replicator.is_at_work(b)) side.states->discard_lent(b);
     }
   }
-  take_out_replaced_rows(step);
+  subtract_replaced_rows(step);
   for (const TableSide& side : sides_) {
     side.states->set_frozen(false);
-    side.states->settle();
+    side.states->apply_pending_states();
   }
-  if (descends() && !step.is_recovery) return prepare_descent(step, replicator);
+  if (uses_sgd() && !step.is_recovery) return prepare_descent(step, replicator);
   prepare_solving(step, replicator);
   held_clocks_.clear();
   for (const BlockId b : step.blocks) held_clocks_.push_back(replicator.clock(b));
@@ -46,15 +46,17 @@ void AsynchronousTrainer::Impl::prepare(const BlockStep& step, const Replicator&
 /// Subtracts the fixed rows that are about to be replaced from the current sweep, because its Gram matrix must match
 /// the rows that a step reads. If few blocks have arrived, only their contribution is recomputed. Otherwise a new sweep
 /// begins.
-void AsynchronousTrainer::Impl::take_out_replaced_rows(const BlockStep& step) {
-  const BlockStates& fixed = states(begun_.fixed);
-  begun_.is_current &= begun_.fixed != step.table && begun_.epoch == epoch_of(step) && !step.is_recovery &&
-                       begun_.changes == fixed.changes() && begun_.taken_out.empty();
-  if (!begun_.is_current) return;
-  const std::vector<BlockId> arrived = fixed.unsettled();
-  begun_.taken_out = plan_.rows_of(arrived, begun_.fixed);
-  const auto take_out = [this](RowRange rows) { return begun_.sweep->update(rows, -1.0F); };
-  begun_.is_current = 2 * arrived.size() < fixed.blocks().size() && std::ranges::all_of(begun_.taken_out, take_out);
+void AsynchronousTrainer::Impl::subtract_replaced_rows(const BlockStep& step) {
+  const BlockStates& fixed = states(active_sweep_.fixed);
+  active_sweep_.is_current &= active_sweep_.fixed != step.table && active_sweep_.epoch == epoch_of(step) &&
+                              !step.is_recovery && active_sweep_.changes == fixed.changes() &&
+                              active_sweep_.taken_out.empty();
+  if (!active_sweep_.is_current) return;
+  const std::vector<BlockId> arrived = fixed.pending_blocks();
+  active_sweep_.taken_out = plan_.rows_of(arrived, active_sweep_.fixed);
+  const auto take_out = [this](RowRange rows) { return active_sweep_.sweep->update(rows, -1.0F); };
+  active_sweep_.is_current =
+      2 * arrived.size() < fixed.blocks().size() && std::ranges::all_of(active_sweep_.taken_out, take_out);
 }
 
 /// Decides whether the step contributes to this worker's part of the Gram matrix. A part is sent only if it is small
@@ -82,7 +84,7 @@ bool AsynchronousTrainer::Impl::starts_positive() const {
 /// Returns small positive rows, which steps read in place of a block that has missed its first sweep. Its random users
 /// would mislead the items. Its zero items would keep a group of users and items that has no other interactions at zero
 /// forever.
-std::vector<float> AsynchronousTrainer::Impl::faint_rows(BlockId block) const {
+std::vector<float> AsynchronousTrainer::Impl::small_positive_rows(BlockId block) const {
   const double usual = plan_.blocks[block].table == Side::kUsers ? options_.init_stddev : 1.0 / options_.init_stddev;
   const double largest = 0.05 * usual / std::sqrt(options_.rank);
   Random random(options_.seed, block);
@@ -92,14 +94,15 @@ std::vector<float> AsynchronousTrainer::Impl::faint_rows(BlockId block) const {
 }
 
 void AsynchronousTrainer::Impl::prepare_solving(const BlockStep& step, const Replicator& replicator) {
-  BlockStates& fixed = states(across(step.table));
+  BlockStates& fixed = states(opposite_side(step.table));
   if (step.has_deadline && (step.clock > 1 || step.table == Side::kUsers) && starts_positive()) {
     for (const BlockId b : fixed.blocks()) {
-      if (replicator.clock(b) == 0) fixed.lend(b, faint_rows(b));
+      if (replicator.clock(b) == 0) fixed.lend(b, small_positive_rows(b));
     }
   }
-  begun_.changes = fixed.changes();
-  known_gram_ = begun_.is_current || is_strong_ ? PartialGram() : gram_parts_.known(fixed.blocks(), replicator);
+  active_sweep_.changes = fixed.changes();
+  known_gram_ = active_sweep_.is_current || is_strong_ ? PartialGram()
+                                                       : gram_parts_.sum_matching_parts(fixed.blocks(), replicator);
   plan_gram_part(step, replicator);
   fixed.set_frozen(true);  // Stays frozen until the next step, for `Freshness::kAsLastRead`.
   fixed.plan_upload(fixed.blocks());
@@ -123,7 +126,7 @@ void AsynchronousTrainer::Impl::prepare_descent(const BlockStep& step, const Rep
 
 void AsynchronousTrainer::Impl::run(const BlockStep& step) {
   for (const TableSide& side : sides_) side.states->finish_upload();
-  if (descends()) return descend(step);
+  if (uses_sgd()) return descend(step);
   solve(step);
   for (const BlockId b : step.blocks) {
     if (blocks_[b].rounded.empty()) encode(b, true);
@@ -134,16 +137,17 @@ void AsynchronousTrainer::Impl::run(const BlockStep& step) {
 }
 
 RowSweep& AsynchronousTrainer::Impl::sweep_of(const BlockStep& step) {
-  const Side fixed = across(step.table);
-  const auto put_in = [this](RowRange rows) { return begun_.sweep->update(rows, 1.0F); };
-  if (!begun_.is_current || !std::ranges::all_of(std::exchange(begun_.taken_out, {}), put_in)) {
-    begun_.sweep.reset();  // Destroy the old sweep first, so that the new one can reuse its memory.
+  const Side fixed = opposite_side(step.table);
+  const auto put_in = [this](RowRange rows) { return active_sweep_.sweep->update(rows, 1.0F); };
+  if (!active_sweep_.is_current || !std::ranges::all_of(std::exchange(active_sweep_.taken_out, {}), put_in)) {
+    active_sweep_.sweep.reset();  // Destroy the old sweep first, so that the new one can reuse its memory.
     FixedSide whole = whole_fixed_side(data_, fixed, states(fixed).store().buffer(), &sides_[index(fixed)].ahead);
     whole.partial_gram = std::exchange(known_gram_, {});
     const std::uint32_t epoch = epoch_of(step);
-    begun_ = {fixed, begun_.changes, epoch, make_row_solver(options_)->begin_sweep(backend_, whole, epoch), {}, true};
+    active_sweep_ = {
+        fixed, active_sweep_.changes, epoch, make_row_solver(options_)->begin_sweep(backend_, whole, epoch), {}, true};
   }
-  return *begun_.sweep;
+  return *active_sweep_.sweep;
 }
 
 bool AsynchronousTrainer::Impl::are_priors_stale(const BlockStep& step) const {
@@ -180,7 +184,8 @@ void AsynchronousTrainer::Impl::solve(const BlockStep& step) {
   if (step.table == Side::kUsers && options_.preconditions && target.store().is_shared() && plan_.scattered.empty())
     return solve_with_losses(step, sweep, moved);
   const std::size_t count = step.blocks.size();
-  const std::size_t most = backend_.reads_beside_work() ? (count + kCallsOfStep - 1) / kCallsOfStep : count;
+  const std::size_t most =
+      backend_.reads_beside_work() ? (count + kSolverCallsPerStep - 1) / kSolverCallsPerStep : count;
   for (std::size_t i = 0; i < count; i += most) {
     const auto some = std::span(step.blocks).subspan(i, std::min(most, count - i));
     const std::vector<RowRange> ranges = plan_.rows_of(some, step.table);
@@ -259,7 +264,7 @@ void AsynchronousTrainer::Impl::descend(const BlockStep& step) {
     Floats& written = blocks_[b].written;
     const Floats after = items.lent_rows(b);
     for (std::size_t k = 0; k < written.size(); ++k) written[k] = after[k] - written[k];
-    items.take_back(b);
+    items.discard_lent(b);
   }
 }
 
@@ -292,18 +297,18 @@ void AsynchronousTrainer::Impl::download(Side side, std::span<const BlockId> blo
 void AsynchronousTrainer::Impl::inspect(std::span<const BlockId> blocks, Freshness freshness, bool reads_host_users,
                                         const std::function<void(const InspectedTables&)>& look) {
   const std::scoped_lock lock(inspecting_);
-  own_also(blocks);
+  load_additional_blocks(blocks);
   InspectedTables seen{backend_};
   std::array<bool, 2> was_read{};
   for (const Side side : {Side::kUsers, Side::kItems}) {
     const std::size_t i = index(side);
     BlockStates& table = states(side);
     was_read[i] = table.set_frozen(true);
-    if (!was_read[i] || freshness == Freshness::kNewest) table.settle();
+    if (!was_read[i] || freshness == Freshness::kNewest) table.apply_pending_states();
     table.upload(table.blocks());
     if (reads_host_users || device_of(backend_) == nullptr) {
       table.decode(blocks);
-      if (descends()) download(side, table.lent());
+      if (uses_sgd()) download(side, table.lent());
     }
     seen.tables[i] = &table.store().buffer();
     seen.host[i] = &table.store().factors();

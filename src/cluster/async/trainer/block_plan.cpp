@@ -19,7 +19,7 @@ namespace {
 
 /// A hot block is limited to a worker's share of the work divided by this number, so that the load can still be
 /// balanced.
-constexpr double kHotBlocksOfShare = 16.0;
+constexpr double kHotBlocksPerWorker = 16.0;
 /// Marks a placement key that is a block id. No chunk number has this bit set.
 constexpr std::uint64_t kIdKeyBit = std::uint64_t{1} << 31U;
 
@@ -105,7 +105,7 @@ std::vector<CutBlock> cut_with_hot_rows(const RowLengths& lengths, const WorkMod
     return blocks;
   }
   const std::vector<bool> is_hot = choose_hot_rows(lengths, hot_share, homes);
-  const double parts = std::min(kHotBlocksOfShare * ranks, static_cast<double>(homes.size()));
+  const double parts = std::min(kHotBlocksPerWorker * ranks, static_cast<double>(homes.size()));
   // Hot blocks must not need larger messages.
   const RowIndex longest = std::ranges::max(homes, {}, &RowRange::size).size();
   blocks =

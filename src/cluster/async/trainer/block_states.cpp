@@ -113,7 +113,7 @@ void BlockStates::write_packed(BlockId block, std::span<const std::byte> state, 
   keep_packed(block, copy, is_in_backend);
 }
 
-void BlockStates::accept_from_device(BlockId block) {
+void BlockStates::commit_lent_from_device(BlockId block) {
   if (const std::scoped_lock lock(mutex_); !blocks_[block].is_lent) return;
   const std::size_t floats = plan_.row_count(block) * row_floats_;
   const auto rows = device_->allocate(floats, "the rows of a block");
@@ -226,7 +226,7 @@ BlockStates::Floats BlockStates::lent_rows(BlockId block) const {
   return gather(block);
 }
 
-void BlockStates::accept(BlockId block) {
+void BlockStates::commit_lent(BlockId block) {
   const std::scoped_lock lock(mutex_);
   Block& mine = blocks_[block];
   if (!std::exchange(mine.is_lent, false)) return;
@@ -235,7 +235,7 @@ void BlockStates::accept(BlockId block) {
   mine.is_pending = false;
 }
 
-void BlockStates::take_back(BlockId block) {
+void BlockStates::discard_lent(BlockId block) {
   const std::scoped_lock lock(mutex_);
   blocks_[block].is_lent = false;
 }
@@ -252,7 +252,7 @@ bool BlockStates::set_frozen(bool is_frozen) {
   return std::exchange(is_frozen_, is_frozen);
 }
 
-void BlockStates::settle() {
+void BlockStates::apply_pending_states() {
   const std::scoped_lock lock(mutex_);
   for (const BlockId b : ids_) {
     if (blocks_[b].is_lent) continue;
@@ -261,7 +261,7 @@ void BlockStates::settle() {
   }
 }
 
-std::vector<BlockId> BlockStates::unsettled() const {
+std::vector<BlockId> BlockStates::pending_blocks() const {
   const std::scoped_lock lock(mutex_);
   std::vector<BlockId> unsettled;
   std::ranges::copy_if(ids_, std::back_inserter(unsettled), [this](BlockId b) {

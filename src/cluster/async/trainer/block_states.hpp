@@ -45,7 +45,7 @@ class BlockStates {
 
   /// Sets the whole matrix. Call this before any step. If `state` has no learning rates, the current ones are kept.
   void assign(TableState state);
-  /// Moves the matrix out, and leaves this object empty. Call `settle` first.
+  /// Moves the matrix out, and leaves this object empty. Call `apply_pending_states` first.
   [[nodiscard]] TableState release();
 
   [[nodiscard]] Floats read(BlockId block) const;
@@ -74,20 +74,20 @@ class BlockStates {
   /// Returns the host's copy of the lent rows of a block.
   [[nodiscard]] Floats lent_rows(BlockId block) const;
   /// Makes the lent rows the block's state, and ends the loan.
-  void accept(BlockId block);
+  void commit_lent(BlockId block);
   /// Makes the lent rows on the GPU the block's state, in packed form, and ends the loan.
-  void accept_from_device(BlockId block);
+  void commit_lent_from_device(BlockId block);
   /// Ends the loan, and discards the changes to the lent rows.
-  void take_back(BlockId block);
+  void discard_lent(BlockId block);
   [[nodiscard]] std::vector<BlockId> lent() const;
 
   /// Freezes or unfreezes the matrix, and returns the previous setting.
   bool set_frozen(bool is_frozen);
   /// Copies all states that are kept apart into their rows, except those of lent blocks. The matrix must not be read
   /// meanwhile.
-  void settle();
-  /// Returns the blocks whose rows `settle` would change.
-  [[nodiscard]] std::vector<BlockId> unsettled() const;
+  void apply_pending_states();
+  /// Returns the blocks whose rows `apply_pending_states` would change.
+  [[nodiscard]] std::vector<BlockId> pending_blocks() const;
   /// Uploads those of the blocks whose rows are out of date in the backend.
   void upload(std::span<const BlockId> blocks);
   /// Split `upload` in two, so that the compute thread does the copying. `plan_upload` chooses the states.
@@ -107,7 +107,7 @@ class BlockStates {
     Floats apart;  ///< Empty if the state is in the matrix or packed.
     SharedBytes packed;
     bool is_decoded = false;  ///< True if the host's rows equal `packed`.
-    bool is_pending = false;  ///< True if `packed` takes effect only at the next `settle`.
+    bool is_pending = false;  ///< True if `packed` takes effect only at the next `apply_pending_states`.
     bool is_lent = false;
     bool is_superseded = false;  ///< True if a new state has arrived since the block was lent.
     bool needs_upload = true;

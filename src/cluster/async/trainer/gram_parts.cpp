@@ -21,7 +21,7 @@ std::vector<std::byte> GramPart::encode() const {
   return bytes;
 }
 
-bool GramParts::take(Rank from, std::span<const std::byte> bytes) {
+bool GramParts::add_received(Rank from, std::span<const std::byte> bytes) {
   RecordDecoder fields(bytes);
   GramPart part;
   fields.array(part.sum, floats_);
@@ -35,7 +35,7 @@ bool GramParts::take(Rank from, std::span<const std::byte> bytes) {
   return true;
 }
 
-PartialGram GramParts::known(std::span<const BlockId> blocks, const Replicator& replicator) const {
+PartialGram GramParts::sum_matching_parts(std::span<const BlockId> blocks, const Replicator& replicator) const {
   std::set<BlockId> lacking(blocks.begin(), blocks.end());
   const auto fits = [&](const auto& one) {
     return lacking.contains(one.first) && replicator.version(one.first) == one.second;

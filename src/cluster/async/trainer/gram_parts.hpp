@@ -30,9 +30,9 @@ class GramParts {
 
   /// Stores a received part, keeping only the newest for each worker and matrix. Returns false if the bytes are
   /// malformed.
-  [[nodiscard]] bool take(Rank from, std::span<const std::byte> bytes);
+  [[nodiscard]] bool add_received(Rank from, std::span<const std::byte> bytes);
   /// Adds up the parts that match this worker's replicas of `blocks`, which are all blocks of one matrix.
-  [[nodiscard]] PartialGram known(std::span<const BlockId> blocks, const Replicator& replicator) const;
+  [[nodiscard]] PartialGram sum_matching_parts(std::span<const BlockId> blocks, const Replicator& replicator) const;
 
  private:
   const BlockPlan& plan_;

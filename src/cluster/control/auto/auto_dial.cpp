@@ -17,12 +17,13 @@ namespace {
 constexpr double kGainMargin = 0.1;        ///< The fraction of time below which the cost model cannot predict a gain.
 constexpr double kPriceOfLoosening = 0.2;  ///< The cost of a change in sweeps, in addition to its messages.
 constexpr double kPriceOfTightening = 0.5;
-constexpr double kShortestRest = 2.0;  ///< The minimum number of sweeps between changes.
-constexpr double kFreeChanges = 3.0;   ///< The number of changes before that minimum starts doubling.
+constexpr double kMinSweepsBetweenChanges = 2.0;  ///< The minimum number of sweeps between changes.
+constexpr double kFreeChanges = 3.0;              ///< The number of changes before that minimum starts doubling.
 constexpr double kSecondsToForgetAChange = 1200.0;
-constexpr double kSecondsThatFiguresHold = 5.0;
-constexpr double kSweepsUntilAChangeHolds = 2.0;
-constexpr double kBudgetOfTheEnd = 0.25;  ///< The time that a strong finish may add, as a fraction of the time so far.
+constexpr double kMaxReportAgeSeconds = 5.0;
+constexpr double kSweepsToApplyChange = 2.0;
+constexpr double kStrongFinishBudget =
+    0.25;  ///< The time that a strong finish may add, as a fraction of the time so far.
 constexpr double kNotableDrift = 0.02;
 constexpr double kNotableRise = 0.05;  ///< A relative increase of the loss.
 constexpr double kNotableFall = 1e-4;
@@ -36,11 +37,11 @@ constexpr std::uint32_t kFewestSteps = 4;
 constexpr TableLevel kStrongLevel{Level::kStrong, 0};
 constexpr TableLevel kEventualLevel{Level::kEventual, 0};
 
-const char* table_in_words(std::size_t table) {
+const char* factor_matrix_name(std::size_t table) {
   return static_cast<Side>(table) == Side::kItems ? "items" : "users";
 }
 
-std::string time_in_words(double seconds) {
+std::string format_short_duration(double seconds) {
   return seconds < 0.9995 ? fmt::format("{:.3g} ms", seconds * 1000.0) : fmt::format("{:.1f} s", seconds);
 }
 
@@ -61,25 +62,26 @@ std::uint32_t tolerated_lag(const RunConditions& run, std::size_t table) {
 /// Returns true if SGD can tolerate longer steps. Longer steps of different workers overlap more often. If the large
 /// deltas of the first epochs overlap, they overshoot and the final error is higher. Also, a change would make a worker
 /// that is far behind skip ahead to a lower learning rate.
-bool bears_longer_steps(const RunConditions& run, const AutoMoment& now) {
+bool tolerates_longer_steps(const RunConditions& run, const AutoMoment& now) {
   return now.progress >= kEpochsOfLargeDeltas && run.mean.lag < 1.0;
 }
 
 /// Describes why workers wait.
-std::string obstacle_in_words(const RunConditions& run) {
+std::string describe_bottleneck(const RunConditions& run) {
   const double sweep = run.mean.sweep_seconds();
   const double others = (sweep * run.ranks - run.slowest) / (run.ranks - 1);
   if (run.slowest - sweep > std::max(run.mean.delay, kGainMargin * sweep)) {
     return fmt::format("rank {} takes {} per sweep and the other workers take {}", run.slowest_rank,
-                       time_in_words(run.slowest), time_in_words(others));
+                       format_short_duration(run.slowest), format_short_duration(others));
   }
   return fmt::format("per sweep, a worker computes for {}, waits for {} and sends {:.2f} MB with a delay of {}",
-                     time_in_words(sweep), time_in_words(run.mean.waiting[0] + run.mean.waiting[1]),
-                     run.mean.bytes / 1e6, time_in_words(run.mean.delay));
+                     format_short_duration(sweep), format_short_duration(run.mean.waiting[0] + run.mean.waiting[1]),
+                     run.mean.bytes / 1e6, format_short_duration(run.mean.delay));
 }
 
-std::string gain_in_words(double expected, double now) {
-  return fmt::format("one epoch of progress should take {} instead of {}", time_in_words(expected), time_in_words(now));
+std::string describe_gain(double expected, double now) {
+  return fmt::format("one epoch of progress should take {} instead of {}", format_short_duration(expected),
+                     format_short_duration(now));
 }
 
 }  // namespace
@@ -88,7 +90,7 @@ std::string gain_in_words(double expected, double now) {
 
 void AutoDial::set_members(const std::vector<Rank>& ranks) {
   figures_.clear();
-  if (!planted(AutoDialBug::kAwaitsTheLost)) heard_at_.clear();
+  if (!planted(AutoDialBug::kWaitsForLostWorkers)) heard_at_.clear();
   for (const Rank rank : ranks) heard_at_[rank] = std::numeric_limits<double>::lowest();
   trial_.reset();  // Half-sweeps now cover different blocks.
   loss_.reset();   // Losing blocks may raise the training loss.
@@ -115,7 +117,7 @@ std::optional<DialWish> AutoDial::decide(const AutoMoment& now) {
   const double elapsed = now.seconds - std::exchange(weighed_at_, now.seconds).value_or(now.seconds);
   watch_loss(now);
   // Make no change while a worker is silent, because all others would have to wait for it.
-  const auto is_silent = [&](const auto& member) { return member.second < now.seconds - kSecondsThatFiguresHold; };
+  const auto is_silent = [&](const auto& member) { return member.second < now.seconds - kMaxReportAgeSeconds; };
   RunConditions run = conditions_of(figures_, first_sweep_);
   if (run.ranks < 2 || options_.always_takes_turns || std::ranges::any_of(heard_at_, is_silent)) return std::nullopt;
   if (level().level != Level::kStrong) damped_ = run.mean.damped;
@@ -124,13 +126,13 @@ std::optional<DialWish> AutoDial::decide(const AutoMoment& now) {
   weigh(run, std::min(elapsed, run.slowest));
 
   const double left = options_.epochs - now.progress;
-  if (left <= last_sweeps() + kSweepsUntilAChangeHolds) return finish_strong(run, now);
+  if (left <= last_sweeps() + kSweepsToApplyChange) return finish_strong(run, now);
   DialWish wish = choose_level(run, now).value_or(DialWish{setting_, DialCause::kAuto, ""});
   // Changing the steps together with the level costs nothing extra.
   if (options_.may_change_steps && (wish.setting != setting_ || has_rested(run, now.seconds))) {
     if (has_tried_steps_) {
       judge_trial(run, wish);
-    } else if (left >= kEpochsWorthATrial && (!options_.is_adding || bears_longer_steps(run, now))) {
+    } else if (left >= kEpochsWorthATrial && (!options_.is_adding || tolerates_longer_steps(run, now))) {
       try_fewer_steps(run, wish);
     }
   }
@@ -149,7 +151,7 @@ void AutoDial::watch_loss(const AutoMoment& now) {
   loss_ = loss;
   const bool diverges = rises_ >= 2 && loss - least_loss_ > kNotableRise * std::abs(least_loss_);
   // Stay strong until the progress has doubled, so that this happens only a few times.
-  if (diverges) strong_until_ = 2.0 * now.progress + kSweepsUntilAChangeHolds;
+  if (diverges) strong_until_ = 2.0 * now.progress + kSweepsToApplyChange;
 }
 
 void AutoDial::weigh(const RunConditions& run, double elapsed) {
@@ -169,7 +171,7 @@ double AutoDial::recent_changes(double seconds) const {
 
 bool AutoDial::has_rested(const RunConditions& run, double seconds) const {
   const double doublings = std::max(0.0, recent_changes(seconds) - kFreeChanges);
-  return run.mean.sweeps >= kShortestRest * std::exp2(doublings) || planted(AutoDialBug::kNoRest);
+  return run.mean.sweeps >= kMinSweepsBetweenChanges * std::exp2(doublings) || planted(AutoDialBug::kNoMinInterval);
 }
 
 // ---- Settings ----
@@ -209,10 +211,10 @@ void AutoDial::set_level(DialSetting& setting, std::size_t table, const TableLev
 
 std::optional<DialWish> AutoDial::finish_strong(const RunConditions& run, const AutoMoment& now) const {
   const double left = options_.epochs - now.progress;
-  const double cost = (last_sweeps() + kSweepsUntilAChangeHolds) *
+  const double cost = (last_sweeps() + kSweepsToApplyChange) *
                       (predicted_cost(run, kStrongLevel, options_.is_adding) - run.mean.sweep_seconds());
   const bool buys_quality = run.mean.lag > 1.0 && !has_converged_;
-  if (level().level == Level::kStrong || !buys_quality || left < 1.0 || cost > kBudgetOfTheEnd * now.seconds)
+  if (level().level == Level::kStrong || !buys_quality || left < 1.0 || cost > kStrongFinishBudget * now.seconds)
     return std::nullopt;
   return wish_for(Level::kStrong, fmt::format("{:.1f} epochs remain and the mean staleness is {:.1f} sweeps, so the "
                                               "last sweeps run synchronously to align the user and item factors",
@@ -236,9 +238,9 @@ std::optional<DialWish> AutoDial::choose_level(const RunConditions& run, const A
     if (!is_strong && is_cheapest && saved_by_strong_ >= kPriceOfTightening * sweep + run.mean.delay) {
       if (options_.stale_epochs > 1.0)
         return wish_for(Level::kStrong,
-                        "the solver needs fewer epochs without staleness, so " + gain_in_words(strong, cost));
+                        "the solver needs fewer epochs without staleness, so " + describe_gain(strong, cost));
       return wish_for(Level::kStrong, fmt::format("{:.0f} % of the item updates are lost to concurrent writes, so {}",
-                                                  100.0 * run.mean.damped, gain_in_words(strong, cost)));
+                                                  100.0 * run.mean.damped, describe_gain(strong, cost)));
     }
   }
   if (saved_by_eventual_ >= kPriceOfLoosening * sweep + run.mean.delay) return loosen(run);
@@ -251,12 +253,12 @@ std::optional<DialWish> AutoDial::bound_stale_tables(const RunConditions& run) c
     const std::uint32_t tolerated = tolerated_lag(run, t);
     if (!is_read(t) || setting_.levels[t].level != Level::kEventual || delay_in_sweeps(run) <= tolerated) continue;
     set_level(wish.setting, t, {Level::kBounded, tolerated / 2});
-    add_reason(wish,
-               fmt::format("replicas of {} have drifted by {:.1f} %", table_in_words(t), 100.0 * run.mean.drift[t]));
+    add_reason(
+        wish, fmt::format("replicas of {} have drifted by {:.1f} %", factor_matrix_name(t), 100.0 * run.mean.drift[t]));
   }
   if (wish.setting == setting_) return std::nullopt;
   add_reason(wish, fmt::format("the delay is {} ({:.1f} sweeps), so epochs would be wasted on stale replicas",
-                               time_in_words(run.mean.delay), delay_in_sweeps(run)));
+                               format_short_duration(run.mean.delay), delay_in_sweeps(run)));
   return wish;
 }
 
@@ -266,10 +268,10 @@ std::optional<DialWish> AutoDial::loosen(const RunConditions& run) const {
   const double cost = observed_cost(run, level(), options_.is_adding);
   const bool is_timely = delay_in_sweeps(run) <= 0.75 * std::min(tolerated_lag(run, 0), tolerated_lag(run, 1));
   if (!is_timely && level().level != Level::kStrong) return std::nullopt;
-  DialWish wish = wish_for(is_timely ? Level::kEventual : Level::kBounded, obstacle_in_words(run));
+  DialWish wish = wish_for(is_timely ? Level::kEventual : Level::kBounded, describe_bottleneck(run));
   const double expected = predicted_cost(run, wish.setting.levels.back(), options_.is_adding);
   if (expected >= cost) return std::nullopt;
-  wish.reason += ", so " + gain_in_words(expected, cost);
+  wish.reason += ", so " + describe_gain(expected, cost);
   return wish;
 }
 
@@ -283,8 +285,9 @@ std::optional<DialWish> AutoDial::widen_lag(const RunConditions& run) const {
     const bool helps = needed > its.max_lag && needed <= tolerated_lag(run, t);
     if (its.level != Level::kBounded || !waits || !helps) continue;
     set_level(wish.setting, t, {Level::kBounded, static_cast<std::uint32_t>(needed)});
-    add_reason(wish, fmt::format("each sweep waits {} for {}, which arrive with a delay of {:.1f} sweeps",
-                                 time_in_words(run.mean.waiting[t]), table_in_words(t), delay_in_sweeps(run)));
+    add_reason(wish,
+               fmt::format("each sweep waits {} for {}, which arrive with a delay of {:.1f} sweeps",
+                           format_short_duration(run.mean.waiting[t]), factor_matrix_name(t), delay_in_sweeps(run)));
   }
   if (wish.setting == setting_) return std::nullopt;
   return wish;
@@ -305,14 +308,14 @@ void AutoDial::try_fewer_steps(const RunConditions& run, DialWish& wish) {
     if (!options_.is_adding && run.mean.delay > run.fastest[t] / fewest) continue;
     wish.setting.steps[t] = static_cast<std::uint32_t>(fewest);
     trial_ = Trial{setting_.steps, run.fastest};
-    add_reason(wish,
-               fmt::format("using {} steps for {} instead of {} steps of {} each should reduce overhead",
-                           wish.setting.steps[t], table_in_words(t), steps, time_in_words(run.fastest[t] / steps)));
+    add_reason(wish, fmt::format("using {} steps for {} instead of {} steps of {} each should reduce overhead",
+                                 wish.setting.steps[t], factor_matrix_name(t), steps,
+                                 format_short_duration(run.fastest[t] / steps)));
   }
 }
 
 void AutoDial::judge_trial(const RunConditions& run, DialWish& wish) {
-  if (!trial_ || run.mean.sweeps < kShortestRest) return;
+  if (!trial_ || run.mean.sweeps < kMinSweepsBetweenChanges) return;
   for (std::size_t t = 0; t < 2; ++t) {
     const bool has_paid = run.fastest[t] < (1.0 - kGainOfATrial) * trial_->seconds_before[t];
     if (has_paid) trial_->steps_before[t] = setting_.steps[t];
@@ -320,8 +323,8 @@ void AutoDial::judge_trial(const RunConditions& run, DialWish& wish) {
     if (run.mean.sweeps < kSweepsOfATrial || setting_.steps[t] == trial_->steps_before[t]) continue;
     wish.setting.steps[t] = trial_->steps_before[t];
     add_reason(wish, fmt::format("using {} steps for {} did not help: they take {}, while {} steps took {}",
-                                 setting_.steps[t], table_in_words(t), time_in_words(run.fastest[t]),
-                                 trial_->steps_before[t], time_in_words(trial_->seconds_before[t])));
+                                 setting_.steps[t], factor_matrix_name(t), format_short_duration(run.fastest[t]),
+                                 trial_->steps_before[t], format_short_duration(trial_->seconds_before[t])));
   }
   if (trial_->steps_before == setting_.steps) trial_.reset();
 }

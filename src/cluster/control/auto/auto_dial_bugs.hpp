@@ -7,9 +7,9 @@ namespace concerto {
 
 enum class AutoDialBug : std::uint8_t {
   kNone,
-  kNoMargin,       ///< Any predicted gain triggers a change.
-  kNoRest,         ///< A change may follow another immediately.
-  kAwaitsTheLost,  ///< Decisions still wait for reports from workers that are gone.
+  kNoMargin,             ///< Any predicted gain triggers a change.
+  kNoMinInterval,        ///< A change may follow another immediately.
+  kWaitsForLostWorkers,  ///< Decisions still wait for reports from workers that are gone.
 };
 
 }  // namespace concerto

@@ -16,8 +16,8 @@
 namespace concerto {
 namespace {
 
-constexpr double kFiguresASweep = 4.0;
-constexpr double kMostFiguresASecond = 400.0;  ///< The limit on the reports that the coordinator receives.
+constexpr double kReportsPerSweep = 4.0;
+constexpr double kMaxReportsPerSecond = 400.0;  ///< The limit on the reports that the coordinator receives.
 
 AutoDialOptions auto_dial_options(const ServiceSetup& setup) {
   return {.start = {setup.node.levels, setup.node.steps},
@@ -32,18 +32,18 @@ AutoDialOptions auto_dial_options(const ServiceSetup& setup) {
 
 class AutoService final : public RunService {
  public:
-  AutoService(const ServiceSetup& setup, AutoLinks links)
+  AutoService(const ServiceSetup& setup, AutoServiceCallbacks links)
       : setup_(setup), links_(std::move(links)), dial_(auto_dial_options(setup)) {}
 
   [[nodiscard]] std::uint16_t message_type() const override { return mesh_type::kAuto; }
 
-  [[nodiscard]] bool received(ServiceHost& host, Rank peer, std::span<const std::byte> payload) override {
+  [[nodiscard]] bool on_message(ServiceHost& host, Rank peer, std::span<const std::byte> payload) override {
     const auto figures = parse_rank_figures(payload);
     if (figures) dial_.heard(peer, *figures, host.seconds());
     return figures.has_value();
   }
 
-  void follow(ServiceHost& /*host*/, const Roster& roster) override {
+  void on_roster(ServiceHost& /*host*/, const Roster& roster) override {
     if (roster.change == RosterChange::kDialed) {
       if (const auto change = parse_dial_change(roster.order)) dial_.follow(*change);
       return;
@@ -64,7 +64,7 @@ class AutoService final : public RunService {
     meter_.stepped(step_, seconds);
   }
 
-  void performed(ServiceHost& /*host*/, const ReplicaEffect& effect) override {
+  void on_effect_performed(ServiceHost& /*host*/, const ReplicaEffect& effect) override {
     if (effect.kind == ReplicaEffectKind::kMergeReceived || effect.kind == ReplicaEffectKind::kMergeWritten) {
       meter_.merged(effect.unseen);
     }
@@ -72,16 +72,16 @@ class AutoService final : public RunService {
 
   void poll(ServiceHost& host) override {
     if (host.node().phase() != RunPhase::kTraining || host.node().coordinator() == kNoRank) return;
-    count(host);
+    update_meter(host);
     if (host.seconds() < due_at_) return;
     report(host);
-    if (!host.node().is_coordinator() || links_.is_held()) return;
+    if (!host.node().is_coordinator() || links_.is_fixed_by_operator()) return;
     auto wish = dial_.decide({host.seconds(), host.node().progress(), links_.loss ? links_.loss() : std::nullopt});
-    if (wish) links_.ask(host, *std::move(wish));
+    if (wish) links_.request_change(host, *std::move(wish));
   }
 
  private:
-  void count(const ServiceHost& host) {
+  void update_meter(const ServiceHost& host) {
     const RunCounters before = std::exchange(counters_, host.counters());
     meter_.waited(awaited_, counters_.blocked_seconds - before.blocked_seconds);
     meter_.acknowledged(counters_.propagation_seconds - before.propagation_seconds,
@@ -95,13 +95,13 @@ class AutoService final : public RunService {
     for (const Side side : {Side::kUsers, Side::kItems}) {
       if (links_.drift) figures.drift[static_cast<std::size_t>(side)] = links_.drift(side).value_or(0.0);
     }
-    const double pause = std::max(figures.sweep_seconds() / kFiguresASweep, ranks_ / kMostFiguresASecond);
+    const double pause = std::max(figures.sweep_seconds() / kReportsPerSweep, ranks_ / kMaxReportsPerSecond);
     due_at_ = host.seconds() + std::min(pause, 1.0);
     host.send(host.node().coordinator(), mesh_type::kAuto, encode_rank_figures(figures));
   }
 
   ServiceSetup setup_;
-  AutoLinks links_;
+  AutoServiceCallbacks links_;
   AutoDial dial_;
   RankMeter meter_;
   StepSample step_;
@@ -113,7 +113,7 @@ class AutoService final : public RunService {
 
 }  // namespace
 
-std::unique_ptr<RunService> make_auto_service(const ServiceSetup& setup, AutoLinks links) {
+std::unique_ptr<RunService> make_auto_service(const ServiceSetup& setup, AutoServiceCallbacks links) {
   return std::make_unique<AutoService>(setup, std::move(links));
 }
 

@@ -14,18 +14,18 @@
 namespace concerto {
 
 /// Callbacks into the other services. They are called on the node's thread.
-struct AutoLinks {
+struct AutoServiceCallbacks {
   /// Starts a change of the setting. Returns false if another change is in progress or an operator has fixed the
   /// setting.
-  std::function<bool(ServiceHost&, DialWish)> ask;
+  std::function<bool(ServiceHost&, DialWish)> request_change;
   /// Returns true if an operator has fixed the setting and has not re-enabled automatic selection.
-  std::function<bool()> is_held;
+  std::function<bool()> is_fixed_by_operator;
   /// Returns the drift of other workers' replicas of this worker's blocks, relative to the norm of the blocks.
   std::function<std::optional<double>(Side)> drift;
   /// The training loss of the last epoch that has been measured.
   std::function<std::optional<double>()> loss;
 };
 
-[[nodiscard]] std::unique_ptr<RunService> make_auto_service(const ServiceSetup& setup, AutoLinks links);
+[[nodiscard]] std::unique_ptr<RunService> make_auto_service(const ServiceSetup& setup, AutoServiceCallbacks links);
 
 }  // namespace concerto

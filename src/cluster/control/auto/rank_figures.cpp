@@ -17,7 +17,7 @@ constexpr double kShortMemory = 0.5;
 constexpr double kLongMemory = 2.0;
 constexpr double kLargestFigure = 1e18;
 
-std::array<double*, 11> numbers_of(RankFigures& f) {
+std::array<double*, 11> rank_figure_fields(RankFigures& f) {
   return {&f.sweeps,        &f.compute.front(), &f.compute.back(), &f.waiting.front(), &f.waiting.back(),
           &f.drift.front(), &f.drift.back(),    &f.delay,          &f.bytes,           &f.lag,
           &f.damped};
@@ -28,7 +28,7 @@ std::array<double*, 11> numbers_of(RankFigures& f) {
 std::vector<std::byte> encode_rank_figures(RankFigures figures) {
   std::vector<std::byte> bytes;
   append_fields(bytes, figures.setting);
-  for (const double* number : numbers_of(figures)) {
+  for (const double* number : rank_figure_fields(figures)) {
     // The drift of a diverging model is NaN, which the receiver would reject by cutting the connection.
     append_fields(bytes, std::isnan(*number) ? kLargestFigure : std::clamp(*number, 0.0, kLargestFigure));
   }
@@ -39,7 +39,7 @@ std::optional<RankFigures> parse_rank_figures(std::span<const std::byte> bytes) 
   RecordDecoder fields(bytes);
   RankFigures figures;
   fields(figures.setting);
-  for (double* number : numbers_of(figures)) {
+  for (double* number : rank_figure_fields(figures)) {
     fields(*number);
     fields.require(*number >= 0.0 && *number <= kLargestFigure);
   }

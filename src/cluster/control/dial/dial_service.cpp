@@ -38,7 +38,7 @@ class DialOverMesh final : public DialService {
     return true;
   }
 
-  [[nodiscard]] bool received(ServiceHost& host, Rank peer, std::span<const std::byte> payload) override {
+  [[nodiscard]] bool on_message(ServiceHost& host, Rank peer, std::span<const std::byte> payload) override {
     const std::optional<DialMessage> parsed = parse_dial_message(payload);
     if (!parsed) return false;
     act(host,
@@ -46,13 +46,13 @@ class DialOverMesh final : public DialService {
     return true;
   }
 
-  void reachable(ServiceHost& host, Rank peer) override {
+  void on_peer_reachable(ServiceHost& host, Rank peer) override {
     DialEffects out;
     protocol_.reachable(peer, out);
     perform(host, out);
   }
 
-  void follow(ServiceHost& host, const Roster& roster) override {
+  void on_roster(ServiceHost& host, const Roster& roster) override {
     is_first_ = roster.members.front().rank == self_;
     if (const auto change = position_.follow(roster)) meter_.ordered(roster.epoch, change->sweep);
     act(host, [this, roster](const DialContext& context) { protocol_.follow(roster, context); });
@@ -91,7 +91,7 @@ class DialOverMesh final : public DialService {
   }
 
   void act(ServiceHost& host, std::function<void(const DialContext&)> event) {
-    host.act([this, &host, event = std::move(event)](AsynchronousNode& node, AsynchronousEffects& of_node) {
+    host.submit_event([this, &host, event = std::move(event)](AsynchronousNode& node, AsynchronousEffects& of_node) {
       DialEffects out;
       event({node, of_node, out, host.seconds(), epochs_before_});
       perform(host, out);

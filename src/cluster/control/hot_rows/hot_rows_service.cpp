@@ -33,7 +33,7 @@ class HotRowsService final : public RunService {
   }
 
   [[nodiscard]] std::uint16_t message_type() const override { return 0; }
-  [[nodiscard]] bool received(ServiceHost&, Rank, std::span<const std::byte>) override { return false; }
+  [[nodiscard]] bool on_message(ServiceHost&, Rank, std::span<const std::byte>) override { return false; }
 
   void step_begins(ServiceHost& host, const BlockStep& step) override {
     const AsynchronousNode& node = host.node();

@@ -25,7 +25,7 @@ class LeaseService final : public RunService {
 
   [[nodiscard]] std::uint16_t message_type() const override { return mesh_type::kLeases; }
 
-  [[nodiscard]] bool received(ServiceHost& host, Rank peer, std::span<const std::byte> payload) override {
+  [[nodiscard]] bool on_message(ServiceHost& host, Rank peer, std::span<const std::byte> payload) override {
     const auto report = parse_speed_report(payload);
     if (!report) return false;
     const AsynchronousNode& node = host.node();
@@ -37,7 +37,7 @@ class LeaseService final : public RunService {
     return true;
   }
 
-  void follow(ServiceHost& /*host*/, const Roster& roster) override {
+  void on_roster(ServiceHost& /*host*/, const Roster& roster) override {
     roster_ = roster.epoch;
     if (roster.change != RosterChange::kLeased) return;
     if (const auto order = parse_lease_order(roster.order)) {

@@ -102,9 +102,9 @@ class RunningSentinel final : public SentinelService {
     return sentinel_ ? sentinel_->drift() : std::array<double, 2>{};
   }
   [[nodiscard]] std::uint16_t message_type() const override { return mesh_type::kSentinel; }
-  [[nodiscard]] bool received(ServiceHost& host, Rank peer, std::span<const std::byte> payload) override;
-  void reachable(ServiceHost& host, Rank peer) override { current(host).reachable(peer, effects_); }
-  void follow(ServiceHost& host, const Roster& roster) override;
+  [[nodiscard]] bool on_message(ServiceHost& host, Rank peer, std::span<const std::byte> payload) override;
+  void on_peer_reachable(ServiceHost& host, Rank peer) override { current(host).reachable(peer, effects_); }
+  void on_roster(ServiceHost& host, const Roster& roster) override;
   [[nodiscard]] bool allows_steps(const ServiceHost& /*host*/) const override {
     return !is_enforced_ || (sentinel_ && sentinel_->allows_steps(now()));
   }
@@ -112,7 +112,7 @@ class RunningSentinel final : public SentinelService {
     has_stepped_ = true;
     current(host).step_begins(step, now());
   }
-  void performed(ServiceHost& host, const ReplicaEffect& effect) override;
+  void on_effect_performed(ServiceHost& host, const ReplicaEffect& effect) override;
   void poll(ServiceHost& host) override;
   void gather(RankSteps& steps, const Roster& roster, ReplicationFacts& facts) const override;
 
@@ -160,7 +160,7 @@ Sentinel& RunningSentinel::current(const ServiceHost& host) {
   return *sentinel_;
 }
 
-bool RunningSentinel::received(ServiceHost& host, Rank peer, std::span<const std::byte> payload) {
+bool RunningSentinel::on_message(ServiceHost& host, Rank peer, std::span<const std::byte> payload) {
   const auto message = parse_sentinel_message(payload);
   if (!message) return false;
   Sentinel& sentinel = current(host);
@@ -170,7 +170,7 @@ bool RunningSentinel::received(ServiceHost& host, Rank peer, std::span<const std
   return sampler_->received(host, peer, *copies, sentinel, effects_);
 }
 
-void RunningSentinel::follow(ServiceHost& host, const Roster& roster) {
+void RunningSentinel::on_roster(ServiceHost& host, const Roster& roster) {
   current(host);
   const Rank watcher = roster.members.front().rank;
   if (!is_enforced_ || (!watchers_.empty() && watchers_.back() == watcher)) return;
@@ -181,7 +181,7 @@ void RunningSentinel::follow(ServiceHost& host, const Roster& roster) {
       self_, limits_.max_drift, limits_.within_ms));
 }
 
-void RunningSentinel::performed(ServiceHost& host, const ReplicaEffect& effect) {
+void RunningSentinel::on_effect_performed(ServiceHost& host, const ReplicaEffect& effect) {
   if (!setup_.plan.blocks[effect.block].is_read_by_all) return;
   switch (effect.kind) {
     case ReplicaEffectKind::kTookOver:

@@ -43,7 +43,7 @@ bool are_titles_with_values(const std::vector<Fields>& lines) {
 
 /// Returns true if the first fields look like user ids: either all contain a digit, as "u17" or 17 do, or all are
 /// distinct. Shopping baskets, whose lines have no user id, rarely pass this test over many lines.
-bool name_users(const std::vector<Fields>& lines) {
+bool start_with_user_ids(const std::vector<Fields>& lines) {
   const auto has_digit = [](std::string_view field) {
     return field.find_first_of("0123456789") != std::string_view::npos;
   };
@@ -76,24 +76,24 @@ FieldCounts count_fields(const std::vector<Fields>& lines) {
 
 bool are_adjacency_lines(const std::vector<Fields>& lines, const FieldCounts& counts, Delimiter delimiter,
                          bool is_expected) {
-  constexpr std::size_t kMostColumns = 4;
+  constexpr std::size_t kMaxColumns = 4;
   if (delimiter != Delimiter::kSpace && delimiter != Delimiter::kTab) return false;
   const auto are_ids = [](const Fields& fields) { return std::all_of(fields.begin(), fields.end(), is_plain_id); };
   if (!std::all_of(lines.begin(), lines.end(), are_ids) || end_in_times(lines)) return false;
   if (is_expected) return true;
-  if (counts.distinct == 1 || !name_users(lines)) return false;
+  if (counts.distinct == 1 || !start_with_user_ids(lines)) return false;
   // If at least half of the lines have the same small number of fields and few other lengths occur, the file holds
   // ratings with some malformed lines.
-  if (counts.distinct < 4 && counts.modal <= kMostColumns && 2 * counts.modal_lines >= lines.size()) return false;
+  if (counts.distinct < 4 && counts.modal <= kMaxColumns && 2 * counts.modal_lines >= lines.size()) return false;
   return !are_titles_with_values(lines);
 }
 
-void refuse_counts_as_users(const std::vector<Fields>& lines, const std::string& where) {
-  constexpr std::size_t kEnough = 4;  // With fewer lines, user ids may match the counts by chance.
+void reject_leading_counts(const std::vector<Fields>& lines, const std::string& where) {
+  constexpr std::size_t kMinLines = 4;  // With fewer lines, user ids may match the counts by chance.
   const bool are_counts = std::all_of(lines.begin(), lines.end(), [](const Fields& fields) {
     return digits_value(fields.front()) == std::optional<std::uint64_t>(fields.size() - 1);
   });
-  if (lines.size() < kEnough || !are_counts) return;
+  if (lines.size() < kMinLines || !are_counts) return;
   throw Error(ErrorCode::kBadInput,
               "the first number of each line looks like a count of the items that follow, not a user id; replace it "
               "with a user id, for example with awk '{$1 = NR} 1', or set format = \"adjacency\" if it is a user id",

@@ -23,6 +23,6 @@ struct FieldCounts {
                                        bool is_expected);
 
 /// Throws Error{kBadInput} if the lines look like `count item item ...`, a format that identifies users by line number.
-void refuse_counts_as_users(const std::vector<Fields>& lines, const std::string& where);
+void reject_leading_counts(const std::vector<Fields>& lines, const std::string& where);
 
 }  // namespace concerto::data

@@ -18,7 +18,7 @@ class RequestTrackerTest : public ::testing::Test {
     roster_.members = {{0, 1}, {1, 1}, {2, 1}};
   }
   /// Empty while nothing is decided.
-  std::string told(const StoreEntry& entry) { return tracker_.take(entry).value_or(RequestOutcome{}).words; }
+  std::string told(const StoreEntry& entry) { return tracker_.process_entry(entry).value_or(RequestOutcome{}).message; }
   std::string after(RosterChange change, Rank subject = kNoRank, const std::string& evidence = "") {
     roster_.formed = ++roster_.epoch;
     roster_.change = change;

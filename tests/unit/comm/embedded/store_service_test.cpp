@@ -188,7 +188,7 @@ TEST_F(StoreServiceTest, PagesAreOfOneRevisionWhateverIsWrittenBetweenThem) {
   int begun_again = 0;
   for (int round = 0; round < 100; ++round) {
     PagedListing listing("k/");
-    while (!listing.is_whole()) {
+    while (!listing.is_complete()) {
       for (auto count = random.below(9); count > 0; --count) change();
       const AnswerBody answer = ask(kRank3, listing.request());
       if (failure(answer) == FailureKind::kConflict) {

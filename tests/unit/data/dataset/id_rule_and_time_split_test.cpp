@@ -44,7 +44,7 @@ TEST(IdRule, SettingsOverrideIt) {
 }
 
 std::int64_t cut_of(const std::vector<std::int64_t>& times, double share) {
-  return first_held_out_time(data::TimeBatches::of(times), {share}, Part::kTest);
+  return first_held_out_time(data::TimeBatches::from_span(times), {share}, Part::kTest);
 }
 
 TEST(SplitByTime, CutsAtThePointThatComesClosestToTheShare) {

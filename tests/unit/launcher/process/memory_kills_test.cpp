@@ -10,7 +10,7 @@
 namespace concerto {
 namespace {
 
-TEST(MemoryKills, EachNewKillExplainsOneDeathByTheLeastLimit) {
+TEST(OomKillDetector, EachNewKillExplainsOneDeathByTheLeastLimit) {
   const std::filesystem::path top = testing::TempDir() + "memory_kills_" + std::to_string(getpid());
   for (const bool is_unified : {false, true}) {
     std::filesystem::create_directories(top / "own");
@@ -21,7 +21,7 @@ TEST(MemoryKills, EachNewKillExplainsOneDeathByTheLeastLimit) {
     };
     std::ofstream(top / "own" / limit) << (is_unified ? "max\n" : "9223372036854771712\n");
     count(2);
-    MemoryKills kills({{top / "own", is_unified}, {top, is_unified}});
+    OomKillDetector kills({{top / "own", is_unified}, {top, is_unified}});
     EXPECT_EQ(kills.explain_kill(), "");
     count(4);
     EXPECT_THAT(kills.explain_kill(), ::testing::StartsWith("out of memory, killed by the kernel"));
@@ -32,13 +32,13 @@ TEST(MemoryKills, EachNewKillExplainsOneDeathByTheLeastLimit) {
     std::ofstream(top / "memory.stat") << "cache 0\nhierarchical_memory_limit 33554432\n";
     EXPECT_THAT(kills.explain_kill(), ::testing::HasSubstr(is_unified ? "64 MiB" : "32 MiB"));
     count(7);
-    kills.age();
+    kills.expire_old_kills();
     EXPECT_NE(kills.explain_kill(), "");
-    kills.age();
+    kills.expire_old_kills();
     EXPECT_EQ(kills.explain_kill(), "") << "the other kill has hit no rank";
     std::filesystem::remove_all(top);
   }
-  EXPECT_EQ(MemoryKills({}).explain_kill(), "");
+  EXPECT_EQ(OomKillDetector({}).explain_kill(), "");
 }
 
 }  // namespace

@@ -137,21 +137,21 @@ TEST(ErrorLines, EqualErrorsBecomeOneAndAreQuotedOnlyOffTheScreen) {
   const std::string cause = "concerto: error: cause";
   const JobFailure failure{0, 2, 1, "", {"epoch 1", cause, "bye"}};
   ErrorLines lines;
-  EXPECT_THAT(lines.to_quote(failure, false), ElementsAre(cause));
-  EXPECT_THAT(lines.to_quote({0, 2, 1, "", {"a", "b"}}, false), ElementsAre("a", "b"));
-  EXPECT_FALSE(lines.holds({0, OutputStream::kOut, cause + " as data"}, {}));
-  EXPECT_TRUE(lines.holds({2, OutputStream::kErr, cause}, {}));
-  EXPECT_TRUE(lines.holds({1, OutputStream::kErr, "concerto: error: effect"}, Tick{5}));
-  EXPECT_TRUE(lines.holds({0, OutputStream::kErr, cause}, Tick{9}));
+  EXPECT_THAT(lines.lines_to_quote(failure, false), ElementsAre(cause));
+  EXPECT_THAT(lines.lines_to_quote({0, 2, 1, "", {"a", "b"}}, false), ElementsAre("a", "b"));
+  EXPECT_FALSE(lines.hold_if_error({0, OutputStream::kOut, cause + " as data"}, {}));
+  EXPECT_TRUE(lines.hold_if_error({2, OutputStream::kErr, cause}, {}));
+  EXPECT_TRUE(lines.hold_if_error({1, OutputStream::kErr, "concerto: error: effect"}, Tick{5}));
+  EXPECT_TRUE(lines.hold_if_error({0, OutputStream::kErr, cause}, Tick{9}));
   EXPECT_EQ(lines.deadline(), Tick{2'000});
   const auto held = lines.release();
   ASSERT_EQ(held.size(), 2U);
   EXPECT_THAT(held.back().ranks, ElementsAre(2, 0));
   EXPECT_EQ(lines.deadline(), std::nullopt);
-  EXPECT_THAT(lines.to_quote(failure, true), IsEmpty());
-  EXPECT_THAT(lines.to_quote(failure, false), IsEmpty());
-  for (int i = 0; i < 24; ++i) EXPECT_FALSE(lines.holds({3, OutputStream::kErr, "chatter"}, {}));
-  EXPECT_THAT(lines.to_quote(failure, true), ElementsAre(cause));
+  EXPECT_THAT(lines.lines_to_quote(failure, true), IsEmpty());
+  EXPECT_THAT(lines.lines_to_quote(failure, false), IsEmpty());
+  for (int i = 0; i < 24; ++i) EXPECT_FALSE(lines.hold_if_error({3, OutputStream::kErr, "chatter"}, {}));
+  EXPECT_THAT(lines.lines_to_quote(failure, true), ElementsAre(cause));
 }
 
 }  // namespace

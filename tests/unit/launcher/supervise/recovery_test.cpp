@@ -288,12 +288,12 @@ TEST(JobRecovery, UnderDrawnFaultsLimitsHoldVacanciesAreFilledAndAllEnd) {
     RunView truth(policy);
     const auto is_whole = [&] {
       job.run_for(kWhile);
-      for (const auto& [key, value] : job.store) truth.take(key, value);
-      return !job.failure.empty() || job.roster.members.size() == truth.strength();
+      for (const auto& [key, value] : job.store) truth.ingest(key, value);
+      return !job.failure.empty() || job.roster.members.size() == truth.expected_worker_count();
     };
     for (int i = 0; !is_whole(); ++i) ASSERT_LT(i, 10);
     EXPECT_LE(truth.restarts(), restarts);
-    EXPECT_GE(truth.strength(), policy.min_ranks == 0 ? policy.world_size() : policy.min_ranks);
+    EXPECT_GE(truth.expected_worker_count(), policy.min_ranks == 0 ? policy.world_size() : policy.min_ranks);
     EXPECT_TRUE(job.failure.empty() || truth.restarts() == restarts) << job.failure;
     const std::vector<int> statuses = job.conclude();
     EXPECT_EQ(statuses[safe / 2] == 0, job.failure.empty());

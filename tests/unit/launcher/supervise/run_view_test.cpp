@@ -15,11 +15,11 @@ namespace {
 
 TEST(RunView, RecordsCountOnceAndInTheirOrder) {
   RunView view({.nodes = 2, .max_ranks = 3});
-  view.take(ledger_key(2), "drop 0 1");
-  EXPECT_EQ(view.strength(), 2U);
-  view.take(ledger_key(1), "unknown");
-  for (int i = 0; i < 2; ++i) view.take(ledger_key(0), "restart 0 1");
-  EXPECT_EQ(view.records(), 3U);
+  view.ingest(ledger_key(2), "drop 0 1");
+  EXPECT_EQ(view.expected_worker_count(), 2U);
+  view.ingest(ledger_key(1), "unknown");
+  for (int i = 0; i < 2; ++i) view.ingest(ledger_key(0), "restart 0 1");
+  EXPECT_EQ(view.record_count(), 3U);
   EXPECT_EQ(view.restarts(), 1U);
   EXPECT_THAT(view.free_ranks(5), ::testing::ElementsAre(1, 2));
 }
@@ -53,21 +53,21 @@ TEST(Witness, SharesASuspicionOnlyOnEvidenceOfItsOwn) {
   roster.members = {{.rank = 0, .incarnation = 1}, {.rank = 1, .incarnation = 2}};
   Witness witness;
   const auto review = [&](bool is_stopped) {
-    const auto changes = witness.review(roster, [is_stopped](const LifeId&) { return is_stopped; });
+    const auto changes = witness.review(roster, [is_stopped](const IncarnationId&) { return is_stopped; });
     return changes.empty() ? "" : changes.front().evidence.value_or("taken back");
   };
-  witness.take(run_keys::suspicion(0, 1, 1), false);
-  witness.take(run_keys::suspicion(5, 1, 2), false);
+  witness.observe_key(run_keys::suspicion(0, 1, 1), false);
+  witness.observe_key(run_keys::suspicion(5, 1, 2), false);
   EXPECT_EQ(review(true), "");
-  witness.take(run_keys::suspicion(0, 1, 2), false);
-  for (const Rank rank : {0U, 1U, 0U, 0U}) witness.take(run_keys::heartbeat(rank), false);
+  witness.observe_key(run_keys::suspicion(0, 1, 2), false);
+  for (const Rank rank : {0U, 1U, 0U, 0U}) witness.observe_key(run_keys::heartbeat(rank), false);
   EXPECT_EQ(review(false), "");
-  witness.take(run_keys::heartbeat(0), false);
+  witness.observe_key(run_keys::heartbeat(0), false);
   EXPECT_EQ(review(false), "no heartbeat in the store during the last 3 heartbeats of rank 0");
-  witness.take(run_keys::heartbeat(1), false);
+  witness.observe_key(run_keys::heartbeat(1), false);
   EXPECT_EQ(review(false), "taken back");
   EXPECT_EQ(review(true), "its process is stopped");
-  witness.take(run_keys::suspicion(0, 1, 2), true);
+  witness.observe_key(run_keys::suspicion(0, 1, 2), true);
   EXPECT_EQ(review(true), "taken back");
 }
 

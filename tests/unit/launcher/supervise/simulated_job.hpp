@@ -70,7 +70,7 @@ class SimulatedJob {
     }
     const RecoveryOptions recovering{.policy = policy_,
                                      .node = node,
-                                     .entries = entries,
+                                     .joining_workers = entries,
                                      .is_successor = is_successor,
                                      .leaves_on_sigterm = drains_,
                                      .slots = slots_};
@@ -83,7 +83,7 @@ class SimulatedJob {
     change(RosterChange::kAdvanced, {kNoRank, 0});
   }
 
-  void change(RosterChange what, const LifeId& life) {
+  void change(RosterChange what, const IncarnationId& life) {
     roster.change = what;
     roster.subject = {.rank = life.first, .incarnation = life.second};
     if (what != RosterChange::kLeaving) std::erase(roster.members, roster.subject);
@@ -134,7 +134,7 @@ class SimulatedJob {
   Rank lingerer = kNoRank;    ///< does not end when the run is done
   std::deque<SimulatedLauncher> launchers;
   std::map<std::string, std::string> store;
-  std::map<LifeId, Start> starts;
+  std::map<IncarnationId, Start> starts;
   std::string failure;  ///< of the job
 
  private:
@@ -150,11 +150,11 @@ class SimulatedJob {
 
   /// Members that live expel the dead and admit the new.
   void step_run() {
-    const auto is_dead = [this](const LifeId& life) {
+    const auto is_dead = [this](const IncarnationId& life) {
       return store.contains(run_keys::death(life.first, life.second));
     };
-    std::vector<LifeId> members;
-    std::vector<LifeId> others;
+    std::vector<IncarnationId> members;
+    std::vector<IncarnationId> others;
     for (const SimulatedLauncher& one : launchers) {
       for (const auto& [rank, life] : one.processes) {
         if (!one.is_frozen) (roster.has(rank, life) ? members : others).emplace_back(rank, life);
@@ -162,17 +162,17 @@ class SimulatedJob {
     }
     if (stands_still || members.empty() || !failure.empty()) return;
     if (roster.stage == RunStage::kDone) {
-      for (const LifeId& life : members) {
+      for (const IncarnationId& life : members) {
         if (life.first != lingerer) return end_process(life.first, {});
       }
       return;
     }
     for (const RosterMember& member : std::vector(roster.members)) {
-      const LifeId life{member.rank, member.incarnation};
+      const IncarnationId life{member.rank, member.incarnation};
       if (roster.members.size() > 1 && is_dead(life)) change(RosterChange::kLost, life);
     }
     if (drains_ && roster.stage == RunStage::kTraining) serve_a_leave();
-    for (const LifeId& life : others) {
+    for (const IncarnationId& life : others) {
       const bool is_welcome = admits && roster.stage == RunStage::kTraining && !roster.index_of(life.first);
       if (is_welcome && !is_dead(life) && applicants_.erase(life) > 0) change(RosterChange::kJoined, life);
     }
@@ -207,7 +207,7 @@ class SimulatedJob {
     for (const SupervisorEffect& effect : one.supervisor.take_effects()) perform(one, effect);
   }
 
-  void start(SimulatedLauncher& one, const LifeId& life, std::uint32_t slot) {
+  void start(SimulatedLauncher& one, const IncarnationId& life, std::uint32_t slot) {
     EXPECT_TRUE(starts.emplace(life, Start{one.node, slot, now}).second) << "a life is started twice";
     EXPECT_TRUE(one.processes.insert(life).second) << "beside the life before";
     EXPECT_LT(slot, slots_);
@@ -221,7 +221,7 @@ class SimulatedJob {
     } else if (const auto* create = std::get_if<CreateKey>(&effect)) {
       write(create->key, create->value);
       one.recovery.key_written(create->key, store.at(create->key));
-    } else if (const auto* life = std::get_if<StartLife>(&effect)) {
+    } else if (const auto* life = std::get_if<StartIncarnation>(&effect)) {
       if (!one.recovery.is_awaited(life->life)) return;
       start(one, life->life, life->slot);
       applicants_.insert(life->life);
@@ -263,7 +263,7 @@ class SimulatedJob {
   std::set<std::string> served_;
   std::vector<std::string> history_;
   std::vector<std::function<void(SimulatedLauncher&)>> words_;
-  std::set<LifeId> applicants_;
+  std::set<IncarnationId> applicants_;
 };
 
 }  // namespace concerto::test

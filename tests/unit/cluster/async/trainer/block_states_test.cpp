@@ -62,7 +62,7 @@ TEST_P(TablesOfARank, LentRowsKeepTheirChangesUntilAnotherStateComes) {
   items.assign({FactorTable({100, 4, false}), {}, {}});
   EXPECT_EQ(!items.store().is_shared(), GetParam());
   items.lend(0, all_of(0, 1.0F));
-  items.settle();
+  items.apply_pending_states();
   items.lend(0);
   EXPECT_EQ(items.read(0), all_of(0, 0.0F));
   items.write(0, all_of(0, 2.0F));
