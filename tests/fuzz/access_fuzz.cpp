@@ -45,9 +45,9 @@ void check_access(const std::string& text) try {
 
 void check_reads(std::span<const std::byte> bytes) try {
   const std::vector payload(bytes.begin(), bytes.end());
-  if (const auto question = parse_read_question({encode_read(ReadQuestion{}).type, 0, payload}))
+  if (const auto question = parse_read_request({encode_read(ReadRequest{}).type, 0, payload}))
     must(encode_read(*question).payload == payload);
-  if (const auto answer = parse_read_answer({encode_read(ReadAnswer{}).type, 0, payload}))
+  if (const auto answer = parse_read_response({encode_read(ReadResponse{}).type, 0, payload}))
     must(encode_read(*answer).payload == payload);
   if (const auto progress = monitor::parse_progress({reinterpret_cast<const char*>(bytes.data()), bytes.size()}))
     must(monitor::parse_progress(monitor::encode_progress(*progress)).has_value());

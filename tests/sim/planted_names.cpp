@@ -100,11 +100,11 @@ const char* name_of(Bug bug) {
 
 const char* name_of(NodeBug bug) {
   switch (bug) {
-    case NodeBug::kMissNobody:
+    case NodeBug::kAwaitConnectionsForever:
       return "miss-nobody";
-    case NodeBug::kSilenceOfTheIdle:
+    case NodeBug::kIgnoreIdleHeartbeats:
       return "silence-of-the-idle";
-    case NodeBug::kBlameTheTeller:
+    case NodeBug::kBlameReporter:
       return "blame-the-teller";
     case NodeBug::kBlameFirstSuspect:
       return "blame-first-suspect";
@@ -112,7 +112,7 @@ const char* name_of(NodeBug bug) {
       return "hide-stop";
     case NodeBug::kForgetRefused:
       return "forget-refused";
-    case NodeBug::kSayOldVersion:
+    case NodeBug::kSendOldVersion:
       return "say-old-version";
     case NodeBug::kEndUnconnected:
       return "end-unconnected";
@@ -120,7 +120,7 @@ const char* name_of(NodeBug bug) {
       return "believe-store-alone";
     case NodeBug::kBlameRanksForStore:
       return "blame-ranks-for-store";
-    case NodeBug::kNoTimeToReturn:
+    case NodeBug::kNoGraceAfterOutage:
       return "no-time-to-return";
     case NodeBug::kAwaitStoreForever:
       return "await-store-forever";
@@ -156,9 +156,9 @@ const char* name_of(NodeBug bug) {
       return "close-is-death";
     case NodeBug::kIgnoreClose:
       return "ignore-close";
-    case NodeBug::kBeatOfAnyLife:
+    case NodeBug::kHeartbeatOfAnyIncarnation:
       return "beat-of-any-life";
-    case NodeBug::kDeathOfAnyLife:
+    case NodeBug::kDeathOfAnyIncarnation:
       return "death-of-any-life";
     case NodeBug::kConfirmOneself:
       return "confirm-oneself";

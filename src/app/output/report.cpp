@@ -197,7 +197,7 @@ Json pacing_json(const PacingFacts& pacing) {
           {"held_seconds", pacing.held_seconds}};
 }
 
-Json dial_effect_json(const DialChangeFacts& facts) {
+Json dial_effect_json(const LevelChangeFacts& facts) {
   const auto figure = [](const std::optional<SweepSpeed>& speed, double SweepSpeed::*field) {
     return speed ? Json((*speed).*field) : Json();
   };
@@ -210,7 +210,7 @@ Json dial_effect_json(const DialChangeFacts& facts) {
 Json table_setting_json(const DialSetting& setting, Side table) {
   const auto side = static_cast<std::size_t>(table);
   const auto [level, max_lag] = setting.levels[side];
-  Json json = {{"level", word_of_level(level)}, {"max_lag", nullptr}, {"steps", setting.steps[side]}};
+  Json json = {{"level", level_to_string(level)}, {"max_lag", nullptr}, {"steps", setting.steps[side]}};
   if (level != Level::kEventual) json["max_lag"] = level == Level::kBounded ? max_lag : 0;
   return json;
 }
@@ -228,14 +228,14 @@ Json dial_change_json(const DialSetting& from, const DialChange& change) {
           {"users", table_setting_json(wish.setting, Side::kUsers)}};
 }
 
-void add_dial(const DialFacts& facts, Json& replication) {
+void add_dial(const LevelControlFacts& facts, Json& replication) {
   Json final_level = replication["level"];
   Json changes = Json::array();
-  for (const DialChangeFacts& one : facts.changes) {
+  for (const LevelChangeFacts& one : facts.changes) {
     Json& json = changes.emplace_back(dial_change_json(one.from, one.change));
     json["cost_seconds"] = one.cost_seconds;
     json["effect"] = dial_effect_json(one);
-    final_level = name_of_setting(one.change.wish.setting);
+    final_level = level_setting_name(one.change.wish.setting);
   }
   replication["control"] = facts.control;
   replication["placement"] = facts.placement;
@@ -245,9 +245,9 @@ void add_dial(const DialFacts& facts, Json& replication) {
 
 Json sentinel_json(const SentinelFacts& facts) {
   auto synchronizations = Json::array();
-  for (const SentinelFacts::Forced& forced : facts.synchronizations) {
+  for (const SentinelFacts::ForcedSynchronization& forced : facts.synchronizations) {
     synchronizations.push_back({{"seconds", forced.seconds}, {"reason", forced.reason}, {"mended_ms", nullptr}});
-    if (forced.mended_ms) synchronizations.back()["mended_ms"] = *forced.mended_ms;
+    if (forced.duration_ms) synchronizations.back()["mended_ms"] = *forced.duration_ms;
   }
   auto samples = Json::array();
   for (const SentinelFacts::Sample& sample : facts.samples) {
@@ -281,7 +281,7 @@ Json leases_json(const LeaseFacts& facts) {
   return {{"moves", moves}, {"shares", facts.shares}};
 }
 
-Json lags_seen_json(const LagsSeen& lags) {
+Json lags_seen_json(const StalenessStats& lags) {
   const double mean = lags.reads == 0 ? 0.0 : static_cast<double>(lags.sum) / static_cast<double>(lags.reads);
   return {{"mean", mean}, {"max", lags.largest}};
 }
@@ -316,7 +316,7 @@ Json replication_json(const ReplicationFacts& facts) {
   Json json = common_replication_json(facts);
   if (facts.pacing) json["pacing"] = pacing_json(*facts.pacing);
   if (facts.consistency) add_consistency(*facts.consistency, json);
-  add_dial(facts.dial, json);
+  add_dial(facts.level_control, json);
   json["sentinel"] = sentinel_json(facts.sentinel);
   if (facts.leases) json["leases"] = leases_json(*facts.leases);
   json["hot_rows"] = hot_rows_json(facts.hot_rows);
@@ -434,7 +434,7 @@ std::string to_json(const EvaluateReport& report) {
 
 std::string job_dial_json(const JobDial& dial) {
   const DialSetting& setting = dial.setting;
-  Json json = {{"level", name_of_setting(setting)},
+  Json json = {{"level", level_setting_name(setting)},
                {"control", dial.facts.control},
                {"placement", dial.facts.placement},
                {"set_by_operator", dial.is_held},
@@ -442,7 +442,7 @@ std::string job_dial_json(const JobDial& dial) {
                {"items", table_setting_json(setting, Side::kItems)},
                {"users", table_setting_json(setting, Side::kUsers)},
                {"changes", Json::array()}};
-  for (const DialChangeFacts& one : dial.facts.changes)
+  for (const LevelChangeFacts& one : dial.facts.changes)
     json["changes"].push_back(dial_change_json(one.from, one.change));
   return json.dump(-1, ' ', false, kReplaceInvalid);
 }

@@ -106,7 +106,7 @@ struct EvaluateReport {
 
 /// The level of a job that runs.
 struct JobDial {
-  DialFacts facts;  ///< without costs and effects
+  LevelControlFacts facts;  ///< without costs and effects
   DialSetting setting;
   bool is_held = false;     ///< by an operator
   std::uint32_t sweep = 0;  ///< of the rank that is furthest

@@ -42,11 +42,11 @@ std::string one_line_summary(const Config& config, const TrainReport& report) {
 }
 
 /// Returns a line that summarizes the changes of the consistency level. `facts.changes` must not be empty.
-std::string level_changes_line(const DialFacts& facts) {
+std::string level_changes_line(const LevelControlFacts& facts) {
   double cost = 0.0;
-  for (const DialChangeFacts& one : facts.changes) cost += one.cost_seconds;
+  for (const LevelChangeFacts& one : facts.changes) cost += one.cost_seconds;
   // Some changes keep the level, and affect only the steps or whether the level is chosen automatically.
-  const auto is_of_level = [](const DialChangeFacts& one) {
+  const auto is_of_level = [](const LevelChangeFacts& one) {
     return describe(one.from) != describe(one.change.wish.setting);
   };
   const auto found = std::find_if(facts.changes.rbegin(), facts.changes.rend(), is_of_level);
@@ -128,8 +128,8 @@ void print_summary(const Config& config, const TrainReport& report, Console& con
                        facts.ranks_left, facts.members.size(),
                        facts.rollbacks > 0 ? fmt::format("; rollbacks: {}", facts.rollbacks) : "");
   }
-  if (report.replication && !report.replication->dial.changes.empty())
-    out << level_changes_line(report.replication->dial);
+  if (report.replication && !report.replication->level_control.changes.empty())
+    out << level_changes_line(report.replication->level_control);
   if (report.refit) {
     out << fmt::format("trained again for {} epochs, on {} training and validation interactions\n",
                        report.refit->epochs.size(), report.refit->train_entries);

@@ -113,9 +113,9 @@ bool JobClient::may_read_any_key() const {
 }
 
 void JobClient::audit(const std::string& kind, const std::string& what) const {
-  if (credentials_ || !audit_head_in(*store_)) return;
-  const StoreEntry entry = reported_entry({job_, Role::kOperator, 0, 0}, draw_join_secret().substr(0, 12),
-                                          {kind, "", fmt::format("{}, from {}", what, machine_name())});
+  if (credentials_ || !read_audit_head(*store_)) return;
+  const StoreEntry entry = make_audit_entry({job_, Role::kOperator, 0, 0}, draw_join_secret().substr(0, 12),
+                                            {kind, "", fmt::format("{}, from {}", what, machine_name())});
   (void)repeat_until(std::chrono::steady_clock::now() + kOperatorTimeout,
                      [&] { return store_->put(entry.key, entry.value); });
 }

@@ -45,7 +45,7 @@ std::vector<PathInterval> own_intervals() {
   return path_record.intervals;
 }
 
-CriticalPath critical_path_of(std::span<const PathInterval> all, std::size_t workers) {
+CriticalPath compute_critical_path(std::span<const PathInterval> all, std::size_t workers) {
   CriticalPath path{{}, std::vector<CriticalPath::ByPhase>(workers)};
   const std::size_t count = all.size() / workers;
   for (std::size_t k = 0; k < count; ++k) {

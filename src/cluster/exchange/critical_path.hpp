@@ -29,6 +29,6 @@ struct CriticalPath {
 };
 
 /// Computes the critical path. `all` concatenates the intervals of all workers, which must each have the same number.
-[[nodiscard]] CriticalPath critical_path_of(std::span<const PathInterval> all, std::size_t workers);
+[[nodiscard]] CriticalPath compute_critical_path(std::span<const PathInterval> all, std::size_t workers);
 
 }  // namespace concerto

@@ -17,7 +17,7 @@ namespace concerto {
 
 /// Gathers one value from every worker, in the order of the membership view.
 template <class Value>
-[[nodiscard]] std::vector<Value> values_of_ranks(RankSteps& steps, const Value& mine) {
+[[nodiscard]] std::vector<Value> all_gather_values(RankSteps& steps, const Value& mine) {
   static_assert(std::is_trivially_copyable_v<Value>);
   std::vector<Value> values(steps.ranks(), mine);
   std::vector<GatherBlock> blocks(steps.ranks());
@@ -52,7 +52,7 @@ void broadcast_list(RankSteps& steps, Rank root, auto& list) {
 }
 
 [[nodiscard]] inline std::uint64_t sum_over_ranks(RankSteps& steps, std::uint64_t mine) {
-  const std::vector<std::uint64_t> numbers = values_of_ranks(steps, mine);
+  const std::vector<std::uint64_t> numbers = all_gather_values(steps, mine);
   return std::accumulate(numbers.begin(), numbers.end(), std::uint64_t{0});
 }
 

@@ -26,7 +26,7 @@
 namespace concerto {
 namespace {
 
-bool ends_exchanges(const Roster& roster) {
+bool must_abort_exchanges(const Roster& roster) {
   return roster.change == RosterChange::kLost || roster.change == RosterChange::kReconnected ||
          roster.change == RosterChange::kRolledBack || roster.is_first_start();
 }
@@ -50,17 +50,17 @@ class Assembly::Impl {
  public:
   explicit Impl(Group& group)
       : group_(&group),
-        subscription_(group.on_change([this] { ring(); })),
-        follower_([this](const std::stop_token& stop) { follow(stop); }) {}
+        subscription_(group.on_change([this] { notify_change(); })),
+        watcher_([this](const std::stop_token& stop) { watch_group(stop); }) {}
   ~Impl() { disconnect(); }
   Impl(const Impl&) = delete;
   Impl& operator=(const Impl&) = delete;
 
-  Communicator& of(const Roster& roster) {
+  Communicator& communicator_for(const Roster& roster) {
     if (!connections_ || roster.formed != roster_.formed) connect(roster);
     const std::lock_guard lock(mutex_);
     roster_ = roster;
-    is_judged_ = false;
+    is_failure_reported_ = false;
     // If this worker has already aborted the communicator, further exchanges on it need a new formation, as they do on
     // the other workers.
     if (connections_->communicator().failure()) was_handed_out_failed_ = true;
@@ -68,51 +68,51 @@ class Assembly::Impl {
   }
 
   [[nodiscard]] bool has_failed() const {
-    if (!connections_ || is_judged_) return false;
+    if (!connections_ || is_failure_reported_) return false;
     const Communicator& communicator = connections_->communicator();
     const std::optional<CommFailure> failure = communicator.failure();
     // A communicator that was idle, as during asynchronous training, cannot be the cause of a failure.
     if (!failure || communicator.counters().interrupted_operations == 0) return false;
-    return failure->failure.kind != FailureKind::kAborted || was_handed_out_failed_ || why_overtaken().has_value();
+    return failure->failure.kind != FailureKind::kAborted || was_handed_out_failed_ || abort_reason().has_value();
   }
 
   void await_verdict() {
     CONCERTO_CHECK(connections_ != nullptr, "a verdict on exchanges that have never been");
-    dissolve();
+    abort_exchanges();
     const Communicator& communicator = connections_->communicator();
     CommFailure met = communicator.failure().value_or(CommFailure{});
     for (Rank& suspect : met.suspects) suspect = communicator.rank_at(suspect);
-    is_judged_ = true;
+    is_failure_reported_ = true;
     group_->await_verdict(roster_, met.failure, met.suspects);
   }
 
-  void dissolve() {
+  void abort_exchanges() {
     if (connections_) connections_->communicator().abort("this worker has stopped communicating");
   }
 
  private:
-  void ring() {
-    const std::lock_guard lock(bell_mutex_);
-    is_rung_ = true;
-    bell_.notify_one();
+  void notify_change() {
+    const std::lock_guard lock(change_mutex_);
+    has_change_ = true;
+    changed_.notify_one();
   }
 
-  void follow(const std::stop_token& stop) {
+  void watch_group(const std::stop_token& stop) {
     for (;;) {
       {
-        std::unique_lock lock(bell_mutex_);
-        if (!bell_.wait(lock, stop, [&] { return std::exchange(is_rung_, false); })) return;
+        std::unique_lock lock(change_mutex_);
+        if (!changed_.wait(lock, stop, [&] { return std::exchange(has_change_, false); })) return;
       }
       const std::lock_guard lock(mutex_);
-      end_what_is_overtaken();
+      abort_if_obsolete();
     }
   }
 
   /// Returns the reason why the exchanges of the current formation must end, if there is one.
-  [[nodiscard]] std::optional<std::string> why_overtaken() const {
-    if (const auto end = group_->end()) return error_of(end->why, group_->setup().job.rank).message();
+  [[nodiscard]] std::optional<std::string> abort_reason() const {
+    if (const auto end = group_->end()) return make_run_error(end->why, group_->setup().job.rank).message();
     const std::vector<Roster> later = group_->rosters_after(roster_.formed);
-    const auto ending = std::ranges::find_if(later, ends_exchanges);
+    const auto ending = std::ranges::find_if(later, must_abort_exchanges);
     return ending == later.end() ? std::nullopt : std::optional(describe(*ending));
   }
 
@@ -123,12 +123,12 @@ class Assembly::Impl {
   }
 
   /// Requires `mutex_` to be held.
-  void end_what_is_overtaken() {
+  void abort_if_obsolete() {
     if (!connections_) {
       if (is_outdated(roster_)) stop_.request_stop();
       return;
     }
-    const std::optional<std::string> why = why_overtaken();
+    const std::optional<std::string> why = abort_reason();
     if (!why) return;
     // If this worker has left on request, the blocks that it handed over may still be in transit.
     if (const auto end = group_->end(); !end || end->kind != GroupEnd::Kind::kLeft) stop_.request_stop();
@@ -137,13 +137,13 @@ class Assembly::Impl {
 
   void disconnect() {
     const std::lock_guard lock(mutex_);
-    end_what_is_overtaken();
+    abort_if_obsolete();
     connections_.reset();
   }
 
   void require_current(const Roster& roster) const {
     if (!is_outdated(roster)) return;
-    if (const auto end = group_->end()) throw error_of(end->why, group_->setup().job.rank);
+    if (const auto end = group_->end()) throw make_run_error(end->why, group_->setup().job.rank);
     throw Regroup();
   }
 
@@ -162,7 +162,7 @@ class Assembly::Impl {
       (void)group_->await_next(roster);  // This throws once the end of the membership is known.
       throw Regroup();
     }
-    std::unique_ptr<RankConnections> made = meet_members(roster);
+    std::unique_ptr<RankConnections> made = connect_members(roster);
     if (roster.formed > 1) erase_formations_before(setup.meeting_place.store(), setup.job.rank, roster.formed);
     const std::lock_guard lock(mutex_);
     if (stop_.stop_requested()) require_current(roster);
@@ -179,7 +179,7 @@ class Assembly::Impl {
     std::condition_variable_any().wait_for(lock, stop_.get_token(), limit, [] { return false; });
   }
 
-  [[nodiscard]] std::unique_ptr<RankConnections> meet_members(const Roster& roster) {
+  [[nodiscard]] std::unique_ptr<RankConnections> connect_members(const Roster& roster) {
     try {
       return std::make_unique<RankConnections>(*group_, roster, stop_.get_token());
     } catch (const NotConnected& error) {
@@ -196,26 +196,27 @@ class Assembly::Impl {
   }
 
   Group* group_;
-  bool is_judged_ = false;              ///< Whether the communicator's failure was already passed to the group.
-  bool was_handed_out_failed_ = false;  ///< Whether the communicator had already failed when `of()` last returned it.
+  bool is_failure_reported_ = false;  ///< Whether the communicator's failure was already passed to the group.
+  bool was_handed_out_failed_ =
+      false;  ///< Whether the communicator had already failed when `communicator_for()` last returned it.
 
   std::mutex mutex_;  // Guards the next three fields, which only the caller's thread replaces.
   Roster roster_;
   std::stop_source stop_;
   std::unique_ptr<RankConnections> connections_;
 
-  std::mutex bell_mutex_;
-  std::condition_variable_any bell_;
-  bool is_rung_ = false;
+  std::mutex change_mutex_;
+  std::condition_variable_any changed_;
+  bool has_change_ = false;
   std::shared_ptr<void> subscription_;
-  std::jthread follower_;
+  std::jthread watcher_;
 };
 
 Assembly::Assembly(Group& group) : impl_(std::make_unique<Impl>(group)) {}
 Assembly::~Assembly() = default;
 
-Communicator& Assembly::of(const Roster& roster) {
-  return impl_->of(roster);
+Communicator& Assembly::communicator_for(const Roster& roster) {
+  return impl_->communicator_for(roster);
 }
 
 bool Assembly::has_failed() const {
@@ -226,8 +227,8 @@ void Assembly::await_verdict() {
   impl_->await_verdict();
 }
 
-void Assembly::dissolve() {
-  impl_->dissolve();
+void Assembly::abort_exchanges() {
+  impl_->abort_exchanges();
 }
 
 }  // namespace concerto

@@ -36,13 +36,13 @@ class Assembly {
   /// Throws `Regroup` if a later formation appears meanwhile, and the group's error if this worker's membership has
   /// ended. For the first view, it also throws the errors of `RankConnections`. Only then does the wait have a time
   /// limit. Later, the group's failure detection handles members that do not connect.
-  Communicator& of(const Roster& roster);
+  Communicator& communicator_for(const Roster& roster);
   /// Returns whether an exchange has failed, as opposed to some worker's own work.
   [[nodiscard]] bool has_failed() const;
   /// Passes the communicator's failure to `Group::await_verdict`. Call this if `has_failed()` is true.
   void await_verdict();
   /// Aborts all exchanges, so that no worker waits for this one and no exchange touches its buffers.
-  void dissolve();
+  void abort_exchanges();
 
  private:
   class Impl;

@@ -19,7 +19,7 @@ double seconds(Tick time) {
 
 /// Returns whether the failure needs no further evidence. If workers run different operations or data is corrupted, the
 /// communicator knows the cause and no worker is dead.
-bool is_certain(const Failure& failure) {
+bool has_known_cause(const Failure& failure) {
   return failure.kind == FailureKind::kMismatch || failure.kind == FailureKind::kCorrupt;
 }
 
@@ -66,7 +66,7 @@ void FailureJudge::collective_failed(const Failure& failure, const std::vector<R
   collective_ = {failure, suspects, place, now};
   detector_.withdraw_vouching();
   abort(failure.message, out);
-  if (is_certain(failure)) decide({failure, suspects.size() == 1 ? suspects.front() : kNoRank});
+  if (has_known_cause(failure)) decide({failure, suspects.size() == 1 ? suspects.front() : kNoRank});
   if (!options_.judges_others) decide({failure});
 }
 
@@ -143,7 +143,7 @@ std::optional<FailRun> FailureJudge::judge(Tick now, const std::function<std::st
 /// Returns a failure if a connection was not established in time. In each pair of workers, the higher rank connects. It
 /// knows the error, so its limit is slightly shorter and it reports first.
 std::optional<FailRun> FailureJudge::miss_connections(Tick now) const {
-  if (missing_ == 0 || planted(NodeBug::kMissNobody)) return std::nullopt;
+  if (missing_ == 0 || planted(NodeBug::kAwaitConnectionsForever)) return std::nullopt;
   const Tick limit = options_.connect_within;
   const Tick first = limit - std::min(limit / 10, Tick{1'000});
   for (Rank peer = 0; peer < links_.size(); ++peer) {

@@ -32,39 +32,39 @@ struct GroupOrigin {
 
 struct GroupListeners {
   std::mutex mutex;
-  std::list<std::function<void()>> wakes;
+  std::list<std::function<void()>> callbacks;
 };
 
-class RollListener {
+class ReaderListSubscription {
  public:
-  void listen(std::function<void(const ReaderRoll&)> follow) {
+  void listen(std::function<void(const ReaderList&)> follow) {
     const std::scoped_lock lock(mutex_);
     follow_ = std::move(follow);
-    if (follow_) follow_(roll_);
+    if (follow_) follow_(readers_);
   }
-  void take(const RunRecords& records) {
-    ReaderRoll roll{records.values_under(run_keys::kReaders), records.values_under(run_keys::kRevoked)};
+  void update(const RunRecords& records) {
+    ReaderList roll{records.values_under(run_keys::kReaders), records.values_under(run_keys::kRevoked)};
     std::erase_if(roll.readers, [&](const auto& reader) { return roll.revoked.contains(reader.first); });
     const std::scoped_lock lock(mutex_);
-    if (std::exchange(roll_, roll) != roll && follow_) follow_(roll_);
+    if (std::exchange(readers_, roll) != roll && follow_) follow_(readers_);
   }
 
  private:
   std::mutex mutex_;
-  ReaderRoll roll_;
-  std::function<void(const ReaderRoll&)> follow_;
+  ReaderList readers_;
+  std::function<void(const ReaderList&)> follow_;
 };
 
-std::chrono::steady_clock::time_point meeting_deadline(const GroupSetup& setup) {
+std::chrono::steady_clock::time_point rendezvous_deadline(const GroupSetup& setup) {
   return std::chrono::steady_clock::now() + Tick(setup.config.cluster.meet_limit_ms);
 }
 
 template <class Value>
-void require_stored(const Result<Value>& result, const std::string& doing) {
+void require_store_success(const Result<Value>& result, const std::string& doing) {
   if (!result) throw Error(ErrorCode::kIo, result.failure().message, "rendezvous store, " + doing);
 }
 
-GroupOrigin found_run(const GroupSetup& setup) {
+GroupOrigin create_run(const GroupSetup& setup) {
   Store& store = setup.meeting_place.store();
   std::vector<RankFacts> founders = meet(store, setup.job, setup.facts, Tick(setup.config.cluster.meet_limit_ms));
   std::multimap<Rank, RankFacts> workers;
@@ -75,8 +75,8 @@ GroupOrigin found_run(const GroupSetup& setup) {
   for (Rank rank = 0; rank < founders.size(); ++rank) first.members.push_back({rank, founders[rank].incarnation});
   // Only rank 0 writes the first view, because no second view can be proposed before rank 0 has done its part under it.
   if (setup.job.rank == 0) {
-    require_stored(write_once(store, run_keys::roster(1), encode_roster(first), meeting_deadline(setup)),
-                   "creating the run");
+    require_store_success(write_once(store, run_keys::roster(1), encode_roster(first), rendezvous_deadline(setup)),
+                          "creating the run");
   }
   return {std::move(founders), RunRecords(std::move(first))};
 }
@@ -91,19 +91,19 @@ void compare_backend_of_joiner(const GroupSetup& setup, const std::vector<RankFa
                        setup.config.compute.deterministic));
 }
 
-GroupOrigin find_run(const GroupSetup& setup) {
+GroupOrigin find_existing_run(const GroupSetup& setup) {
   Store& store = setup.meeting_place.store();
   const JobEnvironment& job = setup.job;
-  const auto deadline = meeting_deadline(setup);
+  const auto deadline = rendezvous_deadline(setup);
   const auto has_begun = [](const StoreEntry& entry) {
     return entry.key == run_keys::roster(1) || entry.key == run_keys::kFailure;
   };
-  require_stored(follow_until(store, std::string(run_keys::kAll), deadline, has_begun), "looking up the run");
+  require_store_success(follow_until(store, std::string(run_keys::kAll), deadline, has_begun), "looking up the run");
   const auto listing = repeat_until(deadline, [&] { return store.list(run_keys::kAll); });
-  require_stored(listing, "looking up the run");
+  require_store_success(listing, "looking up the run");
   RunRecords records;
   records.take(listing.value());
-  if (const auto& failure = records.failure()) throw error_of(failure->why, job.rank);
+  if (const auto& failure = records.failure()) throw make_run_error(failure->why, job.rank);
   if (records.rosters().empty()) {
     throw Error(
         ErrorCode::kIo,
@@ -125,7 +125,7 @@ GroupOrigin find_run(const GroupSetup& setup) {
   return {std::move(founders), std::move(records)};
 }
 
-std::string mark_of_run(const std::vector<RankFacts>& founders) {
+std::string compute_run_id(const std::vector<RankFacts>& founders) {
   std::string mark;
   for (const RankFacts& founder : founders) {
     const std::string marked = mark + facts_to_json(founder);
@@ -149,7 +149,7 @@ std::string level_refusal(const Config& config, std::size_t founders) {
          "replication.control = \"manual\"";
 }
 
-MemberOptions member_options(const GroupSetup& setup, const MemberPlaces& places, const RankLinks& links,
+MemberOptions member_options(const GroupSetup& setup, const MemberLocations& places, const RankLinks& links,
                              std::size_t founders) {
   const ClusterConfig& cluster = setup.config.cluster;
   MemberOptions options;
@@ -182,32 +182,32 @@ class Group::Impl {
 
   [[nodiscard]] std::unique_ptr<Network> make_network() const;
   [[nodiscard]] Roster roster() const {
-    return driver().ask([](const Member& member) { return member.roster(); });
+    return driver().query([](const Member& member) { return member.roster(); });
   }
   [[nodiscard]] std::optional<GroupEnd> end() const {
-    return driver().ask([](const Member& member) { return member.end(); });
+    return driver().query([](const Member& member) { return member.end(); });
   }
   /// Waits until `is_so` holds or the run is done. Throws if this worker's membership has ended.
   void await(const std::function<bool(const Member&)>& is_so) const {
     driver().await(is_so);
-    if (const auto ended = end()) throw error_of(ended->why, setup.job.rank);
+    if (const auto ended = end()) throw make_run_error(ended->why, setup.job.rank);
   }
   [[nodiscard]] MemberDriver& driver() const noexcept { return *driver_; }
 
   GroupSetup setup;
   /// A copy of the configuration for the group's threads, which run while the original is still being changed.
-  Config given_config = setup.config;
+  Config initial_config = setup.config;
   Rank capacity;
-  std::string mark;
-  MemberPlaces places;
+  std::string run_id;
+  MemberLocations places;
   bool has_spare_ports = false;
   std::shared_ptr<GroupListeners> listeners = std::make_shared<GroupListeners>();
-  std::shared_ptr<RollListener> roll = std::make_shared<RollListener>();
+  std::shared_ptr<ReaderListSubscription> reader_list = std::make_shared<ReaderListSubscription>();
 
  private:
-  [[nodiscard]] MemberHooks hooks(const RankLinks& first, const RankLinks& now);
+  [[nodiscard]] MemberHooks make_hooks(const RankLinks& first, const RankLinks& now);
   [[nodiscard]] bool can_have_channels(const RankLinks& first, const RankLinks& now) const;
-  [[nodiscard]] std::unique_ptr<Mesh> make_beat_mesh(const std::string& address, MeshEvents events);
+  [[nodiscard]] std::unique_ptr<Mesh> make_heartbeat_mesh(const std::string& address, MeshEvents events);
   void join() const;
 
   std::vector<std::string> trusted_;
@@ -219,8 +219,8 @@ class Group::Impl {
 Group::Impl::Impl(GroupSetup given, GroupOrigin origin)
     : setup(std::move(given)),
       capacity(origin.founders.front().capacity),
-      mark(mark_of_run(origin.founders)),
-      places(given_config, origin.founders, capacity) {
+      run_id(compute_run_id(origin.founders)),
+      places(initial_config, origin.founders, capacity) {
   const JobEnvironment& job = setup.job;
   Store& store = setup.meeting_place.store();
   if (job.rank >= capacity) {
@@ -231,32 +231,32 @@ Group::Impl::Impl(GroupSetup given, GroupOrigin origin)
   places.follow(origin.records);
   const std::vector<Roster>& rosters = origin.records.rosters();
   const RankLinks first = places.links(rosters.front());
-  const RankLinks now = job.joins ? places.links_with(rosters.back(), job.rank, setup.facts.place) : first;
+  const RankLinks now = job.joins ? places.links_after_join(rosters.back(), job.rank, setup.facts.place) : first;
   if (job.joins) apply_to_join(store, job, setup.facts, Tick(setup.config.cluster.meet_limit_ms));
   driver_ = std::make_unique<MemberDriver>(store, setup.log, member_options(setup, places, now, origin.founders.size()),
                                            std::move(origin.records), setup.stop);
-  driver_->start(hooks(first, now));
+  driver_->start(make_hooks(first, now));
   if (job.joins) join();
 }
 
-MemberHooks Group::Impl::hooks(const RankLinks& first, const RankLinks& now) {
+MemberHooks Group::Impl::make_hooks(const RankLinks& first, const RankLinks& now) {
   MemberHooks hooks;
   has_spare_ports = can_have_channels(first, now);
   if (has_spare_ports) {
     hooks.make_mesh = [this, address = now.addresses.at(setup.job.rank)](MeshEvents events) {
-      return make_beat_mesh(address, std::move(events));
+      return make_heartbeat_mesh(address, std::move(events));
     };
   }
   hooks.on_records = [this](const RunRecords& records) {
     const std::vector<std::string> authorities = places.follow(records);
     if (std::exchange(trusted_, authorities) != authorities) setup.meeting_place.trust(authorities);
-    roll->take(records);
+    reader_list->update(records);
   };
   hooks.on_change = [this] {
     const std::scoped_lock lock(listeners->mutex);
-    for (const auto& wake : listeners->wakes) wake();
+    for (const auto& wake : listeners->callbacks) wake();
   };
-  hooks.refuse_rollback = setup.refuse_rollback;
+  hooks.rollback_refusal = setup.rollback_refusal;
   return hooks;
 }
 
@@ -268,13 +268,13 @@ bool Group::Impl::can_have_channels(const RankLinks& first, const RankLinks& now
   // A port counts as spare only if the range also has room for joining workers and for other jobs that share it.
   constexpr std::uint32_t kRoomForJobs = 4;
   const std::optional<PortRange> range = parse_port_range(cluster.ports);
-  const Rank here = std::max(places.count_in(setup.facts.place.network), setup.job.local_size);
+  const Rank here = std::max(places.count_in_network(setup.facts.place.network), setup.job.local_size);
   return !range || range->size() >= kRoomForJobs * here * (ports_of_rank(setup.config) + 1);
 }
 
-std::unique_ptr<Mesh> Group::Impl::make_beat_mesh(const std::string& address, MeshEvents events) {
+std::unique_ptr<Mesh> Group::Impl::make_heartbeat_mesh(const std::string& address, MeshEvents events) {
   const JobEnvironment& job = setup.job;
-  std::optional<PortRange> range = parse_port_range(given_config.cluster.ports);
+  std::optional<PortRange> range = parse_port_range(initial_config.cluster.ports);
   // The upper half is for factors.
   if (range) range->last = static_cast<std::uint16_t>(range->first + range->size() / 2);
   MeshOptions options;
@@ -286,7 +286,7 @@ std::unique_ptr<Mesh> Group::Impl::make_beat_mesh(const std::string& address, Me
   options.connect_limit = store_patience(job.world_size);
   // Reconnect quickly, so that a connection that was only reset is back before it counts as closed.
   options.first_pause = Tick{20};
-  options.longest_pause = DetectorTimes(detector_limits(given_config.cluster)).closed_for / 2;
+  options.longest_pause = DetectorTimes(detector_limits(initial_config.cluster)).closed_for / 2;
   options.peers.emplace();
   network_ = make_network();
   return make_mesh(*network_, setup.meeting_place.store(), options, std::move(events));
@@ -294,24 +294,25 @@ std::unique_ptr<Mesh> Group::Impl::make_beat_mesh(const std::string& address, Me
 
 std::unique_ptr<Network> Group::Impl::make_network() const {
   const JobEnvironment& job = setup.job;
-  if (given_config.security.plain_channel) return make_plain_network({job.job, Role::kRank, job.rank, job.incarnation});
+  if (initial_config.security.plain_channel)
+    return make_plain_network({job.job, Role::kRank, job.rank, job.incarnation});
   return setup.meeting_place.make_network({.handshake = store_patience(job.world_size)});
 }
 
 /// Joins the run. Other workers may join meanwhile, so the compatibility check is repeated for the exact view that this
 /// worker adds itself to.
 void Group::Impl::join() const {
-  while (!driver().ask([](const Member& member) { return member.has_joined() || member.is_over(); })) {
+  while (!driver().query([](const Member& member) { return member.has_joined() || member.is_over(); })) {
     const Roster newest = roster();
-    (void)places.links_with(newest, setup.job.rank, setup.facts.place);
-    driver().tell([&](Member& member) { member.suits(newest.epoch); });
+    (void)places.links_after_join(newest, setup.job.rank, setup.facts.place);
+    driver().update([&](Member& member) { member.suits(newest.epoch); });
     driver().await([&](const Member& member) { return member.has_joined() || member.roster().epoch > newest.epoch; });
   }
   const std::optional<GroupEnd> ended = end();
-  if (ended && ended->kind != GroupEnd::Kind::kTooLate) throw error_of(ended->why, setup.job.rank);
+  if (ended && ended->kind != GroupEnd::Kind::kTooLate) throw make_run_error(ended->why, setup.job.rank);
 }
 
-Roster last_start(const Group& group, const Roster& roster) {
+Roster last_starting_roster(const Group& group, const Roster& roster) {
   Roster start;
   for (Roster& each : group.rosters_after(0)) {
     if (each.epoch <= roster.epoch && each.stage == RunStage::kStarting) start = std::move(each);
@@ -319,7 +320,7 @@ Roster last_start(const Group& group, const Roster& roster) {
   return start;
 }
 
-Error error_of(const FailRun& failure, Rank rank) {
+Error make_run_error(const FailRun& failure, Rank rank) {
   const bool is_refusal = failure.failure.kind == FailureKind::kRefused && failure.blamed != kNoRank;
   const ErrorCode code = is_refusal ? ErrorCode::kBadInput : ErrorCode::kIo;
   // A message about this worker's own failure does not name the worker. All other messages already name their subject.
@@ -330,7 +331,7 @@ Error error_of(const FailRun& failure, Rank rank) {
 
 Group::Group(GroupSetup setup) {
   setup.facts.capacity = std::max(setup.job.max_ranks, setup.job.world_size);
-  GroupOrigin origin = setup.job.joins ? find_run(setup) : found_run(setup);
+  GroupOrigin origin = setup.job.joins ? find_existing_run(setup) : create_run(setup);
   impl_ = std::make_unique<Impl>(std::move(setup), std::move(origin));
 }
 
@@ -345,7 +346,7 @@ Roster Group::roster() const {
 }
 
 std::vector<Roster> Group::rosters_after(std::uint32_t epoch) const {
-  return impl_->driver().ask([&](const Member& member) {
+  return impl_->driver().query([&](const Member& member) {
     const std::vector<Roster>& recorded = member.records().rosters();
     std::vector<Roster> later;
     for (std::size_t at = epoch; at < member.roster().epoch; ++at) {
@@ -371,8 +372,8 @@ bool Group::has_spare_ports() const noexcept {
   return impl_->has_spare_ports;
 }
 
-const std::string& Group::mark() const noexcept {
-  return impl_->mark;
+const std::string& Group::run_id() const noexcept {
+  return impl_->run_id;
 }
 
 JudgeOptions Group::judge_options() const {
@@ -392,49 +393,49 @@ std::optional<GroupEnd> Group::end() const {
 }
 
 std::optional<OperatorRequest> Group::level_request(std::uint32_t followed) const {
-  return impl_->driver().ask(
+  return impl_->driver().query(
       [&](const Member& member) { return member.roster().epoch == followed ? member.level_to_set() : std::nullopt; });
 }
 
 std::shared_ptr<void> Group::on_change(std::function<void()> wake) {
   const std::shared_ptr<GroupListeners> listeners = impl_->listeners;
   const std::scoped_lock lock(listeners->mutex);
-  const auto place = listeners->wakes.insert(listeners->wakes.end(), std::move(wake));
+  const auto place = listeners->callbacks.insert(listeners->callbacks.end(), std::move(wake));
   return {listeners.get(), [listeners, place](void*) {
             const std::scoped_lock erasing(listeners->mutex);
-            listeners->wakes.erase(place);
+            listeners->callbacks.erase(place);
           }};
 }
 
-std::shared_ptr<void> Group::on_readers(std::function<void(const ReaderRoll&)> follow) {
-  impl_->roll->listen(std::move(follow));
-  return {impl_->roll.get(), [roll = impl_->roll](void*) { roll->listen({}); }};
+std::shared_ptr<void> Group::on_readers_change(std::function<void(const ReaderList&)> follow) {
+  impl_->reader_list->listen(std::move(follow));
+  return {impl_->reader_list.get(), [roll = impl_->reader_list](void*) { roll->listen({}); }};
 }
 
 void Group::report(const Heartbeat& heartbeat, std::string place) {
   impl_->driver().report(heartbeat, std::move(place));
 }
 
-void Group::lost_touch(Rank rank) {
-  impl_->driver().tell([&](Member& member) { member.monitor().lost_touch(rank); });
+void Group::report_closed_connection(Rank rank) {
+  impl_->driver().update([&](Member& member) { member.monitor().lost_touch(rank); });
 }
 
-void Group::miss_link(RankLife peer, Tick silence) {
-  impl_->driver().tell([&](Member& member) { member.miss_link(peer, silence); });
+void Group::report_dead_link(RankLife peer, Tick silence) {
+  impl_->driver().update([&](Member& member) { member.miss_link(peer, silence); });
 }
 
 void Group::depart() {
-  impl_->driver().tell([](Member& member) { member.depart(); });
+  impl_->driver().update([](Member& member) { member.depart(); });
 }
 
 void Group::offer(std::uint32_t after, RosterChange change, std::string evidence, std::string order, bool reconnects) {
-  impl_->driver().tell(
+  impl_->driver().update(
       [&](Member& member) { member.offer(after, change, std::move(evidence), std::move(order), reconnects); });
 }
 
 void Group::take_settled_config() {
   std::string refusal = level_refusal(setup().config, rosters_after(0).front().members.size());
-  impl_->driver().tell([&](Member& member) { member.refuse_levels(std::move(refusal)); });
+  impl_->driver().update([&](Member& member) { member.refuse_levels(std::move(refusal)); });
 }
 
 std::chrono::steady_clock::time_point Group::last_progress() const noexcept {
@@ -442,16 +443,16 @@ std::chrono::steady_clock::time_point Group::last_progress() const noexcept {
 }
 
 void Group::answer(std::string name, std::string words) {
-  impl_->driver().tell([&](Member& member) { member.answer(std::move(name), std::move(words)); });
+  impl_->driver().update([&](Member& member) { member.answer(std::move(name), std::move(words)); });
 }
 
 void Group::give_up(const FailRun& why) {
-  impl_->driver().tell([&](Member& member) { member.give_up(why); });
+  impl_->driver().update([&](Member& member) { member.give_up(why); });
   impl_->driver().await([](const Member&) { return false; });
 }
 
 Roster Group::advance(const Roster& from, RunStage stage, const std::string& note) {
-  impl_->driver().tell([&](Member& member) { member.advance(from.epoch, stage, note); });
+  impl_->driver().update([&](Member& member) { member.advance(from.epoch, stage, note); });
   return await_next(from);
 }
 
@@ -462,13 +463,13 @@ Roster Group::await_next(const Roster& from) {
 }
 
 void Group::await_verdict(const Roster& from, const Failure& failure, const std::vector<Rank>& suspects) {
-  impl_->driver().tell([&](Member& member) { member.collective_failed(from.formed, failure, suspects); });
+  impl_->driver().update([&](Member& member) { member.collective_failed(from.formed, failure, suspects); });
   impl_->await([&](const Member& member) { return member.roster().formed > from.formed; });
 }
 
-void Group::confirm() {
+void Group::confirm_membership() {
   std::uint64_t ticket = 0;
-  impl_->driver().tell([&](Member& member) { ticket = member.confirm(); });
+  impl_->driver().update([&](Member& member) { ticket = member.confirm(); });
   impl_->await([&](const Member& member) { return member.is_confirmed(ticket); });
 }
 

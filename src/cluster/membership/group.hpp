@@ -33,7 +33,7 @@ namespace concerto {
 
 /// Returns the error with which worker `rank` exits because of `failure`. If the blamed worker rejected its input, the
 /// exit status is 2.
-[[nodiscard]] Error error_of(const FailRun& failure, Rank rank);
+[[nodiscard]] Error make_run_error(const FailRun& failure, Rank rank);
 
 /// The arguments of a `Group`. The referenced objects must outlive the group.
 struct GroupSetup {
@@ -45,7 +45,7 @@ struct GroupSetup {
   std::stop_token stop;
   /// Returns the reason why the run cannot roll back to `snapshot`, or an empty string if it can. It is called on the
   /// coordinator, from one of the group's threads.
-  std::function<std::string(const std::string& snapshot)> refuse_rollback;
+  std::function<std::string(const std::string& snapshot)> rollback_refusal;
   /// See MemberOptions::least_workers.
   std::function<Rank(const std::string& note)> least_workers{};
   bool replaces_founder = false;  ///< See MemberOptions.
@@ -53,14 +53,14 @@ struct GroupSetup {
 
 /// The clients that have asked to read the workers' factors, and the revoked identities. The maps hold the values under
 /// `run_keys::kReaders` and `run_keys::kRevoked`, keyed by `name_in_keys`.
-struct ReaderRoll {
+struct ReaderList {
   std::map<std::string, std::string> readers;  ///< Excludes the revoked readers.
   std::map<std::string, std::string> revoked;
-  friend bool operator==(const ReaderRoll&, const ReaderRoll&) = default;
+  friend bool operator==(const ReaderList&, const ReaderList&) = default;
 };
 
 /// This class is thread-safe. If this worker's membership has ended, the methods that wait for agreement throw
-/// `error_of(end()->why, rank)`.
+/// `make_run_error(end()->why, rank)`.
 class Group {
  public:
   /// Performs the rendezvous and creates the run, or joins a running one. On return, this worker is a member, or
@@ -86,7 +86,7 @@ class Group {
   /// Returns whether the members can reach each other on a port that is not needed for exchanging factors.
   [[nodiscard]] bool has_spare_ports() const noexcept;
   /// Returns an identifier of the run, which is the same on all its workers and differs between runs.
-  [[nodiscard]] const std::string& mark() const noexcept;
+  [[nodiscard]] const std::string& run_id() const noexcept;
   /// Returns the options for this worker's nodes, which report their progress but do not judge other workers.
   [[nodiscard]] JudgeOptions judge_options() const;
   /// Returns whether this worker's lease is about to expire, so that no step may begin. It is cheap to call.
@@ -102,17 +102,17 @@ class Group {
   [[nodiscard]] std::shared_ptr<void> on_change(std::function<void()> wake);
   /// Calls `follow` at once and whenever the readers change, until the returned handle is destroyed. There can be only
   /// one such listener, and it must not call the group.
-  [[nodiscard]] std::shared_ptr<void> on_readers(std::function<void(const ReaderRoll&)> follow);
+  [[nodiscard]] std::shared_ptr<void> on_readers_change(std::function<void(const ReaderList&)> follow);
 
   // -- events from this worker, of which only `give_up()` blocks --
   /// Reports the progress of this worker's node. `place` completes the phrase "while rank 0 was ...", or is empty to
   /// keep the previous phrase. While no node is running, report a heartbeat whose `owes` is false.
   void report(const Heartbeat& heartbeat, std::string place);
   /// Reports that a connection to `rank` has closed. This is only a hint of a failure.
-  void lost_touch(Rank rank);
+  void report_closed_connection(Rank rank);
   /// Reports that the data link to `peer` has carried nothing for `silence`, which is too long. One of the two workers
   /// will be evicted, unless the report is withdrawn by a call with another peer or with none.
-  void miss_link(RankLife peer, Tick silence);
+  void report_dead_link(RankLife peer, Tick silence);
   /// Reports that this leaving worker has handed over its blocks. A `kLeft` view follows.
   void depart();
   /// Proposes an order (see `is_order()`) as the successor of the view with epoch `after`, once no verdict or request
@@ -137,7 +137,7 @@ class Group {
   /// positions in the view. Returns when there is a later formation than that of `from`, or the run is done.
   void await_verdict(const Roster& from, const Failure& failure, const std::vector<Rank>& suspects);
   /// Checks with the store that this worker is still a member. Call this before an irreversible action.
-  void confirm();
+  void confirm_membership();
 
  private:
   class Impl;
@@ -145,6 +145,6 @@ class Group {
 };
 
 /// Returns the last view up to `roster` in stage `kStarting`, in which all workers received their starting state.
-[[nodiscard]] Roster last_start(const Group& group, const Roster& roster);
+[[nodiscard]] Roster last_starting_roster(const Group& group, const Roster& roster);
 
 }  // namespace concerto

@@ -16,10 +16,10 @@ namespace concerto {
 namespace {
 
 /// How long a worker waits for the store if only its final record (a failure or `kDone`) remains to be written.
-constexpr Tick kLastWordWithin{2'000};
+constexpr Tick kFinalWriteTimeout{2'000};
 /// In larger runs, each worker monitors only its neighbors, so that the total work is linear in the number of workers
 /// rather than quadratic.
-constexpr std::size_t kMostThatFollowAll = 16;
+constexpr std::size_t kMaxWorkersForFullMonitoring = 16;
 constexpr std::size_t kObservers = 2;
 
 /// Returns all members except `rank` in ring order, starting with the one after `rank`.
@@ -36,11 +36,11 @@ std::vector<RankLife> ring_after(const Roster& roster, Rank rank) {
 /// Returns the members that `rank` monitors or is monitored by, assuming that it is a member.
 std::vector<RankLife> neighbours_of(const Roster& roster, Rank rank) {
   std::vector<RankLife> ring = ring_after(roster, rank);
-  if (ring.size() >= kMostThatFollowAll) ring.erase(ring.begin() + kObservers, ring.end() - kObservers);
+  if (ring.size() >= kMaxWorkersForFullMonitoring) ring.erase(ring.begin() + kObservers, ring.end() - kObservers);
   return ring;
 }
 
-bool has_life(const std::vector<RankLife>& lives, RankLife life) {
+bool contains_incarnation(const std::vector<RankLife>& lives, RankLife life) {
   return std::ranges::find(lives, life) != lives.end();
 }
 
@@ -83,7 +83,7 @@ void Member::absorb() {
   while (entered_ < records_.rosters().size() && !end_) enter(records_.rosters()[entered_++]);
   if (const auto& failure = records_.failure()) {
     FailRun why = failure->why;
-    if (planted(NodeBug::kBlameTheTeller)) why.blamed = failure->author;
+    if (planted(NodeBug::kBlameReporter)) why.blamed = failure->author;
     // A worker that blames itself does not name itself in its message, so add the name. A message that blames another
     // worker already names that worker.
     if (why.blamed != kNoRank && why.blamed == failure->author && why.blamed != options_.self.rank) {
@@ -146,7 +146,7 @@ void Member::announce(const Roster& next) {
 
 void Member::choose_peers() {
   std::vector<RankLife> followed = ring_after(roster(), options_.self.rank);
-  if (followed.size() >= kMostThatFollowAll) {
+  if (followed.size() >= kMaxWorkersForFullMonitoring) {
     // The workers that a suspect monitors need another observer, so suspects do not count toward `kObservers`.
     auto end = followed.begin();
     for (std::size_t sound = 0; sound < kObservers && end != followed.end(); ++end) {
@@ -162,14 +162,14 @@ void Member::choose_peers() {
 
   // A channel stays open while its peer is a member or an applicant, because closing it would look like a death.
   std::erase_if(channel_peers_, [&](RankLife life) {
-    return !roster().has(life.rank, life.incarnation) && !has_life(records_.applicants(), life);
+    return !roster().has(life.rank, life.incarnation) && !contains_incarnation(records_.applicants(), life);
   });
   std::vector<RankLife> wanted = neighbours_of(roster(), options_.self.rank);
   for (const RankLife applicant : records_.applicants()) {
-    if (has_life(neighbours_of(roster(), applicant.rank), options_.self)) wanted.push_back(applicant);
+    if (contains_incarnation(neighbours_of(roster(), applicant.rank), options_.self)) wanted.push_back(applicant);
   }
   for (const RankLife life : wanted) {
-    if (!has_life(channel_peers_, life)) channel_peers_.push_back(life);
+    if (!contains_incarnation(channel_peers_, life)) channel_peers_.push_back(life);
   }
 }
 
@@ -212,10 +212,10 @@ void Member::extend_lease(Tick began) {
 void Member::miss_store() {
   const bool is_finished = advance_ && advance_->stage == RunStage::kDone && advance_->from == roster().epoch;
   if (is_finished && !planted(NodeBug::kNeedStoreForDone)) {
-    if (since(advance_->at) >= kLastWordWithin) unrecorded_ = own_change();
+    if (since(advance_->at) >= kFinalWriteTimeout) unrecorded_ = own_change();
     return;
   }
-  if (failure_ && gave_up_at_ && since(*gave_up_at_) >= kLastWordWithin) {
+  if (failure_ && gave_up_at_ && since(*gave_up_at_) >= kFinalWriteTimeout) {
     finish(survives_losses() ? GroupEnd::Kind::kCutOff : GroupEnd::Kind::kFailed, *failure_);
   }
   if (!survives_losses() && roster().stage == RunStage::kPublishing) {

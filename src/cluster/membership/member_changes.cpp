@@ -17,8 +17,8 @@ namespace {
 
 /// How long a joining worker waits to hear from all members, in units of `dead_after`. A dead member has been evicted
 /// by then.
-constexpr int kJoinPatience = 2;
-constexpr Tick kHandshakesWithin{5'000};
+constexpr int kJoinTimeoutFactor = 2;
+constexpr Tick kHandshakeAllowance{5'000};
 
 std::size_t count_staying(const Roster& roster) {
   return static_cast<std::size_t>(std::ranges::count(roster.members, false, &RosterMember::is_leaving));
@@ -95,7 +95,7 @@ std::optional<StoreCall> Member::try_to_join() {
     return propose(successor(RosterChange::kJoined, options_.self));
   }
   const Tick waited = since(entered_at_);
-  if (waited < kJoinPatience * times().dead_after + kHandshakesWithin) return std::nullopt;
+  if (waited < kJoinTimeoutFactor * times().dead_after + kHandshakeAllowance) return std::nullopt;
   const std::string why = hears_all
                               ? "its previous incarnation is still a member"
                               : fmt::format("could not connect to {} within {:.0f} s{}", name(unheard->life.rank),

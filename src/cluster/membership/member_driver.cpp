@@ -21,9 +21,9 @@ namespace {
 
 constexpr std::uint16_t kBeatMessage = 1;
 constexpr Tick kStoreRetryAfter{100};
-constexpr Tick kCallsEndWithin{1'000};
+constexpr Tick kShutdownCallTimeout{1'000};
 
-void send_beat(Mesh& mesh, const std::vector<RankLife>& peers, const Beat& beat) {
+void broadcast_heartbeat(Mesh& mesh, const std::vector<RankLife>& peers, const Beat& beat) {
   const std::string text = to_text(beat);
   const auto bytes = std::as_bytes(std::span(text));
   for (const RankLife& peer : peers) {
@@ -35,7 +35,7 @@ void send_beat(Mesh& mesh, const std::vector<RankLife>& peers, const Beat& beat)
 }
 
 template <class Value>
-Result<void> success_of(const Result<Value>& result) {
+Result<void> discard_result_value(const Result<Value>& result) {
   return result ? Result<void>{} : result.failure();
 }
 
@@ -55,8 +55,9 @@ void MemberDriver::start(MemberHooks hooks) {
   hooks_ = std::move(hooks);
   member_.has_channels(static_cast<bool>(hooks_.make_mesh));
   hooks_.on_records(member_.records());
-  for (const auto loop : {&MemberDriver::keep_time, &MemberDriver::make_calls, &MemberDriver::keep_lease,
-                          &MemberDriver::keep_watch, &MemberDriver::hear_peers, &MemberDriver::check_rollbacks}) {
+  for (const auto loop :
+       {&MemberDriver::run_clock_loop, &MemberDriver::run_store_call_loop, &MemberDriver::run_lease_loop,
+        &MemberDriver::run_watch_loop, &MemberDriver::run_heartbeat_poll_loop, &MemberDriver::check_rollbacks}) {
     threads_.emplace_back([this, loop] { (this->*loop)(); });
   }
 }
@@ -68,27 +69,27 @@ MemberDriver::~MemberDriver() {
   }
   changed_.notify_all();
   closing_.request_stop();
-  store_.limit_calls(kCallsEndWithin);
+  store_.limit_calls(kShutdownCallTimeout);
   threads_.clear();
   if (mesh_) mesh_->set_peers({});  // Queued heartbeats are not worth waiting for.
   mesh_.reset();
-  say_lines();
+  flush_log_lines();
 }
 
-void MemberDriver::tell(const std::function<void(Member&)>& event) {
+void MemberDriver::update(const std::function<void(Member&)>& event) {
   const std::scoped_lock lock(mutex_);
   member_.pass_time(now());
   const std::uint64_t progress = member_.beat().job_progress;
   event(member_);
   member_.decide();
   if (member_.beat().job_progress != progress) last_progress_ = now();
-  const Outline outline{member_.roster().epoch, member_.is_paused(), member_.is_over(),
-                        member_.level_to_set().value_or(OperatorRequest{}).name};
+  const ObservedState outline{member_.roster().epoch, member_.is_paused(), member_.is_over(),
+                              member_.level_to_set().value_or(OperatorRequest{}).name};
   // A caller of `is_paused()` may have seen a pause that the member never noticed, so report the resumption anyway.
   const Tick before = works_until_.exchange(member_.works_until());
   const bool has_resumed = before != member_.works_until() && now() >= before;
-  if (std::exchange(outline_, outline) != outline || has_resumed) has_changed_ = has_news_ = true;
-  if (has_news_ || member_.has_call()) changed_.notify_all();
+  if (std::exchange(observed_state_, outline) != outline || has_resumed) has_changed_ = must_wake_clock_ = true;
+  if (must_wake_clock_ || member_.has_call()) changed_.notify_all();
 }
 
 Heartbeat MemberDriver::heartbeat_with_activity() const {
@@ -99,27 +100,27 @@ Heartbeat MemberDriver::heartbeat_with_activity() const {
 }
 
 void MemberDriver::report(const Heartbeat& heartbeat, std::string place) {
-  tell([&](Member& member) {
+  update([&](Member& member) {
     reported_ = heartbeat;
     member.report(heartbeat_with_activity(), std::move(place));
   });
 }
 
-void MemberDriver::tell_records(const std::function<void(Member&)>& event) {
-  tell([&](Member& member) {
+void MemberDriver::update_records(const std::function<void(Member&)>& event) {
+  update([&](Member& member) {
     event(member);
     hooks_.on_records(member.records());
-    has_news_ = true;
+    must_wake_clock_ = true;
   });
 }
 
-void MemberDriver::tell_failure(const Failure& failure) {
+void MemberDriver::handle_store_failure(const Failure& failure) {
   if (may_pass(failure)) return;
   // The store rejects all calls of an evicted worker, except for reading the records that show its eviction.
   if (const auto listing = failure.kind == FailureKind::kRefused ? store_.list(run_keys::kAll) : failure) {
-    tell_records([&](Member& member) { member.watched(listing.value()); });
+    update_records([&](Member& member) { member.watched(listing.value()); });
   }
-  tell([&](Member& member) { member.store_lost(failure.message); });
+  update([&](Member& member) { member.store_lost(failure.message); });
 }
 
 void MemberDriver::await(const std::function<bool(const Member&)>& is_so) {
@@ -127,15 +128,15 @@ void MemberDriver::await(const std::function<bool(const Member&)>& is_so) {
   changed_.wait(lock, [&] { return member_.is_over() || is_so(member_); });
 }
 
-bool MemberDriver::rest_until(Tick time) {
+bool MemberDriver::sleep_until(Tick time) {
   std::unique_lock lock(mutex_);
   return !changed_.wait_until(lock, origin_ + time, [this] { return is_ending(); });
 }
 
-void MemberDriver::keep_time() {
+void MemberDriver::run_clock_loop() {
   std::vector<RankLife> linked;
   for (bool is_last = false; !is_last;) {
-    tell([this](Member& member) {
+    update([this](Member& member) {
       if (stop_.stop_requested()) member.hurry();
       // A rollback resets the furthest epoch, which an old heartbeat must not set again.
       if (member.roster().stage == RunStage::kStarting) reported_.epoch = 0;
@@ -143,7 +144,7 @@ void MemberDriver::keep_time() {
     });
     std::unique_lock lock(mutex_);
     is_last = is_ending();
-    has_news_ = false;
+    must_wake_clock_ = false;
     const bool has_changed = std::exchange(has_changed_, false);
     const std::optional<Beat> beat = std::exchange(has_new_link_, false) ? member_.beat() : member_.take_beat();
     // The process may keep running long after its membership ends, to save an epoch. Close the channels, so that the
@@ -153,23 +154,23 @@ void MemberDriver::keep_time() {
     lock.unlock();
 
     if (mesh != nullptr && std::exchange(linked, peers) != peers) mesh->set_peers(peers);
-    if (mesh != nullptr && beat) send_beat(*mesh, peers, *beat);
-    say_lines();
+    if (mesh != nullptr && beat) broadcast_heartbeat(*mesh, peers, *beat);
+    flush_log_lines();
     if (has_changed) hooks_.on_change();
 
     lock.lock();
-    changed_.wait_for(lock, times_.tick_every, [this] { return has_news_ || is_ending(); });
+    changed_.wait_for(lock, times_.tick_every, [this] { return must_wake_clock_ || is_ending(); });
   }
 }
 
-void MemberDriver::say_lines() {
+void MemberDriver::flush_log_lines() {
   std::unique_lock lock(mutex_);
   const std::vector<MemberLine> lines = member_.take_lines();
   lock.unlock();
   for (const auto& [level, text] : lines) level == LogLevel::kWarning ? log_.warn(text) : log_.info(text);
 }
 
-void MemberDriver::make_calls() {
+void MemberDriver::run_store_call_loop() {
   for (;;) {
     std::unique_lock lock(mutex_);
     changed_.wait(lock, [this] { return is_ending() || member_.has_call(); });
@@ -181,27 +182,28 @@ void MemberDriver::make_calls() {
     if (call->kind != StoreCall::Kind::kRead) {
       outcome = write(*call);
     } else if (auto listing = store_.list(run_keys::kAll)) {
-      tell_records([&](Member& member) { member.listed(std::move(listing).value()); });
+      update_records([&](Member& member) { member.listed(std::move(listing).value()); });
       continue;
     } else {
       outcome = listing.failure();
     }
-    if (!outcome) tell_failure(outcome.failure());
-    tell([&](Member& member) { member.call_ended(outcome.ok()); });
+    if (!outcome) handle_store_failure(outcome.failure());
+    update([&](Member& member) { member.call_ended(outcome.ok()); });
   }
 }
 
 Result<void> MemberDriver::write(const StoreCall& call) {
-  if (call.kind == StoreCall::Kind::kCreate) return success_of(store_.compare_and_swap(call.key, 0, call.value));
-  if (call.kind == StoreCall::Kind::kPut) return success_of(store_.put(call.key, call.value, lease_));
-  return success_of(store_.erase(call.key));
+  if (call.kind == StoreCall::Kind::kCreate)
+    return discard_result_value(store_.compare_and_swap(call.key, 0, call.value));
+  if (call.kind == StoreCall::Kind::kPut) return discard_result_value(store_.put(call.key, call.value, lease_));
+  return discard_result_value(store_.erase(call.key));
 }
 
-void MemberDriver::keep_lease() {
-  for (Tick next{0}; rest_until(next);) {
+void MemberDriver::run_lease_loop() {
+  for (Tick next{0}; sleep_until(next);) {
     next = now() + times_.renew_every;
     if (const Result<void> renewed = renew(); !renewed) {
-      tell_failure(renewed.failure());
+      handle_store_failure(renewed.failure());
       next = now() + kStoreRetryAfter;
     }
   }
@@ -209,7 +211,7 @@ void MemberDriver::keep_lease() {
 
 Result<void> MemberDriver::renew() {
   const Tick began = now();
-  Result<void> kept = lease_ == 0 ? Failure{FailureKind::kLost, {}} : success_of(store_.keep_alive(lease_));
+  Result<void> kept = lease_ == 0 ? Failure{FailureKind::kLost, {}} : discard_result_value(store_.keep_alive(lease_));
   if (!kept) {
     if (kept.failure().kind != FailureKind::kLost) return kept;
     // An expired lease does not evict a worker. Only the membership views determine whether it is still a member.
@@ -217,60 +219,60 @@ Result<void> MemberDriver::renew() {
     if (!granted) return granted.failure();
     lease_ = granted.value();
   }
-  const Beat beat = ask([](const Member& member) { return member.beat(); });
+  const Beat beat = query([](const Member& member) { return member.beat(); });
   const auto next_roster = store_.get(run_keys::roster(beat.roster + 1));
   if (!next_roster) return next_roster.failure();
   if (const auto put = store_.put(run_keys::heartbeat(self_.rank), to_text(beat), lease_); !put) return put.failure();
-  tell([&](Member& member) { member.renewed(began, next_roster.value().has_value()); });
+  update([&](Member& member) { member.renewed(began, next_roster.value().has_value()); });
   return {};
 }
 
-void MemberDriver::keep_watch() {
-  for (Tick next{0}; rest_until(next); next = now() + kStoreRetryAfter) {
-    if (const Result<void> ended = watch(); !ended) tell_failure(ended.failure());
+void MemberDriver::run_watch_loop() {
+  for (Tick next{0}; sleep_until(next); next = now() + kStoreRetryAfter) {
+    if (const Result<void> ended = watch(); !ended) handle_store_failure(ended.failure());
   }
 }
 
 Result<void> MemberDriver::watch() {
   const auto listing = store_.list(run_keys::kAll);
   if (!listing) return listing.failure();
-  tell_records([&](Member& member) { member.watched(listing.value()); });
+  update_records([&](Member& member) { member.watched(listing.value()); });
   const auto stream = store_.watch(run_keys::kAll, listing.value().revision);
   if (!stream) return stream.failure();
   const std::stop_callback wake(closing_.get_token(), [&] { stream.value()->interrupt(); });
-  while (rest_until(Tick{0})) {
+  while (sleep_until(Tick{0})) {
     const auto batch = stream.value()->next(std::chrono::minutes(1));
     if (!batch) return batch.failure();
     if (batch.value().is_reset) break;  // Start over, because only a listing tells its revision.
-    tell_records([&](Member& member) {
+    update_records([&](Member& member) {
       for (const StoreEvent& event : batch.value().events) member.watched(event);
     });
   }
   return {};
 }
 
-void MemberDriver::hear_peers() {
+void MemberDriver::run_heartbeat_poll_loop() {
   try {
     std::unique_ptr<Mesh> mesh = hooks_.make_mesh ? hooks_.make_mesh(mesh_events()) : nullptr;
-    tell([&](Member&) {
+    update([&](Member&) {
       mesh_ = std::move(mesh);
-      has_news_ = true;
+      must_wake_clock_ = true;
     });
   } catch (const Error& error) {
     log_.info(
         fmt::format("rank {} is sending its heartbeats through the rendezvous store: {}", self_.rank, error.what()));
-    tell([](Member& member) { member.has_channels(false); });
+    update([](Member& member) { member.has_channels(false); });
   }
   // Initial workers delay the first poll, because their channels are usually connected by then.
-  Tick next = ask([](const Member& member) { return member.has_joined(); }) ? times_.poll_every : Tick{0};
-  while (rest_until(next)) {
+  Tick next = query([](const Member& member) { return member.has_joined(); }) ? times_.poll_every : Tick{0};
+  while (sleep_until(next)) {
     next = now() + times_.poll_every;
-    for (const auto& peer : ask([](const Member& member) { return member.monitor().peers(); })) {
+    for (const auto& peer : query([](const Member& member) { return member.monitor().peers(); })) {
       if (peer.has_channel) continue;
       const auto found = store_.get(run_keys::heartbeat(peer.life.rank));
       if (!found) break;
       const StoreEntry entry = found.value().value_or(StoreEntry{});
-      tell([&](Member& member) { member.monitor().polled(peer.life.rank, parse_beat(entry.value), entry.modified); });
+      update([&](Member& member) { member.monitor().polled(peer.life.rank, parse_beat(entry.value), entry.modified); });
     }
   }
 }
@@ -279,17 +281,17 @@ MeshEvents MemberDriver::mesh_events() {
   const auto lives = std::make_shared<std::map<Rank, Incarnation>>();
   MeshEvents events;
   events.on_connected = [this, lives](Rank peer, Incarnation life, ConnectionNumber) {
-    tell([&](Member&) {
+    update([&](Member&) {
       (*lives)[peer] = life;
-      has_new_link_ = has_news_ = true;
+      has_new_link_ = must_wake_clock_ = true;
     });
   };
   events.on_message = [this](Rank peer, ConnectionNumber, const Message& message) {
     const auto beat = parse_beat({reinterpret_cast<const char*>(message.payload.data()), message.payload.size()});
-    if (beat) tell([&, heard = *beat](Member& member) { member.monitor().heard(peer, heard); });
+    if (beat) update([&, heard = *beat](Member& member) { member.monitor().heard(peer, heard); });
   };
   events.on_disconnected = [this, lives](Rank peer, ConnectionNumber, const Failure&) {
-    tell([&](Member& member) { member.monitor().closed({peer, (*lives)[peer]}); });
+    update([&](Member& member) { member.monitor().closed({peer, (*lives)[peer]}); });
   };
   return events;
 }
@@ -305,11 +307,11 @@ void MemberDriver::check_rollbacks() {
     const OperatorRequest& request = *asked;
     std::string refusal = "this run does not write checkpoints; set output.checkpoints to a directory to enable them";
     try {
-      if (hooks_.refuse_rollback) refusal = hooks_.refuse_rollback(request.snapshot);
+      if (hooks_.rollback_refusal) refusal = hooks_.rollback_refusal(request.snapshot);
     } catch (const std::exception& error) {
       refusal = error.what();
     }
-    tell([&](Member& member) { member.rollback_checked(request.name, refusal); });
+    update([&](Member& member) { member.rollback_checked(request.name, refusal); });
   }
 }
 

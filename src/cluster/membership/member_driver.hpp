@@ -31,7 +31,7 @@ struct MemberHooks {
   std::function<void(const RunRecords&)> on_records;
   /// Called when the membership view, the pause state, the end of the membership or the level request has changed.
   std::function<void()> on_change;
-  std::function<std::string(const std::string& snapshot)> refuse_rollback;
+  std::function<std::string(const std::string& snapshot)> rollback_refusal;
 };
 
 /// This class is thread-safe. It must be the last user of its store, because its destructor shortens the store's
@@ -45,7 +45,7 @@ class MemberDriver {
   MemberDriver& operator=(const MemberDriver&) = delete;
   void start(MemberHooks hooks);
 
-  void tell(const std::function<void(Member&)>& event);
+  void update(const std::function<void(Member&)>& event);
   /// Passes `heartbeat` to the member, after adding the recent activity of the process to it.
   void report(const Heartbeat& heartbeat, std::string place);
   /// Returns when any worker of the job last made progress.
@@ -53,7 +53,7 @@ class MemberDriver {
     return origin_ + last_progress_.load();
   }
   template <class Question>
-  auto ask(const Question& question) const {
+  auto query(const Question& question) const {
     const std::scoped_lock lock(mutex_);
     return question(member_);
   }
@@ -66,31 +66,31 @@ class MemberDriver {
  private:
   using Clock = std::chrono::steady_clock;
   /// The part of the member's state whose changes wake waiting threads.
-  struct Outline {
+  struct ObservedState {
     std::uint32_t epoch = 0;
     bool is_paused = false;
     bool is_over = false;
     std::string level_request;  ///< The name of the pending level request.
-    friend bool operator==(const Outline&, const Outline&) = default;
+    friend bool operator==(const ObservedState&, const ObservedState&) = default;
   };
 
   [[nodiscard]] Tick now() const noexcept { return std::chrono::duration_cast<Tick>(Clock::now() - origin_); }
-  void tell_records(const std::function<void(Member&)>& event);
-  void tell_failure(const Failure& failure);
+  void update_records(const std::function<void(Member&)>& event);
+  void handle_store_failure(const Failure& failure);
   /// Sleeps until `time`. Returns false if the driver is shutting down or the member is over.
-  [[nodiscard]] bool rest_until(Tick time);
+  [[nodiscard]] bool sleep_until(Tick time);
   [[nodiscard]] bool is_ending() const { return is_closing_ || member_.is_over(); }
 
   [[nodiscard]] Heartbeat heartbeat_with_activity() const;
-  void keep_time();
-  void say_lines();
-  void make_calls();
+  void run_clock_loop();
+  void flush_log_lines();
+  void run_store_call_loop();
   [[nodiscard]] Result<void> write(const StoreCall& call);
-  void keep_lease();
+  void run_lease_loop();
   [[nodiscard]] Result<void> renew();
-  void keep_watch();
+  void run_watch_loop();
   [[nodiscard]] Result<void> watch();
-  void hear_peers();
+  void run_heartbeat_poll_loop();
   [[nodiscard]] MeshEvents mesh_events();
   void check_rollbacks();
 
@@ -108,11 +108,11 @@ class MemberDriver {
 
   mutable std::mutex mutex_;  // Guards the following fields.
   Member member_;
-  Outline outline_;
+  ObservedState observed_state_;
   Heartbeat reported_;
-  bool has_changed_ = false;   ///< Whether `on_change` must be called.
-  bool has_news_ = false;      ///< Whether the clock thread has work to do at once.
-  bool has_new_link_ = false;  ///< Whether a new connection needs a heartbeat at once.
+  bool has_changed_ = false;      ///< Whether `on_change` must be called.
+  bool must_wake_clock_ = false;  ///< Whether the clock thread has work to do at once.
+  bool has_new_link_ = false;     ///< Whether a new connection needs a heartbeat at once.
   bool is_closing_ = false;
   std::unique_ptr<Mesh> mesh_;
   std::condition_variable changed_;

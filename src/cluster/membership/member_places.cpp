@@ -1,5 +1,6 @@
-// Implements `MemberPlaces` (see member_places.hpp). The locations of initial workers come from the rendezvous. Those
-// of joining workers come from their applications, which are written to the store before the views that admit them.
+// Implements `MemberLocations` (see member_places.hpp). The locations of initial workers come from the rendezvous.
+// Those of joining workers come from their applications, which are written to the store before the views that admit
+// them.
 #include "cluster/membership/member_places.hpp"
 
 #include <algorithm>
@@ -17,7 +18,7 @@ constexpr std::uint32_t kNewestRoster = std::numeric_limits<std::uint32_t>::max(
 
 }  // namespace
 
-MemberPlaces::MemberPlaces(const Config& config, const std::vector<RankFacts>& founders, Rank capacity)
+MemberLocations::MemberLocations(const Config& config, const std::vector<RankFacts>& founders, Rank capacity)
     : config_(config), capacity_(capacity) {
   for (Rank rank = 0; rank < founders.size(); ++rank) {
     places_[{rank, founders[rank].incarnation}] = founders[rank].place;
@@ -25,7 +26,7 @@ MemberPlaces::MemberPlaces(const Config& config, const std::vector<RankFacts>& f
   }
 }
 
-const RankPlace& MemberPlaces::place_of(RankLife life, const RunRecords& records) {
+const RankPlace& MemberLocations::place_of(RankLife life, const RunRecords& records) {
   const auto [known, is_new] = places_.try_emplace({life.rank, life.incarnation});
   const std::string* facts = is_new ? records.value(run_keys::application(life.rank, life.incarnation)) : nullptr;
   try {
@@ -36,7 +37,7 @@ const RankPlace& MemberPlaces::place_of(RankLife life, const RunRecords& records
   return known->second;
 }
 
-std::vector<std::string> MemberPlaces::follow(const RunRecords& records) {
+std::vector<std::string> MemberLocations::follow(const RunRecords& records) {
   const std::scoped_lock lock(mutex_);
   for (; followed_ < records.rosters().size(); ++followed_) {
     const Roster& roster = records.rosters()[followed_];
@@ -55,7 +56,7 @@ std::vector<std::string> MemberPlaces::follow(const RunRecords& records) {
   return authorities;
 }
 
-std::vector<RankPlace> MemberPlaces::places_at(std::uint32_t epoch) const {
+std::vector<RankPlace> MemberLocations::places_at(std::uint32_t epoch) const {
   const std::scoped_lock lock(mutex_);
   std::vector<RankPlace> places(capacity_);
   for (const auto& [since, life] : admitted_) {
@@ -64,11 +65,11 @@ std::vector<RankPlace> MemberPlaces::places_at(std::uint32_t epoch) const {
   return places;
 }
 
-RankLinks MemberPlaces::links(const Roster& roster) const {
+RankLinks MemberLocations::links(const Roster& roster) const {
   return choose_links(places_at(roster.epoch), roster.ranks(), config_);
 }
 
-RankLinks MemberPlaces::links_with(const Roster& roster, Rank rank, const RankPlace& place) const {
+RankLinks MemberLocations::links_after_join(const Roster& roster, Rank rank, const RankPlace& place) const {
   std::vector<RankPlace> places = places_at(roster.epoch);
   std::vector<Rank> ranks = roster.ranks();
   const RankLinks before = choose_links(places, ranks, config_);
@@ -89,12 +90,12 @@ RankLinks MemberPlaces::links_with(const Roster& roster, Rank rank, const RankPl
   return after;
 }
 
-std::string MemberPlaces::host(Rank rank) const {
+std::string MemberLocations::host(Rank rank) const {
   const std::vector<RankPlace> places = places_at(kNewestRoster);
   return rank >= capacity_ || is_one_network(places) ? "" : places[rank].host;
 }
 
-Rank MemberPlaces::count_in(const std::string& network) const {
+Rank MemberLocations::count_in_network(const std::string& network) const {
   return static_cast<Rank>(std::ranges::count(places_at(kNewestRoster), network, &RankPlace::network));
 }
 

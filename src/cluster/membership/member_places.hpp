@@ -16,10 +16,10 @@
 namespace concerto {
 
 /// This class is thread-safe.
-class MemberPlaces {
+class MemberLocations {
  public:
   /// `config` must outlive this object. All rank numbers must be below `capacity`.
-  MemberPlaces(const Config& config, const std::vector<RankFacts>& founders, Rank capacity);
+  MemberLocations(const Config& config, const std::vector<RankFacts>& founders, Rank capacity);
 
   /// Records the locations of the workers that have joined or are asking to. Returns the certificate authorities of the
   /// current members and applicants.
@@ -29,11 +29,11 @@ class MemberPlaces {
   [[nodiscard]] RankLinks links(const Roster& roster) const;
   /// Returns the links that `roster` would have if `rank` joined it from `place`. If it cannot join from there, throws
   /// Error{kBadInput} or Error{kUnsupported} with the name of the responsible setting.
-  [[nodiscard]] RankLinks links_with(const Roster& roster, Rank rank, const RankPlace& place) const;
+  [[nodiscard]] RankLinks links_after_join(const Roster& roster, Rank rank, const RankPlace& place) const;
   /// Returns the host of the latest incarnation of `rank`, or an empty string if all workers are on one machine.
   [[nodiscard]] std::string host(Rank rank) const;
   /// Returns the number of ranks whose latest incarnation has this `RankPlace::network`.
-  [[nodiscard]] Rank count_in(const std::string& network) const;
+  [[nodiscard]] Rank count_in_network(const std::string& network) const;
 
  private:
   /// Returns the location of each rank as of the view `epoch`. Lost workers are kept, so that a loss changes no other

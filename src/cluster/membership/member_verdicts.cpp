@@ -16,22 +16,22 @@ namespace concerto {
 namespace {
 
 /// How long a suspicion may go unconfirmed before the run fails, in units of `dead_after`.
-constexpr int kLoneObserverPatience = 5;
+constexpr int kLoneObserverTimeoutFactor = 5;
 constexpr std::uint32_t kMostReconnections = 3;
 /// A join counts as recent for this many epochs, because they may begin before any data is exchanged with the new
 /// worker.
-constexpr std::uint32_t kEpochsThatProveAJoiner = 2;
+constexpr std::uint32_t kRecentJoinEpochs = 2;
 /// How long to wait for another worker to report the cause of a failed collective.
-constexpr Tick kExplainedWithin{1'000};
+constexpr Tick kExplanationTimeout{1'000};
 
 /// Formats a list such as "ranks 0, 1 and 3".
-std::string observers_in_words(std::vector<Rank> ranks) {
+std::string format_observers(std::vector<Rank> ranks) {
   if (ranks.size() == 1) return fmt::format("rank {}", ranks.front());
   std::ranges::sort(ranks);
   return fmt::format("ranks {} and {}", fmt::join(ranks.begin(), ranks.end() - 1, ", "), ranks.back());
 }
 
-const char* state_in_words(PeerMonitor::Sign sign) {
+const char* suspect_state_name(PeerMonitor::Sign sign) {
   if (sign == PeerMonitor::Sign::kUnlinked) return "unreachable";
   return sign == PeerMonitor::Sign::kStalled ? "stalled" : "dead";
 }
@@ -95,7 +95,7 @@ std::optional<Roster> Member::find_loss() {
 
 std::optional<Roster> Member::judge(const Peer& suspect) {
   const RankLife life = suspect.life;
-  const char* const state = state_in_words(suspect.sign);
+  const char* const state = suspect_state_name(suspect.sign);
   const Tick took = monitor_.missed_for(suspect);
   if (!survives_losses()) return expel(life, state, monitor_.evidence(suspect), took);
 
@@ -103,7 +103,7 @@ std::optional<Roster> Member::judge(const Peer& suspect) {
   if (!planted(NodeBug::kConfirmOneself)) std::erase(observers, options_.self.rank);
   observers.push_back(options_.self.rank);
   const auto seen = [&] {
-    return fmt::format("{} as seen by {}", monitor_.evidence(suspect), observers_in_words(observers));
+    return fmt::format("{} as seen by {}", monitor_.evidence(suspect), format_observers(observers));
   };
   if (observers.size() > 1) return expel(life, state, seen(), took);
   if (const std::string* witness = records_.value(run_keys::witness(life.rank, life.incarnation))) {
@@ -123,7 +123,7 @@ std::optional<Roster> Member::judge(const Peer& suspect) {
   if (is_mutual && std::pair(member_since(life.rank), life.rank) > std::pair(member_since(self), self)) {
     return expel(life, "unreachable", seen() + ", with the link down in both directions", took);
   }
-  if (waited >= kLoneObserverPatience * times().dead_after) {
+  if (waited >= kLoneObserverTimeoutFactor * times().dead_after) {
     fail({{FailureKind::kUnreachable, fmt::format("{} is suspected to have failed: {}, but no second observer confirms "
                                                   "this; check the network between the two workers",
                                                   name(life.rank), seen())}});
@@ -193,17 +193,17 @@ std::optional<Roster> Member::judge_collective(const FailedCollective& failed) {
   if (!survives_losses()) {
     if (planted(NodeBug::kBlameFirstSuspect)) fail(blame_for(failed));
     // Wait less after a stop request, because a user who stops a worker with failed exchanges usually knows the cause.
-    if (waited >= kExplainedWithin + (hurried_at_ ? Tick{0} : times().dead_after)) fail(blame_for(failed));
+    if (waited >= kExplanationTimeout + (hurried_at_ ? Tick{0} : times().dead_after)) fail(blame_for(failed));
     return std::nullopt;
   }
   const bool all_answer = std::ranges::all_of(monitor_.peers(), [&](const Peer& peer) {
     return peer.heard > failed.at + times().poll_every && peer.last && !peer.last->is_paused;
   });
   // A flapping link can keep some worker under suspicion forever, so the wait is limited.
-  const bool is_clear = !is_anybody_missed() || waited > (kLoneObserverPatience + 1) * times().dead_after;
-  if (waited < kExplainedWithin || !all_answer || !is_clear) return std::nullopt;
+  const bool is_clear = !is_anybody_missed() || waited > (kLoneObserverTimeoutFactor + 1) * times().dead_after;
+  if (waited < kExplanationTimeout || !all_answer || !is_clear) return std::nullopt;
 
-  const bool is_join_recent = epochs_since_join_ <= kEpochsThatProveAJoiner;
+  const bool is_join_recent = epochs_since_join_ <= kRecentJoinEpochs;
   const bool is_joiner_barred =
       is_join_recent && roster().change == RosterChange::kJoined && kind == FailureKind::kUnreachable;
   if ((reconnections_ < kMostReconnections || planted(NodeBug::kReconnectForever)) && !is_joiner_barred) {

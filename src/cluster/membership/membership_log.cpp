@@ -24,7 +24,7 @@ void resumption_fields(auto& fields, auto& epoch, auto& one) {
   fields(epoch, one.seconds, one.blocks, one.moved, one.recomputed, one.restored);
 }
 
-MembershipChange reported_change(const Roster& roster) {
+MembershipChange make_membership_change(const Roster& roster) {
   MembershipChange change;
   change.epoch = roster.epoch;
   change.change = to_string(roster.change);
@@ -40,29 +40,31 @@ MembershipChange reported_change(const Roster& roster) {
 
 }  // namespace
 
-MembershipLog::MembershipLog(Group& group) : group_(group), subscription_(group.on_change([this] { note_time(); })) {
-  note_time();
+MembershipLog::MembershipLog(Group& group)
+    : group_(group), subscription_(group.on_change([this] { record_view_time(); })) {
+  record_view_time();
 }
 
-void MembershipLog::note_time() {
+void MembershipLog::record_view_time() {
   const std::uint32_t epoch = group_.roster().epoch;
   const std::scoped_lock lock(mutex_);
-  heard_.try_emplace(epoch, Clock::now());
+  view_times_.try_emplace(epoch, Clock::now());
 }
 
-void MembershipLog::resumed(const Roster& roster, Resumption resumption) {
-  note_time();
+void MembershipLog::record_resumption(const Roster& roster, Resumption resumption) {
+  record_view_time();
   const GroupSetup& setup = group_.setup();
   const std::vector<Roster> history = group_.rosters_after(1);
   const std::scoped_lock lock(mutex_);
-  if (roster.formed <= told_) return;
-  const std::uint32_t before = std::exchange(told_, roster.formed);
+  if (roster.formed <= last_recorded_formation_) return;
+  const std::uint32_t before = std::exchange(last_recorded_formation_, roster.formed);
   for (const Roster& one : history) {
-    const bool is_news = before < one.epoch && one.epoch <= told_ && one.epoch == one.formed;
+    const bool is_news = before < one.epoch && one.epoch <= last_recorded_formation_ && one.epoch == one.formed;
     if (!is_news || !one.has(setup.job.rank, setup.job.incarnation)) continue;
     // If several changes happened before training resumed, the moved and lost blocks are counted with the last one.
-    Resumption& own = own_[one.epoch] = one.epoch == told_ ? resumption : Resumption{.blocks = resumption.blocks};
-    own.seconds = std::chrono::duration<double>(Clock::now() - heard_.lower_bound(one.epoch)->second).count();
+    Resumption& own = own_[one.epoch] =
+        one.epoch == last_recorded_formation_ ? resumption : Resumption{.blocks = resumption.blocks};
+    own.seconds = std::chrono::duration<double>(Clock::now() - view_times_.lower_bound(one.epoch)->second).count();
     resumption.seconds = own.seconds;
     RecordEncoder record;
     resumption_fields(record, one.epoch, own);
@@ -118,7 +120,7 @@ MembershipFacts MembershipLog::facts() const {
     if (roster.change == RosterChange::kJoined) ++facts.ranks_joined;
     if (roster.change == RosterChange::kLeft) ++facts.ranks_left;
     if (roster.change == RosterChange::kRolledBack) ++facts.rollbacks;
-    MembershipChange& change = facts.changes.emplace_back(reported_change(roster));
+    MembershipChange& change = facts.changes.emplace_back(make_membership_change(roster));
     const auto found = known.find(roster.epoch);
     if (found == known.end()) continue;
     change.resumption = found->second;

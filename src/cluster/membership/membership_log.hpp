@@ -28,22 +28,22 @@ class MembershipLog {
 
   /// Records that this worker is beginning its first step under `roster` or a later view. Does nothing for the first
   /// formation (`Roster::formed`), or for one that was recorded before. Does not block.
-  void resumed(const Roster& roster, Resumption resumption);
+  void record_resumption(const Roster& roster, Resumption resumption);
   /// Returns the changes up to the newest membership view. If there were any, it reads their costs from the store. If
   /// that fails, it reports what this worker observed.
   [[nodiscard]] MembershipFacts facts() const;
 
  private:
   using Clock = std::chrono::steady_clock;
-  void note_time();
+  void record_view_time();
   [[nodiscard]] std::map<std::uint32_t, Resumption> resumptions() const;
 
   Group& group_;
   mutable std::mutex mutex_;
   /// When this worker learned of new views, keyed by the newest epoch at that time.
-  std::map<std::uint32_t, Clock::time_point> heard_;
+  std::map<std::uint32_t, Clock::time_point> view_times_;
   std::map<std::uint32_t, Resumption> own_;  ///< This worker's own measurements, keyed by the epoch of the view.
-  std::uint32_t told_ = 1;
+  std::uint32_t last_recorded_formation_ = 1;
   std::stop_source ending_;
   ComputeLane writing_;
   std::shared_ptr<void> subscription_;

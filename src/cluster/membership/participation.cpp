@@ -15,10 +15,10 @@ void give_up_stage(Group& group, Assembly& assembly, const std::exception& failu
   const bool is_stopped = error != nullptr && error->code() == ErrorCode::kCancelled;
   const FailureKind kind = is_bad_input(failure) ? FailureKind::kRefused : FailureKind::kAborted;
   group.give_up({{kind, failure.what()}, is_stopped ? kNoRank : rank, is_stopped, reason_of(failure)});
-  assembly.dissolve();
+  assembly.abort_exchanges();
   // If the worker was evicted, that is the cause of whatever failed.
   const std::optional<GroupEnd> end = group.end();
-  if (end && end->kind == GroupEnd::Kind::kExpelled) throw error_of(end->why, rank);
+  if (end && end->kind == GroupEnd::Kind::kExpelled) throw make_run_error(end->why, rank);
 }
 
 }  // namespace
@@ -45,7 +45,7 @@ void attempt_stage(Group& group, Assembly& assembly, const std::function<void()>
 
 void require_membership(Group& group, const Roster& roster) {
   const JobEnvironment& job = group.setup().job;
-  if (const std::optional<GroupEnd> end = group.end()) throw error_of(end->why, job.rank);
+  if (const std::optional<GroupEnd> end = group.end()) throw make_run_error(end->why, job.rank);
   if (roster.has(job.rank, job.incarnation)) return;
   group.await_next(roster);  // This throws once the end of the membership is known.
   throw Regroup();

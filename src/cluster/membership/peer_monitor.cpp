@@ -63,7 +63,7 @@ const PeerMonitor::Peer* PeerMonitor::peer(Rank rank) const {
 
 void PeerMonitor::take(Peer& peer, const Beat& beat) const {
   if (!peer.last || peer.last->node != beat.node || !beat.node.owes || beat.is_paused) peer.moved = awake_;
-  if (!planted(NodeBug::kSilenceOfTheIdle) || !peer.last || peer.last->node != beat.node) peer.silence = Tick{0};
+  if (!planted(NodeBug::kIgnoreIdleHeartbeats) || !peer.last || peer.last->node != beat.node) peer.silence = Tick{0};
   peer.last = beat;
   peer.heard = awake_;
   peer.real_heard = now_;
@@ -86,7 +86,7 @@ void PeerMonitor::polled(Rank rank, const std::optional<Beat>& beat, Revision re
   peer->silence += std::min(awake_ - std::exchange(peer->polled, awake_), times_.poll_every * 3 / 2);
   if (planted(NodeBug::kBelieveStoreAlone) && !beat && peer->last) peer->silence = times_.dead_after;
   if (!beat || revision <= peer->revision) return;
-  if (beat->node.incarnation != peer->life.incarnation && !planted(NodeBug::kBeatOfAnyLife)) return;
+  if (beat->node.incarnation != peer->life.incarnation && !planted(NodeBug::kHeartbeatOfAnyIncarnation)) return;
   peer->revision = revision;
   take(*peer, *beat);
 }
@@ -108,7 +108,7 @@ void PeerMonitor::miss_link(RankLife life, Tick silence) {
 
 void PeerMonitor::excuse_all() {
   for (Peer& peer : peers_) {
-    peer.silence = planted(NodeBug::kNoTimeToReturn) ? awake_ - peer.heard : std::min(peer.silence, Tick{0});
+    peer.silence = planted(NodeBug::kNoGraceAfterOutage) ? awake_ - peer.heard : std::min(peer.silence, Tick{0});
     if (peer.closed) peer.closed = awake_;
   }
   excuse_stalls();

@@ -36,7 +36,7 @@ bool is_well_formed(const Roster& roster) {
 }
 
 /// Prefixes a numeric name with "checkpoint", because a bare number would be mistaken for an epoch.
-std::string snapshot_in_words(const std::string& name) {
+std::string format_snapshot_name(const std::string& name) {
   return name.find_first_not_of("0123456789") == std::string::npos ? "checkpoint " + name : name;
 }
 
@@ -91,7 +91,7 @@ std::string describe(const Roster& roster) {
     case RosterChange::kReconnected:
       return fmt::format("all workers are alive and are reconnecting: {}", roster.evidence);
     case RosterChange::kRolledBack:
-      return fmt::format("rolled back to {}", snapshot_in_words(roster.snapshot));
+      return fmt::format("rolled back to {}", format_snapshot_name(roster.snapshot));
     case RosterChange::kDialed: {
       const DialChange change = parse_dial_change(roster.order).value_or(DialChange{});
       return fmt::format("level is {} from sweep {}: {}", describe(change.wish.setting), change.counted_sweep(),

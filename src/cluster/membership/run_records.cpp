@@ -15,7 +15,7 @@ namespace concerto {
 namespace {
 
 /// Reads a rank and an incarnation. Returns nullopt unless they are followed by exactly `rest`.
-std::optional<RankLife> read_life(DecimalDecoder fields, std::string_view rest = {}) {
+std::optional<RankLife> read_rank_incarnation(DecimalDecoder fields, std::string_view rest = {}) {
   const RankLife life{fields.next<Rank>(), fields.next<Incarnation>()};
   return fields.ok() && fields.rest_as_text() == rest ? std::optional(life) : std::nullopt;
 }
@@ -26,7 +26,7 @@ DecimalDecoder fields_after(std::string_view prefix, std::string_view text, char
 }
 
 OperatorRequest read_request(const StoreEntry& entry) {
-  return {entry.key.substr(run_keys::kRequests.size()), read_life(fields_after("leave ", entry.value, ' ')),
+  return {entry.key.substr(run_keys::kRequests.size()), read_rank_incarnation(fields_after("leave ", entry.value, ' ')),
           std::string(fields_after("rollback ", entry.value).rest_as_text()),
           std::string(fields_after("level ", entry.value).rest_as_text())};
 }
@@ -95,7 +95,7 @@ void RunRecords::take_roster(const StoreEntry& entry) {
 
 void RunRecords::take_failure(const StoreEntry& entry) {
   if (entry.key == run_keys::kFailure) failure_ = {kNoRank, {{FailureKind::kLost, entry.value}}};
-  const std::optional<RankLife> author = read_life(fields_after(run_keys::kRanks, entry.key), "failure");
+  const std::optional<RankLife> author = read_rank_incarnation(fields_after(run_keys::kRanks, entry.key), "failure");
   if (!author || !(is_member(*author) || planted(NodeBug::kHeedExpelled))) return;
   DecimalDecoder fields(entry.value);
   FailRun why;
@@ -117,15 +117,15 @@ void RunRecords::index() {
     if (key.starts_with(run_keys::kSuspicions)) {
       DecimalDecoder fields = fields_after(run_keys::kSuspicions, key);
       const auto observer = fields.next<Rank>();
-      if (const auto suspect = read_life(fields)) accusations_.push_back({observer, *suspect});
+      if (const auto suspect = read_rank_incarnation(fields)) accusations_.push_back({observer, *suspect});
     } else if (key.starts_with(run_keys::kRequests)) {
       const StoreEntry*& first = read_request(entry).level.empty() ? oldest : oldest_for_level;
       const bool is_older = first == nullptr || entry.modified < first->modified;
       if (is_older && !is_answered(key.substr(run_keys::kRequests.size()))) first = &entry;
-    } else if (auto dead = read_life(fields_after(run_keys::kDeaths, key))) {
-      if (planted(NodeBug::kDeathOfAnyLife)) dead->incarnation = latest_life(dead->rank);
+    } else if (auto dead = read_rank_incarnation(fields_after(run_keys::kDeaths, key))) {
+      if (planted(NodeBug::kDeathOfAnyIncarnation)) dead->incarnation = latest_life(dead->rank);
       if (is_member(*dead)) deaths_.push_back(*dead);
-    } else if (const auto applicant = read_life(fields_after(run_keys::kRanks, key), "facts")) {
+    } else if (const auto applicant = read_rank_incarnation(fields_after(run_keys::kRanks, key), "facts")) {
       index_applicant(*applicant);
     }
   }

@@ -9,7 +9,7 @@
 namespace concerto {
 namespace {
 
-bool has_figures(const EpochRecord& record) {
+bool has_epoch_metrics(const EpochRecord& record) {
   return record.loss || !record.validation.empty();
 }
 
@@ -42,15 +42,15 @@ const EpochRecord& EpochHistory::add(std::uint32_t epoch, double seconds) {
   return records_[epoch - 1];
 }
 
-void EpochHistory::offer(EpochRecord record) {
+void EpochHistory::merge_record(EpochRecord record) {
   if (record.epoch == 0 || record.epoch > records_.size() + 1) return;
   extend_to(record.epoch);
   EpochRecord& own = records_[record.epoch - 1];
-  if (!has_figures(own) && (has_figures(record) || own.seconds == 0.0)) own = std::move(record);
+  if (!has_epoch_metrics(own) && (has_epoch_metrics(record) || own.seconds == 0.0)) own = std::move(record);
 }
 
 void EpochHistory::drop_unmeasured_after(std::uint32_t epoch) {
-  while (records_.size() > epoch && !has_figures(records_.back())) records_.pop_back();
+  while (records_.size() > epoch && !has_epoch_metrics(records_.back())) records_.pop_back();
 }
 
 TrainingCourse EpochHistory::course_at(std::uint32_t epoch) const {
@@ -77,7 +77,7 @@ std::vector<std::byte> EpochHistory::encode(std::size_t most_bytes) const {
 bool EpochHistory::merge(std::span<const std::byte> bytes) {
   auto records = parse_records(bytes);
   if (!records) return false;
-  for (EpochRecord& record : *records) offer(std::move(record));
+  for (EpochRecord& record : *records) merge_record(std::move(record));
   return true;
 }
 

@@ -15,7 +15,7 @@ struct SweepSpeed {
   double blocked_share = 0.0;  ///< The fraction of the time in which the level did not allow the next step.
 };
 
-struct DialChangeFacts {
+struct LevelChangeFacts {
   DialSetting from;
   DialChange change;
   double cost_seconds = 0.0;           ///< The mean time that a worker was idle because of the change.
@@ -23,10 +23,10 @@ struct DialChangeFacts {
   std::optional<SweepSpeed> after{};
 };
 
-struct DialFacts {
+struct LevelControlFacts {
   std::string control = "fixed";
   std::string placement = "ring";
-  std::vector<DialChangeFacts> changes{};
+  std::vector<LevelChangeFacts> changes{};
 };
 
 }  // namespace concerto

@@ -7,7 +7,7 @@
 namespace concerto {
 
 /// Statistics of the staleness in sweeps, over every read of a block by a step of any worker.
-struct LagsSeen {
+struct StalenessStats {
   std::uint64_t reads = 0;
   std::uint64_t sum = 0;
   std::uint64_t largest = 0;
@@ -18,8 +18,8 @@ struct HotTableFacts {
   std::uint32_t blocks = 0;
   std::uint32_t max_lag = 0;
   double share_of_entries = 0.0;
-  LagsSeen hot{};
-  LagsSeen others{};
+  StalenessStats hot{};
+  StalenessStats others{};
 };
 
 /// Indexed by `Side`.

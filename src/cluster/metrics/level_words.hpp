@@ -10,9 +10,9 @@
 namespace concerto {
 
 /// Converts a level to "strong", "bounded" or "eventual", and back. Any other name gives nullopt.
-[[nodiscard]] std::string_view word_of_level(Level level) noexcept;
-[[nodiscard]] std::optional<Level> level_of_word(std::string_view word) noexcept;
+[[nodiscard]] std::string_view level_to_string(Level level) noexcept;
+[[nodiscard]] std::optional<Level> level_from_string(std::string_view word) noexcept;
 /// Returns the name of the level if both matrices have the same one, and `describe(setting)` otherwise.
-[[nodiscard]] std::string name_of_setting(const DialSetting& setting);
+[[nodiscard]] std::string level_setting_name(const DialSetting& setting);
 
 }  // namespace concerto

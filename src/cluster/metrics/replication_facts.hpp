@@ -63,7 +63,7 @@ struct ReplicationFacts {
   /// The unencrypted links between machines, such as "10.0.0.1 - 10.0.0.2".
   std::vector<std::string> links_in_the_clear;
 
-  DialFacts dial{};
+  LevelControlFacts level_control{};
   SentinelFacts sentinel{};
   std::optional<LeaseFacts> leases{};
   std::optional<CriticalPath> critical_path;  ///< Set only for synchronous jobs whose workers never changed.

@@ -10,11 +10,11 @@ namespace concerto {
 
 /// With only the limits filled in, this describes a synchronous run, whose steps read exact replicas.
 struct SentinelFacts {
-  struct Forced {
+  struct ForcedSynchronization {
     double seconds = 0.0;  ///< The time since training began.
     std::string reason;
     /// The time until all replicas were equal. Empty if the block owners changed or the run ended first.
-    std::optional<double> mended_ms;
+    std::optional<double> duration_ms;
   };
   struct Sample {
     double seconds = 0.0;
@@ -37,7 +37,7 @@ struct SentinelFacts {
   std::vector<std::uint32_t> watchers{};
   std::uint64_t synchronization_count = 0;
   /// The earliest synchronizations. In a long run, later ones are only counted.
-  std::vector<Forced> synchronizations{};
+  std::vector<ForcedSynchronization> synchronizations{};
   std::vector<Sample> samples{};
 };
 

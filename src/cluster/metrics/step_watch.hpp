@@ -11,7 +11,7 @@
 
 namespace concerto {
 
-class EpochShelf;
+class PublishedFactors;
 namespace monitor {
 class WorkerMeter;
 }  // namespace monitor
@@ -20,7 +20,7 @@ class WorkerMeter;
 struct StepWatch {
   Pace* pace = nullptr;
   VersionLog* versions = nullptr;
-  EpochShelf* shelf = nullptr;
+  PublishedFactors* shelf = nullptr;
   monitor::WorkerMeter* meter = nullptr;
 
   void paced(std::uint32_t sweep, Side side, const std::function<void()>& work) const {

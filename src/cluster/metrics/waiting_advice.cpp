@@ -28,7 +28,7 @@ bool can_switch_to_auto(const Config& config, bool is_partitioned) {
 
 }  // namespace
 
-std::string waiting_advice(const Config& config, const monitor::JobState& state, const JobCircumstances& job) {
+std::string waiting_advice(const Config& config, const monitor::JobState& state, const JobConditions& job) {
   std::vector<monitor::WorkerState> workers = state.workers;
   std::erase_if(workers, [](const auto& one) { return measured_seconds(one) < kShortestAdvisedSeconds; });
   if (workers.size() < 2 || !state.run || config.compute.deterministic || config.replication.collective == "grams")

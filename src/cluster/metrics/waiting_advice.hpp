@@ -12,7 +12,7 @@ namespace concerto {
 /// No advice is given for shorter training times, because their measurements are mostly noise.
 inline constexpr double kShortestAdvisedSeconds = 2.0;
 
-struct JobCircumstances {
+struct JobConditions {
   bool has_network = false;  ///< Whether the workers are connected by more than the loopback interface.
   bool is_partitioned = false;
   bool can_send_changes = false;  ///< Whether the layout and the transport would use 8-bit changes.
@@ -22,6 +22,6 @@ struct JobCircumstances {
 /// Returns one line of advice. Returns an empty string if the job is healthy, or if the helpful setting is already in
 /// use or would be rejected.
 [[nodiscard]] std::string waiting_advice(const Config& config, const monitor::JobState& state,
-                                         const JobCircumstances& job);
+                                         const JobConditions& job);
 
 }  // namespace concerto

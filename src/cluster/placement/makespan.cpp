@@ -18,12 +18,14 @@ class MakespanSearch {
   MakespanSearch(std::span<const double> weights, std::span<Rank> owners, std::span<const double> slowness)
       : weights_(weights), owners_(owners), slowness_(slowness), times_(finishing_times(weights, owners, slowness)) {}
 
-  [[nodiscard]] Rank last() const { return static_cast<Rank>(std::ranges::max_element(times_) - times_.begin()); }
+  [[nodiscard]] Rank slowest_rank() const {
+    return static_cast<Rank>(std::ranges::max_element(times_) - times_.begin());
+  }
   [[nodiscard]] double time(Rank rank) const { return times_[rank]; }
 
   /// Moves one block of `from` to the worker that would then finish first, provided that it would finish before `from`
   /// does now. Returns whether a block was moved.
-  bool jump(Rank from) {
+  bool try_move_block(Rank from) {
     for (std::size_t b = owners_.size(); b-- > 0;) {
       if (owners_[b] != from) continue;
       Rank to = from;
@@ -34,14 +36,14 @@ class MakespanSearch {
         soonest = time_with(r, weights_[b]);
       }
       if (to == from) continue;
-      give(b, to);
+      reassign_block(b, to);
       return true;
     }
     return false;
   }
 
   /// Makes the best swap of a block of `from` for a lighter block. Returns false if no swap helps.
-  bool exchange(Rank from) {
+  bool try_swap_blocks(Rank from) {
     std::optional<std::pair<std::size_t, std::size_t>> best;
     double soonest = times_[from];
     for (std::size_t mine = 0; mine < owners_.size(); ++mine) {
@@ -55,14 +57,14 @@ class MakespanSearch {
       }
     }
     if (!best) return false;
-    give(best->first, owners_[best->second]);
-    give(best->second, from);
+    reassign_block(best->first, owners_[best->second]);
+    reassign_block(best->second, from);
     return true;
   }
 
  private:
   [[nodiscard]] double time_with(Rank rank, double weight) const { return times_[rank] + weight * slowness_[rank]; }
-  void give(std::size_t block, Rank to) {
+  void reassign_block(std::size_t block, Rank to) {
     const Rank from = std::exchange(owners_[block], to);
     times_[from] = time_with(from, -weights_[block]);
     times_[to] = time_with(to, weights_[block]);
@@ -96,10 +98,10 @@ std::vector<Rank> shorten_makespan(std::span<const double> weights, std::vector<
   const double even = std::accumulate(weights.begin(), weights.end(), 0.0) / speed;
   MakespanSearch search(weights, owners, slowness);
   for (std::size_t moves = 0; moves < 2 * weights.size(); ++moves) {
-    const Rank last = search.last();
+    const Rank last = search.slowest_rank();
     if (search.time(last) <= even * kNearlyEven) break;
-    if ((!keeps_one || std::ranges::count(owners, last) > 1) && search.jump(last)) continue;
-    if (exchanges == 0 || !search.exchange(last)) break;
+    if ((!keeps_one || std::ranges::count(owners, last) > 1) && search.try_move_block(last)) continue;
+    if (exchanges == 0 || !search.try_swap_blocks(last)) break;
     --exchanges;
   }
   return owners;

@@ -31,7 +31,7 @@ RangeBalancer::RangeBalancer(RangeBalancerOptions options) : options_(std::move(
   for (double& work : options_.work) work /= total;
 }
 
-std::vector<double> RangeBalancer::speeds_of(std::span<const double> seconds) const {
+std::vector<double> RangeBalancer::compute_speeds(std::span<const double> seconds) const {
   constexpr double kTiny = 1e-9;
   std::vector<double> speeds(seconds.size(), kTiny);
   for (std::size_t block = 0; block < options_.work.size(); ++block)
@@ -41,7 +41,7 @@ std::vector<double> RangeBalancer::speeds_of(std::span<const double> seconds) co
 }
 
 /// Every worker keeps at least one block, so that its speed can still be measured.
-std::vector<std::uint32_t> RangeBalancer::cut(std::span<const double> speeds) const {
+std::vector<std::uint32_t> RangeBalancer::divide_blocks(std::span<const double> speeds) const {
   const double largest = planted(NodeBug::kLeaseBeyondMemory)
                              ? 1.0
                              : std::max(options_.largest_share, 1.0 / static_cast<double>(speeds.size()));
@@ -70,7 +70,7 @@ std::vector<std::uint32_t> RangeBalancer::cut(std::span<const double> speeds) co
 }
 
 double RangeBalancer::gain(std::span<const std::uint32_t> blocks, std::span<const double> seconds) const {
-  const std::vector<double> speeds = speeds_of(seconds);
+  const std::vector<double> speeds = compute_speeds(seconds);
   double longest = 0.0;
   auto next = options_.work.begin();
   for (std::size_t worker = 0; worker < blocks.size(); ++worker) {
@@ -87,7 +87,7 @@ std::optional<std::vector<std::uint32_t>> RangeBalancer::decide(std::span<const 
   constexpr double kEpochsOfMove = 0.5;   // The cost of the workers reading their interactions again.
   constexpr double kSecondsOfMove = 0.1;  // The cost of reconnecting.
   const std::vector<double> earlier = std::exchange(earlier_seconds_, {seconds.begin(), seconds.end()});
-  std::vector<std::uint32_t> blocks = cut(speeds_of(seconds));
+  std::vector<std::uint32_t> blocks = divide_blocks(compute_speeds(seconds));
   double expected = gain(blocks, seconds);
   const bool is_clear = expected >= kClearGain && earlier.empty() && !options_.was_balanced;
   if (!is_clear && !planted(NodeBug::kLeaseOnOneEpoch))

@@ -39,8 +39,8 @@ class RangeBalancer {
                                                                  std::uint32_t epochs_left);
 
  private:
-  [[nodiscard]] std::vector<double> speeds_of(std::span<const double> seconds) const;
-  [[nodiscard]] std::vector<std::uint32_t> cut(std::span<const double> speeds) const;
+  [[nodiscard]] std::vector<double> compute_speeds(std::span<const double> seconds) const;
+  [[nodiscard]] std::vector<std::uint32_t> divide_blocks(std::span<const double> speeds) const;
   /// Returns the fraction of that epoch's time that these ranges would have saved.
   [[nodiscard]] double gain(std::span<const std::uint32_t> blocks, std::span<const double> seconds) const;
 

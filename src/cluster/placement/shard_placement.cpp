@@ -28,7 +28,7 @@ std::vector<Rank> place_in_ranges(std::span<const double> work, const Lineup& li
 }
 
 /// Gives all blocks of each departed worker to one joining worker, and returns the joining workers that are left over.
-Lineup inherit(const Lineup& departed, Lineup newcomers, std::vector<Rank>& owners) {
+Lineup inherit_departed_blocks(const Lineup& departed, Lineup newcomers, std::vector<Rank>& owners) {
   for (const Rank rank : departed) {
     if (newcomers.empty()) break;
     std::ranges::replace(owners, rank, newcomers.back());
@@ -40,9 +40,9 @@ Lineup inherit(const Lineup& departed, Lineup newcomers, std::vector<Rank>& owne
 /// Applies the later `lineups` to `owners`, which are the owners under the first one. Returns the final owners as
 /// positions in the last lineup, and adds to `moved` how many blocks each lineup moves. With `keeps_ranges`, a worker
 /// that replaces another gets exactly that worker's blocks, so that no other worker needs more memory meanwhile.
-std::vector<Rank> place_along(std::span<const PlacedBlock> blocks, std::vector<Rank> owners,
-                              std::span<const Lineup> lineups, std::span<std::uint32_t> moved, bool keeps_ranges,
-                              std::span<const RangeLeases> leases) {
+std::vector<Rank> replay_lineups(std::span<const PlacedBlock> blocks, std::vector<Rank> owners,
+                                 std::span<const Lineup> lineups, std::span<std::uint32_t> moved, bool keeps_ranges,
+                                 std::span<const RangeLeases> leases) {
   for (std::size_t k = 1; k < lineups.size(); ++k) {
     if (k < leases.size() && !leases[k].empty()) {
       // The data of a refit may have a different number of blocks than the leases were made for, so scale the leases.
@@ -62,7 +62,7 @@ std::vector<Rank> place_along(std::span<const PlacedBlock> blocks, std::vector<R
     Lineup departed;
     std::ranges::set_difference(lineups[k - 1], lineups[k], std::back_inserter(departed));
     const std::vector<Rank> before = owners;
-    if (keeps_ranges) newcomers = inherit(departed, std::move(newcomers), owners);
+    if (keeps_ranges) newcomers = inherit_departed_blocks(departed, std::move(newcomers), owners);
     owners = place_after_change(blocks, lineups[k], owners, newcomers);
     for (std::size_t b = 0; b < owners.size(); ++b) moved[k] += owners[b] != before[b] ? 1 : 0;
   }
@@ -80,16 +80,16 @@ TableShards cut_and_place(const RowLengths& lengths, Side side, const WorkModel&
     const std::uint64_t chunk = shards.blocks[b].begin / chunk_rows(lengths.rows);
     placed.push_back({static_cast<std::uint64_t>(side) << 32 | chunk, shards.work[b]});
   }
-  shards.owners = place_along(
+  shards.owners = replay_lineups(
       placed, in_ranges ? place_in_ranges(shards.work, lineups.front()) : place_blocks(placed, lineups.front()),
       lineups, plan.moved, in_ranges, leases);
   deal_rounds(shards, plan.ranks, plan.rounds);
   return shards;
 }
 
-ShardPlan plan_both(const RowLengths& by_user, const RowLengths& by_item, const WorkModel& work,
-                    std::span<const Lineup> lineups, std::uint32_t rounds, bool users_in_ranges,
-                    std::span<const RangeLeases> leases) {
+ShardPlan plan_both_matrices(const RowLengths& by_user, const RowLengths& by_item, const WorkModel& work,
+                             std::span<const Lineup> lineups, std::uint32_t rounds, bool users_in_ranges,
+                             std::span<const RangeLeases> leases) {
   CONCERTO_CHECK(!lineups.empty() && !lineups.back().empty() && rounds > 0, "a run of no ranks or no rounds");
   ShardPlan plan;
   plan.ranks = static_cast<Rank>(lineups.back().size());
@@ -111,7 +111,7 @@ ShardPlan plan_shards(const RowLengths& by_user, const RowLengths& by_item, cons
 
 ShardPlan plan_shards_after(const RowLengths& by_user, const RowLengths& by_item, const WorkModel& work,
                             std::span<const Lineup> lineups, std::uint32_t rounds) {
-  return plan_both(by_user, by_item, work, lineups, rounds, false, {});
+  return plan_both_matrices(by_user, by_item, work, lineups, rounds, false, {});
 }
 
 ShardPlan plan_ranges_after(const RowLengths& by_user, const RowLengths& by_item, const WorkModel& work,
@@ -122,7 +122,7 @@ ShardPlan plan_ranges_after(const RowLengths& by_user, const RowLengths& by_item
 ShardPlan plan_ranges_after(const RowLengths& by_user, const RowLengths& by_item, const WorkModel& work,
                             std::span<const Lineup> lineups, std::uint32_t rounds,
                             std::span<const RangeLeases> leases) {
-  return plan_both(by_user, by_item, work, lineups, rounds, true, leases);
+  return plan_both_matrices(by_user, by_item, work, lineups, rounds, true, leases);
 }
 
 }  // namespace concerto

@@ -5,14 +5,14 @@
 
 namespace concerto {
 
-enum class DialBug : std::uint8_t {
+enum class LevelChangeBug : std::uint8_t {
   kNone,
   kProposeOwnHold,      ///< The coordinator proposes its own sweep instead of the highest one.
   kProposeBeforeAll,    ///< The coordinator does not wait for the last answer.
   kCountOldAnswer,      ///< An answer from an earlier attempt, whose holds were released, is counted.
   kHoldPastRoster,      ///< An unrelated membership view does not end a hold.
   kForgetLostHold,      ///< Messages are not repeated on a new connection.
-  kAcceptLateWish,      ///< A change is accepted for a sweep that the run never reaches.
+  kAcceptLateRequest,   ///< A change is accepted for a sweep that the run never reaches.
   kReplayLaggards,      ///< Lagging workers do not skip sweeps.
   kCountSkippedSweeps,  ///< Skipped sweeps are counted as epochs.
   kCountWhileHeld,      ///< Sweeps that other workers skip count as progress before this worker knows of the change.

@@ -8,64 +8,64 @@ namespace concerto {
 
 enum class NodeBug : std::uint8_t {
   kNone,
-  kMissNobody,            ///< Connections that are never established are awaited forever.
-  kSilenceOfTheIdle,      ///< A heartbeat counts only if its worker has made progress.
-  kBlameTheTeller,        ///< The worker that reports a failure is blamed for it.
-  kBlameFirstSuspect,     ///< The worker that ended a collective is blamed before there is evidence.
-  kHideStop,              ///< A request to stop is reported to other workers as a failure.
-  kForgetRefused,         ///< Messages that did not fit into a full connection are never sent.
-  kSayOldVersion,         ///< A delayed message describes the state at the time when it was queued.
-  kEndUnconnected,        ///< A run finishes although some workers were never connected.
-  kBelieveStoreAlone,     ///< A worker whose lease has ended counts as dead, although it takes a new one.
-  kBlameRanksForStore,    ///< Silence is counted while the store cannot deliver heartbeats.
-  kNoTimeToReturn,        ///< After a store outage, the first worker to recover judges the others at once.
-  kAwaitStoreForever,     ///< An unresponsive store is awaited forever.
-  kFollowFirstMember,     ///< A recovery continues from the first member's state, not the most advanced one.
-  kRedoHalfSweep,         ///< Users that were solved before a worker was lost are solved again.
-  kForgetBestEpoch,       ///< The best epoch's blocks do not move with the others.
-  kNoNewCopies,           ///< Replicas are not recreated after a recovery.
-  kTrustUndecidedEpoch,   ///< SGD continues from blocks of an epoch that was not completed.
-  kForgetOlderItems,      ///< The items needed to recompute lost users are replaced by newer ones.
-  kIgnoreRoundsInFlight,  ///< A pass over a tile begins before the results of its last pass are installed.
-  kKeepReplacedUsers,     ///< Partitioned users of the last epoch are solved again although newer ones exist.
+  kAwaitConnectionsForever,  ///< Connections that are never established are awaited forever.
+  kIgnoreIdleHeartbeats,     ///< A heartbeat counts only if its worker has made progress.
+  kBlameReporter,            ///< The worker that reports a failure is blamed for it.
+  kBlameFirstSuspect,        ///< The worker that ended a collective is blamed before there is evidence.
+  kHideStop,                 ///< A request to stop is reported to other workers as a failure.
+  kForgetRefused,            ///< Messages that did not fit into a full connection are never sent.
+  kSendOldVersion,           ///< A delayed message describes the state at the time when it was queued.
+  kEndUnconnected,           ///< A run finishes although some workers were never connected.
+  kBelieveStoreAlone,        ///< A worker whose lease has ended counts as dead, although it takes a new one.
+  kBlameRanksForStore,       ///< Silence is counted while the store cannot deliver heartbeats.
+  kNoGraceAfterOutage,       ///< After a store outage, the first worker to recover judges the others at once.
+  kAwaitStoreForever,        ///< An unresponsive store is awaited forever.
+  kFollowFirstMember,        ///< A recovery continues from the first member's state, not the most advanced one.
+  kRedoHalfSweep,            ///< Users that were solved before a worker was lost are solved again.
+  kForgetBestEpoch,          ///< The best epoch's blocks do not move with the others.
+  kNoNewCopies,              ///< Replicas are not recreated after a recovery.
+  kTrustUndecidedEpoch,      ///< SGD continues from blocks of an epoch that was not completed.
+  kForgetOlderItems,         ///< The items needed to recompute lost users are replaced by newer ones.
+  kIgnoreRoundsInFlight,     ///< A pass over a tile begins before the results of its last pass are installed.
+  kKeepReplacedUsers,        ///< Partitioned users of the last epoch are solved again although newer ones exist.
   // Bugs in the membership logic.
-  kTrustStarvedClock,      ///< Time in which a worker could not run counts as its peers' silence.
-  kCountStoreSilence,      ///< A peer that is polled through the store counts as silent when the store is.
-  kCloseIsDeath,           ///< A connection that came back still counts as closed.
-  kIgnoreClose,            ///< A killed worker is awaited as long as a silent one.
-  kBeatOfAnyLife,          ///< The heartbeats of a new incarnation keep the old one a member.
-  kDeathOfAnyLife,         ///< The death of an old incarnation evicts the new one.
-  kConfirmOneself,         ///< A worker's own suspicion counts as the second observer.
-  kCountExpelledObserver,  ///< Suspicions count although their observer has been evicted.
-  kNeverWithdraw,          ///< A suspicion remains after the suspect responds again.
-  kAwaitSecondForever,     ///< A suspicion that no other observer confirms is never resolved.
-  kIgnoreAccuser,          ///< A link that is broken in one direction ends the run.
-  kYieldToDeaf,            ///< A worker that receives nothing causes all others to be evicted.
-  kIgnoreDeadLink,         ///< Heartbeats suffice although no factors get through.
-  kObserveNoFurther,       ///< In a large run, no worker replaces a dead observer.
-  kJudgeOwnOutage,         ///< A worker that was cut off blames the others for that time.
-  kPutRoster,              ///< Membership views are written without compare-and-swap.
-  kSwapAgainUnread,        ///< A compare-and-swap that timed out is repeated without a read.
-  kListInKeyOrder,         ///< A listing is applied in key order instead of revision order.
-  kHeedExpelled,           ///< A failure written by a non-member ends the run.
-  kNeverPause,             ///< A worker keeps working without its lease.
-  kResumeUnread,           ///< A worker resumes with a new lease without reading the membership views.
-  kLeaseFromAnswer,        ///< A lease is counted from the reply instead of the request.
-  kPauseForever,           ///< A paused worker waits for the store forever.
-  kConfirmByOldRead,       ///< A read that began earlier confirms membership.
-  kNeedStoreForDone,       ///< An unresponsive store fails a run that has finished.
-  kIgnoreMinRanks,         ///< A run continues with too few workers.
-  kReconnectForever,       ///< Workers whose collectives always fail reconnect forever.
-  kAdvanceAnyRoster,       ///< Work that was finished under one membership view advances another view.
-  kJoinAtAnyStage,         ///< A worker joins a run that is not training.
-  kJoinUnheard,            ///< A worker joins members that it cannot reach.
-  kCountLeavers,           ///< Leaving workers count as staying when another is asked to leave.
-  kLeaveAfterLoss,         ///< A worker leaves although a loss has made it indispensable.
-  kGrantAgain,             ///< A granted request is served again.
-  kLeaseBeyondMemory,      ///< A fast worker gets more users than it has memory for.
-  kLeaseOnOneEpoch,        ///< Every slow epoch moves blocks.
-  kFailWhileLoading,       ///< The loss of a worker ends a run that has not begun to train.
-  kAssumeItemsFirst,       ///< A recovery ignores that the partitioned side is solved first.
+  kTrustStarvedClock,          ///< Time in which a worker could not run counts as its peers' silence.
+  kCountStoreSilence,          ///< A peer that is polled through the store counts as silent when the store is.
+  kCloseIsDeath,               ///< A connection that came back still counts as closed.
+  kIgnoreClose,                ///< A killed worker is awaited as long as a silent one.
+  kHeartbeatOfAnyIncarnation,  ///< The heartbeats of a new incarnation keep the old one a member.
+  kDeathOfAnyIncarnation,      ///< The death of an old incarnation evicts the new one.
+  kConfirmOneself,             ///< A worker's own suspicion counts as the second observer.
+  kCountExpelledObserver,      ///< Suspicions count although their observer has been evicted.
+  kNeverWithdraw,              ///< A suspicion remains after the suspect responds again.
+  kAwaitSecondForever,         ///< A suspicion that no other observer confirms is never resolved.
+  kIgnoreAccuser,              ///< A link that is broken in one direction ends the run.
+  kYieldToDeaf,                ///< A worker that receives nothing causes all others to be evicted.
+  kIgnoreDeadLink,             ///< Heartbeats suffice although no factors get through.
+  kObserveNoFurther,           ///< In a large run, no worker replaces a dead observer.
+  kJudgeOwnOutage,             ///< A worker that was cut off blames the others for that time.
+  kPutRoster,                  ///< Membership views are written without compare-and-swap.
+  kSwapAgainUnread,            ///< A compare-and-swap that timed out is repeated without a read.
+  kListInKeyOrder,             ///< A listing is applied in key order instead of revision order.
+  kHeedExpelled,               ///< A failure written by a non-member ends the run.
+  kNeverPause,                 ///< A worker keeps working without its lease.
+  kResumeUnread,               ///< A worker resumes with a new lease without reading the membership views.
+  kLeaseFromAnswer,            ///< A lease is counted from the reply instead of the request.
+  kPauseForever,               ///< A paused worker waits for the store forever.
+  kConfirmByOldRead,           ///< A read that began earlier confirms membership.
+  kNeedStoreForDone,           ///< An unresponsive store fails a run that has finished.
+  kIgnoreMinRanks,             ///< A run continues with too few workers.
+  kReconnectForever,           ///< Workers whose collectives always fail reconnect forever.
+  kAdvanceAnyRoster,           ///< Work that was finished under one membership view advances another view.
+  kJoinAtAnyStage,             ///< A worker joins a run that is not training.
+  kJoinUnheard,                ///< A worker joins members that it cannot reach.
+  kCountLeavers,               ///< Leaving workers count as staying when another is asked to leave.
+  kLeaveAfterLoss,             ///< A worker leaves although a loss has made it indispensable.
+  kGrantAgain,                 ///< A granted request is served again.
+  kLeaseBeyondMemory,          ///< A fast worker gets more users than it has memory for.
+  kLeaseOnOneEpoch,            ///< Every slow epoch moves blocks.
+  kFailWhileLoading,           ///< The loss of a worker ends a run that has not begun to train.
+  kAssumeItemsFirst,           ///< A recovery ignores that the partitioned side is solved first.
   kCount
 };
 

@@ -17,7 +17,7 @@ namespace {
 /// Returns whether twice the size of the copy is available, because the machine's other workers make their copies at
 /// the same time. The check is needed because, with overcommitted memory, a shortage kills the worker instead of
 /// failing an allocation.
-bool has_room_for_copy(const ShardedTrainer& trainer, Rank place) {
+bool has_memory_for_copy(const ShardedTrainer& trainer, Rank place) {
   constexpr std::uint64_t kNotWorthALook = std::uint64_t{4} << 20U;
   std::uint64_t bytes = 0;
   for (const Side side : {Side::kUsers, Side::kItems}) {
@@ -32,7 +32,7 @@ bool has_room_for_copy(const ShardedTrainer& trainer, Rank place) {
 
 }  // namespace
 
-struct EpochShelf::Epoch {
+struct PublishedFactors::Epoch {
   struct Block {
     RowIndex first = 0;
     std::vector<float> values;
@@ -42,20 +42,20 @@ struct EpochShelf::Epoch {
   std::map<std::uint32_t, Block> blocks{};
 };
 
-class EpochShelf::Copies final : public ReplicaSource {
+class PublishedFactors::Copies final : public ReplicaSource {
  public:
   void replace(std::shared_ptr<const Epoch> epoch) {
     const std::scoped_lock lock(mutex_);
     epoch_.swap(epoch);
   }
 
-  void ask(ReadQuestion question, Reply reply) override {
+  void handle_request(ReadRequest question, Reply reply) override {
     std::unique_lock lock(mutex_);
     const std::shared_ptr<const Epoch> epoch = epoch_;
     lock.unlock();
     if (!epoch) return reply({});
-    ReadAnswer answer{.is_served = true};
-    if (question.kind == ReadQuestion::Kind::kSurvey) {
+    ReadResponse answer{.is_served = true};
+    if (question.kind == ReadRequest::Kind::kListBlocks) {
       for (const auto& [number, block] : epoch->blocks) answer.blocks.push_back({number, epoch->stamp});
       return reply(std::move(answer));
     }
@@ -74,19 +74,19 @@ class EpochShelf::Copies final : public ReplicaSource {
   std::shared_ptr<const Epoch> epoch_;
 };
 
-EpochShelf::EpochShelf(ReplicaServer& server, std::uint32_t start, std::uint64_t term)
+PublishedFactors::PublishedFactors(ReplicaServer& server, std::uint32_t start, std::uint64_t term)
     : server_(server), stamp_{start, term}, copies_(std::make_shared<Copies>()) {}
 
-bool EpochShelf::decide(ShardedTrainer& trainer, Rank place, std::uint32_t epoch) {
-  std::shared_ptr<const Epoch> copied = copy(trainer, place, epoch);
+bool PublishedFactors::decide_and_publish(ShardedTrainer& trainer, Rank place, std::uint32_t epoch) {
+  std::shared_ptr<const Epoch> copied = copy_own_blocks(trainer, place, epoch);
   const bool goes_on = trainer.decide(epoch);
   copies_->replace(std::move(copied));
   return goes_on;
 }
 
-std::shared_ptr<const EpochShelf::Epoch> EpochShelf::copy(const ShardedTrainer& trainer, Rank place,
-                                                          std::uint32_t epoch) try {
-  if (!server_.has_readers() || !has_room_for_copy(trainer, place)) return nullptr;
+std::shared_ptr<const PublishedFactors::Epoch> PublishedFactors::copy_own_blocks(const ShardedTrainer& trainer,
+                                                                                 Rank place, std::uint32_t epoch) try {
+  if (!server_.has_readers() || !has_memory_for_copy(trainer, place)) return nullptr;
   stamp_.serial = stamp_.epoch = epoch;
   const auto made = std::make_shared<Epoch>(Epoch{stamp_});
   std::vector<BlockRows> layout;
@@ -107,7 +107,7 @@ std::shared_ptr<const EpochShelf::Epoch> EpochShelf::copy(const ShardedTrainer& 
       }
     }
   }
-  if (!offer_) offer_ = server_.offer(std::move(layout), copies_);
+  if (!offer_) offer_ = server_.register_source(std::move(layout), copies_);
   return made;
 } catch (const std::bad_alloc&) {  // Skip the copy, because training matters more.
   return nullptr;

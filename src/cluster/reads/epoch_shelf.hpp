@@ -13,20 +13,21 @@
 namespace concerto {
 
 /// An instance serves one membership view. Use it from one thread at a time.
-class EpochShelf {
+class PublishedFactors {
  public:
   /// `start` and `term` are as in `BlockStamp`. `server` must outlive this object.
-  EpochShelf(ReplicaServer& server, std::uint32_t start, std::uint64_t term);
+  PublishedFactors(ReplicaServer& server, std::uint32_t start, std::uint64_t term);
   /// Calls `ShardedTrainer::decide()` and returns its result. The blocks are copied first, because that call may set
   /// the factor matrices aside, and the copy is published unless the call throws. `place` is this worker's position in
   /// the trainer's plan.
-  [[nodiscard]] bool decide(ShardedTrainer& trainer, Rank place, std::uint32_t epoch);
+  [[nodiscard]] bool decide_and_publish(ShardedTrainer& trainer, Rank place, std::uint32_t epoch);
 
  private:
   class Copies;
   struct Epoch;
   /// Copies this worker's blocks. Returns null if there is no reader or not enough memory.
-  [[nodiscard]] std::shared_ptr<const Epoch> copy(const ShardedTrainer& trainer, Rank place, std::uint32_t epoch);
+  [[nodiscard]] std::shared_ptr<const Epoch> copy_own_blocks(const ShardedTrainer& trainer, Rank place,
+                                                             std::uint32_t epoch);
 
   ReplicaServer& server_;
   BlockStamp stamp_;

@@ -17,15 +17,15 @@ namespace {
 
 constexpr std::uint16_t kReadQuestionType = 0x5300;
 constexpr std::uint16_t kReadAnswerType = 0x5301;
-constexpr const char* kDescriptionPlace = "model description of the job";
+constexpr const char* kDescriptionErrorContext = "model description of the job";
 
-constexpr auto kReadQuestionCodec = make_codec<ReadQuestion>([](auto& fields, auto& question) {
+constexpr auto kReadQuestionCodec = make_codec<ReadRequest>([](auto& fields, auto& question) {
   fields(question.id, question.kind, question.layout, question.block, question.offset);
-  fields.require(question.kind <= ReadQuestion::Kind::kDescription);
+  fields.require(question.kind <= ReadRequest::Kind::kDescription);
   fields.to_end(question.rows);
 });
 
-constexpr auto kReadAnswerCodec = make_codec<ReadAnswer, RecordFormat::kBinary32>([](auto& fields, auto& answer) {
+constexpr auto kReadAnswerCodec = make_codec<ReadResponse, RecordFormat::kBinary32>([](auto& fields, auto& answer) {
   fields(answer.id, answer.is_served, answer.layout, answer.total);
   fields.each(answer.blocks, [&](auto& owned) {
     auto& [block, stamp] = owned;
@@ -74,23 +74,23 @@ bool covers_table(std::span<const BlockRows> blocks, Side side, RowIndex rows) {
 
 }  // namespace
 
-Message encode_read(const ReadQuestion& question) {
+Message encode_read(const ReadRequest& question) {
   return {kReadQuestionType, 0, kReadQuestionCodec.encode(question)};
 }
 
-Message encode_read(const ReadAnswer& answer) {
+Message encode_read(const ReadResponse& answer) {
   return {kReadAnswerType, 0, kReadAnswerCodec.encode(answer)};
 }
 
-std::optional<ReadQuestion> parse_read_question(const Message& message) {
+std::optional<ReadRequest> parse_read_request(const Message& message) {
   return message.type == kReadQuestionType ? kReadQuestionCodec.decode(message.payload) : std::nullopt;
 }
 
-std::optional<ReadAnswer> parse_read_answer(const Message& message) {
+std::optional<ReadResponse> parse_read_response(const Message& message) {
   return message.type == kReadAnswerType ? kReadAnswerCodec.decode(message.payload) : std::nullopt;
 }
 
-std::uint64_t layout_of(std::span<const BlockRows> blocks, const std::string& mark) {
+std::uint64_t block_layout_checksum(std::span<const BlockRows> blocks, const std::string& mark) {
   std::vector<std::byte> bytes = kLayoutCodec.encode(blocks);
   append_array(bytes, mark);
   return checksum(bytes);
@@ -114,7 +114,7 @@ JobDescription parse_description(std::span<const std::byte> bytes) {
   RecordDecoder fields(bytes);
   description_fields(fields, description);
   for (IdMap* ids : {&model.user_ids, &model.item_ids})
-    *ids = IdMap::deserialize(fields.next<std::span<const std::byte>>(), kDescriptionPlace);
+    *ids = IdMap::deserialize(fields.next<std::span<const std::byte>>(), kDescriptionErrorContext);
   fields(model.item_counts);
   RecordDecoder<RecordFormat::kBinary32> layout(fields.rest());
   kLayoutCodec.fields(layout, description.blocks);
@@ -127,7 +127,7 @@ JobDescription parse_description(std::span<const std::byte> bytes) {
                         covers_table(description.blocks, Side::kItems, model.item_ids.size());
   if (!is_sound) {
     throw Error(ErrorCode::kCorrupt, "the description is invalid; use the same version of concerto as the job",
-                kDescriptionPlace);
+                kDescriptionErrorContext);
   }
   return description;
 }

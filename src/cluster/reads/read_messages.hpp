@@ -39,44 +39,45 @@ struct OwnedBlock {
   friend bool operator==(const OwnedBlock&, const OwnedBlock&) = default;
 };
 
-struct ReadQuestion {
+struct ReadRequest {
   enum class Kind : std::uint8_t {
-    kSurvey,       ///< Asks which blocks the worker owns, and in which versions.
+    kListBlocks,   ///< Asks which blocks the worker owns, and in which versions.
     kRows,         ///< Asks for `rows` of `block`.
     kDescription,  ///< Asks for the output of `encode_description`, starting at `offset`.
   };
-  Kind kind = Kind::kSurvey;
-  std::uint64_t layout = 0;  ///< The `layout_of()` value that a `kRows` or `kDescription` request refers to.
+  Kind kind = Kind::kListBlocks;
+  std::uint64_t layout =
+      0;  ///< The `block_layout_checksum()` value that a `kRows` or `kDescription` request refers to.
   std::uint32_t block = 0;
   std::uint64_t offset = 0;
   std::vector<RowIndex> rows{};
   std::uint64_t id = 0;
-  friend bool operator==(const ReadQuestion&, const ReadQuestion&) = default;
+  friend bool operator==(const ReadRequest&, const ReadRequest&) = default;
 };
 
-struct ReadAnswer {
+struct ReadResponse {
   bool is_served = false;
   std::uint64_t layout = 0;
-  std::vector<OwnedBlock> blocks{};  ///< The worker's blocks for `kSurvey`, or the requested block for `kRows`.
+  std::vector<OwnedBlock> blocks{};  ///< The worker's blocks for `kListBlocks`, or the requested block for `kRows`.
   std::uint64_t total = 0;           ///< The size of the whole description in bytes.
   /// A part of the description, or each row's factors followed by its bias if the model has biases.
   std::vector<std::byte> bytes{};
   std::uint64_t id = 0;  ///< The `id` of the request.
-  friend bool operator==(const ReadAnswer&, const ReadAnswer&) = default;
+  friend bool operator==(const ReadResponse&, const ReadResponse&) = default;
 };
 
-[[nodiscard]] Message encode_read(const ReadQuestion& question);
-[[nodiscard]] Message encode_read(const ReadAnswer& answer);
+[[nodiscard]] Message encode_read(const ReadRequest& question);
+[[nodiscard]] Message encode_read(const ReadResponse& answer);
 /// These functions parse the output of `encode_read`, and return nullopt for any other message.
-[[nodiscard]] std::optional<ReadQuestion> parse_read_question(const Message& message);
-[[nodiscard]] std::optional<ReadAnswer> parse_read_answer(const Message& message);
+[[nodiscard]] std::optional<ReadRequest> parse_read_request(const Message& message);
+[[nodiscard]] std::optional<ReadResponse> parse_read_response(const Message& message);
 
 struct BlockRows {
   Side side = Side::kItems;
   std::vector<RowRange> pieces;  ///< The block's row ranges in ascending order.
 };
 /// Returns a checksum that identifies how a run's factor matrices are divided into blocks. `mark` is `Group::mark()`.
-[[nodiscard]] std::uint64_t layout_of(std::span<const BlockRows> blocks, const std::string& mark);
+[[nodiscard]] std::uint64_t block_layout_checksum(std::span<const BlockRows> blocks, const std::string& mark);
 
 /// Everything that a reader needs besides the factors.
 struct JobDescription {

@@ -17,8 +17,8 @@ namespace {
 constexpr std::size_t kMostReadsWaiting = 128;
 constexpr double kLongestWaitToBeStable = 5.0;
 
-struct AskedRead {
-  ReadQuestion question;
+struct PendingRead {
+  ReadRequest question;
   ReplicaSource::Reply reply;
 };
 
@@ -26,28 +26,28 @@ class ReadInbox final : public ReplicaSource {
  public:
   explicit ReadInbox(std::function<void()> wake) : wake_(std::move(wake)) {}
 
-  void ask(ReadQuestion question, Reply reply) override {
+  void handle_request(ReadRequest question, Reply reply) override {
     std::unique_lock lock(mutex_);
-    if (asked_.size() >= kMostReadsWaiting) {
+    if (pending_.size() >= kMostReadsWaiting) {
       lock.unlock();
       return reply({});
     }
-    asked_.push_back({std::move(question), std::move(reply)});
+    pending_.push_back({std::move(question), std::move(reply)});
     if (!has_any_.exchange(true)) wake_();
   }
 
-  [[nodiscard]] std::vector<AskedRead> take() {
+  [[nodiscard]] std::vector<PendingRead> take() {
     if (!has_any_) return {};
     const std::scoped_lock lock(mutex_);
     has_any_ = false;
-    return std::exchange(asked_, {});
+    return std::exchange(pending_, {});
   }
 
  private:
   std::function<void()> wake_;
   std::atomic<bool> has_any_{false};
   std::mutex mutex_;
-  std::vector<AskedRead> asked_;
+  std::vector<PendingRead> pending_;
 };
 
 class ReadService final : public RunService {
@@ -59,67 +59,67 @@ class ReadService final : public RunService {
   [[nodiscard]] bool on_message(ServiceHost&, Rank, std::span<const std::byte>) override { return false; }
 
   void poll(ServiceHost& host) override {
-    if (!inbox_) make_offer(host);
-    for (AskedRead& asked : inbox_->take()) {
-      if (asked.question.kind == ReadQuestion::Kind::kSurvey) {
-        asked.reply(survey(host.node()));
+    if (!inbox_) register_with_server(host);
+    for (PendingRead& asked : inbox_->take()) {
+      if (asked.question.kind == ReadRequest::Kind::kListBlocks) {
+        asked.reply(list_own_blocks(host.node()));
       } else {
         copy_rows(host, std::move(asked));
       }
     }
-    std::erase_if(unstable_, [&](Unstable& one) {
+    std::erase_if(unstable_, [&](UnstableResponse& one) {
       const Replicator& replicator = host.node().replicator();
       const auto [block, stamp] = one.answer.blocks.front();
       const bool is_own = replicator.owns(block) && replicator.version(block).term == stamp.term;
       const bool is_stable = is_own && replicator.is_stable(block, {stamp.term, stamp.serial});
       if (is_own && !is_stable && host.seconds() < one.until) return false;
-      one.reply(is_stable ? std::move(one.answer) : ReadAnswer{});
+      one.reply(is_stable ? std::move(one.answer) : ReadResponse{});
       return true;
     });
   }
 
   void finish(ServiceHost& /*host*/) override {
     offer_.reset();
-    for (const AskedRead& asked : inbox_ ? inbox_->take() : std::vector<AskedRead>()) asked.reply({});
-    for (const Unstable& one : std::exchange(unstable_, {})) one.reply({});
+    for (const PendingRead& asked : inbox_ ? inbox_->take() : std::vector<PendingRead>()) asked.reply({});
+    for (const UnstableResponse& one : std::exchange(unstable_, {})) one.reply({});
   }
 
  private:
-  struct Unstable {
-    ReadAnswer answer;
+  struct UnstableResponse {
+    ReadResponse answer;
     ReplicaSource::Reply reply;
     double until = 0.0;
   };
 
-  void make_offer(ServiceHost& host) {
+  void register_with_server(ServiceHost& host) {
     std::vector<BlockRows> layout;
     for (BlockId b = 0; b < setup_.plan.blocks.size(); ++b) {
       const std::span<const RowRange> pieces = setup_.plan.pieces(b);
       layout.push_back({setup_.plan.blocks[b].table, {pieces.begin(), pieces.end()}});
     }
     inbox_ = std::make_shared<ReadInbox>(host.waker());
-    offer_ = server_.offer(std::move(layout), inbox_);
+    offer_ = server_.register_source(std::move(layout), inbox_);
   }
 
-  [[nodiscard]] OwnedBlock stamped(const AsynchronousNode& node, BlockId block) const {
+  [[nodiscard]] OwnedBlock stamp_block(const AsynchronousNode& node, BlockId block) const {
     const Version version = node.replicator().version(block);
     return {
         block,
         {start_, version.term, version.serial, setup_.epochs_before + node.epoch_of(node.replicator().clock(block))}};
   }
 
-  [[nodiscard]] ReadAnswer survey(const AsynchronousNode& node) const {
-    ReadAnswer answer{.is_served = true};
+  [[nodiscard]] ReadResponse list_own_blocks(const AsynchronousNode& node) const {
+    ReadResponse answer{.is_served = true};
     for (BlockId b = 0; b < setup_.plan.blocks.size(); ++b) {
-      if (node.replicator().owns(b)) answer.blocks.push_back(stamped(node, b));
+      if (node.replicator().owns(b)) answer.blocks.push_back(stamp_block(node, b));
     }
     return answer;
   }
 
-  void copy_rows(ServiceHost& host, AskedRead asked) {
+  void copy_rows(ServiceHost& host, PendingRead asked) {
     const BlockId block = asked.question.block;
     if (!host.node().replicator().owns(block) || unstable_.size() >= kMostReadsWaiting) return asked.reply({});
-    ReadAnswer answer{.is_served = true, .blocks = {stamped(host.node(), block)}};
+    ReadResponse answer{.is_served = true, .blocks = {stamp_block(host.node(), block)}};
     std::vector<float> values(setup_.trainer.row_values());
     answer.bytes.reserve(asked.question.rows.size() * values.size() * sizeof(float));
     for (const RowIndex row : asked.question.rows) {
@@ -133,7 +133,7 @@ class ReadService final : public RunService {
   ReplicaServer& server_;
   std::uint32_t start_;
   std::shared_ptr<ReadInbox> inbox_;
-  std::vector<Unstable> unstable_;
+  std::vector<UnstableResponse> unstable_;
   std::shared_ptr<void> offer_;
 };
 

@@ -22,7 +22,7 @@ namespace concerto {
 
 // NOLINTNEXTLINE(modernize-pass-by-value): the inputs are mostly references
 ReplicaServer::ReplicaServer(Group& group, const RankedInputs& inputs) : group_(group), inputs_(inputs) {
-  subscription_ = group.on_readers([this](const ReaderRoll& roll) { follow(roll); });
+  subscription_ = group.on_readers_change([this](const ReaderList& roll) { update_readers(roll); });
 }
 
 ReplicaServer::~ReplicaServer() {
@@ -43,36 +43,37 @@ void ReplicaServer::set_origin(const RunOrigin& origin, const Dataset& train) {
   train_ = &train;
 }
 
-std::shared_ptr<void> ReplicaServer::offer(std::vector<BlockRows> blocks, std::shared_ptr<ReplicaSource> source) {
-  const std::string& mark = group_.mark();
+std::shared_ptr<void> ReplicaServer::register_source(std::vector<BlockRows> blocks,
+                                                     std::shared_ptr<ReplicaSource> source) {
+  const std::string& mark = group_.run_id();
   const std::scoped_lock lock(mutex_);
-  const std::uint64_t layout = layout_of(blocks, origin_.refit_epochs > 0 ? mark + " refit" : mark);
-  offer_ = std::make_shared<Offer>(
-      Offer{train_, std::move(blocks), layout, std::move(source), origin_.mean, origin_.snapshots.data});
-  return {offer_.get(), [this](const Offer* made) {
+  const std::uint64_t layout = block_layout_checksum(blocks, origin_.refit_epochs > 0 ? mark + " refit" : mark);
+  offer_ = std::make_shared<SourceRegistration>(
+      SourceRegistration{train_, std::move(blocks), layout, std::move(source), origin_.mean, origin_.snapshots.data});
+  return {offer_.get(), [this](const SourceRegistration* made) {
             const std::scoped_lock withdrawing(mutex_);
             if (offer_.get() == made) offer_.reset();
           }};
 }
 
-void ReplicaServer::follow(const ReaderRoll& roll) {
+void ReplicaServer::update_readers(const ReaderList& roll) {
   const std::scoped_lock lock(mutex_);
   // A reader that is its own certificate authority may have connected under any name. If one loses its trust, all
   // readers are therefore disconnected, and the trusted ones reconnect.
-  const bool has_lost_trust = own_keyring_ && !std::ranges::includes(roll.readers, roll_.readers);
-  roll_ = roll;
+  const bool has_lost_trust = own_keyring_ && !std::ranges::includes(roll.readers, reader_list_.readers);
+  reader_list_ = roll;
   update_trust();
   for (const auto& [address, reader] : readers_) {
-    if (!has_lost_trust && !roll_.revoked.contains(name_in_keys(reader->peer()))) continue;
+    if (!has_lost_trust && !reader_list_.revoked.contains(name_in_keys(reader->peer()))) continue;
     reader->cut({FailureKind::kRefused, "revoked"});
   }
-  if (!roll_.readers.empty() && !opening_) opening_.emplace().push([this] { open(); });
+  if (!reader_list_.readers.empty() && !opening_) opening_.emplace().push([this] { open(); });
 }
 
 void ReplicaServer::update_trust() {
   if (!own_keyring_) return;
   std::vector<std::string> authorities{"none"};  // With an empty list, the keyring's own authority would be trusted.
-  for (const auto& [name, authority] : roll_.readers) authorities.push_back(authority);
+  for (const auto& [name, authority] : reader_list_.readers) authorities.push_back(authority);
   own_keyring_->trust(std::move(authorities));
 }
 
@@ -114,7 +115,7 @@ ChannelEvents ReplicaServer::accept(std::shared_ptr<Channel> channel) {
   const JobStore& meeting_place = group_.setup().meeting_place;
   const std::string who = fmt::format("{} at {}", to_string(channel->peer()), channel->peer_address());
   const std::scoped_lock lock(mutex_);
-  if (roll_.revoked.contains(name_in_keys(channel->peer()))) {
+  if (reader_list_.revoked.contains(name_in_keys(channel->peer()))) {
     meeting_place.audit({"refused", "", who + " is revoked"});
     channel->cut({FailureKind::kRefused, "revoked"});
     return {};
@@ -125,7 +126,7 @@ ChannelEvents ReplicaServer::accept(std::shared_ptr<Channel> channel) {
   readers_[address] = std::move(channel);
   has_readers_ = true;
   return {[this, weak](Channel& from, const Message& message) {
-            if (auto question = parse_read_question(message)) return answer(weak, *std::move(question));
+            if (auto question = parse_read_request(message)) return answer(weak, *std::move(question));
             from.cut({FailureKind::kCorrupt, "the reader sent an invalid request"});
           },
           [this](Channel& ended, const Failure&) {
@@ -135,11 +136,12 @@ ChannelEvents ReplicaServer::accept(std::shared_ptr<Channel> channel) {
           }};
 }
 
-void ReplicaServer::answer(const std::weak_ptr<Channel>& channel, ReadQuestion question) {
+void ReplicaServer::answer(const std::weak_ptr<Channel>& channel, ReadRequest question) {
   std::unique_lock lock(mutex_);
-  const std::shared_ptr<Offer> offer = offer_;
+  const std::shared_ptr<SourceRegistration> offer = offer_;
   lock.unlock();
-  const auto reply = [&group = group_, channel, id = question.id, layout = offer ? offer->layout : 0](ReadAnswer made) {
+  const auto reply = [&group = group_, channel, id = question.id,
+                      layout = offer ? offer->layout : 0](ReadResponse made) {
     // Check the lease last. If it is still valid, this worker owned the data when it was read.
     if (group.is_paused() || group.end()) made = {};
     made.id = id;
@@ -148,17 +150,17 @@ void ReplicaServer::answer(const std::weak_ptr<Channel>& channel, ReadQuestion q
     if (reader && !reader->send(encode_read(made)))
       reader->cut({FailureKind::kLost, "the reader is not consuming its responses"});
   };
-  if (!offer || (question.kind != ReadQuestion::Kind::kSurvey && question.layout != offer->layout)) return reply({});
+  if (!offer || (question.kind != ReadRequest::Kind::kListBlocks && question.layout != offer->layout)) return reply({});
   try {
-    if (question.kind == ReadQuestion::Kind::kDescription) return reply(part_of_description(*offer, question.offset));
-    if (question.kind == ReadQuestion::Kind::kRows && !are_rows_of_block(*offer, question)) return reply({});
-    offer->source->ask(std::move(question), reply);
+    if (question.kind == ReadRequest::Kind::kDescription) return reply(part_of_description(*offer, question.offset));
+    if (question.kind == ReadRequest::Kind::kRows && !are_rows_of_block(*offer, question)) return reply({});
+    offer->source->handle_request(std::move(question), reply);
   } catch (const std::exception&) {  // The ids cannot be read, or memory is short. Training matters more.
     reply({});
   }
 }
 
-bool ReplicaServer::are_rows_of_block(const Offer& offer, const ReadQuestion& question) const {
+bool ReplicaServer::are_rows_of_block(const SourceRegistration& offer, const ReadRequest& question) const {
   const std::size_t row_bytes = (inputs_.options.rank + 1) * sizeof(float);
   if (question.block >= offer.blocks.size() || question.rows.size() > kMostReadBytes / row_bytes + 1) return false;
   const std::vector<RowRange>& pieces = offer.blocks[question.block].pieces;
@@ -168,7 +170,7 @@ bool ReplicaServer::are_rows_of_block(const Offer& offer, const ReadQuestion& qu
   });
 }
 
-ReadAnswer ReplicaServer::part_of_description(Offer& offer, std::uint64_t offset) const {
+ReadResponse ReplicaServer::part_of_description(SourceRegistration& offer, std::uint64_t offset) const {
   if (offer.description.empty()) {
     const Dataset& train = *offer.train;
     const std::string& snapshots = inputs_.config.output.snapshots;
@@ -197,7 +199,7 @@ ReadAnswer ReplicaServer::part_of_description(Offer& offer, std::uint64_t offset
   const std::span<const std::byte> all = offer.description;
   const auto rest = all.subspan(std::min<std::uint64_t>(offset, all.size()));
   const auto part = rest.first(std::min(rest.size(), kMostReadBytes));
-  ReadAnswer made{.is_served = true, .total = all.size(), .bytes = {part.begin(), part.end()}};
+  ReadResponse made{.is_served = true, .total = all.size(), .bytes = {part.begin(), part.end()}};
   if (!part.empty() && part.size() == rest.size()) offer.description = std::vector<std::byte>();
   return made;
 }

@@ -26,11 +26,11 @@ namespace concerto {
 
 class ReplicaSource {
  public:
-  using Reply = std::function<void(ReadAnswer)>;
+  using Reply = std::function<void(ReadResponse)>;
   virtual ~ReplicaSource() = default;
-  /// Handles a `kSurvey` request, or a `kRows` request whose rows are known to be in its block. It is called on the
+  /// Handles a `kListBlocks` request, or a `kRows` request whose rows are known to be in its block. It is called on the
   /// network's thread. `reply` may be called later, from any thread.
-  virtual void ask(ReadQuestion question, Reply reply) = 0;
+  virtual void handle_request(ReadRequest question, Reply reply) = 0;
 };
 
 /// This class is thread-safe.
@@ -45,11 +45,12 @@ class ReplicaServer {
   /// Sets the run's origin and training data. Call this before `offer()`.
   void set_origin(const RunOrigin& origin, const Dataset& train);
   /// Answers readers from `source` until the returned handle is destroyed. The handle must not outlive the server.
-  [[nodiscard]] std::shared_ptr<void> offer(std::vector<BlockRows> blocks, std::shared_ptr<ReplicaSource> source);
+  [[nodiscard]] std::shared_ptr<void> register_source(std::vector<BlockRows> blocks,
+                                                      std::shared_ptr<ReplicaSource> source);
   [[nodiscard]] bool has_readers() const noexcept { return has_readers_; }
 
  private:
-  struct Offer {
+  struct SourceRegistration {
     const Dataset* train = nullptr;
     std::vector<BlockRows> blocks;
     std::uint64_t layout = 0;
@@ -59,13 +60,13 @@ class ReplicaServer {
     std::vector<std::byte> description{};  ///< Cached while a reader fetches it. Only the network's thread uses it.
   };
 
-  void follow(const ReaderRoll& roll);
+  void update_readers(const ReaderList& roll);
   void open();
   void listen();
   [[nodiscard]] ChannelEvents accept(std::shared_ptr<Channel> channel);
-  void answer(const std::weak_ptr<Channel>& channel, ReadQuestion question);
-  [[nodiscard]] ReadAnswer part_of_description(Offer& offer, std::uint64_t offset) const;
-  [[nodiscard]] bool are_rows_of_block(const Offer& offer, const ReadQuestion& question) const;
+  void answer(const std::weak_ptr<Channel>& channel, ReadRequest question);
+  [[nodiscard]] ReadResponse part_of_description(SourceRegistration& offer, std::uint64_t offset) const;
+  [[nodiscard]] bool are_rows_of_block(const SourceRegistration& offer, const ReadRequest& question) const;
   /// Requires `mutex_` to be held.
   void update_trust();
 
@@ -76,8 +77,8 @@ class ReplicaServer {
   std::optional<ReservedPort> port_;
   std::mutex mutex_;  // Guards the following fields.
   RunOrigin origin_;
-  ReaderRoll roll_;
-  std::shared_ptr<Offer> offer_;
+  ReaderList reader_list_;
+  std::shared_ptr<SourceRegistration> offer_;
   std::map<const Channel*, std::shared_ptr<Channel>> readers_;
   /// With etcd, a separate keyring, so that readers are trusted only by this server.
   std::shared_ptr<Keyring> own_keyring_;

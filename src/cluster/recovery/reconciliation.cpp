@@ -63,9 +63,9 @@ class Reconciler {
     // Only SGD restores users from a checkpoint. With ALS, solving them from the current items gets closer to the lost
     // rows than older rows would.
     if (options_->layout.schedule == ScheduleKind::kRotating) {
-      facts.blocks_restored += make_missing([&] { take_from_snapshot(); });
+      facts.blocks_restored += recreate_missing_blocks([&] { restore_from_snapshot(); });
     }
-    facts.blocks_recomputed += make_missing([&] { solve_from_items(); });
+    facts.blocks_recomputed += recreate_missing_blocks([&] { solve_from_items(); });
     CONCERTO_CHECK(plan_.missing.empty(), "users are missing that their owners have solved");
 
     // All workers have what they need, since a wave ends with a barrier. No worker returns until all have dropped the
@@ -127,7 +127,7 @@ class Reconciler {
   }
 
   /// Runs `make` on all members, distributes the new blocks, and returns how many blocks are no longer missing.
-  std::uint32_t make_missing(const std::function<void()>& make) {
+  std::uint32_t recreate_missing_blocks(const std::function<void()>& make) {
     const std::size_t before = plan_.missing.size();
     if (before == 0) return 0;
     steps_.work_together(make);
@@ -136,7 +136,7 @@ class Reconciler {
   }
 
   /// Restores only rows that will be trained further, because in a final result, old users would not match the items.
-  void take_from_snapshot() {
+  void restore_from_snapshot() {
     if (place() != 0 || !options_->read_snapshot || plan_.standing.phase != Standing::Phase::kTraining) return;
     std::vector<EpochBlock> blocks;
     std::vector<RowRange> rows;

@@ -28,19 +28,19 @@ class RecoveryPlanner {
       const std::vector<Rank> holders = holders_of_users(b);
       const std::set<std::uint32_t> newest{plan_.user_clocks[b]};
       const bool keeps_best = layout_->keeps_best_users || planted(NodeBug::kKeepReplacedUsers);
-      for (const std::uint32_t epoch : keeps_best ? with_best(newest) : newest) {
+      for (const std::uint32_t epoch : keeps_best ? with_best_epoch(newest) : newest) {
         const EpochBlock users{Side::kUsers, b, epoch};
-        if (!supply(users, holders)) plan_.missing.push_back({users, holders.front()});
+        if (!plan_block_transfers(users, holders)) plan_.missing.push_back({users, holders.front()});
       }
     }
     for (std::uint32_t b = 0; b < plan_.item_clocks.size(); ++b) {
-      std::set<std::uint32_t> epochs = with_best({plan_.item_clocks[b]});
+      std::set<std::uint32_t> epochs = with_best_epoch({plan_.item_clocks[b]});
       // Keep these items, because users that are lost now or later in this epoch are solved from them.
       if (is_training() && plan_.standing.are_users_apart && !planted(NodeBug::kForgetOlderItems)) {
         epochs.insert(plan_.standing.epoch);
       }
       for (const std::uint32_t epoch : epochs) {
-        if (!supply({Side::kItems, b, epoch}, layout_->staying)) return std::nullopt;
+        if (!plan_block_transfers({Side::kItems, b, epoch}, layout_->staying)) return std::nullopt;
       }
     }
     for (auto& [pair, blocks] : transfers_) plan_.transfers.push_back({pair.first, pair.second, std::move(blocks)});
@@ -83,7 +83,7 @@ class RecoveryPlanner {
     }
   }
 
-  [[nodiscard]] std::set<std::uint32_t> with_best(std::set<std::uint32_t> epochs) const {
+  [[nodiscard]] std::set<std::uint32_t> with_best_epoch(std::set<std::uint32_t> epochs) const {
     if (plan_.standing.best_epoch > 0 && !planted(NodeBug::kForgetBestEpoch)) epochs.insert(plan_.standing.best_epoch);
     return epochs;
   }
@@ -100,7 +100,7 @@ class RecoveryPlanner {
   }
 
   /// Plans the transfers that give `block` to all `places`. Returns false if no member holds it.
-  bool supply(const EpochBlock& block, std::span<const Rank> places) {
+  bool plan_block_transfers(const EpochBlock& block, std::span<const Rank> places) {
     const Rank source = source_of(block);
     for (const Rank place : places) {
       plan_.needs[place].push_back(block);

@@ -39,9 +39,9 @@ int lock_byte(int descriptor, int command, short kind, std::int64_t byte) {
 
 }  // namespace
 
-SurvivorsTurn::SurvivorsTurn(std::filesystem::path file, std::chrono::milliseconds limit) : file_(std::move(file)) {
+SurvivorLock::SurvivorLock(std::filesystem::path file, std::chrono::milliseconds limit) : file_(std::move(file)) {
   const auto end = std::chrono::steady_clock::now() + limit;
-  while (!try_to_take()) {  // Poll, because flock has no timeout and the holder may be frozen.
+  while (!try_lock_file()) {  // Poll, because flock has no timeout and the holder may be frozen.
     if (std::chrono::steady_clock::now() >= end) {
       throw Error(ErrorCode::kIo, "timed out waiting for another worker to finish saving the model", file_.string());
     }
@@ -49,7 +49,7 @@ SurvivorsTurn::SurvivorsTurn(std::filesystem::path file, std::chrono::millisecon
   }
 }
 
-bool SurvivorsTurn::try_to_take() {
+bool SurvivorLock::try_lock_file() {
   descriptor_.reset(open(file_.c_str(), O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0666));
   if (!descriptor_) throw io_error("create", file_.string());
   const bool is_locked = flock(descriptor_.get(), LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK;
@@ -64,7 +64,7 @@ bool SurvivorsTurn::try_to_take() {
   return false;
 }
 
-SurvivorsTurn::~SurvivorsTurn() {
+SurvivorLock::~SurvivorLock() {
   unlink(file_.c_str());
 }
 
@@ -93,7 +93,7 @@ void mark_as_salvaged(Model& model, const std::string& mark) {
   model.trained_json = trained.dump();
 }
 
-ModelPlaces::ModelPlaces(std::vector<std::filesystem::path> places) : places_(std::move(places)) {
+ModelLocations::ModelLocations(std::vector<std::filesystem::path> places) : places_(std::move(places)) {
   try {
     for (const std::filesystem::path& model : models()) before_.push_back(identity_of_manifest(model));
   } catch (const std::exception&) {
@@ -101,7 +101,7 @@ ModelPlaces::ModelPlaces(std::vector<std::filesystem::path> places) : places_(st
   }
 }
 
-std::vector<std::filesystem::path> ModelPlaces::models() const {
+std::vector<std::filesystem::path> ModelLocations::models() const {
   std::vector<std::filesystem::path> found;
   for (const std::filesystem::path& place : places_) {
     for (const std::string& name : version_names(place)) found.push_back(ModelTarget(place, name, false).reference());
@@ -110,7 +110,7 @@ std::vector<std::filesystem::path> ModelPlaces::models() const {
   return found;
 }
 
-std::optional<std::filesystem::path> ModelPlaces::newcomer(const std::string& mark) const {
+std::optional<std::filesystem::path> ModelLocations::find_new_model(const std::string& mark) const {
   for (const std::filesystem::path& model : models()) {
     if (std::ranges::find(before_, identity_of_manifest(model)) != before_.end()) continue;
     if (json_string_at(read_manifest(model), "/trained/failed_run").value_or("") == mark) return model;

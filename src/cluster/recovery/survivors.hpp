@@ -18,17 +18,17 @@ namespace concerto {
 
 /// An exclusive lock on a file. The file exists only while a process holds the lock, or if one was killed while holding
 /// it.
-class SurvivorsTurn {
+class SurvivorLock {
  public:
   /// Waits for the lock. Throws Error{kIo} if `limit` expires or the file cannot be created. If the file system has no
   /// locks, every caller succeeds.
-  SurvivorsTurn(std::filesystem::path file, std::chrono::milliseconds limit);
-  ~SurvivorsTurn();
-  SurvivorsTurn(const SurvivorsTurn&) = delete;
-  SurvivorsTurn& operator=(const SurvivorsTurn&) = delete;
+  SurvivorLock(std::filesystem::path file, std::chrono::milliseconds limit);
+  ~SurvivorLock();
+  SurvivorLock(const SurvivorLock&) = delete;
+  SurvivorLock& operator=(const SurvivorLock&) = delete;
 
  private:
-  [[nodiscard]] bool try_to_take();
+  [[nodiscard]] bool try_lock_file();
 
   std::filesystem::path file_;
   Descriptor descriptor_;
@@ -56,12 +56,12 @@ class RunPresence {
 void mark_as_salvaged(Model& model, const std::string& mark);
 
 /// The locations where a run may save a model, and the models that were there when the run began.
-class ModelPlaces {
+class ModelLocations {
  public:
-  explicit ModelPlaces(std::vector<std::filesystem::path> places);
+  explicit ModelLocations(std::vector<std::filesystem::path> places);
   /// Returns a model or model version that has appeared since construction and was salvaged by the run `mark`. If
   /// `mark` is empty, it looks for a new model that was not salvaged.
-  [[nodiscard]] std::optional<std::filesystem::path> newcomer(const std::string& mark) const;
+  [[nodiscard]] std::optional<std::filesystem::path> find_new_model(const std::string& mark) const;
 
  private:
   [[nodiscard]] std::vector<std::filesystem::path> models() const;

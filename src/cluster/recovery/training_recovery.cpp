@@ -21,7 +21,7 @@ namespace {
 
 /// Returns freed memory to the system every few blocks, while blocks move one by one between the factor matrices and
 /// the holdings.
-void release_now_and_then(std::uint32_t block) {
+void release_memory_periodically(std::uint32_t block) {
   constexpr std::uint32_t kBlocksAtATime = 16;
   if (block % kBlocksAtATime == kBlocksAtATime - 1) release_freed_memory();
 }
@@ -212,7 +212,7 @@ void Training::restore(Side side, std::span<const std::uint32_t> clocks) {
     }
     if (!is_saved || newest.epoch > course_.epoch) holdings.drop_block(newest);
     if (!is_saved) holdings.drop_block(best);
-    release_now_and_then(b);
+    release_memory_periodically(b);
   }
   if (!is_saved) holdings.drop([side](const EpochBlock& block) { return block.side == side; });
   release_freed_memory();
@@ -229,7 +229,7 @@ void Training::load_kept(Side side) {
     run_.holdings->load(block, mine.store.factors(), {});
     run_.holdings->drop_block(block);
     mine.kept_clocks[b] = kept_.epoch;
-    release_now_and_then(b);
+    release_memory_periodically(b);
   }
 }
 

@@ -18,7 +18,7 @@ namespace {
 /// Outsiders can cause "refused" events, so these are limited to keep them from flooding the store.
 constexpr std::size_t kMostUnsentRefusals = 256;
 constexpr std::chrono::milliseconds kBetweenReports{10};
-constexpr std::chrono::seconds kScribePatience{5};
+constexpr std::chrono::seconds kAuditFlushTimeout{5};
 
 }  // namespace
 
@@ -40,11 +40,11 @@ void begin_audit_log(Store& store, const std::string& path, const std::string& j
   if (!problem.empty()) throw fail(problem);
 }
 
-StoreEntry reported_entry(const Identity& who, const std::string& name, const AuditEvent& event) {
+StoreEntry make_audit_entry(const Identity& who, const std::string& name, const AuditEvent& event) {
   return {fmt::format("{}{}/{}", run_keys::kAuditEvents, name_in_keys(who), name), event.kind + ' ' + event.what};
 }
 
-std::optional<AuditHead> audit_head_in(Store& store) {
+std::optional<AuditHead> read_audit_head(Store& store) {
   if (const auto failure = store.get(run_keys::kAuditFailure); failure && failure.value()) return std::nullopt;
   const auto found = store.get(run_keys::kAuditHead);
   return found && found.value() ? parse_audit_head(found.value()->value) : std::nullopt;
@@ -56,10 +56,10 @@ AuditTrail::AuditTrail(Store& store, Identity self)
 void AuditTrail::add(const AuditEvent& event) {
   const std::scoped_lock lock(mutex_);
   if (event.kind == "refused" && unsent_.size() >= kMostUnsentRefusals) {
-    ++surplus_;
+    ++dropped_refusals_;
     return;
   }
-  last_key_ = unsent_.emplace_back(reported_entry(self_, std::to_string(++added_), event)).key;
+  last_key_ = unsent_.emplace_back(make_audit_entry(self_, std::to_string(++added_), event)).key;
   changed_.notify_all();
 }
 
@@ -72,19 +72,19 @@ void AuditTrail::send(const std::stop_token& stop) {
     lock.lock();
     if (!put && stop.stop_requested()) return;
     if (put || !may_pass(put.failure())) unsent_.pop_front();
-    if (unsent_.empty() && surplus_ > 0) {
+    if (unsent_.empty() && dropped_refusals_ > 0) {
       const AuditEvent rest{
           "refused", "",
-          fmt::format("{} more not logged individually (rate limit exceeded)", std::exchange(surplus_, 0))};
-      unsent_.push_back(reported_entry(self_, std::to_string(++added_), rest));
+          fmt::format("{} more not logged individually (rate limit exceeded)", std::exchange(dropped_refusals_, 0))};
+      unsent_.push_back(make_audit_entry(self_, std::to_string(++added_), rest));
     }
     changed_.notify_all();
     changed_.wait_for(lock, stop, kBetweenReports, [] { return false; });
   }
 }
 
-std::optional<AuditHead> AuditTrail::settled_head() {
-  const auto deadline = std::chrono::steady_clock::now() + kScribePatience;
+std::optional<AuditHead> AuditTrail::flush_and_read_head() {
+  const auto deadline = std::chrono::steady_clock::now() + kAuditFlushTimeout;
   std::unique_lock lock(mutex_);
   changed_.wait_until(lock, deadline, [this] { return unsent_.empty(); });
   const std::string key = last_key_;
@@ -93,7 +93,7 @@ std::optional<AuditHead> AuditTrail::settled_head() {
     if (const auto found = store_.get(key); !found || !found.value()) break;
     std::this_thread::sleep_for(2 * kBetweenReports);
   }
-  return audit_head_in(store_);
+  return read_audit_head(store_);
 }
 
 }  // namespace concerto

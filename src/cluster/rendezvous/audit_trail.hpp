@@ -23,11 +23,11 @@ namespace concerto {
 void begin_audit_log(Store& store, const std::string& path, const std::string& job, std::chrono::milliseconds limit);
 
 /// Returns the store entry by which `who` reports an event. `name` must be unique among the events of `who`.
-[[nodiscard]] StoreEntry reported_entry(const Identity& who, const std::string& name, const AuditEvent& event);
+[[nodiscard]] StoreEntry make_audit_entry(const Identity& who, const std::string& name, const AuditEvent& event);
 
 /// Returns the head of the audit log. Returns nullopt if the job keeps no log, the launcher cannot write it, or the
 /// store does not answer.
-[[nodiscard]] std::optional<AuditHead> audit_head_in(Store& store);
+[[nodiscard]] std::optional<AuditHead> read_audit_head(Store& store);
 
 /// Queues events and sends them from a background thread. This class is thread-safe.
 class AuditTrail {
@@ -37,7 +37,7 @@ class AuditTrail {
   /// Queues an event without blocking. The event is attributed to this worker, whichever author `event` names.
   void add(const AuditEvent& event);
   /// Waits a few seconds for the launcher to log all added events, and then returns the newest head of the log.
-  [[nodiscard]] std::optional<AuditHead> settled_head();
+  [[nodiscard]] std::optional<AuditHead> flush_and_read_head();
 
  private:
   void send(const std::stop_token& stop);
@@ -48,7 +48,8 @@ class AuditTrail {
   std::condition_variable_any changed_;
   std::deque<StoreEntry> unsent_;
   std::uint64_t added_ = 0;
-  std::uint64_t surplus_ = 0;  ///< The number of "refused" events that were dropped because the queue was full.
+  std::uint64_t dropped_refusals_ =
+      0;  ///< The number of "refused" events that were dropped because the queue was full.
   std::string last_key_;
   std::jthread thread_;
 };

@@ -145,7 +145,7 @@ void JobStore::audit(const AuditEvent& event) const {
 }
 
 std::optional<AuditHead> JobStore::audit_head() const {
-  return trail_ ? trail_->settled_head() : std::nullopt;
+  return trail_ ? trail_->flush_and_read_head() : std::nullopt;
 }
 
 void JobStore::trust(std::vector<std::string> authorities) const {

@@ -12,7 +12,7 @@
 namespace concerto {
 
 class RunSnapshots;
-struct MemoryVerdict;
+struct MemoryCheckResult;
 
 /// The arguments of `train()` on this worker.
 struct RankedInputs {
@@ -20,11 +20,11 @@ struct RankedInputs {
   const LoadedData& data;
   TrainOptions options;
   const std::optional<WarmStart>& warm_start;
-  RunSnapshots* snapshots = nullptr;      ///< Null if no checkpoints are taken.
-  double load_seconds = 0.0;              ///< The time that loading `data` took.
-  const MemoryVerdict* memory = nullptr;  ///< Null means that there is enough memory for any layout.
-  bool has_left_gpu = false;              ///< Some worker has fallen back to the CPU since the workers connected.
-  bool has_page = false;                  ///< Whether the coordinator keeps a history for `train --page`.
+  RunSnapshots* snapshots = nullptr;          ///< Null if no checkpoints are taken.
+  double load_seconds = 0.0;                  ///< The time that loading `data` took.
+  const MemoryCheckResult* memory = nullptr;  ///< Null means that there is enough memory for any layout.
+  bool has_left_gpu = false;                  ///< Some worker has fallen back to the CPU since the workers connected.
+  bool has_page = false;                      ///< Whether the coordinator keeps a history for `train --page`.
   /// The inputs for the second training of `solver.refit`, except for its number of epochs.
   const RankedInputs* refit = nullptr;
   std::optional<std::uint64_t> replaced_digest{};  ///< See FounderOrigin.

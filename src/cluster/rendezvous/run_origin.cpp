@@ -20,7 +20,7 @@ constexpr auto kOriginCodec = make_codec<RunOrigin>([](auto& fields, auto& origi
   fields(founder.began, founder.load_seconds, founder.model, founder.warm_rank, founder.has_biases, founder.gpu_link);
   fields(origin.measures_epochs, origin.lacks_memory, origin.least_workers, origin.refit_epochs, origin.has_left_gpu);
   fields(founder.replaced_digest);
-  auto& dial = origin.dial;
+  auto& dial = origin.level_control;
   fields(origin.training_began, dial.control, dial.placement, dial.setting.steps[0], dial.setting.steps[1]);
   for (auto& table : dial.setting.levels) fields(table.level, table.max_lag);
 });
@@ -38,7 +38,7 @@ std::string encode_origin(const RunOrigin& origin) {
 
 RunOrigin parse_origin(std::string_view bytes) {
   RunOrigin origin = kOriginCodec.decode_or_throw(bytes, "start record of the run");
-  for (TableLevel& table : origin.dial.setting.levels) table.level = std::min(table.level, Level::kEventual);
+  for (TableLevel& table : origin.level_control.setting.levels) table.level = std::min(table.level, Level::kEventual);
   return origin;
 }
 

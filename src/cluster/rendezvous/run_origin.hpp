@@ -33,11 +33,11 @@ struct FounderOrigin {
 };
 
 /// The consistency settings that `concerto job` needs, since it has no access to the configuration.
-struct DialOrigin {
+struct LevelControlOrigin {
   std::string control{};
   std::string placement{};
   DialSetting setting{};  ///< The setting before any change.
-  bool operator==(const DialOrigin&) const = default;
+  bool operator==(const LevelControlOrigin&) const = default;
 };
 
 struct RunOrigin {
@@ -51,7 +51,7 @@ struct RunOrigin {
   /// which configuration keys they set explicitly.
   bool measures_epochs = false;
   double training_began = 0.0;  ///< When training first began, in seconds since 1970.
-  DialOrigin dial{};
+  LevelControlOrigin level_control{};
   bool lacks_memory = false;        ///< Whether some initial worker lacks the memory for the replicated layout.
   std::uint32_t least_workers = 1;  ///< With fewer workers, some initial worker would lack the memory for its share.
   std::uint32_t refit_epochs = 0;   ///< Positive once the run has begun its refit.

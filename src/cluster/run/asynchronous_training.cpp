@@ -28,8 +28,8 @@ namespace concerto {
 namespace {
 
 /// A rollback takes back factors, not the level.
-DialPosition dial_at(const AsynchronousSetup& setup, const Roster& start) {
-  DialPosition position{setup.first_setting};
+LevelState dial_at(const AsynchronousSetup& setup, const Roster& start) {
+  LevelState position{setup.first_setting};
   for (const Roster& each : setup.group.rosters_after(0)) {
     if (each.epoch < start.epoch) position.follow(each);
   }
@@ -67,9 +67,10 @@ BlockPlan plan_of(const AsynchronousSetup& setup, const Roster& start, const Dia
   const ReplicationConfig& config = setup.group.setup().config.replication;
   // Fewer steps take several blocks each; blocks stay small enough to be moved.
   const std::uint32_t steps = std::max(config.rounds, DialSetting{}.steps.front());
-  BlockPlan plan = plan_blocks(setup.data.lengths(Side::kUsers), setup.data.lengths(Side::kItems), setup.options,
-                               static_cast<Rank>(start.members.size()),
-                               precision_of(config, setup.options.traits(), setting), steps, hot_rows_of(config));
+  BlockPlan plan =
+      plan_blocks(setup.data.lengths(Side::kUsers), setup.data.lengths(Side::kItems), setup.options,
+                  static_cast<Rank>(start.members.size()), precision_of(config, setup.options.traits(), setting), steps,
+                  configured_hot_rows(config));
   plan.most_payload_bytes = most_block_bytes(setup.group.capacity());
   require_messages_that_pass(plan, setup.group.capacity());
   return plan;
@@ -129,7 +130,7 @@ std::vector<RowRange> users_held_by(const Membership& record, const BlockPlan& p
 }  // namespace
 
 std::vector<RowRange> users_at_start(const AsynchronousSetup& setup, const Roster& roster) {
-  const Roster start = last_start(setup.group, roster);
+  const Roster start = last_starting_roster(setup.group, roster);
   const BlockPlan plan = plan_of(setup, start, dial_at(setup, start).setting);
   return users_held_by(GroupMembers(setup, plan, start).owners().record(), plan, setup.group.setup().job.rank);
 }
@@ -180,7 +181,7 @@ class AsynchronousTraining::Impl {
 
   AsynchronousSetup setup_;
   Roster start_;
-  DialPosition dial_;  ///< then
+  LevelState dial_;  ///< then
   BlockPlan plan_;
   AsynchronousOptions node_;
   GroupMembers members_;
@@ -198,7 +199,7 @@ class AsynchronousTraining::Impl {
 
 AsynchronousTraining::Impl::Impl(AsynchronousSetup setup, const Roster& roster, std::optional<TrainingState> from)
     : setup_(std::move(setup)),
-      start_(last_start(setup_.group, roster)),
+      start_(last_starting_roster(setup_.group, roster)),
       dial_(dial_at(setup_, start_)),
       plan_(plan_of(setup_, start_, dial_.setting)),
       node_(node_options(setup_, plan_, dial_.setting)),
@@ -220,7 +221,8 @@ AsynchronousTraining::Impl::Impl(AsynchronousSetup setup, const Roster& roster, 
 void AsynchronousTraining::Impl::make_services() {
   LevelRequests requests{std::bind_front(&GroupMembers::level_request, &members_),
                          std::bind_front(&Group::answer, &setup_.group)};
-  DialService* const dial = add(make_dial_service(for_services_, dial_, std::move(requests), setup_.dial_meter));
+  LevelChangeService* const dial =
+      add(make_level_change_service(for_services_, dial_, std::move(requests), setup_.dial_meter));
   epoch_service_ = add(make_epoch_service(for_services_, setup_.epochs, epochs_, [this](const EpochRecord& record) {
     if (on_epoch_) on_epoch_(record);
   }));
@@ -230,8 +232,8 @@ void AsynchronousTraining::Impl::make_services() {
   if (node_.is_leased) add(make_lease_service(for_services_));
   if (config().replication.control != "auto" || node_.has_deadlines) return;
   AutoServiceCallbacks links;
-  links.request_change = std::bind_front(&DialService::wish, dial);
-  links.is_fixed_by_operator = [dial] { return dial->position().is_held; };
+  links.request_change = std::bind_front(&LevelChangeService::request_change, dial);
+  links.is_fixed_by_operator = [dial] { return dial->level_state().is_set_by_operator; };
   links.drift = [sentinel](Side side) { return sentinel->drift()[static_cast<std::size_t>(side)]; };
   links.loss = [this] { return epoch_service_->last_loss(); };
   add(make_auto_service(for_services_, std::move(links)));
@@ -253,7 +255,7 @@ Roster AsynchronousTraining::Impl::train(const TrainObserver& observer, const st
   if (setup_.snapshots != nullptr) {
     run.snapshots = &snapshots_.emplace(BlockSnapshots::Setup{*setup_.snapshots, trainer_, plan_, setup_.options,
                                                               epochs_, setup_.epochs_before, job().rank});
-    members_.lead(*run.snapshots);
+    members_.attach_snapshots(*run.snapshots);
   }
   if (members_.follow() != nullptr) drive_over_mesh(std::move(run));
   members_.throw_if_wait_failed();
@@ -261,7 +263,7 @@ Roster AsynchronousTraining::Impl::train(const TrainObserver& observer, const st
   if (last.stage == RunStage::kConcluding && complete_epochs() == 0 && last.has(job().rank, job().incarnation)) {
     throw Error(ErrorCode::kCancelled, "stopped before the first epoch was complete");
   }
-  if (const auto end = setup_.group.end()) throw error_of(end->why, job().rank);
+  if (const auto end = setup_.group.end()) throw make_run_error(end->why, job().rank);
   return last;
 }
 

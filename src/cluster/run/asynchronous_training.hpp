@@ -22,7 +22,7 @@
 
 namespace concerto {
 
-class DialMeter;
+class LevelChangeMeter;
 class ReplicaServer;
 class RunSnapshots;
 
@@ -40,7 +40,7 @@ struct AsynchronousSetup {
   const Dataset& data;
   TrainOptions options;  ///< with the mean in its objective
   const std::optional<WarmStart>& warm_start;
-  DialMeter& dial_meter;
+  LevelChangeMeter& dial_meter;
   DialSetting first_setting;        ///< before any change
   std::uint32_t epochs_before = 0;  ///< of the state that the last kStarting gave out; fewer than the options'
   StepWatch watch{};

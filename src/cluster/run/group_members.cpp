@@ -15,7 +15,7 @@ GroupMembers::GroupMembers(const AsynchronousSetup& setup, const BlockPlan& plan
               setup.group.capacity(), start),
       roster_(start) {}
 
-bool GroupMembers::is_in(const Roster& roster) const {
+bool GroupMembers::has_this_worker(const Roster& roster) const {
   const JobEnvironment& job = setup_.group.setup().job;
   return roster.has(job.rank, job.incarnation);
 }
@@ -47,7 +47,7 @@ const Membership* GroupMembers::follow() {
     if (moved && !is_order(roster_.change)) {
       changes_.push_back({roster_, owners_.record().epoch, {roster_.epoch, owners_.record().places.size(), *moved}});
     }
-    if (snapshots_ != nullptr && is_in(roster_)) snapshots_->follow(roster_);
+    if (snapshots_ != nullptr && has_this_worker(roster_)) snapshots_->follow(roster_);
   }
   level_request_ = setup_.group.level_request(roster_.epoch);
   return setup_.group.end() ? nullptr : &owners_.record();
@@ -76,7 +76,7 @@ void GroupMembers::resumed(std::uint64_t record) {
   if (!setup_.on_resumed || owners_.record().is_leaving(setup_.group.setup().job.rank)) return;
   for (; resumed_ < changes_.size() && changes_[resumed_].record <= record; ++resumed_) {
     const Change& change = changes_[resumed_];
-    if (is_in(change.roster)) setup_.on_resumed(change.roster, change.moves);
+    if (has_this_worker(change.roster)) setup_.on_resumed(change.roster, change.moves);
   }
 }
 

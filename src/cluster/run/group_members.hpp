@@ -29,7 +29,7 @@ class GroupMembers final : public RunMembers {
   GroupMembers(const AsynchronousSetup& setup, const BlockPlan& plan, const Roster& start);
 
   /// Makes `follow()` pass every view that contains this worker on to `snapshots`. Call this before `follow()`.
-  void lead(BlockSnapshots& snapshots) noexcept { snapshots_ = &snapshots; }
+  void attach_snapshots(BlockSnapshots& snapshots) noexcept { snapshots_ = &snapshots; }
   [[nodiscard]] const BlockOwners& owners() const noexcept { return owners_; }
   /// Returns the last view that `follow()` has processed.
   [[nodiscard]] const Roster& roster() const noexcept { return roster_; }
@@ -47,8 +47,8 @@ class GroupMembers final : public RunMembers {
   void poll(const std::stop_token& stop) override;
   [[nodiscard]] bool is_paused() const override { return wait_.has_value() || setup_.group.is_paused(); }
   void report(const Heartbeat& heartbeat, const std::string& place) override { setup_.group.report(heartbeat, place); }
-  void lost_touch(Rank rank) override { setup_.group.lost_touch(rank); }
-  void miss_link(RankLife peer, Tick silence) override { setup_.group.miss_link(peer, silence); }
+  void lost_touch(Rank rank) override { setup_.group.report_closed_connection(rank); }
+  void miss_link(RankLife peer, Tick silence) override { setup_.group.report_dead_link(peer, silence); }
   void offer(std::uint32_t after, RosterChange change, const std::string& evidence, const std::string& order) override {
     setup_.group.offer(after, change, evidence, order);
   }
@@ -61,7 +61,7 @@ class GroupMembers final : public RunMembers {
     std::uint64_t record = 0;
     BlockMoves moves;
   };
-  [[nodiscard]] bool is_in(const Roster& roster) const;
+  [[nodiscard]] bool has_this_worker(const Roster& roster) const;
   /// Returns the new views up to the last one with enough workers, and starts or ends the wait for more workers.
   [[nodiscard]] std::vector<Roster> rosters_to_follow();
 

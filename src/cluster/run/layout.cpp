@@ -45,7 +45,7 @@ bool are_products_faster(const CollectiveBytes& bytes, const TrainOptions& optio
          static_cast<double>(bytes.factors_epoch - bytes.products_epoch) / gpu_link;
 }
 
-CollectiveWish wish_of(const Config& config) {
+CollectiveWish requested_collective(const Config& config) {
   using Kind = CollectiveWish::Kind;
   const std::string& word = config.replication.collective;
   const Kind kind = word == "grams" ? Kind::kGrams : (word == "factors" ? Kind::kFactors : Kind::kAuto);
@@ -100,7 +100,7 @@ ShardedOptions layout_by_users(const Config& config, const TrainOptions& options
   layout.ranks = founders;
   layout.digest_every = replication.digest_every;
   layout.only_concludes = replication.is_asynchronous() && founders > 1;
-  layout.collective = choose_collective(users.rows, items.rows, options, founders, wish_of(config));
+  layout.collective = choose_collective(users.rows, items.rows, options, founders, requested_collective(config));
   layout.sends_changes = replication.precision == "int8";
   const CollectiveBytes bytes = collective_bytes(users.rows, items.rows, options, founders, layout.sends_changes);
   if (layout.sends_changes && (replication.layout == "replicated" || bytes.factors_epoch <= bytes.grams_epoch))

@@ -20,7 +20,7 @@ bool RankedTraining::can_change_layout() const {
 
 void RankedTraining::agree_on_room(RankSteps& steps) {
   const Rank own = inputs().memory != nullptr ? inputs().memory->least_to_replicate : 1;
-  if (can_change_layout()) least_to_replicate_ = std::ranges::max(values_of_ranks(steps, own));
+  if (can_change_layout()) least_to_replicate_ = std::ranges::max(all_gather_values(steps, own));
 }
 
 void RankedTraining::serve_level_requests(const Roster& roster, StrongHooks& hooks) {
@@ -29,8 +29,8 @@ void RankedTraining::serve_level_requests(const Roster& roster, StrongHooks& hoo
     hooks.take_state = [this](TrainingState state) { gathered_ = std::move(state); };
   if (roster.index_of(job_.rank) != 0) return;
   const auto taken = std::make_shared<std::optional<DialWish>>();
-  hooks.adjourns = [this, taken, &roster] { return (*taken = take_level_request(roster)).has_value(); };
-  hooks.on_adjourned = [this, taken, &roster] {
+  hooks.should_pause = [this, taken, &roster] { return (*taken = take_level_request(roster)).has_value(); };
+  hooks.on_paused = [this, taken, &roster] {
     const std::optional<DialWish>& wish = *taken;
     if (!wish) return;
     const Standing standing = trainer().standing();
@@ -45,9 +45,9 @@ void RankedTraining::serve_level_requests(const Roster& roster, StrongHooks& hoo
 std::optional<DialWish> RankedTraining::take_level_request(const Roster& roster) {
   const std::optional<OperatorRequest> request = group_->level_request(roster.epoch);
   if (!request) return std::nullopt;
-  DialPosition position{origin_.dial.setting};
+  LevelState position{origin_.level_control.setting};
   for (const Roster& each : group_->rosters_after(0)) position.follow(each);
-  auto verdict = judge_level_request(request->level, position, true, origin_.dial.setting);
+  auto verdict = interpret_level_request(request->level, position, true, origin_.level_control.setting);
   DialWish* const wish = std::get_if<DialWish>(&verdict);
   const std::string answer = wish != nullptr ? refuse_replicas(roster, wish->setting) : std::get<std::string>(verdict);
   if (wish == nullptr || !answer.empty()) {

@@ -70,10 +70,10 @@ class Writing {
   bool is_writer_ = false;
   std::vector<Rank> writers_;
   std::optional<StagedModel> staged_;
-  std::optional<SpreadUpload> upload_;
+  std::optional<DistributedUpload> upload_;
   std::vector<model::FileRecord> records_;
-  std::vector<SpreadFiles::Store> stores_;      ///< by record
-  std::map<std::size_t, StoredPlaces> places_;  ///< by record, for those in the staged folder
+  std::vector<DistributedFiles::Store> stores_;  ///< by record
+  std::map<std::size_t, StoredPlaces> places_;   ///< by record, for those in the staged folder
 };
 
 std::uint64_t bytes_of_piece(const model::FileRecord& file) {
@@ -103,7 +103,7 @@ void Writing::find() {
   steps_.broadcast(0, std::as_writable_bytes(std::span(&announcement_, 1)));
   announcement_.folder.back() = announcement_.token.back() = '\0';
   is_writer_ = steps_.rank() == 0 || sees_folder();
-  const std::vector<std::uint8_t> sees = values_of_ranks(steps_, static_cast<std::uint8_t>(is_writer_));
+  const std::vector<std::uint8_t> sees = all_gather_values(steps_, static_cast<std::uint8_t>(is_writer_));
   for (Rank rank = 0; rank < steps_.ranks(); ++rank) {
     if (sees[rank] != 0) writers_.push_back(rank);
   }
@@ -126,7 +126,7 @@ void Writing::open_files(StoredPlaces::Open open) {
 }
 
 void Writing::write_rows(const ShardPlan& plan, const ModelTarget& target) {
-  SpreadFiles spread(steps_, writers_);
+  DistributedFiles spread(steps_, writers_);
   std::vector<model::FileWritePlan> files;
   steps_.work_as_team([&](const data::Team& team) {
     const auto share = [&](const TableShards& shards) {
@@ -143,9 +143,9 @@ void Writing::write_rows(const ShardPlan& plan, const ModelTarget& target) {
     model::FileRecord& record = records_.emplace_back(files[k].record);
     const std::uint64_t step = bytes_of_piece(record);
     record.checksums.resize((record.bytes + step - 1) / step);
-    const bool is_uploaded = SpreadUpload::takes(directory, record.bytes);
+    const bool is_uploaded = DistributedUpload::should_upload_jointly(directory, record.bytes);
     if (is_uploaded && !upload_) upload_.emplace(steps_, folder(), directory);
-    SpreadFiles& to = is_uploaded ? upload_.value().files() : spread;
+    DistributedFiles& to = is_uploaded ? upload_.value().files() : spread;
     const std::size_t file = to.add(record.bytes, step, [this, k](std::uint64_t piece, auto bytes) {
       stores_[k](piece, bytes);
       records_[k].checksums[piece] = checksum(bytes);
@@ -153,7 +153,7 @@ void Writing::write_rows(const ShardPlan& plan, const ModelTarget& target) {
     if (is_uploaded) stores_[k] = upload_.value().begin(record.name, record.bytes, step, model_.key);
     for (const auto& task : files[k].tasks)
       tasks[is_uploaded ? 1 : 0].emplace_back(
-          [&task, &to, file] { task(std::bind_front(&SpreadFiles::write, &to, file)); });
+          [&task, &to, file] { task(std::bind_front(&DistributedFiles::write, &to, file)); });
   }
   open_files(StoredPlaces::Open::kMake);
   open_files(StoredPlaces::Open::kExisting);

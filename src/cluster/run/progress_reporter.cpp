@@ -12,11 +12,11 @@
 
 namespace concerto {
 
-monitor::EpochPoint point_of(const EpochRecord& record) {
+monitor::EpochPoint make_epoch_point(const EpochRecord& record) {
   return {record.epoch, record.loss, record.test, record.validation, record.ranked_one_in > 1};
 }
 
-void complete_progress(monitor::WorkerProgress& progress, const RunSnapshots* snapshots, double began) {
+void add_process_facts(monitor::WorkerProgress& progress, const RunSnapshots* snapshots, double began) {
   progress.host = machine_name();
   progress.resident_bytes = resident_bytes();
   if (snapshots != nullptr && progress.run)
@@ -31,7 +31,7 @@ std::shared_ptr<void> ProgressReporter::start(const Group& group, const DialSett
   constexpr std::size_t kWorkersPerPause = 16;
   const std::scoped_lock lock(mutex_);
   group_ = &group;
-  dial_.setting = dial;
+  level_state_.setting = dial;
   is_synchronous_ = is_synchronous;
   const auto pause = kShortestPause * (1 + (group.roster().members.size() - 1) / kWorkersPerPause);
   thread_ = std::jthread([this, pause](const std::stop_token& stop) {
@@ -56,13 +56,13 @@ std::optional<monitor::WorkerProgress> ProgressReporter::next_report() {
   progress.rank = job.rank;
   progress.incarnation = job.incarnation;
   if (roster.index_of(job.rank) != 0) progress.run.reset();
-  complete_progress(progress, inputs_.snapshots, began_);
+  add_process_facts(progress, inputs_.snapshots, began_);
   if (!progress.run) return progress;
   for (const Roster& later : group_->rosters_after(followed_)) {
-    if (dial_.follow(later) && is_relaxed(dial_.setting)) is_synchronous_ = false;
+    if (level_state_.follow(later) && is_relaxed(level_state_.setting)) is_synchronous_ = false;
     followed_ = later.epoch;
   }
-  progress.run->level = describe(dial_.setting);
+  progress.run->level = describe(level_state_.setting);
   progress.run->is_synchronous = is_synchronous_;
   if (inputs_.has_page && !watch_) watch_.emplace(job.job, "training").follow(store_);
   return progress;

@@ -18,11 +18,11 @@ namespace concerto {
 
 class RunSnapshots;
 
-[[nodiscard]] monitor::EpochPoint point_of(const EpochRecord& record);
+[[nodiscard]] monitor::EpochPoint make_epoch_point(const EpochRecord& record);
 
 /// Adds the facts about this process that a `WorkerMeter` lacks. `began` is when training began, and `snapshots` may be
 /// null.
-void complete_progress(monitor::WorkerProgress& progress, const RunSnapshots* snapshots, double began);
+void add_process_facts(monitor::WorkerProgress& progress, const RunSnapshots* snapshots, double began);
 
 /// Reports progress from a background thread. A failed write is not retried, because the next report follows within
 /// seconds.
@@ -51,8 +51,8 @@ class ProgressReporter {
   std::mutex writing_;
   std::mutex mutex_;  // Guards the following fields.
   const Group* group_ = nullptr;
-  DialPosition dial_;
-  std::uint32_t followed_ = 0;  ///< The epoch of the last membership view that was applied to `dial_`.
+  LevelState level_state_;
+  std::uint32_t followed_ = 0;  ///< The epoch of the last membership view that was applied to `level_state_`.
   bool is_synchronous_ = true;
   std::optional<monitor::JobWatch> watch_;
   std::jthread thread_;

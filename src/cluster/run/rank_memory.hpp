@@ -47,7 +47,7 @@ struct WorkerMemory {
 };
 
 /// The result of a worker's check of its own memory.
-struct MemoryVerdict {
+struct MemoryCheckResult {
   std::optional<WorkerMemory> predictor{};
   std::uint64_t held_bytes = 0;  ///< The resident memory when the prediction was made.
   bool lacks_memory = false;     ///< Whether the replicated layout does not fit.
@@ -59,9 +59,9 @@ struct MemoryVerdict {
 /// Checks this worker's memory. Throws Error{kOutOfMemory} if its share does not fit, or would not fit after the job
 /// has shrunk to --min-ranks. The message names the settings or the number of workers with which it would fit.
 /// `local_ranks` is the number of workers on this machine.
-[[nodiscard]] MemoryVerdict require_rank_memory(const Config& config, const TrainOptions& options,
-                                                const LoadedData& data, Engine& engine, const JobEnvironment& job,
-                                                unsigned local_ranks, double gpu_link = 0.0);
+[[nodiscard]] MemoryCheckResult require_rank_memory(const Config& config, const TrainOptions& options,
+                                                    const LoadedData& data, Engine& engine, const JobEnvironment& job,
+                                                    unsigned local_ranks, double gpu_link = 0.0);
 
 /// Returns the most memory that a worker's samples for the consistency index can take.
 [[nodiscard]] std::uint64_t predict_sampling_bytes(const MemoryShape& shape);

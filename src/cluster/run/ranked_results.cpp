@@ -16,14 +16,14 @@
 namespace concerto {
 namespace {
 
-PacingFacts pacing_of_all(RankSteps& steps, const Pace& pace) {
-  return {values_of_ranks(steps, pace.error()), values_of_ranks(steps, pace.held_seconds())};
+PacingFacts gather_pacing_facts(RankSteps& steps, const Pace& pace) {
+  return {all_gather_values(steps, pace.error()), all_gather_values(steps, pace.held_seconds())};
 }
 
-void take_costs_of(Rank place, RankSteps& steps, ReplicationFacts& facts) {
-  facts.seconds = values_of_ranks(steps, facts.seconds)[place];
-  facts.compute_seconds = values_of_ranks(steps, facts.compute_seconds)[place];
-  facts.bytes_sent_at_end = values_of_ranks(steps, facts.bytes_sent_at_end)[place];
+void copy_costs_from_worker(Rank place, RankSteps& steps, ReplicationFacts& facts) {
+  facts.seconds = all_gather_values(steps, facts.seconds)[place];
+  facts.compute_seconds = all_gather_values(steps, facts.compute_seconds)[place];
+  facts.bytes_sent_at_end = all_gather_values(steps, facts.bytes_sent_at_end)[place];
   // Use a copy, because a failed exchange leaves the list incomplete.
   std::vector<std::uint64_t> sent = facts.bytes_sent;
   broadcast_list(steps, place, sent);
@@ -31,7 +31,7 @@ void take_costs_of(Rank place, RankSteps& steps, ReplicationFacts& facts) {
 }
 
 /// Returns the records of a worker's own sweeps, with the final metrics from `last` added to the last record.
-std::vector<EpochRecord> sweeps_with(EpochHistory sweeps, EpochRecord last) {
+std::vector<EpochRecord> records_with_final_metrics(EpochHistory sweeps, EpochRecord last) {
   sweeps.extend_to(last.epoch);
   std::vector<EpochRecord> epochs = sweeps.records();
   last.epoch = epochs.back().epoch;
@@ -43,7 +43,7 @@ std::vector<EpochRecord> sweeps_with(EpochHistory sweeps, EpochRecord last) {
 }  // namespace
 
 void RankedTraining::take_result(const TrainObserver& observer) {
-  if (!asynchronous_) strong_->describe(facts_);
+  if (!asynchronous_) strong_->fill_facts(facts_);
   const LoadFacts load = trainer().moves().load;
   facts_.largest_load = load.mean > 0.0 ? load.largest / load.mean : 1.0;
   result_ = strong_->finish();
@@ -51,7 +51,7 @@ void RankedTraining::take_result(const TrainObserver& observer) {
   if (!asynchronous_) return;
   const std::vector<EpochRecord>& shown = asynchronous_->records();
   if (!are_epochs_measured()) {
-    result_.epochs = sweeps_with(EpochHistory(shown), result_.epochs.back());
+    result_.epochs = records_with_final_metrics(EpochHistory(shown), result_.epochs.back());
   } else if (observer.on_epoch && result_.epochs.size() > shown.size()) {
     observer.on_epoch(result_.epochs.back());
   }
@@ -59,7 +59,7 @@ void RankedTraining::take_result(const TrainObserver& observer) {
 
 void RankedTraining::gather_facts(const Roster& roster, Communicator& communicator) {
   facts_.level = level_follows_layout(inputs().config, inputs().options)
-                     ? std::string(word_of_level(level_of_reads(origin_.dial.setting, Side::kItems).level))
+                     ? std::string(level_to_string(level_of_reads(origin_.level_control.setting, Side::kItems).level))
                      : inputs().config.replication.level;
   facts_.ranks = communicator.size();
   facts_.collectives = transport_name(communicator);
@@ -74,19 +74,19 @@ void RankedTraining::gather_facts(const Roster& roster, Communicator& communicat
   facts_.links_in_the_clear = group_->links(roster).in_the_clear;
   RankSteps steps(communicator, roster.formed, Purpose::kConsistencyMetrics);
   steps.work_together([&] {
-    strong_->follow(*group_, roster);
+    strong_->update_plan(*group_, roster);
     if (const std::unique_ptr<VersionLog> versions = std::move(versions_)) versions->finish();
   });
   const ReplicationConfig& config = inputs().config.replication;
-  facts_.dial = gather_dial_facts(steps, origin_.dial, group_->rosters_after(0), dial_meter_);
+  facts_.level_control = gather_level_change_facts(steps, origin_.level_control, group_->rosters_after(0), dial_meter_);
   if (config.leases_between_epochs || can_change_layout())
     facts_.leases = strong_->lease_facts(group_->rosters_after(0));
   facts_.sentinel.max_drift = config.sentinel.max_drift;
   facts_.sentinel.within_ms = config.sentinel.within_ms;
   if (asynchronous_) without_copy_ = asynchronous_->gather_metrics(steps, roster, facts_);
-  if (const Rank place = eldest(roster); place != 0) take_costs_of(place, steps, facts_);
+  if (const Rank place = eldest(roster); place != 0) copy_costs_from_worker(place, steps, facts_);
   RankSteps pacing(communicator, roster.formed, Purpose::kPacing);
-  if (pace_) facts_.pacing = pacing_of_all(pacing, *pace_);
+  if (pace_) facts_.pacing = gather_pacing_facts(pacing, *pace_);
 }
 
 /// Returns the name of the transport in use. If a worker has fallen back to the CPU, that is the transport to which the
@@ -100,8 +100,9 @@ void RankedTraining::measure_critical_path(RankSteps& steps) {
   const std::vector<PathInterval> own = own_intervals();
   const auto is_disturbance = [](const Roster& one) { return one.formed == one.epoch && !is_order(one.change); };
   const bool is_comparable = !asynchronous_ && std::ranges::none_of(group_->rosters_after(1), is_disturbance);
-  const auto [fewest, most] = std::ranges::minmax(values_of_ranks(steps, is_comparable ? own.size() : 0));
-  if (fewest > 0 && fewest == most) facts_.critical_path = critical_path_of(gather_joined(steps, own), steps.ranks());
+  const auto [fewest, most] = std::ranges::minmax(all_gather_values(steps, is_comparable ? own.size() : 0));
+  if (fewest > 0 && fewest == most)
+    facts_.critical_path = compute_critical_path(gather_joined(steps, own), steps.ranks());
 }
 
 Roster RankedTraining::first_of_publishing() const {

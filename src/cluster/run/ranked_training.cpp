@@ -29,9 +29,9 @@
 namespace concerto {
 namespace {
 
-DialOrigin dial_origin_of(Rank founders, const RankedInputs& inputs, bool began_partitioned) {
+LevelControlOrigin dial_origin_of(Rank founders, const RankedInputs& inputs, bool began_partitioned) {
   const ReplicationConfig& config = inputs.config.replication;
-  DialSetting setting = first_setting(founders > 1 ? config : ReplicationConfig{});
+  DialSetting setting = initial_level_setting(founders > 1 ? config : ReplicationConfig{});
   if (founders > 1 && level_follows_layout(inputs.config, inputs.options)) {
     for (TableLevel& table : setting.levels) table.level = Level::kStrong;
     return {config.control, "leased", began_partitioned ? setting : automatic_setting(inputs.config)};
@@ -67,7 +67,8 @@ void warn_of_idle_settings(const Config& config, Rank founders, const Log& log) 
                          named - 1, founders - 1));
 }
 
-void log_level(const RankedInputs& inputs, const DialOrigin& dial, const ShardedOptions& layout, const Log& log) {
+void log_level(const RankedInputs& inputs, const LevelControlOrigin& dial, const ShardedOptions& layout,
+               const Log& log) {
   const bool sends_changes =
       inputs.config.replication.precision == "int8" && !layout.is_partitioned && inputs.options.traits().solves_rows;
   log.info(fmt::format("the job uses level {}{}{}", describe(dial.setting),
@@ -118,7 +119,7 @@ RankedTraining::RankedTraining(std::shared_ptr<Group> group, std::shared_ptr<Ass
 }
 
 void RankedTraining::found(const Roster& roster) {
-  RankSteps steps(assembly_->of(roster), roster.formed, Purpose::kReadiness);
+  RankSteps steps(assembly_->communicator_for(roster), roster.formed, Purpose::kReadiness);
   steps.work_together([&] {
     load_as_founder();
     watch_steps();
@@ -178,7 +179,7 @@ void RankedTraining::take_origin() {
   if (inputs().snapshots != nullptr) inputs().snapshots->begin_late(origin_.snapshots);
   if (origin_.refit_epochs > 0) take_refit_inputs();
   make_strong_training();
-  follow_level(last_start(*group_, training));
+  follow_level(last_starting_roster(*group_, training));
 }
 
 void RankedTraining::watch_steps() {
@@ -207,7 +208,7 @@ std::string RankedTraining::refuse_rollback(const std::string& snapshot) const {
 void RankedTraining::run(const TrainObserver& shown, const Publish& publish) {
   TrainObserver observer = shown;
   observer.on_epoch = [&](const EpochRecord& record) {
-    reporter_.meter().record_epoch(point_of(record), record.last_epoch);
+    reporter_.meter().record_epoch(make_epoch_point(record), record.last_epoch);
     if (shown.on_epoch) shown.on_epoch(record);
   };
   if (!job_.joins) {
@@ -237,14 +238,14 @@ void RankedTraining::run(const TrainObserver& shown, const Publish& publish) {
       }
       if (now.stage != RunStage::kStarting) gathered_.reset();
       if (!reporting_ && now.stage != RunStage::kStarting)
-        reporting_ = reporter_.start(*group_, origin_.dial.setting, !is_asynchronous());
+        reporting_ = reporter_.start(*group_, origin_.level_control.setting, !is_asynchronous());
       if (now.stage == RunStage::kStarting) {
         if (!is_refitting() && refit_epochs_of(now) > 0) begin_refit(now, observer);
         start(now);
       } else if (now.stage == RunStage::kPublishing) {
         if (!has_result_) take_result(observer);
         reporter_.flush();
-        Communicator& communicator = assembly_->of(now);
+        Communicator& communicator = assembly_->communicator_for(now);
         gather_facts(now, communicator);
         const int status = publish(now, communicator);
         is_done = group_->advance(now, RunStage::kDone, std::to_string(status)).stage == RunStage::kDone;
@@ -269,14 +270,14 @@ bool RankedTraining::has_ended(GroupEnd::Kind kind) const {
 }
 
 void RankedTraining::confirm() {
-  if (job_.min_ranks > 0) group_->confirm();
+  if (job_.min_ranks > 0) group_->confirm_membership();
 }
 
 // -- the stages --
 
 void RankedTraining::start(const Roster& roster) {
   const bool is_first_start = roster.is_first_start();
-  Communicator& communicator = assembly_->of(roster);
+  Communicator& communicator = assembly_->communicator_for(roster);
   facts_.collectives = transport_name(communicator);
   RankSteps steps(communicator, roster.formed, Purpose::kReadiness);
   follow_level(roster);
@@ -288,7 +289,7 @@ void RankedTraining::start(const Roster& roster) {
   if (has_changed_layout_) strong_->set_least_workers(origin_.least_workers = first.least_workers);
   if (is_first_start) agree_on_layout(steps);
   agree_on_room(steps);
-  if (is_first_start && roster.epoch > 1) steps.work_together([&] { strong_->follow(*group_, roster); });
+  if (is_first_start && roster.epoch > 1) steps.work_together([&] { strong_->update_plan(*group_, roster); });
   RunSnapshots* const snapshots = inputs().snapshots;
   std::optional<TrainingState> state;
   // The state is read before anything is dropped, which is kept should this fail.
@@ -307,10 +308,11 @@ void RankedTraining::start(const Roster& roster) {
   origin_.data_facts = trainer().encode_progress();
   origin_.epochs_before = state ? state->course.epoch : 0;
   if (state && has_stopped_early(state->course, inputs().options)) origin_.epochs_before = inputs().options.epochs;
-  origin_.dial = dial_origin_of(founders_, inputs(), layout_.is_partitioned || has_changed_layout_);
-  if (is_first_start && founders_ > 1 && steps.rank() == 0) log_level(inputs(), origin_.dial, layout_, log_);
+  origin_.level_control = dial_origin_of(founders_, inputs(), layout_.is_partitioned || has_changed_layout_);
+  if (is_first_start && founders_ > 1 && steps.rank() == 0) log_level(inputs(), origin_.level_control, layout_, log_);
   // Workers may differ in which keys they name.
-  if (origin_.dial.control == "auto") origin_.dial = parse_origin(steps.text_of_first(encode_origin(origin_))).dial;
+  if (origin_.level_control.control == "auto")
+    origin_.level_control = parse_origin(steps.text_of_first(encode_origin(origin_))).level_control;
   // Whoever is through this knows that all have the state.
   steps.work_together([&] {
     if (is_asynchronous()) {
@@ -323,14 +325,14 @@ void RankedTraining::start(const Roster& roster) {
   if (is_first_start) origin_.training_began = wall_clock_seconds();
   if (group_->advance(roster, RunStage::kTraining, encode_origin(origin_)).stage != RunStage::kTraining) return;
   const ShardPlan& plan = trainer().plan();
-  changes_->resumed(roster, {.blocks = plan.users.blocks.size() + plan.items.blocks.size()});
+  changes_->record_resumption(roster, {.blocks = plan.users.blocks.size() + plan.items.blocks.size()});
 }
 
 /// Machines differ in memory, and the smallest decides.
 void RankedTraining::agree_on_layout(RankSteps& steps) {
   const bool did_lack = origin_.lacks_memory;
   for (const auto& [lacks, least] :
-       values_of_ranks(steps, std::array<Rank, 2>{did_lack ? 1U : 0U, origin_.least_workers})) {
+       all_gather_values(steps, std::array<Rank, 2>{did_lack ? 1U : 0U, origin_.least_workers})) {
     origin_.lacks_memory = origin_.lacks_memory || lacks != 0;
     origin_.least_workers = std::max(origin_.least_workers, least);
   }
@@ -372,7 +374,7 @@ AsynchronousSetup RankedTraining::asynchronous_setup(const DialSetting& setting)
 }
 
 void RankedTraining::make_asynchronous_training(const Roster& roster, std::optional<TrainingState> from) {
-  AsynchronousSetup setup = asynchronous_setup(origin_.dial.setting);
+  AsynchronousSetup setup = asynchronous_setup(origin_.level_control.setting);
   setup.seconds = [this] { return seconds_of_training(); };
   setup.options.objective.mean = origin_.mean;
   setup.epochs_before = origin_.epochs_before;
@@ -383,7 +385,7 @@ void RankedTraining::make_asynchronous_training(const Roster& roster, std::optio
   setup.least_workers = origin_.least_workers;
   setup.last_snapshot = std::bind_front(&RankedTraining::last_snapshot, this);
   setup.on_resumed = [this](const Roster& changed, const BlockMoves& moves) {
-    changes_->resumed(changed, {.blocks = moves.blocks, .moved = moves.moved});
+    changes_->record_resumption(changed, {.blocks = moves.blocks, .moved = moves.moved});
   };
   setup.epochs = {inputs().data.test.view(), inputs().data.validation.view(),    origin_.data_facts, nullptr,
                   are_epochs_measured(),     roster.stage != RunStage::kStarting};
@@ -408,7 +410,7 @@ void RankedTraining::train_asynchronously(const Roster& roster, const TrainObser
 void RankedTraining::adopt_blocks(const Roster& roster) {
   TrainedBlocks blocks = asynchronous_->blocks();
   if (blocks.epoch == 0) return;
-  strong_->follow(*group_, roster);
+  strong_->update_plan(*group_, roster);
   if (job_.joins) strong_->trainer().take_facts(origin_.data_facts);
   const bool concludes = roster.stage == RunStage::kConcluding;
   // Epochs are then the run's mean progress, which has come to its end.
@@ -427,7 +429,7 @@ void RankedTraining::adopt_blocks(const Roster& roster) {
 
 void RankedTraining::train_by_collectives(const Roster& roster, const TrainObserver& observer) {
   readers_->set_origin(origin_, inputs().data.train);
-  EpochShelf shelf(*readers_, last_start(*group_, roster).epoch, roster.formed);
+  PublishedFactors shelf(*readers_, last_starting_roster(*group_, roster).epoch, roster.formed);
   StrongHooks hooks;
   hooks.stop = stop_;
   hooks.may_exchange_in_place = !origin_.has_left_gpu;
@@ -440,10 +442,10 @@ void RankedTraining::train_by_collectives(const Roster& roster, const TrainObser
     RankSteps steps(communicator, roster.formed, Purpose::kReadiness);
     agree_on_room(steps);
     follow_with_snapshots(roster, communicator);
-    changes_->resumed(roster, {.blocks = facts.blocks,
-                               .moved = facts.blocks_moved,
-                               .recomputed = facts.blocks_recomputed,
-                               .restored = facts.blocks_restored});
+    changes_->record_resumption(roster, {.blocks = facts.blocks,
+                                         .moved = facts.blocks_moved,
+                                         .recomputed = facts.blocks_recomputed,
+                                         .restored = facts.blocks_restored});
   };
   if (roster.stage == RunStage::kTraining) {
     hooks.on_epoch = observer.on_epoch;
@@ -473,7 +475,7 @@ void RankedTraining::end_training(const Roster& roster) {
 }
 
 void RankedTraining::begin_refit(const Roster& roster, const TrainObserver& observer) {
-  (void)assembly_->of(roster);  // This ends any failed exchange that still uses the trainer's buffers.
+  (void)assembly_->communicator_for(roster);  // This ends any failed exchange that still uses the trainer's buffers.
   if (inputs().snapshots != nullptr) inputs().snapshots->wait();
   take_result(observer);
   first_result_ = std::exchange(result_, {});

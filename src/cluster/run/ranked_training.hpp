@@ -60,7 +60,7 @@ class RankedTraining {
   [[nodiscard]] double seconds() const;
   /// As of Group; from any thread.
   [[nodiscard]] Roster roster() const { return group_->roster(); }
-  [[nodiscard]] const std::string& mark() const noexcept { return group_->mark(); }
+  [[nodiscard]] const std::string& mark() const noexcept { return group_->run_id(); }
   [[nodiscard]] const JobStore& meeting_place() const noexcept { return group_->setup().meeting_place; }
   [[nodiscard]] bool is_partitioned() const noexcept { return layout_.is_partitioned; }
   [[nodiscard]] Side partitioned_side() const noexcept { return layout_.partitioned_side(); }
@@ -142,7 +142,7 @@ class RankedTraining {
   ShardedOptions layout_;
   RunOrigin origin_;
   bool has_changed_layout_ = false;
-  Rank least_to_replicate_ = 1;            ///< This is the largest value in the MemoryVerdict of any member.
+  Rank least_to_replicate_ = 1;            ///< This is the largest value in the MemoryCheckResult of any member.
   std::optional<TrainingState> gathered_;  ///< It is kept until the new layout trains, because a start may be repeated.
 
   std::unique_ptr<Pace> pace_;
@@ -159,7 +159,7 @@ class RankedTraining {
   std::shared_ptr<void> reporting_;
   std::unique_ptr<MembershipLog> changes_;
   std::unique_ptr<ReplicaServer> readers_;
-  DialMeter dial_meter_;
+  LevelChangeMeter dial_meter_;
   std::unique_ptr<AsynchronousTraining> asynchronous_;
   std::shared_ptr<Assembly> assembly_;
 };

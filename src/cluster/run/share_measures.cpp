@@ -35,8 +35,8 @@ PairSample sample_pairs_together(RankSteps& steps, const Dataset& train, const P
   return sample_of_all(all);
 }
 
-std::optional<MetricValues> popularity_together(RankSteps& steps, const Dataset& train, const ShardedTrainer& trainer,
-                                                const TrainOptions& options) {
+std::optional<MetricValues> evaluate_popularity_together(RankSteps& steps, const Dataset& train,
+                                                         const ShardedTrainer& trainer, const TrainOptions& options) {
   const RankShare share = trainer.share();
   if (share.test == nullptr) return std::nullopt;
   const ShardPlan plan = trainer.model_plan();

@@ -18,8 +18,8 @@ namespace concerto {
                                                const RankShare& share, ThreadPool& pool);
 
 /// Evaluates the popularity baseline on the test set. Returns nullopt if there is no test set.
-[[nodiscard]] std::optional<MetricValues> popularity_together(RankSteps& steps, const Dataset& train,
-                                                              const ShardedTrainer& trainer,
-                                                              const TrainOptions& options);
+[[nodiscard]] std::optional<MetricValues> evaluate_popularity_together(RankSteps& steps, const Dataset& train,
+                                                                       const ShardedTrainer& trainer,
+                                                                       const TrainOptions& options);
 
 }  // namespace concerto

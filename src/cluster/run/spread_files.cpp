@@ -1,5 +1,5 @@
-// Implements `SpreadFiles` (see spread_files.hpp). The workers alternate between working and exchanging, so that only a
-// few megabytes are in transit.
+// Implements `DistributedFiles` (see spread_files.hpp). The workers alternate between working and exchanging, so that
+// only a few megabytes are in transit.
 #include "cluster/run/spread_files.hpp"
 
 #include <algorithm>
@@ -7,20 +7,20 @@
 
 namespace concerto {
 
-SpreadFiles::SpreadFiles(RankSteps& steps, std::vector<Rank> writers)
+DistributedFiles::DistributedFiles(RankSteps& steps, std::vector<Rank> writers)
     : steps_(&steps), writers_(std::move(writers)), outgoing_(steps.ranks()) {}
 
-std::size_t SpreadFiles::add(std::uint64_t size, std::uint64_t piece_bytes, Store store) {
+std::size_t DistributedFiles::add(std::uint64_t size, std::uint64_t piece_bytes, Store store) {
   files_.push_back({size, piece_bytes, std::move(store)});
   return files_.size() - 1;
 }
 
-std::uint64_t SpreadFiles::task_bytes() const noexcept {
+std::uint64_t DistributedFiles::task_bytes() const noexcept {
   constexpr std::uint64_t kReceivedBytes = std::uint64_t{4} << 20U;
   return kReceivedBytes * writers_.size() / steps_->ranks();
 }
 
-void SpreadFiles::write(std::size_t file, std::uint64_t offset, std::span<const std::byte> bytes) {
+void DistributedFiles::write(std::size_t file, std::uint64_t offset, std::span<const std::byte> bytes) {
   File& to = files_[file];
   while (!bytes.empty()) {
     if (offset != to.last.offset + to.last.bytes.size()) end_fragment(file);
@@ -34,7 +34,7 @@ void SpreadFiles::write(std::size_t file, std::uint64_t offset, std::span<const 
   }
 }
 
-void SpreadFiles::end_fragment(std::size_t file) {
+void DistributedFiles::end_fragment(std::size_t file) {
   File& to = files_[file];
   Fragment& fragment = to.last;
   if (fragment.bytes.empty()) return;
@@ -49,7 +49,7 @@ void SpreadFiles::end_fragment(std::size_t file) {
   fragment.bytes.clear();
 }
 
-void SpreadFiles::collect(File& file, Fragment fragment) {
+void DistributedFiles::collect(File& file, Fragment fragment) {
   const std::uint64_t piece = fragment.offset / file.piece_bytes;
   const std::uint64_t first = piece * file.piece_bytes;
   std::vector<Fragment>& fragments = file.waiting[piece];
@@ -63,7 +63,7 @@ void SpreadFiles::collect(File& file, Fragment fragment) {
   file.store(piece, bytes);
 }
 
-void SpreadFiles::run(std::span<const std::function<void()>> tasks) {
+void DistributedFiles::run(std::span<const std::function<void()>> tasks) {
   std::vector<data::Message> received;
   for (bool goes_on = true; goes_on;) {
     steps_->work_together([&] {

@@ -15,13 +15,13 @@
 
 namespace concerto {
 
-class SpreadFiles {
+class DistributedFiles {
  public:
   using Store = std::function<void(std::uint64_t piece, std::span<const std::byte> bytes)>;
 
   /// `writers` lists the positions of the workers that can store pieces, in ascending order. `steps` must outlive this
   /// object.
-  SpreadFiles(RankSteps& steps, std::vector<Rank> writers);
+  DistributedFiles(RankSteps& steps, std::vector<Rank> writers);
 
   /// Adds a file and returns its number. All workers must add the same files in the same order.
   std::size_t add(std::uint64_t size, std::uint64_t piece_bytes, Store store);

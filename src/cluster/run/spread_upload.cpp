@@ -1,6 +1,6 @@
-// Implements `SpreadUpload` (see spread_upload.hpp). Each file is assembled twice. The pieces of the model file are
-// checksummed and encrypted, and then become byte ranges of the stored object. The pieces of that object are the parts
-// of its multipart upload.
+// Implements `DistributedUpload` (see spread_upload.hpp). Each file is assembled twice. The pieces of the model file
+// are checksummed and encrypted, and then become byte ranges of the stored object. The pieces of that object are the
+// parts of its multipart upload.
 #include "cluster/run/spread_upload.hpp"
 
 #include "base/file_cipher.hpp"
@@ -12,12 +12,12 @@
 
 namespace concerto {
 
-bool SpreadUpload::takes(const std::filesystem::path& directory, std::uint64_t bytes) {
+bool DistributedUpload::should_upload_jointly(const std::filesystem::path& directory, std::uint64_t bytes) {
   return storage::is_remote(directory) && bytes > storage::StoreLimits().min_part_bytes;
 }
 
-SpreadUpload::SpreadUpload(RankSteps& steps, const std::filesystem::path& staged,
-                           const std::filesystem::path& directory)
+DistributedUpload::DistributedUpload(RankSteps& steps, const std::filesystem::path& staged,
+                                     const std::filesystem::path& directory)
     : steps_(&steps), staged_(staged) {
   const bool is_first = steps.rank() == 0;
   steps.work_together([&] {
@@ -37,14 +37,14 @@ SpreadUpload::SpreadUpload(RankSteps& steps, const std::filesystem::path& staged
     }
     storage::abort_multipart_upload(probe, upload);
   });
-  const std::vector<std::uint8_t> all = values_of_ranks(steps, can_write);
+  const std::vector<std::uint8_t> all = all_gather_values(steps, can_write);
   for (Rank rank = 0; rank < steps.ranks(); ++rank) {
     if (all[rank] != 0) writers_.push_back(rank);
   }
-  files_ = std::make_unique<SpreadFiles>(steps, writers_);
+  files_ = std::make_unique<DistributedFiles>(steps, writers_);
 }
 
-SpreadUpload::~SpreadUpload() {
+DistributedUpload::~DistributedUpload() {
   if (steps_->rank() != 0) return;
   storage::ignoring_errors([&] {
     for (const Object& object : objects_) storage::abort_multipart_upload(object.address, object.upload);
@@ -52,8 +52,8 @@ SpreadUpload::~SpreadUpload() {
   });
 }
 
-SpreadFiles::Store SpreadUpload::begin(const std::string& name, std::uint64_t bytes, std::uint64_t piece_bytes,
-                                       const SharedKey& key) {
+DistributedFiles::Store DistributedUpload::begin(const std::string& name, std::uint64_t bytes,
+                                                 std::uint64_t piece_bytes, const SharedKey& key) {
   const bool is_first = steps_->rank() == 0;
   Object& object = objects_.emplace_back(Object{storage::address_of(prefix_ / name)});
   std::shared_ptr<const FileCipher> cipher;
@@ -71,7 +71,7 @@ SpreadFiles::Store SpreadUpload::begin(const std::string& name, std::uint64_t by
     part_bytes = storage::part_bytes_for(object.address, object.bytes);
   });
   object.upload = steps_->text_of_first(object.upload);
-  part_bytes = values_of_ranks(*steps_, part_bytes).front();
+  part_bytes = all_gather_values(*steps_, part_bytes).front();
   object.tags.resize((object.bytes + part_bytes - 1) / part_bytes);
   const auto send = [&object](std::uint64_t part, std::span<const std::byte> content) {
     const storage::ExtendedRetryScope patience;
@@ -88,7 +88,7 @@ SpreadFiles::Store SpreadUpload::begin(const std::string& name, std::uint64_t by
   };
 }
 
-void SpreadUpload::finish() {
+void DistributedUpload::finish() {
   for (; !objects_.empty(); objects_.pop_front()) {
     Object& object = objects_.front();
     steps_->work_as_team([&](const data::Team& team) {

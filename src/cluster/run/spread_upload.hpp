@@ -14,25 +14,25 @@
 
 namespace concerto {
 
-class SpreadUpload {
+class DistributedUpload {
  public:
   /// Returns whether `directory` is remote and a file of this size is large enough for a joint upload.
-  [[nodiscard]] static bool takes(const std::filesystem::path& directory, std::uint64_t bytes);
+  [[nodiscard]] static bool should_upload_jointly(const std::filesystem::path& directory, std::uint64_t bytes);
 
   /// All workers call this together. The first worker has staged the rest of the remote `directory` in `staged`, and
   /// only its paths are used. Workers that cannot write to the object store send their bytes to those that can.
-  SpreadUpload(RankSteps& steps, const std::filesystem::path& staged, const std::filesystem::path& directory);
+  DistributedUpload(RankSteps& steps, const std::filesystem::path& staged, const std::filesystem::path& directory);
   /// Removes the uploads unless they have been published. The staging folder must still exist.
-  ~SpreadUpload();
-  SpreadUpload(const SpreadUpload&) = delete;
-  SpreadUpload& operator=(const SpreadUpload&) = delete;
+  ~DistributedUpload();
+  DistributedUpload(const DistributedUpload&) = delete;
+  DistributedUpload& operator=(const DistributedUpload&) = delete;
 
-  [[nodiscard]] SpreadFiles& files() noexcept { return *files_; }
+  [[nodiscard]] DistributedFiles& files() noexcept { return *files_; }
   [[nodiscard]] const std::vector<Rank>& writers() const noexcept { return writers_; }
   /// Starts the upload of the file that was last added to `files()`, and returns the callback that stores its pieces.
   /// All workers call this together.
-  [[nodiscard]] SpreadFiles::Store begin(const std::string& name, std::uint64_t bytes, std::uint64_t piece_bytes,
-                                         const SharedKey& key);
+  [[nodiscard]] DistributedFiles::Store begin(const std::string& name, std::uint64_t bytes, std::uint64_t piece_bytes,
+                                              const SharedKey& key);
   /// Completes the uploaded objects. All workers call this together, after `files().run()`.
   void finish();
 
@@ -48,7 +48,7 @@ class SpreadUpload {
   std::filesystem::path staged_;
   std::filesystem::path prefix_;
   std::vector<Rank> writers_;
-  std::unique_ptr<SpreadFiles> files_;
+  std::unique_ptr<DistributedFiles> files_;
   std::deque<Object> objects_;
 };
 

@@ -14,7 +14,7 @@ Rank staying_members(const Roster& roster) {
   return static_cast<Rank>(std::ranges::count(roster.members, false, &RosterMember::is_leaving));
 }
 
-std::string lack_of_workers(Rank least, std::size_t remaining) {
+std::string describe_worker_shortage(Rank least, std::size_t remaining) {
   return fmt::format("the model needs the memory of {} workers, and only {} {}", least, remaining,
                      remaining == 1 ? "remains" : "remain");
 }
@@ -29,11 +29,12 @@ void require_enough_workers(const Roster& roster, Rank least) {
   const bool loads_shares = roster.stage == RunStage::kStarting || roster.stage == RunStage::kConcluding;
   if (!loads_shares || roster.members.size() >= least) return;
   throw Error(ErrorCode::kOutOfMemory,
-              lack_of_workers(least, roster.members.size()) + "; restart the job with enough workers", "memory");
+              describe_worker_shortage(least, roster.members.size()) + "; restart the job with enough workers",
+              "memory");
 }
 
 WorkerWait::WorkerWait(const GroupSetup& setup, const Roster& roster, Rank least)
-    : shortage_(lack_of_workers(least, staying_members(roster))) {
+    : shortage_(describe_worker_shortage(least, staying_members(roster))) {
   const std::chrono::milliseconds limit(setup.config.cluster.meet_limit_ms);
   end_ = std::chrono::steady_clock::now() + limit;
   if (roster.index_of(setup.job.rank) != 0) return;

@@ -27,7 +27,7 @@ constexpr const char* kPreparedName = "prepared";
 
 /// Returns a key for the prepared data. It changes with the input files and with every setting that affects what is
 /// read from them.
-std::string key_of_text(const Config& config, const ReadingRules& rules, const SharedKey& key) {
+std::string prepared_data_key(const Config& config, const ReadingRules& rules, const SharedKey& key) {
   Config reading;
   reading.data = config.data;
   std::string text = fmt::format("{} {} {} {} {} {} {} {} {}", CONCERTO_VERSION, config_to_json(reading),
@@ -45,7 +45,8 @@ std::string key_of_text(const Config& config, const ReadingRules& rules, const S
 
 /// Returns the folder in which to prepare the data. Returns nullopt if the data is small or already prepared, so that
 /// reading it directly is faster, or if this worker has no writable folder.
-std::optional<std::filesystem::path> place_for_text(const Config& config, const ReadingRules& rules, ThreadPool& pool) {
+std::optional<std::filesystem::path> choose_preparation_folder(const Config& config, const ReadingRules& rules,
+                                                               ThreadPool& pool) {
   constexpr std::uint64_t kSmallBytes = std::uint64_t{1} << 20U;
   const std::string& file = config.data.train;
   const bool is_prepared = Dataset::is_prepared(file);
@@ -62,7 +63,7 @@ std::optional<std::filesystem::path> place_for_text(const Config& config, const 
 }
 
 /// Prepares the data alone. The other workers of this machine wait meanwhile, so their memory is free.
-void fill_alone(Preparation task, const std::filesystem::path& path) {
+void prepare_directory_alone(Preparation task, const std::filesystem::path& path) {
   task.budget.ranks = 1;
   task.directory = path / kPreparedName;
   std::filesystem::remove_all(task.directory);  // A team may have failed after writing it.
@@ -74,9 +75,9 @@ using TeamIsLoading = std::shared_ptr<std::atomic<bool>>;
 
 /// Returns the fallback with which a worker prepares all data again in the middle of a job. It reads the timestamps
 /// from the text only if the team did.
-PartService::PrepareAll preparation_of_all(const Preparation& task, const std::filesystem::path& folder,
-                                           const std::string& name, const std::filesystem::path& in_parts,
-                                           const TeamIsLoading& is_loading) {
+PartService::PrepareAll make_fallback_preparation(const Preparation& task, const std::filesystem::path& folder,
+                                                  const std::string& name, const std::filesystem::path& in_parts,
+                                                  const TeamIsLoading& is_loading) {
   const auto whole = std::make_shared<std::unique_ptr<SharedDirectory>>();
   return [=, threads = task.pool->size()] {
     if (*is_loading) throw Error(ErrorCode::kIo, "no worker supplies a part of the prepared data", in_parts.string());
@@ -121,10 +122,10 @@ bool prepare_in_parts(const Preparation& task, const JobLoading& job, std::size_
   return false;
 }
 
-JobDirectory filled_directory(const std::filesystem::path& folder, const JobLoading& job, const Preparation& task,
-                              const TeamIsLoading& is_loading) {
+JobDirectory prepare_job_directory(const std::filesystem::path& folder, const JobLoading& job, const Preparation& task,
+                                   const TeamIsLoading& is_loading) {
   const data::Team& team = job.team;
-  const std::string name = key_of_text(job.config, job.rules, task.key);
+  const std::string name = prepared_data_key(job.config, job.rules, task.key);
   Preparation alone = task;
   alone.log = job.log;
   std::unique_ptr<SharedDirectory> files = SharedDirectory::find(folder, name);
@@ -133,14 +134,16 @@ JobDirectory filled_directory(const std::filesystem::path& folder, const JobLoad
   const bool is_filled =
       team.size() == 1 || !team.any(!files || PartService::needs_workers(files->path() / kPreparedName));
   if (!is_filled) files = SharedDirectory::make_for_team(folder, name, team);
-  if (!files) files = SharedDirectory::fill_or_await(folder, name, std::bind_front(fill_alone, alone), job.stop);
+  if (!files)
+    files = SharedDirectory::fill_or_await(folder, name, std::bind_front(prepare_directory_alone, alone), job.stop);
   Preparation shared = task;
   shared.directory = files->path() / kPreparedName;
   auto service = std::make_shared<PartService>(
-      shared.directory, job.links, preparation_of_all(alone, folder, name, shared.directory, is_loading), job.log);
-  const bool is_in_parts = !is_filled && prepare_in_parts(shared, job, files->maker(), *service);
-  if (!is_filled && files->maker() == team.index()) {
-    if (!is_in_parts) fill_alone(alone, files->path());
+      shared.directory, job.links, make_fallback_preparation(alone, folder, name, shared.directory, is_loading),
+      job.log);
+  const bool is_in_parts = !is_filled && prepare_in_parts(shared, job, files->creator(), *service);
+  if (!is_filled && files->creator() == team.index()) {
+    if (!is_in_parts) prepare_directory_alone(alone, files->path());
     files->mark_filled();
   }
   return {std::move(files), std::move(service)};
@@ -150,7 +153,7 @@ JobDirectory filled_directory(const std::filesystem::path& folder, const JobLoad
 
 JobData load_job_data(const JobLoading& job, ThreadPool& pool) {
   const storage::ListingCache listings;
-  const std::optional<std::filesystem::path> folder = place_for_text(job.config, job.rules, pool);
+  const std::optional<std::filesystem::path> folder = choose_preparation_folder(job.config, job.rules, pool);
   const bool is_any_without_place = job.team.any(!folder);
   const bool is_first = job.team.index() == 0;
   const Loader loader{job.config.data,
@@ -169,7 +172,7 @@ JobData load_job_data(const JobLoading& job, ThreadPool& pool) {
       JobDirectory directory;
       std::optional<PreparedSource> source;
       std::optional<LoadedData> data;
-      loading.team.run_together([&] { directory = filled_directory(*folder, loading, task, is_loading); });
+      loading.team.run_together([&] { directory = prepare_job_directory(*folder, loading, task, is_loading); });
       release_freed_memory();
       loading.team.run_together([&] {
         source.emplace(directory.files->path() / kPreparedName, pool,

@@ -50,12 +50,12 @@ struct PartPeer::Connection {
   }
 };
 
-bool PartPeer::ask(Network& network, const PartRequest& request, std::span<std::byte> bytes,
-                   std::chrono::milliseconds patience, const std::stop_token& stop) {
+bool PartPeer::fetch(Network& network, const PartRequest& request, std::span<std::byte> bytes,
+                     std::chrono::milliseconds patience, const std::stop_token& stop) {
   constexpr std::chrono::milliseconds kBetweenLooks{20};
   const OpaqueWait waiting;  // If the other worker hangs, this one is not to blame.
   const bool had_failed = has_failed;
-  const std::scoped_lock turn(turn_);
+  const std::scoped_lock turn(request_mutex_);
   const std::uint64_t incarnation = incarnation_;
   if (incarnation == kAbsent || (has_failed && !had_failed)) return false;
   Identity current = identity_;

@@ -31,11 +31,13 @@ class PartPeer {
 
   [[nodiscard]] const Identity& identity() const noexcept { return identity_; }
   /// Sets the incarnation that now has this peer's rank number, if any. A restarted worker answers at the same address.
-  void follow(std::optional<std::uint64_t> incarnation) noexcept { incarnation_ = incarnation.value_or(kAbsent); }
+  void set_incarnation(std::optional<std::uint64_t> incarnation) noexcept {
+    incarnation_ = incarnation.value_or(kAbsent);
+  }
   /// Reads the requested range into `bytes`. Returns false if the worker lacks the bytes or does not answer. Calls from
   /// several threads are serialized.
-  [[nodiscard]] bool ask(Network& network, const PartRequest& request, std::span<std::byte> bytes,
-                         std::chrono::milliseconds patience, const std::stop_token& stop);
+  [[nodiscard]] bool fetch(Network& network, const PartRequest& request, std::span<std::byte> bytes,
+                           std::chrono::milliseconds patience, const std::stop_token& stop);
 
   std::atomic<bool> has_left = false;    ///< Whether the worker that wrote the part has left the job.
   std::atomic<bool> has_failed = false;  ///< Whether the last request got no answer.
@@ -49,7 +51,7 @@ class PartPeer {
   /// The peer's current incarnation. Changing it cancels a pending request. 0 matches any incarnation, because a
   /// joining worker loads its data before it has a membership view.
   std::atomic<std::uint64_t> incarnation_ = 0;
-  std::mutex turn_;
+  std::mutex request_mutex_;
   std::shared_ptr<Connection> connection_;
 };
 

@@ -109,7 +109,7 @@ class PartService::Impl {
     for (PartPeer& peer : peers_) {
       const auto member = std::ranges::find(roster.members, peer.identity().index, &RosterMember::rank);
       const auto incarnation = member != roster.members.end() ? std::optional(member->incarnation) : std::nullopt;
-      peer.follow(incarnation);
+      peer.set_incarnation(incarnation);
       if (incarnation != peer.identity().incarnation && !peer.has_left.exchange(true)) has_lost_peers_ = true;
     }
     peers_changed_.notify_all();
@@ -177,7 +177,7 @@ class PartService::Impl {
       const std::span<std::byte> some = bytes.subspan(done, std::min(PartRequest::kMostBytes, bytes.size() - done));
       const auto supplies = [&](std::size_t peer) {
         if (home && table_.homes[peer] != *home) return false;
-        return peers_[peer].ask(*network_, {place, offset + done, some.size()}, some, links_.patience, stop);
+        return peers_[peer].fetch(*network_, {place, offset + done, some.size()}, some, links_.timeout, stop);
       };
       if (std::ranges::any_of(peers_for(range.part), supplies)) continue;
       // A second round replaces broken connections.

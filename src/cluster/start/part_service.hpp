@@ -29,7 +29,7 @@ struct WorkerLinks {
   std::function<std::unique_ptr<Network>()> make_network;
   std::string host;  ///< The address at which it may listen, or empty if the job has no port to spare.
   std::optional<PortRange> ports;
-  std::chrono::milliseconds patience{};  ///< How long a member of the job may take to answer.
+  std::chrono::milliseconds timeout{};  ///< How long a member of the job may take to answer.
 };
 
 /// This class is thread-safe after `open`.

@@ -24,13 +24,13 @@ std::string settled_key(Rank rank) {
   return fmt::format("details/{}/settled", rank);
 }
 
-std::chrono::steady_clock::time_point end_of_patience(const ClusterConfig& cluster) {
+std::chrono::steady_clock::time_point store_call_deadline(const ClusterConfig& cluster) {
   return std::chrono::steady_clock::now() + std::chrono::milliseconds(cluster.meet_limit_ms);
 }
 
 template <class Call>
-auto answer_of_store(const ClusterConfig& cluster, const char* doing, const Call& call) {
-  auto result = repeat_until(end_of_patience(cluster), call);
+auto call_store_or_throw(const ClusterConfig& cluster, const char* doing, const Call& call) {
+  auto result = repeat_until(store_call_deadline(cluster), call);
   if (!result) throw Error(ErrorCode::kIo, result.failure().message, std::string("rendezvous store, ") + doing);
   return std::move(result).value();
 }
@@ -40,10 +40,10 @@ RunRecords await_records(Store& store, std::size_t epoch, const ClusterConfig& c
   const auto is_enough = [key = run_keys::roster(static_cast<std::uint32_t>(epoch))](const StoreEntry& entry) {
     return entry.key == key || entry.key == run_keys::kFailure;
   };
-  (void)follow_until(store, std::string(run_keys::kAll), end_of_patience(cluster), is_enough, stop);
+  (void)follow_until(store, std::string(run_keys::kAll), store_call_deadline(cluster), is_enough, stop);
   if (stop.stop_requested()) throw Error(ErrorCode::kCancelled, "stopped before this worker joined");
   RunRecords records;
-  records.take(answer_of_store(cluster, "looking up the run", [&] { return store.list(run_keys::kAll); }));
+  records.take(call_store_or_throw(cluster, "looking up the run", [&] { return store.list(run_keys::kAll); }));
   return records;
 }
 
@@ -80,7 +80,8 @@ std::string shared_settings(const Config& config, bool began_warm) {
 void record_settled_run(Store& store, Rank rank, const ClusterConfig& cluster, const SettledRun& run) {
   RecordEncoder record;
   record(run.settings, facts_to_json(run.facts), run.choices);
-  (void)answer_of_store(cluster, "recording the settings", [&] { return store.put(settled_key(rank), record.text()); });
+  (void)call_store_or_throw(cluster, "recording the settings",
+                            [&] { return store.put(settled_key(rank), record.text()); });
 }
 
 bool replaces_loading_founder(Store& store, const JobEnvironment& job, const ClusterConfig& cluster,
@@ -101,7 +102,7 @@ std::optional<SettledRun> await_settled_run(Store& store, const ClusterConfig& c
     const auto begun = std::ranges::find(rosters, RunStage::kTraining, &Roster::stage);
     if (begun == rosters.end()) continue;
     const std::string key = settled_key(begun->members.front().rank);
-    const auto entry = answer_of_store(cluster, "reading the settings", [&] { return store.get(key); });
+    const auto entry = call_store_or_throw(cluster, "reading the settings", [&] { return store.get(key); });
     if (!entry) return std::nullopt;  // The run uses a different version of Concerto.
     RecordDecoder record(entry->value);
     std::string settings;

@@ -100,13 +100,13 @@ std::unique_ptr<SharedDirectory> SharedDirectory::make_for_team(const std::files
   auto own = named(token);
   while (!own->try_to_share(true)) close(std::exchange(own->lock_, -1));
   if (mkdir(own->path_.c_str(), 0700) != 0) throw io_error("create", own->path_.string());
-  own->maker_ = team.index();
+  own->creator_ = team.index();
   const std::vector<std::uint64_t> tokens = team.gather(token);
   std::size_t chosen = 0;
   std::unique_ptr<SharedDirectory> other;
   for (; chosen < team.index(); ++chosen) {
     other = named(tokens[chosen]);
-    other->maker_ = chosen;
+    other->creator_ = chosen;
     if (other->try_to_share(false)) break;
   }
   const bool is_other_filled = team.gather(chosen)[chosen] == chosen && chosen != team.index();

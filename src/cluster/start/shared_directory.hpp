@@ -40,7 +40,7 @@ class SharedDirectory {
 
   [[nodiscard]] const std::filesystem::path& path() const noexcept { return path_; }
   /// Returns the index of the team member that created the directory.
-  [[nodiscard]] std::size_t maker() const noexcept { return maker_; }
+  [[nodiscard]] std::size_t creator() const noexcept { return creator_; }
   void mark_filled() const;
 
  private:
@@ -50,7 +50,7 @@ class SharedDirectory {
 
   std::filesystem::path path_;
   int lock_ = -1;
-  std::size_t maker_ = 0;
+  std::size_t creator_ = 0;
 };
 
 }  // namespace concerto

@@ -56,7 +56,7 @@ class AlternatingWay : public ShardedWay {
       store.add_runs(rows[rank], layout.part_of(rank).first, rank == run_.sharding.rank ? own : slot.others);
     }
     store.pack(own, slot.buffer->floats({0, slot.size}).data());
-    slot.buffer->give(layout.part_of(run_.sharding.rank));
+    slot.buffer->release_to_transfer(layout.part_of(run_.sharding.rank));
   }
 
   Exchange rows(const StepId& step) override {
@@ -71,7 +71,7 @@ class AlternatingWay : public ShardedWay {
     if (slot.buffer == nullptr) return;  // After a failure, a round may come twice.
     TrainedTable& mine = run_.table(step.side);
     ExchangeBuffer& buffer = *spare_.emplace_back(std::move(slot.buffer));
-    buffer.take({0, slot.size});
+    buffer.acquire_from_transfer({0, slot.size});
     mine.store.unpack(buffer.floats({0, slot.size}).data(), slot.others);
     for (const RowRun& run : slot.others) {
       mine.stamp(run.rows, step.epoch);

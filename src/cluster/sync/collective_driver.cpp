@@ -381,8 +381,9 @@ void Driver::perform(const DecideEpoch& e) {
   const auto goes_on = std::make_shared<bool>(false);
   compute(
       [this, e, goes_on] {
-        EpochShelf* const shelf = run_.watch.shelf;
-        *goes_on = shelf != nullptr ? shelf->decide(trainer_, run_.node.rank, e.epoch) : trainer_.decide(e.epoch);
+        PublishedFactors* const shelf = run_.watch.shelf;
+        *goes_on =
+            shelf != nullptr ? shelf->decide_and_publish(trainer_, run_.node.rank, e.epoch) : trainer_.decide(e.epoch);
       },
       [this, goes_on] {
         const CommCounters counters = communicator_.counters();

@@ -34,7 +34,7 @@ std::span<std::byte> ExchangeBuffer::bytes(BufferPart part) {
   return std::as_writable_bytes(run_->is_in_place() || part.size == 0 ? floats(part) : on_host(part));
 }
 
-void ExchangeBuffer::give(BufferPart part, std::size_t transfer) {
+void ExchangeBuffer::release_to_transfer(BufferPart part, std::size_t transfer) {
   if (run_->device == nullptr || run_->sharding.ranks == 1) return;
   if (run_->is_in_place()) {
     run_->device->record(*events_[transfer].ready);
@@ -44,7 +44,7 @@ void ExchangeBuffer::give(BufferPart part, std::size_t transfer) {
   }
 }
 
-void ExchangeBuffer::take(BufferPart part, std::size_t transfer) {
+void ExchangeBuffer::acquire_from_transfer(BufferPart part, std::size_t transfer) {
   if (run_->device == nullptr || run_->sharding.ranks == 1) return;
   if (run_->is_in_place()) {
     run_->device->follow(*events_[transfer].done);

@@ -36,9 +36,9 @@ class ExchangeBuffer {
 
   /// Hands `part` to a transfer. The backend work issued so far must fill `part`, and must be the last to use the parts
   /// that the transfer will write.
-  void give(BufferPart part, std::size_t transfer = 0);
+  void release_to_transfer(BufferPart part, std::size_t transfer = 0);
   /// Makes the received `part` visible to later backend work. Call this once the transfer's handle is done.
-  void take(BufferPart part, std::size_t transfer = 0);
+  void acquire_from_transfer(BufferPart part, std::size_t transfer = 0);
   [[nodiscard]] StreamOrder order(std::size_t transfer = 0) const;
 
  private:

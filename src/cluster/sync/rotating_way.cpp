@@ -63,7 +63,7 @@ class RotatingWay final : public ShardedWay {
     for (std::uint32_t round = rotation_.passes(); round < rotation_.rounds(); ++round)
       floats += layout_of(1, round).size;
     travelling_.reserve(floats);
-    for (std::size_t part = 0; part < parts_.size(); ++part) travelling_.give({}, part);
+    for (std::size_t part = 0; part < parts_.size(); ++part) travelling_.release_to_transfer({}, part);
     run_.advance(1);
   }
 
@@ -76,7 +76,7 @@ class RotatingWay final : public ShardedWay {
     run_.items.store.note_changed(parts_[part]);
     const BufferPart place = place_of(step.epoch, part);
     run_.items.store.pack(std::vector{RowRun{parts_[part], 0}}, travelling_.floats(place).data());
-    travelling_.give(place, part);
+    travelling_.release_to_transfer(place, part);
     run_.advance(1 + grids_[part].entries);
     constexpr double kWorkOfFactor = 16.0;  // An update is bound by memory, not by its few multiply-adds.
     run_.pace(kWorkOfFactor * run_.options.rank * static_cast<double>(grids_[part].entries));
@@ -177,7 +177,7 @@ class RotatingWay final : public ShardedWay {
 
   void take_up(std::uint32_t epoch, std::uint32_t part, std::size_t transfer) {
     const BufferPart place = place_of(epoch, part);
-    travelling_.take(place, transfer);
+    travelling_.acquire_from_transfer(place, transfer);
     run_.items.store.unpack(travelling_.floats(place).data(), std::vector{RowRun{parts_[part], 0}});
     run_.advance(1 + parts_[part].size());
   }

@@ -42,7 +42,7 @@ bool has_hand_over(const Roster& roster) {
 }
 
 /// Returns whether every member is known to hold the blocks of its position already, so that no recovery is needed.
-bool is_as_started(std::span<const Roster> history) {
+bool has_starting_placement(std::span<const Roster> history) {
   const Roster& roster = history.back();
   if (roster.stage == RunStage::kConcluding) return roster.formed == history.front().formed;
   return !has_hand_over(roster) && std::ranges::any_of(history, [&](const Roster& earlier) {
@@ -51,30 +51,30 @@ bool is_as_started(std::span<const Roster> history) {
 }
 
 /// Tracks whether later membership views have superseded or aborted a given view. It is cheap to query from any thread.
-class RosterNews {
+class RosterWatcher {
  public:
-  RosterNews(Group& group, const Roster& roster)
-      : group_(&group), roster_(&roster), subscription_(group.on_change([this] { look(); })) {
-    look();
+  RosterWatcher(Group& group, const Roster& roster)
+      : group_(&group), roster_(&roster), subscription_(group.on_change([this] { refresh(); })) {
+    refresh();
   }
   [[nodiscard]] bool is_superseded() const { return is_superseded_; }
-  [[nodiscard]] bool is_void() const { return is_void_; }
+  [[nodiscard]] bool is_aborted() const { return is_aborted_; }
 
  private:
-  void look() {
-    if (group_->end()) is_void_ = true;
+  void refresh() {
+    if (group_->end()) is_aborted_ = true;
     for (const Roster& later : group_->rosters_after(roster_->epoch)) {
       if (later.formed != roster_->formed) is_superseded_ = true;
       // A worker that trains alone has no exchanges that a loss could break, and saves no epoch to go back to.
       const bool breaks = later.change == RosterChange::kLost || later.change == RosterChange::kReconnected;
-      if (later.change == RosterChange::kRolledBack || (breaks && roster_->members.size() > 1)) is_void_ = true;
+      if (later.change == RosterChange::kRolledBack || (breaks && roster_->members.size() > 1)) is_aborted_ = true;
     }
   }
 
   Group* group_;
   const Roster* roster_;
   std::atomic<bool> is_superseded_{false};
-  std::atomic<bool> is_void_{false};
+  std::atomic<bool> is_aborted_{false};
   std::shared_ptr<void> subscription_;
 };
 
@@ -115,7 +115,7 @@ std::vector<Rank> StrongTraining::successors_in(const ConnectedRoster& formation
 }
 
 void StrongTraining::load(const ShardedOptions& sharding) {
-  holds_ = false;
+  has_state_ = false;
   trainer_.reset();  // Free the old trainer first, because a GPU may lack room for both.
   trainer_ = std::make_unique<ShardedTrainer>(setup_.backend, setup_.data, setup_.test, setup_.validation,
                                               setup_.options, setup_.warm_start, sharding);
@@ -139,9 +139,9 @@ void StrongTraining::start(std::span<const Roster> history, Communicator& commun
 }
 
 void StrongTraining::begin(std::optional<TrainingState> from) {
-  told_epoch_ = from ? from->course.epoch : 0;
+  reported_epoch_ = from ? from->course.epoch : 0;
   trainer().tie({std::move(from), nullptr});
-  holds_ = true;
+  has_state_ = true;
 }
 
 void StrongTraining::adopt(AdoptedBlocks blocks) {
@@ -151,8 +151,8 @@ void StrongTraining::adopt(AdoptedBlocks blocks) {
   if (blocks.is_closed) trainer_->close_adopted();
   if (blocks.held_users) trainer_->limit_adopted_users(*blocks.held_users);
   was_stopped_ = blocks.was_stopped;
-  told_epoch_ = blocks.epochs;
-  holds_ = blocks.epochs > 0;
+  reported_epoch_ = blocks.epochs;
+  has_state_ = blocks.epochs > 0;
 }
 
 void StrongTraining::train(Group& group, Assembly& assembly, const Roster& roster, const StrongHooks& hooks) {
@@ -162,15 +162,15 @@ void StrongTraining::train(Group& group, Assembly& assembly, const Roster& roste
     const AwaitedWork owed;
     load(sharding_of(history));
   }
-  const RosterNews news(group, roster);
+  const RosterWatcher news(group, roster);
   GroupLink link;
   link.incarnation = group.setup().job.incarnation;
   link.is_paused = [&] { return group.is_paused(); };
-  link.is_superseded = [&] { return news.is_superseded() || (hooks.adjourns && hooks.adjourns()); };
-  link.is_void = [&] { return news.is_void(); };
+  link.is_superseded = [&] { return news.is_superseded() || (hooks.should_pause && hooks.should_pause()); };
+  link.is_void = [&] { return news.is_aborted(); };
   link.report = [&](const Heartbeat& heartbeat, std::string place) { group.report(heartbeat, std::move(place)); };
   link.give_up = [&](const Failure& failure, ErrorReason reason) { group.give_up({failure, rank, false, reason}); };
-  Communicator& communicator = assembly.of(roster);
+  Communicator& communicator = assembly.communicator_for(roster);
   const RankLinks links = group.links(roster);
   const Ending ending = train({history, communicator, links.hosts, link}, hooks);
   if (ending == Ending::kFinished) {
@@ -178,13 +178,13 @@ void StrongTraining::train(Group& group, Assembly& assembly, const Roster& roste
     group.advance(roster, RunStage::kPublishing);
     return;
   }
-  if (const auto end = group.end()) throw error_of(end->why, rank);
+  if (const auto end = group.end()) throw make_run_error(end->why, rank);
   if (ending == Ending::kHandedOver && !std::ranges::binary_search(lineup_of(roster), rank)) group.depart();
   if (ending == Ending::kGathered) {
     group.advance(roster, RunStage::kStarting);
     return;
   }
-  if (ending == Ending::kAdjourned && hooks.on_adjourned) hooks.on_adjourned();
+  if (ending == Ending::kPaused && hooks.on_paused) hooks.on_paused();
   // Every worker proposes the order, so that it does not depend on the survival of any one.
   if (const auto order = std::exchange(order_, std::nullopt))
     group.offer(roster.epoch, RosterChange::kLeased, order_reason_, *order, true);
@@ -196,11 +196,11 @@ StrongTraining::Ending StrongTraining::train(const ConnectedRoster& formation, c
   // After load balancing, SGD users are on the workers that held their leases, not on the plan's owners.
   const bool have_users_moved = !setup_.options.traits().solves_rows &&
                                 std::ranges::count(formation.history, RosterChange::kLeased, &Roster::change) > 0;
-  if (have_users_moved || !is_as_started(formation.history)) {
+  if (have_users_moved || !has_starting_placement(formation.history)) {
     const RecoveryFacts facts = recover(formation, hooks);
     if (has_hand_over(formation.history.back())) return Ending::kHandedOver;
     if (hooks.on_resumed) hooks.on_resumed(formation.communicator, facts);
-    untold_ = {};
+    unreported_recovery_ = {};
   } else if (saves_epochs(formation)) {
     trainer_->save_start(successors_in(formation));
   }
@@ -265,20 +265,21 @@ RecoveryFacts StrongTraining::recover(const ConnectedRoster& formation, const St
   layout.user_owners = plan.users.owners;
   layout.successors = successors_in(formation);
   layout.keeps_best_users = !sharding.is_partitioned || (setup_.options.stop_after > 0 && setup_.validation.is_there());
-  reconcile(*trainer_, holds_, formation.communicator, {roster.formed, layout, sharding, hooks.read_snapshot}, untold_);
+  reconcile(*trainer_, has_state_, formation.communicator, {roster.formed, layout, sharding, hooks.read_snapshot},
+            unreported_recovery_);
 
-  RecoveryFacts facts = untold_;
+  RecoveryFacts facts = unreported_recovery_;
   facts.epoch = trainer_->standing().epoch;
   facts.blocks = static_cast<std::uint32_t>(plan.users.blocks.size() + plan.items.blocks.size());
   for (const std::uint32_t moved : plan.moved) facts.blocks_moved = moved > 0 ? moved : facts.blocks_moved;
   if (roster.change == RosterChange::kDialed) facts.blocks_moved = 0;
   // Other workers may have completed an epoch whose final exchange never reached this worker.
   for (const EpochRecord& record : trainer_->epochs()) {
-    if (record.epoch <= told_epoch_.value_or(facts.epoch)) continue;
+    if (record.epoch <= reported_epoch_.value_or(facts.epoch)) continue;
     total_.bytes_sent.push_back(std::exchange(total_.bytes_sent_at_end, 0));
     if (hooks.on_epoch) hooks.on_epoch(record);
   }
-  if (holds_) told_epoch_ = facts.epoch;
+  if (has_state_) reported_epoch_ = facts.epoch;
   return facts;
 }
 
@@ -322,7 +323,7 @@ StrongTraining::Ending StrongTraining::drive(const ConnectedRoster& formation, c
     if (hooks.lease_clock && run.node.ranks > 1) run.rebalances = make_balancer(roster, hooks);
   }
   const RankOutcome outcome = drive_rank(*trainer_, formation.communicator, run);
-  if (!outcome.epochs.empty()) told_epoch_ = outcome.epochs.back().epoch;
+  if (!outcome.epochs.empty()) reported_epoch_ = outcome.epochs.back().epoch;
   total_.bytes_sent.insert(total_.bytes_sent.end(), outcome.bytes_sent.begin(), outcome.bytes_sent.end());
   total_.bytes_sent_at_end = outcome.bytes_sent_at_end;
   total_.seconds += outcome.seconds;
@@ -343,15 +344,15 @@ StrongTraining::Ending StrongTraining::drive(const ConnectedRoster& formation, c
       hooks.snapshots->complete_together(steps);
     }
   }
-  return outcome.is_adjourned ? Ending::kAdjourned : Ending::kFinished;
+  return outcome.is_adjourned ? Ending::kPaused : Ending::kFinished;
 }
 
 TrainResult StrongTraining::finish() {
-  holds_ = false;
+  has_state_ = false;
   return trainer().finish();
 }
 
-void StrongTraining::follow(const Group& group, const Roster& roster) {
+void StrongTraining::update_plan(const Group& group, const Roster& roster) {
   const ShardedOptions sharding = sharding_of(history_up_to(group, roster));
   if (trainer_ == nullptr) {
     load(sharding);
@@ -360,7 +361,7 @@ void StrongTraining::follow(const Group& group, const Roster& roster) {
   }
 }
 
-void StrongTraining::describe(ReplicationFacts& facts) const {
+void StrongTraining::fill_facts(ReplicationFacts& facts) const {
   facts.schedule = moves_.schedule;
   facts.collective = moves_.words;
   facts.rounds = moves_.rounds;
@@ -403,7 +404,7 @@ ShardedTrainer& StrongTraining::trainer() const {
 }
 
 std::uint32_t StrongTraining::kept_epoch() const noexcept {
-  return holds_ ? trainer_->kept_epoch() : 0;
+  return has_state_ ? trainer_->kept_epoch() : 0;
 }
 
 }  // namespace concerto

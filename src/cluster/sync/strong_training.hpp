@@ -62,9 +62,9 @@ struct StrongHooks {
   std::function<double()> lease_clock;
   bool may_exchange_in_place = true;
   /// The compute thread calls this at the end of each epoch. If it returns true on any worker, all of them pause, and
-  /// `on_adjourned` of that worker must propose a membership view under which they connect again.
-  std::function<bool()> adjourns;
-  std::function<void()> on_adjourned;
+  /// `on_paused` of that worker must propose a membership view under which they connect again.
+  std::function<bool()> should_pause;
+  std::function<void()> on_paused;
   /// If set, no further epoch is trained. Instead, every worker passes the whole state to this function, unless no
   /// epoch is complete, and the run returns to `kStarting`.
   std::function<void(TrainingState)> take_state;
@@ -126,7 +126,7 @@ class StrongTraining {
 
   enum class Ending : std::uint8_t {
     kFinished,     ///< Every member has the result.
-    kAdjourned,    ///< Training has paused for a newer membership view, without losing work.
+    kPaused,       ///< Training has paused for a newer membership view, without losing work.
     kHandedOver,   ///< The leaving workers have handed over their blocks and may go.
     kGathered,     ///< Every member has the whole state.
     kInterrupted,  ///< An exchange or a step has failed, or a later membership view has aborted the training.
@@ -140,17 +140,17 @@ class StrongTraining {
   [[nodiscard]] TrainResult finish();
   /// Updates the trainer's `plan()` and `share()` to those of `roster`, without communicating. Call this after
   /// `finish()`, or on a worker that has no state.
-  void follow(const Group& group, const Roster& roster);
+  void update_plan(const Group& group, const Roster& roster);
   /// Fills in the schedule, bytes and seconds of synchronous training, totaled over all membership views.
-  void describe(ReplicationFacts& facts) const;
+  void fill_facts(ReplicationFacts& facts) const;
   /// Returns, for each view in `history`, how many blocks it moved to other owners.
   [[nodiscard]] std::vector<std::uint32_t> blocks_moved(std::span<const Roster> history) const;
   [[nodiscard]] LeaseFacts lease_facts(std::span<const Roster> history) const;
   /// Returns the users that this worker owns under `roster`.
   [[nodiscard]] std::vector<RowRange> own_users(const Group& group, const Roster& roster) const;
 
-  /// Returns the trainer, which exists after `load_as_founder()`, `start()`, `follow()` or a recovery. `start()` may
-  /// replace it.
+  /// Returns the trainer, which exists after `load_as_founder()`, `start()`, `update_plan()` or a recovery. `start()`
+  /// may replace it.
   [[nodiscard]] ShardedTrainer& trainer() const;
   /// Returns `ShardedTrainer::kept_epoch()`, or 0 if this worker has no state. It may be called at any time before
   /// `finish()`.
@@ -171,11 +171,11 @@ class StrongTraining {
   StrongSetup setup_;
   Rank least_workers_ = 1;
   std::unique_ptr<ShardedTrainer> trainer_;
-  bool holds_ = false;        ///< Whether the trainer has a state of this run.
+  bool has_state_ = false;    ///< Whether the trainer has a state of this run.
   bool was_stopped_ = false;  ///< The `was_stopped` of the adopted blocks.
   std::optional<std::uint32_t>
-      told_epoch_;  ///< The last epoch that was passed to `on_epoch`, or that was complete when this worker began.
-  RecoveryFacts untold_;  ///< The totals of the recoveries since `on_resumed` was last called.
+      reported_epoch_;  ///< The last epoch that was passed to `on_epoch`, or that was complete when this worker began.
+  RecoveryFacts unreported_recovery_;  ///< The totals of the recoveries since `on_resumed` was last called.
   RankOutcome total_;
   MoveFacts moves_;
   std::optional<std::string> order_;  ///< The encoded block moves for which the workers have paused.

@@ -89,7 +89,7 @@ class SummingWay final : public ShardedWay {
     slot.is_awaited = true;
     run_.advance(1);
     step.round == 0 ? sum_gram(step, slot) : sum_tile(step, slot);
-    slot.buffer.give(slot.sums, kPartials);
+    slot.buffer.release_to_transfer(slot.sums, kPartials);
   }
 
   std::vector<PartialGather> partials(const StepId& step) override {
@@ -109,7 +109,7 @@ class SummingWay final : public ShardedWay {
   void solve_systems(const StepId& step) override {
     Slot& slot = slot_of(step);
     const Rank ranks = run_.sharding.ranks;
-    slot.buffer.take(slot.received, kPartials);
+    slot.buffer.acquire_from_transfer(slot.received, kPartials);
     const std::span<float> parts = slot.buffer.floats(ranks == 1 ? slot.sums : slot.received);
     std::span<float> totals = parts.first(parts.size() / ranks);
     if (step.round == 0) {
@@ -126,7 +126,7 @@ class SummingWay final : public ShardedWay {
     if (slice.size() > 0 && slot.pass == 0) add_item_priors(slice, totals);
     const BufferPart own = results_of(slot, run_.sharding.rank);
     if (slice.size() > 0) slot.solver->solve(slot.pass, slice, totals, slot.buffer.floats(own));
-    slot.buffer.give(own, kResults);
+    slot.buffer.release_to_transfer(own, kResults);
     run_.advance(1);
     if (ranks == 1) install(step);
   }
@@ -147,7 +147,7 @@ class SummingWay final : public ShardedWay {
   void install(const StepId& step) override {
     Slot& slot = slot_of(step);
     if (!std::exchange(slot.is_awaited, false) || slot.tile.size() == 0) return;
-    slot.buffer.take(slot.results, kResults);
+    slot.buffer.acquire_from_transfer(slot.results, kResults);
     const std::span<const float> solved = slot.solver->apply(slot.pass, slot.buffer.floats(slot.results));
     if (slot.pass + 1 == passes_) write_items(slot.tile, solved, step.epoch);
     run_.advance(slot.tile.size());

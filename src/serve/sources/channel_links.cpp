@@ -51,7 +51,7 @@ void ChannelLinks::connect(const WorkerAddress& door) {
 }
 
 void ChannelLinks::on_message(Channel& channel, const Message& message) {
-  std::optional<ReadAnswer> answer = parse_read_answer(message);
+  std::optional<ReadResponse> answer = parse_read_response(message);
   if (!answer) return channel.cut({FailureKind::kCorrupt, "the worker sent a malformed response"});
   const std::scoped_lock lock(mutex_);
   const auto found = pending_.find(answer->id);
@@ -85,12 +85,12 @@ std::vector<Rank> ChannelLinks::ranks() {
   return connected;
 }
 
-std::vector<ReadAnswer> ChannelLinks::ask(std::vector<RankQuestion> questions, Deadline deadline) {
-  std::vector<ReadAnswer> answers(questions.size());
+std::vector<ReadResponse> ChannelLinks::ask(std::vector<RankQuestion> questions, Deadline deadline) {
+  std::vector<ReadResponse> answers(questions.size());
   std::unique_lock lock(mutex_);
   const std::uint64_t first = last_id_ + 1;
   for (std::size_t k = 0; k < questions.size(); ++k) {
-    ReadQuestion& question = questions[k].question;
+    ReadRequest& question = questions[k].question;
     question.id = ++last_id_;
     const auto link = links_.find(questions[k].rank);
     if (link == links_.end() || !link->second.channel || !link->second.channel->send(encode_read(question))) continue;

@@ -35,7 +35,7 @@ class ChannelLinks final : public ReaderLinks {
   [[nodiscard]] std::string connection_error();
 
   [[nodiscard]] std::vector<Rank> ranks() override;
-  [[nodiscard]] std::vector<ReadAnswer> ask(std::vector<RankQuestion> questions, Deadline deadline) override;
+  [[nodiscard]] std::vector<ReadResponse> ask(std::vector<RankQuestion> questions, Deadline deadline) override;
 
  private:
   struct Link {
@@ -46,7 +46,7 @@ class ChannelLinks final : public ReaderLinks {
   };
   struct PendingRequest {
     const Channel* channel = nullptr;
-    ReadAnswer* answer = nullptr;
+    ReadResponse* answer = nullptr;
   };
   void connect(const WorkerAddress& door);
   void on_message(Channel& channel, const Message& message);

@@ -48,7 +48,7 @@ bool satisfies_level(const BlockStamp& held, const BlockStamp& newest, const Rea
 
 /// Decodes the factors in a response. Returns nullopt unless it has `rows` rows of the block `least.block`, at the
 /// version `least.stamp` or a later one.
-std::optional<FactorTable> decode_answer_rows(const ReadAnswer& answer, const JobLayout& layout, std::size_t rows,
+std::optional<FactorTable> decode_answer_rows(const ReadResponse& answer, const JobLayout& layout, std::size_t rows,
                                               const OwnedBlock& least) {
   FactorTable table(layout.catalog->shape(rows));
   const std::size_t factor_bytes = table.rank() * sizeof(float);
@@ -168,8 +168,8 @@ std::shared_ptr<const Replica::Copy> Replica::complete_copy() const {
 std::shared_ptr<const JobLayout> Replica::fetch_layout(Rank rank, std::uint64_t layout) {
   std::vector<std::byte> bytes;
   for (std::uint64_t total = 1; bytes.size() < total;) {
-    const ReadQuestion question{.kind = ReadQuestion::Kind::kDescription, .layout = layout, .offset = bytes.size()};
-    const ReadAnswer answer = links_.ask({{rank, question}}, ReadClock::now() + kDescriptionLimit).front();
+    const ReadRequest question{.kind = ReadRequest::Kind::kDescription, .layout = layout, .offset = bytes.size()};
+    const ReadResponse answer = links_.ask({{rank, question}}, ReadClock::now() + kDescriptionLimit).front();
     if (!answer.is_served || answer.bytes.empty()) throw factors_unavailable();
     total = answer.total;
     bytes.insert(bytes.end(), answer.bytes.begin(), answer.bytes.end());
@@ -183,8 +183,8 @@ void Replica::survey(Deadline deadline) {
   const ReadClock::time_point began = ReadClock::now();
   std::vector<RankQuestion> questions;
   for (const Rank rank : links_.ranks()) questions.push_back({rank});
-  const std::vector<ReadAnswer> answers = links_.ask(questions, capped_deadline(kSurveyLimit, deadline));
-  const auto start_of = [](const ReadAnswer& one) {
+  const std::vector<ReadResponse> answers = links_.ask(questions, capped_deadline(kSurveyLimit, deadline));
+  const auto start_of = [](const ReadResponse& one) {
     return one.is_served && !one.blocks.empty() ? one.blocks.front().stamp.start : 0;
   };
   const auto latest = std::ranges::max_element(answers, {}, start_of);
@@ -232,9 +232,9 @@ bool Replica::fetch_units(Copy& copy, std::span<const std::size_t> units, Deadli
     std::vector<RankQuestion> questions;
     for (const std::size_t unit : some) {
       const auto& [block, rows] = layout.units[unit];
-      questions.push_back({copy.claims[block].rank, {ReadQuestion::Kind::kRows, layout.digest, block, 0, rows}});
+      questions.push_back({copy.claims[block].rank, {ReadRequest::Kind::kRows, layout.digest, block, 0, rows}});
     }
-    const std::vector<ReadAnswer> answers = links_.ask(std::move(questions), capped_deadline(kFetchLimit, deadline));
+    const std::vector<ReadResponse> answers = links_.ask(std::move(questions), capped_deadline(kFetchLimit, deadline));
     bool has_all = true;
     for (std::size_t k = 0; k < some.size(); ++k) {
       const auto& [block, rows] = layout.units[some[k]];
@@ -309,16 +309,16 @@ void Replica::fetch_users(const Copy& copy, UserRows& users, Deadline deadline) 
     if (!copy.has_owner(block)) continue;  // Do not wait for an owner that missed the last survey.
     for (std::size_t k = 0; k < rows.size(); ++k) {
       if (k % layout.max_rows_per_fetch() == 0)
-        all.push_back({copy.claims[block].rank, {ReadQuestion::Kind::kRows, layout.digest, block}});
+        all.push_back({copy.claims[block].rank, {ReadRequest::Kind::kRows, layout.digest, block}});
       all.back().question.rows.push_back(rows[k]);
     }
   }
   for (std::size_t first = 0; first < all.size(); first += kMaxConcurrentFetches) {
     const auto some = std::span(all).subspan(first, std::min(kMaxConcurrentFetches, all.size() - first));
-    const std::vector<ReadAnswer> answers =
+    const std::vector<ReadResponse> answers =
         links_.ask({some.begin(), some.end()}, capped_deadline(kFetchLimit, deadline));
     for (std::size_t k = 0; k < some.size(); ++k) {
-      const ReadQuestion& asked = some[k].question;
+      const ReadRequest& asked = some[k].question;
       const auto factors =
           decode_answer_rows(answers[k], layout, asked.rows.size(), {asked.block, copy.claims[asked.block].stamp});
       for (RowIndex place = 0; factors && place < factors->rows(); ++place) {

@@ -30,7 +30,7 @@ namespace concerto::serve {
 
 struct RankQuestion {
   Rank rank = kNoRank;
-  ReadQuestion question{};
+  ReadRequest question{};
 };
 
 /// The interface through which a `Replica` sends requests to the workers. Implementations are thread-safe.
@@ -41,7 +41,7 @@ class ReaderLinks {
   [[nodiscard]] virtual std::vector<Rank> ranks() = 0;
   /// Sends all questions at once and returns the answers in the same order. An answer that does not arrive by the
   /// deadline has `is_served` set to false.
-  [[nodiscard]] virtual std::vector<ReadAnswer> ask(std::vector<RankQuestion> questions, Deadline deadline) = 0;
+  [[nodiscard]] virtual std::vector<ReadResponse> ask(std::vector<RankQuestion> questions, Deadline deadline) = 0;
 };
 
 struct ReplicaOptions {

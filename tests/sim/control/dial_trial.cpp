@@ -306,17 +306,17 @@ class DialedCluster final : public SmallCluster {
 
 const RegisteredTrial dial_trial({"dial",
                                   [](std::uint64_t seed) { return DialedCluster(seed).judge(); },
-                                  {{DialBug::kProposeOwnHold, "propose own hold"},
-                                   {DialBug::kProposeBeforeAll, "propose before all"},
-                                   {DialBug::kCountOldAnswer, "count old answer"},
-                                   {DialBug::kHoldPastRoster, "hold past roster"},
-                                   {DialBug::kForgetLostHold, "forget lost hold"},
-                                   {DialBug::kAcceptLateWish, "accept late wish"},
-                                   {DialBug::kReplayLaggards, "replay laggards"},
-                                   {DialBug::kCountSkippedSweeps, "count skipped sweeps"},
-                                   {DialBug::kCountWhileHeld, "count while held"},
-                                   {DialBug::kLeaveStrongAtOnce, "leave strong at once"},
-                                   {DialBug::kHotAsAnyBlock, "hot as any block"}}});
+                                  {{LevelChangeBug::kProposeOwnHold, "propose own hold"},
+                                   {LevelChangeBug::kProposeBeforeAll, "propose before all"},
+                                   {LevelChangeBug::kCountOldAnswer, "count old answer"},
+                                   {LevelChangeBug::kHoldPastRoster, "hold past roster"},
+                                   {LevelChangeBug::kForgetLostHold, "forget lost hold"},
+                                   {LevelChangeBug::kAcceptLateRequest, "accept late wish"},
+                                   {LevelChangeBug::kReplayLaggards, "replay laggards"},
+                                   {LevelChangeBug::kCountSkippedSweeps, "count skipped sweeps"},
+                                   {LevelChangeBug::kCountWhileHeld, "count while held"},
+                                   {LevelChangeBug::kLeaveStrongAtOnce, "leave strong at once"},
+                                   {LevelChangeBug::kHotAsAnyBlock, "hot as any block"}}});
 
 }  // namespace
 }  // namespace concerto::sim

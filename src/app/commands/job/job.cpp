@@ -65,7 +65,7 @@ void show_job(const JobArguments& arguments, Console& console) {
   const JobClient client = connect_to_job(arguments.location, job_name_argument(arguments));
   client.audit("read", "the status");
   JobStatus status{client.job(), client.rosters()};
-  if (client.may_read_any_key()) status.audit = audit_head_in(client.store());
+  if (client.may_read_any_key()) status.audit = read_audit_head(client.store());
   if (!status.rosters.empty()) status.members = client.members(status.rosters.back());
   if (!status.rosters.empty()) status.progress = client.progress(status.rosters.back());
   console.out << (arguments.is_json ? job_status_json(status) : job_status_text(status));
@@ -148,7 +148,7 @@ void ask_for_rollback(const JobArguments& arguments, Console& console) {
 void ask_for_level(const JobArguments& arguments, Console& console) {
   const std::string name = job_name_argument(arguments, "LEVEL");
   const std::string& word = arguments.positionals.back();
-  LevelRequest wanted{.level = level_of_word(word), .max_lag = arguments.max_lag};
+  LevelRequest wanted{.level = level_from_string(word), .max_lag = arguments.max_lag};
   if (!wanted.level && word != "auto") {
     reject_job_arguments(fmt::format("LEVEL must be strong, bounded, eventual or auto, not '{}'", word));
   }

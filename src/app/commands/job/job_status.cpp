@@ -26,14 +26,14 @@ constexpr std::ptrdiff_t kMaxChangesShown = 10;
 std::optional<JobDial> job_consistency_state(const JobStatus& status) {
   const auto training = std::ranges::find(status.rosters, RunStage::kTraining, &Roster::stage);
   if (training == status.rosters.end() || training->note.empty()) return std::nullopt;
-  const DialOrigin origin = parse_origin(training->note).dial;
-  DialFacts facts{origin.control, origin.placement};
-  DialPosition position{origin.setting};
+  const LevelControlOrigin origin = parse_origin(training->note).level_control;
+  LevelControlFacts facts{origin.control, origin.placement};
+  LevelState position{origin.setting};
   for (const Roster& roster : status.rosters) {
     const DialSetting from = position.setting;
     if (const auto change = position.follow(roster)) facts.changes.push_back({from, *change});
   }
-  JobDial dial{facts, position.setting, position.is_held};
+  JobDial dial{facts, position.setting, position.is_set_by_operator};
   for (const MemberStatus& one : status.members) dial.sweep = std::max(dial.sweep, one.epoch.value_or(0));
   return dial;
 }

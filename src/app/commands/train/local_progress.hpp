@@ -29,14 +29,14 @@ class LocalProgress {
 
   void record_epoch(const EpochRecord& record) {
     meter_.record_step(record.seconds + record.eval_seconds);
-    meter_.record_epoch(point_of(record), record.last_epoch);
+    meter_.record_epoch(make_epoch_point(record), record.last_epoch);
   }
 
  private:
   void report() noexcept {
     try {
       monitor::WorkerProgress progress = meter_.take_report();
-      complete_progress(progress, snapshots_, began_);
+      add_process_facts(progress, snapshots_, began_);
       watch_.with_history([&](monitor::JobHistory& history) { history.record(std::move(progress)); });
     } catch (const std::exception&) {  // A failed update, such as from a lack of memory, must not end training.
       return;

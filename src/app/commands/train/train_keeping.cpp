@@ -36,14 +36,14 @@ std::string survivor_lock_path(const Config& config) {
   return (storage::folder_beside(partial) / name).string();
 }
 
-std::unique_ptr<SurvivorsTurn> take_survivor_lock(const Config& config) {
-  return std::make_unique<SurvivorsTurn>(survivor_lock_path(config),
-                                         std::chrono::milliseconds(config.cluster.operation_limit_ms));
+std::unique_ptr<SurvivorLock> take_survivor_lock(const Config& config) {
+  return std::make_unique<SurvivorLock>(survivor_lock_path(config),
+                                        std::chrono::milliseconds(config.cluster.operation_limit_ms));
 }
 
 }  // namespace
 
-std::unique_ptr<SurvivorsTurn> try_lock_out_survivors(const Config& config) {
+std::unique_ptr<SurvivorLock> try_lock_out_survivors(const Config& config) {
   try {
     return take_survivor_lock(config);
   } catch (const Error&) {
@@ -100,9 +100,9 @@ void LastEpochSaver::write_under_lock(WorkerResults achieved, bool may_go_on) {
   remove_stale_temporaries(output.model, log);
   // If the run may be continuing, use a different mark, so that this model is not mistaken for the run's last one.
   const std::string mark = training_.mark() + (may_go_on ? fmt::format("-{}", training_.roster().epoch) : "");
-  auto kept = places_.newcomer(mark);
+  auto kept = places_.find_new_model(mark);
   // The coordinator may already have written the final model, which has no mark.
-  if (!kept && (achieved.fate || training_.has_ended(GroupEnd::Kind::kCutOff))) kept = places_.newcomer("");
+  if (!kept && (achieved.fate || training_.has_ended(GroupEnd::Kind::kCutOff))) kept = places_.find_new_model("");
   if (kept) {
     log.info(fmt::format("this run's model is already saved in {}", kept->string()));
     return;

@@ -24,7 +24,7 @@ struct WorkerResults {
 /// Takes the lock that surviving workers need to save a model. The coordinator holds it while all workers write the
 /// final model, so that no survivor inspects the output path during the commit. Returns null if the lock cannot be
 /// taken, in which case the model should be written anyway.
-[[nodiscard]] std::unique_ptr<SurvivorsTurn> try_lock_out_survivors(const Config& config);
+[[nodiscard]] std::unique_ptr<SurvivorLock> try_lock_out_survivors(const Config& config);
 /// Removes the lock file of `try_lock_out_survivors`. A new coordinator calls this, so that a lock held by its
 /// predecessor blocks no worker.
 void break_survivor_lock(const Config& config);
@@ -45,7 +45,7 @@ class LastEpochSaver {
 
   TrainRun& run_;
   RankedTraining& training_;
-  ModelPlaces places_;
+  ModelLocations places_;
   RunPresence presence_;
 };
 

@@ -74,7 +74,7 @@ std::string final_page_html(const TrainRun& run, const TrainResult& result, cons
                   json_object(report.config_json, "/model"), json_object(report.config_json, "/solver"));
   const auto page_of = [&](monitor::JobHistory history) {
     for (const EpochRecord& record : result.epochs) {
-      if (record.loss || !record.test.empty() || !record.validation.empty()) history.record(point_of(record));
+      if (record.loss || !record.test.empty() || !record.validation.empty()) history.record(make_epoch_point(record));
     }
     history.set_stage(result.was_stopped ? "stopped" : "done");
     return monitor::page_html(history, monitor::seconds_since_1970(), false, facts);

@@ -148,7 +148,7 @@ void DistributedPublisher::build_and_evaluate_model(const Roster& roster, Commun
   model_.trained_pairs =
       sample_pairs_together(steps, data().train, data().pairs, training_.trainer().share(), run_.engine.pool());
   RankSteps counting(communicator, roster.formed, Purpose::kPopularity);
-  outcome_.popularity = popularity_together(counting, data().train, training_.trainer(), run_.options);
+  outcome_.popularity = evaluate_popularity_together(counting, data().train, training_.trainer(), run_.options);
   training_.release_share();
 }
 
@@ -214,7 +214,7 @@ void DistributedPublisher::store_model(const Roster& roster, const ModelWriteHoo
   const bool is_elsewhere = is_first_ && model_address(output.model) != training_.founder().model;
   const bool is_displaced = roster.formed > 1 && sum_over_ranks(steps, is_elsewhere ? 1 : 0) > 0;
   std::string writers;
-  std::unique_ptr<SurvivorsTurn> turn;
+  std::unique_ptr<SurvivorLock> turn;
   bool is_missing = false;
   steps.work_together([&] {
     if (!is_first_ || !is_written(publication.status, output)) return;
@@ -263,8 +263,8 @@ void DistributedPublisher::finish_snapshots(const Roster& roster, RankSteps& ste
   // Report the totals of the longest-serving worker, unless they are smaller, as they are if the coordinator writes
   // checkpoints alone.
   if (const Rank eldest = training_.eldest(roster); eldest != 0) {
-    facts.bytes = std::max(facts.bytes, values_of_ranks(steps, facts.bytes)[eldest]);
-    facts.seconds = std::max(facts.seconds, values_of_ranks(steps, facts.seconds)[eldest]);
+    facts.bytes = std::max(facts.bytes, all_gather_values(steps, facts.bytes)[eldest]);
+    facts.seconds = std::max(facts.seconds, all_gather_values(steps, facts.seconds)[eldest]);
   }
   report_.snapshots = std::move(facts);
 }

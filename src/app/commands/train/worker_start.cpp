@@ -135,7 +135,7 @@ void WorkerStart::start_as_initial_worker(const Roster& roster) {
     drop_missing_warm_start(run_.config, Log());
     run_.recorded_config.model.warm_start = run_.config.model.warm_start;
   }
-  RankSteps steps(assembly_->of(roster), roster.formed, Purpose::kPreparation);
+  RankSteps steps(assembly_->communicator_for(roster), roster.formed, Purpose::kPreparation);
   training_.reset();
   snapshots_.reset();
   is_first_ = steps.rank() == 0;
@@ -158,7 +158,7 @@ void WorkerStart::start_as_initial_worker(const Roster& roster) {
       agree_on_settings(steps, team, interruption.get_token());
       // Memory was checked for the layout that the first link speed implied, so keep that speed if the membership
       // changes.
-      if (!memory_) gpu_link_ = gpu_link_speed(group_->links(roster), assembly_->of(roster).name());
+      if (!memory_) gpu_link_ = gpu_link_speed(group_->links(roster), assembly_->communicator_for(roster).name());
       gpu_link_ = std::ranges::min(team.gather(gpu_link_));
       if (!memory_) prepare_initial_factors();
       compare_workers(team);
@@ -356,7 +356,7 @@ void WorkerStart::prepare_initial_factors(bool is_replicated) {
   refit_ = run_.for_refit(run_.options.epochs);
   if (refit_data_) refit_.prepare_data(refit_data_->data, run_.engine, Log());
   const Config config = is_replicated ? with_replicated_layout(run_.config) : run_.config;
-  memory_ = std::make_unique<MemoryVerdict>(require_rank_memory(
+  memory_ = std::make_unique<MemoryCheckResult>(require_rank_memory(
       config, run_.options, refit_data_ ? refit_data_->data : data, run_.engine, job_, sharing_workers(), gpu_link_));
   // A remote model needs no check, because the workers upload its large files directly.
   if (is_first_ && !storage::is_remote(run_.config.output.model))

@@ -73,7 +73,7 @@ class WorkerStart {
   std::vector<JobDirectory> kept_for_others_;
   TrainingSetup refit_;
   Config original_config_ = run_.recorded_config;  ///< The configuration before any setting was derived from the data.
-  std::unique_ptr<MemoryVerdict> memory_;
+  std::unique_ptr<MemoryCheckResult> memory_;
   std::optional<WarmStartFactors> warm_;
   std::optional<WarmStartFactors> refit_warm_;
   std::optional<WarmStart> warm_start_;

@@ -115,7 +115,7 @@ void BestEpoch::gather(RankSteps& steps, AdoptedCourse& course, std::optional<Ow
   };
   const EpochFactors none;
   const EpochFactors& mine = best_ ? *best_ : none;
-  const std::vector<BestCopySummary> all = values_of_ranks(
+  const std::vector<BestCopySummary> all = all_gather_values(
       steps,
       BestCopySummary{score_, best_ ? epoch_ : 0, distance_, mine.is_settled ? 1U : 0U, should_stop_early_ ? 1U : 0U});
   std::vector<Rank> holders;

@@ -148,7 +148,7 @@ MeasuringService::MeasuringService(const ServiceSetup& setup, const EpochInputs&
   if (const std::optional<Metric>& metric = measures_.stop_metric()) {
     BestEpoch& best = best_.emplace(*metric, setup.options.stop_after);
     if (inputs.best) best.add_candidate(epochs_.after, std::move(*inputs.best));
-    history_.score_by(*metric);
+    history_.set_stop_metric(*metric);
   }
   if (knows_history_) history_.extend_to(epochs_.after);
   if (is_measuring_) process_new_records();
@@ -211,7 +211,7 @@ bool MeasuringService::on_message(ServiceHost& /*host*/, Rank /*peer*/, std::spa
   if (kind == EpochMessage::kShares) return add_received_shares(payload.subspan(1));
   auto records = kind == EpochMessage::kRecords ? parse_records(payload.subspan(1)) : std::nullopt;
   if (!records) return false;
-  for (EpochRecord& record : *records) history_.offer(std::move(record));
+  for (EpochRecord& record : *records) history_.merge_record(std::move(record));
   // Other workers have already reported the epochs from before this worker joined.
   if (records->size() < kRecordsPerMessage && !std::exchange(knows_history_, true))
     last_reported_ = std::max(last_reported_, record_count());
@@ -369,7 +369,7 @@ void MeasuringService::make_records(std::uint32_t before, std::uint32_t passed) 
     }
     record.epoch = epoch;
     record.seconds = seconds_[epoch];
-    history_.offer(std::move(record));
+    history_.merge_record(std::move(record));
     if (passed < epochs_.last && has_loss_converged() && !std::exchange(has_converged_, true)) {
       has_news_ = true;
       return;  // The record is shown when the last epoch has been chosen.
@@ -390,7 +390,7 @@ void MeasuringService::process_new_records() {
   ledger_.recorded(last_processed_);
   seconds_.erase(seconds_.begin(), seconds_.upper_bound(last_processed_));
   // A checkpoint taken during training holds only one model, so with early stopping it must be that of the best epoch.
-  history_.count_snapshots_up_to(!best_ || best_->epoch() == last_processed_ ? last_processed_ : 0);
+  history_.limit_snapshot_epoch(!best_ || best_->epoch() == last_processed_ ? last_processed_ : 0);
 }
 
 /// Sends the records from index `from` on. A message that is not full marks the end.
@@ -428,7 +428,7 @@ void MeasuringService::agree_on_records(RankSteps& steps, std::uint32_t last) {
   auto records = parse_records(in.rest());
   if (!is_sound || !records)
     throw Error(ErrorCode::kCorrupt, "cannot parse the epoch history received from another worker");
-  for (EpochRecord& record : *records) history_.offer(std::move(record));
+  for (EpochRecord& record : *records) history_.merge_record(std::move(record));
   process_new_records();
 }
 

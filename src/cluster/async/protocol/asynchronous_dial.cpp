@@ -47,7 +47,7 @@ SweepClock AsynchronousNode::hold_soon(SweepClock earliest) {
     if (due(b) < sweep) left += options_.weights[b];
   }
   if (2 * left < work && !waits_for_) ++sweep;
-  if (!planted(DialBug::kCountWhileHeld)) held_progress_ = progress();
+  if (!planted(LevelChangeBug::kCountWhileHeld)) held_progress_ = progress();
   hold_ = sweep;
   return sweep;
 }
@@ -62,11 +62,11 @@ std::optional<double> AsynchronousNode::skipped_by_change_at(SweepClock sweep) c
     if (blocks_[b].is_read_by_all) lowest = std::min(lowest, replicator_.clock(b));
   }
   const bool skips = is_unbounded() && skipping.skips_after(lowest) >= history_.skips_after(lowest) + kShortestSkip &&
-                     !planted(DialBug::kReplayLaggards);
+                     !planted(LevelChangeBug::kReplayLaggards);
   const double exact = skips ? mean_clock(skipping) - mean_clock(history_) : 0.0;
   const double skipped = std::round(exact * kPartsOfSkippedSweep) / kPartsOfSkippedSweep;
   const bool is_reached = sweep <= options_.epochs + std::ceil(history_.last().skipped + skipped);
-  if (!is_reached && !planted(DialBug::kAcceptLateWish)) return std::nullopt;
+  if (!is_reached && !planted(LevelChangeBug::kAcceptLateRequest)) return std::nullopt;
   return skipped;
 }
 
@@ -120,7 +120,7 @@ double AsynchronousNode::progress() const noexcept {
   // During a hold, progress is frozen. Other workers may already have applied the change, so their clocks may include
   // skips that are unknown here.
   if (held_progress_) return *held_progress_;
-  if (planted(DialBug::kCountSkippedSweeps)) return mean_clock(history_);
+  if (planted(LevelChangeBug::kCountSkippedSweeps)) return mean_clock(history_);
   return std::max(0.0, mean_clock(history_) - history_.last().skipped);
 }
 

@@ -120,7 +120,7 @@ TableLevel AsynchronousNode::level(const BlockStep& step, BlockId block) const n
 TableLevel AsynchronousNode::permission(const BlockStep& step, BlockId block) const noexcept {
   // What a strong sweep reads must not change until that sweep is complete.
   const TableLevel before = level_of_reads(history_.at(need(step)).setting, reads(step));
-  if (before.level == Level::kStrong && !planted(DialBug::kLeaveStrongAtOnce)) return before;
+  if (before.level == Level::kStrong && !planted(LevelChangeBug::kLeaveStrongAtOnce)) return before;
   // Hold back an SGD worker without users. Its sweeps take no time, and would end the run prematurely.
   if (is_idle_writer_ && level(step).level == Level::kEventual && replicator_.written(block) == need(step)) {
     return {Level::kBounded, 0};
@@ -138,7 +138,8 @@ bool AsynchronousNode::is_lock_step(SweepClock sweep) const noexcept {
 }
 
 bool AsynchronousNode::is_ready(const BlockStep& step, BlockId block) const {
-  if (blocks_[block].is_hot && planted(DialBug::kHotAsAnyBlock) && level(step).level == Level::kEventual) return true;
+  if (blocks_[block].is_hot && planted(LevelChangeBug::kHotAsAnyBlock) && level(step).level == Level::kEventual)
+    return true;
   const TableLevel allowed = permission(step, block);
   return takes_turns(allowed.level) ? replicator_.has_turn(block) : replicator_.may_read(block, need(step), allowed);
 }

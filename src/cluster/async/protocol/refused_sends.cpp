@@ -11,7 +11,7 @@ namespace {
 
 /// Updates a queued message to the block's current state. Returns false if the message is no longer valid.
 bool bring_up_to_date(ReplicaMessage& message, Rank peer, const Replicator& replicator) {
-  if (planted(NodeBug::kSayOldVersion)) return true;
+  if (planted(NodeBug::kSendOldVersion)) return true;
   const BlockId block = message.block;
   const bool is_same_term = replicator.term(block) == message.term;
   switch (message.kind) {

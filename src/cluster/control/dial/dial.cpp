@@ -13,7 +13,7 @@
 namespace concerto {
 namespace {
 
-std::string table_level_in_words(const TableLevel& table) {
+std::string format_table_level(const TableLevel& table) {
   if (table.level == Level::kBounded) return fmt::format("bounded (max_lag {})", table.max_lag);
   return table.level == Level::kStrong ? "strong" : "eventual";
 }
@@ -33,8 +33,8 @@ constexpr auto kDialChangeCodec = make_codec<DialChange, RecordFormat::kBinary32
 }  // namespace
 
 std::string describe(const DialSetting& setting) {
-  const std::string items = table_level_in_words(level_of_reads(setting, Side::kItems));
-  const std::string users = table_level_in_words(level_of_reads(setting, Side::kUsers));
+  const std::string items = format_table_level(level_of_reads(setting, Side::kItems));
+  const std::string users = format_table_level(level_of_reads(setting, Side::kUsers));
   return items == users ? items : fmt::format("items {}, users {}", items, users);
 }
 

@@ -18,7 +18,7 @@ namespace {
 
 TableLevel configured_level(const ReplicationConfig& run, const TableReplicationConfig& table) {
   const bool is_same = table.level == "same";
-  return {level_of_word(is_same ? run.level : table.level).value_or(Level::kStrong),
+  return {level_from_string(is_same ? run.level : table.level).value_or(Level::kStrong),
           is_same ? run.max_lag : table.max_lag};
 }
 
@@ -29,12 +29,12 @@ std::string half_strong_remark(const DialSetting& setting) {
   if ((users.level == Level::kStrong) == (items.level == Level::kStrong)) return {};
   return fmt::format(
       "; items are {} and users are {}, but while one factor matrix is strong, both are read at level strong",
-      word_of_level(items.level), word_of_level(users.level));
+      level_to_string(items.level), level_to_string(users.level));
 }
 
 }  // namespace
 
-DialSetting first_setting(const ReplicationConfig& config) {
+DialSetting initial_level_setting(const ReplicationConfig& config) {
   static_assert(static_cast<int>(Side::kUsers) == 0, "levels are by Side");
   DialSetting setting;
   setting.levels = {configured_level(config, config.users), configured_level(config, config.items)};
@@ -49,7 +49,7 @@ DialSetting automatic_setting(const Config& config) {
   };
   ReplicationConfig run = config.replication;
   run.level = std::ranges::any_of(config.named, is_bound) ? "bounded" : "eventual";
-  return first_setting(run);
+  return initial_level_setting(run);
 }
 
 bool is_relaxed(const DialSetting& setting) {
@@ -57,12 +57,12 @@ bool is_relaxed(const DialSetting& setting) {
 }
 
 bool was_relaxed(std::span<const Roster> history) {
-  DialPosition position;
+  LevelState position;
   return std::ranges::any_of(history,
                              [&](const Roster& one) { return position.follow(one) && is_relaxed(position.setting); });
 }
 
-std::optional<DialChange> DialPosition::follow(const Roster& roster) {
+std::optional<DialChange> LevelState::follow(const Roster& roster) {
   if (roster.change != RosterChange::kDialed) return std::nullopt;
   std::optional<DialChange> change = parse_dial_change(roster.order);
   if (change) *this = {change->wish.setting, change->wish.cause == DialCause::kOperator};
@@ -71,12 +71,12 @@ std::optional<DialChange> DialPosition::follow(const Roster& roster) {
 
 std::string encode_level_request(const LevelRequest& request) {
   const char* const table = request.table == Side::kUsers ? "users" : "items";
-  return fmt::format("{} {} {}", request.level ? word_of_level(*request.level) : "auto", request.table ? table : "both",
-                     request.max_lag ? std::to_string(*request.max_lag) : "-");
+  return fmt::format("{} {} {}", request.level ? level_to_string(*request.level) : "auto",
+                     request.table ? table : "both", request.max_lag ? std::to_string(*request.max_lag) : "-");
 }
 
 std::optional<LevelRequest> parse_level_request(std::string_view words) {
-  LevelRequest request{level_of_word(words.substr(0, words.find(' ')))};
+  LevelRequest request{level_from_string(words.substr(0, words.find(' ')))};
   if (words.find(" users ") != std::string_view::npos) request.table = Side::kUsers;
   if (words.find(" items ") != std::string_view::npos) request.table = Side::kItems;
   const std::string_view last = words.substr(words.rfind(' ') + 1);
@@ -86,17 +86,17 @@ std::optional<LevelRequest> parse_level_request(std::string_view words) {
   return request;
 }
 
-std::variant<DialWish, std::string> judge_level_request(std::string_view words, const DialPosition& position,
-                                                        bool is_automatic,
-                                                        const std::optional<DialSetting>& automatic) {
+std::variant<DialWish, std::string> interpret_level_request(std::string_view words, const LevelState& position,
+                                                            bool is_automatic,
+                                                            const std::optional<DialSetting>& automatic) {
   const std::optional<LevelRequest> request = parse_level_request(words);
   if (!request) return "unrecognized request; use the same version of concerto as the job";
   DialSetting setting = position.setting;
   if (!request->level) {
     if (!is_automatic)
       return R"(automatic level selection is not enabled; start the job with replication.control = "auto")";
-    if (position.is_held && automatic) setting.levels = automatic->levels;
-    if (position.is_held)
+    if (position.is_set_by_operator && automatic) setting.levels = automatic->levels;
+    if (position.is_set_by_operator)
       return DialWish{setting, DialCause::kAuto, "an operator re-enabled automatic level selection"};
     return fmt::format("{}automatic level selection is already enabled; the level is {}", run_keys::kIsSoAlready,
                        describe(setting));
@@ -106,7 +106,7 @@ std::variant<DialWish, std::string> judge_level_request(std::string_view words, 
     if (request->table.value_or(side) == side) level = {*request->level, request->max_lag.value_or(level.max_lag)};
   }
   // Overriding automatic selection counts as a change, even if the levels stay the same.
-  if (setting == position.setting && (position.is_held || !is_automatic)) {
+  if (setting == position.setting && (position.is_set_by_operator || !is_automatic)) {
     return fmt::format("{}level is already {}{}", run_keys::kIsSoAlready, describe(setting),
                        half_strong_remark(setting));
   }

@@ -20,7 +20,7 @@ namespace concerto {
 inline constexpr std::uint32_t kHighestMaxLag = 1'000'000;
 
 /// Returns the setting with which a run of this configuration starts.
-[[nodiscard]] DialSetting first_setting(const ReplicationConfig& config);
+[[nodiscard]] DialSetting initial_level_setting(const ReplicationConfig& config);
 
 /// Returns the setting for control = "auto" in a run with deadlines, which is eventual unless the user has asked for a
 /// bound.
@@ -29,10 +29,10 @@ inline constexpr std::uint32_t kHighestMaxLag = 1'000'000;
 /// Returns whether any of these membership views has ordered a level other than strong.
 [[nodiscard]] bool was_relaxed(std::span<const Roster> history);
 
-struct DialPosition {
+struct LevelState {
   DialSetting setting;
   /// Whether an operator has chosen the setting and has not re-enabled automatic selection since.
-  bool is_held = false;
+  bool is_set_by_operator = false;
 
   /// Applies and returns the change that `roster` orders, if any. A rollback leaves the setting unchanged.
   std::optional<DialChange> follow(const Roster& roster);
@@ -54,8 +54,8 @@ struct LevelRequest {
 /// If nothing is to change, returns the reply to store under `run_keys::answer` instead. `is_automatic` tells whether
 /// the run has control = "auto". A run that does not predict the best level passes `automatic`, whose levels a request
 /// for "auto" restores.
-[[nodiscard]] std::variant<DialWish, std::string> judge_level_request(std::string_view words,
-                                                                      const DialPosition& position, bool is_automatic,
-                                                                      const std::optional<DialSetting>& automatic = {});
+[[nodiscard]] std::variant<DialWish, std::string> interpret_level_request(
+    std::string_view words, const LevelState& position, bool is_automatic,
+    const std::optional<DialSetting>& automatic = {});
 
 }  // namespace concerto

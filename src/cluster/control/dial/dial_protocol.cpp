@@ -38,7 +38,7 @@ std::optional<DialChange> DialProtocol::follow(const Roster& roster, const DialC
   if (change) {
     if (stage_ == Stage::kProposed && roster.order == proposed_) wishes_.pop_front();
     context.node.change_setting(*change, context.of_node);
-  } else if (context.node.is_holding() && !planted(DialBug::kHoldPastRoster)) {
+  } else if (context.node.is_holding() && !planted(LevelChangeBug::kHoldPastRoster)) {
     context.node.release(context.of_node);
   }
   stage_ = Stage::kIdle;
@@ -57,7 +57,7 @@ void DialProtocol::received(Rank peer, const DialMessage& message, const DialCon
     return obey(context);
   }
   const bool is_current = message.roster == roster_ && message.attempt == directive_.attempt;
-  if (!is_current && !planted(DialBug::kCountOldAnswer)) return;
+  if (!is_current && !planted(LevelChangeBug::kCountOldAnswer)) return;
   if (std::ranges::binary_search(members_, peer)) holds_[peer] = message.sweep;
   poll(context);
 }
@@ -77,7 +77,7 @@ void DialProtocol::obey(const DialContext& context) {
 }
 
 void DialProtocol::reachable(Rank peer, DialEffects& out) const {
-  if (planted(DialBug::kForgetLostHold)) return;
+  if (planted(LevelChangeBug::kForgetLostHold)) return;
   if (is_coordinator() && directive_.roster == roster_) out.sends.push_back({peer, directive_});
   if (answer_ && peer == members_.front()) out.sends.push_back({peer, *answer_});
 }
@@ -97,7 +97,7 @@ void DialProtocol::poll(const DialContext& context) {
     while (!wishes_.empty()) refuse(is_ending, context);
     return;
   }
-  const std::size_t needed = members_.size() - (planted(DialBug::kProposeBeforeAll) ? 1 : 0);
+  const std::size_t needed = members_.size() - (planted(LevelChangeBug::kProposeBeforeAll) ? 1 : 0);
   const bool may_ask = stage_ == Stage::kIdle || (stage_ == Stage::kSuspended && holds_.size() >= needed);
   // A joining worker does not know how far the run has progressed until it has its blocks.
   if (may_ask && context.node.is_in_place()) ask(context);
@@ -121,7 +121,7 @@ void DialProtocol::ask(const DialContext& context) {
 void DialProtocol::conclude(const DialContext& context) {
   SweepClock sweep = directive_.sweep;
   for (const auto& [rank, held] : holds_) {
-    if (!planted(DialBug::kProposeOwnHold)) sweep = std::max(sweep, held);
+    if (!planted(LevelChangeBug::kProposeOwnHold)) sweep = std::max(sweep, held);
   }
   const auto skipped = context.node.skipped_by_change_at(sweep);
   if (!skipped) return refuse(true, context);

@@ -21,27 +21,30 @@ namespace concerto {
 struct LevelRequests {
   /// Returns the oldest request that was not granted by any membership view passed to the service so far. It is cheap
   /// to call.
-  std::function<const std::optional<OperatorRequest>&()> waiting;
+  std::function<const std::optional<OperatorRequest>&()> oldest_pending;
   /// Replies to a request, like `Group::answer`.
   std::function<void(std::string name, std::string words)> answer;
 };
 
-class DialService : public RunService {
+class LevelChangeService : public RunService {
  public:
   /// Starts a change that automatic level selection has requested. Returns false if this worker is not the coordinator,
   /// if another change is in progress, or if an operator has fixed the level or has a request pending.
-  [[nodiscard]] virtual bool wish(ServiceHost& host, DialWish wish) = 0;
-  [[nodiscard]] virtual const DialPosition& position() const = 0;
+  [[nodiscard]] virtual bool request_change(ServiceHost& host, DialWish wish) = 0;
+  [[nodiscard]] virtual const LevelState& level_state() const = 0;
 };
 
 /// Creates the service. `start` is the state before the first membership view of this training. `meter` must outlive
 /// the service.
-[[nodiscard]] std::unique_ptr<DialService> make_dial_service(const ServiceSetup& setup, const DialPosition& start,
-                                                             LevelRequests requests, DialMeter& meter);
+[[nodiscard]] std::unique_ptr<LevelChangeService> make_level_change_service(const ServiceSetup& setup,
+                                                                            const LevelState& start,
+                                                                            LevelRequests requests,
+                                                                            LevelChangeMeter& meter);
 
 /// Gathers the measurements of all level changes in the run, including those before a rollback. All members must call
 /// this. It takes one exchange, or none if the level never changed. Throws Error{kIo} if the exchange fails.
-[[nodiscard]] DialFacts gather_dial_facts(RankSteps& steps, const DialOrigin& origin, std::span<const Roster> history,
-                                          const DialMeter& meter);
+[[nodiscard]] LevelControlFacts gather_level_change_facts(RankSteps& steps, const LevelControlOrigin& origin,
+                                                          std::span<const Roster> history,
+                                                          const LevelChangeMeter& meter);
 
 }  // namespace concerto

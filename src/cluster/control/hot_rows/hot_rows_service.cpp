@@ -11,7 +11,7 @@
 namespace concerto {
 namespace {
 
-void add_lags(LagsSeen& to, const LagsSeen& more) {
+void add_lags(StalenessStats& to, const StalenessStats& more) {
   to.reads += more.reads;
   to.sum += more.sum;
   to.largest = std::max(to.largest, more.largest);
@@ -23,7 +23,7 @@ class HotRowsService final : public RunService {
     for (BlockId b = 0; b < plan_.blocks.size(); ++b) {
       const ReplicatedBlock& block = plan_.blocks[b];
       if (!block.is_hot) continue;
-      HotTableFacts& table = seen_[static_cast<std::size_t>(block.table)];
+      HotTableFacts& table = observed_[static_cast<std::size_t>(block.table)];
       const RowLengths lengths = setup.data.lengths(block.table);
       ++table.blocks;
       table.rows += plan_.row_count(b);
@@ -38,7 +38,7 @@ class HotRowsService final : public RunService {
   void step_begins(ServiceHost& host, const BlockStep& step) override {
     const AsynchronousNode& node = host.node();
     const Side read = node.reads(step);
-    HotTableFacts& table = seen_[static_cast<std::size_t>(read)];
+    HotTableFacts& table = observed_[static_cast<std::size_t>(read)];
     if (table.rows == 0 || step.is_recovery) return;
     const auto count = [&](BlockId b) {
       const std::uint64_t lag = lag_of(node.need(step), node.replicator().clock(b));
@@ -54,12 +54,12 @@ class HotRowsService final : public RunService {
   }
 
   void gather(RankSteps& steps, const Roster&, ReplicationFacts& facts) const override {
-    facts.hot_rows = seen_;
+    facts.hot_rows = observed_;
     if (std::ranges::none_of(plan_.blocks, &ReplicatedBlock::is_hot)) return;
-    std::vector<HotRowsFacts> all(steps.ranks(), seen_);
+    std::vector<HotRowsFacts> all(steps.ranks(), observed_);
     std::vector<GatherBlock> places;
     places.reserve(steps.ranks());
-    for (Rank r = 0; r < steps.ranks(); ++r) places.push_back({r, r * sizeof seen_, sizeof seen_});
+    for (Rank r = 0; r < steps.ranks(); ++r) places.push_back({r, r * sizeof observed_, sizeof observed_});
     steps.all_gather(std::as_writable_bytes(std::span(all)), places);
     all.erase(all.begin() + steps.rank());
     for (const HotRowsFacts& theirs : all) {
@@ -73,12 +73,12 @@ class HotRowsService final : public RunService {
  private:
   const BlockPlan& plan_;
   bool is_adding_;
-  HotRowsFacts seen_{};
+  HotRowsFacts observed_{};
 };
 
 }  // namespace
 
-std::array<HotRows, 2> hot_rows_of(const ReplicationConfig& config) {
+std::array<HotRows, 2> configured_hot_rows(const ReplicationConfig& config) {
   static_assert(static_cast<int>(Side::kUsers) == 0, "by Side");
   return {{{config.users.hot.rows, config.users.hot.max_lag}, {config.items.hot.rows, config.items.hot.max_lag}}};
 }

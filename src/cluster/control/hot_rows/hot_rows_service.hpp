@@ -9,7 +9,7 @@
 namespace concerto {
 
 /// Returns the hot row settings of both matrices, as `plan_blocks()` expects them.
-[[nodiscard]] std::array<HotRows, 2> hot_rows_of(const ReplicationConfig& config);
+[[nodiscard]] std::array<HotRows, 2> configured_hot_rows(const ReplicationConfig& config);
 
 /// Creates the service that fills in `ReplicationFacts::hot_rows`. It sends no messages during training, and does
 /// nothing if no row is hot.

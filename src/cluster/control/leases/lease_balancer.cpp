@@ -18,18 +18,18 @@ namespace concerto {
 namespace {
 
 /// A move must pay off in this many consecutive rounds of one matrix, or in half as many rounds of both matrices.
-constexpr std::size_t kLastingRounds = 6;
-constexpr double kLastingGain = 0.1;
+constexpr std::size_t kSustainedRounds = 6;
+constexpr double kSustainedGain = 0.1;
 constexpr double kEstimatedGain = 0.3;
 /// Lower thresholds that apply soon after the first rebalancing, which was based on the least information.
 constexpr std::size_t kCorrectingRounds = 2;
 constexpr double kCorrectingGain = 0.04;
 /// With many workers, giving work back to a recovered straggler barely shortens a pass. A worker therefore also gets
 /// work if it is busy for less than this fraction of a pass.
-constexpr double kIdleBelow = 0.6;
+constexpr double kIdleBusyFraction = 0.6;
 constexpr double kTimingNoise = 0.02;
-/// After n rebalancings, the balancer pauses for (n / `kOrdersToRestASecond`)^2 seconds.
-constexpr double kOrdersToRestASecond = 16.0;
+/// After n rebalancings, the balancer pauses for (n / `kRebalancesPerCooldownUnit`)^2 seconds.
+constexpr double kRebalancesPerCooldownUnit = 16.0;
 
 /// Returns each worker's median slowness over the first `count` elements of `rounds`.
 std::vector<double> median_slowness(const std::deque<std::vector<double>>& rounds, std::size_t count) {
@@ -44,10 +44,11 @@ std::vector<double> median_slowness(const std::deque<std::vector<double>>& round
 }
 
 /// Returns whether a mostly idle worker gets much more work, given the finishing times before and after a move.
-bool employs_idle_rank(std::span<const double> before, std::span<const double> after) {
+bool gives_idle_worker_work(std::span<const double> before, std::span<const double> after) {
   const double longest = std::ranges::max(before);
   for (Rank r = 0; r < before.size(); ++r) {
-    if (before[r] < kIdleBelow * longest && after[r] - before[r] > (1 - kIdleBelow) / 2 * longest) return true;
+    if (before[r] < kIdleBusyFraction * longest && after[r] - before[r] > (1 - kIdleBusyFraction) / 2 * longest)
+      return true;
   }
   return false;
 }
@@ -113,8 +114,8 @@ std::optional<LeaseProposal> LeaseBalancer::received(const Membership& record, R
   }
   ++rounds_;
   table.rounds.push_front(*std::move(round));
-  if (table.rounds.size() > kLastingRounds) table.rounds.pop_back();
-  if (seconds < ordered_at_ + std::pow(orders_ / kOrdersToRestASecond, 2)) return std::nullopt;
+  if (table.rounds.size() > kSustainedRounds) table.rounds.pop_back();
+  if (seconds < ordered_at_ + std::pow(orders_ / kRebalancesPerCooldownUnit, 2)) return std::nullopt;
   return decide();
 }
 
@@ -144,7 +145,7 @@ std::optional<LeaseBalancer::Plan> LeaseBalancer::plan(const Table& table, const
     const std::vector<double> before = finishing_times(table.weights, table.owners, rounds[i]);
     const std::vector<double> after = finishing_times(table.weights, owners, rounds[i]);
     const double gain = 1.0 - std::ranges::max(after) / std::ranges::max(before);
-    if (gain < needed.gain && (gain < -kTimingNoise || !employs_idle_rank(before, after))) return std::nullopt;
+    if (gain < needed.gain && (gain < -kTimingNoise || !gives_idle_worker_work(before, after))) return std::nullopt;
   }
   return Plan{std::move(owners), std::move(slowness)};
 }
@@ -153,9 +154,9 @@ std::optional<LeaseProposal> LeaseBalancer::decide() const {
   const auto plans = [&](Hysteresis needed) {
     return std::array{plan(tables_[0], tables_[0].rounds, needed), plan(tables_[1], tables_[1].rounds, needed)};
   };
-  const bool is_correcting = orders_ == 1 && rounds_ <= kLastingRounds;
+  const bool is_correcting = orders_ == 1 && rounds_ <= kSustainedRounds;
   const Hysteresis needed =
-      is_correcting ? Hysteresis{kCorrectingRounds, kCorrectingGain} : Hysteresis{kLastingRounds, kLastingGain};
+      is_correcting ? Hysteresis{kCorrectingRounds, kCorrectingGain} : Hysteresis{kSustainedRounds, kSustainedGain};
   const auto of_both = plans({needed.rounds / 2, needed.gain});
   return proposal(of_both[0] && of_both[1] ? of_both : plans(needed));
 }

@@ -22,7 +22,7 @@ constexpr std::size_t kFixedSampleUsers = 16;
 constexpr std::size_t kFixedSampleItems = 32;
 
 /// Returns up to `most` rows with the highest counts, sorted by row index.
-std::vector<RowIndex> most_counted(const std::map<RowIndex, EntryIndex>& counts, std::size_t most) {
+std::vector<RowIndex> rows_with_highest_counts(const std::map<RowIndex, EntryIndex>& counts, std::size_t most) {
   std::vector<std::pair<RowIndex, EntryIndex>> ranked(counts.begin(), counts.end());
   std::ranges::stable_sort(ranked, std::greater{}, [](const auto& counted) { return counted.second; });
   std::vector<RowIndex> rows(std::min(most, ranked.size()));
@@ -57,7 +57,7 @@ FixedSample draw_fixed_sample(const Dataset& data, const TrainOptions& options) 
   FixedSample sample;
   sample.factors = options.rank;
   sample.has_biases = options.objective.biases;
-  sample.users = most_counted(counts, kFixedSampleUsers);
+  sample.users = rows_with_highest_counts(counts, kFixedSampleUsers);
 
   const CompressedMatrix read = data.rows(Side::kUsers, chunks);
   const CompressedRows rows = read.view();
@@ -65,7 +65,7 @@ FixedSample draw_fixed_sample(const Dataset& data, const TrainOptions& options) 
   for (const RowIndex user : sample.users) {
     for (const RowIndex item : rows.row_columns(user)) ++counts[item];
   }
-  sample.items = most_counted(counts, kFixedSampleItems);
+  sample.items = rows_with_highest_counts(counts, kFixedSampleItems);
 
   for (std::size_t u = 0; u < sample.users.size(); ++u) {
     for (EntryIndex e = rows.offsets[sample.users[u]]; e < rows.offsets[sample.users[u] + 1]; ++e) {
@@ -93,13 +93,13 @@ Divergence compare_copies(const FixedSample& sample, std::span<const std::vector
     agreements.push_back(agreement(shared, std::span(owned).first(shared.size())));
     if (agreements.back() < least) {
       least = agreements.back();
-      divergence.farthest = r;
+      divergence.least_consistent_rank = r;
     }
     std::ranges::copy(shared, read.begin());
     const double gap = divergence.loss > 0.0 ? sample.loss(read) / divergence.loss - 1.0 : 0.0;
     if (std::isfinite(gap) && gap > divergence.loss_gap) {
       divergence.loss_gap = gap;
-      divergence.worst = r;
+      divergence.highest_loss_rank = r;
     }
   }
   divergence.index =
@@ -113,8 +113,10 @@ bool is_overdue(double late_seconds, const SentinelConfig& limits) noexcept {
 
 DriftAlarm alarm_for(const Divergence& divergence, double late_seconds, const SentinelConfig& limits) {
   if (!is_overdue(late_seconds, limits)) return {};
-  if (divergence.index < 1.0 - limits.max_drift) return {AlarmCause::kIndex, divergence.farthest, divergence.index};
-  if (divergence.loss_gap > limits.max_loss_gap) return {AlarmCause::kLoss, divergence.worst, divergence.loss_gap};
+  if (divergence.index < 1.0 - limits.max_drift)
+    return {AlarmCause::kIndex, divergence.least_consistent_rank, divergence.index};
+  if (divergence.loss_gap > limits.max_loss_gap)
+    return {AlarmCause::kLoss, divergence.highest_loss_rank, divergence.loss_gap};
   return {};
 }
 

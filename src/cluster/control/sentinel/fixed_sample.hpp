@@ -43,8 +43,8 @@ struct Divergence {
   double index = 1.0;     ///< The consistency index (consistency_index.hpp), with equal weights.
   double loss = 0.0;      ///< The loss of the sample with the owners' rows.
   double loss_gap = 0.0;  ///< The largest fraction by which the loss with one worker's replicas exceeds `loss`.
-  Rank farthest = 0;      ///< The worker whose replicas agree least with the owners' rows.
-  Rank worst = 0;         ///< The worker whose replicas give the highest loss.
+  Rank least_consistent_rank = 0;  ///< The worker whose replicas agree least with the owners' rows.
+  Rank highest_loss_rank = 0;      ///< The worker whose replicas give the highest loss.
 };
 
 /// Compares the workers' replicas of the sample with the owners' rows. `copies` has the sample's values for each rank

@@ -17,12 +17,12 @@ namespace {
 constexpr double kPermitShare = 0.95;  // The remainder allows for differing clock rates.
 constexpr double kRenewalShare = 0.45;
 constexpr double kAlarmShare = 0.5;  // The remainder leaves time to repair the drift.
-constexpr double kBriefShare = 0.1;
+constexpr double kMinIntervalShare = 0.1;
 
-constexpr double kSlowestClock = 0.99;
+constexpr double kSlowestClockRate = 0.99;
 constexpr double kSurveySeconds = 0.02;
 constexpr double kDriftSmoothingSeconds = 0.2;
-constexpr std::uint32_t kVainAnswers = 3;
+constexpr std::uint32_t kMaxExpiredAnswers = 3;
 
 }  // namespace
 
@@ -99,7 +99,8 @@ void Sentinel::reachable(Rank peer, SentinelEffects& out) {
 void Sentinel::poll(const AsynchronousNode& node, double now, SentinelEffects& out) {
   if (record_ == 0) return;
   const Replicator& replicator = node.replicator();
-  const bool is_due = now - surveyed_at_ >= std::min(kSurveySeconds, kBriefShare * options_.limits.within_seconds);
+  const bool is_due =
+      now - surveyed_at_ >= std::min(kSurveySeconds, kMinIntervalShare * options_.limits.within_seconds);
   if (is_due) survey(replicator, now);
   if (!options_.is_enforced) return;
   for (const Rank peer : peers_) {
@@ -169,7 +170,7 @@ void Sentinel::answer(Rank peer, const Replicator& replicator, double now, Senti
 
 void Sentinel::take_answer(Rank peer, const PermitAnswer& answer, double now) {
   Owner& owner = owners_[peer];
-  const double earliest = std::min(now, answer.asked_at + kSlowestClock * answer.held_seconds);
+  const double earliest = std::min(now, answer.asked_at + kSlowestClockRate * answer.held_seconds);
   const double answered_at = planted(SentinelBug::kPermitFromAnswer) ? now : earliest;
   owner.vouched_at = std::max(owner.vouched_at, answered_at - answer.far_seconds);
   if (answer.asked_at != owner.asked_at || !std::exchange(owner.is_asked, false)) return;
@@ -200,10 +201,10 @@ void Sentinel::renew_permit(const Replicator& replicator, double now) {
   }
   const Owner& oldest = owners_[awaited()];
   if (oldest.vouched_at > vouched_at_ && has_owners_of_record(replicator)) vouched_at_ = oldest.vouched_at;
-  if (now - oldest.vouched_at < (kPermitShare - kBriefShare) * options_.limits.within_seconds) {
+  if (now - oldest.vouched_at < (kPermitShare - kMinIntervalShare) * options_.limits.within_seconds) {
     for (const Rank peer : peers_) owners_[peer].vain_answers = 0;
   }
-  const auto answers_in_vain = [&](Rank peer) { return owners_[peer].vain_answers >= kVainAnswers; };
+  const auto answers_in_vain = [&](Rank peer) { return owners_[peer].vain_answers >= kMaxExpiredAnswers; };
   if (std::ranges::all_of(peers_, answers_in_vain) && !planted(SentinelBug::kNoTurns)) {
     raise({AlarmCause::kRoundTrip, options_.self, oldest.round_trip});
   }
@@ -213,7 +214,7 @@ void Sentinel::ask(double now, SentinelEffects& out) {
   const double within = options_.limits.within_seconds;
   for (const Rank peer : peers_) {
     Owner& owner = owners_[peer];
-    if (owner.is_asked || now - owner.asked_at < kBriefShare * within) continue;
+    if (owner.is_asked || now - owner.asked_at < kMinIntervalShare * within) continue;
     if (now - std::max(owner.vouched_at, vouched_at_) < kRenewalShare * within) continue;
     owner.is_asked = true;
     owner.asked_at = now;

@@ -16,7 +16,7 @@ SentinelSampler::SentinelSampler(const ServiceSetup& setup)
   for (const RowIndex user : sample_.users) rows_.push_back({setup.plan.block_of(Side::kUsers, user), user});
 }
 
-std::vector<float> SentinelSampler::own_copies(const Replicator& replicator) const {
+std::vector<float> SentinelSampler::read_own_copies(const Replicator& replicator) const {
   const std::size_t width = sample_.row_values();
   std::vector<float> values(rows_.size() * width);
   for (std::size_t i = 0; i < rows_.size(); ++i) {
@@ -28,26 +28,26 @@ std::vector<float> SentinelSampler::own_copies(const Replicator& replicator) con
 
 void SentinelSampler::poll(const ServiceHost& host, const Sentinel& sentinel, double now, SentinelEffects& out) {
   constexpr std::uint64_t kBytesForOne = 333;
-  const double patience = missing_ > 0 ? config_.sentinel.within_ms / 1000.0 : 0.0;
+  const double patience = missing_replies_ > 0 ? config_.sentinel.within_ms / 1000.0 : 0.0;
   if (sentinel.watcher() != self_ || now - begun_at_ < std::max(config_.sample_seconds, patience)) return;
   const AsynchronousNode& node = host.node();
   if (sentinel.is_synchronizing() || !node.is_in_place() || node.phase() != RunPhase::kTraining) return;
   const std::uint64_t bytes = host.counters().bytes_sent;
-  const bool is_cheap = bytes - bytes_then_ >= kBytesForOne * rows_.size() * sample_.row_values() * sizeof(float);
+  const bool is_cheap = bytes - bytes_at_start_ >= kBytesForOne * rows_.size() * sample_.row_values() * sizeof(float);
   if (!is_cheap && !is_overdue(sentinel.late_seconds(), config_.sentinel)) return;
 
   const Membership& record = host.record();
   ++number_;
   begun_at_ = now;
-  bytes_then_ = bytes;
-  synchronizations_then_ = sentinel.synchronization_count();
+  bytes_at_start_ = bytes;
+  synchronizations_at_start_ = sentinel.synchronization_count();
   late_seconds_ = sentinel.late_seconds();
   copies_.assign(record.members.size(), {});
-  copies_[self_] = own_copies(node.replicator());
-  missing_ = 0;
+  copies_[self_] = read_own_copies(node.replicator());
+  missing_replies_ = 0;
   for (Rank r = 0; r < record.members.size(); ++r) {
     if (r == self_ || !record.has(r)) continue;
-    ++missing_;
+    ++missing_replies_;
     out.sends.push_back({r, {record.epoch, SampledCopies{number_}}});
   }
 }
@@ -57,26 +57,26 @@ bool SentinelSampler::received(const ServiceHost& host, Rank peer, const Sampled
   const Membership& record = host.record();
   if (copies.values.empty()) {
     if (!host.node().is_in_place()) return true;
-    const SampledCopies mine{copies.number, sentinel.late_seconds(), own_copies(host.node().replicator())};
+    const SampledCopies mine{copies.number, sentinel.late_seconds(), read_own_copies(host.node().replicator())};
     out.sends.push_back({peer, {record.epoch, mine}});
     return true;
   }
   if (copies.values.size() != rows_.size() * sample_.row_values()) return false;
-  if (missing_ == 0 || copies.number != number_ || !record.has(peer) || !copies_[peer].empty()) return true;
+  if (missing_replies_ == 0 || copies.number != number_ || !record.has(peer) || !copies_[peer].empty()) return true;
   copies_[peer] = copies.values;
   late_seconds_ = std::max(late_seconds_, copies.late_seconds);
-  if (--missing_ > 0) return true;
+  if (--missing_replies_ > 0) return true;
 
   std::vector<Rank> owners(rows_.size());
   std::ranges::transform(rows_, owners.begin(), [&](const SampledRow& row) { return record.places[row.block].owner; });
   const Divergence divergence = compare_copies(sample_, copies_, owners, shared_rows_);
-  keep(divergence);
-  const bool is_mended = sentinel.synchronization_count() != synchronizations_then_;
+  record_sample(divergence);
+  const bool is_mended = sentinel.synchronization_count() != synchronizations_at_start_;
   if (!is_mended) sentinel.raise(alarm_for(divergence, late_seconds_, config_.sentinel));
   return true;
 }
 
-void SentinelSampler::keep(const Divergence& divergence) {
+void SentinelSampler::record_sample(const Divergence& divergence) {
   constexpr std::size_t kMost = 256;
   if (completed_++ % stride_ != 0) return;
   if (samples_.size() == kMost) {

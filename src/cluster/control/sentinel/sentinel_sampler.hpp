@@ -31,8 +31,8 @@ class SentinelSampler {
   [[nodiscard]] const std::vector<SentinelFacts::Sample>& samples() const noexcept { return samples_; }
 
  private:
-  [[nodiscard]] std::vector<float> own_copies(const Replicator& replicator) const;
-  void keep(const Divergence& divergence);
+  [[nodiscard]] std::vector<float> read_own_copies(const Replicator& replicator) const;
+  void record_sample(const Divergence& divergence);
 
   const ReplicationConfig& config_;
   const AsynchronousTrainer& trainer_;
@@ -44,10 +44,10 @@ class SentinelSampler {
   // The state of the most recently started sample.
   std::uint32_t number_ = 0;
   double begun_at_ = 0.0;
-  std::uint64_t bytes_then_ = 0;
-  std::uint64_t synchronizations_then_ = 0;
+  std::uint64_t bytes_at_start_ = 0;
+  std::uint64_t synchronizations_at_start_ = 0;
   std::vector<std::vector<float>> copies_;  ///< Indexed by rank number.
-  std::size_t missing_ = 0;
+  std::size_t missing_replies_ = 0;
   double late_seconds_ = 0.0;
 
   std::vector<SentinelFacts::Sample> samples_;

@@ -23,7 +23,7 @@
 namespace concerto {
 namespace {
 
-std::string reason_of_alarm(const DriftAlarm& alarm, const SentinelConfig& limits) {
+std::string describe_alarm(const DriftAlarm& alarm, const SentinelConfig& limits) {
   switch (alarm.cause) {
     case AlarmCause::kIndex:
       return fmt::format("the consistency index is {:.3f} (max_drift {:g}), lowest on rank {}", alarm.value,
@@ -41,7 +41,7 @@ std::string reason_of_alarm(const DriftAlarm& alarm, const SentinelConfig& limit
 }
 
 /// Returns whether to log occurrence number `count` of an event. After the first 100, only powers of two are logged.
-bool is_worth_a_line(std::uint64_t count) {
+bool should_log_occurrence(std::uint64_t count) {
   return count <= 100 || std::has_single_bit(count);
 }
 
@@ -73,24 +73,24 @@ void add_sentinel_totals(const std::vector<SentinelTotals>& of_ranks, SentinelFa
 }
 
 /// Merges the synchronizations that the workers know of. Each appears once, with its duration if any worker knows it.
-std::vector<SentinelFacts::Forced> merge_synchronizations(const std::vector<Synchronization>& heard,
-                                                          const SentinelConfig& limits) {
+std::vector<SentinelFacts::ForcedSynchronization> merge_synchronizations(const std::vector<Synchronization>& heard,
+                                                                         const SentinelConfig& limits) {
   std::map<double, Synchronization> by_time;
   for (const Synchronization& one : heard) {
     Synchronization& known = by_time[one.seconds];
     if (known.mended_seconds < 0.0) known = one;
   }
-  std::vector<SentinelFacts::Forced> merged;
+  std::vector<SentinelFacts::ForcedSynchronization> merged;
   for (const auto& [seconds, one] : by_time) {
-    merged.push_back({seconds, reason_of_alarm(one.alarm, limits), std::nullopt});
-    if (one.mended_seconds >= 0.0) merged.back().mended_ms = 1000.0 * one.mended_seconds;
+    merged.push_back({seconds, describe_alarm(one.alarm, limits), std::nullopt});
+    if (one.mended_seconds >= 0.0) merged.back().duration_ms = 1000.0 * one.mended_seconds;
   }
   return merged;
 }
 
-class RunningSentinel final : public SentinelService {
+class SentinelServiceImpl final : public SentinelService {
  public:
-  explicit RunningSentinel(const ServiceSetup& setup)
+  explicit SentinelServiceImpl(const ServiceSetup& setup)
       : setup_(setup),
         limits_(setup.config.replication.sentinel),
         self_(setup.node.replicator.self),
@@ -103,14 +103,14 @@ class RunningSentinel final : public SentinelService {
   }
   [[nodiscard]] std::uint16_t message_type() const override { return mesh_type::kSentinel; }
   [[nodiscard]] bool on_message(ServiceHost& host, Rank peer, std::span<const std::byte> payload) override;
-  void on_peer_reachable(ServiceHost& host, Rank peer) override { current(host).reachable(peer, effects_); }
+  void on_peer_reachable(ServiceHost& host, Rank peer) override { updated_sentinel(host).reachable(peer, effects_); }
   void on_roster(ServiceHost& host, const Roster& roster) override;
   [[nodiscard]] bool allows_steps(const ServiceHost& /*host*/) const override {
     return !is_enforced_ || (sentinel_ && sentinel_->allows_steps(now()));
   }
   void step_begins(ServiceHost& host, const BlockStep& step) override {
     has_stepped_ = true;
-    current(host).step_begins(step, now());
+    updated_sentinel(host).step_begins(step, now());
   }
   void on_effect_performed(ServiceHost& host, const ReplicaEffect& effect) override;
   void poll(ServiceHost& host) override;
@@ -120,19 +120,19 @@ class RunningSentinel final : public SentinelService {
   /// Returns the seconds since training began. The service has its own steady clock, which is aligned with
   /// `ServiceHost::seconds()` only once, so the time never jumps.
   [[nodiscard]] double now() const {
-    return made_at_ + std::chrono::duration<double>(std::chrono::steady_clock::now() - made_).count();
+    return clock_offset_ + std::chrono::duration<double>(std::chrono::steady_clock::now() - created_).count();
   }
   /// Returns the sentinel, after creating it if needed and updating it to the host's current `Membership`.
-  Sentinel& current(const ServiceHost& host);
-  void announce(const Synchronization& forced);
-  void count_stop(const AsynchronousNode& node, double time);
+  Sentinel& updated_sentinel(const ServiceHost& host);
+  void log_synchronization(const Synchronization& forced);
+  void track_pause(const AsynchronousNode& node, double time);
 
   ServiceSetup setup_;
   const SentinelConfig& limits_;
   Rank self_;
   bool is_enforced_;
-  std::chrono::steady_clock::time_point made_ = std::chrono::steady_clock::now();
-  double made_at_ = 0.0;
+  std::chrono::steady_clock::time_point created_ = std::chrono::steady_clock::now();
+  double clock_offset_ = 0.0;
   std::optional<Sentinel> sentinel_;
   std::optional<SentinelSampler> sampler_;
   SentinelEffects effects_;  ///< Effects that are buffered until the next `poll()`.
@@ -140,38 +140,38 @@ class RunningSentinel final : public SentinelService {
   std::uint64_t bytes_ = 0;
   double stopped_seconds_ = 0.0;
   std::optional<double> stopped_at_;  ///< The time of the last poll, if that poll found this worker paused.
-  double going_at_ = 0.0;             ///< The time of the last poll that did not find this worker waiting for a permit.
+  double last_unblocked_at_ = 0.0;    ///< The time of the last poll that did not find this worker waiting for a permit.
   std::uint64_t long_stops_ = 0;
   bool is_in_long_stop_ = false;
   bool has_stepped_ = false;
   bool has_warned_of_turns_ = false;
 };
 
-Sentinel& RunningSentinel::current(const ServiceHost& host) {
+Sentinel& SentinelServiceImpl::updated_sentinel(const ServiceHost& host) {
   if (!sentinel_) {
-    made_at_ = host.seconds() - now();
+    clock_offset_ = host.seconds() - now();
     const ReplicatorOptions& own = setup_.node.replicator;
     SentinelOptions options{self_, {limits_.max_drift, limits_.within_ms / 1000.0}, is_enforced_};
     // No initial worker runs a step before it is connected to all others, so the first permit needs no round trip.
-    if (self_ < own.founders.size() && own.founders[self_] == own.incarnation) options.exact_at = made_at_;
+    if (self_ < own.founders.size() && own.founders[self_] == own.incarnation) options.exact_at = clock_offset_;
     sentinel_.emplace(options, setup_.plan.blocks, own.ranks);
   }
   sentinel_->membership(host.record());
   return *sentinel_;
 }
 
-bool RunningSentinel::on_message(ServiceHost& host, Rank peer, std::span<const std::byte> payload) {
+bool SentinelServiceImpl::on_message(ServiceHost& host, Rank peer, std::span<const std::byte> payload) {
   const auto message = parse_sentinel_message(payload);
   if (!message) return false;
-  Sentinel& sentinel = current(host);
+  Sentinel& sentinel = updated_sentinel(host);
   sentinel.received(peer, *message, now());
   const auto* const copies = std::get_if<SampledCopies>(&message->body);
   if (copies == nullptr || !sampler_ || message->record != host.record().epoch) return true;
   return sampler_->received(host, peer, *copies, sentinel, effects_);
 }
 
-void RunningSentinel::on_roster(ServiceHost& host, const Roster& roster) {
-  current(host);
+void SentinelServiceImpl::on_roster(ServiceHost& host, const Roster& roster) {
+  updated_sentinel(host);
   const Rank watcher = roster.members.front().rank;
   if (!is_enforced_ || (!watchers_.empty() && watchers_.back() == watcher)) return;
   watchers_.push_back(watcher);
@@ -181,11 +181,11 @@ void RunningSentinel::on_roster(ServiceHost& host, const Roster& roster) {
       self_, limits_.max_drift, limits_.within_ms));
 }
 
-void RunningSentinel::on_effect_performed(ServiceHost& host, const ReplicaEffect& effect) {
+void SentinelServiceImpl::on_effect_performed(ServiceHost& host, const ReplicaEffect& effect) {
   if (!setup_.plan.blocks[effect.block].is_read_by_all) return;
   switch (effect.kind) {
     case ReplicaEffectKind::kTookOver:
-      current(host).took_over(effect.block, effect.message.version);
+      updated_sentinel(host).took_over(effect.block, effect.message.version);
       break;
     case ReplicaEffectKind::kReplace:
     case ReplicaEffectKind::kMergeReceived:
@@ -193,7 +193,7 @@ void RunningSentinel::on_effect_performed(ServiceHost& host, const ReplicaEffect
     case ReplicaEffectKind::kMergeSealed:
     case ReplicaEffectKind::kMergeOpen: {
       const BlockMove move = setup_.trainer.last_move(effect.block);
-      current(host).moved(effect.block, effect.message.version, move.distance, move.norm, now());
+      updated_sentinel(host).moved(effect.block, effect.message.version, move.distance, move.norm, now());
       break;
     }
     default:
@@ -201,8 +201,8 @@ void RunningSentinel::on_effect_performed(ServiceHost& host, const ReplicaEffect
   }
 }
 
-void RunningSentinel::poll(ServiceHost& host) {
-  Sentinel& sentinel = current(host);
+void SentinelServiceImpl::poll(ServiceHost& host) {
+  Sentinel& sentinel = updated_sentinel(host);
   const double time = now();
   sentinel.poll(host.node(), time, effects_);
   if (!is_enforced_) return;
@@ -213,19 +213,19 @@ void RunningSentinel::poll(ServiceHost& host) {
     const std::size_t bytes = payload.size();
     if (host.send(peer, message_type(), std::move(payload))) bytes_ += bytes;
   }
-  for (const Synchronization& forced : effects.news) announce(forced);
-  count_stop(host.node(), time);
+  for (const Synchronization& forced : effects.news) log_synchronization(forced);
+  track_pause(host.node(), time);
 }
 
-void RunningSentinel::announce(const Synchronization& forced) {
-  const std::string reason = reason_of_alarm(forced.alarm, limits_);
+void SentinelServiceImpl::log_synchronization(const Synchronization& forced) {
+  const std::string reason = describe_alarm(forced.alarm, limits_);
   if (forced.alarm.cause == AlarmCause::kRoundTrip) {
     if (std::exchange(has_warned_of_turns_, true)) return;
     setup_.log.warn(
         fmt::format("sentinel: {}; until this improves, workers take turns, which is slow; set "
                     "replication.sentinel.within_ms to at least 4 round trips",
                     reason));
-  } else if (is_worth_a_line(forced.number)) {
+  } else if (should_log_occurrence(forced.number)) {
     setup_.log.info(forced.mended_seconds < 0.0
                         ? fmt::format("sentinel: forcing synchronization {}: {}", forced.number, reason)
                         : fmt::format("sentinel: synchronization {} made all replicas identical in {:.0f} ms",
@@ -233,7 +233,7 @@ void RunningSentinel::announce(const Synchronization& forced) {
   }
 }
 
-void RunningSentinel::count_stop(const AsynchronousNode& node, double time) {
+void SentinelServiceImpl::track_pause(const AsynchronousNode& node, double time) {
   constexpr double kLongSeconds = 0.5;
   const bool is_allowed = sentinel_->allows_steps(time);
   const bool is_stopped = !is_allowed && has_stepped_ && !node.is_working() && node.phase() == RunPhase::kTraining;
@@ -241,15 +241,15 @@ void RunningSentinel::count_stop(const AsynchronousNode& node, double time) {
   stopped_at_ = is_stopped ? std::optional(time) : std::nullopt;
   if (is_allowed) is_in_long_stop_ = false;
   // Pauses during a synchronization are not logged here, because the watcher logs the synchronization.
-  if (!is_stopped || sentinel_->is_synchronizing()) going_at_ = time;
-  if (time - going_at_ < kLongSeconds) return;
-  if (std::exchange(is_in_long_stop_, true) || !is_worth_a_line(++long_stops_)) return;
+  if (!is_stopped || sentinel_->is_synchronizing()) last_unblocked_at_ = time;
+  if (time - last_unblocked_at_ < kLongSeconds) return;
+  if (std::exchange(is_in_long_stop_, true) || !should_log_occurrence(++long_stops_)) return;
   setup_.log.warn(
       fmt::format("sentinel: rank {} is paused until rank {} confirms that the drift of its replicas is within {:g}",
                   self_, sentinel_->awaited(), limits_.max_drift));
 }
 
-void RunningSentinel::gather(RankSteps& steps, const Roster& /*roster*/, ReplicationFacts& facts) const {
+void SentinelServiceImpl::gather(RankSteps& steps, const Roster& /*roster*/, ReplicationFacts& facts) const {
   SentinelTotals mine;
   std::vector<Synchronization> heard;
   if (sentinel_) {
@@ -270,7 +270,7 @@ void RunningSentinel::gather(RankSteps& steps, const Roster& /*roster*/, Replica
 }  // namespace
 
 std::unique_ptr<SentinelService> make_sentinel_service(const ServiceSetup& setup) {
-  return std::make_unique<RunningSentinel>(setup);
+  return std::make_unique<SentinelServiceImpl>(setup);
 }
 
 }  // namespace concerto

@@ -29,7 +29,7 @@ class WaitingAdvice : public testing::Test {
   }
 
   monitor::JobState state_{.job = "job", .stage = "done", .run = monitor::RunProgress{.epoch = 10}};
-  JobCircumstances job_{.has_network = true, .can_send_changes = true};
+  JobConditions job_{.has_network = true, .can_send_changes = true};
 };
 
 TEST_F(WaitingAdvice, NamesTheSlowWorker) {

@@ -39,7 +39,7 @@ struct JobOfShape {
     memory.is_elastic = job.min_ranks > 0;
     return memory.bytes(layout(), workers);
   }
-  MemoryVerdict verdict(std::uint64_t room) {
+  MemoryCheckResult verdict(std::uint64_t room) {
     const Log log;
     Engine engine(config.compute, log);
     config.compute.memory_limit_bytes = resident_bytes() + room;

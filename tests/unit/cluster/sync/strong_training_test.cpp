@@ -304,11 +304,11 @@ TEST_F(StrongRecovery, SgdLosesTheEpochInFlightAndNothingElse) {
   ElasticCase c = case_of(SolverKind::kSgd);
   c.replicas = 3;
   ElasticRanks asked(c, 4);
-  ASSERT_EQ(asked.train({.adjourns = true}), Ending::kAdjourned);
+  ASSERT_EQ(asked.train({.adjourns = true}), Ending::kPaused);
   asked.ask_to_leave(1);
   asked.ask_to_leave(2);
   ElasticRanks hit(c, 4);
-  ASSERT_EQ(hit.train({.adjourns = true}), Ending::kAdjourned);
+  ASSERT_EQ(hit.train({.adjourns = true}), Ending::kPaused);
   hit.reconnect();
   ASSERT_EQ(hit.train(cut_at_sums(1, 1)), Ending::kInterrupted);
   hit.remove(2);

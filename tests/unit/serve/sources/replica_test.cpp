@@ -29,11 +29,11 @@ class SimulatedRanks final : public ReaderLinks {
   }
 
   std::vector<Rank> ranks() override { return {0, 1, 2}; }
-  std::vector<ReadAnswer> ask(std::vector<RankQuestion> questions, Deadline) override {
-    std::vector<ReadAnswer> answers;
+  std::vector<ReadResponse> ask(std::vector<RankQuestion> questions, Deadline) override {
+    std::vector<ReadResponse> answers;
     for (const auto& [rank, question] : questions) {
       go_on();
-      answers.push_back(is_calm || draw() % 12 != 0 ? answer(rank, question) : ReadAnswer{});
+      answers.push_back(is_calm || draw() % 12 != 0 ? answer(rank, question) : ReadResponse{});
     }
     return answers;
   }
@@ -59,9 +59,9 @@ class SimulatedRanks final : public ReaderLinks {
   bool is_calm = false;
 
  private:
-  [[nodiscard]] ReadAnswer answer(Rank rank, const ReadQuestion& question) const {
-    ReadAnswer made{.is_served = true, .layout = 7};
-    if (question.kind == ReadQuestion::Kind::kDescription) {
+  [[nodiscard]] ReadResponse answer(Rank rank, const ReadRequest& question) const {
+    ReadResponse made{.is_served = true, .layout = 7};
+    if (question.kind == ReadRequest::Kind::kDescription) {
       made.bytes = encode_description(description);
       made.total = made.bytes.size();
       return made;

@@ -31,16 +31,17 @@ TEST(LevelRequest, ChangesOnlyWhatItNames) {
   config.level = "eventual";
   config.max_lag = 5;
   config.rounds = 4;
-  EXPECT_EQ(first_setting(config).steps[0], 16U);
+  EXPECT_EQ(initial_level_setting(config).steps[0], 16U);
   config.control = "manual";
-  const auto wish = std::get<DialWish>(judge_level_request("bounded items -", {first_setting(config)}, false));
+  const auto wish =
+      std::get<DialWish>(interpret_level_request("bounded items -", {initial_level_setting(config)}, false));
   EXPECT_EQ(describe(wish.setting), "items bounded (max_lag 5), users eventual");
   EXPECT_EQ(wish.setting.steps[0], 4U);
 }
 
 TEST(LevelRequest, ForTheSameLevelOnlyTakesTheDialFromTheAutomaticChoice) {
   const auto is_change = [](const char* words, bool is_held, bool is_automatic) {
-    return std::holds_alternative<DialWish>(judge_level_request(words, {{}, is_held}, is_automatic));
+    return std::holds_alternative<DialWish>(interpret_level_request(words, {{}, is_held}, is_automatic));
   };
   EXPECT_FALSE(is_change("eventual both -", false, false));
   EXPECT_TRUE(is_change("eventual both -", false, true));

@@ -16,8 +16,8 @@ TEST(FixedSample, CopiesAreComparedWithEachRowsOwner) {
   EXPECT_DOUBLE_EQ(divergence.index, 0.9);
   EXPECT_EQ(divergence.loss, 1.0);
   EXPECT_EQ(divergence.loss_gap, 3.0);
-  EXPECT_EQ(divergence.farthest, 2U);
-  EXPECT_EQ(divergence.worst, 2U);
+  EXPECT_EQ(divergence.least_consistent_rank, 2U);
+  EXPECT_EQ(divergence.highest_loss_rank, 2U);
 }
 
 TEST(FixedSample, EitherThresholdRaisesTheAlarmButNotForVersionsInFlight) {
