@@ -21,10 +21,10 @@
 #include "monitor/log/events.hpp"
 #include "process/error_lines.hpp"
 #include "process/line_buffer.hpp"
-#include "process/memory_kills.hpp"
+#include "process/oom_kill_detector.hpp"
 #include "process/output_sink.hpp"
 #include "process/rank_log.hpp"
-#include "rendezvous/run_link.hpp"
+#include "rendezvous/async_run_store.hpp"
 #include "supervise/witness.hpp"
 
 namespace concerto {

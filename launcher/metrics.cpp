@@ -4,7 +4,7 @@
 #include <chrono>
 #include <iostream>
 
-#include "http/repeating.hpp"
+#include "http/periodic_task.hpp"
 #include "monitor/log/events.hpp"
 
 namespace concerto {

@@ -20,10 +20,10 @@
 #include "concerto/comm/stores.hpp"
 #include "concerto/comm/trust.hpp"
 
-#include "rendezvous/gatekeeper.hpp"
+#include "rendezvous/access_monitor.hpp"
+#include "rendezvous/duplicate_leader_check.hpp"
 #include "rendezvous/join_file.hpp"
 #include "rendezvous/joining.hpp"
-#include "rendezvous/lookout.hpp"
 #include "rendezvous/store_services.hpp"
 #include "rendezvous/succession.hpp"
 

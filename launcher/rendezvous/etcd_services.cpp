@@ -2,7 +2,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/comm/stores.hpp"
 
-#include "rendezvous/gatekeeper.hpp"
+#include "rendezvous/access_monitor.hpp"
 #include "rendezvous/job_claim.hpp"
 #include "rendezvous/store_services.hpp"
 #include "rendezvous/succession.hpp"

@@ -14,7 +14,7 @@
 #include "concerto/comm/store.hpp"
 
 #include "options/assignment.hpp"
-#include "rendezvous/patience.hpp"
+#include "rendezvous/retry.hpp"
 
 namespace concerto {
 

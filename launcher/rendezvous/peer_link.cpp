@@ -19,7 +19,7 @@
 #include "concerto/base/error.hpp"
 
 #include "options/variables.hpp"
-#include "supervise/peer_judge.hpp"
+#include "supervise/launcher_failure_detector.hpp"
 
 namespace concerto {
 namespace {

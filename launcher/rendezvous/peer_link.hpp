@@ -17,7 +17,7 @@
 #include "concerto/comm/store.hpp"
 
 #include "rendezvous/job_services.hpp"
-#include "rendezvous/patience.hpp"
+#include "rendezvous/retry.hpp"
 
 namespace concerto {
 

@@ -13,7 +13,7 @@
 
 #include "options/assignment.hpp"
 #include "rendezvous/job_services.hpp"
-#include "rendezvous/patience.hpp"
+#include "rendezvous/retry.hpp"
 
 namespace concerto {
 

@@ -7,9 +7,9 @@
 
 #include "concerto/comm/store.hpp"
 
+#include "rendezvous/async_run_store.hpp"
 #include "rendezvous/job_services.hpp"
 #include "rendezvous/peer_link.hpp"
-#include "rendezvous/run_link.hpp"
 #include "rendezvous/services.hpp"
 
 namespace concerto {

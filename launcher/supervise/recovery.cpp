@@ -1,4 +1,4 @@
-// Judges the exits of workers and the losses of launchers. Replacements are started in recovery_lives.cpp.
+// Judges the exits of workers and the losses of launchers. Replacements are started in recovery_restarts.cpp.
 #include "supervise/recovery.hpp"
 
 #include <algorithm>

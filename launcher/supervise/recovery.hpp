@@ -175,7 +175,7 @@ class JobRecovery {
   [[nodiscard]] bool is_due(Tick when, Tick now);
   [[nodiscard]] bool has_local(LocalWorker::State state) const;
 
-  // Defined in recovery_lives.cpp: starting new incarnations.
+  // Defined in recovery_restarts.cpp: starting new incarnations.
   [[nodiscard]] bool needs_replacement(const WorkerAssignment& posting) const;
   [[nodiscard]] JobFailure describe_loss(const WorkerAssignment& posting) const;
   [[nodiscard]] Remedy remedy_for(const WorkerAssignment& posting) const;

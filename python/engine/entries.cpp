@@ -11,7 +11,7 @@
 #include "arrays.hpp"
 #include "config/period.hpp"
 #include "interpreter.hpp"
-#include "library/given_ids.hpp"
+#include "library/imported_ids.hpp"
 #include "setup/data/file_layout.hpp"
 #include "setup/data/reading_rules.hpp"
 

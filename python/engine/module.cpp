@@ -5,9 +5,9 @@
 
 #include "concerto/base/error.hpp"
 
-#include "alternation.hpp"
 #include "entries.hpp"
 #include "factorization.hpp"
+#include "implicit_als.hpp"
 #include "interpreter.hpp"
 #include "monitor/log/events.hpp"
 #include "ranking.hpp"

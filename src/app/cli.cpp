@@ -12,8 +12,8 @@
 #include "concerto/base/at_rest_key.hpp"
 #include "concerto/base/error.hpp"
 
-#include "app/cli_mistakes.hpp"
 #include "app/cli_options.hpp"
+#include "app/cli_suggestions.hpp"
 #include "app/commands/commands.hpp"
 #include "app/commands/follow/follow.hpp"
 #include "app/commands/job/job.hpp"

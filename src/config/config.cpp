@@ -6,9 +6,9 @@
 #include <utility>
 #include <variant>
 
-#include "config/given.hpp"
+#include "config/config_builder.hpp"
 #include "config/keys.hpp"
-#include "config/unnamed.hpp"
+#include "config/unset_keys.hpp"
 #include "config/values.hpp"
 
 namespace concerto {

@@ -10,7 +10,7 @@
 #include <fmt/format.h>
 
 #include "config/losses.hpp"
-#include "config/unnamed.hpp"
+#include "config/unset_keys.hpp"
 #include "config/values.hpp"
 
 namespace concerto {

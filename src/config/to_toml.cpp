@@ -4,7 +4,7 @@
 #include "concerto/config/config.hpp"
 
 #include "config/keys.hpp"
-#include "config/unnamed.hpp"
+#include "config/unset_keys.hpp"
 #include "config/values.hpp"
 
 namespace concerto {

@@ -18,10 +18,10 @@
 #include "base/storage/storage.hpp"
 #include "model/adjustments.hpp"
 #include "model/feature_map.hpp"
+#include "model/file_write_plan.hpp"
 #include "model/lineage.hpp"
 #include "model/manifest.hpp"
 #include "model/model_files.hpp"
-#include "model/own_files.hpp"
 #include "model/version_files.hpp"
 
 namespace concerto {

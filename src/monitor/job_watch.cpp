@@ -6,7 +6,7 @@
 
 #include "concerto/comm/run_keys.hpp"
 
-#include "http/repeating.hpp"
+#include "http/periodic_task.hpp"
 
 namespace concerto::monitor {
 

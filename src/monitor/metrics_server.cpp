@@ -11,7 +11,7 @@
 
 #include "http/access/gate.hpp"
 #include "http/http_server.hpp"
-#include "http/repeating.hpp"
+#include "http/periodic_task.hpp"
 #include "monitor/job_metrics.hpp"
 #include "monitor/job_page.hpp"
 

@@ -8,9 +8,9 @@
 
 #include <fmt/format.h>
 
+#include "pipeline/fallback_save.hpp"
 #include "pipeline/finishing.hpp"
 #include "pipeline/trained_model.hpp"
-#include "pipeline/unpublished.hpp"
 #include "setup/model/model_files.hpp"
 #include "setup/model/more_rows.hpp"
 #include "setup/train_options.hpp"

@@ -14,8 +14,8 @@
 #include "concerto/train/trainer.hpp"
 
 #include "pipeline/comparison.hpp"
+#include "pipeline/fallback_save.hpp"
 #include "pipeline/trained_model.hpp"
-#include "pipeline/unpublished.hpp"
 
 namespace concerto {
 

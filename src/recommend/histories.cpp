@@ -17,7 +17,7 @@
 #include "model/adjustments.hpp"
 #include "recommend/cold_rows.hpp"
 #include "recommend/repeats/own_counts.hpp"
-#include "setup/data/built_file.hpp"
+#include "setup/data/dataset_from_file.hpp"
 #include "setup/data/reading_rules.hpp"
 #include "setup/data/user_items.hpp"
 #include "setup/data/value_checks.hpp"

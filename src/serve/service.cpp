@@ -17,7 +17,7 @@
 #include "concerto/compute/backends.hpp"
 
 #include "http/access/rate_limit.hpp"
-#include "http/workers.hpp"
+#include "http/fair_thread_pool.hpp"
 #include "serve/answers/answers.hpp"
 #include "serve/metrics.hpp"
 #include "serve/pages.hpp"

@@ -13,7 +13,7 @@
 
 #include "data/streaming/read_ahead.hpp"
 #include "train/features/row_priors.hpp"
-#include "train/item_measures.hpp"
+#include "train/item_metrics.hpp"
 #include "train/metrics/item_penalty.hpp"
 #include "train/metrics/ranking.hpp"
 #include "train/metrics/stopwatch.hpp"

@@ -11,7 +11,7 @@
 #include "concerto/base/check.hpp"
 #include "concerto/compute/sgd_order.hpp"
 
-#include "train/table_cut.hpp"
+#include "train/table_blocks.hpp"
 
 namespace concerto {
 namespace {

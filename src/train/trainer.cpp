@@ -7,8 +7,8 @@
 
 #include "concerto/train/state.hpp"
 
-#include "train/local_way.hpp"
-#include "train/table_cut.hpp"
+#include "train/local_strategy.hpp"
+#include "train/table_blocks.hpp"
 #include "train/training.hpp"
 
 namespace concerto {

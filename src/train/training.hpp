@@ -23,10 +23,10 @@
 #include "concerto/train/state.hpp"
 
 #include "train/epoch_measures.hpp"
-#include "train/epoch_start.hpp"
+#include "train/epoch_start_copy.hpp"
 #include "train/start.hpp"
 #include "train/training_run.hpp"
-#include "train/training_way.hpp"
+#include "train/training_strategy.hpp"
 
 namespace concerto {
 

@@ -1,6 +1,6 @@
 // What the parts of a training share, in one process or on a rank of several: its tables, its entries, what it was
-// asked for. The parts are the way in which factors move (training_way.hpp), measuring (epoch_measures.hpp), and what
-// is decided and kept (training.hpp).
+// asked for. The parts are the way in which factors move (training_strategy.hpp), measuring (epoch_measures.hpp), and
+// what is decided and kept (training.hpp).
 #pragma once
 
 #include <array>
@@ -66,7 +66,7 @@ struct MeasuredPart {
   HeldOutFacts whole;
   const HeldOut* own = nullptr;  ///< none: there is no such part
   HeldOut taken;                 ///< what `own` shows, where ranks share the part
-  // Only if the items are partitioned (item_measures.hpp):
+  // Only if the items are partitioned (item_metrics.hpp):
   HeldOut of_own_items{};   ///< transposed, for rating metrics
   CompressedMatrix seen{};  ///< the entries of `own` that are also in the training set
 

@@ -5,8 +5,8 @@
 
 #include "concerto/base/thread_pool.hpp"
 
+#include "core/rotated_factors.hpp"
 #include "core/row_system.hpp"
-#include "core/turned_table.hpp"
 
 namespace concerto::cpu {
 

@@ -13,7 +13,7 @@
 #include <span>
 
 #include "als/entry_pass.hpp"
-#include "core/turned_table.hpp"
+#include "core/rotated_factors.hpp"
 
 namespace concerto::cpu {
 

@@ -13,7 +13,7 @@
 #include "als/lanes-inl.h"
 #include "als/rows-inl.h"
 #include "core/preconditioner.hpp"
-#include "core/rows_ahead.hpp"
+#include "core/row_prefetcher.hpp"
 
 HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {

@@ -10,8 +10,8 @@
 
 #include "concerto/base/aligned.hpp"
 
+#include "core/rotated_factors.hpp"
 #include "core/row_system.hpp"
-#include "core/turned_table.hpp"
 
 namespace concerto::cpu {
 

@@ -21,7 +21,7 @@
 
 #include "als/entry_block-inl.h"
 #include "als/rows-inl.h"
-#include "core/turned_table.hpp"
+#include "core/rotated_factors.hpp"
 
 HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {

@@ -22,7 +22,7 @@
 #include "concerto/model/factors.hpp"
 
 #include "core/preconditioner.hpp"
-#include "core/turned_table.hpp"
+#include "core/rotated_factors.hpp"
 
 namespace concerto::cpu {
 

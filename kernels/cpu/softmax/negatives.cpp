@@ -14,7 +14,7 @@
 #include <hwy/highway.h>
 
 #include "softmax/panel-inl.h"
-#include "softmax/work.hpp"
+#include "softmax/softmax_scratch.hpp"
 
 HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {

@@ -18,7 +18,7 @@
 #include "concerto/compute/softmax.hpp"
 
 #include "core/bf16-inl.h"
-#include "core/rows_ahead.hpp"
+#include "core/row_prefetcher.hpp"
 
 HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {

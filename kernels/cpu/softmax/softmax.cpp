@@ -16,7 +16,7 @@
 
 #include "core/row_system.hpp"
 #include "softmax/panel-inl.h"
-#include "softmax/work.hpp"
+#include "softmax/softmax_scratch.hpp"
 
 HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {

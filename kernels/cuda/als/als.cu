@@ -6,8 +6,8 @@
 
 #include "als/large/als_large.hpp"
 #include "als/nonnegative.hpp"
+#include "als/rows/rotated_rows.hpp"
 #include "als/rows/row_solver.cuh"
-#include "als/rows/turned_rows.hpp"
 #include "als/systems.hpp"
 #include "core/preconditioner.hpp"
 #include "core/row_terms.hpp"

@@ -87,7 +87,7 @@ struct RatingsBuffer final : Buffer {
   mutable std::uint64_t planned_rows = 0;
 };
 
-/// The fixed side of a sweep in the eigenbasis of its Gram matrix (turned_rows.hpp).
+/// The fixed side of a sweep in the eigenbasis of its Gram matrix (rotated_rows.hpp).
 struct TurnedSide {
   const Buffer* table = nullptr;  ///< It is null until the rest has been computed.
   double base_weight = 0.0;

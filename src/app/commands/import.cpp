@@ -22,7 +22,7 @@
 #include "data/table/parquet_part.hpp"
 #include "data/table/parquet_table.hpp"
 #include "data/text/values.hpp"
-#include "library/given_ids.hpp"
+#include "library/imported_ids.hpp"
 #include "model/export_parquet.hpp"
 #include "setup/paths.hpp"
 

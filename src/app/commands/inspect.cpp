@@ -19,7 +19,7 @@
 #include "model/losses.hpp"
 #include "pipeline/trained_model.hpp"
 #include "recommend/cold_rows.hpp"
-#include "setup/data/built_file.hpp"
+#include "setup/data/dataset_from_file.hpp"
 #include "setup/data/reading_rules.hpp"
 #include "setup/data/training_data.hpp"
 #include "setup/engine.hpp"

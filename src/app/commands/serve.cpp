@@ -22,7 +22,7 @@
 #include "app/commands/sizes.hpp"
 #include "app/process/signals.hpp"
 #include "base/storage/storage.hpp"
-#include "http/repeating.hpp"
+#include "http/periodic_task.hpp"
 #include "serve/service.hpp"
 #include "serve/sources/job_source.hpp"
 #include "serve/sources/model_source.hpp"

@@ -20,7 +20,7 @@
 #include "app/output/progress.hpp"
 #include "app/output/summary.hpp"
 #include "app/process/signals.hpp"
-#include "base/shell_word.hpp"
+#include "base/shell_quote.hpp"
 #include "base/storage/passwords.hpp"
 #include "base/storage/storage.hpp"
 #include "library/setting_search.hpp"

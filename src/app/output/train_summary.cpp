@@ -8,7 +8,7 @@
 
 #include "app/output/progress.hpp"
 #include "app/output/summary.hpp"
-#include "base/shell_word.hpp"
+#include "base/shell_quote.hpp"
 #include "train/solvers/support.hpp"
 
 namespace concerto {

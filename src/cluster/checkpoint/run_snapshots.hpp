@@ -55,8 +55,8 @@ class RunSnapshots final : public StateTaker {
   using NeededUsers = std::optional<std::vector<RowRange>>;
 
   /// Begins a single-process run. Takes the folder, and returns the state to resume from, if any. Throws the errors of
-  /// snapshot_fit.hpp, `SnapshotFolder` and `restore_snapshot`. One of the three `begin_` methods must be called before
-  /// checkpoints are read or taken.
+  /// snapshot_compatibility.hpp, `SnapshotFolder` and `restore_snapshot`. One of the three `begin_` methods must be
+  /// called before checkpoints are read or taken.
   [[nodiscard]] std::optional<TrainingState> begin_alone(const HeldOut* validation);
   /// Begins a distributed run, and must be called by all workers. The first worker reads the checkpoint, and all
   /// workers get its state or its error.

@@ -11,7 +11,7 @@
 #include "concerto/base/error.hpp"
 
 #include "cluster/checkpoint/run_snapshots.hpp"
-#include "cluster/checkpoint/snapshot_fit.hpp"
+#include "cluster/checkpoint/snapshot_compatibility.hpp"
 #include "cluster/exchange/gathered_values.hpp"
 #include "setup/paths.hpp"
 

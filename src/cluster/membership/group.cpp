@@ -19,7 +19,7 @@
 
 #include "cluster/membership/connections.hpp"
 #include "cluster/membership/member_driver.hpp"
-#include "cluster/membership/member_places.hpp"
+#include "cluster/membership/member_locations.hpp"
 
 namespace concerto {
 namespace {

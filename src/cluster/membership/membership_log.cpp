@@ -11,7 +11,7 @@
 #include <fmt/format.h>
 
 #include "base/codec/record.hpp"
-#include "cluster/rendezvous/lasting_put.hpp"
+#include "cluster/rendezvous/retrying_put.hpp"
 
 namespace concerto {
 namespace {

@@ -8,9 +8,9 @@
 #include <vector>
 
 #include "cluster/exchange/critical_path.hpp"
-#include "cluster/metrics/dial_facts.hpp"
 #include "cluster/metrics/hot_rows_facts.hpp"
 #include "cluster/metrics/lease_facts.hpp"
+#include "cluster/metrics/level_change_facts.hpp"
 #include "cluster/metrics/sentinel_facts.hpp"
 
 namespace concerto {

@@ -8,7 +8,7 @@
 #include "concerto/replication/placement.hpp"
 #include "concerto/train/shards.hpp"
 
-#include "train/table_cut.hpp"
+#include "train/table_blocks.hpp"
 
 namespace concerto {
 namespace {

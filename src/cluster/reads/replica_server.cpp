@@ -14,7 +14,7 @@
 #include "concerto/comm/run_keys.hpp"
 #include "concerto/comm/trust.hpp"
 
-#include "cluster/rendezvous/lasting_put.hpp"
+#include "cluster/rendezvous/retrying_put.hpp"
 #include "setup/data/reading_rules.hpp"
 #include "setup/paths.hpp"
 

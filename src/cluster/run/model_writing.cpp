@@ -21,8 +21,8 @@
 #include "concerto/model/model_writer.hpp"
 
 #include "cluster/exchange/gathered_values.hpp"
-#include "cluster/run/spread_upload.hpp"
-#include "model/own_files.hpp"
+#include "cluster/run/distributed_upload.hpp"
+#include "model/file_write_plan.hpp"
 #include "model/version_files.hpp"
 
 namespace concerto {

@@ -19,7 +19,7 @@
 #include "cluster/exchange/critical_path.hpp"
 #include "cluster/exchange/rank_steps.hpp"
 #include "cluster/exchange/work_queue.hpp"
-#include "cluster/reads/epoch_shelf.hpp"
+#include "cluster/reads/published_factors.hpp"
 #include "cluster/sync/sharded_way.hpp"
 #include "comm/nccl/device_collectives.hpp"
 #include "monitor/worker_meter.hpp"

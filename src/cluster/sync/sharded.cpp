@@ -8,7 +8,7 @@
 #include "concerto/base/pages.hpp"
 
 #include "cluster/sync/sharded_way.hpp"
-#include "train/item_measures.hpp"
+#include "train/item_metrics.hpp"
 #include "train/metrics/item_penalty.hpp"
 #include "train/metrics/stopwatch.hpp"
 #include "train/solvers/row_solver.hpp"

@@ -9,7 +9,7 @@
 #include "concerto/train/sharded.hpp"
 
 #include "cluster/sync/exchange_buffer.hpp"
-#include "train/training_way.hpp"
+#include "train/training_strategy.hpp"
 
 namespace concerto {
 

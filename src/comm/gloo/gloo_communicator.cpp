@@ -15,7 +15,7 @@
 
 #include "comm/collectives/scheduled_communicator.hpp"
 #include "comm/gloo/gloo_transport.hpp"
-#include "comm/gloo/introductions.hpp"
+#include "comm/gloo/peer_connector.hpp"
 #include "comm/gloo/plain_channels.hpp"
 #include "comm/rendezvous.hpp"
 #include "comm/threads.hpp"

@@ -16,7 +16,7 @@
 #include "concerto/data/reader.hpp"
 
 #include "base/storage/storage.hpp"
-#include "config/given.hpp"
+#include "config/config_builder.hpp"
 #include "config/keys.hpp"
 #include "config/text.hpp"
 #include "config/toml/document.hpp"

@@ -11,9 +11,9 @@
 
 #include "concerto/base/error.hpp"
 
-#include "data/text/foreign.hpp"
 #include "data/text/sample.hpp"
 #include "data/text/text_fields.hpp"
+#include "data/text/unsupported_formats.hpp"
 
 namespace concerto::data {
 namespace {

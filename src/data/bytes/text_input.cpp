@@ -12,8 +12,8 @@
 #include "data/bytes/line_ends.hpp"
 #include "data/bytes/part_files.hpp"
 #include "data/columns/columns.hpp"
-#include "data/text/foreign.hpp"
 #include "data/text/text_fields.hpp"
+#include "data/text/unsupported_formats.hpp"
 
 namespace concerto::data {
 namespace {

@@ -8,9 +8,9 @@
 
 #include "concerto/base/error.hpp"
 
+#include "data/columns/column_errors.hpp"
 #include "data/columns/contents.hpp"
 #include "data/columns/events.hpp"
-#include "data/columns/refusal.hpp"
 #include "data/text/header.hpp"
 #include "data/text/missing.hpp"
 #include "data/text/times.hpp"

@@ -9,11 +9,11 @@
 
 #include "data/features/amounts.hpp"
 #include "data/features/cells.hpp"
+#include "data/text/ambiguous_date.hpp"
 #include "data/text/ids.hpp"
 #include "data/text/missing.hpp"
 #include "data/text/times.hpp"
 #include "data/text/values.hpp"
-#include "data/text/year_last.hpp"
 
 namespace concerto {
 namespace {

@@ -26,12 +26,12 @@
 #include "data/parser/text_layout.hpp"
 #include "data/table/parquet_table.hpp"
 #include "data/text/dialect.hpp"
-#include "data/text/foreign.hpp"
 #include "data/text/header.hpp"
 #include "data/text/ids.hpp"
 #include "data/text/lists.hpp"
 #include "data/text/missing.hpp"
 #include "data/text/sample.hpp"
+#include "data/text/unsupported_formats.hpp"
 
 namespace concerto {
 namespace data {

@@ -16,13 +16,13 @@
 #include "data/columns/columns.hpp"
 #include "data/parser/text_layout.hpp"
 #include "data/text/dialect.hpp"
-#include "data/text/foreign.hpp"
 #include "data/text/formats/adjacency.hpp"
 #include "data/text/header.hpp"
 #include "data/text/ids.hpp"
 #include "data/text/missing.hpp"
 #include "data/text/parse_number.hpp"
 #include "data/text/sample.hpp"
+#include "data/text/unsupported_formats.hpp"
 
 namespace concerto::data {
 namespace {

@@ -15,7 +15,6 @@
 #include "data/columns/events.hpp"
 #include "data/columns/list_columns.hpp"
 #include "data/text/dialect.hpp"
-#include "data/text/foreign.hpp"
 #include "data/text/formats/adjacency.hpp"
 #include "data/text/header.hpp"
 #include "data/text/lists.hpp"
@@ -23,6 +22,7 @@
 #include "data/text/parse_number.hpp"
 #include "data/text/sample.hpp"
 #include "data/text/times.hpp"
+#include "data/text/unsupported_formats.hpp"
 
 namespace concerto::data {
 namespace {

@@ -7,7 +7,7 @@
 
 #include "concerto/base/check.hpp"
 
-#include "data/spill/census.hpp"
+#include "data/spill/id_counts.hpp"
 
 namespace concerto::spill {
 

@@ -14,7 +14,7 @@
 #include "data/dataset/time_cut.hpp"
 #include "data/outliers/capping.hpp"
 #include "data/spill/buckets.hpp"
-#include "data/spill/census.hpp"
+#include "data/spill/id_counts.hpp"
 
 namespace concerto::spill {
 namespace {

@@ -10,7 +10,7 @@
 #include "concerto/data/id_map.hpp"
 
 #include "data/prepared/prepared_writer.hpp"
-#include "data/spill/census.hpp"
+#include "data/spill/id_counts.hpp"
 #include "data/spill/spilled_ratings.hpp"
 
 namespace concerto::spill {

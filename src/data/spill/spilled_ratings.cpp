@@ -16,7 +16,7 @@
 #include "data/parser/entry_sink.hpp"
 #include "data/parser/text_reader.hpp"
 #include "data/spill/buckets.hpp"
-#include "data/spill/census.hpp"
+#include "data/spill/id_counts.hpp"
 #include "data/spill/id_survey.hpp"
 #include "data/spill/label_folding.hpp"
 #include "data/spill/label_sorter.hpp"

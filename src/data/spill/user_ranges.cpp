@@ -1,7 +1,7 @@
 // See user_ranges.hpp. The borders are quantiles of a sample of the lines.
 #include "data/spill/user_ranges.hpp"
 
-#include "data/spill/delivery.hpp"
+#include "data/spill/entry_exchange.hpp"
 #include "data/spill/label_sorter.hpp"
 
 namespace concerto::spill {

@@ -9,10 +9,10 @@
 #include "concerto/base/error.hpp"
 #include "concerto/data/reader.hpp"
 
+#include "data/text/ambiguous_date.hpp"
 #include "data/text/text_fields.hpp"
 #include "data/text/time_scale.hpp"
 #include "data/text/times.hpp"
-#include "data/text/year_last.hpp"
 
 namespace concerto::data {
 namespace {

@@ -8,10 +8,10 @@
 
 #include <fmt/format.h>
 
+#include "data/text/ambiguous_date.hpp"
 #include "data/text/ids.hpp"
 #include "data/text/missing.hpp"
 #include "data/text/parse_number.hpp"
-#include "data/text/year_last.hpp"
 
 namespace concerto::data {
 namespace {

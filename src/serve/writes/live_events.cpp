@@ -7,7 +7,7 @@
 
 #include "concerto/base/error.hpp"
 
-#include "http/repeating.hpp"
+#include "http/periodic_task.hpp"
 #include "setup/provenance.hpp"
 
 namespace concerto::serve {

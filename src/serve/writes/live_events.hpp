@@ -4,10 +4,10 @@
 #include <condition_variable>
 #include <thread>
 
+#include "http/fair_thread_pool.hpp"
 #include "http/prometheus_text.hpp"
-#include "http/workers.hpp"
 #include "serve/requests/write_requests.hpp"
-#include "serve/writes/gathering.hpp"
+#include "serve/writes/event_collector.hpp"
 
 namespace concerto::serve {
 

@@ -11,7 +11,7 @@
 #include "compute/row_copies.hpp"
 #include "data/dataset/held_out.hpp"
 #include "data/text/ids.hpp"
-#include "setup/data/built_file.hpp"
+#include "setup/data/dataset_from_file.hpp"
 #include "setup/data/large_entries.hpp"
 #include "setup/data/prepared_source.hpp"
 

@@ -17,7 +17,7 @@
 #include "concerto/data/spill.hpp"
 
 #include "data/dataset/grouping.hpp"
-#include "setup/data/built_file.hpp"
+#include "setup/data/dataset_from_file.hpp"
 #include "setup/data/user_items.hpp"
 #include "setup/memory.hpp"
 

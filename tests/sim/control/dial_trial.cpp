@@ -24,7 +24,7 @@
 #include "concerto/node/lease_messages.hpp"
 #include "concerto/replication/turns.hpp"
 
-#include "cluster/planted/dial_bugs.hpp"
+#include "cluster/planted/level_change_bugs.hpp"
 #include "sim/control/protocol_trial.hpp"
 #include "sim/control/small_cluster.hpp"
 #include "sim/replication/contents.hpp"

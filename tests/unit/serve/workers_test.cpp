@@ -1,9 +1,9 @@
 // The order in which waiting requests are taken.
-#include "http/workers.hpp"
-
 #include <future>
 
 #include <gmock/gmock.h>
+
+#include "http/fair_thread_pool.hpp"
 
 namespace concerto::serve {
 namespace {

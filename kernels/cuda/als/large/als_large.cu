@@ -11,7 +11,7 @@
 #include "als/large/als_large.hpp"
 #include "als/large/large_batches.hpp"
 #include "als/large/large_sums.cuh"
-#include "als/rows/cg_floor.cuh"
+#include "als/rows/cg_stopping.cuh"
 #include "als/rows/failed_row.hpp"
 #include "als/rows/row_windows.hpp"
 #include "core/preconditioner.hpp"

@@ -3,7 +3,7 @@
 // Source: Hestenes and Stiefel 1952; Takacs, Pilaszy and Tikk 2011 for its use here. Stops as compute/backend.hpp says.
 #pragma once
 
-#include "als/rows/cg_floor.cuh"
+#include "als/rows/cg_stopping.cuh"
 #include "als/rows/row_system.cuh"
 
 namespace concerto::cuda {

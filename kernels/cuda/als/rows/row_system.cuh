@@ -18,7 +18,7 @@
 #include "concerto/base/ids.hpp"
 #include "concerto/model/objective.hpp"
 
-#include "als/rows/cg_floor.cuh"
+#include "als/rows/cg_stopping.cuh"
 #include "core/bf16.cuh"
 #include "core/prior.hpp"
 
@@ -53,7 +53,7 @@ struct SystemArguments {
   // base Y^T Y and M^-1 in the layout of interleaved_place(). solve_planned_rows() sets them.
   const float* dense_part = nullptr;
   const float* preconditioner = nullptr;
-  bool is_turned = false;  ///< The rows are in the eigenbasis (turned_rows.hpp), and those two are only diagonals.
+  bool is_turned = false;  ///< The rows are in the eigenbasis (rotated_rows.hpp), and those two are only diagonals.
 
   // What is written.
   float* target = nullptr;

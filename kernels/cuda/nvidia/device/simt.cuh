@@ -10,7 +10,7 @@
 #include <cstddef>
 #include <cstdint>
 
-#include "runtime/substitutes.cuh"
+#include "runtime/instruction_fallbacks.cuh"
 
 namespace concerto::cuda {
 

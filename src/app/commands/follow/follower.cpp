@@ -22,7 +22,7 @@
 #include "app/process/signals.hpp"
 #include "base/storage/storage.hpp"
 #include "data/event_store/event_store.hpp"
-#include "http/repeating.hpp"
+#include "http/periodic_task.hpp"
 #include "setup/json_text.hpp"
 #include "setup/paths.hpp"
 #include "setup/provenance.hpp"

@@ -22,8 +22,8 @@
 #include "app/commands/job/job_status.hpp"
 #include "app/process/signals.hpp"
 #include "cluster/client/job_client.hpp"
-#include "cluster/control/dial/dial_position.hpp"
-#include "cluster/metrics/level_words.hpp"
+#include "cluster/control/dial/level_state.hpp"
+#include "cluster/metrics/level_names.hpp"
 #include "cluster/rendezvous/audit_trail.hpp"
 
 namespace concerto {

@@ -12,7 +12,7 @@
 
 #include "app/commands/lists/list_session.hpp"
 #include "app/output/lists.hpp"
-#include "recommend/score_shares.hpp"
+#include "recommend/score_percentiles.hpp"
 #include "setup/paths.hpp"
 
 namespace concerto {

@@ -11,7 +11,7 @@
 
 #include "concerto/base/error.hpp"
 
-#include "cluster/checkpoint/snapshot_fit.hpp"
+#include "cluster/checkpoint/snapshot_compatibility.hpp"
 #include "model/snapshot/earlier_runs.hpp"
 #include "setup/json_text.hpp"
 #include "setup/model/fitted_settings.hpp"

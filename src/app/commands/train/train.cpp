@@ -27,7 +27,7 @@
 #include "base/storage/directory_in_use.hpp"
 #include "base/storage/replacing.hpp"
 #include "base/storage/storage.hpp"
-#include "cluster/checkpoint/snapshot_fit.hpp"
+#include "cluster/checkpoint/snapshot_compatibility.hpp"
 #include "cluster/rendezvous/job_store.hpp"
 #include "config/gpu_name.hpp"
 #include "model/snapshot/earlier_runs.hpp"

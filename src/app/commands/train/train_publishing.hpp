@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "app/commands/train/train_keeping.hpp"
+#include "app/commands/train/save_on_failure.hpp"
 #include "app/commands/train/train_run.hpp"
 #include "app/commands/train/train_verdict.hpp"
 #include "app/output/report.hpp"

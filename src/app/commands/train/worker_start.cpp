@@ -20,7 +20,7 @@
 #include "base/progress/activity.hpp"
 #include "base/storage/storage.hpp"
 #include "cluster/exchange/critical_path.hpp"
-#include "cluster/membership/participation.hpp"
+#include "cluster/membership/stage_attempt.hpp"
 #include "cluster/run/layout.hpp"
 #include "cluster/run/too_few_workers.hpp"
 #include "cluster/start/joint_trials.hpp"

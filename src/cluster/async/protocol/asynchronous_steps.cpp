@@ -9,7 +9,7 @@
 
 #include "concerto/node/asynchronous.hpp"
 
-#include "cluster/planted/dial_bugs.hpp"
+#include "cluster/planted/level_change_bugs.hpp"
 #include "planted_node.hpp"
 
 namespace concerto {

@@ -12,7 +12,7 @@
 #include "compute/quantized_rows.hpp"
 #include "compute/row_changes.hpp"
 #include "train/solvers/row_solver.hpp"
-#include "train/table_cut.hpp"
+#include "train/table_blocks.hpp"
 
 namespace concerto {
 namespace {

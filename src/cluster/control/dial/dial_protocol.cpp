@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "base/codec/record.hpp"
-#include "cluster/planted/dial_bugs.hpp"
+#include "cluster/planted/level_change_bugs.hpp"
 #include "planted_node.hpp"
 
 namespace concerto {

@@ -6,7 +6,7 @@
 
 #include "concerto/data/partition.hpp"
 
-#include "data/spill/delivery.hpp"
+#include "data/spill/entry_exchange.hpp"
 
 namespace concerto::spill {
 

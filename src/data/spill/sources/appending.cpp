@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "data/spill/census.hpp"
+#include "data/spill/id_counts.hpp"
 #include "data/spill/label_sorter.hpp"
 #include "data/spill/label_union.hpp"
 

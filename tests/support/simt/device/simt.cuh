@@ -37,7 +37,7 @@
                             ::concerto::simt::lane() ^ static_cast<unsigned>(lanes))
 #define __ballot_sync(mask, predicate) ::concerto::simt::ballot(mask, SIMT_HERE("__ballot_sync"), predicate)
 
-#include "runtime/substitutes.cuh"
+#include "runtime/instruction_fallbacks.cuh"
 
 struct alignas(8) float2 {
   float x, y;

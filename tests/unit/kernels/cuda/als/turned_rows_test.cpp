@@ -1,11 +1,10 @@
 // When short rows are solved in the eigenbasis, and that its batches change no result.
-#include "als/rows/turned_rows.hpp"
-
 #include <algorithm>
 #include <bit>
 
 #include <gtest/gtest.h>
 
+#include "als/rows/rotated_rows.hpp"
 #include "conformance/backends_under_test.hpp"
 #include "conformance/problems.hpp"
 #include "conformance/sweep_case.hpp"

@@ -1,0 +1,155 @@
+// Saves the last complete epoch of a failed distributed run.
+#include "app/commands/train/save_on_failure.hpp"
+
+#include <chrono>
+#include <filesystem>
+#include <string>
+#include <system_error>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/base/checksum.hpp"
+#include "concerto/base/error.hpp"
+#include "concerto/model/versions.hpp"
+#include "concerto/train/salvage.hpp"
+
+#include "base/storage/requests.hpp"
+#include "base/storage/storage.hpp"
+#include "cluster/exchange/rank_steps.hpp"
+#include "cluster/run/partitioned_rows.hpp"
+#include "pipeline/finishing.hpp"
+#include "pipeline/trained_model.hpp"
+#include "setup/paths.hpp"
+
+namespace concerto {
+namespace {
+
+constexpr std::chrono::milliseconds kStoreLossDetectionTime{3000};
+
+std::string survivor_lock_path(const Config& config) {
+  const std::string partial = partial_path(config.output.model).string();
+  if (!storage::is_remote(partial)) return partial + ".lock";
+  // For a remote model, the lock file is local. Workers on other machines may therefore upload the same epoch too, and
+  // one of the copies is kept.
+  const std::string name = fmt::format("concerto-{}.lock", checksum_text(checksum(std::as_bytes(std::span(partial)))));
+  return (storage::folder_beside(partial) / name).string();
+}
+
+std::unique_ptr<SurvivorLock> take_survivor_lock(const Config& config) {
+  return std::make_unique<SurvivorLock>(survivor_lock_path(config),
+                                        std::chrono::milliseconds(config.cluster.operation_limit_ms));
+}
+
+}  // namespace
+
+std::unique_ptr<SurvivorLock> try_lock_out_survivors(const Config& config) {
+  try {
+    return take_survivor_lock(config);
+  } catch (const Error&) {
+    return nullptr;
+  }
+}
+
+void break_survivor_lock(const Config& config) {
+  std::error_code ignored;
+  std::filesystem::remove(survivor_lock_path(config), ignored);
+}
+
+LastEpochSaver::LastEpochSaver(TrainRun& run, RankedTraining& training)
+    : run_(run),
+      training_(training),
+      places_({run.config.output.model, partial_path(run.config.output.model)}),
+      presence_(storage::folder_beside(run.config.output.model), training.mark()) {}
+
+void LastEpochSaver::save(const std::exception& failure, WorkerResults achieved) {
+  const Log& log = run_.console.log;
+  presence_.withdraw();
+  if (training_.has_ended(GroupEnd::Kind::kExpelled)) {
+    run_.signals.leaves("this worker will save nothing");
+    return;
+  }
+  // Do not save a model that was rejected, or that the workers failed to write together although none of them was lost.
+  const bool is_settled =
+      achieved.fate && (!is_written(*achieved.fate, run_.config.output) || !training_.has_lost_touch());
+  const ErrorReason reason = reason_of(failure);
+  const bool is_unsound = reason == ErrorReason::kDiverged || reason == ErrorReason::kReplicasDiffer;
+  if (is_settled || is_unsound || training_.kept_epoch() == 0) {
+    run_.signals.leaves("this worker will save nothing");
+    if (training_.kept_epoch() == 0) log.info("this worker has no complete epoch to save");
+    return;
+  }
+  // If the store itself is down, all workers notice at about the same time and withdraw. If some do not, the run may be
+  // continuing without this worker.
+  const bool may_go_on =
+      training_.has_ended(GroupEnd::Kind::kCutOff) && !presence_.await_absence(kStoreLossDetectionTime);
+  try {
+    write_under_lock(std::move(achieved), may_go_on);
+  } catch (const std::exception& error) {
+    run_.signals.leaves("this worker will save nothing");
+    log.warn(fmt::format("this worker could not save epoch {}: {}", training_.kept_epoch(), error.what()));
+  }
+}
+
+void LastEpochSaver::write_under_lock(WorkerResults achieved, bool may_go_on) {
+  const storage::ExtendedRetryScope patience;
+  const Log& log = run_.console.log;
+  const OutputConfig& output = run_.config.output;
+  const std::filesystem::path partial = partial_path(output.model);
+  const auto turn = take_survivor_lock(run_.config);
+  remove_stale_temporaries(output.model, log);
+  // If the run may be continuing, use a different mark, so that this model is not mistaken for the run's last one.
+  const std::string mark = training_.mark() + (may_go_on ? fmt::format("-{}", training_.roster().epoch) : "");
+  auto kept = places_.find_new_model(mark);
+  // The coordinator may already have written the final model, which has no mark.
+  if (!kept && (achieved.fate || training_.has_ended(GroupEnd::Kind::kCutOff))) kept = places_.find_new_model("");
+  if (kept) {
+    log.info(fmt::format("this run's model is already saved in {}", kept->string()));
+    return;
+  }
+  events::announce_saving(run_.console.err);
+  log.warn(fmt::format(
+      "training cannot continue; this rank begins to write epoch {} and must finish within the launcher's --grace",
+      training_.kept_epoch()));
+  Model model = achieved.model ? std::move(*achieved.model) : salvaged_model();
+  const LoadedData& data = training_.inputs().data;
+  add_run_facts(run_, data, training_.kept_epoch(), model);
+  if (rewrites_rows(run_.config, data)) load_items(model);
+  finish_model(model, run_, data, output.keep_seen, nullptr, run_.engine, Log());
+  mark_as_salvaged(model, mark);
+  const bool is_unjudged = !output.publish_if.empty() && achieved.fate != PublicationStatus::kPublished;
+  std::string beside;
+  if (is_unjudged) beside = ", because output.publish_if has not been checked";
+  if (is_model(output.model)) beside = fmt::format("; {} is unchanged", output.model);
+  ModelTarget target = is_unjudged ? ModelTarget(partial) : unfinished_target(output);
+  if (may_go_on) {
+    target = partial;
+    beside = ", because other workers may continue without this one";
+  } else if (achieved.fate == PublicationStatus::kRefused) {
+    target = {output.model, free_version_name(output.model, output.tag + ".partial"), false};
+    beside = ", but is not current because output.publish_if rejected it";
+  }
+  if (!output.snapshots.empty()) beside += "; use --resume to continue from the latest checkpoint";
+  target.keeps_seen = output.keep_seen;
+  save_model(model, target);
+  log.warn(fmt::format("training failed: epoch {}, the {} epoch, was saved to {}{}", training_.kept_epoch(),
+                       training_.inputs().options.stop_after > 0 ? "best" : "last complete",
+                       target.reference().string(), beside));
+}
+
+Model LastEpochSaver::salvaged_model() {
+  const Side side = training_.partitioned_side();
+  Salvage salvage = training_.salvage();
+  if (salvage.remade_users > 0) {
+    run_.console.log.info(
+        fmt::format("recomputed the factors of {} {} that were lost or partly updated, from the {} factors and "
+                    "the interactions",
+                    salvage.remade_users, side_name(side), side == Side::kUsers ? "item" : "user"));
+  }
+  Model model = trained_model(salvage.result, run_.options, training_.inputs().data.train, run_.recorded_config);
+  if (training_.is_partitioned())
+    read_rows_on_demand(model, side, run_.engine.backend(), training_.inputs().data.train, run_.options);
+  return model;
+}
+
+}  // namespace concerto

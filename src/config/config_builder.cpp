@@ -1,0 +1,133 @@
+// Builds a `Config` from individual keys. Names are checked as they are added, and values once all keys are known.
+#include "config/config_builder.hpp"
+
+#include <algorithm>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+#include "concerto/data/reader.hpp"
+
+#include "config/keys.hpp"
+#include "config/suggestions.hpp"
+#include "config/unset_keys.hpp"
+#include "config/values.hpp"
+
+namespace concerto::config {
+namespace {
+
+bool is_table_name(std::string_view name) {
+  const auto tables = table_names();
+  return std::find(tables.begin(), tables.end(), name) != tables.end();
+}
+
+[[noreturn]] void fail(const Entry& entry, const std::string& message) {
+  throw Error(ErrorCode::kBadInput, message, entry.where);
+}
+
+[[noreturn]] void reject_unknown(const Entry& entry) {
+  const bool is_table = std::holds_alternative<TableMark>(entry.value);
+  if (is_planned(entry.name)) {
+    throw Error(ErrorCode::kUnsupported,
+                is_table ? fmt::format("this version does not support the table [{}]", entry.name)
+                         : fmt::format("this version does not support {}", entry.name),
+                entry.where);
+  }
+  if (is_table) fail(entry, fmt::format("unknown table [{}]{}", entry.name, table_hint(entry.name)));
+  fail(entry, fmt::format("unknown key {}{}", entry.name, key_hint(entry.name)));
+}
+
+/// Returns true for a known table and false for a known key. Throws for an unknown name, or if a table is given a plain
+/// value or a key is given a table.
+bool is_known_table(const Entry& entry) {
+  const bool is_table = std::holds_alternative<TableMark>(entry.value);
+  if (is_table_name(entry.name)) {
+    if (!is_table) fail(entry, fmt::format("{} must be a table, not {}", entry.name, type_name(entry.value)));
+    return true;
+  }
+  if (find_rule(entry.name) == nullptr) reject_unknown(entry);
+  if (is_table && entry.name == "data.events")
+    fail(entry, R"(data.events must be a string, such as "view=1,purchase=10", not a table)");
+  if (is_table) fail(entry, fmt::format("{} is a key, not a table", entry.name));
+  return false;
+}
+
+/// Chooses the initial consistency level for `replication.control`. The sentinel defaults to "eventual", because at
+/// "strong" it would have no drift to watch. Automatic control starts at "bounded".
+void choose_initial_level(Config& config, bool is_named) {
+  ReplicationConfig& run = config.replication;
+  if (run.control == "sentinel" && !is_named) run.level = "eventual";
+  if (run.control != "auto" || run.level == "bounded") return;
+  run.level = "bounded";
+  std::erase(config.named, "replication.level");  // The user did not choose this level.
+}
+
+void apply_periods_and_auto(Config& config, const Places& places) {
+  if (config.model.trend == "none") config.model.trend.clear();
+  const bool may_count = config.model.repeat_weight > 0.0 || (config.model.automatic && config.model.repeats);
+  if (may_count && !places.contains("output.keep_seen")) config.output.keep_seen = true;
+  std::optional<SplitConfig>& split = config.data.split;
+  const bool has_period = split && !(split->period + config.data.validation_period).empty();
+  if (has_period && !places.contains("data.split.by")) split->by = "time";
+  if (config.model.automatic && config.data.has_validation() && !places.contains("solver.refit"))
+    config.solver.refit = true;
+}
+
+/// Checks the event weights, and sets the keys that they imply.
+void apply_events(Config& config, const Places& places) {
+  if (config.data.events.empty()) return;
+  const std::string& where = places.find("data.events")->second;
+  (void)EventWeights(config.data.events, where.empty() ? "data.events" : where);
+  if (!places.contains("model.objective")) config.model.objective = "implicit";
+  if (!places.contains("model.values") && config.model.objective == "implicit") config.model.values = "weight";
+}
+
+}  // namespace
+
+void ConfigBuilder::add(const Entry& entry) {
+  if (is_known_table(entry)) {
+    if (entry.name.find('.') != std::string::npos) places_.insert_or_assign(entry.name, entry.where);
+    return;
+  }
+  remove(entry.name);
+  entries_.push_back(entry);
+  const std::string* text = std::get_if<std::string>(&entry.value);
+  if (text == nullptr || !text->empty())
+    places_.insert_or_assign(std::string(documented_name(entry.name)), entry.where);
+}
+
+void ConfigBuilder::add_with_table(const Entry& entry) {
+  add(entry);
+  const std::string parent = entry.name.substr(0, entry.name.rfind('.'));
+  if (parent.find('.') != std::string::npos) places_.try_emplace(parent, entry.where);
+}
+
+void ConfigBuilder::reset(const std::string& name, const std::string& where) {
+  if (find_rule(name) == nullptr && !is_table_name(name)) reject_unknown({.name = name, .value = {}, .where = where});
+  remove(name);
+}
+
+void ConfigBuilder::remove(const std::string& name) {
+  const auto is_within = [&](const std::string& other) {
+    return stored_name(other) == stored_name(name) || other.starts_with(name + ".");
+  };
+  std::erase_if(entries_, [&](const Entry& entry) { return is_within(entry.name); });
+  std::erase_if(places_, [&](const auto& place) { return is_within(place.first); });
+}
+
+Config ConfigBuilder::build(ConfigUse use, std::string_view name) const {
+  Config result;
+  for (const Entry& entry : entries_) {
+    assign(*find_rule(entry.name), entry, result);
+    result.named.emplace_back(stored_name(entry.name));
+  }
+  choose_initial_level(result, places_.contains("replication.level"));
+  apply_events(result, places_);
+  apply_periods_and_auto(result, places_);
+  record_unset_keys(result, places_);
+  check_consistent(result, places_);
+  if (use == ConfigUse::kTraining) check_complete(result, name);
+  return resolve_defaults(std::move(result));
+}
+
+}  // namespace concerto::config
