@@ -3,13 +3,16 @@
 #include "data/bytes/text_input.hpp"
 
 #include <algorithm>
+#include <cstddef>
+#include <memory>
+#include <string_view>
 #include <utility>
 
 #include "concerto/base/error.hpp"
 
+#include "data/bytes/byte_source.hpp"
 #include "data/bytes/encoding.hpp"
 #include "data/bytes/file_source.hpp"
-#include "data/bytes/line_ends.hpp"
 #include "data/bytes/part_files.hpp"
 #include "data/columns/columns.hpp"
 #include "data/text/text_fields.hpp"
@@ -17,6 +20,49 @@
 
 namespace concerto::data {
 namespace {
+
+enum class LineEnds {
+  kUsual,
+  kReturns,        ///< A lone CR, as in classic Mac OS.
+  kDoubledReturns  ///< CR CR LF, which results from converting line endings twice.
+};
+
+/// Converts the line endings of a source to LF.
+class LineEndSource final : public ByteSource {
+ public:
+  LineEndSource(std::unique_ptr<ByteSource> source, LineEnds ends);
+
+  [[nodiscard]] double progress() const noexcept override { return source_->progress(); }
+
+ protected:
+  std::size_t read_some(char* into, std::size_t count) override;
+
+ private:
+  std::unique_ptr<ByteSource> source_;
+  LineEnds ends_;
+};
+
+LineEnds recognize_line_ends(std::string_view head) noexcept {
+  const std::size_t first = head.find('\r');
+  if (first == std::string_view::npos) return LineEnds::kUsual;
+  if (head.find('\n') == std::string_view::npos) return first + 1 < head.size() ? LineEnds::kReturns : LineEnds::kUsual;
+  return head.find("\r\r\n") == std::string_view::npos ? LineEnds::kUsual : LineEnds::kDoubledReturns;
+}
+
+LineEndSource::LineEndSource(std::unique_ptr<ByteSource> source, LineEnds ends)
+    : source_(std::move(source)), ends_(ends) {}
+
+std::size_t LineEndSource::read_some(char* into, std::size_t count) {
+  for (;;) {
+    const std::size_t got = source_->read(into, count);
+    if (ends_ == LineEnds::kReturns) {
+      std::replace(into, into + got, '\r', '\n');
+      return got;
+    }
+    const auto kept = static_cast<std::size_t>(std::remove(into, into + got, '\r') - into);
+    if (kept > 0 || got == 0) return kept;
+  }
+}
 
 constexpr std::string_view kByteOrderMark = "\xef\xbb\xbf";
 

@@ -1,5 +1,5 @@
 // A common streaming interface to the decompression libraries. File input, concatenated members and size limits are
-// handled in compressed_source.hpp.
+// handled in file_source.cpp.
 #pragma once
 
 #include <cstddef>

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cmath>
 #include <memory>
 #include <utility>
 #include <vector>
@@ -12,14 +13,19 @@
 
 #include "concerto/base/error.hpp"
 #include "concerto/base/pages.hpp"
+#include "concerto/base/thread_pool.hpp"
 #include "concerto/compute/backends.hpp"
+#include "concerto/data/reader.hpp"
+#include "concerto/model/model.hpp"
 #include "concerto/train/metrics.hpp"
 
 #include "compute/device.hpp"
 #include "compute/row_copies.hpp"
 #include "config/gpu_name.hpp"
+#include "config/period.hpp"
 #include "data/dataset/extended_ids.hpp"
 #include "data/dataset/repeats.hpp"
+#include "data/dataset/split.hpp"
 #include "data/event_store/address.hpp"
 #include "data/outliers/extremes.hpp"
 #include "data/outliers/saturation.hpp"
@@ -27,6 +33,7 @@
 #include "data/text/parse_number.hpp"
 #include "data/text/text_fields.hpp"
 #include "data/timeline/timeline.hpp"
+#include "data/times/log_end.hpp"
 #include "model/lineage.hpp"
 #include "recommend/adjust/adjust.hpp"
 #include "recommend/histories.hpp"
@@ -34,7 +41,7 @@
 #include "recommend/update/known_input.hpp"
 #include "recommend/update/stored_features.hpp"
 #include "recommend/update/touched_rows.hpp"
-#include "recommend/update/update_history.hpp"
+#include "setup/data/training_data.hpp"
 #include "setup/data/user_items.hpp"
 #include "setup/data/value_checks.hpp"
 #include "setup/json_text.hpp"
@@ -45,6 +52,45 @@
 
 namespace concerto {
 namespace {
+
+/// Returns `history` without the interactions that the model's splits held out, unless it seems to lack them already.
+RawRatings without_held_out(RawRatings history, const Model& model, ThreadPool& pool) {
+  const std::string& config = model.config_json;
+  DataConfig settings;
+  if (json_string_at(config, "/data/split/by")) {
+    SplitConfig& split = settings.split.emplace();
+    split.test = json_number(config, "/data/split/test").value_or(0.0);
+    split.period = json_string_at(config, "/data/split/test").value_or("");
+    split.by = json_string_at(config, "/data/split/by").value_or(split.by);
+    split.seed = static_cast<std::uint64_t>(json_number(config, "/data/split/seed").value_or(1.0));
+  }
+  if (json_flag(config, "/solver/refit") != true) {
+    settings.validation_share = json_number(config, "/data/validation").value_or(0.0);
+    if (const auto text = json_string_at(config, "/data/validation"); text && config::parse_period(*text))
+      settings.validation_period = *text;
+  }
+  const auto [test, validation] = held_out_splits(settings);
+  if ((!test && !validation)) return history;
+
+  DatasetOptions rules = history_rules(model, history);
+  rules.min_item_entries = static_cast<std::uint32_t>(json_number(config, "/data/min_count").value_or(1.0));
+  BuildCounts counts;
+  std::vector<Part> parts;
+  try {
+    (void)data::cap_late_times(history, history.times);
+    parts = assign_parts(history, rules, counts, test, validation, pool);
+  } catch (const Error&) {
+    return history;  // The history has no timestamps, or lacks the held-out period.
+  }
+  RawRatings part = history;
+  keep_training_part(part, parts);
+  const double trained = json_number(model.trained_json, "/entries").value_or(0.0);
+  const auto misfit = [&](const RawRatings& raw) {
+    const HeldOut pairs = build_held_out(raw, model.user_ids, model.item_ids, rules, pool);
+    return std::fabs(static_cast<double>(pairs.known.columns.size()) - trained);
+  };
+  return part.size() > 0 && misfit(part) < misfit(history) ? std::move(part) : std::move(history);
+}
 
 void require_updatable(const Model& model, const UpdateData& data, ThreadPool& pool) {
   if (train_options_of(model).nonnegative && model.items.rank() > kMaxCholeskyRank) {
