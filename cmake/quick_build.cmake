@@ -19,7 +19,8 @@ function(concerto_keep_optimized name)
 endfunction()
 
 concerto_keep_optimized(data src/data/labels src/data/parser src/data/text/ids.cpp src/data/text/parse_number.cpp
-  src/data/text/text_fields.cpp src/data/text/times.cpp src/data/text/time_columns.cpp src/data/text/missing.cpp
-  src/data/table/cells.cpp src/data/dataset src/data/timeline src/data/times src/data/outliers/saturation.cpp src/data/bytes/parts_source.cpp src/data/spill src/data/team)
+  src/data/text/text_fields.cpp src/data/text/times/times.cpp src/data/text/times/time_columns.cpp
+  src/data/text/missing.cpp src/data/table/cells.cpp src/data/dataset src/data/timeline src/data/times
+  src/data/outliers/saturation.cpp src/data/bytes/parts/parts_source.cpp src/data/spill src/data/team)
 concerto_keep_optimized(pipeline src/pipeline/baselines/item_to_item.cpp)
 concerto_keep_optimized(recommend src/recommend/adjust/cold_exposure.cpp)

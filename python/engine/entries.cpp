@@ -9,11 +9,11 @@
 #include "concerto/library/ratings.hpp"
 
 #include "arrays.hpp"
-#include "config/period.hpp"
+#include "config/parsing/period.hpp"
 #include "interpreter.hpp"
 #include "library/imported_ids.hpp"
-#include "setup/data/file_layout.hpp"
-#include "setup/data/reading_rules.hpp"
+#include "setup/data/sources/file_layout.hpp"
+#include "setup/data/sources/reading_rules.hpp"
 
 namespace concerto::python {
 namespace {

@@ -17,7 +17,7 @@
 #include "app/commands/commands.hpp"
 #include "app/commands/follow/follow.hpp"
 #include "app/commands/job/job.hpp"
-#include "app/commands/snapshot.hpp"
+#include "app/commands/models/snapshot.hpp"
 #include "app/output/wrapping.hpp"
 #include "app/process/log.hpp"
 #include "base/help/formatter.hpp"

@@ -8,9 +8,9 @@
 
 #include <CLI/CLI.hpp>
 
-#include "app/commands/access.hpp"
+#include "app/commands/access/access.hpp"
 #include "app/commands/commands.hpp"
-#include "app/commands/snapshot.hpp"
+#include "app/commands/models/snapshot.hpp"
 
 namespace concerto::cli {
 

@@ -2,8 +2,8 @@
 #include "concerto/base/ids.hpp"
 
 #include "app/cli_options.hpp"
-#include "app/commands/sizes.hpp"
-#include "config/period.hpp"
+#include "app/commands/access/sizes.hpp"
+#include "config/parsing/period.hpp"
 
 namespace concerto::cli {
 namespace {

@@ -10,8 +10,8 @@
 
 #include "base/addresses.hpp"
 #include "base/storage/storage.hpp"
-#include "config/gpu_name.hpp"
 #include "config/losses.hpp"
+#include "config/parsing/gpu_name.hpp"
 
 namespace concerto::config {
 namespace {

@@ -13,8 +13,8 @@
 #include "concerto/config/snapshot_interval.hpp"
 #include "concerto/train/metrics.hpp"
 
-#include "config/gpu_name.hpp"
-#include "config/period.hpp"
+#include "config/parsing/gpu_name.hpp"
+#include "config/parsing/period.hpp"
 #include "config/suggestions.hpp"
 #include "config/text.hpp"
 #include "data/features/column_roles.hpp"

@@ -7,7 +7,7 @@
 #include "base/storage/listing_cache.hpp"
 #include "base/storage/storage.hpp"
 #include "data/bytes/file_source.hpp"
-#include "data/bytes/part_files.hpp"
+#include "data/bytes/parts/part_files.hpp"
 #include "data/bytes/peeked_source.hpp"
 #include "data/handoff/handoff_file.hpp"
 #include "data/table/parquet_table.hpp"

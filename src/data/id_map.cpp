@@ -17,8 +17,8 @@
 #include "concerto/base/stored_file.hpp"
 #include "concerto/data/partition.hpp"
 
-#include "data/bytes/encoding.hpp"
-#include "data/dataset/id_image.hpp"
+#include "data/bytes/decoding/encoding.hpp"
+#include "data/dataset/ids/id_image.hpp"
 #include "data/text/ids.hpp"
 
 namespace concerto {

@@ -15,8 +15,8 @@
 #include "data/parser/array_sink.hpp"
 #include "data/parser/text_reader.hpp"
 #include "data/table/table.hpp"
-#include "data/text/times.hpp"
-#include "data/text/unsupported_formats.hpp"
+#include "data/text/layout/unsupported_formats.hpp"
+#include "data/text/times/times.hpp"
 
 namespace concerto {
 namespace {

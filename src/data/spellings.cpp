@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <numeric>
 
-#include "data/dataset/id_image.hpp"
+#include "data/dataset/ids/id_image.hpp"
 #include "data/text/ids.hpp"
 
 namespace concerto::data {

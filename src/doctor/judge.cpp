@@ -14,7 +14,7 @@
 #include "concerto/comm/communicators.hpp"
 
 #include "cluster/membership/connections.hpp"
-#include "config/gpu_name.hpp"
+#include "config/parsing/gpu_name.hpp"
 #include "setup/disk_space.hpp"
 #include "setup/memory.hpp"
 

@@ -14,7 +14,7 @@
 #include "library/named_keys.hpp"
 #include "model/losses.hpp"
 #include "pipeline/trained_model.hpp"
-#include "setup/data/reading_rules.hpp"
+#include "setup/data/sources/reading_rules.hpp"
 #include "setup/train_options.hpp"
 
 namespace concerto {

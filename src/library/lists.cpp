@@ -12,10 +12,10 @@
 #include "library/entries.hpp"
 #include "library/recommender_state.hpp"
 #include "model/adjustments.hpp"
-#include "recommend/audience/audience.hpp"
 #include "recommend/explained_score.hpp"
 #include "recommend/histories.hpp"
-#include "setup/data/user_items.hpp"
+#include "recommend/request/audience.hpp"
+#include "setup/data/sources/user_items.hpp"
 #include "setup/json_text.hpp"
 
 namespace concerto {

@@ -13,9 +13,9 @@
 #include "data/spellings.hpp"
 #include "data/table/table.hpp"
 #include "data/text/ids.hpp"
-#include "data/text/times.hpp"
+#include "data/text/times/times.hpp"
 #include "library/entries.hpp"
-#include "setup/data/reading_rules.hpp"
+#include "setup/data/sources/reading_rules.hpp"
 #include "setup/data/training_data.hpp"
 #include "setup/paths.hpp"
 

@@ -15,7 +15,7 @@
 
 #include "model/losses.hpp"
 #include "pipeline/choice.hpp"
-#include "pipeline/cold_evaluation.hpp"
+#include "pipeline/evaluation/cold_evaluation.hpp"
 #include "pipeline/feature_fitting.hpp"
 #include "pipeline/finishing.hpp"
 #include "pipeline/trained_model.hpp"

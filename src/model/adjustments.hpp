@@ -68,7 +68,7 @@ struct Adjustments {
   [[nodiscard]] bool uses_times() const noexcept {
     return trend_half_life > 0.0 || recency > 0.0 || repeats.weight > 0.0;
   }
-  /// Returns true if a user's scores include their repeat counts, as described in recommend/repeats/own_counts.hpp.
+  /// Returns true if a user's scores include their repeat counts, as described in recommend/own_counts.hpp.
   [[nodiscard]] bool scores_repeats() const noexcept { return repeats.weight > 0.0 && own_counts.owner != nullptr; }
   /// Sets `own_counts`. `counts` has one value for each interaction in `pairs`.
   void set_own_counts(const SharedRows& pairs, std::vector<float> counts);

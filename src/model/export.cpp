@@ -19,7 +19,7 @@
 #include "concerto/model/model.hpp"
 
 #include "base/storage/storage.hpp"
-#include "model/export_parquet.hpp"
+#include "model/export/export_parquet.hpp"
 
 namespace concerto {
 namespace {

@@ -11,8 +11,8 @@
 
 #include "compute/row_copies.hpp"
 #include "data/dataset/split.hpp"
-#include "data/dataset/visits.hpp"
 #include "data/timeline/timeline.hpp"
+#include "data/times/visits.hpp"
 
 namespace concerto {
 namespace {

@@ -8,7 +8,7 @@
 #include "concerto/config/config.hpp"
 #include "concerto/model/model.hpp"
 
-#include "pipeline/measuring.hpp"
+#include "pipeline/evaluation/measuring.hpp"
 #include "pipeline/trained_model.hpp"
 #include "setup/data/training_features.hpp"
 

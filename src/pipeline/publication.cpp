@@ -16,7 +16,7 @@
 #include "base/storage/requests.hpp"
 #include "base/storage/storage.hpp"
 #include "model/losses.hpp"
-#include "pipeline/evaluation.hpp"
+#include "pipeline/evaluation/evaluation.hpp"
 #include "setup/json_text.hpp"
 #include "setup/model/fitted_settings.hpp"
 #include "train/solvers/row_solver.hpp"

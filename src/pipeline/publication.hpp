@@ -13,7 +13,7 @@
 #include "concerto/model/versions.hpp"
 #include "concerto/train/trainer.hpp"
 
-#include "pipeline/comparison.hpp"
+#include "pipeline/evaluation/comparison.hpp"
 #include "pipeline/fallback_save.hpp"
 #include "pipeline/trained_model.hpp"
 

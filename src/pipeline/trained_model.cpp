@@ -11,7 +11,7 @@
 
 #include <fmt/format.h>
 
-#include "setup/data/reading_rules.hpp"
+#include "setup/data/sources/reading_rules.hpp"
 #include "setup/json_text.hpp"
 #include "setup/paths.hpp"
 

@@ -13,7 +13,7 @@
 #include "concerto/train/trainer.hpp"
 
 #include "pipeline/choice.hpp"
-#include "setup/data/reading_rules.hpp"
+#include "setup/data/sources/reading_rules.hpp"
 #include "setup/data/training_data.hpp"
 #include "setup/engine.hpp"
 #include "setup/memory.hpp"

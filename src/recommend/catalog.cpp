@@ -9,9 +9,9 @@
 #include "concerto/base/error.hpp"
 
 #include "recommend/histories.hpp"
-#include "setup/data/large_entries.hpp"
-#include "setup/data/prepared_source.hpp"
-#include "setup/data/user_items.hpp"
+#include "setup/data/sources/large_entries.hpp"
+#include "setup/data/sources/prepared_source.hpp"
+#include "setup/data/sources/user_items.hpp"
 
 namespace concerto {
 

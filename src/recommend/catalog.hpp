@@ -20,9 +20,9 @@
 #include "concerto/model/model.hpp"
 
 #include "data/timeline/timeline.hpp"
-#include "recommend/item_choice.hpp"
-#include "recommend/popular_items.hpp"
-#include "recommend/table/item_table.hpp"
+#include "recommend/items/item_choice.hpp"
+#include "recommend/items/item_table.hpp"
+#include "recommend/items/popular_items.hpp"
 #include "setup/data/overlaps.hpp"
 
 namespace concerto {

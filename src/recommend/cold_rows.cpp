@@ -11,7 +11,7 @@
 #include "concerto/base/error.hpp"
 
 #include "compute/row_copies.hpp"
-#include "data/dataset/extended_ids.hpp"
+#include "data/dataset/ids/extended_ids.hpp"
 #include "data/spellings.hpp"
 #include "model/adjustments.hpp"
 #include "model/lineage.hpp"

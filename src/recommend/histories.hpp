@@ -14,7 +14,7 @@
 #include "concerto/model/model.hpp"
 
 #include "data/timeline/timeline.hpp"
-#include "setup/data/entry_files.hpp"
+#include "setup/data/sources/entry_files.hpp"
 
 namespace concerto {
 

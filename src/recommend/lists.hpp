@@ -11,7 +11,7 @@
 #include "concerto/base/log.hpp"
 
 #include "recommend/factor_source.hpp"
-#include "recommend/repeats/own_counts.hpp"
+#include "recommend/own_counts.hpp"
 
 namespace concerto {
 

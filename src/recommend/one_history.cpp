@@ -10,8 +10,8 @@
 #include "concerto/train/fold_in.hpp"
 
 #include "compute/row_copies.hpp"
-#include "data/dataset/age_weights.hpp"
 #include "data/timeline/timeline.hpp"
+#include "data/times/age_weights.hpp"
 #include "model/adjustments.hpp"
 #include "recommend/cold_rows.hpp"
 #include "recommend/histories.hpp"

@@ -9,7 +9,7 @@
 
 #include "data/features/feature_table.hpp"
 #include "recommend/factor_source.hpp"
-#include "recommend/repeats/own_counts.hpp"
+#include "recommend/own_counts.hpp"
 #include "train/solvers/row_solver.hpp"
 
 namespace concerto {

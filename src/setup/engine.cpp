@@ -9,7 +9,7 @@
 #include "concerto/compute/backends.hpp"
 
 #include "compute/device.hpp"
-#include "config/gpu_name.hpp"
+#include "config/parsing/gpu_name.hpp"
 #include "model/losses.hpp"
 #include "setup/memory.hpp"
 #include "setup/self_check.hpp"

@@ -18,7 +18,7 @@
 #include "base/storage/object_writing.hpp"
 #include "base/storage/replacing.hpp"
 #include "base/storage/storage.hpp"
-#include "data/bytes/part_files.hpp"
+#include "data/bytes/parts/part_files.hpp"
 #include "data/table/table.hpp"
 
 namespace concerto {

@@ -9,7 +9,7 @@
 #include "concerto/model/model.hpp"
 #include "concerto/model/version_log.hpp"
 
-#include "setup/data/reading_rules.hpp"
+#include "setup/data/sources/reading_rules.hpp"
 #include "setup/data/training_data.hpp"
 #include "setup/engine.hpp"
 

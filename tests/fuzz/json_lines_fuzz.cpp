@@ -12,7 +12,7 @@
 #include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
 
-#include "data/bytes/json_lines.hpp"
+#include "data/bytes/decoding/json_lines.hpp"
 
 namespace {
 

@@ -18,8 +18,8 @@
 #include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
 
-#include "data/bytes/encoding.hpp"
-#include "data/bytes/text_input.hpp"
+#include "data/bytes/decoding/encoding.hpp"
+#include "data/bytes/decoding/text_input.hpp"
 
 namespace {
 

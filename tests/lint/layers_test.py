@@ -70,15 +70,13 @@ FOLDERS = {
     "src/arrow_module": (["base"], ["arrow", "boost", "openssl", "posix"], ["src/http_client"]),
     "src/http_client": (["base"], ["curl"], []),
     "src/data": (["base", "data"], ["fmt", "zlib", "xxhash", "posix"],
-                 ["src/base/random", "src/data/bytes", "src/data/text", "src/data/zip"]),
-    "src/data/bytes": (["base", "data"], ["fmt", "iconv", "simdjson", "posix"],
+                 ["src/base/random", "src/data/bytes", "src/data/text"]),
+    "src/data/bytes": (["base", "data"], ["fmt", "iconv", "libzip", "simdjson", "posix"],
                        ["src/data/columns", "src/data/compression", "src/data/handoff", "src/data/text"]),
-    "src/data/zip": (["base"], ["libzip"], ["src/data/bytes"]),
     "src/data/compression": (["base"], ["fmt", "zlib", "zstd", "bzip2", "lzma"], []),
     "src/data/event_store": (["base", "data"], ["fmt", "databases", "posix"], ["src/base", "src/data/text"]),
     "src/page": ([], [], []),
-    "src/data/team": (["base"], [], []),
-    "src/data/owners": (["base", "data"], [], []),
+    "src/data/team": (["base", "data"], [], []),
     "src/data/features": (["base", "data"], ["fmt", "utf8proc"],
                           ["src/data/bytes", "src/data/npz", "src/data/table", "src/data/parser", "src/data/text"]),
     "src/data/text": (["base", "data"], ["fmt", "utf8proc"], ["src/base"]),
@@ -149,8 +147,8 @@ FOLDERS = {
                 ["src/app/commands", "src/app/output", "src/base/help", "src/config", "src/monitor/log",
                  "src/data/event_store", "src/app/commands/follow"]),
     "src/app/output": (ORDER, ["fmt", "nlohmann"],
-                       ["src/data/zip", "src/app", "src/base", "src/cluster/metrics", "src/monitor/log", "src/pipeline", "src/setup",
-                        "src/recommend"]),
+                       ["src/app", "src/base", "src/cluster/metrics", "src/data/bytes", "src/monitor/log", "src/pipeline",
+                        "src/setup", "src/recommend"]),
     "src/app/commands": (ORDER, ["fmt", "posix"],
                          ["src/app", "src/app/output", "src/base", "src/cluster", "src/config", "src/config/toml",
                           "src/doctor", "src/library", "src/model", "src/monitor", "src/monitor/log", "src/pipeline",
@@ -165,9 +163,9 @@ FOLDERS = {
 }
 
 # The tables of losses and solvers are constants that every layer from the model up may read.
-SHARED_TABLES = ("src/model/losses.hpp", "src/train/solvers/support.hpp", "src/config/period.hpp",
-                 "src/config/value_kind.hpp", "src/config/gpu_name.hpp", "src/train/metrics/statistics.hpp",
-                 "src/page/page.hpp")
+SHARED_TABLES = ("src/model/losses.hpp", "src/train/solvers/support.hpp", "src/config/parsing/period.hpp",
+                 "src/config/parsing/value_kind.hpp", "src/config/parsing/gpu_name.hpp",
+                 "src/train/metrics/statistics.hpp", "src/page/page.hpp")
 
 # Training on one machine includes none of this, not even through another header.
 CLUSTER = ("src/cluster/", "src/comm/", "src/legacy/", *(f"include/concerto/{name}/" for name in CLUSTER_CONTRACTS))
@@ -223,7 +221,7 @@ def may_use(rule, header):
     if owner == "src/base/storage":  # Whatever takes a path may be given an S3 address.
         return layer.startswith(("src/", "launcher", "python/"))
     # Any step may be long, or be shared by workers.
-    if owner in ("src/base/progress", "src/data/team", "src/data/owners"):
+    if owner in ("src/base/progress", "src/data/team"):
         return layer.startswith("src/")
     return owner == layer or any(header.startswith(f"{other}/") and len(owner) <= len(other) for other in others)
 

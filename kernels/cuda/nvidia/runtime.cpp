@@ -6,9 +6,9 @@
 
 #include "concerto/base/error.hpp"
 
-#include "base/device_counters.hpp"
+#include "base/gpu/device_counters.hpp"
+#include "base/gpu/transfer_gate.hpp"
 #include "base/system/shared_library.hpp"
-#include "base/transfer_gate.hpp"
 #include "nvidia/checked.hpp"
 #include "nvidia/cublas_library.hpp"
 

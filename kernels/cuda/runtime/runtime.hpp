@@ -119,8 +119,9 @@ void copy_to_pinned(const Stream& stream, void* pinned, const void* device, std:
 void copy_on_device(const Stream& stream, void* to, const void* from, std::size_t bytes);
 void fill_zero(const Stream& stream, void* device, std::size_t bytes);
 
-/// While it exists, the process has no NCCL transfer queued (base/transfer_gate.hpp). Calls that may wait for the whole
-/// device or hold a lock of the driver need one: allocations, copies of ordinary memory, and the loading of kernels.
+/// While it exists, the process has no NCCL transfer queued (base/gpu/transfer_gate.hpp). Calls that may wait for the
+/// whole device or hold a lock of the driver need one: allocations, copies of ordinary memory, and the loading of
+/// kernels.
 class QuietDevice {
  public:
   QuietDevice() noexcept;

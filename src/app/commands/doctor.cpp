@@ -15,7 +15,7 @@
 #include "doctor/judge.hpp"
 #include "doctor/page.hpp"
 #include "doctor/probe.hpp"
-#include "setup/data/reading_rules.hpp"
+#include "setup/data/sources/reading_rules.hpp"
 
 namespace concerto {
 namespace {

@@ -8,7 +8,7 @@
 #include "app/output/list_output.hpp"
 #include "base/storage/storage.hpp"
 #include "model/adjustments.hpp"
-#include "model/index_vectors.hpp"
+#include "model/export/index_vectors.hpp"
 #include "setup/model/model_files.hpp"
 #include "setup/paths.hpp"
 

@@ -7,7 +7,7 @@
 #include "app/process/signals.hpp"
 #include "base/storage/listing_cache.hpp"
 #include "setup/data/preparing.hpp"
-#include "setup/data/reading_rules.hpp"
+#include "setup/data/sources/reading_rules.hpp"
 #include "setup/data/value_checks.hpp"
 #include "setup/paths.hpp"
 

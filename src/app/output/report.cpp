@@ -7,7 +7,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "base/device_counters.hpp"
+#include "base/gpu/device_counters.hpp"
 #include "cluster/metrics/level_names.hpp"
 #include "cluster/metrics/propagation_delay.hpp"
 

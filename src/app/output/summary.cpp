@@ -9,7 +9,7 @@
 
 #include "concerto/base/delimited.hpp"
 
-#include "pipeline/cold_evaluation.hpp"
+#include "pipeline/evaluation/cold_evaluation.hpp"
 #include "train/metrics/statistics.hpp"
 
 namespace concerto {

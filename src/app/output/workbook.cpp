@@ -12,7 +12,7 @@
 
 #include "concerto/base/error.hpp"
 
-#include "data/zip/zip_archive.hpp"
+#include "data/bytes/zip_archive.hpp"
 
 namespace concerto {
 namespace {

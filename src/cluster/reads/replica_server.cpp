@@ -15,7 +15,7 @@
 #include "concerto/comm/trust.hpp"
 
 #include "cluster/rendezvous/retrying_put.hpp"
-#include "setup/data/reading_rules.hpp"
+#include "setup/data/sources/reading_rules.hpp"
 #include "setup/paths.hpp"
 
 namespace concerto {

@@ -12,9 +12,9 @@
 
 #include "cluster/checkpoint/block_snapshots.hpp"
 #include "cluster/control/auto/auto_service.hpp"
-#include "cluster/control/dial/level_change_service.hpp"
-#include "cluster/control/hot_rows/hot_rows_service.hpp"
+#include "cluster/control/hot_rows_service.hpp"
 #include "cluster/control/leases/lease_service.hpp"
+#include "cluster/control/level_change/level_change_service.hpp"
 #include "cluster/control/sentinel/sentinel_service.hpp"
 #include "cluster/exchange/rank_steps.hpp"
 #include "cluster/membership/connections.hpp"

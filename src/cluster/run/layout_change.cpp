@@ -8,9 +8,9 @@
 #include <variant>
 
 #include "cluster/exchange/gathered_values.hpp"
-#include "cluster/run/layout.hpp"
-#include "cluster/run/rank_memory.hpp"
 #include "cluster/run/ranked_training.hpp"
+#include "cluster/run/sizing/layout.hpp"
+#include "cluster/run/sizing/rank_memory.hpp"
 
 namespace concerto {
 

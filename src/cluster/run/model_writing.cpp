@@ -21,7 +21,7 @@
 #include "concerto/model/model_writer.hpp"
 
 #include "cluster/exchange/gathered_values.hpp"
-#include "cluster/run/distributed_upload.hpp"
+#include "cluster/run/output/distributed_upload.hpp"
 #include "model/file_write_plan.hpp"
 #include "model/version_files.hpp"
 

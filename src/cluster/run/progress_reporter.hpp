@@ -8,7 +8,7 @@
 
 #include "concerto/train/trainer.hpp"
 
-#include "cluster/control/dial/level_state.hpp"
+#include "cluster/control/level_change/level_state.hpp"
 #include "cluster/membership/group.hpp"
 #include "cluster/rendezvous/ranked_inputs.hpp"
 #include "monitor/job_watch.hpp"

@@ -3,14 +3,14 @@
 
 #include "concerto/node/dial_history.hpp"
 
-#include "cluster/control/dial/level_change_service.hpp"
+#include "cluster/control/level_change/level_change_service.hpp"
 #include "cluster/exchange/gather_joined.hpp"
 #include "cluster/exchange/gathered_values.hpp"
 #include "cluster/exchange/rank_steps.hpp"
 #include "cluster/metrics/level_names.hpp"
-#include "cluster/run/layout.hpp"
-#include "cluster/run/rank_memory.hpp"
 #include "cluster/run/ranked_training.hpp"
+#include "cluster/run/sizing/layout.hpp"
+#include "cluster/run/sizing/rank_memory.hpp"
 #include "comm/nccl/device_collectives.hpp"
 
 namespace concerto {

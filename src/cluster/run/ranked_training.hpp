@@ -16,7 +16,7 @@
 #include "concerto/comm/job_environment.hpp"
 #include "concerto/node/roster.hpp"
 
-#include "cluster/control/dial/level_change_meter.hpp"
+#include "cluster/control/level_change/level_change_meter.hpp"
 #include "cluster/membership/assembly.hpp"
 #include "cluster/membership/group.hpp"
 #include "cluster/membership/membership_log.hpp"

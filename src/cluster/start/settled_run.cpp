@@ -15,7 +15,7 @@
 #include "concerto/node/run_records.hpp"
 
 #include "base/codec/record.hpp"
-#include "cluster/control/dial/level_state.hpp"
+#include "cluster/control/level_change/level_state.hpp"
 
 namespace concerto {
 namespace {

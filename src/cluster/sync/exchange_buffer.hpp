@@ -9,7 +9,7 @@
 #include <span>
 #include <vector>
 
-#include "base/stream_order.hpp"
+#include "base/gpu/stream_order.hpp"
 #include "train/training_run.hpp"
 
 namespace concerto {

@@ -7,7 +7,7 @@
 
 #include "concerto/comm/communicators.hpp"
 
-#include "base/stream_order.hpp"
+#include "base/gpu/stream_order.hpp"
 
 namespace concerto {
 

@@ -10,8 +10,8 @@
 
 #include "concerto/base/check.hpp"
 
-#include "base/device_counters.hpp"
-#include "base/transfer_gate.hpp"
+#include "base/gpu/device_counters.hpp"
+#include "base/gpu/transfer_gate.hpp"
 
 namespace concerto {
 

@@ -8,7 +8,7 @@
 #include <optional>
 #include <vector>
 
-#include "base/stream_order.hpp"
+#include "base/gpu/stream_order.hpp"
 #include "comm/collectives/operation_book.hpp"
 #include "comm/collectives/operation_header.hpp"
 #include "comm/nccl/nccl_device.hpp"

@@ -10,7 +10,7 @@
 
 #include "concerto/base/check.hpp"
 
-#include "base/device_counters.hpp"
+#include "base/gpu/device_counters.hpp"
 
 namespace concerto {
 namespace {

@@ -8,7 +8,7 @@
 
 #include "concerto/config/config.hpp"
 
-#include "config/value_kind.hpp"
+#include "config/parsing/value_kind.hpp"
 
 namespace concerto::config {
 

@@ -8,7 +8,7 @@
 #include "concerto/base/error.hpp"
 
 #include "data/columns/contents.hpp"
-#include "data/text/column_names.hpp"
+#include "data/text/layout/column_names.hpp"
 
 namespace concerto::data {
 namespace {

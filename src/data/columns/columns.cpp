@@ -11,9 +11,9 @@
 #include "data/columns/column_errors.hpp"
 #include "data/columns/contents.hpp"
 #include "data/columns/events.hpp"
-#include "data/text/header.hpp"
+#include "data/text/layout/header.hpp"
 #include "data/text/missing.hpp"
-#include "data/text/times.hpp"
+#include "data/text/times/times.hpp"
 #include "data/text/values.hpp"
 
 namespace concerto::data {

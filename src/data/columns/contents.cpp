@@ -8,7 +8,7 @@
 
 #include "data/text/ids.hpp"
 #include "data/text/missing.hpp"
-#include "data/text/times.hpp"
+#include "data/text/times/times.hpp"
 #include "data/text/values.hpp"
 
 namespace concerto::data {

@@ -10,8 +10,8 @@
 
 #include "concerto/base/error.hpp"
 
-#include "data/text/header.hpp"
 #include "data/text/ids.hpp"
+#include "data/text/layout/header.hpp"
 #include "data/text/missing.hpp"
 #include "data/text/values.hpp"
 

@@ -12,7 +12,7 @@
 
 #include "concerto/base/error.hpp"
 
-#include "data/text/header.hpp"
+#include "data/text/layout/header.hpp"
 #include "data/text/lists.hpp"
 
 namespace concerto::data {

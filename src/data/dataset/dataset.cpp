@@ -8,13 +8,13 @@
 #include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
 
-#include "data/dataset/age_weights.hpp"
 #include "data/dataset/grouping.hpp"
 #include "data/dataset/held_out.hpp"
 #include "data/dataset/repeats.hpp"
 #include "data/dataset/row_assignment.hpp"
 #include "data/dataset/split.hpp"
 #include "data/outliers/saturation.hpp"
+#include "data/times/age_weights.hpp"
 
 namespace concerto {
 namespace {

@@ -9,10 +9,10 @@
 
 #include "concerto/base/error.hpp"
 
-#include "data/dataset/age_weights.hpp"
 #include "data/dataset/repeats.hpp"
 #include "data/dataset/split.hpp"
-#include "data/dataset/visits.hpp"
+#include "data/times/age_weights.hpp"
+#include "data/times/visits.hpp"
 
 namespace concerto {
 namespace {

@@ -10,7 +10,7 @@
 #include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 
-#include "base/crypto_library.hpp"
+#include "base/encryption/crypto_library.hpp"
 
 namespace concerto {
 namespace {

@@ -11,8 +11,8 @@
 
 #include "data/event_store/archive.hpp"
 #include "data/text/ids.hpp"
-#include "data/text/time_scale.hpp"
-#include "data/text/times.hpp"
+#include "data/text/times/time_scale.hpp"
+#include "data/text/times/times.hpp"
 
 namespace concerto {
 namespace {

@@ -11,7 +11,7 @@
 
 #include "data/features/feature_table.hpp"
 #include "data/text/ids.hpp"
-#include "data/text/times.hpp"
+#include "data/text/times/times.hpp"
 #include "data/text/values.hpp"
 
 namespace concerto {

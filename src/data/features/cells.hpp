@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "data/table/cells.hpp"
-#include "data/text/column_names.hpp"
+#include "data/text/layout/column_names.hpp"
 #include "data/text/lists.hpp"
 
 namespace concerto {

@@ -9,10 +9,10 @@
 
 #include "data/features/amounts.hpp"
 #include "data/features/cells.hpp"
-#include "data/text/ambiguous_date.hpp"
 #include "data/text/ids.hpp"
 #include "data/text/missing.hpp"
-#include "data/text/times.hpp"
+#include "data/text/times/ambiguous_date.hpp"
+#include "data/text/times/times.hpp"
 #include "data/text/values.hpp"
 
 namespace concerto {

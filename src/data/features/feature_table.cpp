@@ -16,8 +16,8 @@
 
 #include "base/storage/listing_cache.hpp"
 #include "base/storage/storage.hpp"
+#include "data/bytes/decoding/text_input.hpp"
 #include "data/bytes/input_file.hpp"
-#include "data/bytes/text_input.hpp"
 #include "data/features/id_column.hpp"
 #include "data/features/table_builder.hpp"
 #include "data/npz/npy_matrix.hpp"
@@ -25,13 +25,13 @@
 #include "data/parser/line_chunks.hpp"
 #include "data/parser/text_layout.hpp"
 #include "data/table/parquet_table.hpp"
-#include "data/text/dialect.hpp"
-#include "data/text/header.hpp"
 #include "data/text/ids.hpp"
+#include "data/text/layout/dialect.hpp"
+#include "data/text/layout/header.hpp"
+#include "data/text/layout/sample.hpp"
+#include "data/text/layout/unsupported_formats.hpp"
 #include "data/text/lists.hpp"
 #include "data/text/missing.hpp"
-#include "data/text/sample.hpp"
-#include "data/text/unsupported_formats.hpp"
 
 namespace concerto {
 namespace data {

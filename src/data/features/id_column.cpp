@@ -6,7 +6,7 @@
 #include <fmt/format.h>
 
 #include "data/features/cells.hpp"
-#include "data/text/header.hpp"
+#include "data/text/layout/header.hpp"
 #include "data/text/parse_number.hpp"
 
 namespace concerto {

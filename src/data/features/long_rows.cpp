@@ -11,7 +11,7 @@
 
 #include "data/features/cells.hpp"
 #include "data/features/column_numbers.hpp"
-#include "data/text/header.hpp"
+#include "data/text/layout/header.hpp"
 
 namespace concerto {
 namespace {

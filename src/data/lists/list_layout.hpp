@@ -8,7 +8,7 @@
 
 #include "concerto/data/id_map.hpp"
 
-#include "data/bytes/text_input.hpp"
+#include "data/bytes/decoding/text_input.hpp"
 #include "data/lists/list_options.hpp"
 #include "data/table/table.hpp"
 #include "data/text/text_fields.hpp"

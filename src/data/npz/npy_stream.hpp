@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "data/zip/zip_archive.hpp"
+#include "data/bytes/zip_archive.hpp"
 
 namespace concerto::data {
 

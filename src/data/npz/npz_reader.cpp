@@ -10,9 +10,9 @@
 
 #include "concerto/base/error.hpp"
 
+#include "data/bytes/zip_archive.hpp"
 #include "data/npz/npy_stream.hpp"
 #include "data/text/text_fields.hpp"
-#include "data/zip/zip_archive.hpp"
 
 namespace concerto::data {
 namespace {

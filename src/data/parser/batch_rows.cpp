@@ -10,7 +10,7 @@
 #include <fmt/format.h>
 
 #include "data/parser/text_parser.hpp"
-#include "data/text/times.hpp"
+#include "data/text/times/times.hpp"
 
 namespace concerto::data {
 namespace {

@@ -13,7 +13,7 @@
 #include "data/parser/part_columns.hpp"
 #include "data/table/parquet_part.hpp"
 #include "data/table/parquet_table.hpp"
-#include "data/text/header.hpp"
+#include "data/text/layout/header.hpp"
 
 namespace concerto::data {
 namespace {

@@ -12,10 +12,10 @@
 
 #include "concerto/base/error.hpp"
 
-#include "data/bytes/json_lines.hpp"
+#include "data/bytes/decoding/json_lines.hpp"
 #include "data/parser/part_columns.hpp"
-#include "data/text/header.hpp"
-#include "data/text/sample.hpp"
+#include "data/text/layout/header.hpp"
+#include "data/text/layout/sample.hpp"
 #include "data/text/text_fields.hpp"
 
 namespace concerto::data {

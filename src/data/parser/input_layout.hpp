@@ -7,7 +7,7 @@
 
 #include "concerto/data/reader.hpp"
 
-#include "data/bytes/text_input.hpp"
+#include "data/bytes/decoding/text_input.hpp"
 #include "data/parser/text_layout.hpp"
 
 namespace concerto::data {

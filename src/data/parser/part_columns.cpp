@@ -6,11 +6,11 @@
 #include "concerto/base/error.hpp"
 
 #include "base/storage/storage.hpp"
-#include "data/bytes/encoding.hpp"
-#include "data/bytes/text_input.hpp"
+#include "data/bytes/decoding/encoding.hpp"
+#include "data/bytes/decoding/text_input.hpp"
 #include "data/columns/events.hpp"
 #include "data/table/parquet_table.hpp"
-#include "data/text/header.hpp"
+#include "data/text/layout/header.hpp"
 
 namespace concerto::data {
 namespace {

@@ -7,8 +7,8 @@
 
 #include "concerto/data/reader.hpp"
 
-#include "data/bytes/json_lines.hpp"
-#include "data/bytes/part_files.hpp"
+#include "data/bytes/decoding/json_lines.hpp"
+#include "data/bytes/parts/part_files.hpp"
 
 namespace concerto::data {
 

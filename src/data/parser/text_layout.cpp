@@ -14,15 +14,15 @@
 #include "data/bytes/file_source.hpp"
 #include "data/columns/events.hpp"
 #include "data/columns/list_columns.hpp"
-#include "data/text/dialect.hpp"
-#include "data/text/formats/adjacency.hpp"
-#include "data/text/header.hpp"
+#include "data/text/layout/adjacency.hpp"
+#include "data/text/layout/dialect.hpp"
+#include "data/text/layout/header.hpp"
+#include "data/text/layout/sample.hpp"
+#include "data/text/layout/unsupported_formats.hpp"
 #include "data/text/lists.hpp"
 #include "data/text/missing.hpp"
 #include "data/text/parse_number.hpp"
-#include "data/text/sample.hpp"
-#include "data/text/times.hpp"
-#include "data/text/unsupported_formats.hpp"
+#include "data/text/times/times.hpp"
 
 namespace concerto::data {
 namespace {

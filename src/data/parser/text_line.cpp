@@ -8,10 +8,10 @@
 #include "data/columns/events.hpp"
 #include "data/parser/text_parser.hpp"
 #include "data/text/ids.hpp"
+#include "data/text/layout/sample.hpp"
 #include "data/text/missing.hpp"
 #include "data/text/parse_number.hpp"
-#include "data/text/sample.hpp"
-#include "data/text/times.hpp"
+#include "data/text/times/times.hpp"
 
 namespace concerto::data {
 namespace {

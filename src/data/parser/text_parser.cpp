@@ -10,7 +10,7 @@
 #include "data/text/missing.hpp"
 #include "data/text/parse_number.hpp"
 #include "data/text/plain_field.hpp"
-#include "data/text/times.hpp"
+#include "data/text/times/times.hpp"
 
 namespace concerto::data {
 namespace {

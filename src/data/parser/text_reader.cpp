@@ -22,8 +22,8 @@
 
 #include "base/progress/long_step.hpp"
 #include "base/storage/listing_cache.hpp"
-#include "data/bytes/encoding.hpp"
-#include "data/bytes/text_input.hpp"
+#include "data/bytes/decoding/encoding.hpp"
+#include "data/bytes/decoding/text_input.hpp"
 #include "data/parser/chunk_input.hpp"
 #include "data/parser/line_chunks.hpp"
 #include "data/parser/part_columns.hpp"

@@ -8,7 +8,7 @@
 #include "concerto/base/pages.hpp"
 #include "concerto/base/rng.hpp"
 
-#include "data/dataset/id_image.hpp"
+#include "data/dataset/ids/id_image.hpp"
 #include "data/dataset/row_assignment.hpp"
 #include "data/text/ids.hpp"
 

@@ -20,15 +20,15 @@
 #include "data/labels/label_list.hpp"
 #include "data/parser/entry_sink.hpp"
 #include "data/parser/text_reader.hpp"
-#include "data/spill/buckets.hpp"
-#include "data/spill/id_counts.hpp"
 #include "data/spill/id_survey.hpp"
-#include "data/spill/label_sorter.hpp"
-#include "data/spill/label_union.hpp"
-#include "data/spill/user_ranges.hpp"
+#include "data/spill/sorting/buckets.hpp"
+#include "data/spill/sorting/id_counts.hpp"
+#include "data/spill/sorting/label_sorter.hpp"
+#include "data/spill/workers/label_union.hpp"
+#include "data/spill/workers/user_ranges.hpp"
 #include "data/text/ids.hpp"
 #include "data/text/missing.hpp"
-#include "data/text/times.hpp"
+#include "data/text/times/times.hpp"
 
 namespace concerto::spill {
 namespace {

@@ -5,7 +5,7 @@
 #include <string>
 
 #include "data/dataset/pair_hash.hpp"
-#include "data/spill/user_ranges.hpp"
+#include "data/spill/workers/user_ranges.hpp"
 
 namespace concerto::spill {
 

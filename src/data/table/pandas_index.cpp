@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <map>
 
-#include "data/bytes/nested_values.hpp"
+#include "data/bytes/decoding/nested_values.hpp"
 #include "data/text/lists.hpp"
 #include "data/text/parse_number.hpp"
 

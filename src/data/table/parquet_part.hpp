@@ -12,8 +12,8 @@
 #include <vector>
 
 #include "base/storage/arrow_module.hpp"
-#include "data/bytes/file_shares.hpp"
-#include "data/bytes/part_files.hpp"
+#include "data/bytes/parts/file_shares.hpp"
+#include "data/bytes/parts/part_files.hpp"
 #include "data/table/table.hpp"
 
 namespace concerto::data {

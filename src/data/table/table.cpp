@@ -9,7 +9,7 @@
 
 #include "data/table/frame.hpp"
 #include "data/table/parquet_table.hpp"
-#include "data/text/sample.hpp"
+#include "data/text/layout/sample.hpp"
 
 namespace concerto::data {
 namespace {

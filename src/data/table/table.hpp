@@ -15,7 +15,7 @@
 #include "concerto/data/reader.hpp"
 
 #include "base/storage/arrow_module.hpp"
-#include "data/bytes/part_files.hpp"
+#include "data/bytes/parts/part_files.hpp"
 #include "data/table/cells.hpp"
 #include "data/table/pandas_index.hpp"
 #include "data/team/team.hpp"

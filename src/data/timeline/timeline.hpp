@@ -11,7 +11,7 @@
 
 #include "concerto/data/dataset.hpp"
 
-#include "data/owners/own_users.hpp"
+#include "data/team/own_users.hpp"
 #include "data/times/log_end.hpp"
 
 namespace concerto::data {

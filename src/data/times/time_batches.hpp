@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "data/team/team.hpp"
-#include "data/text/time_scale.hpp"
+#include "data/text/times/time_scale.hpp"
 
 namespace concerto::data {
 

@@ -6,10 +6,10 @@
 
 #include <fmt/format.h>
 
-#include "data/dataset/extended_ids.hpp"
 #include "data/dataset/held_out.hpp"
-#include "data/text/header.hpp"
-#include "setup/data/user_items.hpp"
+#include "data/dataset/ids/extended_ids.hpp"
+#include "data/text/layout/header.hpp"
+#include "setup/data/sources/user_items.hpp"
 #include "train/metrics/ranking.hpp"
 
 namespace concerto {

@@ -6,7 +6,7 @@
 #include "concerto/model/model.hpp"
 #include "concerto/train/metrics.hpp"
 
-#include "setup/data/entry_files.hpp"
+#include "setup/data/sources/entry_files.hpp"
 
 namespace concerto {
 

@@ -9,7 +9,7 @@
 
 #include "concerto/model/model.hpp"
 
-#include "data/owners/own_users.hpp"
+#include "data/team/own_users.hpp"
 
 namespace concerto {
 

@@ -4,7 +4,7 @@
 #include <memory>
 #include <vector>
 
-#include "data/owners/own_users.hpp"
+#include "data/team/own_users.hpp"
 #include "data/timeline/timeline.hpp"
 
 namespace concerto {

@@ -9,7 +9,7 @@
 #include "concerto/base/error.hpp"
 
 #include "recommend/cold_rows.hpp"
-#include "setup/data/user_items.hpp"
+#include "setup/data/sources/user_items.hpp"
 
 namespace concerto {
 namespace {

@@ -8,10 +8,10 @@
 #include <vector>
 
 #include "recommend/histories.hpp"
-#include "recommend/model_factors.hpp"
-#include "recommend/recent/recent.hpp"
+#include "recommend/ranking/model_factors.hpp"
 #include "recommend/request/list_query.hpp"
 #include "recommend/request/live_users.hpp"
+#include "recommend/request/recent.hpp"
 
 namespace concerto {
 

@@ -12,10 +12,10 @@
 
 #include "concerto/base/pages.hpp"
 
-#include "data/dataset/age_weights.hpp"
 #include "data/streaming/read_ahead.hpp"
-#include "data/text/times.hpp"
+#include "data/text/times/times.hpp"
 #include "data/timeline/timeline.hpp"
+#include "data/times/age_weights.hpp"
 #include "model/adjustments.hpp"
 #include "recommend/histories.hpp"
 #include "setup/json_text.hpp"

@@ -10,9 +10,9 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/pages.hpp"
 
-#include "data/dataset/extended_ids.hpp"
+#include "data/dataset/ids/extended_ids.hpp"
 #include "data/event_store/interactions.hpp"
-#include "data/text/times.hpp"
+#include "data/text/times/times.hpp"
 #include "data/timeline/timeline.hpp"
 #include "model/adjustments.hpp"
 #include "model/lineage.hpp"

@@ -7,7 +7,7 @@
 #include <fmt/format.h>
 
 #include "data/dataset/split.hpp"
-#include "data/text/times.hpp"
+#include "data/text/times/times.hpp"
 #include "data/timeline/timeline.hpp"
 #include "model/adjustments.hpp"
 #include "recommend/histories.hpp"

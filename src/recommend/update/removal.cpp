@@ -10,7 +10,7 @@
 #include "concerto/data/partition.hpp"
 
 #include "compute/row_copies.hpp"
-#include "data/dataset/extended_ids.hpp"
+#include "data/dataset/ids/extended_ids.hpp"
 #include "data/streaming/read_ahead.hpp"
 #include "model/adjustments.hpp"
 #include "model/lineage.hpp"

@@ -10,7 +10,7 @@
 #include "concerto/base/error.hpp"
 
 #include "data/event_store/interactions.hpp"
-#include "recommend/audience/audience.hpp"
+#include "recommend/request/audience.hpp"
 #include "recommend/request/list_resolver.hpp"
 #include "serve/answers/browsing.hpp"
 #include "serve/answers/json_parts.hpp"

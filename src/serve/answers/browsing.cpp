@@ -6,14 +6,14 @@
 #include <fmt/ranges.h>
 
 #include "data/features/cells.hpp"
-#include "data/features/words.hpp"
+#include "data/features/encoding/words.hpp"
 #include "data/timeline/timeline.hpp"
 #include "model/adjustments.hpp"
 #include "model/losses.hpp"
 #include "recommend/explained_score.hpp"
 #include "recommend/histories.hpp"
 #include "serve/answers/json_parts.hpp"
-#include "setup/data/user_items.hpp"
+#include "setup/data/sources/user_items.hpp"
 
 namespace concerto::serve {
 namespace {

@@ -2,7 +2,7 @@
 // JSON object, without the braces.
 #pragma once
 
-#include "recommend/recent/recent.hpp"
+#include "recommend/request/recent.hpp"
 #include "serve/views/query.hpp"
 #include "serve/views/view.hpp"
 

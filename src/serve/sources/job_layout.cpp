@@ -5,7 +5,7 @@
 #include <iterator>
 #include <utility>
 
-#include "recommend/segment.hpp"
+#include "recommend/ranking/segment.hpp"
 #include "setup/memory.hpp"
 
 namespace concerto::serve {

@@ -12,8 +12,8 @@
 #include <vector>
 
 #include "recommend/factor_source.hpp"
+#include "recommend/ranking/segment.hpp"
 #include "recommend/request/live_users.hpp"
-#include "recommend/segment.hpp"
 
 namespace concerto::serve {
 

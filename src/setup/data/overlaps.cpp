@@ -8,7 +8,7 @@
 
 #include "concerto/base/error.hpp"
 
-#include "setup/data/entry_files.hpp"
+#include "setup/data/sources/entry_files.hpp"
 
 namespace concerto {
 namespace {

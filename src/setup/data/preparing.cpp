@@ -7,16 +7,16 @@
 
 #include "concerto/base/pages.hpp"
 
-#include "data/bytes/file_shares.hpp"
 #include "data/bytes/file_source.hpp"
-#include "data/bytes/part_files.hpp"
+#include "data/bytes/parts/file_shares.hpp"
+#include "data/bytes/parts/part_files.hpp"
 #include "data/prepared/stored_lines.hpp"
-#include "data/spill/id_shortage.hpp"
-#include "data/spill/job_preparation.hpp"
+#include "data/spill/files/id_shortage.hpp"
+#include "data/spill/files/job_preparation.hpp"
 #include "data/spill/sources/appending.hpp"
 #include "data/spill/sources/stored_source.hpp"
-#include "data/text/times.hpp"
-#include "setup/data/prepared_source.hpp"
+#include "data/text/times/times.hpp"
+#include "setup/data/sources/prepared_source.hpp"
 #include "setup/data/spilled_events.hpp"
 
 namespace concerto {

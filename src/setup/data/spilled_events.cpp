@@ -9,9 +9,9 @@
 #include <utility>
 
 #include "data/dataset/split.hpp"
-#include "data/spill/label_union.hpp"
 #include "data/spill/selection.hpp"
 #include "data/spill/sources/appending.hpp"
+#include "data/spill/workers/label_union.hpp"
 #include "data/text/ids.hpp"
 
 namespace concerto {

@@ -21,8 +21,8 @@
 #include "data/event_store/interactions.hpp"
 #include "data/prepared/stored_lines.hpp"
 #include "data/times/time_batches.hpp"
-#include "setup/data/prepared_source.hpp"
-#include "setup/data/user_items.hpp"
+#include "setup/data/sources/prepared_source.hpp"
+#include "setup/data/sources/user_items.hpp"
 #include "setup/data/value_checks.hpp"
 
 namespace concerto {

@@ -15,9 +15,9 @@
 
 #include "concerto/model/model.hpp"
 
-#include "data/owners/own_users.hpp"
-#include "setup/data/data_record.hpp"
-#include "setup/data/dataset_from_file.hpp"
+#include "data/team/own_users.hpp"
+#include "setup/data/sources/data_record.hpp"
+#include "setup/data/sources/dataset_from_file.hpp"
 #include "setup/data/training_features.hpp"
 #include "setup/memory.hpp"
 

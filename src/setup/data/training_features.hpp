@@ -13,7 +13,7 @@
 #include "concerto/data/dataset.hpp"
 #include "concerto/train/trainer.hpp"
 
-#include "data/features/encoding.hpp"
+#include "data/features/encoding/encoding.hpp"
 #include "train/features/ridge.hpp"
 
 namespace concerto {

@@ -11,9 +11,9 @@
 #include "concerto/train/trainer.hpp"
 
 #include "data/outliers/capping.hpp"
-#include "setup/data/data_record.hpp"
-#include "setup/data/entry_files.hpp"
 #include "setup/data/overlaps.hpp"
+#include "setup/data/sources/data_record.hpp"
+#include "setup/data/sources/entry_files.hpp"
 
 namespace concerto {
 namespace {

@@ -8,7 +8,7 @@
 #include "concerto/data/dataset.hpp"
 #include "concerto/model/objective.hpp"
 
-#include "setup/data/reading_rules.hpp"
+#include "setup/data/sources/reading_rules.hpp"
 
 namespace concerto {
 

@@ -13,7 +13,7 @@
 
 #include "compute/row_copies.hpp"
 #include "data/text/ids.hpp"
-#include "setup/data/user_items.hpp"
+#include "setup/data/sources/user_items.hpp"
 
 namespace concerto {
 

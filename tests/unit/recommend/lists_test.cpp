@@ -8,7 +8,7 @@
 
 #include "concerto/compute/backends.hpp"
 
-#include "recommend/model_factors.hpp"
+#include "recommend/ranking/model_factors.hpp"
 
 namespace concerto {
 namespace {

@@ -1,5 +1,5 @@
 // The merge of own counts, against a direct computation of every item's score.
-#include "recommend/repeats/own_counts.hpp"
+#include "recommend/own_counts.hpp"
 
 #include <algorithm>
 #include <numeric>

@@ -6,7 +6,7 @@
 
 #include <cuda_runtime.h>
 
-#include "base/device_counters.hpp"
+#include "base/gpu/device_counters.hpp"
 #include "device/simt.cuh"
 #include "nvidia/checked.hpp"
 #include "runtime/runtime.hpp"

@@ -22,7 +22,7 @@
 #include "app/commands/job/job_status.hpp"
 #include "app/process/signals.hpp"
 #include "cluster/client/job_client.hpp"
-#include "cluster/control/dial/level_state.hpp"
+#include "cluster/control/level_change/level_state.hpp"
 #include "cluster/metrics/level_names.hpp"
 #include "cluster/rendezvous/audit_trail.hpp"
 

@@ -10,7 +10,7 @@
 
 #include "app/output/progress.hpp"
 #include "app/output/report.hpp"
-#include "cluster/control/dial/level_state.hpp"
+#include "cluster/control/level_change/level_state.hpp"
 #include "cluster/rendezvous/run_origin.hpp"
 #include "monitor/job_page.hpp"
 #include "setup/json_text.hpp"

@@ -12,7 +12,7 @@
 
 #include "app/commands/lists/list_session.hpp"
 #include "app/output/lists.hpp"
-#include "recommend/score_percentiles.hpp"
+#include "recommend/ranking/score_percentiles.hpp"
 #include "setup/paths.hpp"
 
 namespace concerto {

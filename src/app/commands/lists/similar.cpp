@@ -5,7 +5,7 @@
 
 #include "app/commands/lists/list_session.hpp"
 #include "app/output/lists.hpp"
-#include "recommend/audience/audience.hpp"
+#include "recommend/request/audience.hpp"
 
 namespace concerto {
 namespace {

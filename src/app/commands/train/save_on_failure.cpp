@@ -17,7 +17,7 @@
 #include "base/storage/requests.hpp"
 #include "base/storage/storage.hpp"
 #include "cluster/exchange/rank_steps.hpp"
-#include "cluster/run/partitioned_rows.hpp"
+#include "cluster/run/output/partitioned_rows.hpp"
 #include "pipeline/finishing.hpp"
 #include "pipeline/trained_model.hpp"
 #include "setup/paths.hpp"

@@ -18,7 +18,7 @@
 #include "concerto/model/model.hpp"
 #include "concerto/model/versions.hpp"
 
-#include "app/commands/access.hpp"
+#include "app/commands/access/access.hpp"
 #include "app/commands/commands.hpp"
 #include "app/commands/train/train_checks.hpp"
 #include "app/commands/train/train_run.hpp"
@@ -29,7 +29,7 @@
 #include "base/storage/storage.hpp"
 #include "cluster/checkpoint/snapshot_compatibility.hpp"
 #include "cluster/rendezvous/job_store.hpp"
-#include "config/gpu_name.hpp"
+#include "config/parsing/gpu_name.hpp"
 #include "model/snapshot/earlier_runs.hpp"
 #include "pipeline/publication.hpp"
 #include "setup/engine.hpp"

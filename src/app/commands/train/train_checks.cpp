@@ -14,7 +14,7 @@
 #include "base/storage/object_writing.hpp"
 #include "base/storage/storage.hpp"
 #include "pipeline/baselines/item_to_item.hpp"
-#include "setup/data/reading_rules.hpp"
+#include "setup/data/sources/reading_rules.hpp"
 #include "setup/data/training_data.hpp"
 #include "setup/paths.hpp"
 

@@ -10,7 +10,7 @@
 #include "concerto/compute/backends.hpp"
 
 #include "app/output/train_summary.hpp"
-#include "base/device_counters.hpp"
+#include "base/gpu/device_counters.hpp"
 #include "cluster/run/progress_reporter.hpp"
 #include "model/snapshot/earlier_runs.hpp"
 #include "monitor/job_page.hpp"

@@ -18,7 +18,7 @@
 #include "base/storage/requests.hpp"
 #include "cluster/checkpoint/run_snapshots.hpp"
 #include "cluster/run/progress_reporter.hpp"
-#include "pipeline/evaluation.hpp"
+#include "pipeline/evaluation/evaluation.hpp"
 #include "pipeline/local_training.hpp"
 #include "setup/disk_space.hpp"
 

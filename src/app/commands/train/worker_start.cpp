@@ -21,7 +21,7 @@
 #include "base/storage/storage.hpp"
 #include "cluster/exchange/critical_path.hpp"
 #include "cluster/membership/stage_attempt.hpp"
-#include "cluster/run/layout.hpp"
+#include "cluster/run/sizing/layout.hpp"
 #include "cluster/run/too_few_workers.hpp"
 #include "cluster/start/joint_trials.hpp"
 #include "model/lineage.hpp"

@@ -12,8 +12,8 @@
 
 #include "app/commands/train/train_run.hpp"
 #include "cluster/checkpoint/run_snapshots.hpp"
-#include "cluster/run/rank_memory.hpp"
 #include "cluster/run/ranked_training.hpp"
+#include "cluster/run/sizing/rank_memory.hpp"
 #include "cluster/start/job_data.hpp"
 #include "cluster/start/settled_run.hpp"
 

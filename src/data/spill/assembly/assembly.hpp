@@ -15,7 +15,7 @@
 #include "data/prepared/prepared_writer.hpp"
 #include "data/spill/assembly/row_owners.hpp"
 #include "data/spill/assembly/unknown_entries.hpp"
-#include "data/spill/job_preparation.hpp"
+#include "data/spill/files/job_preparation.hpp"
 #include "data/spill/selection.hpp"
 
 namespace concerto::spill {

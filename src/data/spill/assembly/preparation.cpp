@@ -13,7 +13,7 @@
 #include "data/prepared/stored_lines.hpp"
 #include "data/spill/assembly/assembly.hpp"
 #include "data/spill/sources/stored_source.hpp"
-#include "data/text/times.hpp"
+#include "data/text/times/times.hpp"
 
 namespace concerto {
 namespace {

@@ -6,7 +6,7 @@
 
 #include "concerto/data/partition.hpp"
 
-#include "data/spill/entry_exchange.hpp"
+#include "data/spill/workers/entry_exchange.hpp"
 
 namespace concerto::spill {
 

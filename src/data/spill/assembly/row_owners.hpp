@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "data/prepared/prepared_writer.hpp"
-#include "data/spill/buckets.hpp"
+#include "data/spill/sorting/buckets.hpp"
 
 namespace concerto::spill {
 

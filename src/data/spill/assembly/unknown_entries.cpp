@@ -5,8 +5,8 @@
 #include <utility>
 
 #include "data/dataset/held_out.hpp"
-#include "data/dataset/visits.hpp"
-#include "data/spill/buckets.hpp"
+#include "data/spill/sorting/buckets.hpp"
+#include "data/times/visits.hpp"
 
 namespace concerto::spill {
 namespace {

@@ -5,9 +5,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "data/spill/id_counts.hpp"
-#include "data/spill/label_sorter.hpp"
-#include "data/spill/label_union.hpp"
+#include "data/spill/sorting/id_counts.hpp"
+#include "data/spill/sorting/label_sorter.hpp"
+#include "data/spill/workers/label_union.hpp"
 
 namespace concerto::spill {
 namespace {

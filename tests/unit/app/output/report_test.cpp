@@ -8,7 +8,7 @@
 #include "concerto/base/error.hpp"
 
 #include "app/output/progress.hpp"
-#include "cluster/run/rank_memory.hpp"
+#include "cluster/run/sizing/rank_memory.hpp"
 #include "setup/json_text.hpp"
 #include "setup/machine.hpp"
 #include "setup/memory.hpp"

@@ -4,7 +4,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/data/dataset.hpp"
 
-#include "data/text/times.hpp"
+#include "data/text/times/times.hpp"
 
 namespace concerto {
 namespace {

@@ -13,7 +13,7 @@
 #include "concerto/base/rng.hpp"
 
 #include "data/prepared/prepared_directory.hpp"
-#include "data/spill/job_preparation.hpp"
+#include "data/spill/files/job_preparation.hpp"
 #include "unit/data/reader_support.hpp"
 
 namespace concerto::test {

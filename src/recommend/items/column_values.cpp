@@ -1,0 +1,242 @@
+// Indexes a catalog column, and evaluates conditions on it (see column_values.hpp).
+#include "recommend/items/column_values.hpp"
+
+#include <algorithm>
+#include <charconv>
+#include <cmath>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+#include "concerto/base/nearest.hpp"
+
+#include "data/features/cells.hpp"
+
+namespace concerto {
+namespace {
+
+constexpr std::string_view kDigits = "0123456789";
+
+std::optional<double> plain_number(std::string_view text) {
+  double number = 0.0;
+  const auto [end, error] = std::from_chars(text.begin(), text.end(), number);
+  return error == std::errc{} && end == text.end() && std::isfinite(number) ? std::optional(number) : std::nullopt;
+}
+
+std::optional<double> number_in_style(std::string_view text, const NumberStyle& style) {
+  FeatureColumn column;
+  column.add(0, text);
+  read_column_numbers(column, &style);
+  return column.numbers.front();
+}
+
+/// Turns a number that has passed through single precision, such as 2.0999999046325684, back into 2.1.
+double undo_float_rounding(double number) {
+  if (number == std::floor(number) || static_cast<float>(number) != number) return number;
+  return plain_number(fmt::to_string(static_cast<float>(number))).value_or(number);
+}
+
+/// Computes `ColumnValues::groups()`. For each distinct text of the column, `of_cell` holds its indices into `paths`.
+CompressedMatrix groups_by_row(const FeatureColumn& column, RowIndex rows, const Vocabulary& paths,
+                               const std::vector<std::vector<RowIndex>>& of_cell, bool has_levels) {
+  std::vector<std::vector<RowIndex>> of_row(rows);
+  for (std::size_t k = 0; k < column.cells.size(); ++k)
+    std::ranges::copy(of_cell[column.cells[k]], std::back_inserter(of_row[column.rows[k]]));
+  std::vector<RowIndex> rows_of_path(paths.size());
+  RowIndex filled_rows = 0;
+  for (std::vector<RowIndex>& own : of_row) {
+    std::ranges::sort(own);
+    own.erase(std::ranges::unique(own).begin(), own.end());
+    for (const RowIndex path : own) ++rows_of_path[path];
+    filled_rows += own.empty() ? 0 : 1;
+  }
+  CompressedMatrix groups{rows, paths.size(), {0}, {}, {}};
+  for (const std::vector<RowIndex>& own : of_row) {
+    for (const RowIndex path : own) {
+      const auto is_below = [&](RowIndex other) { return paths[other].starts_with(std::string(paths[path]) + '>'); };
+      const bool is_general = rows_of_path[path] == filled_rows || (has_levels && std::ranges::any_of(own, is_below));
+      if (own.size() == 1 || !is_general) groups.columns.push_back(path);
+    }
+    groups.offsets.push_back(groups.columns.size());
+  }
+  return groups;
+}
+
+}  // namespace
+
+void ColumnValues::for_each_element(const auto& visit) const {
+  CellSplitter splitter;
+  for (std::uint32_t cell = 0; cell < column_.texts.size(); ++cell) {
+    for (const std::string_view element : splitter.split(column_.texts[cell], syntax_.separator)) visit(cell, element);
+  }
+}
+
+ColumnValues::ColumnValues(const FeatureColumn& column, RowIndex rows) : column_(column), syntax_(column, rows) {
+  const char mark = syntax_.level_mark;
+  Vocabulary roots;
+  if (mark != '\0') {
+    for_each_element([&](std::uint32_t, std::string_view element) {
+      if (const auto levels = levels_of(element, mark); levels.size() > 1) roots.add(path_key({levels.data(), 1}));
+    });
+  }
+  const auto add_path = [&](std::uint32_t cell, std::span<const std::string_view> levels, bool are_names) {
+    for (std::size_t k = 0; k < levels.size(); ++k) {
+      const std::uint32_t level = add_value(cell, levels.subspan(k, 1));
+      if (are_names) names_.add(spellings_[level]);
+      if (k > 0) add_value(cell, levels.first(k + 1));
+      if (k > 1 && roots.size() == 1) add_value(cell, levels.subspan(1, k));
+    }
+  };
+  Vocabulary paths;
+  std::vector<std::vector<RowIndex>> of_cell(column.texts.size());
+  for_each_element([&](std::uint32_t cell, std::string_view element) {
+    const std::vector<std::string_view> levels = levels_of(element, mark);
+    if (!levels.empty()) of_cell[cell].push_back(paths.add(path_key(levels)));
+    add_path(cell, levels, true);
+  });
+  // A whole cell matches too, so a value with a comma is found even if the column was mistaken for lists.
+  for (std::uint32_t cell = 0; cell < column.texts.size(); ++cell) {
+    if (!is_packed_vector(column.texts[cell])) add_path(cell, levels_of(column.texts[cell], mark), false);
+  }
+  std::ranges::sort(cells_);
+  cells_.erase(std::ranges::unique(cells_).begin(), cells_.end());
+  groups_ = groups_by_row(column, rows, paths, of_cell, mark != '\0');
+}
+
+std::uint32_t ColumnValues::add_value(std::uint32_t cell, std::span<const std::string_view> levels) {
+  const std::uint32_t key = keys_.add(path_key(levels));
+  cells_.emplace_back(key, cell);
+  if (key < spellings_.size()) return key;
+  std::string& spelling = spellings_.emplace_back();
+  std::string scratch;
+  for (const std::string_view level : levels) {
+    if (!spelling.empty()) spelling += syntax_.level_mark == '/' ? "/" : " > ";
+    spelling += feature_token(level, scratch);
+  }
+  return key;
+}
+
+const ColumnValues::Numbers& ColumnValues::numbers() const {
+  std::call_once(numbers_once_, [this] {
+    FeatureColumn elements{.name = column_.name, .is_typed = column_.is_typed};
+    bool has_codes = false;  // "007" is not the same as "7".
+    for_each_element([&](std::uint32_t cell, std::string_view element) {
+      elements.add(cell, element);
+      has_codes |= element.size() > 1 && element[0] == '0' && element.find_first_not_of(kDigits) == std::string::npos;
+    });
+    numbers_.reading = read_column_numbers(elements, nullptr);
+    for (std::size_t k = 0; k < elements.cells.size(); ++k) {
+      if (const std::optional<double> number = elements.numbers[elements.cells[k]])
+        numbers_.cells.emplace_back(undo_float_rounding(*number), elements.rows[k]);
+    }
+    std::ranges::sort(numbers_.cells);
+    numbers_.are_amounts = !has_codes && 2 * numbers_.cells.size() > elements.cells.size();
+  });
+  return numbers_;
+}
+
+/// Parses a value from a filter. A plain number with a decimal point is accepted regardless of the column's style,
+/// because programs write numbers that way.
+std::optional<double> ColumnValues::number_of(const std::string& value) const {
+  const NumberStyle& style = numbers().reading.style;
+  std::optional<double> number = style.has_dates ? std::nullopt : plain_number(value);
+  if (!number) number = number_in_style(value, style);
+  return number ? std::optional(undo_float_rounding(*number)) : std::nullopt;
+}
+
+double ColumnValues::limit_of(const ItemBound& bound) const {
+  const std::string name = quoted_name(column_.name);
+  if (numbers().cells.empty() && !column_.cells.empty()) {
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("the column {} has no numbers or dates; compare it with = or !=", name), "where");
+  }
+  if (const std::optional<double> limit = number_of(bound.value)) return *limit;
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("a bound of the column {} must be {}, not {}", name,
+                          numbers().reading.style.has_dates ? "a date such as 2026-01-30" : "a number",
+                          quoted_name(bound.value)),
+              "where");
+}
+
+bool ColumnValues::find_cells(const std::string& value, const auto& visit) const {
+  const auto find_in = [&visit](const auto& pairs, auto wanted) {
+    const auto found = std::ranges::equal_range(pairs, wanted, {}, [](const auto& pair) { return pair.first; });
+    return std::ranges::any_of(found, [&visit](const auto& pair) { return visit(pair.second); });
+  };
+  const std::optional<std::uint32_t> key = keys_.find(path_key(levels_of(value, syntax_.level_mark)));
+  if (key && find_in(cells_, *key)) return true;
+  if (value.find_first_of(kDigits) == std::string::npos || !numbers().are_amounts) return false;
+  const std::optional<double> number = number_of(value);
+  return number && find_in(numbers().cells, *number);
+}
+
+std::string ColumnValues::suggestion_for(const std::string& value) const {
+  constexpr std::size_t kMostCompared = 10'000;  // A server must not spend long on this.
+  const std::string key = path_key(levels_of(value, syntax_.level_mark));
+  std::vector<std::string_view> candidates;
+  for (std::uint32_t k = 0; k < keys_.size() && candidates.size() < kMostCompared; ++k) {
+    if (std::abs(std::ssize(keys_[k]) - std::ssize(key)) <= 1 + std::ssize(key) / 3) candidates.push_back(keys_[k]);
+  }
+  const std::optional<std::uint32_t> meant = keys_.find(likely_word(key, candidates));
+  return meant ? fmt::format("did you mean {}?", quoted_name(spellings_[*meant])) : "write it as in the catalog";
+}
+
+void ColumnValues::check(const ItemCondition& condition, std::vector<std::string>& warnings) const {
+  constexpr std::size_t kMostWarnings = 10;
+  const auto is_news = [&warnings](const std::string& beginning) {
+    return warnings.size() < kMostWarnings &&
+           std::ranges::none_of(warnings, [&](const std::string& said) { return said.starts_with(beginning); });
+  };
+  const auto check_value = [&](const std::string& value) {
+    if (find_cells(value, [](std::uint32_t) { return true; })) return;
+    const std::string problem = fmt::format("no item of the catalog has the value {} in the column {}; ",
+                                            quoted_name(value), quoted_name(column_.name));
+    if (is_news(problem)) warnings.push_back(problem + suggestion_for(value));
+  };
+  if (condition.any_of) std::ranges::for_each(*condition.any_of, check_value);
+  std::ranges::for_each(condition.none_of, check_value);
+  for (const ItemBound& bound : condition.bounds) {
+    const double limit = limit_of(bound);
+    std::string doubt = numbers().reading.warning;
+    if (undo_float_rounding(number_in_style(bound.value, numbers().reading.style).value_or(limit)) != limit)
+      doubt = fmt::format("is compared with {}, in which the point is a decimal point", quoted_name(bound.value));
+    const std::string warning = fmt::format("the column {} of the catalog {}", quoted_name(column_.name), doubt);
+    if (!doubt.empty() && is_news(warning)) warnings.push_back(warning);
+  }
+}
+
+void ColumnValues::keep_passing(const ItemCondition& condition, std::vector<bool>& passes) const {
+  const auto keep_rows = [&](const std::vector<bool>& is_marked, bool wanted) {
+    std::vector<bool> has_mark(passes.size());
+    for (std::size_t k = 0; k < column_.cells.size(); ++k) {
+      if (is_marked[column_.cells[k]]) has_mark[column_.rows[k]] = true;
+    }
+    for (std::size_t row = 0; row < passes.size(); ++row) passes[row] = passes[row] && has_mark[row] == wanted;
+  };
+  const auto cells_with = [this](const std::vector<std::string>& values) {
+    std::vector<bool> is_marked(column_.texts.size());
+    for (const std::string& value : values) {
+      find_cells(value, [&is_marked](std::uint32_t cell) {
+        is_marked[cell] = true;
+        return false;
+      });
+    }
+    return is_marked;
+  };
+  if (condition.any_of) keep_rows(cells_with(*condition.any_of), true);
+  if (!condition.none_of.empty()) keep_rows(cells_with(condition.none_of), false);
+  if (condition.bounds.empty()) return;
+  std::span inside(numbers().cells);
+  for (const ItemBound& bound : condition.bounds) {
+    const double limit = limit_of(bound);
+    const auto border = std::ranges::partition_point(inside, [&](const auto& one) {
+      return one.first < limit || (one.first == limit && bound.is_upper == bound.is_inclusive);
+    });
+    inside = bound.is_upper ? std::span(inside.begin(), border) : std::span(border, inside.end());
+  }
+  std::vector<bool> is_inside(column_.texts.size());
+  for (const auto& [number, cell] : inside) is_inside[cell] = true;
+  keep_rows(is_inside, true);
+}
+
+}  // namespace concerto

@@ -1,0 +1,113 @@
+// Reads the table of --catalog (see item_table.hpp).
+#include "recommend/items/item_table.hpp"
+
+#include <algorithm>
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include "concerto/base/error.hpp"
+
+#include "data/features/cells.hpp"
+#include "data/features/encoding/words.hpp"
+#include "data/features/long_rows.hpp"
+#include "model/feature_map.hpp"
+#include "setup/data/training_features.hpp"
+#include "setup/json_text.hpp"
+#include "setup/paths.hpp"
+
+namespace concerto {
+namespace {
+
+/// Returns a score for how likely the column is to hold the titles, or 0 if it does not.
+int title_likelihood(const FeatureColumn& column) {
+  const std::string name = caseless_token(column.name);
+  if (column.cells.empty()) return 0;
+  if (name == "title" || name == "name") return name == "title" ? 4 : 3;
+  if (2 * std::size_t{column.texts.size()} <= column.cells.size()) return 0;
+  if (name.find("title") != std::string::npos || name.ends_with("name")) return 2;
+  const auto is_phrase = [&](std::uint32_t cell) {
+    const std::string_view text = column.texts[cell];
+    return !is_packed_vector(text) && !text.starts_with('[') && text.find(' ') != std::string_view::npos &&
+           !parse_cell_number(text);
+  };
+  return 3 * std::ranges::count_if(column.cells, is_phrase) > std::ssize(column.cells) ? 1 : 0;
+}
+
+}  // namespace
+
+ItemTable::ItemTable(const std::string& path, const Model& model, const std::string& encoding, const Log& log) {
+  require_data(path, "catalog");
+  FeatureFileOptions options{Side::kItems, &model.item_ids};
+  if (const auto& map = model.features_of(Side::kItems).map) options.id_names.push_back(map->encoding.id_column);
+  options.id_names.push_back(json_string_at(model.config_json, "/data/columns/item").value_or(""));
+  options.encoding = encoding.empty() ? json_string_at(model.config_json, "/data/encoding").value_or("") : encoding;
+  options.require_memory = feature_memory_check(path, 0);
+  options.takes_roles = false;
+  table_ = read_feature_table(path, options);
+  for (const std::string& warning : table_.warnings) log.warn(fmt::format("{}: {}", path, warning));
+  if (table_.matrix)
+    throw Error(ErrorCode::kBadInput, "a catalog must be a table, such as a CSV file, and not a matrix", path);
+  if (table_.lines_without_id > 0)
+    log.warn(fmt::format("{}: skipped {} lines without an id", path, table_.lines_without_id));
+  for (FeatureColumn& column : table_.columns) column.convert_to_text();
+  if (has_long_rows(table_) && !has_weighted_features(table_)) pivot_long_rows(table_);
+  values_.resize(table_.columns.size());
+
+  const auto titles = std::ranges::max_element(table_.columns, {}, title_likelihood);
+  if (titles != table_.columns.end() && title_likelihood(*titles) > 0) {
+    titles_.resize(table_.ids.size());
+    for (std::size_t k = titles->cells.size(); k-- > 0;) titles_[titles->rows[k]] = titles->texts[titles->cells[k]];
+  }
+  log.info(fmt::format("{}: {} items, with ids in the column {} and {}", path, table_.ids.size(),
+                       quoted_name(table_.id_column),
+                       titles_.empty() ? "no titles" : "titles in " + quoted_name(titles->name)));
+}
+
+std::vector<RowIndex> ItemTable::rows_of(const IdMap& items) const {
+  std::vector<RowIndex> rows(items.size(), kNoRow);
+  for (RowIndex row = 0; row < table_.ids.size(); ++row) {
+    if (const std::optional<RowIndex> item = items.find(table_.ids[row])) rows[*item] = row;
+  }
+  if (std::ranges::count(rows, kNoRow) < std::ssize(rows)) return rows;
+  throw Error(ErrorCode::kBadInput,
+              "the model knows none of the items in this catalog; write the ids as in the training data",
+              table_.source);
+}
+
+std::vector<std::string> ItemTable::category_columns() const {
+  std::vector<std::string> names;
+  for (const FeatureColumn& column : table_.columns) {
+    if (!column.cells.empty() && 2 * std::size_t{column.texts.size()} <= column.cells.size())
+      names.push_back(column.name);
+  }
+  return names;
+}
+
+std::size_t ItemTable::position_of(const std::string& column) const {
+  const std::string wanted = caseless_token(column);
+  std::vector<std::string> names;
+  for (const FeatureColumn& one : table_.columns) {
+    if (caseless_token(one.name) == wanted) return names.size();
+    names.push_back(table_.has_header || one.cells.empty()
+                        ? one.name
+                        : fmt::format("{} (such as {})", one.name, quoted_name(one.texts[0])));
+  }
+  throw Error(ErrorCode::kBadInput, fmt::format("the catalog has no column {}; its columns are {:.500}",
+                                                quoted_name(column), fmt::to_string(fmt::join(names, ", "))));
+}
+
+const ColumnValues& ItemTable::values(const std::string& column) const {
+  const std::size_t position = position_of(column);
+  std::call_once(values_[position].first,
+                 [&] { values_[position].second.emplace(table_.columns[position], table_.ids.size()); });
+  return values_[position].second.value();
+}
+
+std::vector<bool> ItemTable::passing_rows(const ItemFilter& filter) const {
+  std::vector<bool> passes(table_.ids.size(), true);
+  for (const ItemCondition& condition : filter.conditions) values(condition.column).keep_passing(condition, passes);
+  return passes;
+}
+
+}  // namespace concerto
