@@ -505,7 +505,7 @@ class ModelQueries(FittedModel):
         """Returns the settings for reading data. They pass validation even without the arguments of `fit`."""
         settings = dict(self._settings())
         if settings.keys() & {"solver.stop_after", "solver.refit", "data.split.by"}:
-            # These keys need a validation set, which may be passed to `fit` later, so use a placeholder.
+            # These keys need a validation set, which may be passed to `fit` later, so any name will do.
             settings.setdefault("data.validation", 1e-6)
         return settings
 

@@ -19,16 +19,8 @@ import numpy as np
 import numpy.typing as npt
 import scipy.linalg
 
+from . import _als_helpers as helpers
 from . import _engine
-from ._als_helpers import (
-    check_ids,
-    initial_factors,
-    norms,
-    recommend_all_options,
-    store_rows,
-    take_rows,
-    translate_errors,
-)
 from ._model_helpers import list_length
 from ._progress import progress_bar
 from ._ranking import rank
@@ -157,7 +149,7 @@ class AlternatingLeastSquares:
         if not np.isfinite(matrix.data).all():
             raise ModelFitError("user_items contains NaN or infinite values")
         settings = self._settings()
-        users, items = initial_factors(self, matrix.shape)
+        users, items = helpers.initial_factors(self, matrix.shape)
         callback = callback or self.fit_callback
         iterations = iter(range(self.iterations))
         begin = time.perf_counter()
@@ -172,7 +164,7 @@ class AlternatingLeastSquares:
                     callback(next(iterations), time.perf_counter() - begin, loss)
                 begin = time.perf_counter()
             if self.iterations > 0 and min(matrix.shape) > 0:
-                with translate_errors(ModelFitError):
+                with helpers.translate_errors(ModelFitError):
                     users, items = _engine.alternate(to_engine(matrix, "user_items"), users, items, settings,
                                                      self.iterations, bool(self.calculate_training_loss),
                                                      callback is not None, on_iteration)
@@ -222,7 +214,7 @@ class AlternatingLeastSquares:
         user_items : sparse matrix of shape (n_queries, n_items)
             One row of interactions for each id.
         """
-        self.user_factors = store_rows(self.user_factors, userids, self.recalculate_user(userids, user_items))
+        self.user_factors = helpers.store_rows(self.user_factors, userids, self.recalculate_user(userids, user_items))
         self._XtX = None
 
     def partial_fit_items(self, itemids: Sequence[int], item_users: Any) -> None:
@@ -235,7 +227,7 @@ class AlternatingLeastSquares:
         item_users : sparse matrix of shape (n_queries, n_users)
             One row of interactions for each id.
         """
-        self.item_factors = store_rows(self.item_factors, itemids, self.recalculate_item(itemids, item_users))
+        self.item_factors = helpers.store_rows(self.item_factors, itemids, self.recalculate_item(itemids, item_users))
         self._YtY = None
 
     # -- queries --
@@ -276,7 +268,7 @@ class AlternatingLeastSquares:
         if filter_already_liked_items or recalculate_user:
             rows = self._checked_rows(userid, user_items, "user_items")
         factors = (self.recalculate_user(userid, rows) if recalculate_user
-                   else take_rows(self.user_factors, userid, "userid"))
+                   else helpers.take_rows(self.user_factors, userid, "userid"))
         seen = rows if filter_already_liked_items else None
         count = list_length(N, "N")
         return rank(factors, self.item_factors, count, seen, filter_items, items, "items", False, self.num_threads)
@@ -309,7 +301,7 @@ class AlternatingLeastSquares:
         """
         self._fitted()
         factors = (self.recalculate_item(itemid, item_users) if recalculate_item
-                   else take_rows(self.item_factors, itemid, "itemid"))
+                   else helpers.take_rows(self.item_factors, itemid, "itemid"))
         count = list_length(N, "N")
         return rank(factors, self.item_factors, count, None, filter_items, items, "items", True, self.num_threads)
 
@@ -336,7 +328,7 @@ class AlternatingLeastSquares:
             The cosine similarities.
         """
         self._fitted()
-        factors = take_rows(self.user_factors, userid, "userid")
+        factors = helpers.take_rows(self.user_factors, userid, "userid")
         count = list_length(N, "N")
         return rank(factors, self.user_factors, count, None, filter_users, users, "users", True, self.num_threads)
 
@@ -370,10 +362,10 @@ class AlternatingLeastSquares:
         matrix = require_csr(user_items, "user_items")
         if not 0 <= userid < matrix.shape[0]:
             raise IndexError(f"userid: user_items has no row {userid}; pass the whole matrix")
-        check_ids(itemid, self.item_factors.shape[0], "itemid")
+        helpers.check_ids(itemid, self.item_factors.shape[0], "itemid")
         row = slice(matrix.indptr[userid], matrix.indptr[userid + 1])
         liked = matrix.indices[row]
-        check_ids(liked, self.item_factors.shape[0], "user_items")
+        helpers.check_ids(liked, self.item_factors.shape[0], "user_items")
         confidence = self.alpha * matrix.data[row].astype(np.float64)
         factors = self.item_factors[liked].astype(np.float64)
         if user_weights is None:
@@ -411,9 +403,9 @@ class AlternatingLeastSquares:
         ids : ndarray of int32 of shape (n_users, N)
             The item ids, sorted by descending score.
         """
-        named = recommend_all_options(options, {"recalculate_user": recalculate_user, "filter_items": filter_items,
-                                                "filter_already_liked_items": filter_already_liked_items,
-                                                "users_items_offset": users_items_offset})
+        named = helpers.recommend_all_options(options, {
+            "recalculate_user": recalculate_user, "filter_items": filter_items,
+            "filter_already_liked_items": filter_already_liked_items, "users_items_offset": users_items_offset})
         users = np.arange(user_items.shape[0]) + named.pop("users_items_offset", 0)
         return self.recommend(users, user_items, N, **named)[0]
 
@@ -447,12 +439,12 @@ class AlternatingLeastSquares:
     @property
     def user_norms(self) -> Any:
         """The L2 norm of each user's factors, of shape (n_users,). A norm of 0 is replaced by 1e-10."""
-        return norms(self._fitted().user_factors)
+        return helpers.norms(self._fitted().user_factors)
 
     @property
     def item_norms(self) -> Any:
         """The L2 norm of each item's factors, of shape (n_items,). A norm of 0 is replaced by 1e-10."""
-        return norms(self._fitted().item_factors)
+        return helpers.norms(self._fitted().item_factors)
 
     # -- saving and loading --
 

@@ -15,7 +15,7 @@ namespace concerto::self_check {
 /// wrong in the first digits.
 inline constexpr double kTolerance = 2e-3;
 /// The tolerance for the softmax loss, for which tensor cores round the weights of the negatives to bf16.
-inline constexpr double kSoftmaxTolerance = 1e-2;
+inline constexpr double kRoundedWeightsTolerance = 1e-2;
 
 /// The result of one operation, as rows of `width` numbers.
 struct Output {

@@ -185,7 +185,7 @@ void check_tiles(Backend& backend, const SmallSweep& sweep, bool sums_products, 
   }
   if (device != nullptr) device->finish();
   recorder.record(backend, moved.buffer(), moved.shape(),
-                  problem.negatives != nullptr ? kSoftmaxTolerance : kTolerance);
+                  problem.negatives != nullptr ? kRoundedWeightsTolerance : kTolerance);
 }
 
 }  // namespace concerto::self_check
