@@ -11,8 +11,8 @@ import numpy as np
 import numpy.typing as npt
 
 from . import _engine
+from ._inputs.tables import UNUSED, Table, resolve_input
 from ._settings import period_text
-from ._tables import UNUSED, Table, resolve_input
 
 _LIBRARIES = ("pandas", "polars")
 

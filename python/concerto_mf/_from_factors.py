@@ -9,7 +9,7 @@ import numpy as np
 import numpy.typing as npt
 
 from . import _engine
-from ._cells import column_reader
+from ._inputs.cells import column_reader
 from ._messages import warn
 from ._model_helpers import as_sequence
 

@@ -12,8 +12,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import IO, Any, cast
 
 from . import _engine
+from ._inputs.paths import absolute
 from ._messages import exception, tell
-from ._paths import absolute
 from ._programs import environment, path_of
 
 OnEpoch = Callable[[dict[str, Any], int], bool]

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
-from ._cells import is_missing
 from ._engine import Ratings, Recommender
+from ._inputs.cells import is_missing
 
 if TYPE_CHECKING:
     from ._engine import SettingValue

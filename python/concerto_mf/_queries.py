@@ -9,14 +9,14 @@ import numpy as np
 import numpy.typing as npt
 
 from . import _engine, _model_helpers
-from ._features import feature_files
 from ._fitted import FittedModel
 from ._frames import library_of, recommendation_frame
-from ._interactions import ReadOptions, id_columns_of, read_interactions
+from ._inputs.features import feature_files
+from ._inputs.interactions import ReadOptions, id_columns_of, read_interactions
+from ._inputs.tables import column_labels
 from ._metrics import Metrics, metrics_from_engine
 from ._model_helpers import ListOptions, as_id, as_sequence, id_type, list_length, parse_caps, parse_where
 from ._settings import KEYS, chosen_settings, column_settings, columns_from_settings, engine_settings, layout_settings
-from ._tables import column_labels
 
 
 class ModelQueries(FittedModel):

@@ -7,8 +7,8 @@ import os
 import subprocess
 from typing import Any
 
+from ._inputs.paths import absolute
 from ._job import error_from_log
-from ._paths import absolute
 from ._programs import environment, path_of
 
 

@@ -13,13 +13,14 @@ import numpy as np
 
 from . import _engine, _from_factors, _model_helpers, _training
 from ._display import model_html
-from ._features import feature_files
 from ._fitted import FittedModel, NotFittedError
 from ._frames import library_of
-from ._interactions import detect_columns, has_ratings
+from ._inputs.features import feature_files
+from ._inputs.interactions import detect_columns, has_ratings
+from ._inputs.paths import may_exist
+from ._inputs.tables import is_text_file, resolve_input
 from ._messages import ConcertoWarning, warn
 from ._metrics import Metrics
-from ._paths import may_exist
 from ._progress import progress_bar
 from ._queries import ModelQueries
 from ._settings import (
@@ -32,7 +33,6 @@ from ._settings import (
     period_text,
     tuned_parameters,
 )
-from ._tables import is_text_file, resolve_input
 
 __all__ = ["ConcertoWarning", "Factorization", "Metrics", "NotFittedError"]
 

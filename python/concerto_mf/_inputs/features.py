@@ -11,10 +11,10 @@ from typing import Any
 
 import numpy as np
 
-from . import _engine, _job
-from ._cells import LIST_TYPES, column_reader, list_cells, text_cells, to_builtin
-from ._frames import library_of
-from ._tables import ROLES, ParquetPath, resolve_input
+from .. import _engine, _job
+from .._frames import library_of
+from .cells import LIST_TYPES, column_reader, list_cells, text_cells, to_builtin
+from .tables import ROLES, ParquetPath, resolve_input
 
 _ACCEPTED_FORMS = "a path, a data frame, a dict, a sparse matrix, a 2-D array, or a tuple of ids and a matrix"
 

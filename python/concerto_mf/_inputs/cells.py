@@ -10,7 +10,7 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from ._engine import Cells, CellType
+from .._engine import Cells, CellType
 
 Fallback = Callable[[list[Any]], Cells]  # Converts a column whose values are not all strings or all numbers.
 LIST_TYPES = (list, set, np.ndarray)  # Tuples and frozensets are left out, because they may be composite ids.

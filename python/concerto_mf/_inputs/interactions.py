@@ -9,10 +9,10 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from . import _engine
-from ._messages import warn
-from ._paths import may_exist
-from ._tables import ROLES, UNUSED, ParquetPath, Table, column_labels, is_text_file, read_errors, resolve_input
+from .. import _engine
+from .._messages import warn
+from .paths import may_exist
+from .tables import ROLES, UNUSED, ParquetPath, Table, column_labels, is_text_file, read_errors, resolve_input
 
 MAX_ROWS = 2**32 - 1
 

@@ -11,8 +11,8 @@ from typing import Any
 
 import numpy as np
 
-from . import _engine
-from ._cells import column_reader, flatten_structs, has_structs
+from .. import _engine
+from .cells import column_reader, flatten_structs, has_structs
 
 ROLES = ("user", "item", "value", "time", "event")
 UNUSED = object()  # Given in place of a column, it means that the role is not read.
