@@ -135,7 +135,7 @@ Recommender recommender_from_factors(const FactorArray& user_factors, const std:
   return without_gil([&] { return Recommender::from_factors(users, items, config, mean); });
 }
 
-/// Converts a Python `_trained.ListOptions` object, which must outlive the result.
+/// Converts a Python `_model_helpers.ListOptions` object, which must outlive the result.
 RecommendOptions read_recommend_options(nb::handle given) {
   const auto ratings = [given](const char* name) {
     return given.attr(name).is_none() ? nullptr : nb::cast<const Ratings*>(given.attr(name));

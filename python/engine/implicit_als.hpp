@@ -15,7 +15,7 @@ struct Settings {
   double alpha = 1.0;
   std::uint32_t cg_steps = 3;  ///< Conjugate gradient steps per row, or 0 to solve exactly.
   unsigned threads = 0;        ///< The number of threads, or 0 to use all processors.
-  bool use_gpu = false;        ///< Whether to train on the GPU. The other functions always use the CPU.
+  bool use_gpu = false;        ///< Whether `train_als` uses the GPU. The other functions always use the CPU.
 };
 
 /// Trains from the given initial factors and returns the tuple (users, items). The caller must hold the GIL.
@@ -31,7 +31,8 @@ struct Settings {
 [[nodiscard]] double mean_loss(const SparseRows& by_user, const FactorArray& users, const FactorArray& items,
                                const Settings& settings);
 
-/// Returns the exact least-squares factors of each row of `rows`, with the factors of the columns held at `fixed`.
+/// Returns the least-squares factors of each row of `rows`, with the factors of the columns held at `fixed`. Ignores
+/// `settings.cg_steps`.
 [[nodiscard]] Output<float, 2> solve_rows(const SparseRows& rows, const FactorArray& fixed, const Settings& settings);
 
 }  // namespace concerto::python

@@ -24,7 +24,7 @@ class GilRelease {
 /// Returns a token on which a stop is requested when the interpreter shuts down.
 [[nodiscard]] std::stop_token python_shutdown_token();
 
-/// Requests a stop on `python_shutdown_token` and waits until no thread is inside an `GilRelease` scope. Call it once,
+/// Requests a stop on `python_shutdown_token` and waits until no thread is inside a `GilRelease` scope. Call it once,
 /// at interpreter exit, with the GIL held.
 void stop_and_await_work();
 

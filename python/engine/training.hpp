@@ -7,7 +7,7 @@
 
 namespace concerto::python {
 
-/// Converts the record to a dict, with the keys that an epoch has in the report of `concerto train`.
+/// Converts the record to a dict with the keys "epoch", "seconds", "loss", "test" and "validation".
 [[nodiscard]] nanobind::dict epoch_dict(const EpochRecord& record);
 
 void bind_training(nanobind::module_& module);
