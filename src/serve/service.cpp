@@ -306,8 +306,8 @@ class Service final : public HttpHandler {
     return call.query;
   }
 
-  // `begin` gets the model view for a call, and `add_events` adds the users' recent events. Both return true if the
-  // call can be computed now. Otherwise the call is queued or rejected later, when the wait is over.
+  // `acquire_reading` gets the model view for a call, and `add_events` adds the users' recent events. Both return true
+  // if the call can be computed now. Otherwise the call is queued or rejected later, when the wait is over.
 
   bool acquire_reading(const SharedCall& call) {
     const Query& query = parsed_query(*call);

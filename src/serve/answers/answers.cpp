@@ -223,7 +223,7 @@ std::string factors_member(const Reading& reading, Side side, const std::vector<
   return fmt::format(R"("{}s":[{}])", word, elements);
 }
 
-/// Returns the JSON members for /model, /items and /factors, or an empty string for a query that needs an
+/// Returns the JSON members for /model, /items and /factors, or an empty string for a query that needs a
 /// `ResponseBuilder`.
 std::string direct_response_members(const Query& query, const Reading& reading) {
   if (query.kind == Query::Kind::kModel) return model_members(reading);
@@ -235,8 +235,8 @@ std::string direct_response_members(const Query& query, const Reading& reading) 
                      reading.view->catalog().model().objective.mean);
 }
 
-/// Ranks the lists of several answerers in one batch. If this fails, each answerer later ranks alone and gets its own
-/// error.
+/// Ranks the lists of several response builders in one batch. If this fails, each builder later ranks alone and gets
+/// its own error.
 void rank_jointly(const View& view, Side side, std::span<ResponseBuilder* const> answerers, Deadline deadline) try {
   std::vector<ListRequest> requests;
   for (const ResponseBuilder* one : answerers)

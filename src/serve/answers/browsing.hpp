@@ -11,10 +11,10 @@ namespace concerto::serve {
 /// Returns the size of the model, some example ids, and the categories of the catalog.
 [[nodiscard]] std::string model_members(const Reading& reading);
 /// Returns up to `top` items: first the one whose id is `search`, then the most popular ones whose titles contain all
-/// words of `search`.
+/// words of `search`. An item without a title is matched by its id.
 [[nodiscard]] std::string item_search_members(const Catalog& catalog, const std::string& search, std::uint32_t top);
-/// Returns a user's events from the event store, newest first, followed by the interactions stored in the model.
-/// Returns an empty string if the user is unknown.
+/// Returns up to `top` interactions of a user: first the events that the model has not learned yet, newest first, and
+/// then the interactions stored in the model. Returns an empty string if the user is unknown.
 [[nodiscard]] std::string history_members(const Reading& reading, const std::string& id, std::uint32_t top);
 
 /// Explains the scores of one user.

@@ -22,8 +22,8 @@ namespace concerto::serve {
   return query.kind >= Query::Kind::kAudience || query.subqueries.size() > kMostSmallAsks || ids > kMostSmallIds;
 }
 
-/// Returns whether a query asks for one short recommendation list without filters, at the level `eventual`. The other
-/// levels do not qualify, because they access files.
+/// Returns whether a query asks for one short recommendation list at the level `eventual`, without a history, recent
+/// items, allow list, filter or cap. The other levels do not qualify, because they may need I/O.
 [[nodiscard]] inline bool is_simple_query(const Query& query) {
   constexpr std::uint32_t kLongest = 100;
   if (query.kind != Query::Kind::kRecommend || query.level.kind != ReadLevel::Kind::kEventual ||
@@ -53,7 +53,8 @@ class FastListLatency {
   void add(std::chrono::duration<double> time) {
     if (has_begun_.exchange(true)) seconds_ = 0.9 * seconds_ + 0.1 * time.count();
   }
-  /// Returns whether computing a list takes little longer than handing it to another thread and back.
+  /// Returns whether lists are so fast that handing one to another thread and back is not worthwhile. Returns false
+  /// until `add` has been called.
   [[nodiscard]] bool is_short() const { return has_begun_ && seconds_ < kShortSeconds; }
 
  private:

@@ -10,14 +10,14 @@
 
 namespace concerto::serve {
 
-/// The total length of all lists in a request is limited to this multiple of `max_list_length`.
+/// The total length of all lists in a request is limited to this multiple of the `most_list` of `parse_query`.
 inline constexpr std::size_t kRequestSizeFactor = 100;
-/// The total number of results in a response is limited to this multiple of `max_list_length`.
+/// The total number of results in a response is limited to this multiple of the `most_list` of `parse_query`.
 inline constexpr std::size_t kResponseSizeFactor = 20;
 
 /// Parses a query. `parameters` is the part of the URL after the "?", and `body` is JSON or empty. Both accept the same
 /// names, and the body takes precedence, except that the exclusions, allow lists, filters and caps of both apply.
-/// `max_list_length` limits the length of each list, the size of a batch, and `top`.
+/// `most_list` limits the length of each list, the size of a batch, and `top`.
 [[nodiscard]] Query parse_query(Query::Kind kind, std::string_view parameters, std::string_view body,
                                 std::size_t most_list);
 

@@ -19,9 +19,9 @@ struct JobSourceOptions {
   ReplicaOptions replica{};
   std::chrono::milliseconds refresh{1'000};  ///< The interval between fetches of the changed item factors.
   std::string snapshots{};  ///< The checkpoint directory on this machine, or empty to use the job's path.
-  /// Called on a thread of the source when serving must end. Only the first call counts. The argument is nullopt if
-  /// training has finished. It is an error if this reader was revoked, the job was lost, or its model conflicts with
-  /// the list rules or does not fit in memory.
+  /// Called on a thread of the source when serving must end. It may be called more than once, and later calls should be
+  /// ignored. The argument is nullopt if training has finished. It is an error if this reader was revoked, the job was
+  /// lost, or its model conflicts with the list rules or does not fit in memory.
   std::function<void(std::optional<Error>)> on_end{};
 };
 

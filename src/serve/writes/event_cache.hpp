@@ -20,8 +20,8 @@ class UserEvents {
  public:
   /// Adds an event. Events may be added in any order, as long as `sort_and_compact` is called afterwards.
   void add(StoredEvent event) { latest_.push_back(std::move(event)); }
-  /// Sorts the events by position. If their number exceeds the limit by more than `slack`, moves the earliest ones to
-  /// `older`.
+  /// Sorts the events by position. If there are more than `kLatestEvents` + `slack`, keeps the latest `kLatestEvents`
+  /// and moves the others to `older`.
   void sort_and_compact(std::size_t slack);
 
   [[nodiscard]] const std::vector<StoredEvent>& latest() const noexcept { return latest_; }

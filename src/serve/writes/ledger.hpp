@@ -66,7 +66,7 @@ class Ledger {
   [[nodiscard]] double next_round_time() const;
   [[nodiscard]] Round begin_round(double now);
   [[nodiscard]] std::vector<Outcome> finish_round(Round round);
-  /// A fetch may start and finish while a round is running.
+  /// Returns whether a fetch should start. A fetch may start and finish while a round is running.
   [[nodiscard]] bool wants_fetch() const noexcept { return cache_.wants_fetch() && fetch_round_ == 0; }
   [[nodiscard]] Fetch begin_fetch(double now);
   [[nodiscard]] std::vector<Outcome> finish_fetch(Fetch fetch);

@@ -41,7 +41,8 @@ class LiveEvents {
   /// Throws Refusal if the queue is full.
   void write(WriteRequest request, const EventCursorsByStore& model, Deadline deadline, Done done);
   /// Fills `reading.live` for a query that arrived at `began`. Returns true if that is done. Returns false if it
-  /// requires waiting, and then calls `done` later.
+  /// requires waiting, and then calls `done` later. Throws Refusal if it is already known that the query cannot be
+  /// served.
   [[nodiscard]] bool attach_events(const Query& query, Reading& reading, Deadline began, Deadline deadline, Done done);
 
   [[nodiscard]] bool is_stale() const;
