@@ -22,7 +22,9 @@ struct HttpOptions {
   std::string private_key{};
   bool allows_non_loopback = false;  ///< Whether `address` may be other than a loopback address.
   std::size_t max_body_bytes = std::size_t{1} << 20U;
-  std::size_t max_connections = 1024;  ///< At this limit, a new connection replaces the one that has waited longest.
+  /// At this limit, a new connection replaces one that is waiting for its client. If every connection has a request in
+  /// progress, the new one is closed.
+  std::size_t max_connections = 1024;
   /// The time a client has to send a request or to receive a response.
   std::chrono::milliseconds transfer_limit{10'000};
   std::chrono::milliseconds idle_limit{75'000};  ///< The longest idle time between two requests.

@@ -91,7 +91,8 @@ class CurlHandle {
     headers_.reset();
     error_.front() = '\0';
   }
-  /// Ignores failures, which mean a lack of memory or of a feature. The request itself then reports an error.
+  /// Sets an option. Ignores failures, which mean a lack of memory or of a feature. The request itself then reports an
+  /// error.
   void set(CURLoption option, auto value) { (void)curl_->curl_easy_setopt(easy_.get(), option, value); }
   template <class Value = long>
   [[nodiscard]] Value info(CURLINFO what) const {
@@ -112,7 +113,8 @@ class CurlHandle {
     if (!multi_) multi_.reset(curl_->curl_multi_init());
     if (!multi_ || curl_->curl_multi_add_handle(multi_.get(), easy_.get()) != CURLM_OK) throw std::bad_alloc();
   }
-  /// Does the work that is possible now. Returns the result once, when the request has ended.
+  /// Advances the request without blocking. The first call after the request has ended returns its result, and all
+  /// other calls return nullopt.
   [[nodiscard]] std::optional<CURLcode> step() {
     int count = 0;
     (void)curl_->curl_multi_perform(multi_.get(), &count);

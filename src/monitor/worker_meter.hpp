@@ -31,8 +31,8 @@ class WorkerMeter {
   /// Records the end of an epoch. A nonzero `last_epoch` replaces the planned number of epochs.
   void record_epoch(EpochPoint point, std::uint32_t last_epoch = 0);
 
-  /// Returns the current report, in which `run` is always set. Each evaluated epoch appears in only one report, except
-  /// that the latest one is repeated.
+  /// Returns the current report, in which `run` is always set. Each evaluated epoch appears in at most one report,
+  /// except that the latest one is repeated.
   [[nodiscard]] WorkerProgress take_report();
   /// Until `stop` is requested, calls `report` after each pass, epoch or sample, and otherwise every few seconds. The
   /// calls are at least `shortest_pause` apart. That minimum grows with the age of the run, up to two seconds.

@@ -40,12 +40,13 @@ struct Token {
 /// Returns the token in the value of an Authorization header, or nullopt if the scheme is not Bearer.
 [[nodiscard]] std::optional<std::string_view> bearer_token(std::string_view authorization);
 
-/// The tokens of a file, which can be reloaded while the server runs. Thread-safe.
+/// The tokens of a file, which can be reloaded while the server runs. Lookups are thread-safe, also during a reload.
 class TokenFile {
  public:
   /// Reads the file. Throws the errors of `read_tokens`.
   TokenFile(std::filesystem::path file, Log log, AuditSink audit);
-  /// Reads the file again. If that fails, all tokens are rejected until a later reload succeeds.
+  /// Reads the file again. If that fails, all tokens are rejected until a later reload succeeds. Only one thread may
+  /// call this at a time.
   void reload();
   /// Looks up the token in the value of an Authorization header. Expired tokens are returned too.
   [[nodiscard]] std::optional<Token> find(std::string_view authorization) const;
