@@ -6,8 +6,8 @@
 namespace concerto::cli {
 namespace {
 
-/// Adds an option for a list of ids. The command splits it at commas later, because only it knows which ids contain
-/// one.
+/// Adds an option for a list of ids. Values are split at commas only after the model is loaded, because an id may
+/// itself contain a comma.
 CLI::Option* add_ids(CLI::App& command, const char* name, std::vector<std::string>& ids, const char* side) {
   const std::string help =
       fmt::format("{} ids separated by commas, or all. Repeat the option for ids that contain commas", side);

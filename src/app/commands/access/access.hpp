@@ -20,7 +20,8 @@ struct ServeArguments {
   std::string tokens;
   std::vector<std::string> allowed_hosts;
   std::string audit_log;
-  std::string exclude;  ///< This and the next five fields mean the same as in `RecommendArguments`.
+  /// This and the next five fields mean the same as the corresponding options of `concerto recommend`.
+  std::string exclude;
   std::string items_file;
   std::string exclude_items_file;
   std::uint32_t min_count = 1;

@@ -72,7 +72,7 @@ bool is_job_source(const ServeArguments& arguments) {
               arguments.source);
 }
 
-/// Connects to the job. Even the job's owner connects with only the reader role.
+/// Connects to the job. With a control file, the job's owner connects with only the reader role.
 std::unique_ptr<JobClient> connect_as_reader(const ServeArguments& arguments) {
   const JobLocation& place = arguments.job;
   if (!place.rendezvous.empty() || !place.access_file.empty())

@@ -54,8 +54,9 @@ class Follower {
     if (!launcher_.empty() && launcher_.back() != "--") launcher_.emplace_back("--");
   }
 
-  /// Runs the steps until a stop is requested, or once each with `--follow once`. Returns the status of the last failed
-  /// step if it ran once or could not train a first model, and 0 otherwise.
+  /// Runs the steps until a stop is requested, and returns 0. With `--follow once`, runs each step once and returns the
+  /// status of the last one that failed, or 0. If the first model cannot be trained, returns the status of that
+  /// training.
   int run(const SharedKey& key) {
     is_active_ = true;
     const DataConfig& data = plan_.config.data;

@@ -10,9 +10,9 @@
 
 namespace concerto {
 
-/// Calls `derive_and_save`, and repeats it if another writer replaced `source` in the meantime. Each such conflict
-/// means that another writer made progress. If `source` names a specific version, there is no retry, because that
-/// version would still lack the other writer's change.
+/// Calls `derive_and_save`, and repeats it if another writer replaced `source` in the meantime, for at most 100
+/// attempts. Each such conflict means that another writer made progress. If `source` names a specific version, there is
+/// no retry, because that version would still lack the other writer's change.
 inline void repeat_while_superseded(const std::string& source, const Log& log,
                                     const std::function<void()>& derive_and_save) {
   constexpr int kMostAttempts = 100;

@@ -23,9 +23,9 @@ namespace {
 
 /// How far the versions of the models have learned the event store, and how they interpret events.
 struct LearningProgress {
-  EventPosition position = EventStore::kEnd;  ///< The lowest position that any version has learned.
-  std::string oldest;                         ///< The version at that position.
-  /// One for each distinct way to value events. The first belongs to a current version.
+  EventPosition position = EventStore::kEnd;  ///< The position up to which all versions have learned the store.
+  std::string oldest;                         ///< The version that has learned the least.
+  /// The distinct rules by which the versions convert events to values. The first is that of the first MODEL argument.
   std::vector<EventValues> values;
 };
 
