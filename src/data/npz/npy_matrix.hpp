@@ -13,9 +13,9 @@ struct NpyMatrix {
   std::uint32_t columns = 0;  ///< The number of columns, which is 1 for a vector.
 };
 
-/// Reads an array of 32-bit or 64-bit floats. With `takes_any_number`, also accepts 16-bit floats, integers and
-/// booleans. Throws Error{kBadInput} for any other file. `check_size` is called with the number of values before they
-/// are read.
+/// Reads an array of 32-bit or 64-bit floats. With `takes_any_number`, also accepts booleans, signed integers, uint8
+/// and float16. Throws Error{kBadInput} for any other file. `check_size` is called with the number of values before
+/// they are read.
 [[nodiscard]] NpyMatrix read_npy_matrix(const std::filesystem::path& path, bool takes_any_number,
                                         const std::function<void(std::uint64_t)>& check_size = {});
 

@@ -8,7 +8,8 @@
 namespace concerto::data {
 namespace {
 
-/// Returns the maximum number of outliers, which is 1% of `total`, or up to three in a small data set.
+/// Returns the maximum number of outliers, which is 1% of `total` but at most 10,000. A small data set may have up to
+/// three.
 std::size_t max_outlier_count(std::uint64_t total) {
   constexpr std::uint64_t kMostOutliers = 10'000;
   return std::min(std::max(total / 100, std::min<std::uint64_t>(total / 10, 3)), kMostOutliers);

@@ -1,6 +1,6 @@
 // An `EntrySink` that appends parsed interactions directly to their final arrays. It reserves capacity by extrapolating
-// from the fraction of the file read so far. Reserved memory that is never written costs nothing, so the peak memory is
-// just the size of the arrays.
+// from the fraction of the file read so far. Reserved memory that is never written costs nothing, so the arrays need
+// only their own size, unless an estimate is too low and one has to be reallocated.
 #pragma once
 
 #include <algorithm>

@@ -35,7 +35,8 @@ class ChunkInput {
   [[nodiscard]] virtual FileFormat format(const TextLayout& layout) const = 0;
 };
 
-/// Returns a `ChunkInput` that reads text. For both of these functions, the arguments must outlive the result.
+/// Returns a `ChunkInput` that reads text. Its arguments, like that of `make_table_chunk_input`, must outlive the
+/// result.
 [[nodiscard]] std::unique_ptr<ChunkInput> make_text_chunk_input(TextInput& text, const std::vector<PartFile>& files);
 [[nodiscard]] std::unique_ptr<ChunkInput> make_table_chunk_input(Table& table);
 

@@ -34,7 +34,8 @@ class EntrySink {
 
   /// Sorts the string ids of a side, merges different spellings of the same whole number, and renumbers the
   /// interactions by sorted position. Returns an empty string on success. If `is_rounded_number` holds for an id,
-  /// returns the first such id instead.
+  /// returns the first such id instead. `ArraySink` neither merges nor checks the ids of a data frame, which keep their
+  /// spelling.
   [[nodiscard]] virtual std::string sort_labels(std::size_t side, bool saw_decimal, IdColumn& column) = 0;
   /// Returns the result of `find_dominant_missing_word` for a side. `column` must be the one that was passed to
   /// `sort_labels`.

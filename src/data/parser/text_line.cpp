@@ -353,7 +353,7 @@ bool TextParser::take_value(unsigned field, float& value) {
   }
   const ParsedFloat parsed = parse_value(text, rules_.layout.decimal_mark);
   value = parsed.kind == NumberKind::kFinite ? parsed.value : rules_.missing_value.value_or(1.0F);
-  // If the model ignores values, text such as "not rated" is acceptable. But if no header was detected, such a word may
+  // If values are optional, text such as "not rated" is acceptable. But if no header was detected, such a word may
   // belong to a missed header, so it is still checked.
   if (rules_.missing_value && (rules_.layout.read_as.has_header || cell_kind(text) != CellKind::kData)) return true;
   switch (parsed.kind) {

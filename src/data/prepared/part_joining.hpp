@@ -17,9 +17,9 @@ inline constexpr const char* kUserIdSection = "users.ids.";
 /// Joins the parts into `directory`. All workers must call this together, each with the header of its own part. A part
 /// holds consecutive whole chunks of the rows of each matrix, renumbered from 0.
 ///
-/// Workers that share a file system share one directory, called their home. One worker per home also has the files that
-/// are not divided by rows in its part. It receives the copies of the parts that its home keeps, and writes
-/// `directory`.
+/// Workers that share a file system share one directory, called their home. In each home, one worker's part also holds
+/// the files that are not divided by rows. That worker receives the copies of other parts that its home keeps, and
+/// writes `directory`.
 void join_parts(const std::filesystem::path& directory, const Header& own, const PartHomes& homes, const SharedKey& key,
                 const data::Team& team);
 

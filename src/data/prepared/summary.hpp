@@ -49,7 +49,8 @@ struct TrainingSummary {
 struct BuildResults {
   BuildCounts counts;
   TrainingSummary summary;
-  PairSample pairs;  ///< A sample of the pairs in the training set. Empty unless the data is being prepared.
+  /// A sample of the pairs in the training set. Set only if a prepared directory is written or read.
+  PairSample pairs;
   PreparedTestFacts test_facts;
   PreparedTestFacts validation_facts;
   std::uint64_t unknown_validation_users = 0;

@@ -19,8 +19,8 @@
 namespace concerto::spill {
 namespace {
 
-/// Removes the interactions that newer ones replace, and returns the part of each remaining one. Those with values
-/// outside the limits are marked as dropped.
+/// Removes the interactions that newer ones replace, and returns the `Part` of each remaining one. Those with values
+/// outside the limits get `Part::kDropped`.
 std::vector<Part> filter(RawRatings& batch, const DatasetOptions& options, BuildCounts& counts, ThreadPool& pool) {
   if (is_newest_kept(batch, options)) counts.merged_duplicates += keep_newest(batch, pool);
   std::vector<Part> parts(batch.size(), Part::kTrain);

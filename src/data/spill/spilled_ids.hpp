@@ -1,5 +1,6 @@
 // Maps the user or item ids of training data on disk to rows. It plays the role of an `IdMap`, but keeps string ids on
-// disk. Each worker of a team holds only its own users, so for users all workers must call the functions together.
+// disk. Each worker of a team holds only its own users, so for users all workers must call the functions together,
+// except for the inline accessors.
 #pragma once
 
 #include <cstdint>

@@ -13,7 +13,7 @@ namespace concerto {
 
 /// Calls `visit` for consecutive batches of rows of a memory-mapped matrix. A batch consists of whole chunks and has
 /// about 2 to 32 MiB. The next batch is read from disk during each call, and a batch is evicted from resident memory
-/// afterwards.
+/// afterwards. A matrix that fits in one batch is neither prefetched nor evicted.
 void stream_rows(const CompressedRows& matrix, const std::function<void(RowRange)>& visit);
 
 /// Evicts a memory-mapped matrix from resident memory.

@@ -73,7 +73,7 @@ class Cells {
   /// text.
   [[nodiscard]] bool holds_numbers() const noexcept { return holds_numbers_; }
 
-  /// Returns whether a cell is null. Only numbers and lists can be null.
+  /// Returns whether a cell is null. Always returns false for text, in which a null is an empty string.
   [[nodiscard]] bool is_null(std::size_t row) const noexcept {
     return validity_ != nullptr && (validity_[(first_ + row) / 8] >> ((first_ + row) % 8) & 1U) == 0;
   }
@@ -86,7 +86,8 @@ class Cells {
   [[nodiscard]] double real(std::size_t row) const noexcept {
     return type_ == Type::kFloat ? at<float>(row) : at<double>(row);
   }
-  /// Reads an integer, or a floating-point number that represents one exactly. Returns false for any other cell.
+  /// Reads an integer, or a whole floating-point number of magnitude less than `kFirstInexact`. Returns false for any
+  /// other cell.
   [[nodiscard, gnu::always_inline]] bool read_integer(std::size_t row, std::int64_t& number) const noexcept {
     if (is_null(row)) return false;
     if (type_ == Type::kInteger) {

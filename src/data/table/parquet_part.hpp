@@ -24,9 +24,9 @@ namespace concerto::data {
 /// a time. A thread that would have to wait for a column decodes a batch of another column or section instead.
 class ParquetPart : public std::enable_shared_from_this<ParquetPart> {
  public:
-  /// Opens `file` and finds the columns of `pass` by name. Throws Error{kBadInput} if one is missing. Only the row
-  /// groups that begin in the byte range `range` are read, where positions are estimated as if all rows had the same
-  /// size. Each section that is decoded ahead can buffer about a million rows.
+  /// Opens `file` and finds the columns of `pass` by name. Throws Error{kBadInput} if the file has rows but lacks a
+  /// required column. Only the row groups that begin in the byte range `range` are read, where positions are estimated
+  /// as if all rows had the same size. Each section that is decoded ahead can buffer about a million rows.
   ParquetPart(const std::vector<TableColumn>& columns, const PartFile& file, const TablePass& pass,
               storage::ParquetTypes types, ByteRange range);
 

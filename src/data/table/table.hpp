@@ -28,7 +28,8 @@ using TableColumn = storage::ParquetColumn;
 struct TablePass {
   std::vector<std::size_t> columns;  ///< The positions of the columns to read. The other columns of a batch stay empty.
   std::size_t batch_rows = 16384;
-  unsigned groups_ahead = 0;  ///< The number of Parquet row groups that may be decoded in advance.
+  /// The number of Parquet row groups that may be decoded in advance. Small ones are combined, and count as one.
+  unsigned groups_ahead = 0;
   Share share{};
   std::optional<std::size_t> optional_column{};  ///< A column that a part may lack. Its cells are then empty.
   /// If set, called for each column of each part that has rows.

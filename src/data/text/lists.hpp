@@ -28,8 +28,8 @@ class ListSplitter {
   /// Returns the elements of the last field, without quotes. They are valid until the next split, provided that the
   /// field stays alive.
   [[nodiscard]] const Fields& elements() const noexcept { return elements_; }
-  /// Returns whether the last field is certainly a list rather than a title in brackets, because all its elements are
-  /// numbers or are quoted.
+  /// Returns whether the last field is certainly a list rather than a title in brackets, because each of its elements
+  /// is a number, a quoted string or a marker for a missing value.
   [[nodiscard]] bool is_certain() const noexcept { return is_certain_; }
 
  private:
@@ -43,8 +43,9 @@ class ListSplitter {
   ListKind kind_ = ListKind::kNone;
 };
 
-/// Decodes the JSON or Python escape sequence at the start of `text` and appends the character to `into`. If there is
-/// none, appends the first byte. Returns the number of bytes consumed, which is at least the number appended.
+/// Decodes the escape sequence at the start of `text`, which is an escaped quote, slash or backslash, or a code such as
+/// \u00e9 or \xe9. Appends the character to `into`, or the first byte if there is no such sequence. Returns the number
+/// of bytes consumed, which is at least the number appended.
 std::size_t append_unescaped(std::string_view text, std::string& into);
 
 /// Decides from the first lines of a table whether a column holds lists. Titles such as "[REC]" and ids such as
@@ -56,8 +57,8 @@ std::size_t append_unescaped(std::string_view text, std::string& into);
 /// plural, because telephone numbers contain spaces too.
 [[nodiscard]] bool is_unbracketed_list_column(const std::vector<Fields>& lines, unsigned column, std::string_view name);
 
-/// Copies `line` to `masked`, with the contents of all lists that are not in quotes overwritten by letters, so that
-/// their commas and spaces do not separate fields. Returns whether there was such a list with several elements.
+/// Copies `line` to `masked`, with the contents of unquoted lists in square or curly brackets overwritten by letters,
+/// so that their commas and spaces do not separate fields. Returns whether there was such a list with several elements.
 bool mask_lists(std::string_view line, std::string& masked);
 
 /// Splits a line like `split_fields`, but keeps an unquoted list as one field. Overwrites `scratch`.

@@ -3,7 +3,8 @@
 // Each column produces a block of features. Categories and lists get tf-idf weights. A number is interpolated between
 // the two nearest of a few reference values (knots), which needs no scaling, limits the effect of outliers and lets the
 // map from features to factors be non-linear. An embedding is centered. Each block is then scaled to unit length, so
-// that all columns have equal influence. The encoding is learned only from the rows that have interactions.
+// that all columns have equal influence. A numeric column without knots is standardized instead. The encoding is
+// learned only from the rows that have interactions.
 #pragma once
 
 #include <cstdint>

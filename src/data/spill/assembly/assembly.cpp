@@ -253,7 +253,8 @@ GroupedEntries Assembly::merge(const Buckets& users, std::size_t bucket, MergeRu
   GroupedEntries grouped =
       group_bucket({std::move(batch.users), std::move(batch.items), std::move(batch.values), std::move(batch.times)},
                    rows, items_.size(), pool);
-  // The places are needed only to rebuild the data set, which a distributed job never does with its own directory.
+  // `EntryTimes::places` is needed only to rebuild the data set, which a distributed job never does with its own
+  // directory.
   if (options_.keep_times && is_single_worker()) grouped.times.places.resize(grouped.times.times.size());
   RowIndex named_user = kNoRow;
   rule.pair_text = [&](RowIndex user, RowIndex item) {

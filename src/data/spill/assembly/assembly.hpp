@@ -49,7 +49,7 @@ class Assembly {
     bool gains_values = false;
     PreparedTestFacts facts{};
     EntryIndex unknown = 0;  ///< The number of interactions with an unknown user or item, on all workers.
-    /// The number of interactions on all workers before merging, or 0 unless the set was supplied separately.
+    /// For a set that was supplied separately, the number of interactions on all workers before merging. Otherwise 0.
     EntryIndex lines = 0;
     EntryIndex dropped = 0;
     [[nodiscard]] MergeRule rule() const { return {duplicates, use_values, {}}; }

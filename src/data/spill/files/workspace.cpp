@@ -1,5 +1,5 @@
-// See workspace.hpp. Memory use is planned rather than measured, so a given file either always fits in a given limit or
-// never does.
+// See workspace.hpp. Memory use is planned rather than measured, so with the same settings a file either always fits in
+// a given limit or never does.
 #include "data/spill/files/workspace.hpp"
 
 #include <cmath>

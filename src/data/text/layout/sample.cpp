@@ -148,7 +148,8 @@ bool is_comment_line(std::string_view line) noexcept {
 SampleLines sample_lines(std::string_view sample, bool is_whole, std::size_t begin) {
   SampleLines lines;
   bool is_top = true;
-  const std::size_t least = end_of_first_records(sample, true);  // Their quoted fields may span many lines.
+  // Include the first records in full, even if their quoted fields span many lines.
+  const std::size_t least = end_of_first_records(sample, true);
   for (std::uint64_t number = 0; begin < sample.size() && (lines.text.size() < kSampleLines || begin < least);
        ++number) {
     const std::size_t end = sample.find('\n', begin);

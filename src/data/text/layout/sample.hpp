@@ -52,8 +52,8 @@ bool join_quoted(SampleLines& lines, Delimiter delimiter);
 
 /// Describes a first line that gives the numbers of users, items and interactions, or only some of them.
 struct SizeLine {
-  /// The declared number of interactions. Set only if the line could also be an interaction, which it is unless the
-  /// file has this many other lines.
+  /// The declared number of interactions. Set only if the line itself looks like an interaction. It is then a size line
+  /// only if exactly this many lines follow it.
   std::optional<std::uint64_t> entries;
   std::size_t lines = 1;  ///< The number of lines, which is 3 in the UCI bag-of-words format.
 };

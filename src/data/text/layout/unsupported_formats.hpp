@@ -1,5 +1,5 @@
-// Recognizes input files that are not text tables by their first bytes, and rejects them with a command that converts
-// them.
+// Recognizes input files that are not text tables by their first bytes, and rejects them. Most of the error messages
+// suggest a command that converts the file.
 #pragma once
 
 #include <filesystem>
@@ -13,8 +13,8 @@ namespace concerto::data {
 /// folder.
 void reject_binary_format(std::string_view head, const std::filesystem::path& file, bool is_part = false);
 
-/// Throws Error{kBadInput} if `head` begins a zip archive whose first member is not a NumPy array. Does not throw for a
-/// damaged archive.
+/// Throws Error{kBadInput} if `head` begins a zip archive whose first member is not a NumPy array. Does not throw if
+/// `head` ends before the name of that member is complete.
 void reject_non_numpy_archive(std::string_view head, const std::filesystem::path& file);
 
 /// Throws Error{kBadInput} if `sample`, the beginning of a text, is in an unsupported format such as HTML, XML, ARFF or
