@@ -1,4 +1,5 @@
-// Error lines of the program `concerto` are recognized by their log level. Lines of other programs are never held back.
+// Only the error lines of the program `concerto` are held back. They are recognized by their prefix. With JSON output,
+// no line is held back.
 #include "process/error_lines.hpp"
 
 #include <algorithm>

@@ -37,7 +37,7 @@ struct AdmissionResult {
 /// A batch that is marked as a reset contains all keys of the run.
 using RunEvent = std::variant<StoreWatch::Batch, KeysFound, AdmissionResult>;
 
-/// Must be used from one thread. Requests are performed in order, and are retried until the store answers. Once the
+/// Must be used from one thread. Store calls are performed in order, and are retried until the store answers. Once the
 /// store holds a different job than at the start, nothing more is read or written.
 class AsyncRunStore {
  public:

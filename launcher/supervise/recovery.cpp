@@ -264,7 +264,7 @@ void JobRecovery::judge_pending_losses(Tick now) {
   }
 }
 
-/// Returns true if a case should be judged although the store has not answered. A disconnected launcher cannot know
+/// Returns true if a loss should be judged although the store has not answered. A disconnected launcher cannot know
 /// whether its workers were evicted, so it exits alone rather than fail a job that may have continued.
 bool JobRecovery::can_judge_without_store(const PendingLoss& one, Tick now) {
   if (!is_read_finished(one.reading, now)) return false;

@@ -5,7 +5,8 @@
 // The rules are:
 // - The loss of a process or a launcher is judged from a read of the store that began after the loss.
 // - If a worker that had joined is killed by a signal, is lost with its launcher, or is evicted, it is restarted while
-//   the job has restarts left. Otherwise it is dropped, if the job has more than its minimum number of workers.
+//   the job has restarts left. Otherwise it is dropped, if the job has more than its minimum number of workers. SIGINT,
+//   SIGPIPE and out-of-memory kills end the job instead.
 // - The workers of a lost launcher are preferably dropped rather than crowded onto other machines.
 // - Nothing is started once training is over or a stop has been requested.
 // - A late launcher is a "guest" until one of its workers has joined. A guest makes no decisions for others, and its
@@ -88,7 +89,8 @@ class JobRecovery {
   // -- Events. If the supervisor has an event of the same name, call the one here instead. --
   void key_written(const std::string& key, const std::string& value);
   void read_done(std::uint64_t ticket) { last_finished_read_ = ticket; }
-  /// Reports that a `StartIncarnation` has succeeded. First incarnations are reported to the supervisor instead.
+  /// Reports that a `StartIncarnation` has succeeded. The starts of the job's initial workers are reported to the
+  /// supervisor instead.
   void started(Rank rank, std::int64_t process, Tick now);
   void start_failed(Rank rank, int status, const std::string& message);
   /// Reports that a worker has exited. `cause` is not empty if it was killed for lack of memory.
@@ -122,8 +124,8 @@ class JobRecovery {
     bool is_killed = false;
     /// True if the last incarnation that joined was evicted while alive, which suggests a network partition.
     bool may_be_cut_off = false;
-    bool exited_before_joining =
-        false;  ///< True if the process exited with status 0 before joining, as a restarted one would too.
+    /// True if the process exited with status 0 before joining. It is not restarted, because it would do so again.
+    bool exited_before_joining = false;
     Rank relieves = kNoRank;  ///< An adopted worker that is to leave once this incarnation has joined.
     std::optional<JobFailure> loss;
   };

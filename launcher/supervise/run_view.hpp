@@ -91,8 +91,8 @@ class RunView {
   /// Returns the number of ledger records, which is the index of the next one.
   [[nodiscard]] std::uint32_t record_count() const noexcept { return records_; }
   [[nodiscard]] std::uint32_t restarts() const noexcept { return restarts_; }
-  /// Returns true if the job counts on this worker: it has joined, was not asked to leave, and is alive or will be
-  /// restarted.
+  /// Returns true if the job counts on this worker, because it has not been dropped, has not left and is not leaving. A
+  /// worker that a late launcher has added counts only once it has joined.
   [[nodiscard]] bool counts_on(const WorkerAssignment& posting) const;
   /// Returns the number of workers that the job counts on.
   [[nodiscard]] Rank expected_worker_count() const;

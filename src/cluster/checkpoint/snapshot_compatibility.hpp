@@ -35,7 +35,8 @@ void check_snapshot_folder_use(const OutputConfig& output, bool resumes);
 /// epochs is not compared.
 [[nodiscard]] std::vector<std::string> differing_settings(const Snapshot& snapshot, const Config& config);
 
-/// Throws Error{kBadInput}, naming all differences, if the checkpoint does not match this run's data and settings.
+/// Throws Error{kBadInput}, naming all differences, if the checkpoint does not match this run's data and settings. Also
+/// throws it if the checkpoint's epoch exceeds `solver.epochs`.
 void require_compatible_snapshot(const Snapshot& snapshot, const std::string& data, const Config& config);
 
 }  // namespace concerto

@@ -62,8 +62,8 @@ class JobClient {
   [[nodiscard]] Result<bool> is_running() const;
   /// Returns false for a reader. With etcd, the client's role can only be found out by trying a read.
   [[nodiscard]] bool may_read_any_key() const;
-  /// Reports an operator's action to the audit log, on a best-effort basis. This is needed only with etcd, which does
-  /// not log requests there, and does nothing otherwise.
+  /// With etcd, reports an operator's action to the audit log, on a best-effort basis. Does nothing with the built-in
+  /// store, which logs requests itself.
   void audit(const std::string& kind, const std::string& what) const;
   [[nodiscard]] std::vector<AccessStatus> list_access() const;
   void revoke(const Identity& identity) const;

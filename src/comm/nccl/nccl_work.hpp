@@ -39,7 +39,8 @@ struct NcclWork {
   Record record;
   OperationHeader header;
   Rank partner = kNoRank;  ///< The other worker of a point-to-point transfer, or `kNoRank` if all workers take part.
-  OwnedMark ready;         ///< An event on the stream that produces the inputs. Null if `calls` is empty.
+  /// An event on the stream that produces the inputs. Null if `calls` is empty, or if `order` or `on_hosts` is set.
+  OwnedMark ready;
   /// Replaces `ready` for an in-place transfer, which counts as complete once it is enqueued on NCCL's stream.
   std::optional<StreamOrder> order;
   /// Starts an operation on host memory, which NCCL never sees.

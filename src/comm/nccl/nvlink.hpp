@@ -6,8 +6,8 @@
 
 namespace concerto {
 
-/// Returns true if the driver's management library says that some of the GPUs with these PCI bus ids have no NVLink
-/// connection. Returns false if they all have one, or if the library cannot tell.
+/// Returns true if the driver's management library says that two consecutive GPUs in this list of PCI bus ids are not
+/// connected by NVLink. Returns false otherwise, including if the library cannot tell.
 [[nodiscard]] bool lacks_nvlink(std::span<const std::string> bus_ids);
 
 }  // namespace concerto

@@ -1,8 +1,8 @@
 // Statistics derived from the timestamps of interactions: recent item counts, and weights for a user's latest items.
 //
-// In all functions, `seconds` holds the time of each interaction of a matrix whose rows are users. A repeated user-item
-// pair has its latest time. If a team is given, all members call the function with their own users, and get the result
-// for all users.
+// A span named `seconds` holds the time of each interaction of a matrix whose rows are users. A repeated user-item pair
+// has its latest time. If a team is given, all members call the function with their own users, and the statistics cover
+// the users of the whole team.
 #pragma once
 
 #include <cstdint>
@@ -32,7 +32,7 @@ struct EarlierTime {
 
 /// Returns a weighted count of each item's interactions. The weights halve with every `half_life` of age, and are
 /// scaled to a mean of 1. A small constant is added to each weight, so that no item's count vanishes. The half-life is
-/// doubled until the unscaled weights add up to `least_weight`.
+/// doubled until the unscaled weights add up to at least `least_weight`, or until it reaches ten years.
 [[nodiscard]] std::vector<float> trend_counts(const CompressedRows& by_user, std::span<const double> seconds,
                                               double end, double half_life, const Team& team = {},
                                               double least_weight = 0.0);

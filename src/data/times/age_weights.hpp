@@ -15,7 +15,8 @@ namespace concerto::data {
 /// Computes weights from ages, which are measured from the end of the log. The timestamps may be processed in batches.
 class AgeWeights {
  public:
-  /// `times` must not be empty. Throws if `TimeScale` cannot determine their unit.
+  /// `times` must not be empty. Throws the errors of `TimeScale`, for example if the times are small numbers in an
+  /// unknown unit on which the half-life would have no effect.
   AgeWeights(const TimeBatches& times, double half_life_seconds, const LateLineLimits& late = {});
   /// Returns the weights for the histories of fold-in users. The histories must have timestamps.
   [[nodiscard]] static AgeWeights for_histories(const RawRatings& histories, double half_life_seconds);

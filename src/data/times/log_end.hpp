@@ -1,9 +1,10 @@
 // Finds the time at which an interaction log really ends. Pre-orders and wrong clocks give a few lines later
 // timestamps. These late lines are treated as happening at the end.
 //
-// Up to 1 % of the lines can be late. They must reach more than a week beyond the end (three days in a short log), and
-// follow either a long gap or a sudden drop to a twentieth of the activity. A log that thins out gradually has neither.
-// If at least a typical day's activity follows, the log has only resumed after a pause, and these lines are not late.
+// Up to 1 % of the lines can be late, or up to three lines in a small log. They must reach more than a week beyond the
+// end (three days in a short log), and follow either a long gap or a sudden drop to a twentieth of the activity. A log
+// that thins out gradually has neither. If at least a typical day's activity follows, the log has only resumed after a
+// pause, and these lines are not late.
 #pragma once
 
 #include <cstdint>

@@ -148,7 +148,8 @@ class AsynchronousLoop final : public ServiceHost {
   bool owns_users_ = false;
   bool is_paused_ = false;
   bool is_stopping_ = false;
-  // For each kind of notification, the number of the last membership record for which it was sent.
+  // The numbers of the last membership record that was applied, and of the last one for which each kind of notification
+  // was sent.
   std::uint64_t applied_record_ = 0;
   std::uint64_t reported_resumed_ = 0;
   std::uint64_t reported_departure_ = 0;

@@ -87,7 +87,7 @@ class RunService {
   /// host's `record()` is already the newest one. No step begins until all known views have been delivered.
   virtual void on_roster(ServiceHost& /*host*/, const Roster& /*roster*/) {}
 
-  /// Called before every event of the node. No step begins while any service returns false.
+  /// Returns false to hold training back. No step begins while any service returns false. This is called very often.
   [[nodiscard]] virtual bool allows_steps(const ServiceHost& /*host*/) const { return true; }
   virtual void step_begins(ServiceHost& /*host*/, const BlockStep& /*step*/) {}
   /// Called after a step's results are published and before the next step begins. `seconds` includes emulated

@@ -1,4 +1,4 @@
-// Deliberate bugs in the measurement of epochs, which the simulation must detect (tests/sim/epochs_trial.cpp).
+// Deliberate bugs in the measurement of epochs, which the simulation must detect (tests/sim/control/epochs_trial.cpp).
 #pragma once
 
 #include <cstdint>

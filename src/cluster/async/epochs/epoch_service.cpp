@@ -78,7 +78,7 @@ class MeasuringService final : public EpochService {
   bool add_own_measurement(Measurement& measurement);
   [[nodiscard]] bool add_received_shares(std::span<const std::byte> bytes);
   void make_records(std::uint32_t before, std::uint32_t passed);
-  /// Records which shares `epoch` uses. Returns true if none of them was used for an earlier epoch.
+  /// Records which shares `epoch` uses. Returns true if they are all new, meaning that none is in `last_fresh_shares_`.
   [[nodiscard]] bool note_shares(std::uint32_t epoch, const std::vector<MeasuredShare>& shares);
   [[nodiscard]] bool has_loss_converged() const;
   void close_if_converged(ServiceHost& host);
@@ -232,7 +232,8 @@ void MeasuringService::on_peer_reachable(ServiceHost& host, Rank peer) {
 void MeasuringService::measure_if_due(ServiceHost& host) {
   std::optional<MeasuredShare> due = schedule_.take_due(host.node());
   if (!due || is_over()) return;
-  // A share that follows a gap also serves for the epochs in the gap. Without deadlines, it may serve for any.
+  // A share that follows a gap also serves for the epochs in the gap. Without lock-step training and without deadlines,
+  // it may serve for any epoch.
   bool evaluates = !schedule_.is_in_lockstep() && !has_deadlines_;
   for (std::uint32_t epoch = std::min(last_measured_ + 1, due->epoch); epoch <= due->epoch; ++epoch)
     evaluates |= measures_.is_evaluated(epoch);

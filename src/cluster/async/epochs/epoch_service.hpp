@@ -22,7 +22,7 @@ struct EpochInputs {
   SharedHeldOut test;
   SharedHeldOut validation;
   std::string data_facts;  ///< The result of `ShardedTrainer::encode_progress`.
-  /// The best epoch so far of a resumed run with early stopping. The service moves from it.
+  /// The factors of the best epoch so far, if a run with early stopping is resumed. The service moves them out.
   std::shared_ptr<EpochFactors> best;
   /// If false, measuring starts at the first level change. Must be equal on all workers.
   bool measures_from_start = false;
@@ -36,7 +36,7 @@ class EpochService : public RunService {
  public:
   /// Reports that this worker has finished a sweep. If the run is not being measured, the sweep counts as an epoch.
   virtual void sweep_finished(SweepClock sweep, double seconds) = 0;
-  /// Returns the loss of the last epoch that has one. Returns nullopt with `evaluate.every = 0`.
+  /// Returns the loss of the last epoch that has one, or nullopt if no epoch has.
   [[nodiscard]] virtual std::optional<double> last_loss() const = 0;
 
   /// Creates the missing records before epoch `last`, and makes all members agree on the records and the best epoch.

@@ -96,8 +96,8 @@ void AsynchronousNode::follow_change(AsynchronousEffects& out) {
   if (is_backed_up || has_caught_up) report(out);
 }
 
-/// Between steps, publishes the user blocks that have a new owner in their current state, even in the middle of a
-/// sweep.
+/// Publishes the current state of the user blocks that this worker was training but no longer owns, even in the middle
+/// of a sweep. Does nothing while a step is running.
 void AsynchronousNode::follow_ownership(AsynchronousEffects& out) {
   if (running_ || !replicator_.has_lease() || followed_at_ == replicator_.ownership_changes()) return;
   followed_at_ = replicator_.ownership_changes();

@@ -81,9 +81,9 @@ bool AsynchronousTrainer::Impl::starts_positive() const {
   return epochs_before_ == 0 && !starts_warm_ && make_row_solver(options_)->starts_positive();
 }
 
-/// Returns small positive rows, which steps read in place of a block that has missed its first sweep. Its random users
-/// would mislead the items. Its zero items would keep a group of users and items that has no other interactions at zero
-/// forever.
+/// Returns small positive rows, which steps read in place of a block that has missed its first sweep. The random
+/// initial values of a user block would mislead the items. The initial zeros of an item block would keep a group of
+/// users and items that has no other interactions at zero forever.
 std::vector<float> AsynchronousTrainer::Impl::small_positive_rows(BlockId block) const {
   const double usual = plan_.blocks[block].table == Side::kUsers ? options_.init_stddev : 1.0 / options_.init_stddev;
   const double largest = 0.05 * usual / std::sqrt(options_.rank);

@@ -31,8 +31,8 @@ namespace concerto {
   return packed_floats({0, options.rank, options.objective.biases}, options.traits().has_row_rates);
 }
 
-/// The block states of one factor matrix. Thread-safe, except that `upload` uses the backend, which serves only one
-/// thread at a time.
+/// The block states of one factor matrix. Thread-safe, except for `release`, `store` and the methods that use the
+/// backend, which serves only one thread at a time. These are `upload`, `finish_upload` and `commit_lent_from_device`.
 class BlockStates {
  public:
   using Floats = std::vector<float>;

@@ -15,7 +15,7 @@ namespace concerto {
 namespace {
 
 constexpr double kGainMargin = 0.1;        ///< The fraction of time below which the cost model cannot predict a gain.
-constexpr double kPriceOfLoosening = 0.2;  ///< The cost of a change in sweeps, in addition to its messages.
+constexpr double kPriceOfLoosening = 0.2;  ///< What a change costs, in sweeps, on top of the message delay.
 constexpr double kPriceOfTightening = 0.5;
 constexpr double kMinSweepsBetweenChanges = 2.0;  ///< The minimum number of sweeps between changes.
 constexpr double kFreeChanges = 3.0;              ///< The number of changes before that minimum starts doubling.

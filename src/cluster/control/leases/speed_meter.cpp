@@ -12,7 +12,8 @@ namespace {
 
 /// Shorter times mostly reflect the operating system's scheduler, so passes are accumulated until they take this long.
 constexpr double kShortestTimedSeconds = 0.01;
-/// The initial estimate needs this many steps and `kShareOfEstimate` of a pass, or else a whole pass.
+/// The initial estimate needs this many steps and `kShareOfEstimate` of a pass, or else a whole pass. With deadlines,
+/// it needs this many steps and `watched_sweeps_` sweeps.
 constexpr std::size_t kStepsOfEstimate = 3;
 constexpr double kShareOfEstimate = 0.15;
 constexpr int kManyWorkers = 8;
