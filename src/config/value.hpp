@@ -39,7 +39,7 @@ struct Entry {
 
 /// Returns the name of a value's type for messages, such as "a string" or "an integer".
 [[nodiscard]] std::string type_name(const Value& value);
-/// Formats a value for messages, such as `"cg"` or `0.5`. Returns an empty string for a list, a table or a
+/// Formats a value for messages, such as `"cg"` or `0.5`. Returns an empty string for a list, a table or an
 /// `UnsupportedValue`.
 [[nodiscard]] std::string format_config_value(const Value& value);
 

@@ -51,9 +51,10 @@ struct NamedPath {
 /// Throws Error{kBadInput} if `output` is one of the inputs, contains one, or lies inside one.
 void require_no_overlap(const NamedPath& output, const std::vector<NamedPath>& inputs);
 
-/// Returns `others` followed by all input files that `data` names. A file that is not set has an empty path.
+/// Returns `others` followed by the training, test, validation and feature files of `data`. A file that is not set has
+/// an empty path.
 [[nodiscard]] std::vector<NamedPath> inputs_of(const DataConfig& data, std::vector<NamedPath> others = {});
-/// Calls `require_data` for `data.train`, and for every other input file that is set in `data`.
+/// Calls `require_data` for `data.train`, and for the test, validation and feature files if they are set.
 void require_inputs(const DataConfig& data);
 
 }  // namespace concerto

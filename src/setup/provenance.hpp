@@ -29,9 +29,9 @@ struct DataSource {
 /// invalid.
 [[nodiscard]] DataSource inspect_data_source(const std::string& path);
 
-/// Returns the provenance of a newly trained model, as a JSON object with the keys "at", "version", "data",
-/// "data_bytes", "data_modified", "users", "items", "entries" and "epochs". "at" is the current time, such as
-/// "2026-01-31T03:00:12Z".
+/// Returns the provenance of a newly trained model, as a JSON object with the keys "at", "version", "data", "users",
+/// "items", "entries" and "epochs". It also has "data_bytes", "data_modified" and the event positions if `source` has
+/// them. "at" is `source.epoch` or else the current time, such as "2026-01-31T03:00:12Z".
 [[nodiscard]] std::string provenance_json(const DataSource& source, const Dataset& train, std::uint32_t epochs);
 
 /// Returns the provenance of an updated model. In addition to the keys of `provenance_json`, it counts the updates and
@@ -53,8 +53,8 @@ struct Model;
 /// Returns the time of the last full training, which updates do not change, or an empty string.
 [[nodiscard]] std::string time_of_training(const std::string& provenance);
 
-/// Returns the time at which the model's interaction history ends. The result is `data::kUndated` if the model has no
-/// timestamps.
+/// Returns the time at which the model's interaction history ends. Its `seconds` are `data::kUndated` if the model has
+/// no recorded end, no timestamps and no reference time.
 [[nodiscard]] data::LogEnd end_of_log(const Model& model);
 /// Returns `provenance` with the end of the interaction history recorded in it. `doubts` is the number of consecutive
 /// updates whose timestamps lay so far after the end that they were not allowed to move it.

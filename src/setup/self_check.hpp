@@ -1,9 +1,9 @@
 // The GPU self-check: small problems are solved with the kernels that a run will use, and compared with the CPU.
 //
-// Each function returns an empty string if the GPU passes. Otherwise it returns one line for a bug report, with the
+// Each check returns an empty string if the GPU passes. Otherwise it returns one line for a bug report, with the
 // operation, the expected and actual values or the error, the device and the program's version. A process solves each
-// problem once and remembers the result. A full GPU is not a failure of the check: it is Error{kOutOfMemory}. All
-// functions are thread-safe.
+// problem once and remembers the result. If the GPU runs out of memory, the check throws Error{kOutOfMemory} instead of
+// reporting a failure. All functions are thread-safe.
 #pragma once
 
 #include <string>

@@ -25,7 +25,8 @@ struct Condition {
   [[nodiscard]] double limit(double reference_value) const noexcept {
     return reference == Reference::kNumber ? offset : factor * reference_value + offset;
   }
-  /// Returns true if `value` has the required relation to `limit`. Returns false if either is NaN.
+  /// Returns true if `value` has the required relation to `limit`. A relative difference below 1e-11 counts as
+  /// equality. Returns false if either is NaN.
   [[nodiscard]] bool holds(double value, double limit) const noexcept;
 };
 

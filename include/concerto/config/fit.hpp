@@ -32,7 +32,7 @@ struct DataShape {
 };
 
 /// Returns `config` with the keys in `config.unnamed` chosen for data of this shape, rounded to three significant
-/// digits. Other keys are unchanged. Has no side effects.
+/// digits. Keys that the user has set are unchanged. Has no side effects.
 [[nodiscard]] Config fit_to_data(Config config, const DataShape& shape);
 
 /// Replaces model.loss = "auto" with "squared" or "softmax", and removes the keys of the other loss.
@@ -44,14 +44,15 @@ struct DataShape {
                                          const std::function<std::optional<double>(std::string_view key)>& earlier);
 
 /// Returns the configuration that the same explicitly set keys would give with the other value of `model.defaults`,
-/// before `fit_to_data`. Returns nothing if no key is set for which the two modes differ.
+/// before `fit_to_data`. Returns nothing unless `model.regularization` or `solver.learning_rate` is set, because the
+/// two modes differ only then.
 [[nodiscard]] std::optional<Config> with_other_defaults(Config config);
 
 /// Lists the data-dependent keys in which two configurations differ, as "model.biases = false instead of true, ...".
 [[nodiscard]] std::string describe_differences(const Config& config, const Config& other);
 
-/// Lists the keys that the user has not set and that affect this run, as "model.biases = true, model.regularization =
-/// 0.41, ...". Returns an empty string if there are none.
+/// Lists the keys in `config.unnamed` that affect this run, except `model.rank`, as "model.biases = true,
+/// model.regularization = 0.41, ...". Returns an empty string if there are none.
 [[nodiscard]] std::string describe_unnamed(const Config& config);
 
 }  // namespace concerto

@@ -113,7 +113,7 @@ struct SnapshotTarget {
 void load_snapshot(const Snapshot& snapshot, std::span<const SnapshotTarget> targets, ThreadPool& pool);
 
 /// Works like `load_snapshot`, but loads only `rows` of each target. The ranges must be in ascending order. Only the
-/// pieces that contain these rows are read.
+/// pieces that contain these rows are verified, and little else is read.
 void load_snapshot_rows(const Snapshot& snapshot, std::span<const SnapshotTarget> targets,
                         std::span<const RowRange> rows, ThreadPool& pool);
 
@@ -123,7 +123,7 @@ using SnapshotTargets = std::function<std::vector<SnapshotTarget>(const Snapshot
 
 /// Loads the newest intact checkpoint that is not set aside, with a warning for each newer one that fails. Returns
 /// nothing if the folder has no checkpoints. If none can be loaded, throws Error{kIo} if one of them had an I/O error,
-/// and otherwise Error{kCorrupt}. An exception from `resolve_tune_outputs` ends the search.
+/// and otherwise Error{kCorrupt}. An exception from `targets_of` ends the search.
 [[nodiscard]] std::optional<Snapshot> restore_snapshot(const std::filesystem::path& folder,
                                                        const SnapshotTargets& targets_of, ThreadPool& pool,
                                                        const Log& log);

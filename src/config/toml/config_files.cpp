@@ -67,7 +67,7 @@ config::Value number_or_text(const std::string& text) {
 
 void add_flag(const config::KeyFlag& flag, config::ConfigBuilder& given) {
   const std::string where = fmt::format("{} {}", flag.flag, config::one_line(flag.value));
-  // A flag for a test file or a test split replaces the other kind in the file.
+  // A test file and a test split exclude each other, so a flag for one discards an earlier setting of the other.
   if (flag.key == "data.test") given.reset("data.split", where);
   if (flag.key == "data.split.test") given.reset("data.test", where);
   const bool is_text = bare_word_mode(config::find_rule(flag.key)) == BareWords::kText;

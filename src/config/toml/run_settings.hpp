@@ -36,8 +36,8 @@ struct RunConfig {
 [[nodiscard]] bool is_configuration(const std::filesystem::path& input, bool if_empty);
 
 /// Combines all settings into one configuration. An input that is not a configuration file becomes `data.train`, which
-/// is required for every `use`. If no objective is set, `look` is called to find out what kind of values the data has.
-/// Throws the same errors as `load_config`.
+/// is required for every `use`. If neither `model.objective` nor `data.events` is set, `look` is called to find out
+/// what kind of values the data has. `look` may be empty. Throws the same errors as `load_config`.
 [[nodiscard]] RunConfig load_run_config(const RunSettings& settings, ConfigUse use = ConfigUse::kTraining,
                                         const std::function<ValueKind(const Config&)>& look = {});
 

@@ -12,8 +12,8 @@ namespace concerto::model {
 /// A metadata key that identifies a Parquet file as an export.
 inline constexpr const char* kExportMark = "concerto.export";
 
-/// Writes the export, keeping at most about `window_bytes` of factors in memory. An existing file is replaced only if
-/// it is an earlier export.
+/// Writes the export. User factors that are read on demand are gathered about `window_bytes` at a time. An existing
+/// file is replaced only if it is an earlier export.
 void export_parquet(const Model& model, const std::filesystem::path& path, std::uint64_t window_bytes);
 
 }  // namespace concerto::model

@@ -1,4 +1,5 @@
-// Vectors for an inner-product index. The inner product of a user's and an item's vector is the model's score.
+// Vectors for an inner-product index. The inner product of a user's and an item's vector is the model's score. For a
+// model without biases, it omits the mean rating, which does not affect the ranking.
 #pragma once
 
 #include "concerto/model/model.hpp"

@@ -140,8 +140,7 @@ std::uint64_t in_memory_test_bytes(const Preparation& task) {
                                                                       : 3 * predict_part_bytes(task.data.test, true);
 }
 
-/// Handles a `shortage` during spilling. Returns if the data may fit in memory after all, and otherwise throws
-/// Error{kOutOfMemory}.
+/// Handles a `shortage` during spilling. Throws Error{kOutOfMemory} unless the data may fit in memory after all.
 void require_room_without_spilling(const Preparation& task, const MemoryShortage& shortage) {
   const DataConfig& data = task.data;
   release_freed_memory();

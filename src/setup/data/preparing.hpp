@@ -1,5 +1,5 @@
-// Converts a data file to a prepared directory. The work is done in memory if the data is sure to fit, and is otherwise
-// spilled to disk. Both strategies give bit-identical directories.
+// Converts a data file to a prepared directory. The data is spilled to disk if it may not fit in memory and its format
+// allows that, and is otherwise prepared in memory. Both strategies give bit-identical directories.
 #pragma once
 
 #include <filesystem>
@@ -22,8 +22,8 @@ struct Preparation : Loader {
 /// Returns true if the workers of `team` can share the work. This is a collective.
 [[nodiscard]] bool can_prepare_together(const Preparation& task, const data::Team& team);
 
-/// Writes the directory in this process, and returns its record for check_data. Throws the errors of the loader and of
-/// Dataset::write. Error{kOutOfMemory} names the memory that would do.
+/// Writes the directory in this process, and returns its record for `check_data`. Throws the errors of `Loader` and of
+/// `Dataset::write`. The message of an Error{kOutOfMemory} says how much memory is needed.
 DataRecord prepare(const Preparation& task);
 
 /// Writes the directory like `prepare`, but always spills to disk. A team writes the directory in parts, which are

@@ -23,7 +23,7 @@ struct VersionFacts {
 struct VersionList {
   std::optional<std::string> current;
   std::string problem;                 ///< The error if the current version cannot be determined.
-  std::vector<VersionFacts> versions;  ///< Sorted by the time of training, then by name.
+  std::vector<VersionFacts> versions;  ///< Sorted by the time of training or last change, then by name.
 };
 
 /// Lists the versions in `directory`, reading only their manifests. Throws Error{kBadInput} if it is not a directory of

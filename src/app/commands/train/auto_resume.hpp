@@ -9,9 +9,9 @@
 namespace concerto {
 
 /// Decides whether to resume. Only one process calls this, after the data is loaded and before any setting is derived
-/// from the data. If the checkpoints do not match `run`, it clears `run.resumes` and sets `run.spared_checkpoint`. It
-/// changes no file, because the run may still be rejected. Throws Error if the checkpoint directory is unreadable or in
-/// use by another run.
+/// from the data. It clears `run.resumes` if there is no matching checkpoint of an unfinished run, and then sets
+/// `run.spared_checkpoint` if there are checkpoints to replace. It changes no checkpoint, because the run may still be
+/// rejected. Throws Error if the checkpoint directory is unreadable or in use by another run.
 void prepare_auto_resume(TrainRun& run, const Dataset& train, const SharedHeldOut& validation);
 
 }  // namespace concerto

@@ -260,8 +260,8 @@ void DistributedPublisher::finish_snapshots(const Roster& roster, RankSteps& ste
   SnapshotFacts facts;
   steps.work_together([&] { snapshots_->wait(); });
   steps.work_together([&] { facts = snapshots_->finish(); });
-  // Report the totals of the longest-serving worker, unless they are smaller, as they are if the coordinator writes
-  // checkpoints alone.
+  // A coordinator that joined late has counted only part of the run, so report the totals of the longest-serving worker
+  // if they are larger. They are smaller if the coordinator writes the checkpoints alone.
   if (const Rank eldest = training_.eldest(roster); eldest != 0) {
     facts.bytes = std::max(facts.bytes, all_gather_values(steps, facts.bytes)[eldest]);
     facts.seconds = std::max(facts.seconds, all_gather_values(steps, facts.seconds)[eldest]);

@@ -23,7 +23,9 @@ struct TrainRun : TrainingSetup {
   bool resumes_automatically = false;  ///< If set, `resumes` is true until `prepare_auto_resume` has decided.
   std::string page{};
   monitor::JobWatch* watch = nullptr;  ///< The progress record for the HTML page and the metrics endpoint, or null.
-  std::optional<std::string> spared_checkpoint{};  ///< The argument for `RunSnapshots::replace_earlier_run`.
+  /// If this has a value, the checkpoints of the earlier run are removed, except that the one with this name is set
+  /// aside. See `RunSnapshots::replace_earlier_run`.
+  std::optional<std::string> spared_checkpoint{};
   Clock::time_point begin = Clock::now();
 
   [[nodiscard]] double seconds() const { return std::chrono::duration<double>(Clock::now() - begin).count(); }

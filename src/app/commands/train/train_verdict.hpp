@@ -13,7 +13,8 @@ namespace concerto {
 struct ModelVerdict {
   Publication publication;
   std::optional<MetricValues> test;  ///< The test metrics that the decision was based on.
-  std::string trained_json;          ///< The model's provenance, with the time of the decision.
+  /// The coordinator's copy of the model's provenance, so that all workers record the same time.
+  std::string trained_json;
 };
 
 [[nodiscard]] std::string encode_verdict(const ModelVerdict& verdict);

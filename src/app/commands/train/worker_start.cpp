@@ -32,8 +32,8 @@ namespace concerto {
 
 namespace {
 
-/// Sets `replication.leases_between_epochs`. At the consistency level "strong", leases move between epochs if the users
-/// are partitioned, and within epochs otherwise.
+/// Sets `replication.leases_between_epochs`. With leased placement at the fixed consistency level "strong", leases move
+/// between epochs if the layout is partitioned and the solver solves whole rows. Otherwise they move within epochs.
 void choose_lease_timing(TrainingSetup& setup, const Dataset& train, Rank founders) {
   ReplicationConfig& replication = setup.config.replication;
   if (replication.placement != "leased" || replication.level != "strong" || replication.control != "fixed") return;
@@ -297,7 +297,8 @@ void WorkerStart::inspect_checkpoints() {
                       job_.world_size);  // This affects the defaults that a checkpoint is compared with.
   if (run_.resumes_automatically) {
     prepare_auto_resume(run_, data.train, data.validation);
-    // `began_warm` is already set on the initial rank 0, which did this before the rendezvous.
+    // Setting `began_warm` is part of `continue_from`, which the initial rank 0 has already called before the
+    // rendezvous.
   } else if (run_.resumes && !run_.began_warm) {
     run_.continue_from(settings_of_checkpoint(run_.config.output.snapshots));
   }

@@ -101,7 +101,7 @@ DataConfig data_config_to_store(DataConfig data, FileFormat format, const ReadAs
   if (format == FileFormat::kAdjacency) data.format = "adjacency";
   const bool has_names = read_as.has_header && !has_column_numbers(read_as.columns);
   if (!has_names) return data;
-  // If so, store the column names instead, because they also identify the header.
+  // An explicit `header = "yes"` is replaced by the column names, because they also identify the header.
   const bool is_told = data.header == "yes";
   const auto name = [&](std::string& wanted, const std::string& found) {
     if ((is_told || read_as.is_by_contents || !wanted.empty()) && !(wanted == "none" && found.empty())) wanted = found;

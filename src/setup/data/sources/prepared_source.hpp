@@ -59,8 +59,8 @@ struct PreparedSource {
   DataRecord record;  ///< Default-constructed if `has_record` is false.
 };
 
-/// Throws Error{kBadInput} if duplicates in `part` were merged by a rule other than `wanted`. `name` is the directory's
-/// path.
+/// Throws Error{kBadInput} if duplicates in `part` were merged by a rule other than `wanted`, and the difference
+/// matters to the run. `name` is the directory's path.
 void require_same_merging(const PreparedSource& source, PreparedPart part, const std::string& name, Duplicates wanted,
                           bool uses_values);
 

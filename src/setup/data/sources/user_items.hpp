@@ -19,7 +19,7 @@ namespace concerto {
 [[nodiscard]] HeldOut pairs_in_rows(const RawRatings& ratings, const IdMap& users, const IdMap& items,
                                     ThreadPool& pool);
 
-/// Returns an id map of the ids in `column`, except those for which `is_ignored_file_name` returns true.
+/// Returns an id map of the ids in `column`, except those for which `is_left_out` returns true.
 [[nodiscard]] IdMap id_map_of_column(const IdColumn& column,
                                      const std::function<bool(const std::string&)>& is_left_out = {});
 
