@@ -297,8 +297,7 @@ void WorkerStart::inspect_checkpoints() {
                       job_.world_size);  // This affects the defaults that a checkpoint is compared with.
   if (run_.resumes_automatically) {
     prepare_auto_resume(run_, data.train, data.validation);
-    // Setting `began_warm` is part of `continue_from`, which the initial rank 0 has already called before the
-    // rendezvous.
+    // `began_warm` has a value once `continue_from` has been called. The initial rank 0 calls it before the rendezvous.
   } else if (run_.resumes && !run_.began_warm) {
     run_.continue_from(settings_of_checkpoint(run_.config.output.snapshots));
   }
