@@ -35,8 +35,8 @@ struct ThreadChoice {
 /// at least 1. This function has no side effects.
 [[nodiscard]] ThreadChoice choose_threads(const Processors& processors, unsigned ranks = 1);
 
-/// Returns the count that `choose_threads` gives this process if it runs alone. A thread setting of 0 always means this
-/// count.
+/// Returns the count that `choose_threads` gives this process if it runs alone. This is the size of a thread pool that
+/// is created with 0 threads.
 [[nodiscard]] unsigned default_threads();
 
 }  // namespace concerto

@@ -3,8 +3,8 @@
 // the plaintext. Each encrypted file has its own key, which is stored in its header, encrypted with the at-rest key
 // (see at_rest_key.hpp). The at-rest key can therefore be changed without rewriting the content.
 //
-// All errors include the path. They have the code kIo for I/O failures, kCorrupt for encrypted data that was modified,
-// reordered or truncated, and kBadInput for a missing key.
+// Errors about a file include its path. They have the code kIo for I/O failures, kCorrupt for encrypted data that was
+// modified, reordered or truncated, kBadInput for a missing key, and kUnsupported for an unknown encryption format.
 #pragma once
 
 #include <array>
@@ -58,8 +58,8 @@ class StoredInput {
   void read_at(std::uint64_t offset, std::span<std::byte> bytes) const;
   /// Returns raw bytes of the file as they are stored. They must stay valid until the next call.
   using Fetch = std::function<std::span<const std::byte>(std::uint64_t offset, std::size_t count)>;
-  /// Reads from an encrypted file, but gets the raw bytes from `fetch`. Each call of `fetch` requests as many whole
-  /// chunks as fit in `most` bytes, and at least one.
+  /// Reads from an encrypted file, but gets the raw bytes from `fetch`. Each call of `fetch` requests whole chunks: at
+  /// least one, and otherwise no more than fit in `most` bytes.
   void read_at(std::uint64_t offset, std::span<std::byte> bytes, const Fetch& fetch, std::size_t most) const;
 
   [[nodiscard]] std::string text() const;

@@ -36,8 +36,9 @@ struct Response {
   [[nodiscard]] bool has_expired_token() const;
 };
 
-/// Sends a request to S3. Switches to the bucket's region, follows redirects, and renews rejected credentials as
-/// needed. Thread-safe. Throws `storage::TemporaryError` if no complete response arrives.
+/// Sends a request to S3. Switches to the bucket's region, follows safe redirects, and renews rejected credentials as
+/// needed. Thread-safe. If no complete response arrives, throws `storage::TemporaryError`, or a plain Error if a retry
+/// cannot help, as with an untrusted certificate.
 [[nodiscard]] Response send(const Request& request);
 /// Posts `form` to STS, signed with the credentials of `caller`. `place` is the location reported in errors.
 [[nodiscard]] Response send_to_sts(const Fields& form, const Credentials& caller, const std::string& place);

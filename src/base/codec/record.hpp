@@ -64,7 +64,8 @@ class RecordEncoder {
   }
   /// Writes a string or a vector of numbers that ends the record, and therefore needs no length.
   void to_end(const auto& values) { append_array(bytes_, values); }
-  /// Writes a flag that ends the record, and only if it is set, so that a record without it keeps its earlier bytes.
+  /// Writes a flag that ends the record, but only if it is set. If it is not set, the record is encoded as if it had no
+  /// such field.
   void last_flag(bool flag) {
     if (flag) put(true);
   }
@@ -179,7 +180,7 @@ class RecordDecoder {
   [[nodiscard]] bool is_at_end() const noexcept { return rest().empty(); }
   /// Returns whether all fields were valid and no bytes are left over.
   [[nodiscard]] bool is_whole() const noexcept { return ok() && is_at_end(); }
-  /// Throws Error{kCorrupt} with the place `where` unless is_whole().
+  /// Throws Error{kCorrupt} with the location `where` unless `is_whole` returns true.
   void require_whole(const std::string& where) const {
     if (!is_whole())
       throw Error(ErrorCode::kCorrupt, "the data is corrupt or was written by a different version of concerto", where);
@@ -239,7 +240,7 @@ struct RecordCodec {
     fields(decoder, record);
     return decoder.is_whole() ? std::optional(std::move(record)) : std::nullopt;
   }
-  /// Throws Error{kCorrupt} with the place `where` unless the bytes are exactly one valid record.
+  /// Decodes a record. Throws Error{kCorrupt} with the location `where` unless the bytes are exactly one valid record.
   [[nodiscard]] Record decode_or_throw(const auto& bytes, const std::string& where) const {
     RecordDecoder<Format> decoder(bytes);
     Record record{};

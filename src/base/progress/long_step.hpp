@@ -13,7 +13,8 @@ namespace concerto {
 /// A step that is under way. If steps are nested, the outermost one is shown.
 class LongStep {
  public:
-  /// `advice` is logged once if the step will take more than a minute.
+  /// `advice` is logged once if the step is estimated to take more than six intervals of the `StepLog`, which is one
+  /// minute by default.
   explicit LongStep(std::string name, std::string advice = {});
   ~LongStep();
   LongStep(const LongStep&) = delete;

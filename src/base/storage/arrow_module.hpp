@@ -26,9 +26,10 @@ struct ParquetColumn {
   enum class Content : std::uint8_t { kNumber, kTime, kText, kList };
   std::string name;
   Content content = Content::kText;
-  std::uint64_t vector_values = 0;  ///< The number of floats in a column of flat lists.
-  std::string field{};              ///< The name of the top-level field that contains the column.
-  std::string stored_type{};        ///< The type of its values as Arrow prints it, such as "uint64".
+  /// The total number of values if the column holds flat lists of floating-point numbers, and otherwise 0.
+  std::uint64_t vector_values = 0;
+  std::string field{};        ///< The name of the top-level field that contains the column.
+  std::string stored_type{};  ///< The type of its values as Arrow prints it, such as "uint64".
 };
 
 class ParquetReader {

@@ -29,8 +29,9 @@ class ListingCache {
 void forget_listings();
 
 /// Pins the files of a table to their listed versions. Pass them in the order in which they will be read. Until this
-/// thread's `ListingCache` is destroyed, opening one of them gives the listed version or an error, and prefetches the
-/// next few. This also applies to other threads, unless they have their own cache.
+/// thread's `ListingCache` is destroyed, opening one of them gives the listed version or an error, and opening them in
+/// order prefetches the next few. This also applies to other threads, unless they have their own cache. Does nothing if
+/// this thread has no cache.
 void pin_objects(std::span<const std::filesystem::path> files);
 /// Opens objects concurrently, and keeps them in this thread's `ListingCache`.
 void prefetch_objects(std::span<const std::filesystem::path> files);

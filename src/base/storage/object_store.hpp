@@ -58,7 +58,7 @@ struct StoreLimits {
   std::size_t max_parts = 10'000;
 };
 
-/// Each call is one request, without retries (see requests.hpp).
+/// The client of an object store. Calls do not retry after a `TemporaryError` (see `with_retries` in requests.hpp).
 class ObjectStore {
  public:
   virtual ~ObjectStore() = default;

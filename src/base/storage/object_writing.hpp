@@ -38,7 +38,7 @@ void update_file_atomically(const std::filesystem::path& path, const std::functi
 /// a real write would cause. For a directory, it also tests conditional writes with a temporary `WriteClaim`.
 void require_writable(const std::filesystem::path& path, Kind kind);
 
-/// Removes an object, or a directory with its contents, if it exists.
+/// Removes an object, or a directory with its contents, if it exists. Does nothing if `address` is a whole bucket.
 void remove_objects(const std::string& address);
 
 }  // namespace concerto::storage

@@ -7,7 +7,8 @@
 #include <string>
 #include <vector>
 
-/// Declares a member with the name and the type of a C function. It follows a SharedLibrary member named `library`.
+/// Declares a member that points to the C function `name`, and looks the function up. The enclosing class must first
+/// declare a `SharedLibrary` member named `library`.
 #define CONCERTO_LIBRARY_FUNCTION(name) \
   decltype(&::name) name = library.function<decltype(&::name)>(#name)  // NOLINT(bugprone-macro-parentheses)
 
@@ -27,8 +28,9 @@ class SharedLibrary {
   /// Tries to load `file`. A name without a directory is looked up on the loader's default path.
   explicit SharedLibrary(const std::filesystem::path& file, Mode mode = Mode::kLocal);
 
-  /// Loads the first of `names` on the default path, then in the folders of the CUDA toolkits and of NVIDIA's Python
-  /// package `package`. `open` replaces the plain attempt to load a file. If none loads, problem() lists the places.
+  /// Loads the first of `names` that is found. Searches the default path first, and then the folders of the CUDA
+  /// toolkits and of NVIDIA's Python package `package`. If `open` is given, it is called to load each candidate. If
+  /// none loads, the `problem` of the result lists the places that were searched.
   [[nodiscard]] static SharedLibrary search(const std::vector<std::string>& names, const std::string& package,
                                             const Opener& open = {});
   /// Loads `path`, or searches if it is empty. Throws Error{kUnsupported} if that fails.
