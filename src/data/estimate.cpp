@@ -18,8 +18,8 @@ namespace {
 /// Real compressed files take 2.5 to 4 bytes per interaction. Using the upper end keeps the estimate low.
 constexpr std::uint64_t kCompressedBytesPerEntry = 4;
 
-/// Returns 1, unless the line has more than four whitespace-separated integers. Such a line is an adjacency list, `user
-/// item item ...`, with one interaction per item.
+/// Returns 1, unless the line consists of more than four whitespace-separated integers. Such a line is an adjacency
+/// list (user, item, item, ...) with one interaction per item.
 std::uint64_t entries_in_line(std::string_view line) {
   constexpr std::uint64_t kMostColumns = 4;
   const auto is_blank = [](char character) { return character == ' ' || character == '\t' || character == '\r'; };

@@ -18,8 +18,8 @@ namespace concerto::data {
 void merge_spellings(IdColumn& column, const IdMap& known);
 
 /// Returns a map of string labels with the same rows as `ids`, in which each of `spellings` replaces the id that it
-/// matches. Any other id takes a spelling from the sorted list `written` if it appears there only in different
-/// spellings.
+/// matches. The sorted list `written` supplies spellings for the remaining ids, except for an id that it also contains
+/// as spelled in `ids`.
 [[nodiscard]] IdMap with_spellings(const IdMap& ids, const std::vector<std::string>& spellings,
                                    const std::vector<std::string>& written = {});
 

@@ -20,7 +20,7 @@ struct IdList {
 /// Reads a list of users or items, and looks them up in `known`. The file may have one id per line, have all ids on one
 /// line, or be a table. In a table, the id column is chosen by its name, or else as the column with the most distinct
 /// ids from `known`. The same compressions and encodings are supported as for data files. The file may be empty or
-/// contain only unknown ids. Memory use is proportional to the size of the text.
+/// contain only unknown ids. Memory use can grow with the size of the text.
 ///
 /// Throws Error{kBadInput} with the file name if the id column is ambiguous, and Error{kIo} if reading fails.
 [[nodiscard]] IdList read_id_list(const std::filesystem::path& path, const IdMap& known, Side side);

@@ -29,7 +29,7 @@ namespace {
 class CompressedSource final : public ByteSource {
  public:
   /// `kind` is the name of the format in messages. Reading throws Error{kBadInput} if the output exceeds both 64 MiB
-  /// and `max_expansion` times the compressed input read so far.
+  /// and `most_expansion` times the compressed input read so far.
   CompressedSource(const std::filesystem::path& path, std::string kind, std::unique_ptr<Decoder> decoder,
                    std::uint64_t most_expansion);
 

@@ -50,7 +50,7 @@ class ZipStream {
   [[nodiscard]] std::uint64_t left() const noexcept { return left_; }
   /// Verifies the checksum after the last byte. Throws Error{kCorrupt} if it differs or bytes are left.
   void finish();
-  /// Returns "FILE: MEMBER", the place for error messages.
+  /// Returns "FILE: MEMBER", the location for error messages.
   [[nodiscard]] const std::string& where() const noexcept { return where_; }
 
  private:
@@ -63,7 +63,8 @@ class ZipStream {
   std::unique_ptr<zip_file, int (*)(zip_file*)> member_;
 };
 
-/// Returns an archive of deflated members, given as pairs of name and content. Equal members give identical bytes.
+/// Returns an archive of deflated members, given as pairs of name and content. The same members always give a
+/// bit-identical archive.
 [[nodiscard]] std::string make_zip_archive(std::span<const std::pair<std::string, std::string>> members);
 
 }  // namespace concerto::data

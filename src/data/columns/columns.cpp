@@ -216,7 +216,9 @@ void ColumnChooser::assign_third_column(ColumnAssignment& places) const {
 bool ColumnChooser::has_row_names() const {
   const unsigned first = order_.front();
   const bool counts = is_row_counter(table_, first) && digits_value(table_.lines.front()[first]) <= 1U;
-  if (table_.names.empty()) {  // With row numbers, ids appear in the value position, or values in the time position.
+  // Row numbers shift the other columns, so the third holds ids instead of values, or the fourth holds values instead
+  // of times.
+  if (table_.names.empty()) {
     return counts && (order_.size() == 3 ? most_cells_match(table_, order_[2], is_long_number)
                                          : order_.size() == 4 && !holds_times(table_, order_[3]));
   }
@@ -376,7 +378,7 @@ void ColumnChooser::replace_row_key_item() {
   const bool is_generic = name_key(name(chosen)).find("item") != std::string::npos;
   const bool names_products = has_word_of(name(rival), "product productid sku asin isbn article stock stockcode");
   const bool are_synonyms = is_generic && names_products;
-  places_.is_by_contents = are_synonyms;  // The contents of a smaller file might decide otherwise.
+  places_.is_by_contents = are_synonyms;  // Another file with the same header might lead to the other choice.
   if (table_.lines.size() < kMinReliableLines) return;
   const bool is_counter = is_row_counter(table_, chosen) ||
                           (is_order_line_counter(table_, chosen) && !is_determined_by(table_, rival, chosen));

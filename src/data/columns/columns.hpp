@@ -21,9 +21,10 @@ struct ColumnAssignment {
   unsigned item = 1;
   unsigned value = kNoColumn;
   unsigned time = kNoColumn;
-  bool is_by_position = false;          ///< Whether the user and item were chosen by position alone.
-  bool has_events = false;              ///< Whether the column `value` holds event types.
-  bool is_by_contents = false;          ///< Whether the contents of the columns overruled their names.
+  bool is_by_position = false;  ///< Whether the user and item were chosen by position alone.
+  bool has_events = false;      ///< Whether the column `value` holds event types.
+  /// Whether the contents of the columns overruled their names, or could do so in another file.
+  bool is_by_contents = false;
   std::vector<std::string> warnings{};  ///< Warnings about guesses, and about columns that are not used.
 
   [[nodiscard]] std::string advice() const;
@@ -42,8 +43,8 @@ struct TableSample {
   /// Whether the table is a data frame. Messages then suggest Python arguments instead of command-line options.
   bool is_in_memory = false;
   std::vector<unsigned> lists{};  ///< The columns that hold lists. `lines` has only their first elements.
-  /// The columns that come from partition folder names. They have lower priority than the table's own columns, and get
-  /// no role by position.
+  /// The columns that come from partition folder names. They have lower priority than the table's own columns, and
+  /// normally get no role by position.
   std::span<const std::string> partitions{};
   /// The weights of event types. If there are any, a column of event types replaces the value column.
   EventWeights events{};
@@ -61,7 +62,8 @@ inline constexpr std::string_view kNoValueColumn = "none";
 /// True if `settings` choose any column. `kNoValueColumn` does not choose one.
 [[nodiscard]] bool selects_columns(const ColumnNames& settings);
 
-/// Returns whether `line` contains every column name used in `settings`, and at least one. Such a line is the header.
+/// Returns whether `line` is the header according to `settings`. It must contain at least one configured column name,
+/// and all those of the user, item, value and time columns.
 [[nodiscard]] bool contains_configured_names(const Fields& line, const ColumnNames& settings);
 
 /// Returns the name of a column, or its one-based number if it has no name.

@@ -33,7 +33,7 @@ using rng::mix_bits;
 class ColumnHashes {
  public:
   explicit ColumnHashes(const IdColumn& column);
-  /// For a column whose labels are kept elsewhere. `labels` has the hash of each.
+  /// Creates the mapping for a column whose labels are kept elsewhere. `labels` holds the hash of each label.
   ColumnHashes(const IdColumn& column, std::vector<std::uint64_t> labels)
       : first_(column.first_index.value_or(0)), labels_(std::move(labels)) {}
   [[nodiscard]] std::uint64_t operator()(std::uint32_t value) const noexcept {

@@ -20,7 +20,8 @@ using EventPosition = std::uint64_t;
 /// How far a reader has read a store. If the database loses commits, it reuses their positions but never their stamps.
 struct EventCursor {
   EventPosition position = 0;
-  std::optional<std::int64_t> stamp{};  ///< The time of the last commit read. Models of version 0.4 lack it.
+  /// The time of the last commit read, in microseconds since 1970. Models of version 0.4 lack it.
+  std::optional<std::int64_t> stamp{};
 
   auto operator<=>(const EventCursor&) const = default;
 };
@@ -63,7 +64,8 @@ struct OlderEvents {
 /// The latest erasure of a user.
 struct Erasure {
   EventPosition position = 0;
-  /// If the user has had events since the erasure, the last position of the first such write. Otherwise 0.
+  /// If the user has had events since the erasure, the last position of the batch of events that contained the first of
+  /// them. Otherwise 0.
   EventPosition returned = 0;
   bool is_merge = false;  ///< Whether the id was only merged into another one, and was never erased on request.
 

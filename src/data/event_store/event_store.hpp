@@ -53,9 +53,9 @@ class EventStore {
 
   /// Returns the state of the store without erasures and writers. Its `common` position is relative to `known`.
   [[nodiscard]] EventState bounds(const EventCursor& known = {});
-  /// Visits, in order, the events after the common position with `known`, up to `last`. Returns the state with the
-  /// erasures from the same snapshot. `Merges::kNew` omits the merges before the common position, which are numerous
-  /// and only matter for data files.
+  /// Visits, in order, the events after the common position with `known` (see `EventState::common`), up to `last`.
+  /// Returns the state with the erasures from the same snapshot. `Merges::kNew` omits the merges before the common
+  /// position, which are numerous and only matter for data files.
   EventState read(const EventCursor& known, EventPosition last, const EventVisitor& visit,
                   Merges merges = Merges::kAll);
   /// Returns the changes after `known` and the common positions of `models`, all from one snapshot.

@@ -11,8 +11,9 @@ namespace concerto {
 class IdCipher {
  public:
   IdCipher() = default;
-  /// Decrypts a secret that was returned by `wrapped`, using an at-rest key available to this process. Throws
-  /// Error{kBadInput} with the location `where` if that key is missing.
+  /// Decrypts a secret that was returned by `wrap_secret`, using an at-rest key available to this process. Throws
+  /// Error{kBadInput} with the location `where` if that key is missing. An empty `wrapped` means that there is no
+  /// secret.
   IdCipher(const std::string& wrapped, const std::string& where);
   [[nodiscard]] static IdCipher generate();
 

@@ -29,8 +29,8 @@ class EventValues {
   /// everything that `why_unusable` checks.
   [[nodiscard]] std::string why_not_trainable(const StoredEvent& event) const;
   [[nodiscard]] bool is_beyond_limit(const StoredEvent& event) const;
-  /// Returns the value of an event, or nothing if it has a problem or its type is skipped. A value given in the event
-  /// itself is clamped to the magnitude `limit`.
+  /// Returns the value of an event, or nothing if it is unusable (see `why_unusable`) or its type is skipped. A value
+  /// given in the event itself is clamped to the magnitude `limit`.
   [[nodiscard]] std::optional<float> value_of(const StoredEvent& event) const;
 
  private:

@@ -1,4 +1,4 @@
-// See amounts.hpp.
+// Parses amounts and converts between their units (see amounts.hpp).
 #include "data/features/amounts.hpp"
 
 #include <algorithm>

@@ -1,4 +1,4 @@
-// See cells.hpp.
+// Parses and splits the cells of a feature file (see cells.hpp).
 #include "data/features/cells.hpp"
 
 #include <algorithm>

@@ -14,8 +14,8 @@ namespace concerto {
 /// Parses a finite number, which may have a currency sign, a percent sign and thousands separators. True and false give
 /// 1 and 0, and a date that begins with the year gives the days since 1970.
 ///
-/// This function parses the elements of embeddings and the numbers of version 1 encodings, so its behavior must not
-/// change. See column_numbers.hpp for other columns.
+/// This function parses the elements of embeddings and the numbers of older models (see
+/// `FeatureEncoding::is_first_version`), so its behavior must not change. See column_numbers.hpp for other columns.
 [[nodiscard]] std::optional<float> parse_cell_number(std::string_view cell);
 
 /// Packs a list of floating-point numbers into a cell, which consists of the byte 0xFF (never used in UTF-8) and the

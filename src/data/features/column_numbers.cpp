@@ -1,4 +1,4 @@
-// See column_numbers.hpp.
+// Detects the number or date format of a feature column, and parses its cells (see column_numbers.hpp).
 #include "data/features/column_numbers.hpp"
 
 #include <algorithm>

@@ -1,4 +1,4 @@
-// See column_roles.hpp.
+// Parses and looks up the settings that assign roles to feature columns (see column_roles.hpp).
 #include "data/features/column_roles.hpp"
 
 #include <algorithm>

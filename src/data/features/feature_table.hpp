@@ -50,7 +50,8 @@ struct FeatureColumn {
   }
 };
 
-/// A column with at most this many distinct numbers gets one knot for each of them.
+/// A numeric column is encoded by interpolating between reference values, called knots. If it has at most this many
+/// distinct numbers, each of them becomes a knot.
 inline constexpr std::size_t kMaxExactKnots = 32;
 
 /// Returns whether `numbers` are continuous measurements rather than ids, codes or dates, which means that there are

@@ -1,4 +1,5 @@
-// See id_column.hpp. String ids rarely match by chance, but any column of small integers matches some integer ids.
+// Scores the columns of a feature file as candidates for the id column (see id_column.hpp). String ids rarely match by
+// chance, but any column of small integers matches some integer ids.
 #include "data/features/id_column.hpp"
 
 #include <algorithm>

@@ -1,4 +1,4 @@
-// See long_rows.hpp.
+// Detects feature tables in long format, and converts them to ordinary columns (see long_rows.hpp).
 #include "data/features/long_rows.hpp"
 
 #include <algorithm>

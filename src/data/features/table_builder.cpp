@@ -1,4 +1,4 @@
-// See table_builder.hpp.
+// Collects the cells of a feature file, and assigns them to ids (see table_builder.hpp).
 #include "data/features/table_builder.hpp"
 
 #include <algorithm>
@@ -68,7 +68,7 @@ void inherit_product_fields(std::vector<FeatureColumn>& columns, std::size_t id_
 }
 
 /// Returns whether `cells` look like embeddings, which are long lists of floating-point numbers of equal length. Other
-/// such lists may be tags, so they are stored as text with all their digits.
+/// lists of numbers may be tags, so they are stored as text with all their digits.
 bool holds_vectors(const data::Cells& cells, std::size_t rows) {
   constexpr std::size_t kShortestVector = 8;
   constexpr double kFirstInexactFloat = 0x1p24;

@@ -49,8 +49,8 @@ simdjson::error_code json_scalar_text(json::value& value, json::json_type type, 
 constexpr std::size_t kNoElement = std::numeric_limits<std::size_t>::max();
 
 /// Walks through the values of one object. For each path for which `visitor.wants(path)` holds, it calls
-/// `visitor.take(path, text, element)` for a string or number, `visitor.take_nested(path, element)` for an array within
-/// an array, and `visitor.end_array(path, length)` after the elements of an array.
+/// `visitor.take(path, text, element)` for a scalar, `visitor.take_nested(path, element)` for an array within an array,
+/// and `visitor.end_array(path, length)` after the elements of an array.
 template <class Visitor>
 class JsonWalk {
  public:

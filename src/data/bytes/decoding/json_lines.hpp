@@ -29,8 +29,8 @@ struct JsonField {
   bool is_list = false;   ///< Whether this is an array, or a field of the objects in an array.
 };
 
-/// Returns all fields of `text` that hold strings, numbers or arrays, in order of first appearance. A MongoDB wrapper
-/// such as {"$oid": "..."} is treated as the value that it contains.
+/// Returns the fields of `text` that hold scalars or arrays, in order of first appearance. The nesting depth and the
+/// number of fields are limited. A MongoDB wrapper such as {"$oid": "..."} is treated as the value that it contains.
 [[nodiscard]] std::vector<JsonField> json_fields(std::string_view text);
 
 /// Converts `text` as `JsonLinesSource` would, and stops at the first incomplete or invalid line.

@@ -38,7 +38,8 @@ std::vector<std::uint64_t> hashes_up_to(std::uint64_t limit, const CompressedRow
   return all;
 }
 
-/// Returns a threshold below which about twice the sample size of `entries` random hashes are expected to fall.
+/// Returns a threshold such that, of `entries` random hashes, about twice the sample size are expected to fall below
+/// it.
 std::uint64_t estimate_hash_threshold(EntryIndex entries) {
   const EntryIndex wanted = 2 * PairSample::kMost;
   return entries <= wanted ? kNoLimit : kNoLimit / entries * wanted;
