@@ -11,8 +11,8 @@ namespace concerto::cpu {
 
 inline constexpr std::size_t kMostBlockEntries = 32;
 
-/// Returns the number of interactions that a pass processes as one block. It is a multiple of eight, chosen so that the
-/// block's fixed rows take about 8 KB in fp32.
+/// Returns the number of interactions that a pass processes as one block. It is a multiple of eight from 8 to
+/// `kMostBlockEntries`. Within that range, it is chosen so that the block's fixed rows take about 8 KB in fp32.
 [[nodiscard]] constexpr std::size_t block_entries(std::size_t width) noexcept {
   return std::clamp<std::size_t>(2048 / width / 8 * 8, 8, kMostBlockEntries);
 }

@@ -18,8 +18,8 @@ struct ScheduledTile {
   std::uint32_t earlier_in_column = 0;
 };
 
-/// Returns all tiles in starting order, one anti-diagonal of the blocks at a time. Each stratum begins when the
-/// previous one is half done.
+/// Returns all tiles in starting order. Within each block, the tiles start one anti-diagonal at a time. If blocks have
+/// several tiles, each stratum begins when the previous one is about half done.
 std::vector<ScheduledTile> schedule_sgd_tiles(std::uint32_t tiles, std::span<const std::uint32_t> shifts) {
   const auto blocks = static_cast<std::uint32_t>(shifts.size());
   std::vector<ScheduledTile> turns;

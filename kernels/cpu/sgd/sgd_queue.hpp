@@ -1,9 +1,10 @@
 // Schedules the tiles of an SGD grid on threads. Private to kernels/cpu.
 //
-// If there are more threads than blocks in a stratum, each block is split into tiles. A block is ordered by user and
-// then by item, so a tile only has to wait for the tiles to its left and above it. It starts as soon as the earlier
-// tiles with its users or its items are done, without a barrier between strata. Every row therefore gets its updates in
-// the serial order of compute/sgd_order.hpp, and the result depends neither on the threads nor on the tiles.
+// If there are more threads than blocks in a stratum, blocks that are large enough are split into tiles. A block is
+// ordered by user and then by item, so a tile only has to wait for the tiles to its left and above it. It can start as
+// soon as the earlier tiles with its users or its items are done, without a barrier between strata. Every row therefore
+// gets its updates in the serial order of compute/sgd_order.hpp, and the result depends neither on the threads nor on
+// the tiles.
 #pragma once
 
 #include <cstddef>

@@ -9,7 +9,7 @@
 namespace concerto::cpu {
 
 std::vector<std::uint8_t> order_in_waves(std::span<SgdEntry> entries, RowRange items) {
-  constexpr std::uint32_t kLookBack = 1024;  // Only this many recent waves are searched for a free slot.
+  constexpr std::uint32_t kLookBack = 1024;  // The search for a user's first wave goes back at most this many waves.
   std::vector<std::uint32_t> wave_of(entries.size());
   std::vector<std::uint32_t> item_ready(items.size());
   std::vector<std::uint8_t> sizes(entries.size());

@@ -11,7 +11,8 @@ namespace concerto::cpu {
 
 /// Reorders a block's interactions into waves of up to `kSgdWave` that share no user or item, and returns the sizes of
 /// the waves. The input must be grouped by user, and its items must lie in `items`. The interactions of each user and
-/// item keep their order, so the result of SGD does not change. Takes linear time, and 16 bytes per interaction.
+/// item keep their order, so the result of SGD does not change. Takes linear time, and about 18 bytes of scratch memory
+/// per interaction.
 [[nodiscard]] std::vector<std::uint8_t> order_in_waves(std::span<SgdEntry> entries, RowRange items);
 
 }  // namespace concerto::cpu

@@ -27,8 +27,7 @@ struct alignas(16) ScoreTile {
 __device__ __forceinline__ unsigned loaded_row() {
   return threadIdx.x / 4;
 }
-/// Returns the first of the four left rows whose products this thread computes. `first_right` does so for the right
-/// rows.
+/// These two return the first of the four left rows, and of the four right rows, whose products this thread computes.
 __device__ __forceinline__ unsigned first_left() {
   return threadIdx.x % 16 * 4;
 }

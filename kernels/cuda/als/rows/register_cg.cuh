@@ -170,7 +170,8 @@ class GramSystem {
     }
   }
 
-  /// Visits this thread's elements (8 r + g, 8 c + 2 t) of a square, each with its neighbor to the right.
+  /// Calls visit(r, c, first, second) for each pair of adjacent elements that this thread holds of a square. `first` is
+  /// in row 8 r + `lane_group()` and column 8 c + 2 `lane_in_group()`.
   template <class Visit>
   __device__ __forceinline__ void for_each_pair(unsigned slot, Square square, const Visit& visit) const {
 #pragma unroll

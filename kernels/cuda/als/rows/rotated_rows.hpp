@@ -21,12 +21,13 @@ struct SweepShape {
 };
 
 /// Returns true if the sweep is predicted to be faster in the eigenbasis. The choice affects the last bits of the
-/// results, so all workers must decide alike. It therefore uses only shapes, not the values of the factors.
+/// results, so all workers should decide alike. It therefore depends only on the shapes and the type of GPU, not on the
+/// values of the factors.
 [[nodiscard]] bool is_rotation_faster(const DeviceFacts& facts, const SweepShape& sweep) noexcept;
 
 /// Returns the batch size for a factor matrix with `rows` rows. A batch is multiplied as a whole even if it is not
-/// full, so that all workers get the same kernel from cuBLAS. It is therefore a small fraction of the matrix, and at
-/// most 16 MiB.
+/// full, so that all workers get the same kernel from cuBLAS. It therefore has at most 1/128 of the rows and 16 MiB,
+/// but never fewer than 1,024 rows.
 [[nodiscard]] RowIndex rotated_batch_rows(RowIndex rows, std::size_t stride) noexcept;
 
 /// Returns an upper bound on the extra device memory in bytes that the sweep needs in the eigenbasis.
