@@ -1,8 +1,8 @@
 // The operations of a backend that has its own memory, such as a GPU. They let training keep its factors on the device.
 //
-// Unless noted otherwise, an operation only queues work in the backend's stream and returns. The host waits in `finish`
-// and in `Backend::finish_reads`. Pointers and spans refer to device memory unless their name or comment says
-// otherwise.
+// Most operations only queue work in the backend's stream and return. The host waits in `finish` and in
+// `Backend::finish_reads`, and may also wait when data is loaded. Pointers to floats and spans of floats refer to
+// device memory unless their name or comment says otherwise.
 #pragma once
 
 #include <cstddef>

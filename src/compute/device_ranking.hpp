@@ -8,8 +8,10 @@
 
 namespace concerto {
 
-/// Defines a ranking metric. Each hit in a user's list contributes a count (see `Count`) divided by the divisor of its
-/// position. The user's value is the sum of these contributions, divided by the user's divisor.
+/// Defines a ranking metric. Each hit in a user's list contributes a count divided by the divisor of its position. The
+/// count is 1 for `kOne`, and the number of hits up to and including this one for `kHitsSoFar`. With `kFirstOnly`, only
+/// the first hit contributes, with a count of 1. The user's value is the sum of these contributions, divided by the
+/// user's divisor.
 struct ListMetric {
   enum class Count : std::uint8_t { kOne, kHitsSoFar, kFirstOnly };
 

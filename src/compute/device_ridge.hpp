@@ -2,7 +2,7 @@
 // regression coefficients, and all sums stay on the device.
 //
 // Maps and right sides have the same layout as on the host: by slice of 16 columns, then by feature. The `offset` of a
-// run is the backend's index of its first row. No method waits for the GPU.
+// run is the backend's index of its first row. The methods queue their work without waiting for its results.
 #pragma once
 
 #include "compute/device.hpp"

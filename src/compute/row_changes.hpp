@@ -31,7 +31,8 @@ class RowDeltaCodec {
   /// Writes `row_bytes()` bytes per row to `changes`. The sender must then replace `after` by the result of applying
   /// the changes to `before`.
   void encode(std::span<const float> before, std::span<const float> after, std::span<std::byte> changes) const;
-  /// Adds the changes to the rows. A row whose change was not finite becomes NaN.
+  /// Applies the changes to the rows. A non-negative model is clipped at zero. If a quantized change was not finite,
+  /// all quantized values of its row become NaN.
   void apply(std::span<const std::byte> changes, std::span<float> rows) const;
 
  private:

@@ -16,8 +16,8 @@ void copy_factors(const FactorTable& from, RowIndex row, FactorTable& to, RowInd
 /// Returns a new matrix with the given rows. An index of `kNoRow` gives a row of zeros.
 [[nodiscard]] FactorTable gather_factors(const FactorTable& from, std::span<const RowIndex> rows);
 [[nodiscard]] std::unique_ptr<Buffer> upload_table(const FactorTable& table, Backend& backend);
-/// These two create a matrix that a GPU reads in fp32 even if it is set to use bf16, so that fold-in gives the same
-/// results on every backend.
+/// These two create a matrix that a GPU reads in fp32 even if it is set to use bf16, so that this setting does not
+/// affect the results of fold-in.
 [[nodiscard]] std::unique_ptr<Buffer> create_fp32_table(const TableShape& shape, Backend& backend);
 [[nodiscard]] std::unique_ptr<Buffer> upload_fp32_table(const FactorTable& table, Backend& backend);
 

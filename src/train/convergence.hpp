@@ -14,9 +14,9 @@
 namespace concerto {
 
 /// Returns the first epoch that changed the loss by less than `tolerance` times its value, and by no more than the
-/// epoch before it. The second condition avoids stopping on the plateau on which small random factors begin. Only the
-/// last two epochs are candidates. If training continued beyond such an epoch, the loss had only stalled because a
-/// worker had.
+/// epoch before it did. The second condition avoids stopping on the initial plateau of small random factors. Only the
+/// last two records are candidates, and never the first three. If training has continued beyond an older such epoch,
+/// the loss had only stalled because a worker was stalled.
 [[nodiscard]] inline std::optional<std::uint32_t> converged_epoch(std::span<const EpochRecord> epochs,
                                                                   double tolerance) {
   for (std::size_t k = std::max<std::size_t>(epochs.size(), 5) - 2; k < epochs.size() && tolerance > 0.0; ++k) {

@@ -52,7 +52,7 @@ RowIndex LostRowSolver::solve_batch(RowRange batch, std::span<const RowRange> ro
     sweep_->solve(moved, {&local, 1});
     store.download(local);
     for (RowIndex r = local.begin; r < local.end; ++r) {
-      // The non-negative kernel is limited to 1,024 factors, so the constraint is enforced here.
+      // The non-negative kernel is not used above 1,024 factors, so negative factors are clipped here.
       if (is_nonnegative_) solver_->constrain(side_, true, table.row(r));
       std::ranges::copy(table.row(r), into.row(batch.begin + r - first).begin());
       if (into.shape().biases) into.biases()[batch.begin + r - first] = table.bias(r);

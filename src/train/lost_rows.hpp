@@ -28,8 +28,8 @@ class LostRowSolver {
   RowIndex solve(std::span<const RowRange> rows, FactorTable& into, RowIndex first = 0) const;
 
   /// Estimates the adaptive learning rate state of `rows`, if the solver has any. Each interaction is assumed to have
-  /// added as much to its user's accumulator as to its item's. With the learning rate of a new row, the first updates
-  /// would undo the solution.
+  /// added as much to its user's accumulator as to its item's. Without this estimate, the rows would restart at the
+  /// initial learning rate, and the first updates would undo the solution.
   void estimate_rates(std::span<const RowRange> rows, std::span<float> rates) const;
 
  private:

@@ -230,7 +230,9 @@ class Training {
   TrainingCourse course_;
   StateTaker* taker_ = nullptr;
   bool has_facts_ = false;
-  double highest_loss_ = 0.0;  ///< A loss above this that is still rising counts as divergence.
+  /// Unless early stopping is enabled, a loss above this counts as divergence if it has just risen or is that of the
+  /// last epoch.
+  double highest_loss_ = 0.0;
   KeptEpoch kept_;
   /// The GPU copy for rolling back or for a deferred checkpoint. It is kept until the epoch is decided.
   std::optional<EpochStartCopy> start_;

@@ -123,7 +123,8 @@ void TrainingRun::solve(RowSweep& sweep, Side side, std::span<const RowRange> ra
   forget_start(side, ranges);
   MovedSide moved{&mine.store.buffer(), mine.ratings.get(), mine.entries, nullptr, step_momentum, true};
   priors(side).attach_to(moved, mine.own, mine.numbers);
-  // Take the loss from the sweep only if that is possible. The last epoch's loss is measured directly on the model.
+  // Only preconditioned user sweeps on the CPU record the rows' losses while solving. The last epoch's loss is always
+  // measured directly on the model.
   if (side == Side::kItems || sharding.is_transposed || device != nullptr || !options.preconditions ||
       epoch >= options.epochs)
     return sweep.solve(moved, mine.local(ranges));

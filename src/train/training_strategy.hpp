@@ -13,7 +13,8 @@ class TrainingStrategy {
   virtual ~TrainingStrategy() = default;
   virtual void begin_sweep(Side side) = 0;
   virtual void run_step(const StepId& step) = 0;
-  /// Finishes the epoch's steps. Must call `TrainingRun::note_solved` for all of this worker's rows before it returns.
+  /// Finishes the epoch's steps. When it returns, the strategy must have called `TrainingRun::note_solved` for all of
+  /// this worker's rows, either here or during the steps.
   virtual void end_epoch() = 0;
   /// Solves this worker's users once more, without momentum. The results are on the host when this returns.
   virtual void solve_final_users() = 0;

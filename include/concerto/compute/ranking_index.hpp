@@ -23,8 +23,8 @@ struct ArrayRanking {
   bool cosine = false;
 };
 
-/// The minimum number of multiplications that justifies another thread. Less work is done sooner than a thread wakes
-/// up.
+/// The minimum number of multiplications that justifies another thread. A smaller task takes less time than waking a
+/// thread.
 inline constexpr std::size_t kProductsOfThread = 400'000;
 
 /// Returns the top k candidates for each row of `queries`.

@@ -23,9 +23,10 @@ struct Explanation {
 /// Explains the score of `item` for a user who interacted with the rows of `items` listed in `history`. `values` has
 /// one value per interaction, or is empty if all are 1. Up to rounding, the score equals that of a user folded in from
 /// these interactions (fold_in.hpp). With the softmax loss, the parts are cosine similarities to the item, and
-/// `Explanation::score` is meaningless.
+/// `Explanation::score` is meaningless. Throws Error{kUnsupported} if `objective.nonnegative` is set.
 ///
-/// Takes O(rank^3) time, plus O(items * rank^2) if the objective includes unobserved pairs.
+/// For a squared loss, takes O(rank^3 + history * rank^2) time, plus O(items * rank^2) if the objective includes
+/// unobserved pairs.
 [[nodiscard]] Explanation explain(const FactorTable& items, const Objective& objective,
                                   std::span<const RowIndex> history, std::span<const float> values, RowIndex item,
                                   ThreadPool& pool);

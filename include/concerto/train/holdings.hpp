@@ -18,8 +18,8 @@
 
 namespace concerto {
 
-/// Consecutive blocks in the format in which they are sent. Each row consists of its factors, followed by its bias and
-/// its learning rate state if it has them.
+/// Some blocks, stored one after another in the format in which they are sent. Each row consists of its factors,
+/// followed by its bias and its learning rate state if it has them.
 struct BlockParcel {
   std::vector<EpochBlock> blocks;
   std::shared_ptr<std::vector<float>> values;
@@ -51,7 +51,8 @@ class Holdings {
   [[nodiscard]] BlockParcel room_for(std::vector<EpochBlock> blocks);
   void put(const BlockParcel& parcel);
 
-  /// Removes and frees the blocks for which `is_dropped` returns true.
+  /// Removes the blocks for which `is_dropped` returns true. The memory of a parcel is freed once none of its blocks is
+  /// stored and no `BlockParcel` refers to it.
   void drop(const std::function<bool(const EpochBlock&)>& is_dropped);
   void drop_block(const EpochBlock& block) { held_.erase(block); }
   /// Removes the blocks for which `is_dropped` returns true, but keeps their memory until the next call, to reuse it

@@ -55,7 +55,7 @@ class Ridge {
   [[nodiscard]] std::unique_ptr<DeviceRidge> copy_to(Device& device, float strength, const Objective& objective) const;
   /// Replaces B by the map of `from`, which must come from `copy_to`.
   void download_map(Backend& backend, DeviceRidge& from);
-  /// Returns B with a row for each feature, and leaves this object empty.
+  /// Returns B with a row for each feature, and frees this object's copy of it.
   [[nodiscard]] FactorTable take_map() &&;
 
   [[nodiscard]] std::span<const float> weights() const noexcept { return weights_; }

@@ -54,7 +54,7 @@ class RowPriors {
   /// Refits the map to all rows. `epoch` is the epoch whose sweep is about to start, or 0 outside a sweep.
   void fit(std::uint32_t epoch = 0);
   /// Refits the map in a job where each of `workers` has only its `own` rows. Uses the totals that were passed to
-  /// `set_right_side`.
+  /// `set_right_side`. If there are no new totals, an existing map is kept, and a first map is estimated from `own`.
   void fit_shared(std::span<const RowRange> own, Rank workers, std::uint32_t epoch);
   [[nodiscard]] std::size_t sum_floats() const noexcept { return ridge_ ? ridge_->right_side_floats() : 0; }
   void compute_right_side(std::span<const RowRange> own, std::span<float> sums, float scale = 1.0F);
