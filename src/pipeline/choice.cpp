@@ -271,7 +271,8 @@ ChoiceReport choose_settings(Config& config, const Dataset& train, const SharedH
                              const std::stop_token& stop, const ChoiceTeam& workers) {
   constexpr EntryIndex kFewestForErrors = 30;
   const bool is_automatic = config.model.automatic;
-  // A configured limit counts whole, so that one process and a job take the same sample.
+  // Use half of a configured limit, regardless of the memory already in use, so that one process and a job take the
+  // same sample.
   const std::uint64_t limit = config.compute.memory_limit_bytes;
   const std::uint64_t room = workers.team.min(limit > 0 ? limit / 2 : memory_left({.ranks = workers.local_workers}));
   const ChoiceData data =

@@ -18,16 +18,17 @@ struct ModelWriteHooks {
   std::function<std::string(const std::function<std::string()>&)> run_on_first_worker = [](const auto& ask) {
     return ask();
   };
-  /// Returns whether all workers received an error, so that they can recover from it together.
+  /// Returns whether all workers received this error, so that they can recover from it together.
   std::function<bool(const Error&)> is_shared = [](const Error&) { return true; };
   /// Throws the error on all workers.
   // NOLINTNEXTLINE(bugprone-exception-copy-constructor-throws,cert-err60-cpp): Error is always thrown by value
   std::function<void(const Error&)> fail = [](const Error& error) { throw error; };
 };
 
-/// Writes the model to `target`. An error that occurs after the model is in place only causes a warning. After any
-/// other error, this tries to save the model as MODEL.unpublished and then in the temporary directory, and throws an
-/// error that says where it was saved.
+/// Writes the model to `target`. An error that occurs after a local model is in place only causes a warning. Otherwise,
+/// unless the model was already kept somewhere, this tries to save it as MODEL.unpublished (for a local target) and
+/// then in the temporary directory, and throws an error that says where it was saved. The original error is rethrown if
+/// that fails too, or if not all workers received it.
 void publish_with_fallback(const Model& model, const ModelTarget& target, const ModelWriteHooks& writing,
                            const Log& log);
 

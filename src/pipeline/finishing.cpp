@@ -151,8 +151,8 @@ void complete_rows(Model& model, const Config& config, const Dataset& train, con
   add_features(model, features, train, train_options(config), engine.pool(), data.own);
   data.by_user = trained_rows(model, train, data.own);
   adjust_model(model, config, data, engine, log);
-  // Only a team caches its users. A single worker that saves a failed job lacks the memory for all users, and reads
-  // them only once.
+  // Cache the users only in a team of several workers. A single worker that saves a failed job lacks the memory for all
+  // users, and reads them only once.
   if (config.model.recency > 0.0 && data.own.team.size() > 1) cache_own_users(model, data.own);
 }
 

@@ -1,6 +1,6 @@
 // A training run in one process, from loaded data to a published model. The command and the library both use it.
 //
-//   Trained trained = train_locally(setup, std::move(data), hooks, engine, log, stop);
+//   TrainedRun trained = train_locally(setup, std::move(data), hooks, engine, log, stop);
 //   const Publication publication = publish_locally(setup, trained.model, trained.outcome, false, engine, log);
 #pragma once
 

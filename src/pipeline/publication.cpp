@@ -222,7 +222,8 @@ Publication decide_publication(const OutputConfig& output, const TrainedFacts& f
 }
 
 void warn_of_model_problems(const Model& model, const TrainingOutcome& outcome, const Log& log) {
-  constexpr float kVanishing = 3e-3F;  // Training converges before such factors reach zero.
+  // The threshold is above zero, because training converges before vanishing factors reach zero.
+  constexpr float kVanishing = 3e-3F;
   if (const std::optional<MetricValues>& test = outcome.result.final_test) {
     warn_of_unranked_users(*test, log);
     if (!outcome.result.was_stopped) warn_of_recent_popularity(model, *test, outcome.recent_popularity, log);
@@ -249,7 +250,8 @@ Publication judge_model_in_team(const TrainingSetup& setup, const Model& model, 
   const bool is_first = team.index() == 0;  // The other workers may have no access to the model's path.
   TrainResult& result = outcome.result;
   const bool is_before_refit = !outcome.refit_sizes_json.empty();
-  // The model from before a refit is complete, so conditions may make it the first one to be published.
+  // If only the refit was terminated, the model from before it is complete. If there is no model at the output path
+  // yet, the conditions judge it like that of a finished run.
   if (is_before_refit && !output.publish_if.empty() && !is_model(output.model)) was_terminated = false;
   const bool has_conditions = is_first && !output.publish_if.empty() && !(was_terminated && is_model(output.model));
   if (team.any(result.was_stopped && has_conditions) && outcome.test &&

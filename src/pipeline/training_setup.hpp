@@ -47,7 +47,7 @@ struct TrainingSetup {
                             ChoiceTeam workers = {});
 
   /// Resolves the data-dependent settings, logs them, and warns of settings without effect. `values` is passed to
-  /// `shape_of`.
+  /// `measure_data_shape`.
   void resolve_defaults_from_data(const Dataset& train, const Log& log, std::span<const float> values = {});
 
   /// Loads model.warm_start.

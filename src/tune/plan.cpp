@@ -136,8 +136,8 @@ class Chooser {
       try_change("more bestsellers", [](Candidate& next) { next.config.model.bestseller_weight = 1.0; });
   }
 
-  /// Adds the cold items, and lowers their share of the lists if they cost too much. They are never dropped entirely,
-  /// because the user asked for them by passing their features.
+  /// Adds the cold items, and tries a smaller share of the lists for them if they lower the score too much. They are
+  /// never dropped entirely, because the user asked for them by passing their features.
   void try_cold_items() {
     constexpr double kAcceptedLoss = 0.01;
     static constexpr double kSmallShare = 0.005;

@@ -16,7 +16,7 @@ namespace concerto {
 namespace {
 
 /// Returns the rows in `to` of some ids of `from`. `ranks` are their ascending positions in the sorted ids of `from`.
-/// The row is `kNoRow` if `to` lacks the id or has no interactions for it.
+/// The row is `kNoRow` if `to` lacks the id or marks it as unused.
 std::vector<RowIndex> find_rows_by_position(const IdMap& to, const IdMap& from, std::span<const RowIndex> ranks) {
   std::vector<RowIndex> found;
   from.stream([&](RowRange some) {

@@ -27,7 +27,7 @@ class SharedPreviousModel {
   [[nodiscard]] bool id_bases_differ() const noexcept { return facts_.id_bases_differ; }
 
   /// These map each of this worker's users, and each item, to its row in the previous model. The row is `kNoRow` if
-  /// that model has no interactions for it.
+  /// that model has no factors for it.
   [[nodiscard]] std::span<const RowIndex> user_rows() const noexcept { return user_rows_; }
   [[nodiscard]] std::span<const RowIndex> item_rows() const noexcept { return item_rows_; }
 

@@ -14,7 +14,8 @@ namespace concerto {
 [[nodiscard]] std::vector<PartMetrics> evaluate_parts(const Model& model, const EvaluationTask& task, Backend& backend,
                                                       ThreadPool& pool);
 
-/// Returns whether the first metric of a cold part is clearly better than without features. Also returns true if the
+/// Returns whether the first metric of a cold part beats the baseline without features. Rating errors and the rankings
+/// of cold items must beat it by a margin, and for the rankings of cold users a tie is enough. Also returns true if the
 /// part has too few interactions to tell, or no such baseline.
 [[nodiscard]] bool do_features_help(const PartMetrics& part);
 

@@ -22,10 +22,12 @@ struct ComparisonInputs {
 /// The result of comparing a new model with the previous one, which it may replace.
 struct Comparison {
   std::optional<MetricValues> previous;  ///< The previous model's metrics, or nothing if it cannot be evaluated.
-  /// The new model's metrics on the users and pairs that are fair to both models. Empty if these make up nearly the
-  /// whole test set.
+  /// The new model's metrics on the users and pairs that are fair to both models. Empty if its metrics on the whole
+  /// test set can be compared instead.
   std::optional<MetricValues> current;
-  bool is_waived = false;  ///< Whether the test set has nothing on which the previous model can be evaluated fairly.
+  /// Whether the previous model cannot be evaluated fairly, so that a popularity baseline takes its place in the
+  /// conditions.
+  bool is_waived = false;
 };
 
 /// Compares the run's new `model` with the model at `path`. `Comparison::previous` is what `concerto evaluate` would

@@ -38,7 +38,7 @@ struct EvaluationTask {
   const RawRatings* other_lists = nullptr;  ///< Another system's recommendations, as a further baseline.
   /// In a job, the matrices hold only these users. Only the popularity baselines and `evaluate_parts` support that.
   data::OwnUsers own{};
-  /// If this is set, it is called after the checks, and replaces the usual rankings. See lists/list_evaluation.hpp.
+  /// If this is set, it is called after the checks, and replaces the usual rankings. See list_evaluation.hpp.
   std::function<EvaluationResult(const EvaluationTask&, const CompressedRows& hidden)> measure{};
   const RawRatings* lines = nullptr;  ///< The raw test set. Its timestamps show whether the model was trained on it.
 
