@@ -33,7 +33,7 @@ struct Recommender::State {
   [[nodiscard]] const Model& model() const noexcept { return catalog->model(); }
   /// Returns a `Recommender` for a changed model, with the same compute settings and item table as this one.
   [[nodiscard]] Recommender with_model(Model changed) const;
-  /// Returns the row of an id. Throws Error{kBadInput} for an id without training interactions.
+  /// Returns the row of an id. Throws Error{kBadInput} if the model has no factors for it.
   [[nodiscard]] RowIndex known_row(Side side, std::string_view id) const;
 
   /// A query, with the data that its inputs point to.

@@ -35,7 +35,7 @@ struct ListRules {
   DataConfig layout{};         ///< The format options for `exclude` and the item files.
   unsigned threads = 1;        ///< The number of threads for loading a model and these files.
   bool include_seen = false;   ///< Whether the seen items that a model stores may be recommended.
-  bool is_strict = false;      ///< Whether a file that does not match the model is an error.
+  bool is_strict = false;      ///< Whether it is an error if the `exclude` file does not match the model.
   bool has_histories = false;  ///< Whether the users come from a history file instead of the model.
   std::string catalog{};       ///< The path of the `ItemTable`, or empty.
   ItemFilter where{};          ///< Only the items that pass this filter are listed.
@@ -51,7 +51,8 @@ struct ListRules {
 /// A model together with the rules for its lists. The const functions are thread-safe.
 class Catalog {
  public:
-  /// Lists every item that has training interactions. `model` may lack its factors.
+  /// Lists every item that has factors, from training or from its features. The factor matrices of `model` need not be
+  /// loaded.
   Catalog(Model model, std::uint32_t rank);
   /// Constructs the catalog of `model`, and calls `apply` with `rules`.
   Catalog(Model model, std::uint32_t rank, const ListRules& rules, const Log& log, const Catalog* before = nullptr);
@@ -71,11 +72,11 @@ class Catalog {
   [[nodiscard]] TableShape shape(std::size_t rows) const noexcept {
     return {static_cast<RowIndex>(rows), rank_, model_.objective.biases};
   }
-  /// Returns the row of an id, or nothing if it has no training interactions.
+  /// Returns the row of an id, or nothing if the model has no factors for it.
   [[nodiscard]] std::optional<RowIndex> find(Side side, std::string_view id) const;
   [[nodiscard]] std::span<const std::uint8_t> is_listed() const noexcept { return is_listed_; }
   [[nodiscard]] RowIndex listed_count() const noexcept { return listed_count_; }
-  /// Returns the rows of the listed items in ascending order, restricted to `allow` unless that is null.
+  /// Returns the rows of the listed items in ascending order, restricted to the sorted `allow` unless that is null.
   [[nodiscard]] std::vector<RowIndex> listed(const std::vector<RowIndex>* allow = nullptr) const;
   /// Calls `hide` with each sorted set of items that must not be recommended to a user. If `row` is `kNoRow`, `id`
   /// identifies the user.

@@ -25,8 +25,8 @@ inline constexpr EntryIndex kInteractionsOfWarmItem = 5;
 /// the seen items. Throws Error{kBadInput} naming `source` if the model's ids are integers and a new id is not.
 void add_cold_rows(Model& model, Side side, const EncodedRows& rows, const std::string& source);
 
-/// Restores the original spellings of string ids that were added as numbers. This changes the order of the ids, which
-/// breaks ties in rankings, so training calls it after evaluating the model.
+/// Restores the original spellings of string ids that were added as numbers. Rankings break ties by the order of the
+/// ids, which this changes, so training calls it after evaluating the model.
 void restore_cold_id_spellings(Model& model, Side side, const std::vector<std::string>& spellings);
 
 /// Reads a feature file with the columns that the model was trained with. Throws Error{kBadInput} if the model has no
@@ -34,7 +34,8 @@ void restore_cold_id_spellings(Model& model, Side side, const std::vector<std::s
 [[nodiscard]] FeatureTable read_model_features(const Model& model, Side side, const std::filesystem::path& path,
                                                const Log& log);
 
-/// Adds the ids in these feature files as cold rows. Warm ids keep their factors. Either path may be empty.
+/// Adds the ids in these feature files as cold rows. Warm ids keep their factors, except for items that have no stored
+/// features and fewer than `kInteractionsOfWarmItem` interactions, which become cold. Either path may be empty.
 void add_feature_files(Model& model, const std::filesystem::path& items, const std::filesystem::path& users,
                        const Log& log);
 

@@ -17,8 +17,10 @@ struct ExplainedScore {
     double contribution;
   };
   double score = 0.0;
-  double base = 0.0;           ///< The part of the score that is the same for every user.
-  std::vector<Entry> entries;  ///< The contribution of each interaction, largest first.
+  double base = 0.0;  ///< The part of the score that is the same for every user.
+  /// The contribution of each interaction, largest first. With the softmax loss, these are cosine similarities, which
+  /// do not add up to `score`.
+  std::vector<Entry> entries;
 };
 
 /// Explains the score of `item`. `history` holds a user's items as rows of the model. `values` has one value per item,

@@ -23,8 +23,8 @@ struct ListRequest {
   RowIndex folded_row = 0;
   std::span<const RowIndex> history{};  ///< Items to leave out, in addition to `exclude`.
   std::span<const RowIndex> exclude{};
-  const std::vector<RowIndex>* allow =
-      nullptr;  ///< The candidates, or null for all items. Requests that share this pointer are ranked together.
+  /// The candidates, or null for all listed items. Only requests that share this pointer can be ranked together.
+  const std::vector<RowIndex>* allow = nullptr;
   std::uint32_t top = 10;
   bool include_seen = false;
   bool falls_back = false;  ///< Whether a request without factors gets the most popular items.

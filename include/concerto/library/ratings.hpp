@@ -45,12 +45,12 @@ class Ratings {
 
   /// Reads the interactions in a file, in any file format that `concerto train` reads.
   ///
-  /// @param file     the input file
+  /// @param file     the input file, or a directory written by `concerto prepare`, whose training set is read
   /// @param layout   overrides what is otherwise detected. Only format, columns, separator, header, missing,
   ///                 encoding and events are used.
   /// @param threads  the number of threads; 0 uses all CPU cores
   /// @throws Error{kBadInput, kCorrupt, kIo} if the file is missing, malformed or unreadable
-  /// @throws Error{kUnsupported} for a directory written by `concerto prepare`
+  /// @throws Error{kUnsupported} for an unsupported variant of a format, such as a matrix of complex numbers
   [[nodiscard]] static Ratings read(const std::filesystem::path& file, const DataConfig& layout = {},
                                     std::uint32_t threads = 0);
 
@@ -95,7 +95,8 @@ class Ratings {
   /// Returns the type that from() was given for the user ids or the item ids.
   [[nodiscard]] IdType id_type(Side side) const noexcept;
 
-  /// Returns a message for the user if weights could not be applied to the file, and otherwise an empty string.
+  /// Returns a warning for the user about how the file was read, for example that event weights could not be applied.
+  /// Empty if there is none.
   [[nodiscard]] const std::string& warning() const noexcept;
 
   /// Returns which columns of the file were read.

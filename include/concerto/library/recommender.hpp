@@ -171,7 +171,7 @@ class Recommender {
 
   /// Opens a model like open(), but leaves the user factors in their file, also in the results of updated() and
   /// without(). This suits a program that changes a large model and saves it. Read the user factors with user_rows(),
-  /// because model().users is then empty.
+  /// because model().users is then empty. A model in an object store is loaded completely.
   [[nodiscard]] static Recommender open_lazily(const std::filesystem::path& model, const ComputeConfig& compute = {});
 
   /// Creates a Recommender from a model in memory, such as the result of load_model().
@@ -221,10 +221,12 @@ class Recommender {
 
   /// Checks the conditions of output.publish_if, and writes the model as save() does.
   ///
-  /// A model from open() has no test set, so its conditions cannot be checked. It is written with a warning.
+  /// An opened or updated model has no test set, so its conditions cannot be checked. It is written with a warning,
+  /// unless `options` sets conditions and the directory holds a model of which this one is not an update.
   ///
   /// @throws Error{kBadInput} if a condition fails. Without a tag nothing is written then; with one, the version is
-  ///         saved but not made current. Also if `keep_seen` is true and the model has no seen items.
+  ///         saved but not made current. Also if a model without a test set is not written, and if `keep_seen` is true
+  ///         and the model has no seen items.
   void publish(const std::filesystem::path& model, const PublishOptions& options) const;
 
   /// Reads a file of interactions as `concerto evaluate` does, with the columns that the model was trained with.
@@ -240,8 +242,9 @@ class Recommender {
   /// Recommends items to a batch of users as `concerto recommend` does, leaving out the items that they have seen.
   ///
   /// @return one list for each user, in the order of `users`. Items are sorted by descending score.
-  /// @throws Error{kBadInput} for an unknown user without `popular_fallback`. Also if there is nothing to exclude: the
-  ///         model has no seen items, and neither `exclude` nor `include_seen` is set.
+  /// @throws Error{kBadInput} for an unknown user without `popular_fallback` or `recent` interactions. Also if there is
+  ///         nothing to exclude: the model has no seen items and does not recommend repeats, and neither `exclude` nor
+  ///         `include_seen` is set.
   [[nodiscard]] std::vector<std::vector<ScoredItem>> recommend_with(const std::vector<std::string>& users,
                                                                     const RecommendOptions& options) const;
 
@@ -304,7 +307,8 @@ class Recommender {
 
   /// Finds the users who score highest for an item. ScoredItem::item holds their ids.
   ///
-  /// @throws Error{kBadInput} if the model does not know the item
+  /// @throws Error{kBadInput} if the model does not know the item. Also if the model has no seen items and does not
+  ///         recommend repeats, unless `include_seen` is set.
   [[nodiscard]] std::vector<ScoredItem> audience(std::string_view item, std::size_t count,
                                                  bool include_seen = false) const;
 
@@ -319,8 +323,9 @@ class Recommender {
 
   /// Computes how much each given interaction of a user contributes to the score of an item.
   ///
-  /// The contributions add up to the score of the user folded in from these interactions, minus the mean and the
-  /// item's bias. Takes O(rank^3) time, plus O(items * rank^2) for implicit feedback.
+  /// The contributions add up to the score of the user folded in from these interactions, minus the mean and the item's
+  /// bias. Takes O(rank^3) time, plus O(items * rank^2) for implicit feedback. With the softmax loss, they are instead
+  /// the cosine similarities of the user's items to `item`, and do not add up to the score.
   ///
   /// @param user     the user id, which the model need not know
   /// @param item     the item whose score is explained
@@ -333,7 +338,8 @@ class Recommender {
   /// Computes how much each training interaction of a user contributes to the score of an item.
   ///
   /// @return the user's items with their contributions, largest first. They add up to the score of the user folded in
-  ///         from these interactions, minus the mean and the item's bias.
+  ///         from these interactions, minus the mean and the item's bias. With the softmax loss, they are instead the
+  ///         cosine similarities of the user's items to `item`.
   /// @throws Error{kBadInput} if the model does not know the user or the item, or if it has no training data
   [[nodiscard]] std::vector<ScoredItem> explain(std::string_view user, std::string_view item) const;
 
@@ -360,8 +366,8 @@ class Recommender {
   /// @param held_out  the test set
   /// @param metrics   names as in evaluate.metrics, or empty for the default metrics of the objective
   /// @return          a (name, value) pair for each metric
-  /// @throws Error{kBadInput} if the model has no training data, or if the metrics are unknown
-  ///         or cannot be computed on `held_out`
+  /// @throws Error{kBadInput} if a ranking metric needs the training data and the model does not have it, or if the
+  ///         metrics are unknown or cannot be computed on `held_out`
   [[nodiscard]] std::vector<std::pair<std::string, double>> evaluate(const Ratings& held_out,
                                                                      const std::vector<std::string>& metrics) const;
 
@@ -392,12 +398,13 @@ class Recommender {
   /// Returns the factors and the ids by row. The reference is valid for the lifetime of this Recommender.
   [[nodiscard]] const Model& model() const noexcept;
 
-  /// Returns the vectors of the users or the items for an inner-product index, by row. They include the biases, as two
-  /// more columns, so that the inner product of a user's and an item's vector is their score.
+  /// Returns the vectors of the users or the items for an inner-product index, by row. If the model has biases, two
+  /// more columns hold them and the mean, so that the inner product of a user's and an item's vector is their score.
+  /// Otherwise the vectors are just the factors.
   [[nodiscard]] FactorTable index_vectors(Side side) const;
 
-  /// Finds the most similar users or items by cosine, for a batch of rows. No list contains its own row. The list of
-  /// a row without interactions is empty.
+  /// Finds the most similar users or items by cosine, for a batch of rows. No list contains its own row. The list of a
+  /// row with neither interactions nor features is empty.
   ///
   /// @throws Error{kBadInput} if a row is out of range
   [[nodiscard]] RowLists similar_rows(Side side, std::span<const RowIndex> rows, std::size_t count) const;

@@ -50,7 +50,7 @@ class ColdExposure {
 
   /// Returns the fraction of all list positions that the counted items gain through their cold factors at `scale`.
   [[nodiscard]] double share_at(float scale) const;
-  /// Returns the largest scale up to `limit` at which `share_at` is at most `share`.
+  /// Returns the largest scale up to `limit` at which `share_at` is at most `share`, but at least `limit` / 1000.
   [[nodiscard]] float largest_scale(double share, float limit) const;
 
  private:

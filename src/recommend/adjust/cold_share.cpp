@@ -22,8 +22,8 @@
 namespace concerto {
 namespace {
 
-/// Unless the user sets a share, the norm of a cold item is at most this multiple of the average norm of the warm
-/// items.
+/// The norm toward which cold items are pulled, as a multiple of the average norm of the warm items. Unless the user
+/// sets a share, calibration only scales them down from there.
 constexpr double kMaxColdNormRatio = 1.35;
 /// The minimum estimated share, so that new items get a chance even in a catalog that seems never to change.
 constexpr double kLeastColdShare = 0.01;

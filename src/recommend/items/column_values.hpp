@@ -22,8 +22,8 @@ class ColumnValues {
 
   /// Returns the distinct elements and levels, each in its first spelling.
   [[nodiscard]] const Vocabulary& names() const noexcept { return names_; }
-  /// Returns, for each row, the groups that a cap counts. These are its elements and whole paths, except for ancestors
-  /// of its other paths and for an element that every row has.
+  /// Returns, for each row, the groups that a cap counts. These are its elements and whole paths. A row with several of
+  /// them omits the ancestors of its other paths, and any element that every nonempty row has.
   [[nodiscard]] CompressedRows groups() const noexcept { return groups_.view(); }
 
   // The next two functions throw Error{kBadInput} for a bound that cannot be compared with the column.

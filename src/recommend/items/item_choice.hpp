@@ -14,7 +14,7 @@ namespace concerto {
 
 /// The item options of `recommend` and `similar`.
 struct ItemChoice {
-  std::string items_file;          ///< A file of the allowed items. If empty, all trained items are allowed.
+  std::string items_file;          ///< A file of the allowed items. If empty, all items with factors are allowed.
   std::string exclude_items_file;  ///< A file of items to leave out, or empty.
   std::uint32_t min_count = 1;     ///< The minimum number of training interactions of an item.
 };

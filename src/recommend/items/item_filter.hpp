@@ -35,7 +35,7 @@ struct ItemFilter {
   std::uint32_t min_count = 1;  ///< The minimum number of training interactions.
 
   /// Adds a condition. `comparison` is =, !=, <, <=, > or >=. The values of = in one column are alternatives, also
-  /// across calls. Throws Error{kBadInput} for any other comparison.
+  /// across calls. Throws Error{kBadInput} for any other comparison, and for a bound without exactly one value.
   void add(std::string_view column, std::string_view comparison, std::span<const std::string> values);
 
   [[nodiscard]] bool needs_catalog() const noexcept { return only_in_catalog || !conditions.empty(); }

@@ -1,4 +1,5 @@
-// Ranks items by their number of training interactions. This is the fallback for unknown users.
+// Ranks items by their number of training interactions, or by their trend counts if the model has a trend. This is the
+// fallback for unknown users.
 #pragma once
 
 #include <cstdint>
@@ -24,7 +25,7 @@ class PopularItems {
 
   struct List {
     std::vector<RowIndex> items;
-    std::vector<float> scores;  ///< Each item's interaction count divided by the number of users.
+    std::vector<float> scores;  ///< Each item's count (see `count_of`) divided by the number of users.
   };
   /// Returns the `k` most popular items that are not in `seen`, which must be sorted.
   [[nodiscard]] List best(std::span<const RowIndex> seen, std::uint32_t k) const;

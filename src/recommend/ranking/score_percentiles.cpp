@@ -30,7 +30,8 @@ void convert_to_percentiles(const FactorSource& source, std::span<const ListRequ
       const std::span<const float> user = users.row(static_cast<RowIndex>(i));
       const std::size_t count = lists[i].items.size();
       lists[i].offset = 0.0;
-      if (source.catalog().day_counting()) {  // With own counts, unlisted items have no score, so use list positions.
+      // With own counts, items outside the list have no comparable score, so use list positions.
+      if (source.catalog().day_counting()) {
         for (std::size_t place = 0; place < count; ++place)
           lists[i].scores[place] =
               1.0F - static_cast<float>(requests[i].skipped + place + 1) / static_cast<float>(all.size());

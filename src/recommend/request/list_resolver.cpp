@@ -210,7 +210,8 @@ void ListResolver::add_recent(const ListQuery& query, const LiveUser& live, Reso
   std::vector<RowIndex> disliked;
   std::ranges::set_difference(items_of(model.seen->untrained, model.user_ids, row, request.id),
                               list.recent.unhidden_items, std::back_inserter(disliked));
-  request.include_seen = true;  // With repeats, this only lifts the stored dislikes. The others are added back.
+  // With repeats, this only lifts the stored dislikes. Those that still hold are excluded again below.
+  request.include_seen = true;
   if (disliked.empty()) return;
   std::ranges::copy(request.exclude, std::back_inserter(disliked));
   std::ranges::sort(disliked);

@@ -57,7 +57,8 @@ struct LiveUsers {
                                                     const Catalog& catalog);
 
 /// Returns the `Merge::earlier` function for a user. That function returns the user's interactions that the model
-/// learned from data files and from pruned events, as events without a type. It does not refer to the model.
+/// learned from data files and from pruned events, as events without a type. It does not refer to the model. It is
+/// empty if the model does not know the user or stores no seen items.
 [[nodiscard]] decltype(Merge::earlier) interactions_beyond_events(const Model& model, const std::string& user);
 
 }  // namespace concerto

@@ -182,7 +182,7 @@ UpdateEnd end_after_update(const Model& old, const UpdateData& data, const Log& 
 }
 
 Aging compute_aging(const Model& old, const UpdateData& data, double end, const Log& log) {
-  constexpr double kNoticeableGap = 7.0;  // In half-lives. The weights then differ by a factor of 100.
+  constexpr double kNoticeableGap = 7.0;  // In half-lives. The weights then differ by a factor of 128.
   const double half_life = history_rules(old, data.added).half_life_seconds;
   if (half_life == 0.0) return {};
   const auto newest_of = [&](const RawRatings& raw, const std::string& name) -> std::optional<double> {
