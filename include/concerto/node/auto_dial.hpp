@@ -1,6 +1,7 @@
 // Chooses the consistency level, `max_lag` and the number of steps automatically. This state machine takes measurements
 // and past changes as input, and returns requests for changes. Every worker has an instance that tracks the changes,
-// but only the coordinator's instance decides. The first of these rules that applies wins:
+// but only the coordinator's instance decides. The first of rules 1 to 4 that applies sets the level, and rule 5 sets
+// the steps:
 //
 //   1. The last sweeps are strong if steps have read stale replicas, the loss still falls, and it costs little.
 //   2. If the loss rises, the run switches to strong for a while.
@@ -103,7 +104,8 @@ class AutoDial {
   double saved_by_strong_ = 0.0;
   double stale_for_ = 0.0;
 
-  double damped_ = 0.0;  ///< The last `RankFigures::damped` from a level other than strong, which damps nothing.
+  /// The last `RankFigures::damped` measured at a relaxed level. Level strong has no damping to measure.
+  double damped_ = 0.0;
   std::optional<Trial> trial_;
   std::optional<double> loss_;
   double least_loss_ = 0.0;

@@ -2,9 +2,10 @@
 // state machines without a clock, thread or socket.
 //
 // A worker that has finished a sweep evaluates the user blocks that it has just published. The result is called a
-// share. At level strong, a share belongs to the epoch of that sweep. At other levels, it belongs to the epoch nearest
-// to the run's mean progress. The metrics of an epoch are the sums of shares that together contain every block exactly
-// once, using the earliest shares from that epoch or later. If a worker is late, its newest share is used instead.
+// share. At level strong, or if steps have deadlines, a share belongs to the epoch of that sweep. Otherwise, it belongs
+// to the epoch nearest to the run's mean progress. The metrics of an epoch are the sums of shares that together contain
+// every block exactly once, using the earliest shares from that epoch or later. If a worker is late, its newest share
+// is used instead.
 #pragma once
 
 #include <cstddef>
@@ -40,7 +41,8 @@ struct MeasuredEpochs {
   std::uint32_t every = 1;
 };
 
-/// Decides when a worker evaluates which user blocks. Each block is evaluated at most once per epoch.
+/// Decides when a worker evaluates which user blocks. A share is due only if one of its blocks has reached a further
+/// one of the `MeasuredEpochs`.
 class ShareSchedule {
  public:
   /// `users` lists the user blocks in ascending order.
@@ -65,7 +67,7 @@ class ShareSchedule {
   std::vector<Users> users_;
   MeasuredEpochs epochs_;
   SweepClock clock_ = 0;
-  SweepClock epoch_ = 0;  ///< The last step counted as this epoch when it began.
+  SweepClock epoch_ = 0;  ///< The epoch of the last step, which is its sweep minus the skipped sweeps.
   bool is_in_lockstep_ = false;
   bool is_adding_ = false;
   bool has_deadlines_ = false;

@@ -1,10 +1,10 @@
 // Decides whether a run with fixed members has failed, which worker is to blame, and what the error message is. The
 // class is a pure state machine that takes evidence and the time as arguments.
 //
-// In Concerto's programs, a `Member` (member.hpp) detects failures of other workers and of the store. They use only
-// part of this class, at the levels bounded and eventual. That part covers a worker's own failure, initial connections
-// that are never established, and a stop request before they are. The rest, including `FailureDetector`, remains for
-// external programs that drive nodes without a `Member`.
+// In Concerto's programs, a `Member` (member.hpp) detects failures of other workers and of the store, so the programs
+// need only part of this class. That part covers a failure of the worker's own work or of its collectives, initial
+// connections that are never established, and a stop request before they are. The rest, including `FailureDetector`,
+// remains for external programs that drive nodes without a `Member`.
 //
 // The first verdict is final, and a worker that learns of another worker's verdict gives up with the same message, so
 // all workers blame the same one. A failed collective does not show who is to blame. The judge therefore waits for

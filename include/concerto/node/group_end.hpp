@@ -14,7 +14,7 @@ struct GroupEnd {
     kCutOff,    ///< The store is unresponsive or gone. The other workers may continue.
     kExpelled,  ///< This worker was evicted and must not write anything. The others continue.
     kLeft,      ///< This worker has left on request.
-    kTooLate,   ///< Training ended before this worker had joined.
+    kTooLate,   ///< Training ended, or this worker was asked to stop, before it had joined.
   };
   Kind kind = Kind::kFailed;
   FailRun why;

@@ -21,8 +21,8 @@ class RefusedSends {
   /// Drops the queue of `peer` because its connection has ended.
   void forget(Rank peer) { peers_[peer] = {}; }
   /// Appends the queued messages for `peer` to `out`, in order and brought up to date. Call this when the connection
-  /// has room again. Returns false if some messages were dropped because their blocks have changed owners. The caller
-  /// must then resend everything that the peer may have missed.
+  /// has room again. Returns false if some messages were dropped as obsolete, for example because their blocks have
+  /// changed owners. The caller must then resend everything that the peer may have missed.
   [[nodiscard]] bool resume(Rank peer, const Replicator& replicator, ReplicaEffects& out);
 
  private:

@@ -19,7 +19,8 @@ namespace concerto {
 /// writing a membership view.
 enum class RunStage : std::uint8_t {
   kStarting,  ///< The members load the data, and get the initial state or that of a checkpoint.
-  /// The only stage in which further workers can join, workers can leave, and the run can roll back to a checkpoint.
+  /// The only stage in which workers can leave and the run can roll back to a checkpoint. Workers join only in this
+  /// stage, except to replace an initial worker that was lost while loading.
   kTraining,
   kConcluding,  ///< After asynchronous training, all replicas are equal and the result is computed from them.
   kPublishing,  ///< Every member has the result. The model and the report are written.
@@ -63,7 +64,9 @@ struct Roster {
 
   RosterChange change = RosterChange::kFounded;
   RosterMember subject;
-  std::string evidence;  ///< The reason for the change in one line, such as "no heartbeat for 4.6 s at ranks 0 and 3".
+  /// The reason for the change in one line, such as "no heartbeat for 4.6 s as seen by ranks 0 and 3". For `kLeaving`
+  /// and `kRolledBack`, the name of the operator's request.
+  std::string evidence;
   /// For `kLost`, the time from the first sign of failure, or the last sign of life, to the verdict.
   std::chrono::milliseconds took{0};
   std::string order{};  ///< For `kDialed` and `kLeased`, the encoded order. The next view does not inherit it.

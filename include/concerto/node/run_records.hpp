@@ -33,7 +33,8 @@ struct OperatorRequest {
 };
 
 struct RunFailure {
-  Rank author = kNoRank;  ///< The worker that wrote the failure, or `kNoRank` for a launcher.
+  /// The worker that wrote the failure, or `kNoRank` for a launcher or a damaged membership view.
+  Rank author = kNoRank;
   FailRun why;
 };
 /// Encodes the value of a `run_keys::failure_of` key. A long message is truncated.

@@ -61,8 +61,8 @@ struct SentinelEffects {
   std::vector<Synchronization> news;
 };
 
-/// Times are in seconds on this worker's steady clock. The event methods only record what happened. `poll()` acts on
-/// it, and must be called after each event.
+/// Times are in seconds on this worker's steady clock. Except for `reachable()`, the event methods only record what
+/// happened. `poll()` acts on it, and must be called after each event.
 class Sentinel {
  public:
   /// The most synchronizations that the history keeps.

@@ -64,7 +64,8 @@ struct ReaderList {
 class Group {
  public:
   /// Performs the rendezvous and creates the run, or joins a running one. On return, this worker is a member, or
-  /// `end()` is `kTooLate`. Throws the errors of `meet()`.
+  /// `end()` is `kTooLate`. Throws the errors of `meet()`, and an `Error` if the store fails or this worker cannot
+  /// join.
   explicit Group(GroupSetup setup);
   ~Group();
   Group(const Group&) = delete;
@@ -98,7 +99,7 @@ class Group {
   /// because that view may have changed what needs to be done.
   [[nodiscard]] std::optional<OperatorRequest> level_request(std::uint32_t followed) const;
   /// Calls `wake` whenever the membership view, the pause state, `end()` or the level request changes, until the
-  /// returned handle is destroyed. `wake` must not block, but may call the query methods.
+  /// returned handle is destroyed. `wake` must not block, but may call the const methods.
   [[nodiscard]] std::shared_ptr<void> on_change(std::function<void()> wake);
   /// Calls `follow` at once and whenever the readers change, until the returned handle is destroyed. There can be only
   /// one such listener, and it must not call the group.
@@ -136,7 +137,8 @@ class Group {
   /// Reports that the collectives of `from` have failed or could not be connected. `suspects` are rank numbers, not
   /// positions in the view. Returns when there is a later formation than that of `from`, or the run is done.
   void await_verdict(const Roster& from, const Failure& failure, const std::vector<Rank>& suspects);
-  /// Checks with the store that this worker is still a member. Call this before an irreversible action.
+  /// Checks with the store that this worker is still a member, unless the run cannot continue without it anyway. Call
+  /// this before an irreversible action.
   void confirm_membership();
 
  private:

@@ -309,7 +309,7 @@ void Member::call_ended(bool has_succeeded) {
   if (!has_succeeded) retry_at_ = monitor_.awake() + times().tick_every;
 }
 
-// ---- this rank ----
+// ---- this worker ----
 
 void Member::report(const Heartbeat& heartbeat, std::string place) {
   if (heartbeat != node_) moved_at_ = monitor_.awake();

@@ -86,7 +86,7 @@ std::optional<StoreCall> Member::try_to_join() {
   });
   const bool hears_all = unheard == monitor_.peers().end() || planted(NodeBug::kJoinUnheard);
   if (hears_all && !roster().index_of(rank)) {
-    entered_at_ = monitor_.awake();  // Restart the timeout, because the run may keep this worker waiting for any time.
+    entered_at_ = monitor_.awake();  // Restart the timeout, because the wait for admission has no limit.
     if (std::optional<StoreCall> call = update_suspicions()) return call;
     const bool is_open = roster().stage == RunStage::kTraining ||
                          (options_.replaces_founder && roster().is_first_start()) || planted(NodeBug::kJoinAtAnyStage);

@@ -40,7 +40,8 @@ struct ConsistencyMetrics {
   std::optional<double> consistency_skew_ms;
 };
 
-/// A distributed run as seen by the worker that writes the report.
+/// The statistics of a distributed run. The bytes sent and the seconds are those of one worker, the member that has
+/// been in the run longest.
 struct ReplicationFacts {
   std::string level = "strong";  ///< The consistency level at the start.
   std::string collectives;       ///< The transport of the collectives: "gloo", "channel" or "nccl".
@@ -51,11 +52,12 @@ struct ReplicationFacts {
   double largest_load = 0.0;  ///< The largest predicted work of any worker, as a multiple of the mean.
   /// The fewest bytes of rows that a worker could send per epoch with this schedule, if all shares were equal.
   std::uint64_t least_bytes_per_epoch = 0;
-  std::vector<std::uint64_t> bytes_sent;  ///< The bytes that this worker sent in each epoch.
-  std::uint64_t bytes_sent_at_end = 0;    ///< The bytes that this worker sent to assemble the result.
-  double seconds = 0.0;                   ///< The time from the first step to the end.
-  double compute_seconds = 0.0;           ///< The part of `seconds` that was spent computing.
-  std::optional<PacingFacts> pacing;      ///< Set only if steps were paced.
+  /// The bytes that the worker sent in each epoch. For an asynchronous run, a single total.
+  std::vector<std::uint64_t> bytes_sent;
+  std::uint64_t bytes_sent_at_end = 0;  ///< The bytes that the worker sent to assemble the result.
+  double seconds = 0.0;                 ///< The time from the first step to the end.
+  double compute_seconds = 0.0;         ///< The part of `seconds` that was spent computing.
+  std::optional<PacingFacts> pacing;    ///< Set only if steps were paced.
 
   /// Set only for an asynchronous run.
   std::optional<ConsistencyMetrics> consistency;
@@ -70,7 +72,7 @@ struct ReplicationFacts {
   HotRowsFacts hot_rows{};
   bool is_partitioned = false;
   Side partitioned_side = Side::kUsers;
-  /// This worker's predicted peak memory at the time when the job had the fewest workers.
+  /// The reporting worker's predicted peak memory for the fewest workers that the job has trained with.
   std::uint64_t predicted_peak_bytes = 0;
 };
 

@@ -16,7 +16,7 @@
 
 namespace concerto {
 
-/// The most bytes of rows, or of a description, in one answer. A single row is always allowed.
+/// The most bytes of a description, or of rows, in one answer. An answer may exceed this by one row.
 inline constexpr std::size_t kMostReadBytes = std::size_t{2} << 20U;
 
 /// Identifies a version of a block.
@@ -76,7 +76,8 @@ struct BlockRows {
   Side side = Side::kItems;
   std::vector<RowRange> pieces;  ///< The block's row ranges in ascending order.
 };
-/// Returns a checksum that identifies how a run's factor matrices are divided into blocks. `mark` is `Group::mark()`.
+/// Returns a checksum that identifies how a run's factor matrices are divided into blocks. `mark` identifies the run
+/// (see `Group::run_id()`).
 [[nodiscard]] std::uint64_t block_layout_checksum(std::span<const BlockRows> blocks, const std::string& mark);
 
 /// Everything that a reader needs besides the factors.

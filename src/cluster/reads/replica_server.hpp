@@ -42,7 +42,7 @@ class ReplicaServer {
   ReplicaServer(const ReplicaServer&) = delete;
   ReplicaServer& operator=(const ReplicaServer&) = delete;
 
-  /// Sets the run's origin and training data. Call this before `offer()`.
+  /// Sets the run's origin and training data. Call this before `register_source()`.
   void set_origin(const RunOrigin& origin, const Dataset& train);
   /// Answers readers from `source` until the returned handle is destroyed. The handle must not outlive the server.
   [[nodiscard]] std::shared_ptr<void> register_source(std::vector<BlockRows> blocks,

@@ -36,7 +36,7 @@ class AuditTrail {
   AuditTrail(Store& store, Identity self);
   /// Queues an event without blocking. The event is attributed to this worker, whichever author `event` names.
   void add(const AuditEvent& event);
-  /// Waits a few seconds for the launcher to log all added events, and then returns the newest head of the log.
+  /// Waits up to 5 seconds for the launcher to log all added events, and then returns `read_audit_head()`.
   [[nodiscard]] std::optional<AuditHead> flush_and_read_head();
 
  private:

@@ -106,8 +106,9 @@ class StrongTraining {
   void set_least_workers(Rank least) noexcept { least_workers_ = least; }
   /// Reads this worker's share of the interactions, assuming that all initial workers take part.
   void load_as_founder();
-  /// Runs the stage `kStarting`, which all members must do. Drops the current state, loads this worker's share under
-  /// the view, and exchanges the statistics of the data (tagged `Purpose::kRecovery`).
+  /// Runs the stage `kStarting`, which all members must do. Drops the current state and loads this worker's share under
+  /// the view, except under the first view, which uses the share from `load_as_founder()`. Then exchanges the
+  /// statistics of the data (tagged `Purpose::kRecovery`).
   void start(const Group& group, const Roster& roster, Communicator& communicator);
   void start(std::span<const Roster> history, Communicator& communicator);
   /// Sets the state that synchronous training begins from, which is `from` or else the initial state. Call this after

@@ -22,8 +22,8 @@ inline constexpr std::uint32_t kHighestMaxLag = 1'000'000;
 /// Returns the setting with which a run of this configuration starts.
 [[nodiscard]] DialSetting initial_level_setting(const ReplicationConfig& config);
 
-/// Returns the setting for control = "auto" in a run with deadlines, which is eventual unless the user has asked for a
-/// bound.
+/// Returns the setting for control = "auto" in a run whose steps have deadlines. Its level is bounded if the user has
+/// set `replication.level` or `replication.max_lag` explicitly, and eventual otherwise. Per-matrix levels still apply.
 [[nodiscard]] DialSetting automatic_setting(const Config& config);
 [[nodiscard]] bool is_relaxed(const DialSetting& setting);
 /// Returns whether any of these membership views has ordered a level other than strong.

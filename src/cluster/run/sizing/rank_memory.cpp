@@ -30,7 +30,7 @@ std::uint64_t sgd_grid_count(const ShardedOptions& layout, Rank workers) {
   return layout.only_concludes ? kGridsOfSweep : std::uint64_t{kPartsPerRank} * workers;
 }
 
-/// Returns the shape that the trainer sees.
+/// Returns the shape that the trainer sees, in which users and items are swapped if the layout is transposed.
 MemoryShape trained_shape(MemoryShape shape, const ShardedOptions& layout) {
   if (layout.is_transposed) std::swap(shape.users, shape.items);
   return shape;
@@ -139,7 +139,7 @@ class WorkerSizes {
     }
 
     const std::uint64_t rank = shape_.rank;
-    // Includes the copies in channels.
+    // The floats per item, including the copies that are queued in channels.
     const std::uint64_t products = (shape_.biases ? 9 : 6) * rank + per_worker(2 * rank);
     const std::uint64_t floats =
         layout_->collective == Collective::kGrams ? 2 * summed_floats(job_->options) : products;
@@ -323,7 +323,7 @@ std::uint64_t WorkerMemory::least_gpu_bytes(Rank workers) const {
 }
 
 std::optional<Rank> WorkerMemory::fewest_workers(std::uint64_t room) const {
-  room -= room / 50;  // The next run may have a little less.
+  room -= room / 50;  // The next run may have a little less memory.
   for (Rank workers = 2; workers <= kBlocksPerTable; ++workers) {
     if (job_fits_in_memory(*this, workers, room)) return workers;
   }

@@ -30,7 +30,8 @@ struct WorkerMemory {
   /// Returns the GPU memory per worker in the layout that needs the least. If `workers` is 0, returns that of a single
   /// process.
   [[nodiscard]] std::uint64_t least_gpu_bytes(Rank workers) const;
-  /// Returns the fewest workers with which the job fits into `room` bytes each, or nullopt if no number is enough.
+  /// Returns the fewest workers, at least 2, with which the job fits into `room` bytes each with a margin of 2 %.
+  /// Returns nullopt if no number up to `kBlocksPerTable` is enough.
   [[nodiscard]] std::optional<Rank> fewest_workers(std::uint64_t room) const;
 
   Config config;
