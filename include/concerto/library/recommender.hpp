@@ -200,8 +200,9 @@ class Recommender {
   /// @throws Error{kBadInput} if no user or no item would remain
   [[nodiscard]] Recommender without(const RemoveOptions& options) const;
 
-  /// Returns a copy with more users or items, whose factors are computed from their features. No other score changes.
-  /// An id that has interactions keeps its factors, and a cold one gets new factors.
+  /// Returns a copy with more users or items, whose factors are computed from their features. No other score changes. A
+  /// cold id gets new factors, as does an item that had no features and has fewer than five interactions. Other ids
+  /// keep their factors.
   ///
   /// @throws Error{kBadInput} if the model was trained without such features, or if a file does not match them
   [[nodiscard]] Recommender with_added(const AddOptions& options) const;
