@@ -405,7 +405,7 @@ class SoftmaxProblem {
     const Objective objective{.kind = ObjectiveKind::kImplicitSoftmax, .temperature = kTemperature};
     const SoftmaxTerms terms{side, kTemperature, 1.0F, 0.1F, 2.0F};
     backend.softmax_step({ratings.get(), &fixed, negatives.get(), target.get(), rows, terms});
-    recorder.record(backend, *target, start.shape(), kSoftmaxTolerance);
+    recorder.record(backend, *target, start.shape(), kRoundedWeightsTolerance);
     if (side == Side::kItems) {
       const FactorTable users = make_factors(Side::kUsers, kFixedRows);
       SmallSweep sweep{ratings_.view(), start, users, {}};
