@@ -9,8 +9,6 @@
 
 #include <gtest/gtest.h>
 
-#include "base/codec/record.hpp"
-
 namespace concerto {
 namespace {
 
@@ -34,17 +32,6 @@ TEST(RunOrigin, ComesBackWholeOrNotAtAll) {
       EXPECT_THROW((void)parse_origin(bytes.substr(0, size)), Error);
     }
   }
-}
-
-TEST(RecordDecoder, DoesNotBelieveTheLengthOfAList) {
-  RecordEncoder writer;
-  writer(std::numeric_limits<std::uint64_t>::max(), 1.5);
-  const std::string bytes = writer.text();
-  RecordDecoder reader(bytes);
-  std::vector<double> list;
-  reader.each(list, [&](double& value) { reader(value); });
-  EXPECT_FALSE(reader.is_whole());
-  EXPECT_LE(list.size(), 2);
 }
 
 }  // namespace

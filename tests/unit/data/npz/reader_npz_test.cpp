@@ -7,6 +7,7 @@
 #include <gtest/gtest.h>
 #include <zlib.h>
 
+#include "data/bytes/zip_archive.hpp"
 #include "unit/data/reader_support.hpp"
 
 namespace concerto::test {
@@ -256,6 +257,38 @@ TEST_F(NpzReader, FlippedDataIsCorrupt) {
   const Error error = error_of(write("m.npz", bytes));
   EXPECT_EQ(error.code(), ErrorCode::kCorrupt);
   EXPECT_THAT(error.message(), HasSubstr("checksum"));
+}
+
+TEST_F(NpzReader, ReadsAnArchiveThatConcertoWrote) {
+  const Members members = matrix();
+  const std::vector<std::pair<std::string, std::string>> pairs(members.begin(), members.end());
+  const data::ZipArchive archive(write("m.npz", data::make_zip_archive(pairs)));
+  for (const auto& [name, content] : members) {
+    data::ZipStream stream(archive, name);
+    std::string bytes(stream.left(), '\0');
+    stream.read(bytes.data(), bytes.size());
+    stream.finish();
+    EXPECT_EQ(bytes, content);
+  }
+}
+
+TEST_F(NpzReader, EncryptionOtherMethodsAndImpossibleSizesAreRejected) {
+  struct Damage {
+    std::size_t offset;  // in the first entry of the central directory
+    char byte;
+    ErrorCode code;
+    const char* message;
+  };
+  for (const Damage& damage :
+       {Damage{8, 1, ErrorCode::kUnsupported, "encrypted"},
+        Damage{10, 12, ErrorCode::kUnsupported, "compression method 12"},
+        Damage{23, 1, ErrorCode::kCorrupt, "truncated"}, Damage{27, 64, ErrorCode::kCorrupt, "too large"}}) {
+    std::string bytes = zip(matrix(), Zip::kDeflated);
+    bytes[bytes.find("PK\x01\x02") + damage.offset] = damage.byte;
+    const Error error = error_of(write("m.npz", bytes));
+    EXPECT_EQ(error.code(), damage.code) << error.what();
+    EXPECT_THAT(error.message(), HasSubstr(damage.message));
+  }
 }
 
 TEST_F(NpzReader, TextFormatsRefuseArchives) {
