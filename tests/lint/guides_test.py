@@ -6,7 +6,7 @@ import unittest
 
 from repository import PlantedTree, repository
 
-MAX_WORDS = 49_000
+MAX_WORDS = 44_600
 FORMER_NAMES = re.compile(r"output\.(?:snapshot|versions)|concerto snapshot|--snapshots|--format\b")
 
 

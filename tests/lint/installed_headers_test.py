@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 """Freezes the list of installed headers: none of a release may go, and a new one needs a reason."""
+import re
 import unittest
 
+from includes import include_graph
 from repository import PlantedTree, repository
 
 RELEASED = "tests/compatibility/releases/0.4.0/headers.txt"
@@ -19,7 +21,29 @@ def changed_headers(tree, added):
              for name in sorted(present - expected)])
 
 
+def reached_headers(tree, header):
+    graph = include_graph(tree)
+    reached, pending = set(), [header]
+    while pending:
+        path = pending.pop()
+        reached.add(path)
+        pending += graph[path] - reached
+    return reached
+
+
 class InstalledHeadersTest(unittest.TestCase):
+    def test_the_guide_names_the_public_api(self):
+        tree = repository()
+        reached = reached_headers(tree, "include/concerto.hpp")
+        self.assertLessEqual(len(reached), 27, "concerto.hpp must not expose more of the engine")
+        rows = dict(re.findall(r"^\| `(\S+\.hpp)` \| (.*) \|$", tree.text("docs/library.md"), re.MULTILINE))
+        listed = {f"include/concerto/{name}" for name in rows}
+        self.assertLessEqual(include_graph(tree)["include/concerto.hpp"], listed)
+        self.assertLessEqual(listed, reached)
+        for header, cell in rows.items():
+            for name in re.findall(r"`(\w+)`", cell):
+                self.assertRegex(tree.text(f"include/concerto/{header}"), rf"(class|struct) {name}\b| {name}\(")
+
     def test_this_repository(self):
         self.assertEqual(changed_headers(repository(), ADDED), [])
 
