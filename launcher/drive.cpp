@@ -402,7 +402,7 @@ class Loop {
       recovery_.signalled(static_cast<int>(info.ssi_signo), when);
     }
     take_deaths();
-    for (const auto& [rank, process] : processes_) recovery_.seen_stopped(rank, is_stopped(process.id), now());
+    for (const auto& [rank, process] : processes_) recovery_.set_suspended(rank, is_stopped(process.id), now());
   }
 
   void take_deaths() {

@@ -92,7 +92,7 @@ void JobRecovery::exited(Rank rank, const ExitStatus& status, Tick now, const st
   add_pending_loss({.rank = rank, .status = status, .cause = cause}, now);
 }
 
-void JobRecovery::seen_stopped(Rank rank, bool is_stopped, Tick now) {
+void JobRecovery::set_suspended(Rank rank, bool is_stopped, Tick now) {
   std::optional<Tick>& since = locals_.at(rank).stopped_at;
   since = is_stopped ? std::optional(since.value_or(now)) : std::nullopt;
 }

@@ -97,7 +97,7 @@ class JobRecovery {
   void exited(Rank rank, const ExitStatus& status, Tick now, const std::string& cause = {});
   /// Reports whether a running worker's process is suspended, for example by SIGSTOP. Call this at least whenever that
   /// changes.
-  void seen_stopped(Rank rank, bool is_stopped, Tick now);
+  void set_suspended(Rank rank, bool is_stopped, Tick now);
   void node_lost(std::uint32_t node, const std::string& evidence, Tick now);
   void signalled(int number, Tick now);
   void abandoned(const std::string& reason, Tick now);

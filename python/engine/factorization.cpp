@@ -163,7 +163,7 @@ RecommendOptions read_recommend_options(nb::handle given) {
 
 /// Runs `work(options)` without the GIL, forwards its log messages to Python, and returns its result.
 template <class Work>
-auto with_options(nb::handle given, const Work& work) {
+auto run_with_options(nb::handle given, const Work& work) {
   RecommendOptions options = read_recommend_options(given);
   return run_with_log([&](const Log& log) {
     options.log = log;
@@ -220,7 +220,7 @@ nb::tuple evaluate_ratings(const Recommender& self, const Ratings& held_out,
                            const std::optional<const Ratings*>& trained, const std::vector<std::string>& metrics,
                            bool clip, bool item_to_item, std::optional<bool> include_seen,
                            const std::optional<const Ratings*>& lists, bool per_user, nb::handle given) {
-  const Evaluation evaluation = with_options(given, [&](const RecommendOptions& options) {
+  const Evaluation evaluation = run_with_options(given, [&](const RecommendOptions& options) {
     return self.evaluate_with(held_out, {metrics, trained.value_or(nullptr), clip, item_to_item, options.log,
                                          include_seen, lists.value_or(nullptr), per_user, options});
   });
@@ -243,24 +243,24 @@ void bind_lists(nb::class_<Recommender>& model) {
     const auto work = [&](const RecommendOptions& options) {
       return self.recommend_rows_with({users.data(), users.size()}, options, other_ids);
     };
-    return lists_to_arrays(with_options(given, work), users.size());
+    return lists_to_arrays(run_with_options(given, work), users.size());
   });
   model.def("recommend_from", [](const Recommender& self, const Ratings& histories, nb::handle given) {
     const auto work = [&](const RecommendOptions& options) { return self.recommend_from_with(histories, options); };
     std::vector<std::pair<std::string, Pairs>> lists;
-    for (const auto& [user, list] : with_options(given, work)) lists.emplace_back(user, to_score_pairs(list));
+    for (const auto& [user, list] : run_with_options(given, work)) lists.emplace_back(user, to_score_pairs(list));
     return lists;
   });
   const auto similar = [](const Recommender& self, const std::string& item, nb::handle given, const User& user) {
     const auto work = [&](const RecommendOptions& options) { return self.similar_items({item}, options, user); };
-    return to_score_pairs(with_options(given, work).front());
+    return to_score_pairs(run_with_options(given, work).front());
   };
   model.def("similar", similar, "item"_a, "options"_a, "user"_a.none());
   const auto similar_items = [](const Recommender& self, const Rows& items, nb::handle given, const User& user) {
     const auto work = [&](const RecommendOptions& options) {
       return self.similar_rows_with({items.data(), items.size()}, options, user);
     };
-    return lists_to_arrays(with_options(given, work), items.size());
+    return lists_to_arrays(run_with_options(given, work), items.size());
   };
   model.def("similar_items", similar_items, "items"_a, "options"_a, "user"_a.none());
   model.def("similar_users", [](const Recommender& self, const Rows& users, std::size_t count) {

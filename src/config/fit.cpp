@@ -159,7 +159,7 @@ class HyperparameterChooser {
   void choose_inner_solver() {
     constexpr std::uint32_t kMostFactors = 512;  // Inverting the preconditioner takes rank^3 operations.
     SolverConfig& solver = config_.solver;
-    if (!can_over_relax()) return;
+    if (!can_use_preconditioned_cg()) return;
     if (is_unnamed("solver.inner") && config_.model.objective == "implicit" && config_.model.rank <= kMostFactors)
       solver.inner = "pcg";
     if (solver.inner == "pcg" && is_unnamed("solver.epochs")) set_if_unset("solver.tolerance", solver.tolerance, 1e-3);
@@ -167,7 +167,7 @@ class HyperparameterChooser {
 
   void choose_init_stddev() {
     ModelConfig& model = config_.model;
-    if (!can_over_relax() || config_.solver.inner != "pcg" || !model.warm_start.empty()) return;
+    if (!can_use_preconditioned_cg() || config_.solver.inner != "pcg" || !model.warm_start.empty()) return;
     // ALS corrects an imbalance between the norms of user and item factors only slowly. The imbalance is small if the
     // initial user factors contribute about as much to an item's system as its penalty does.
     const double unobserved = (model.alpha ? 1.0 : *model.unobserved_weight) * users_;
@@ -194,7 +194,7 @@ class HyperparameterChooser {
   }
 
  private:
-  [[nodiscard]] bool can_over_relax() const {
+  [[nodiscard]] bool can_use_preconditioned_cg() const {
     return config::solver_of(config_).kind == SolverKind::kAls && !config_.model.nonnegative &&
            (!config_.replication.is_asynchronous() || config_.model.objective == "implicit");
   }

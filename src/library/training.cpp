@@ -235,7 +235,7 @@ class Training {
     Recommender::State::Run run{TrainingSetup(with_data_defaults(config)), {}, {}};
     TrainingSetup& setup = run.setup;
     setup.continue_from(state.model().config_json);
-    for (const auto& [store, place] : event_mark_of(state.model().trained_json))
+    for (const auto& [store, place] : event_cursors_of(state.model().trained_json))
       setup.config.data.event_position = place.position;
     // `Recommender::publish` then computes the metrics that its conditions need.
     setup.config.output.publish_if.clear();
@@ -246,7 +246,8 @@ class Training {
     state.run = std::move(run);
   }
 
-  static void hand_off(Ratings& ratings, const Config& config, const std::filesystem::path& file, const Log& log) {
+  static void write_worker_file(Ratings& ratings, const Config& config, const std::filesystem::path& file,
+                                const Log& log) {
     require_test_set_for_conditions(config.output, config.data.splits_test() || !config.data.test.empty());
     const RawRatings entries = ratings.entries_->take();
     check_in_memory_data(entries, ratings.entries_->origin, config.data, reading_rules(config), log);
@@ -339,7 +340,7 @@ void attach_test_set(Recommender& model, const Config& config) {
 }
 
 void write_for_workers(Ratings&& ratings, const Config& config, const std::filesystem::path& file, const Log& log) {
-  Training::hand_off(ratings, config, file, log);
+  Training::write_worker_file(ratings, config, file, log);
 }
 
 Config find_settings(const Ratings& ratings, const Config& config, const SearchBudget& budget,

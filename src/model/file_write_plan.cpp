@@ -13,9 +13,9 @@
 namespace concerto::model {
 namespace {
 
-class FileLister {
+class FileWritePlanner {
  public:
-  FileLister(data::Team team, std::uint64_t task_bytes) : team_(std::move(team)), task_bytes_(task_bytes) {}
+  FileWritePlanner(data::Team team, std::uint64_t task_bytes) : team_(std::move(team)), task_bytes_(task_bytes) {}
 
   /// Adds the file for the factors or the biases of a factor matrix. With `has_chunks`, each chunk of rows gets its own
   /// checksum.
@@ -88,7 +88,7 @@ class FileLister {
   std::uint64_t task_bytes_;
 };
 
-void add_seen_files(const Model& model, const data::OwnUsers& own, FileLister& lister) {
+void add_seen_files(const Model& model, const data::OwnUsers& own, FileWritePlanner& lister) {
   const RowIndex users = model.users.rows();
   std::vector<RowRange> rows = own.rows(users);
   const CompressedRows& trained = model.seen->trained.rows;
@@ -107,7 +107,7 @@ void add_seen_files(const Model& model, const data::OwnUsers& own, FileLister& l
 
 std::vector<FileWritePlan> plan_file_writes(const Model& model, bool keeps_seen, const data::OwnUsers& own,
                                             std::span<const RowRange> items, std::uint64_t task_bytes) {
-  FileLister lister(own.team, task_bytes);
+  FileWritePlanner lister(own.team, task_bytes);
   const std::vector<RowRange> users = own.rows(model.users.rows());
   for (const Side side : {Side::kUsers, Side::kItems}) {
     const FactorTable& table = side == Side::kUsers ? model.users : model.items;

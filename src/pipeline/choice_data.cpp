@@ -56,7 +56,7 @@ struct DatedSample {
   std::vector<bool> is_merged = std::vector<bool>(pairs.entries());  ///< Spares most pairs a search in `merged`.
 
   /// Returns whether a pair may be used for validation. A dislike cannot be a hit.
-  [[nodiscard]] bool can_test(EntryIndex entry) const { return has_ratings || pairs.value(entry) > 0.0F; }
+  [[nodiscard]] bool can_hold_out(EntryIndex entry) const { return has_ratings || pairs.value(entry) > 0.0F; }
   /// Returns the interactions of a pair before its latest one.
   [[nodiscard]] std::span<const MergedEntry> earlier(EntryIndex entry) const {
     if (!is_merged[entry]) return {};
@@ -75,7 +75,7 @@ HeldCounts hold_out_at_random(const DatedSample& sample, RowIndex users, std::ui
   for (RowIndex user = 0; user < all.rows && users > 0; ++user) {
     EntryIndex held = 0;
     for (EntryIndex e = all.offsets[user]; e < all.offsets[user + 1]; ++e) {
-      if (held + 1 == all.count(user) || !sample.can_test(e) || random.uniform() >= kValidationShare) continue;
+      if (held + 1 == all.count(user) || !sample.can_hold_out(e) || random.uniform() >= kValidationShare) continue;
       cut[e] = 1;
       ++held;
     }
@@ -187,7 +187,7 @@ ChoiceData split_sample(const DatedSample& sample, const HeldCounts& cut, const 
   for (RowIndex user = 0; user < all.rows; ++user) {
     for (EntryIndex e = all.offsets[user]; e < all.offsets[user + 1]; ++e) {
       const std::span<const MergedEntry> earlier = sample.earlier(e);
-      if (cut[e] > 0 && sample.can_test(e)) copy(e, held);
+      if (cut[e] > 0 && sample.can_hold_out(e)) copy(e, held);
       if (cut[e] > earlier.size()) continue;
       for (const MergedEntry& one : earlier.first(counts_days ? earlier.size() - cut[e] : 0)) {
         earlier_times.push_back(one.time);

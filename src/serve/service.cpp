@@ -110,7 +110,7 @@ class Service final : public HttpHandler {
       reserve_client_slot(*call);
       const bool is_small = call->request.target.size() + call->request.body.size() <= kMaxSmallRequestBytes;
       if (is_small && !call->route->kind) return write(call);  // Queuing a write does not block this thread.
-      if (is_small && in_flight_ == 1 && plain_time_.is_short() && !is_audited(*call))
+      if (is_small && in_flight_ == 1 && fast_list_latency_.is_short() && !is_audited(*call))
         return call->request.defer([this, call] { answer_inline_if_idle(call); });
       (is_small ? small_ : large_).workers.push(call->client, call);
     });
@@ -288,7 +288,7 @@ class Service final : public HttpHandler {
     const ServiceClock::time_point began = ServiceClock::now();
     std::vector<Answer> answers = answer_questions(questions, *engine.backend);
     if (questions.size() == 1 && is_fast_list(questions[0].query, questions[0].reading))
-      plain_time_.add(ServiceClock::now() - began);
+      fast_list_latency_.add(ServiceClock::now() - began);
     for (std::size_t k = 0; k < answers.size(); ++k) {
       run_or_reject(*ready[k], [&] {
         if (answers[k].error) std::rethrow_exception(answers[k].error);
@@ -412,7 +412,7 @@ class Service final : public HttpHandler {
   std::atomic<std::size_t> in_flight_{0};
   std::mutex pending_mutex_;
   std::map<std::string, std::size_t> pending_by_client_;  ///< The number of pending requests of each client.
-  FastListLatency plain_time_;
+  FastListLatency fast_list_latency_;
   ThreadBackend inline_backend_;  ///< Used only by the server's thread.
   ComputePool small_;
   ComputePool large_;

@@ -70,7 +70,7 @@ std::string provenance_json(const DataSource& source, const Dataset& train, std:
   json["items"] = train.lengths(Side::kItems).rows_with_entries();
   json["entries"] = train.entries();
   json["epochs"] = epochs;
-  return with_event_mark(json.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace), source.events);
+  return with_event_cursors(json.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace), source.events);
 }
 
 std::string provenance_of_update(const std::string& before, const DataSource& source, const Dataset& all,
@@ -86,7 +86,7 @@ std::string provenance_of_update(const std::string& before, const DataSource& so
   if (!digest.empty()) inputs.push_back(digest);
   if (inputs.size() > kMostInputs) inputs.erase(inputs.begin());
   if (!inputs.empty()) json["update_digests"] = inputs;
-  return with_event_mark(json.dump(), event_mark_of(before), event_notes_of(before));
+  return with_event_cursors(json.dump(), event_cursors_of(before), event_notes_of(before));
 }
 
 bool was_updated(const Model& model) {
@@ -143,7 +143,7 @@ std::vector<std::string> update_input_digests(const std::string& provenance) {
   return digests;
 }
 
-EventCursorsByStore event_mark_of(const std::string& provenance) {
+EventCursorsByStore event_cursors_of(const std::string& provenance) {
   const auto positions = nlohmann::ordered_json::parse(json_object(provenance, "/event_positions"));
   const auto stamps = nlohmann::ordered_json::parse(json_object(provenance, "/event_stamps"));
   EventCursorsByStore mark;
@@ -156,7 +156,8 @@ EventCursorsByStore event_mark_of(const std::string& provenance) {
   return mark;
 }
 
-std::string with_event_mark(const std::string& provenance, const EventCursorsByStore& mark, const EventNotes& notes) {
+std::string with_event_cursors(const std::string& provenance, const EventCursorsByStore& mark,
+                               const EventNotes& notes) {
   if (mark.empty()) return provenance;
   auto json = nlohmann::ordered_json::parse(json_object(provenance, ""));
   for (const auto& [store, place] : mark) {

@@ -70,9 +70,9 @@ struct EventNotes {
   std::optional<double> value_limit{};
 };
 
-[[nodiscard]] EventCursorsByStore event_mark_of(const std::string& provenance);
+[[nodiscard]] EventCursorsByStore event_cursors_of(const std::string& provenance);
 [[nodiscard]] EventNotes event_notes_of(const std::string& provenance);
-[[nodiscard]] std::string with_event_mark(const std::string& provenance, const EventCursorsByStore& mark,
-                                          const EventNotes& notes = {});
+[[nodiscard]] std::string with_event_cursors(const std::string& provenance, const EventCursorsByStore& mark,
+                                             const EventNotes& notes = {});
 
 }  // namespace concerto

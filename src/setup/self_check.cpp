@@ -61,7 +61,7 @@ std::string first_difference(const Output& expected, const Output& actual) {
 /// Checks row copies and top-k lists. The factors have more bits than bf16, but few enough that every product is exact
 /// in fp32. The lists must therefore be identical on all backends. Query 0 is zero, so that all of its cosines tie and
 /// approximate screening cannot decide its list.
-void rank_items(Backend& backend, Recorder& recorder) {
+void check_top_k(Backend& backend, Recorder& recorder) {
   constexpr RowIndex kQueries = 16;
   constexpr RowIndex kCandidates = 2100;
   constexpr std::uint32_t kRank = 24;
@@ -489,7 +489,7 @@ std::string check_gpu_ranking(const CudaOptions& options) {
   const std::string name = "ranking";
   return self_check::check_result_cache().get_or_run(options, name, [&] {
     ThreadPool pool(1);
-    return self_check::compare_with_cpu(options, name, self_check::rank_items, *make_cpu_backend(pool));
+    return self_check::compare_with_cpu(options, name, self_check::check_top_k, *make_cpu_backend(pool));
   });
 }
 

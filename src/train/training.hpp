@@ -57,7 +57,7 @@ class Training {
   /// Replaces the history with the records of epochs that were trained elsewhere.
   void adopt_records(std::vector<EpochRecord> epochs) { course_.epochs = std::move(epochs); }
   /// Provides the history and the best epoch of an asynchronous run. The next call to `decide` or `salvage` uses them.
-  void adopt_measured(AdoptedCourse course) { adopted_ = std::move(course); }
+  void adopt_async_history(AdoptedCourse course) { adopted_ = std::move(course); }
 
   /// Starts a sweep over `side`. Each epoch begins with the items.
   void begin_sweep(std::uint32_t epoch, Side side);

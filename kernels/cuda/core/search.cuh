@@ -8,8 +8,8 @@
 namespace concerto::cuda {
 
 /// Returns the first index in [begin, end) whose column is at least `column`, or `end` if there is none.
-__device__ inline EntryIndex first_entry_from(const RowIndex* columns, EntryIndex begin, EntryIndex end,
-                                              RowIndex column) {
+__device__ inline EntryIndex lower_bound_column(const RowIndex* columns, EntryIndex begin, EntryIndex end,
+                                                RowIndex column) {
   while (begin < end) {
     const EntryIndex middle = begin + (end - begin) / 2;
     if (columns[middle] < column) {

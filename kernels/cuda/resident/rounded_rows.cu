@@ -15,8 +15,8 @@ constexpr int kLeastExponent = -100;
 constexpr const char* kRounded = "rounded rows";
 
 /// The view of a factor matrix for the kernels in this file. In their runs, `RowRun::offset` counts rows, not floats.
-struct RoundedTable {
-  explicit RoundedTable(TableBuffer& table)
+struct QuantizedTableView {
+  explicit QuantizedTableView(TableBuffer& table)
       : master(table.master.data()),
         shadow(table.shadow.data()),
         biases(table.biases.data()),
@@ -65,7 +65,8 @@ __device__ std::int16_t quantize_to_steps(float value, int exponent) {
   return static_cast<std::int16_t>(static_cast<int>(steps + copysignf(0.5F, steps)));
 }
 
-__global__ void round_runs(RunList list, RoundedTable table, const float* before, std::uint16_t* to, float* moves) {
+__global__ void round_runs(RunList list, QuantizedTableView table, const float* before, std::uint16_t* to,
+                           float* moves) {
   const RowRun run = list.runs[blockIdx.y];
   const unsigned lane = threadIdx.x % 32;
   for_each_row(run.rows, [&](RowIndex row, std::uint64_t k) {
@@ -101,7 +102,7 @@ __global__ void round_runs(RunList list, RoundedTable table, const float* before
   });
 }
 
-__global__ void expand_runs(RunList list, RoundedTable table, const std::uint16_t* from) {
+__global__ void expand_runs(RunList list, QuantizedTableView table, const std::uint16_t* from) {
   const RowRun run = list.runs[blockIdx.y];
   for_each_row(run.rows, [&](RowIndex row, std::uint64_t k) {
     const std::uint16_t* in = from + (run.offset + k) * table.words_per_row;
@@ -126,7 +127,7 @@ std::size_t make_consecutive_runs(std::span<const RowRange> ranges, std::vector<
 void CudaBackend::round_rows(Buffer& buffer, std::span<const RowRange> ranges, const float* before,
                              std::span<std::byte> pinned, std::span<float> host_moves) {
   auto& table = buffer_as<TableBuffer>(&buffer);
-  const RoundedTable rounded(table);
+  const QuantizedTableView rounded(table);
   std::vector<RowRun> runs;
   const std::size_t rows = make_consecutive_runs(ranges, runs);
   CONCERTO_CHECK(pinned.size() == 2 * rows * rounded.words_per_row && host_moves.size() == 2 * rows,
@@ -141,7 +142,7 @@ void CudaBackend::round_rows(Buffer& buffer, std::span<const RowRange> ranges, c
 void CudaBackend::upload_rounded(std::span<const std::span<const std::byte>> host, std::span<const RowRange> ranges,
                                  Buffer& buffer) {
   auto& table = buffer_as<TableBuffer>(&buffer);
-  const RoundedTable rounded(table);
+  const QuantizedTableView rounded(table);
   std::vector<RowRun> runs;
   const std::size_t size = make_consecutive_runs(ranges, runs) * rounded.words_per_row;
   std::uint16_t* const halves = arrived_.at_least(pool_, size, kRounded);

@@ -82,7 +82,7 @@ __global__ void measure_lists(ListArguments a) {
         atomicOr(a.seen + list[place] / 32, 1U << list[place] % 32);
         continue;
       }
-      const EntryIndex found = first_entry_from(a.columns, begin, end, list[place]);
+      const EntryIndex found = lower_bound_column(a.columns, begin, end, list[place]);
       if (found == end || a.columns[found] != list[place]) continue;
       value += (a.count == ListMetric::Count::kHitsSoFar ? ++hits : 1U) / a.place_divisors[place];
       if (a.count == ListMetric::Count::kFirstOnly) break;

@@ -57,8 +57,8 @@ __global__ void cut_grid_blocks(GridBuildArguments a) {
     EntryIndex length = 0;
     if (user < users.end) {
       const EntryIndex row_end = a.offsets[user + 1] - a.first_entry;
-      from = first_entry_from(a.columns, a.offsets[user] - a.first_entry, row_end, items.begin);
-      length = first_entry_from(a.columns, from, row_end, items.end) - from;
+      from = lower_bound_column(a.columns, a.offsets[user] - a.first_entry, row_end, items.begin);
+      length = lower_bound_column(a.columns, from, row_end, items.end) - from;
     }
     const unsigned with_runs = __ballot_sync(0xffffffffU, length > 0);
     if (with_runs == 0) continue;

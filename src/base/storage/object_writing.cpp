@@ -23,9 +23,9 @@ namespace concerto::storage {
 namespace {
 
 /// An unlinked temporary file that buffers a part that is too large for memory.
-class PartFile {
+class PartBufferFile {
  public:
-  explicit PartFile(std::size_t capacity) : capacity_(capacity) {
+  explicit PartBufferFile(std::size_t capacity) : capacity_(capacity) {
     std::error_code error;
     std::string name = (std::filesystem::temp_directory_path(error) / "concerto-part-XXXXXX").string();
     if (!error) descriptor_.reset(::mkostemp(name.data(), O_CLOEXEC));
@@ -33,11 +33,11 @@ class PartFile {
     ::unlink(name.c_str());
     mapping_ = ::mmap(nullptr, capacity_, PROT_READ, MAP_SHARED, descriptor_.get(), 0);
   }
-  ~PartFile() {
+  ~PartBufferFile() {
     if (mapping_ != MAP_FAILED) ::munmap(mapping_, capacity_);
   }
-  PartFile(const PartFile&) = delete;
-  PartFile& operator=(const PartFile&) = delete;
+  PartBufferFile(const PartBufferFile&) = delete;
+  PartBufferFile& operator=(const PartBufferFile&) = delete;
 
   /// Returns false if the disk is full or the file could not be created.
   [[nodiscard]] bool write_at(std::size_t offset, std::string_view bytes) const {
@@ -105,7 +105,7 @@ class PartUpload final : public Upload {
   /// Moves `waiting_` to the temporary file or sends it to the store.
   void flush_buffer(bool is_last) {
     const bool ends_in_first_part = is_last && tags_.empty();
-    if (uses_file_ && !ends_in_first_part && !file_) file_ = std::make_unique<PartFile>(part_bytes_);
+    if (uses_file_ && !ends_in_first_part && !file_) file_ = std::make_unique<PartBufferFile>(part_bytes_);
     if (!uses_file_) {
       send(waiting_);
     } else if (!ends_in_first_part && file_->write_at(in_file_, waiting_)) {
@@ -133,7 +133,7 @@ class PartUpload final : public Upload {
   std::uint64_t size_ = 0;
   std::string id_;
   std::vector<std::string> tags_;
-  std::unique_ptr<PartFile> file_;
+  std::unique_ptr<PartBufferFile> file_;
   std::size_t in_file_ = 0;
   std::string waiting_;  ///< Buffered bytes that follow those in the temporary file.
 };

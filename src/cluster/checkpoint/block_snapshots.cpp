@@ -37,7 +37,7 @@ void BlockSnapshots::follow(const Roster& roster) {
   setup_.snapshots.follow(roster);
   if (!is_first()) return;
   if (!setup_.snapshots.are_writers_known()) ask_all(kSeesFolder);
-  if (round_.is_over()) begin_rounds();
+  if (round_.is_over()) finish_choosing_writers();
 }
 
 void BlockSnapshots::ask_all(std::uint32_t subject) {
@@ -46,7 +46,7 @@ void BlockSnapshots::ask_all(std::uint32_t subject) {
   }
 }
 
-void BlockSnapshots::begin_rounds() {
+void BlockSnapshots::finish_choosing_writers() {
   if (!setup_.snapshots.are_writers_known()) setup_.snapshots.choose_writers(members_without_folder_);
   if (!setup_.snapshots.do_all_write()) round_ = SnapshotRound(kRepeatQuestionForBlock);
 }
@@ -136,7 +136,7 @@ bool BlockSnapshots::handle_answer(const SnapshotRound::Question& question, Litt
     if (round_.is_over()) write();
   } else if (subject == kSeesFolder) {
     if (is_blind) ++members_without_folder_;
-    if (round_.is_over()) begin_rounds();
+    if (round_.is_over()) finish_choosing_writers();
   }
   return true;
 }

@@ -58,7 +58,7 @@ class BlockSnapshots {
  private:
   [[nodiscard]] bool is_first() const { return setup_.rank == members_.front(); }
   void ask_all(std::uint32_t subject);
-  void begin_rounds();
+  void finish_choosing_writers();
   [[nodiscard]] bool handle_answer(const SnapshotRound::Question& question, LittleEndianReader& in);
   void begin_if_due(const AsynchronousNode& node);
   void answer(std::uint32_t epoch, BlockId subject, std::span<const BlockId> own, const AsynchronousNode& node,

@@ -14,7 +14,7 @@ namespace concerto {
 /// Returns the lists of all workers, concatenated in the order of the membership view. The result is the same on every
 /// worker. Takes up to two exchanges, and throws Error{kIo} if one fails.
 template <class T>
-[[nodiscard]] std::vector<T> gather_joined(RankSteps& steps, const std::vector<T>& mine) {
+[[nodiscard]] std::vector<T> gather_concatenated(RankSteps& steps, const std::vector<T>& mine) {
   static_assert(std::is_trivially_copyable_v<T>);
   std::vector<std::uint64_t> counts(steps.ranks(), mine.size());
   std::vector<GatherBlock> blocks(steps.ranks());

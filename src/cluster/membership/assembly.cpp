@@ -1,6 +1,6 @@
-// Implements `Assembly` (see assembly.hpp). A separate thread watches the group, and cancels connection attempts and
-// exchanges that a later membership view has made obsolete. An abort may block, so the group's own threads cannot do
-// this.
+// Implements `GroupConnector` (see assembly.hpp). A separate thread watches the group, and cancels connection attempts
+// and exchanges that a later membership view has made obsolete. An abort may block, so the group's own threads cannot
+// do this.
 #include "cluster/membership/assembly.hpp"
 
 #include <algorithm>
@@ -46,7 +46,7 @@ void erase_formations_before(Store& store, Rank rank, std::uint32_t formed) {
 
 }  // namespace
 
-class Assembly::Impl {
+class GroupConnector::Impl {
  public:
   explicit Impl(Group& group)
       : group_(&group),
@@ -212,22 +212,22 @@ class Assembly::Impl {
   std::jthread watcher_;
 };
 
-Assembly::Assembly(Group& group) : impl_(std::make_unique<Impl>(group)) {}
-Assembly::~Assembly() = default;
+GroupConnector::GroupConnector(Group& group) : impl_(std::make_unique<Impl>(group)) {}
+GroupConnector::~GroupConnector() = default;
 
-Communicator& Assembly::communicator_for(const Roster& roster) {
+Communicator& GroupConnector::communicator_for(const Roster& roster) {
   return impl_->communicator_for(roster);
 }
 
-bool Assembly::has_failed() const {
+bool GroupConnector::has_failed() const {
   return impl_->has_failed();
 }
 
-void Assembly::await_verdict() {
+void GroupConnector::await_verdict() {
   impl_->await_verdict();
 }
 
-void Assembly::abort_exchanges() {
+void GroupConnector::abort_exchanges() {
   impl_->abort_exchanges();
 }
 

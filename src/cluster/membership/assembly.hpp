@@ -21,13 +21,13 @@ class Regroup : public std::runtime_error {
 /// Owns the communicator of the current formation. Use it from one thread only. Exchanges are aborted as soon as this
 /// worker's membership ends, a later view is `kLost`, `kReconnected` or `kRolledBack`, or the members change while they
 /// load the data. For other changes, the callers choose when to reconnect.
-class Assembly {
+class GroupConnector {
  public:
   /// `group` must outlive this object. No connection is made yet.
-  explicit Assembly(Group& group);
-  ~Assembly();
-  Assembly(const Assembly&) = delete;
-  Assembly& operator=(const Assembly&) = delete;
+  explicit GroupConnector(Group& group);
+  ~GroupConnector();
+  GroupConnector(const GroupConnector&) = delete;
+  GroupConnector& operator=(const GroupConnector&) = delete;
 
   /// Returns the communicator of `roster`. Its ranks are positions in `roster`, and its tags carry `roster.formed`. If
   /// it does not exist yet, closes that of the earlier formation and waits for all members. The communicator is valid

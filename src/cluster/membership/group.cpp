@@ -428,12 +428,13 @@ void Group::depart() {
   impl_->driver().update([](Member& member) { member.depart(); });
 }
 
-void Group::offer(std::uint32_t after, RosterChange change, std::string evidence, std::string order, bool reconnects) {
+void Group::propose_order(std::uint32_t after, RosterChange change, std::string evidence, std::string order,
+                          bool reconnects) {
   impl_->driver().update(
       [&](Member& member) { member.offer(after, change, std::move(evidence), std::move(order), reconnects); });
 }
 
-void Group::take_settled_config() {
+void Group::apply_final_config() {
   std::string refusal = level_refusal(setup().config, rosters_after(0).front().members.size());
   impl_->driver().update([&](Member& member) { member.refuse_levels(std::move(refusal)); });
 }
@@ -442,7 +443,7 @@ std::chrono::steady_clock::time_point Group::last_progress() const noexcept {
   return impl_->driver().last_progress();
 }
 
-void Group::answer(std::string name, std::string words) {
+void Group::answer_level_request(std::string name, std::string words) {
   impl_->driver().update([&](Member& member) { member.answer(std::move(name), std::move(words)); });
 }
 

@@ -119,12 +119,12 @@ class Group {
   /// Proposes an order (see `is_order()`) as the successor of the view with epoch `after`, once no verdict or request
   /// is pending. Does nothing if that view already has a successor or an offer, or is not in stage `kTraining`. With
   /// `reconnects`, the workers reconnect under the new view, as they do after a join.
-  void offer(std::uint32_t after, RosterChange change, std::string evidence, std::string order,
-             bool reconnects = false);
+  void propose_order(std::uint32_t after, RosterChange change, std::string evidence, std::string order,
+                     bool reconnects = false);
   /// Call this once the configuration is final. Settings that depend on the data may be chosen after the rendezvous.
-  void take_settled_config();
+  void apply_final_config();
   /// Replies to the `level_request()` called `name`. See `run_keys::answer` for the meaning of `words`.
-  void answer(std::string name, std::string words);
+  void answer_level_request(std::string name, std::string words);
   /// Reports that this worker's own work has failed, which ends the run for all. Does nothing if `end()` has a value.
   void give_up(const FailRun& why);
 

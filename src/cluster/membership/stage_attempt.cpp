@@ -9,7 +9,7 @@
 namespace concerto {
 namespace {
 
-void give_up_stage(Group& group, Assembly& assembly, const std::exception& failure) {
+void give_up_stage(Group& group, GroupConnector& assembly, const std::exception& failure) {
   const Rank rank = group.setup().job.rank;
   const auto* const error = dynamic_cast<const Error*>(&failure);
   const bool is_stopped = error != nullptr && error->code() == ErrorCode::kCancelled;
@@ -23,7 +23,7 @@ void give_up_stage(Group& group, Assembly& assembly, const std::exception& failu
 
 }  // namespace
 
-void attempt_stage(Group& group, Assembly& assembly, const std::function<void()>& stage, bool& has_lost_touch) {
+void attempt_stage(Group& group, GroupConnector& assembly, const std::function<void()>& stage, bool& has_lost_touch) {
   try {
     stage();
   } catch (const Regroup&) {

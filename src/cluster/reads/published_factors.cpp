@@ -107,7 +107,7 @@ std::shared_ptr<const PublishedFactors::Epoch> PublishedFactors::copy_own_blocks
       }
     }
   }
-  if (!offer_) offer_ = server_.register_source(std::move(layout), copies_);
+  if (!registration_) registration_ = server_.register_source(std::move(layout), copies_);
   return made;
 } catch (const std::bad_alloc&) {  // Skip the copy, because training matters more.
   return nullptr;

@@ -32,7 +32,7 @@ class PublishedFactors {
   ReplicaServer& server_;
   BlockStamp stamp_;
   std::shared_ptr<Copies> copies_;
-  std::shared_ptr<void> offer_;
+  std::shared_ptr<void> registration_;
 };
 
 }  // namespace concerto

@@ -79,7 +79,7 @@ class ReadService final : public RunService {
   }
 
   void finish(ServiceHost& /*host*/) override {
-    offer_.reset();
+    registration_.reset();
     for (const PendingRead& asked : inbox_ ? inbox_->take() : std::vector<PendingRead>()) asked.reply({});
     for (const UnstableResponse& one : std::exchange(unstable_, {})) one.reply({});
   }
@@ -98,7 +98,7 @@ class ReadService final : public RunService {
       layout.push_back({setup_.plan.blocks[b].table, {pieces.begin(), pieces.end()}});
     }
     inbox_ = std::make_shared<ReadInbox>(host.waker());
-    offer_ = server_.register_source(std::move(layout), inbox_);
+    registration_ = server_.register_source(std::move(layout), inbox_);
   }
 
   [[nodiscard]] OwnedBlock stamp_block(const AsynchronousNode& node, BlockId block) const {
@@ -134,7 +134,7 @@ class ReadService final : public RunService {
   std::uint32_t start_;
   std::shared_ptr<ReadInbox> inbox_;
   std::vector<UnstableResponse> unstable_;
-  std::shared_ptr<void> offer_;
+  std::shared_ptr<void> registration_;
 };
 
 }  // namespace

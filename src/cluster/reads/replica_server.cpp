@@ -21,7 +21,7 @@
 namespace concerto {
 
 // NOLINTNEXTLINE(modernize-pass-by-value): the inputs are mostly references
-ReplicaServer::ReplicaServer(Group& group, const RankedInputs& inputs) : group_(group), inputs_(inputs) {
+ReplicaServer::ReplicaServer(Group& group, const WorkerInputs& inputs) : group_(group), inputs_(inputs) {
   subscription_ = group.on_readers_change([this](const ReaderList& roll) { update_readers(roll); });
 }
 
@@ -48,11 +48,11 @@ std::shared_ptr<void> ReplicaServer::register_source(std::vector<BlockRows> bloc
   const std::string& mark = group_.run_id();
   const std::scoped_lock lock(mutex_);
   const std::uint64_t layout = block_layout_checksum(blocks, origin_.refit_epochs > 0 ? mark + " refit" : mark);
-  offer_ = std::make_shared<SourceRegistration>(
+  registration_ = std::make_shared<SourceRegistration>(
       SourceRegistration{train_, std::move(blocks), layout, std::move(source), origin_.mean, origin_.snapshots.data});
-  return {offer_.get(), [this](const SourceRegistration* made) {
+  return {registration_.get(), [this](const SourceRegistration* made) {
             const std::scoped_lock withdrawing(mutex_);
-            if (offer_.get() == made) offer_.reset();
+            if (registration_.get() == made) registration_.reset();
           }};
 }
 
@@ -138,7 +138,7 @@ ChannelEvents ReplicaServer::accept(std::shared_ptr<Channel> channel) {
 
 void ReplicaServer::answer(const std::weak_ptr<Channel>& channel, ReadRequest question) {
   std::unique_lock lock(mutex_);
-  const std::shared_ptr<SourceRegistration> offer = offer_;
+  const std::shared_ptr<SourceRegistration> offer = registration_;
   lock.unlock();
   const auto reply = [&group = group_, channel, id = question.id,
                       layout = offer ? offer->layout : 0](ReadResponse made) {

@@ -37,7 +37,7 @@ class ReplicaSource {
 class ReplicaServer {
  public:
   /// `group` and the objects that `inputs` refers to must outlive the server.
-  ReplicaServer(Group& group, const RankedInputs& inputs);
+  ReplicaServer(Group& group, const WorkerInputs& inputs);
   ~ReplicaServer();
   ReplicaServer(const ReplicaServer&) = delete;
   ReplicaServer& operator=(const ReplicaServer&) = delete;
@@ -71,14 +71,14 @@ class ReplicaServer {
   void update_trust();
 
   Group& group_;
-  RankedInputs inputs_;
+  WorkerInputs inputs_;
   const Dataset* train_ = &inputs_.data.train;
   std::atomic<bool> has_readers_{false};
   std::optional<ReservedPort> port_;
   std::mutex mutex_;  // Guards the following fields.
   RunOrigin origin_;
   ReaderList reader_list_;
-  std::shared_ptr<SourceRegistration> offer_;
+  std::shared_ptr<SourceRegistration> registration_;
   std::map<const Channel*, std::shared_ptr<Channel>> readers_;
   /// With etcd, a separate keyring, so that readers are trusted only by this server.
   std::shared_ptr<Keyring> own_keyring_;

@@ -15,7 +15,7 @@ class RunSnapshots;
 struct MemoryCheckResult;
 
 /// The arguments of `train()` on this worker.
-struct RankedInputs {
+struct WorkerInputs {
   const Config& config;
   const LoadedData& data;
   TrainOptions options;
@@ -26,7 +26,7 @@ struct RankedInputs {
   bool has_left_gpu = false;                  ///< Some worker has fallen back to the CPU since the workers connected.
   bool has_page = false;                      ///< Whether the coordinator keeps a history for `train --page`.
   /// The inputs for the second training of `solver.refit`, except for its number of epochs.
-  const RankedInputs* refit = nullptr;
+  const WorkerInputs* refit = nullptr;
   std::optional<std::uint64_t> replaced_digest{};  ///< See FounderOrigin.
   double gpu_link = 0.0;                           ///< The gpu_link_speed() that the workers have agreed on.
 };

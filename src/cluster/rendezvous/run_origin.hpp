@@ -55,7 +55,7 @@ struct RunOrigin {
   bool lacks_memory = false;        ///< Whether some initial worker lacks the memory for the replicated layout.
   std::uint32_t least_workers = 1;  ///< With fewer workers, some initial worker would lack the memory for its share.
   std::uint32_t refit_epochs = 0;   ///< Positive once the run has begun its refit.
-  bool has_left_gpu = false;        ///< See RankedInputs.
+  bool has_left_gpu = false;        ///< See WorkerInputs.
   bool operator==(const RunOrigin&) const = default;
 };
 

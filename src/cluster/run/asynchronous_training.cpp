@@ -220,7 +220,7 @@ AsynchronousTraining::Impl::Impl(AsynchronousSetup setup, const Roster& roster, 
 /// The dial comes first: the others find the node under the setting of the roster that they are told of.
 void AsynchronousTraining::Impl::make_services() {
   LevelRequests requests{std::bind_front(&GroupMembers::level_request, &members_),
-                         std::bind_front(&Group::answer, &setup_.group)};
+                         std::bind_front(&Group::answer_level_request, &setup_.group)};
   LevelChangeService* const dial =
       add(make_level_change_service(for_services_, dial_, std::move(requests), setup_.dial_meter));
   epoch_service_ = add(make_epoch_service(for_services_, setup_.epochs, epochs_, [this](const EpochRecord& record) {

@@ -26,7 +26,9 @@ std::shared_ptr<void> GroupMembers::on_change(std::function<void()> wake) {
 
 std::vector<Roster> GroupMembers::rosters_to_follow() {
   std::vector<Roster> rosters = setup_.group.rosters_after(roster_.epoch);
-  const auto is_last_too_small = [&] { return !rosters.empty() && is_too_small(rosters.back(), setup_.least_workers); };
+  const auto is_last_too_small = [&] {
+    return !rosters.empty() && has_too_few_workers(rosters.back(), setup_.least_workers);
+  };
   if (!is_last_too_small()) {
     wait_.reset();
   } else if (std::exchange(wait_formed_, rosters.back().formed) != rosters.back().formed) {
@@ -43,7 +45,7 @@ const Membership* GroupMembers::follow() {
     is_over_ = roster_.stage != RunStage::kTraining;
     if (is_over_) return nullptr;
     followed_.push_back(roster_);
-    const auto moved = is_too_small(roster_, setup_.least_workers) ? std::nullopt : owners_.follow(roster_);
+    const auto moved = has_too_few_workers(roster_, setup_.least_workers) ? std::nullopt : owners_.follow(roster_);
     if (moved && !is_order(roster_.change)) {
       changes_.push_back({roster_, owners_.record().epoch, {roster_.epoch, owners_.record().places.size(), *moved}});
     }

@@ -50,7 +50,7 @@ class GroupMembers final : public RunMembers {
   void lost_touch(Rank rank) override { setup_.group.report_closed_connection(rank); }
   void miss_link(RankLife peer, Tick silence) override { setup_.group.report_dead_link(peer, silence); }
   void offer(std::uint32_t after, RosterChange change, const std::string& evidence, const std::string& order) override {
-    setup_.group.offer(after, change, evidence, order);
+    setup_.group.propose_order(after, change, evidence, order);
   }
   void depart() override { setup_.group.depart(); }
   void give_up(const FailRun& why) override { setup_.group.give_up(why); }

@@ -36,9 +36,9 @@ void RankedTraining::serve_level_requests(const Roster& roster, StrongHooks& hoo
     const Standing standing = trainer().standing();
     // After the last epoch, the request is left for a refit, or is answered when training has ended.
     if (standing.phase == Standing::Phase::kOver)
-      return group_->offer(roster.epoch, RosterChange::kAdvanced, "", "", true);
-    group_->offer(roster.epoch, RosterChange::kDialed, wish->reason,
-                  encode_dial_change({*wish, standing.epoch + 1, seconds_of_training()}), true);
+      return group_->propose_order(roster.epoch, RosterChange::kAdvanced, "", "", true);
+    group_->propose_order(roster.epoch, RosterChange::kDialed, wish->reason,
+                          encode_dial_change({*wish, standing.epoch + 1, seconds_of_training()}), true);
   };
 }
 
@@ -51,7 +51,7 @@ std::optional<DialWish> RankedTraining::take_level_request(const Roster& roster)
   DialWish* const wish = std::get_if<DialWish>(&verdict);
   const std::string answer = wish != nullptr ? refuse_replicas(roster, wish->setting) : std::get<std::string>(verdict);
   if (wish == nullptr || !answer.empty()) {
-    group_->answer(request->name, answer);
+    group_->answer_level_request(request->name, answer);
     return std::nullopt;
   }
   wish->request = request->name;

@@ -23,7 +23,7 @@ void add_process_facts(monitor::WorkerProgress& progress, const RunSnapshots* sn
     progress.run->checkpoint_time = std::max(began, static_cast<double>(snapshots->last_finished()));
 }
 
-ProgressReporter::ProgressReporter(Store& store, const RankedInputs& inputs)
+ProgressReporter::ProgressReporter(Store& store, const WorkerInputs& inputs)
     : store_(store), inputs_(inputs), meter_(inputs.options.epochs, inputs.data.train.entries()) {}
 
 std::shared_ptr<void> ProgressReporter::start(const Group& group, const DialSetting& dial, bool is_synchronous) {

@@ -28,7 +28,7 @@ void add_process_facts(monitor::WorkerProgress& progress, const RunSnapshots* sn
 /// seconds.
 class ProgressReporter {
  public:
-  ProgressReporter(Store& store, const RankedInputs& inputs);
+  ProgressReporter(Store& store, const WorkerInputs& inputs);
 
   [[nodiscard]] monitor::WorkerMeter& meter() noexcept { return meter_; }
   /// Starts reporting until the returned handle is destroyed. The handle must not outlive `group`. `dial` is the
@@ -45,7 +45,7 @@ class ProgressReporter {
   void report();
 
   Store& store_;
-  RankedInputs inputs_;
+  WorkerInputs inputs_;
   monitor::WorkerMeter meter_;
   double began_ = monitor::seconds_since_1970();
   std::mutex writing_;

@@ -102,7 +102,7 @@ void RankedTraining::measure_critical_path(RankSteps& steps) {
   const bool is_comparable = !asynchronous_ && std::ranges::none_of(group_->rosters_after(1), is_disturbance);
   const auto [fewest, most] = std::ranges::minmax(all_gather_values(steps, is_comparable ? own.size() : 0));
   if (fewest > 0 && fewest == most)
-    facts_.critical_path = compute_critical_path(gather_joined(steps, own), steps.ranks());
+    facts_.critical_path = compute_critical_path(gather_concatenated(steps, own), steps.ranks());
 }
 
 Roster RankedTraining::first_of_publishing() const {

@@ -29,7 +29,7 @@
 namespace concerto {
 namespace {
 
-LevelControlOrigin dial_origin_of(Rank founders, const RankedInputs& inputs, bool began_partitioned) {
+LevelControlOrigin dial_origin_of(Rank founders, const WorkerInputs& inputs, bool began_partitioned) {
   const ReplicationConfig& config = inputs.config.replication;
   DialSetting setting = initial_level_setting(founders > 1 ? config : ReplicationConfig{});
   if (founders > 1 && level_follows_layout(inputs.config, inputs.options)) {
@@ -67,7 +67,7 @@ void warn_of_idle_settings(const Config& config, Rank founders, const Log& log) 
                          named - 1, founders - 1));
 }
 
-void log_level(const RankedInputs& inputs, const LevelControlOrigin& dial, const ShardedOptions& layout,
+void log_level(const WorkerInputs& inputs, const LevelControlOrigin& dial, const ShardedOptions& layout,
                const Log& log) {
   const bool sends_changes =
       inputs.config.replication.precision == "int8" && !layout.is_partitioned && inputs.options.traits().solves_rows;
@@ -102,8 +102,8 @@ double wall_clock_seconds() {
 
 // -- becoming a member --
 
-RankedTraining::RankedTraining(std::shared_ptr<Group> group, std::shared_ptr<Assembly> assembly,
-                               const RankedInputs& inputs, Backend& backend)
+RankedTraining::RankedTraining(std::shared_ptr<Group> group, std::shared_ptr<GroupConnector> assembly,
+                               const WorkerInputs& inputs, Backend& backend)
     : job_(group->setup().job),
       first_inputs_(inputs),
       backend_(backend),
@@ -249,7 +249,7 @@ void RankedTraining::run(const TrainObserver& shown, const Publish& publish) {
         gather_facts(now, communicator);
         const int status = publish(now, communicator);
         is_done = group_->advance(now, RunStage::kDone, std::to_string(status)).stage == RunStage::kDone;
-      } else if (is_too_small(now, origin_.least_workers)) {
+      } else if (has_too_few_workers(now, origin_.least_workers)) {
         await_more_workers(*group_, now, origin_.least_workers, stop_);
       } else if (now.stage == RunStage::kTraining && is_asynchronous()) {
         train_asynchronously(now, observer);
@@ -319,7 +319,7 @@ void RankedTraining::start(const Roster& roster) {
       strong_->trainer().release_entries();
       make_asynchronous_training(roster, std::move(state));
     } else {
-      strong_->begin(std::move(state));
+      strong_->set_initial_state(std::move(state));
     }
   });
   if (is_first_start) origin_.training_began = wall_clock_seconds();

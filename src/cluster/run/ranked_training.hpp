@@ -33,7 +33,7 @@ namespace concerto {
 class RankedTraining {
  public:
   /// The inputs and the backend outlive this. One of the next two functions must be called first.
-  RankedTraining(std::shared_ptr<Group> group, std::shared_ptr<Assembly> assembly, const RankedInputs& inputs,
+  RankedTraining(std::shared_ptr<Group> group, std::shared_ptr<GroupConnector> assembly, const WorkerInputs& inputs,
                  Backend& backend);
   /// Loads this worker's rows and the first state, and proposes to train. It belongs within attempt_stage, and if the
   /// members change before they agree, they start again with new objects.
@@ -50,8 +50,8 @@ class RankedTraining {
   void run(const TrainObserver& shown, const Publish& publish);
 
   /// Those of the refit, once it has begun.
-  [[nodiscard]] const RankedInputs& inputs() const noexcept { return refit_inputs_ ? *refit_inputs_ : first_inputs_; }
-  [[nodiscard]] const RankedInputs& first_inputs() const noexcept { return first_inputs_; }
+  [[nodiscard]] const WorkerInputs& inputs() const noexcept { return refit_inputs_ ? *refit_inputs_ : first_inputs_; }
+  [[nodiscard]] const WorkerInputs& first_inputs() const noexcept { return first_inputs_; }
   [[nodiscard]] bool is_refitting() const noexcept { return refit_inputs_.has_value(); }
   /// The result from before the refit, without factors. It is empty on a worker that joined later.
   [[nodiscard]] const TrainResult& first_result() const noexcept { return first_result_; }
@@ -132,8 +132,8 @@ class RankedTraining {
   void follow_level(const Roster& start);
 
   const JobEnvironment& job_;
-  RankedInputs first_inputs_;
-  std::optional<RankedInputs> refit_inputs_;
+  WorkerInputs first_inputs_;
+  std::optional<WorkerInputs> refit_inputs_;
   TrainResult first_result_;
   Backend& backend_;
   const Log& log_;
@@ -161,7 +161,7 @@ class RankedTraining {
   std::unique_ptr<ReplicaServer> readers_;
   LevelChangeMeter dial_meter_;
   std::unique_ptr<AsynchronousTraining> asynchronous_;
-  std::shared_ptr<Assembly> assembly_;
+  std::shared_ptr<GroupConnector> assembly_;
 };
 
 }  // namespace concerto

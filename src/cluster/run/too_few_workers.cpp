@@ -21,7 +21,7 @@ std::string describe_worker_shortage(Rank least, std::size_t remaining) {
 
 }  // namespace
 
-bool is_too_small(const Roster& roster, Rank least) {
+bool has_too_few_workers(const Roster& roster, Rank least) {
   return roster.stage == RunStage::kTraining && staying_members(roster) < least;
 }
 

@@ -13,7 +13,7 @@
 namespace concerto {
 
 /// Returns whether `roster` is in stage `kTraining` and fewer than `least` of its members would train.
-[[nodiscard]] bool is_too_small(const Roster& roster, Rank least);
+[[nodiscard]] bool has_too_few_workers(const Roster& roster, Rank least);
 /// Throws Error{kOutOfMemory} if there are too few workers while a run starts or concludes, because no worker can join
 /// then.
 void require_enough_workers(const Roster& roster, Rank least);

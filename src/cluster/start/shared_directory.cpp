@@ -70,7 +70,7 @@ void remove_unused_in(const std::filesystem::path& folder) {
 std::unique_ptr<SharedDirectory> SharedDirectory::find(const std::filesystem::path& folder, const std::string& key) {
   for (const std::filesystem::path& path : directories_in(folder, key)) {
     auto directory = std::make_unique<SharedDirectory>(path);
-    if (directory->try_to_share(false) && directory->is_filled()) return directory;
+    if (directory->try_lock_shared(false) && directory->is_filled()) return directory;
   }
   remove_unused_in(folder);  // Their disk space may be needed.
   return nullptr;
@@ -98,7 +98,7 @@ std::unique_ptr<SharedDirectory> SharedDirectory::make_for_team(const std::files
   std::random_device random;
   const std::uint64_t token = std::uint64_t{random()} << 32U | random();
   auto own = named(token);
-  while (!own->try_to_share(true)) close(std::exchange(own->lock_, -1));
+  while (!own->try_lock_shared(true)) close(std::exchange(own->lock_, -1));
   if (mkdir(own->path_.c_str(), 0700) != 0) throw io_error("create", own->path_.string());
   own->creator_ = team.index();
   const std::vector<std::uint64_t> tokens = team.gather(token);
@@ -107,13 +107,13 @@ std::unique_ptr<SharedDirectory> SharedDirectory::make_for_team(const std::files
   for (; chosen < team.index(); ++chosen) {
     other = named(tokens[chosen]);
     other->creator_ = chosen;
-    if (other->try_to_share(false)) break;
+    if (other->try_lock_shared(false)) break;
   }
   const bool is_other_filled = team.gather(chosen)[chosen] == chosen && chosen != team.index();
   return is_other_filled ? std::move(other) : std::move(own);
 }
 
-bool SharedDirectory::try_to_share(bool creates) {
+bool SharedDirectory::try_lock_shared(bool creates) {
   const std::string file = lock_file_of(path_);
   lock_ = open(file.c_str(), O_RDWR | O_CLOEXEC | O_NOFOLLOW | (creates ? O_CREAT : 0), 0600);
   if (creates && lock_ < 0) throw io_error("create", file);
@@ -130,7 +130,7 @@ void SharedDirectory::mark_filled() const {
 }
 
 bool SharedDirectory::try_to_use(const Fill& fill) {
-  if (try_to_share(true) && is_filled()) return true;
+  if (try_lock_shared(true) && is_filled()) return true;
   if (!try_lock(lock_, LOCK_EX, path_)) return false;
   if (!is_filled()) {
     std::error_code ignored;

@@ -45,7 +45,7 @@ class SharedDirectory {
 
  private:
   [[nodiscard]] bool try_to_use(const Fill& fill);
-  [[nodiscard]] bool try_to_share(bool creates);
+  [[nodiscard]] bool try_lock_shared(bool creates);
   [[nodiscard]] bool is_filled() const;
 
   std::filesystem::path path_;

@@ -376,7 +376,7 @@ void ShardedTrainer::adopt(FactorTable users, FactorTable items, bool are_users_
   impl_->adopt(std::move(users), std::move(items), are_users_apart);
 }
 void ShardedTrainer::adopt_measured(AdoptedCourse course) {
-  impl_->training_->adopt_measured(std::move(course));
+  impl_->training_->adopt_async_history(std::move(course));
 }
 void ShardedTrainer::release_entries() {
   impl_->release_entries();

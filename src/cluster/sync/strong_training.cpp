@@ -105,7 +105,7 @@ ShardedOptions StrongTraining::sharding_of(std::span<const Roster> history) cons
   return sharding;
 }
 
-std::vector<Rank> StrongTraining::successors_in(const ConnectedRoster& formation) const {
+std::vector<Rank> StrongTraining::replica_distances(const ConnectedRoster& formation) const {
   if (setup_.options.traits().solves_rows) return {};
   std::vector<std::string> hosts;
   for (const Rank rank : lineup_of(formation.history.back())) {
@@ -138,7 +138,7 @@ void StrongTraining::start(std::span<const Roster> history, Communicator& commun
   trainer_->take_facts();
 }
 
-void StrongTraining::begin(std::optional<TrainingState> from) {
+void StrongTraining::set_initial_state(std::optional<TrainingState> from) {
   reported_epoch_ = from ? from->course.epoch : 0;
   trainer().tie({std::move(from), nullptr});
   has_state_ = true;
@@ -155,7 +155,7 @@ void StrongTraining::adopt(AdoptedBlocks blocks) {
   has_state_ = blocks.epochs > 0;
 }
 
-void StrongTraining::train(Group& group, Assembly& assembly, const Roster& roster, const StrongHooks& hooks) {
+void StrongTraining::train(Group& group, GroupConnector& assembly, const Roster& roster, const StrongHooks& hooks) {
   const Rank rank = setup_.sharding.rank;
   const std::vector<Roster> history = history_up_to(group, roster);
   if (trainer_ == nullptr) {  // A joining worker loads its data while the others finish their epoch.
@@ -187,7 +187,7 @@ void StrongTraining::train(Group& group, Assembly& assembly, const Roster& roste
   if (ending == Ending::kPaused && hooks.on_paused) hooks.on_paused();
   // Every worker proposes the order, so that it does not depend on the survival of any one.
   if (const auto order = std::exchange(order_, std::nullopt))
-    group.offer(roster.epoch, RosterChange::kLeased, order_reason_, *order, true);
+    group.propose_order(roster.epoch, RosterChange::kLeased, order_reason_, *order, true);
   if (assembly.has_failed()) assembly.await_verdict();
   group.await_next(roster);
 }
@@ -202,7 +202,7 @@ StrongTraining::Ending StrongTraining::train(const ConnectedRoster& formation, c
     if (hooks.on_resumed) hooks.on_resumed(formation.communicator, facts);
     unreported_recovery_ = {};
   } else if (saves_epochs(formation)) {
-    trainer_->save_start(successors_in(formation));
+    trainer_->save_start(replica_distances(formation));
   }
   const Standing standing = trainer().standing();
   if (standing.phase == Standing::Phase::kUnmeasured && hooks.agree_on_course) {
@@ -263,7 +263,7 @@ RecoveryFacts StrongTraining::recover(const ConnectedRoster& formation, const St
   for (const Rank rank : sharding.lineups.back()) layout.staying.push_back(roster.index_of(rank).value_or(kNoRank));
   layout.item_blocks = static_cast<std::uint32_t>(plan.items.blocks.size());
   layout.user_owners = plan.users.owners;
-  layout.successors = successors_in(formation);
+  layout.successors = replica_distances(formation);
   layout.keeps_best_users = !sharding.is_partitioned || (setup_.options.stop_after > 0 && setup_.validation.is_there());
   reconcile(*trainer_, has_state_, formation.communicator, {roster.formed, layout, sharding, hooks.read_snapshot},
             unreported_recovery_);
@@ -316,7 +316,7 @@ StrongTraining::Ending StrongTraining::drive(const ConnectedRoster& formation, c
   run.group = formation.group;
   run.progress = total_.progress;
   if (standing.phase == Standing::Phase::kUnmeasured) run.trained = TrainedElsewhere{standing.epoch, was_stopped_};
-  if (saves_epochs(formation)) run.successors = successors_in(formation);
+  if (saves_epochs(formation)) run.successors = replica_distances(formation);
   if (roster.stage == RunStage::kTraining) {
     run.on_epoch = hooks.on_epoch;
     run.watch = hooks.watch;

@@ -21,7 +21,7 @@
 
 namespace concerto {
 
-class Assembly;
+class GroupConnector;
 class Group;
 
 /// The referenced objects must outlive the training.
@@ -113,7 +113,7 @@ class StrongTraining {
   void start(std::span<const Roster> history, Communicator& communicator);
   /// Sets the state that synchronous training begins from, which is `from` or else the initial state. Call this after
   /// `start()`.
-  void begin(std::optional<TrainingState> from);
+  void set_initial_state(std::optional<TrainingState> from);
   /// Takes over the blocks of asynchronous training after it has ended or failed. Requires that `trainer()` exists.
   void adopt(AdoptedBlocks blocks);
 
@@ -123,7 +123,7 @@ class StrongTraining {
   ///
   /// Throws `Regroup`, the group's error if this worker's membership has ended, or the error of a failed exchange. The
   /// failure of a step is first passed to `Group::give_up()`.
-  void train(Group& group, Assembly& assembly, const Roster& roster, const StrongHooks& hooks);
+  void train(Group& group, GroupConnector& assembly, const Roster& roster, const StrongHooks& hooks);
 
   enum class Ending : std::uint8_t {
     kFinished,     ///< Every member has the result.
@@ -160,7 +160,7 @@ class StrongTraining {
 
  private:
   [[nodiscard]] ShardedOptions sharding_of(std::span<const Roster> history) const;
-  [[nodiscard]] std::vector<Rank> successors_in(const ConnectedRoster& formation) const;
+  [[nodiscard]] std::vector<Rank> replica_distances(const ConnectedRoster& formation) const;
   [[nodiscard]] bool saves_epochs(const ConnectedRoster& formation) const;
   void load(const ShardedOptions& sharding);
   [[nodiscard]] RecoveryFacts recover(const ConnectedRoster& formation, const StrongHooks& hooks);

@@ -109,13 +109,13 @@ class ColumnChooser {
   void apply_settings();
   [[nodiscard]] int known_name_score(unsigned column, ColumnRole role) const;
   [[nodiscard]] bool looks_like_time(unsigned column) const;
-  [[nodiscard]] bool is_third_feedback() const;
+  [[nodiscard]] bool is_third_column_feedback() const;
   void assign_third_column(ColumnAssignment& places) const;
   [[nodiscard]] bool has_row_names() const;
   [[nodiscard]] std::optional<ColumnAssignment> assign_by_position() const;
   [[nodiscard]] int id_score(unsigned column, ColumnRole role) const;
   [[nodiscard]] std::pair<unsigned, unsigned> find_id_by_name(ColumnRole role) const;
-  [[nodiscard]] unsigned column_of_baskets() const;
+  [[nodiscard]] unsigned find_basket_column() const;
   void choose_id_columns();
   void warn_about_user_column();
   void replace_row_key_item();
@@ -189,7 +189,7 @@ bool ColumnChooser::looks_like_time(unsigned column) const {
          holds_times(table_, column);
 }
 
-bool ColumnChooser::is_third_feedback() const {
+bool ColumnChooser::is_third_column_feedback() const {
   return order_.size() >= 3 && is_feedback_name(name(order_[2])) &&
          most_cells_match(table_, order_[2], is_boolean, false);
 }
@@ -207,7 +207,7 @@ void ColumnChooser::assign_third_column(ColumnAssignment& places) const {
   if (looks_like_time(third)) {
     if (places.time == kNoColumn) places.time = third;
   } else if ((!is_key && most_cells_match(table_, third, is_number)) ||
-             (table_.names.empty() && most_cells_match(table_, third, is_boolean)) || is_third_feedback()) {
+             (table_.names.empty() && most_cells_match(table_, third, is_boolean)) || is_third_column_feedback()) {
     places.value = third;
   }
 }
@@ -287,7 +287,7 @@ std::pair<unsigned, unsigned> ColumnChooser::find_id_by_name(ColumnRole role) co
 }
 
 /// Returns a column of order ids to use as the users, unless another column might identify the customers.
-unsigned ColumnChooser::column_of_baskets() const {
+unsigned ColumnChooser::find_basket_column() const {
   const unsigned basket = best_column([&](unsigned column) {
     const bool may_be = may_hold_ids(table_, column) && count_cells(table_, column).repeats() >= kEnoughRepeats;
     return may_be ? basket_name_score(name(column)) : 0;
@@ -311,7 +311,7 @@ void ColumnChooser::choose_id_columns() {
   for (const Role& role : std::span(kRoles).first(2)) {
     if (places_.*role.place != kNoColumn) continue;
     auto [best, rival] = find_id_by_name(role.role);
-    if (best == kNoColumn && role.role == ColumnRole::kUser && !placed) basket = best = column_of_baskets();
+    if (best == kNoColumn && role.role == ColumnRole::kUser && !placed) basket = best = find_basket_column();
     places_.*role.place = best;
     if (problem.empty() && (best == kNoColumn || rival != kNoColumn)) {
       problem = fmt::format("cannot identify the {} column", role.name);
@@ -465,7 +465,7 @@ void ColumnChooser::choose_time_column() {
 
 /// Chooses the value column. It changes the default objective, so it is not guessed if the ids have standard names.
 void ColumnChooser::choose_value_column(bool may_guess) {
-  if (settings_ == ColumnNames{} && is_third_feedback() && is_free(order_[2])) places_.value = order_[2];
+  if (settings_ == ColumnNames{} && is_third_column_feedback() && is_free(order_[2])) places_.value = order_[2];
   const unsigned best = best_column([&](unsigned column) {
     const int score = name_score(name(column), ColumnRole::kValue);
     return score > 0 && !is_partition(column) && most_cells_match(table_, column, is_number, false) ? score : 0;

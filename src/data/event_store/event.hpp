@@ -119,7 +119,7 @@ struct EventState {
   std::map<std::string, Erasure> erasures{};
   std::map<std::string, WriterState> writers{};
 
-  [[nodiscard]] EventCursor place() const { return {head, stamp}; }
+  [[nodiscard]] EventCursor head_cursor() const { return {head, stamp}; }
 };
 
 /// The changes that a server receives when it polls a store.

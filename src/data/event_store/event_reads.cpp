@@ -81,7 +81,7 @@ EventState EventStore::read(const EventCursor& known, EventPosition last, const 
   return result;
 }
 
-StoreChanges EventStore::follow(const EventCursor& known, std::span<const EventCursor> models) {
+StoreChanges EventStore::read_changes(const EventCursor& known, std::span<const EventCursor> models) {
   constexpr EventPosition kMostEvents = 50'000;
   StoreChanges news;
   transact(kReading, known, [&](EventState& state) {

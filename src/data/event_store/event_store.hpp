@@ -59,7 +59,7 @@ class EventStore {
   EventState read(const EventCursor& known, EventPosition last, const EventVisitor& visit,
                   Merges merges = Merges::kAll);
   /// Returns the changes after `known` and the common positions of `models`, all from one snapshot.
-  [[nodiscard]] StoreChanges follow(const EventCursor& known, std::span<const EventCursor> models);
+  [[nodiscard]] StoreChanges read_changes(const EventCursor& known, std::span<const EventCursor> models);
   /// Visits, in any order, the events of `users` up to `last` that are after the position `after` or were received
   /// after the time `since`. Returns the store's bounds and these users' erasures, from the same snapshot.
   EventState read_users(std::span<const std::string> users, EventPosition after, const EventCursor& last,

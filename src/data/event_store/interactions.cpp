@@ -18,7 +18,7 @@ namespace concerto {
 namespace {
 
 /// Makes a column of labels from ids in any order.
-class EventIds {
+class LabelColumnBuilder {
  public:
   void add(std::string id) { values_.push_back(numbers_.try_emplace(std::move(id), numbers_.size()).first->second); }
 
@@ -166,8 +166,8 @@ StoredInteractions read_interactions(EventStore& store, const EventCursor& known
                                      EventStore::Merges merges) {
   StoredInteractions stored;
   RawRatings& raw = stored.interactions;
-  EventIds users;
-  EventIds items;
+  LabelColumnBuilder users;
+  LabelColumnBuilder items;
   std::string first_obstacle;
   std::int64_t capped = 0;
   const auto add = [&](StoredEvent event) {

@@ -65,7 +65,7 @@ class TableChunks final : public ChunkInput {
   TextLayout layout(const ReadOptions& given, bool /*may_have_size*/) override {
     const ReadOptions options = with_frame_roles(given);
     const std::vector<std::size_t> sampled = columns_to_sample(options);
-    add_later_columns(options);
+    add_later_part_columns(options);
     const std::vector<std::vector<std::string>> sample = table_.first_rows(sampled);
     if (sample.empty()) throw Error(ErrorCode::kBadInput, "file contains no interactions", file());
     // Partition columns and pandas index columns never get a role based on their position.
@@ -169,7 +169,7 @@ class TableChunks final : public ChunkInput {
     return options;
   }
 
-  void add_later_columns(const ReadOptions& options) {
+  void add_later_part_columns(const ReadOptions& options) {
     for (const PartFile& file : sample_later_parts(table_.files)) {
       const auto part = open_parquet(file, storage::ParquetTypes::kFlat);
       std::vector<JsonField> fields = all_fields();

@@ -54,7 +54,8 @@ TextLayout table_layout(const DetectLayout& detect, const std::vector<JsonField>
 
 // Detects the layout of fields that may include arrays. Arrays are read only if they hold the users or the items.
 // Otherwise they are removed from `fields`.
-TextLayout layout_of_fields(const DetectLayout& detect, std::vector<JsonField>& fields, const ReadOptions& options) {
+TextLayout layout_with_array_fields(const DetectLayout& detect, std::vector<JsonField>& fields,
+                                    const ReadOptions& options) {
   std::vector<JsonField> scalars = fields;
   std::erase_if(scalars, [](const JsonField& field) { return field.is_list; });
   if (scalars.size() == fields.size()) return table_layout(detect, fields, options);
@@ -94,7 +95,7 @@ TextLayout json_layout(TextInput& input, const std::vector<PartFile>& files, con
                        : "the JSON objects contain no strings or numbers in their first four levels of nesting",
                 input.file().string());
   }
-  if (!sample.is_whole) add_later_fields(fields, files, options);
+  if (!sample.is_whole) add_later_part_fields(fields, files, options);
   // Convert the objects to a table with the field names as its header, and detect the columns as in any other table.
   const auto detect = [&](const std::vector<JsonField>& chosen, ReadOptions as_table) {
     std::string table;
@@ -146,7 +147,8 @@ TextSample sample_first_records(TextInput& input) {
 
 TextLayout layout_of_named_fields(std::vector<JsonField>& fields, const DetectLayout& detect,
                                   const ReadOptions& options, bool moves_lists) {
-  TextLayout layout = moves_lists ? layout_of_fields(detect, fields, options) : table_layout(detect, fields, options);
+  TextLayout layout =
+      moves_lists ? layout_with_array_fields(detect, fields, options) : table_layout(detect, fields, options);
   layout.skip_bytes = 0;
   layout.skip_lines = 0;
   layout.read_as.separator.clear();

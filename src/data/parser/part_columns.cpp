@@ -56,7 +56,8 @@ bool fills_unassigned_role(const std::string& name, const std::vector<JsonField>
          (!options.events.empty() && takes(given.event, is_event_column_name));
 }
 
-void add_later_fields(std::vector<JsonField>& fields, const std::vector<PartFile>& files, const ReadOptions& options) {
+void add_later_part_fields(std::vector<JsonField>& fields, const std::vector<PartFile>& files,
+                           const ReadOptions& options) {
   // The parser skips unknown fields. If no value field has been found yet, check every part so that values are not
   // silently dropped.
   const bool may_drop_values = files.size() > 1 && fills_unassigned_role("rating", fields, options);

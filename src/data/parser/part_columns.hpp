@@ -22,7 +22,8 @@ namespace concerto::data {
                                          const ReadOptions& options);
 
 /// Appends to `fields` the JSON fields of later parts for which `fills_unassigned_role` is true.
-void add_later_fields(std::vector<JsonField>& fields, const std::vector<PartFile>& files, const ReadOptions& options);
+void add_later_part_fields(std::vector<JsonField>& fields, const std::vector<PartFile>& files,
+                           const ReadOptions& options);
 
 /// Throws Error{kBadInput} if the header of a part lacks a column that another part has. Opens every part in turn, but
 /// stops checking at the first one that has no header.

@@ -55,7 +55,7 @@ void net_spilled_returns(EntryFile& part, Selection& result, const DatasetOption
     has_some = has_some || has_returns(part.values.read(begin, end), options);
   });
   if (!space.team().any(has_some)) return;
-  const Buckets users = bucket_by_user(std::exchange(part, EntryFile(space.place())), space);
+  const Buckets users = bucket_by_user(std::exchange(part, EntryFile(space.spill_location())), space);
   for (std::size_t bucket = 0; bucket < users.size(); ++bucket) {
     RawRatings batch = as_ratings(users.read(bucket));
     std::vector parts(batch.size(), Part::kTrain);
@@ -86,7 +86,7 @@ void weigh_kept_by_age(Selection& selection, const DatasetOptions& options, cons
   const data::TimeBatches times = times_of(kept, space);
   if (times.total == 0) return;
   const data::AgeWeights weights(times, options.half_life_seconds);
-  Column<float> weighted(space.place());
+  Column<float> weighted(space.spill_location());
   space.for_each_batch(kept.size, [&](EntryIndex begin, EntryIndex end) {
     std::vector<float> values = kept.values.read(begin, end);
     weights.apply(kept.times.read(begin, end), values, options.shows_events());
@@ -111,7 +111,7 @@ class SelectionPass {
       : options_(std::move(options)), filters_(filters), splits_(splits), file_(&file), space_(&space) {}
 
   void run(Selection& result, bool keeps_newest) {
-    EntryFile all = std::exchange(result.kept, EntryFile(space_->place()));
+    EntryFile all = std::exchange(result.kept, EntryFile(space_->spill_location()));
     bool needs_users = filters_ && (keeps_newest || options_.min_item_entries > 1 || options_.hides_rejected());
     for (const auto& [part, split] : splits_) {
       needs_users = needs_users || split.by == SplitBy::kUser || split.by == SplitBy::kLast;
@@ -205,7 +205,7 @@ data::TimeBatches times_of(const EntryFile& entries, const Workspace& space) {
 Selection select_entries(SpilledRatings& ratings, const DatasetOptions& options, std::span<const HeldOutSplit> splits,
                          const Workspace& space, bool is_training) {
   const data::Team& team = space.team();
-  Selection result(space.place());
+  Selection result(space.spill_location());
   EntryFile& kept = result.kept = std::move(ratings.entries);
   BuildCounts& counts = result.counts;
   counts.read = team.sum(kept.size);

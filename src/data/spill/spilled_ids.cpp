@@ -47,7 +47,7 @@ SpilledIds::SpilledIds(Side side, const SpilledRatings& file, const EntryFile& t
   lookup_.ranks = IdRanks::of_ascending(std::move(ids), space.pool());
   if (kind_ == IdKind::kIndex)
     used_indices_ =
-        std::exchange(lookup_.ranks, ranks_of_range(borders_.numbers_of(owners_.index(), size_), space.pool()));
+        std::exchange(lookup_.ranks, ranks_of_range(borders_.id_range_of(owners_.index(), size_), space.pool()));
   release_freed_memory();
   lookup_.rows = random_permutation(size_, kRowOrderSeed, role.stream);
   if (owners_.size() == 1) return;

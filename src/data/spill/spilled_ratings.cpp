@@ -75,7 +75,7 @@ bool fold_labels_of_lines(LabelFile& lines, const LabelFile& own, const IdBorder
   const data::Team& team = space.team();
   const bool are_all_whole = !team.any(!has_only_whole_numbers(own));
   LabelFinder finder(own);
-  LabelFile folded(space.place());
+  LabelFile folded(space.spill_location());
   bool has_changed = false;
   const std::uint64_t step = lines.labels_per_block(8 * space.batch());
   for (std::uint64_t left = team.max((lines.size() + step - 1) / step); left > 0; --left) {
@@ -108,8 +108,8 @@ class FileSink final : public data::EntrySink {
   FileSink(const SpilledRatings* other, bool forces_indices, Workspace& space)
       : space_(&space),
         forces_indices_(forces_indices),
-        file_(space.place()),
-        labels_{LabelFile(space.place()), LabelFile(space.place())},
+        file_(space.spill_location()),
+        labels_{LabelFile(space.spill_location()), LabelFile(space.spill_location())},
         other_(other) {}
 
   [[nodiscard]] data::Team team() const override { return space_->team(); }
@@ -120,9 +120,9 @@ class FileSink final : public data::EntrySink {
     surveys_ = {};
     parsed_.reset();
     if (rules.is_label[0] && team().size() > 1)
-      parsed_.emplace(Parsed{EntryFile(space_->place()), LabelFile(space_->place())});
+      parsed_.emplace(Parsed{EntryFile(space_->spill_location()), LabelFile(space_->spill_location())});
     for (std::size_t side = 0; side < 2; ++side) {
-      labels_[side] = LabelFile(space_->place());
+      labels_[side] = LabelFile(space_->spill_location());
       sorters_[side] = std::make_unique<LabelSorter>(*space_);
     }
   }
@@ -177,7 +177,7 @@ class FileSink final : public data::EntrySink {
     if (own_items) renumber(1, positions_in(labels_[1], *own_items));
     if (!parsed_) return;
     parsed_->users.flush();
-    parsed_->entries = std::exchange(file_, EntryFile(space_->place()));
+    parsed_->entries = std::exchange(file_, EntryFile(space_->spill_location()));
     send_labelled_lines();
   }
 

@@ -24,7 +24,7 @@ DecimalParts split_at(char mark, std::string_view text) {
 
 /// Returns whether the mark must be a decimal mark. A thousands separator would follow one to three digits without a
 /// leading zero, and be followed by exactly three.
-bool are_decimals(const DecimalParts& parts) {
+bool is_unambiguous_decimal(const DecimalParts& parts) {
   constexpr std::size_t kGroup = 3;
   const auto& [whole, decimals] = parts;
   return !whole.empty() && (decimals.size() != kGroup || whole.size() > kGroup || whole[0] == '0');
@@ -33,16 +33,16 @@ bool are_decimals(const DecimalParts& parts) {
 }  // namespace
 
 bool has_decimal_comma(std::string_view text) {
-  return are_decimals(split_at(',', text));
+  return is_unambiguous_decimal(split_at(',', text));
 }
 
 bool has_decimal_point(std::string_view text) {
-  return are_decimals(split_at('.', text));
+  return is_unambiguous_decimal(split_at('.', text));
 }
 
 bool has_grouping_point(std::string_view text) {
   const DecimalParts parts = split_at('.', text);
-  return !parts.whole.empty() && !are_decimals(parts);
+  return !parts.whole.empty() && !is_unambiguous_decimal(parts);
 }
 
 bool is_number(std::string_view text) {

@@ -81,7 +81,7 @@ class PreviousModelEvaluator {
     return static_cast<double>(facts_.unknown_users - test_.unknown_users) / std::max<RowIndex>(test_.known_users, 1);
   }
 
-  void warn(const std::string& name, const Log& log) const {
+  void warn_of_biased_comparison(const std::string& name, const Log& log) const {
     if (old_->id_bases_differ()) return;  // The hashed samples of pairs are not comparable if the id bases differ.
     if (trained_.sampled > 0 && trained_.of_sample() < kMinTrainingOverlap) {
       log.warn(fmt::format(
@@ -185,7 +185,7 @@ Comparison compare_models(const SharedPreviousModel& old, const std::string& nam
     log.warn("cannot compare with " + name + " because it knows no user in the test set");
     return {};
   }
-  measures.warn(name, log);
+  measures.warn_of_biased_comparison(name, log);
   Comparison comparison{measures.values(), std::nullopt};
   std::vector<Metric> rankings;
   std::ranges::copy_if(run.metrics, std::back_inserter(rankings), &Metric::is_ranking);

@@ -35,7 +35,7 @@ double usual_pause(const data::LogEnd& log) {
 }
 
 /// Returns the end of the new timestamps, ignoring backfills of earlier days and those after `until`.
-data::LogEnd end_of_new_lines(const data::LogEnd& log, std::vector<double> seconds, double until) {
+data::LogEnd end_of_new_interactions(const data::LogEnd& log, std::vector<double> seconds, double until) {
   std::erase_if(seconds, [&](double time) { return time < log.seconds - data::kDayInSeconds || time > until; });
   return data::HourlyCounts(seconds).end(kLateInUpdate);
 }
@@ -69,14 +69,14 @@ bool resumes_log(const data::LogEnd& log, const data::LogEnd& added, const RawRa
 UpdateEnd advance_log_end(const data::LogEnd& log, unsigned doubts, const RawRatings& lines,
                           const std::vector<double>& seconds) {
   constexpr unsigned kMostDoubts = 2;
-  const data::LogEnd added = end_of_new_lines(log, seconds, std::numeric_limits<double>::max());
+  const data::LogEnd added = end_of_new_interactions(log, seconds, std::numeric_limits<double>::max());
   if (added.seconds <= data::kUndated) return {log, doubts};
   if (log.seconds <= data::kUndated) return {{added.seconds, 0}};
   const auto at = [&log](double end) { return UpdateEnd{{std::max(log.seconds, end), log.last_week}}; };
   const double soon = log.seconds + usual_pause(log);
   if (added.seconds <= soon || resumes_log(log, added, lines, seconds)) return at(added.seconds);
   const auto is_far = [soon](double time) { return time > soon; };
-  const data::LogEnd near = end_of_new_lines(log, seconds, soon);
+  const data::LogEnd near = end_of_new_interactions(log, seconds, soon);
   if (near.seconds > data::kUndated &&
       4 * near.last_week >= static_cast<std::uint64_t>(std::ranges::count_if(seconds, is_far)))
     return at(near.seconds);

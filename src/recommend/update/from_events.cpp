@@ -40,7 +40,7 @@ void keep_leading_zeros(IdMap& known, const IdColumn& stored) {
 /// Makes events count as happening at the end of the model's log if their timestamps do not fit it. This applies to all
 /// events if the model's times are not real dates (its log ends over ten years from now). Otherwise it applies to
 /// events so late that time decay would erase everything else.
-void fit_times(const Model& model, RawRatings& events, const std::string& name, const Log& log) {
+void clamp_event_times(const Model& model, RawRatings& events, const std::string& name, const Log& log) {
   // Smaller values would be mistaken for another unit.
   constexpr std::int64_t kEarliest = 100'000'000 * data::kTicksPerSecond;
   for (std::int64_t& time : events.times) time = std::max(time, kEarliest);
@@ -85,7 +85,8 @@ std::vector<std::string> users_to_remove(const Model& model, const EventState& s
   return erased;
 }
 
-void require_following(const EventStore& store, const EventCursor& place, const EventState& state, const Log& log) {
+void require_continuous_events(const EventStore& store, const EventCursor& place, const EventState& state,
+                               const Log& log) {
   if (place.position > 0 && state.common < state.pruned)
     throw Error(ErrorCode::kBadInput,
                 "events that this model lacks were pruned; update a newer version, or train again", store.address());
@@ -103,7 +104,7 @@ void require_following(const EventStore& store, const EventCursor& place, const 
 Model updated_from_events(const Model& old, const std::string& address, const UpdateData& data, ThreadPool& pool,
                           const Log& log) {
   EventStore store(address);
-  const EventCursorsByStore mark = event_mark_of(old.trained_json);
+  const EventCursorsByStore mark = event_cursors_of(old.trained_json);
   const EventCursor place = store.cursor_from(mark);
   store.warn_of_gaps(mark, log);
   const bool has_files = data.added.size() > 0 || data.history != nullptr;
@@ -111,7 +112,7 @@ Model updated_from_events(const Model& old, const std::string& address, const Up
                                                 has_files ? EventStore::Merges::kAll : EventStore::Merges::kNew);
   const EventState state = stored.state;
   const EventNotes notes{event_notes_of(old.trained_json).skipped + stored.unusable, event_value_limit(old)};
-  require_following(store, place, state, log);
+  require_continuous_events(store, place, state, log);
 
   Model model = old;
   model.lineage = Lineage::derived_from(old.lineage);
@@ -124,7 +125,7 @@ Model updated_from_events(const Model& old, const std::string& address, const Up
 
   keep_leading_zeros(model.user_ids, stored.interactions.users);
   keep_leading_zeros(model.item_ids, stored.interactions.items);
-  fit_times(model, stored.interactions, store.address(), log);
+  clamp_event_times(model, stored.interactions, store.address(), log);
   if (added.size() == 0) model.config_json = without_strict_settings(old.config_json);
   add_interactions(added, std::move(stored));
   if (added.size() > 0) {
@@ -137,7 +138,7 @@ Model updated_from_events(const Model& old, const std::string& address, const Up
   }
   model.config_json = old.config_json;
   model.trained_json =
-      with_event_mark(provenance_of_change(model.trained_json), {{store.name(), state.place()}}, notes);
+      with_event_cursors(provenance_of_change(model.trained_json), {{store.name(), state.head_cursor()}}, notes);
   return model;
 }
 

@@ -27,8 +27,8 @@ RowIndex appended_cold_rows(const Model& model, Side side) {
   return features.map ? (side == Side::kUsers ? model.users : model.items).rows() - features.trained_rows : 0;
 }
 
-void keep_cold_rows(const Model& old, const RowLengths& lengths, Side side, ChangedRows& changed, Model& model,
-                    const Log& log) {
+void carry_over_features(const Model& old, const RowLengths& lengths, Side side, ChangedRows& changed, Model& model,
+                         const Log& log) {
   if (lacks_priors(old, side)) {
     log.warn(
         fmt::format("the model does not store the features of its {}s, because an earlier version of Concerto trained "

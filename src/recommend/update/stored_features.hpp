@@ -17,8 +17,8 @@ void zero_cold_rows(const Model& model, Side side, FactorTable& table, RowIndex 
 [[nodiscard]] RowIndex appended_cold_rows(const Model& model, Side side);
 /// Gives the updated `model` the features of `old`. A changed cold row becomes warm if it has enough interactions, and
 /// is otherwise dropped from `changed`. Warns if `lacks_priors()` is true.
-void keep_cold_rows(const Model& old, const RowLengths& lengths, Side side, ChangedRows& changed, Model& model,
-                    const Log& log);
+void carry_over_features(const Model& old, const RowLengths& lengths, Side side, ChangedRows& changed, Model& model,
+                         const Log& log);
 
 /// Renumbers the features after a removal. `sources` has the old row of each new row, and `places` the new row of each
 /// old row.

@@ -228,14 +228,14 @@ class UpdatedSide {
   void solve_new_rows(UpdatedSide& fixed) {
     const RowRange rows{0, touched_.new_rows};
     if (rows.size() == 0) return;
-    solve(*begin(fixed, 1), rows, Effort::kFromScratch);
+    solve(*begin_sweep(fixed, 1), rows, Effort::kFromScratch);
     store_solved_rows(rows);
   }
 
   /// Updates all touched rows. The new rows started farthest from their solutions, so the last epoch solves them from
   /// scratch again.
   void sweep(UpdatedSide& fixed, std::uint32_t epoch, bool is_last) {
-    const std::unique_ptr<RowSweep> sweep = begin(fixed, epoch);
+    const std::unique_ptr<RowSweep> sweep = begin_sweep(fixed, epoch);
     solve(*sweep, {0, touched_.new_rows}, is_last ? Effort::kFromScratch : Effort::kRefine);
     const RowRange known{touched_.new_rows, touched_count()};
     touched_.is_shifted() ? shift(*sweep, known) : solve(*sweep, known, Effort::kRefine);
@@ -243,7 +243,7 @@ class UpdatedSide {
   }
 
  private:
-  [[nodiscard]] std::unique_ptr<RowSweep> begin(UpdatedSide& fixed, std::uint32_t epoch) const {
+  [[nodiscard]] std::unique_ptr<RowSweep> begin_sweep(UpdatedSide& fixed, std::uint32_t epoch) const {
     fixed.whole_.reset();  // Free the old copy before making a new one.
     fixed.whole_ = as_backend_buffer(backend_, fixed.held_.factors);
     FixedSide rows{fixed.whole_.get(), fixed.side_, fixed.lengths_, lengths_.rows, fixed.cold_rows_};

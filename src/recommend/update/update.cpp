@@ -225,8 +225,8 @@ void handle_outliers(std::span<float> values, const Model& model, const std::str
 }
 
 /// Caps extreme sums of repeated pairs as training does. A weight that the model already has never counts as extreme.
-void saturate_sums(CompressedMatrix& all, const CompressedRows& before, const Model& model, const UpdateData& data,
-                   const Log& log) {
+void cap_extreme_sums(CompressedMatrix& all, const CompressedRows& before, const Model& model, const UpdateData& data,
+                      const Log& log) {
   DatasetOptions rules = entry_rules(model, std::nullopt);
   const std::string action = json_string_at(model.config_json, "/data/outliers").value_or("cap");
   rules.outliers = action == "keep"  ? OutlierAction::kKeep
@@ -399,7 +399,7 @@ Model learn_interactions(const Model& old, const UpdateData& given, const std::s
   const auto all =
       std::make_shared<CompressedMatrix>(merge_update_interactions(before, added.view(), nets, aging, old, model));
   handle_outliers(all->values, model, data.name, log);
-  saturate_sums(*all, before, model, data, log);
+  cap_extreme_sums(*all, before, model, data, log);
   const CompressedRows by_user = all->view();
   if (nets) {  // A product return without a purchase changes no row.
     added = select_entries(added.view(), added.column_count, [&](RowIndex user, RowIndex item) {
@@ -420,8 +420,8 @@ Model learn_interactions(const Model& old, const UpdateData& given, const std::s
   // The timestamps are built only now, so that they are not in memory at the same time as the users' factors.
   DatedRows dated{{by_user, all}, nullptr, {}, ending.end};
   std::vector<float> counts = update_times(old, model, {data.added, data.name, &history}, dated, pool, log);
-  keep_cold_rows(old, by_user, Side::kUsers, users, model, log);
-  keep_cold_rows(old, item_lengths, Side::kItems, items, model, log);
+  carry_over_features(old, by_user, Side::kUsers, users, model, log);
+  carry_over_features(old, item_lengths, Side::kItems, items, model, log);
   model.items = with_changed_rows(trained_items(old), model.item_ids.size(), items);
   log.info(fmt::format("updated {} users and {} items, of which {} and {} are new", touched[0], touched[1],
                        model.user_ids.used() - old.user_ids.used(), model.item_ids.used() - old.item_ids.used()));

@@ -104,7 +104,7 @@ class ResponseBuilder {
   }
 
   [[nodiscard]] std::span<const RowIndex> excluded_audience_users(const Subquery& ask) {
-    std::vector<RowIndex>& rows = absent_.emplace_back();
+    std::vector<RowIndex>& rows = excluded_users_.emplace_back();
     const auto add = [&](const std::string& user) { rows.push_back(row_of_event_id(catalog_, Side::kUsers, user)); };
     std::ranges::for_each(reading_.live.erased, add);
     const EventValues values(catalog_.entry_rules(), !catalog_.model().objective.is_implicit());
@@ -195,7 +195,7 @@ class ResponseBuilder {
   ListResolver resolver_;
   std::vector<const ResolvedList*> resolved_;  ///< One for each of `Query::subqueries`.
   SubjectFactors subjects_;                    ///< The users' factors, for queries that score given items.
-  std::vector<std::vector<RowIndex>> absent_;
+  std::vector<std::vector<RowIndex>> excluded_users_;
 };
 
 std::string factors_member(const Reading& reading, Side side, const std::vector<std::string>& ids) {

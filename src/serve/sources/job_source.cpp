@@ -139,7 +139,7 @@ class JobSource final : public Source {
     };
     // A cached view keeps its catalog alive, so the address identifies the catalog uniquely.
     const std::string key = fmt::format("{} {}", entry->name, fmt::ptr(facts->catalog.get()));
-    return {named_.find_or_load(key, deadline, load), entry->name};
+    return {version_cache_.find_or_load(key, deadline, load), entry->name};
   }
 
   [[nodiscard]] Result<void> register_self() {
@@ -280,7 +280,7 @@ class JobSource final : public Source {
   Identity self_;
   ChannelLinks links_;
   Replica replica_;
-  VersionCache named_;
+  VersionCache version_cache_;
   std::atomic<bool> is_failing_{false};  ///< While this is set, a failed read is not retried.
   Roster roster_;                        ///< This and the next two members are used only by the thread `following_`.
   std::unique_ptr<StoreWatch> watch_;

@@ -104,7 +104,7 @@ class ModelSource final : public Source {
       return path_resolves_to(place) ? std::optional(Reading{reading.view, reading.version}) : std::nullopt;
     }
     if (is_current) return Reading{reading.view, reading.version};
-    const auto view = named_.find(view_cache_key(locate_version(query.level.version)));
+    const auto view = version_cache_.find(view_cache_key(locate_version(query.level.version)));
     return view ? std::optional(Reading{view, query.level.version}) : std::nullopt;
   }
 
@@ -112,7 +112,7 @@ class ModelSource final : public Source {
     if (query.level.kind == ReadLevel::Kind::kAt) {
       const ModelLocation place = locate_version(query.level.version);
       const auto load_it = [&] { return load(place.folder, (options_.cache_bytes + 3) / 4).view; };
-      return {named_.find_or_load(view_cache_key(place), deadline, load_it), query.level.version};
+      return {version_cache_.find_or_load(view_cache_key(place), deadline, load_it), query.level.version};
     }
     std::unique_lock lock(mutex_);
     const std::uint64_t ticket = ++requested_checks_;
@@ -300,7 +300,7 @@ class ModelSource final : public Source {
 
   ModelSourceOptions options_;
   CacheCounts counts_;
-  VersionCache named_;
+  VersionCache version_cache_;
   std::atomic<std::uint64_t> rules_ = 0;
   std::filesystem::path pointers_;  ///< The result of `pointer_folder`, or empty for a local model.
   /// The last model that failed to load. This and the next four members are used only by the loading thread.

@@ -59,7 +59,7 @@ void EventCollector::pin_users(Ledger& ledger, Ledger::ReadRequirement& need) {
 
 bool EventCollector::collect_from(const Ledger& ledger, const EventCursor& model, std::int64_t now) {
   position_ = ledger.position_of(model);
-  head_ = ledger.state().place();
+  head_ = ledger.state().head_cursor();
   LiveUsers& live = reading_.live;
   live.values = &reading_.view->event_values.value();
   live.hidden_by = [view = reading_.view.get(), position = position_](const auto& events) {

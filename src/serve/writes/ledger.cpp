@@ -16,7 +16,7 @@ std::size_t size_of_write(const EventWrite& write) {
 Ledger::Ticket Ledger::enqueue(EventWrite write, bool is_strong) {
   queued_events_ += size_of_write(write);
   write.sequence = ++last_ticket_;
-  write.known = state_.place();
+  write.known = state_.head_cursor();
   queue_.push_back({std::make_shared<const EventWrite>(std::move(write)), is_strong});
   return last_ticket_;
 }
@@ -106,7 +106,7 @@ Ledger::Round Ledger::begin_round(double now) {
   constexpr std::size_t kEventsOfRound = 5'000;
   last_round_ = now;
   ++rounds_;
-  Round round{now, {}, state_.place(), {new_models_.begin(), new_models_.end()}};
+  Round round{now, {}, state_.head_cursor(), {new_models_.begin(), new_models_.end()}};
   for (std::size_t events = 0; round.writes.size() < queue_.size() && events < kEventsOfRound;)
     events += size_of_write(*round.writes.emplace_back(queue_[round.writes.size()].write));
   return round;
@@ -187,7 +187,7 @@ std::vector<Ledger::Outcome> Ledger::finish_round(Round round) {
 
 Ledger::Fetch Ledger::begin_fetch(double now) {
   fetch_began_ = now;
-  return cache_.begin_fetch(state_.place());
+  return cache_.begin_fetch(state_.head_cursor());
 }
 
 std::vector<Ledger::Outcome> Ledger::finish_fetch(Fetch fetch) {

@@ -70,10 +70,10 @@ std::string perform_round(EventStore& store, const std::string& writer, Ledger::
   try {
     const bool may_be_idle = round.writes.empty() && round.models.empty();
     if (const EventState bounds = may_be_idle ? store.bounds(round.known) : EventState();
-        may_be_idle && bounds.place() == round.known) {
+        may_be_idle && bounds.head_cursor() == round.known) {
       round.news = {bounds, std::vector<StoredEvent>()};
     } else {
-      round.news = store.follow(round.known, round.models);
+      round.news = store.read_changes(round.known, round.models);
     }
   } catch (const std::exception& error) {
     if (trouble.empty()) trouble = error.what();

@@ -46,8 +46,8 @@ bool stores_validation_file(const Preparation& task) {
 
 /// Appends the events of the event store and the validation file to the spilled data, as `Loader::build` does in
 /// memory.
-void add_other_lines(const Preparation& task, const StoredInteractions& events, spill::SpilledRatings& file,
-                     spill::Workspace& space) {
+void append_events_and_validation(const Preparation& task, const StoredInteractions& events,
+                                  spill::SpilledRatings& file, spill::Workspace& space) {
   if (!task.data.event_store.empty()) add_spilled_events(file, events, space);
   if (!task.joins_validation_file()) return;
   const bool has_times = space.team().any(file.entries.times.exists());
@@ -193,7 +193,7 @@ DataRecord prepare_spilled(const Preparation& task, const data::Team& team, cons
     if (task.joins_validation_file()) require_joinable_validation(task.data, task.rules, "data.validation");
     if (team.index() == 0) events = task.stored_events();
   });
-  job.amend = std::bind_front(add_other_lines, std::cref(task), std::cref(events));
+  job.amend = std::bind_front(append_events_and_validation, std::cref(task), std::cref(events));
   const std::uint64_t left = memory_left(task.budget);
   SpilledPreparation work(task.directory,
                           {left - std::min(left, in_memory_test_bytes(task)), 0, task.stop, task.key, false, &job},

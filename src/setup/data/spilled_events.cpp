@@ -44,7 +44,7 @@ spill::SpilledRatings spill_first_worker_lines(RawRatings lines, const spill::Wo
   const auto spill_ids = [&](const IdColumn& column, IdColumn& about) {
     about.is_label = team.any(column.is_label);
     about.first_index = team.first_present(column.first_index);
-    spill::LabelFile labels(space.place());
+    spill::LabelFile labels(space.spill_location());
     for (const std::string& label : column.labels) labels.append(label);
     labels.flush();
     return labels;
@@ -53,7 +53,7 @@ spill::SpilledRatings spill_first_worker_lines(RawRatings lines, const spill::Wo
   spill::LabelFile users = spill_ids(lines.users, about.users);
   spill::LabelFile items = spill_ids(lines.items, about.items);
   if (about.items.is_label && team.size() > 1) items = spill::unite_labels(items, space);
-  spill::EntryFile entries(space.place());
+  spill::EntryFile entries(space.spill_location());
   entries.append(
       {std::move(lines.users.values), std::move(lines.items.values), std::move(lines.values), std::move(lines.times)});
   return {std::move(about), std::move(entries), std::move(users), std::move(items)};
@@ -80,7 +80,7 @@ std::vector<std::string> drop_erased_lines(spill::SpilledRatings& file, const Ev
   }
   std::ranges::sort(labels);
   if (erased.empty()) return labels;
-  const spill::EntryFile all = std::exchange(file.entries, spill::EntryFile(space.place()));
+  const spill::EntryFile all = std::exchange(file.entries, spill::EntryFile(space.spill_location()));
   space.for_each_batch(all.size, [&](EntryIndex begin, EntryIndex end) {
     RawRatings lines = spill::as_ratings(all.read(begin, end));
     std::vector<Part> parts(lines.size());

@@ -74,7 +74,7 @@ void add_imported_row(ImportedMatrix& matrix, std::string_view id, std::span<con
 /// Reads a text file in any encoding and compression, and calls `add(result, line, number)` for each line. Lines are
 /// numbered from 1.
 template <class Result, class Add>
-Result read_imported(const std::filesystem::path& file, data::Delimiter delimiter, const Add& add) {
+Result parse_imported_lines(const std::filesystem::path& file, data::Delimiter delimiter, const Add& add) {
   data::TextInput input(file, "");
   return input.with_encoding_fallback([&] {
     Result result;
@@ -96,11 +96,11 @@ ImportedMatrix read_text_matrix(const std::filesystem::path& file) {
     const std::string_view id = line.starts_with('"') ? fields.front() : line.substr(0, line.find('\t'));
     add_imported_row(matrix, id, std::span(fields).subspan(1), data::place(file.string(), number, 0));
   };
-  return read_imported<ImportedMatrix>(file, data::Delimiter::kQuotedTab, add);
+  return parse_imported_lines<ImportedMatrix>(file, data::Delimiter::kQuotedTab, add);
 }
 
 std::vector<std::string> read_imported_lines(const std::filesystem::path& file) {
-  auto lines = read_imported<std::vector<std::string>>(
+  auto lines = parse_imported_lines<std::vector<std::string>>(
       file, data::Delimiter::kTab, [](auto& all, std::string_view line, std::uint64_t) { all.emplace_back(line); });
   while (!lines.empty() && lines.back().empty()) lines.pop_back();
   return lines;

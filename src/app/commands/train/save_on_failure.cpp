@@ -71,7 +71,8 @@ void LastEpochSaver::save(const std::exception& failure, WorkerResults achieved)
   }
   // Do not save a model that was rejected, or that the workers failed to write together although none of them was lost.
   const bool is_settled =
-      achieved.fate && (!is_written(*achieved.fate, run_.config.output) || !training_.has_lost_touch());
+      achieved.publication_status &&
+      (!is_written(*achieved.publication_status, run_.config.output) || !training_.has_lost_touch());
   const ErrorReason reason = reason_of(failure);
   const bool is_unsound = reason == ErrorReason::kDiverged || reason == ErrorReason::kReplicasDiffer;
   if (is_settled || is_unsound || training_.kept_epoch() == 0) {
@@ -102,7 +103,8 @@ void LastEpochSaver::write_under_lock(WorkerResults achieved, bool may_go_on) {
   const std::string mark = training_.mark() + (may_go_on ? fmt::format("-{}", training_.roster().epoch) : "");
   auto kept = places_.find_new_model(mark);
   // The coordinator may already have written the final model, which has no mark.
-  if (!kept && (achieved.fate || training_.has_ended(GroupEnd::Kind::kCutOff))) kept = places_.find_new_model("");
+  if (!kept && (achieved.publication_status || training_.has_ended(GroupEnd::Kind::kCutOff)))
+    kept = places_.find_new_model("");
   if (kept) {
     log.info(fmt::format("this run's model is already saved in {}", kept->string()));
     return;
@@ -117,7 +119,7 @@ void LastEpochSaver::write_under_lock(WorkerResults achieved, bool may_go_on) {
   if (rewrites_rows(run_.config, data)) load_items(model);
   finish_model(model, run_, data, output.keep_seen, nullptr, run_.engine, Log());
   mark_as_salvaged(model, mark);
-  const bool is_unjudged = !output.publish_if.empty() && achieved.fate != PublicationStatus::kPublished;
+  const bool is_unjudged = !output.publish_if.empty() && achieved.publication_status != PublicationStatus::kPublished;
   std::string beside;
   if (is_unjudged) beside = ", because output.publish_if has not been checked";
   if (is_model(output.model)) beside = fmt::format("; {} is unchanged", output.model);
@@ -125,7 +127,7 @@ void LastEpochSaver::write_under_lock(WorkerResults achieved, bool may_go_on) {
   if (may_go_on) {
     target = partial;
     beside = ", because other workers may continue without this one";
-  } else if (achieved.fate == PublicationStatus::kRefused) {
+  } else if (achieved.publication_status == PublicationStatus::kRefused) {
     target = {output.model, free_version_name(output.model, output.tag + ".partial"), false};
     beside = ", but is not current because output.publish_if rejected it";
   }

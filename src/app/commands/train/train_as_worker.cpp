@@ -26,7 +26,7 @@ constexpr const char* kStopSavesCommonEpoch = "the last epoch that all workers c
 /// Trains and publishes the model, and returns this worker's exit status.
 int train_and_publish(TrainRun& run, const JobEnvironment& job, RankedTraining& training) {
   std::optional<Progress> progress;
-  const RankedInputs* shown = nullptr;
+  const WorkerInputs* shown = nullptr;
   const auto restart_progress = [&] {
     shown = &training.inputs();
     progress.emplace(run.console, shown->options.epochs, shown->data.train.entries());

@@ -293,7 +293,7 @@ void DistributedPublisher::write_report() {
 std::string DistributedPublisher::find_advice() const {
   const ReplicationFacts& facts = training_.replication();
   if (facts.ranks < 2 || facts.seconds < kShortestAdvisedSeconds) return {};
-  const RankedInputs& inputs = training_.inputs();
+  const WorkerInputs& inputs = training_.inputs();
   monitor::JobWatch watch(job_.job, "");
   watch.catch_up(training_.meeting_place().store());
   Config rounded = inputs.config;
@@ -328,7 +328,7 @@ int DistributedPublisher::finish() {
 WorkerResults DistributedPublisher::take_results() {
   WorkerResults achieved;
   if (std::exchange(has_model_, false)) achieved.model = std::move(model_);
-  if (has_verdict_) achieved.fate = verdict_.publication.status;
+  if (has_verdict_) achieved.publication_status = verdict_.publication.status;
   return achieved;
 }
 

@@ -121,7 +121,7 @@ void WorkerStart::join_group(RankFacts facts, bool replaces_founder) {
   const auto least_workers = [](const std::string& note) { return parse_origin(note).least_workers; };
   group_ = std::make_shared<Group>(GroupSetup{job_, job_store_, run_.config, run_.console.log, std::move(facts),
                                               run_.signals.token(), refuse_rollback, least_workers, replaces_founder});
-  assembly_ = std::make_shared<Assembly>(*group_);
+  assembly_ = std::make_shared<GroupConnector>(*group_);
   if (run_.config.security.plain_channel && group_->links(group_->roster()).collectives == "channel") {
     run_.console.log.warn(
         "security.plain_channel is set: traffic between workers is NOT encrypted, and workers are not authenticated");
@@ -388,20 +388,20 @@ void WorkerStart::compare_workers(const data::Team& team) {
 
 void WorkerStart::make_training() {
   const Config& config = run_.config;
-  group_->take_settled_config();
+  group_->apply_final_config();
   if (!config.output.snapshots.empty()) {
     snapshots_ =
         std::make_unique<RunSnapshots>(config, run_.options, data_->data.train, run_.resumes, run_.engine.pool(),
                                        run_.console.log, job_.rank, std::bind_front(&JobStore::audit, &job_store_));
     snapshots_->replace_earlier_run(run_.spared_checkpoint);
   }
-  RankedInputs inputs{config,        data_->data,   run_.options,  warm_start_,       snapshots_.get(),
+  WorkerInputs inputs{config,        data_->data,   run_.options,  warm_start_,       snapshots_.get(),
                       load_seconds_, memory_.get(), has_left_gpu_, !run_.page.empty()};
   inputs.gpu_link = gpu_link_;
   if (run_.lineage) inputs.replaced_digest = run_.lineage->digest_at(config.output.model);
   if (refit_data_) {
     inputs.refit = &refit_inputs_.emplace(
-        RankedInputs{config, refit_data_->data, refit_.options, refit_start_, nullptr, load_seconds_, memory_.get()});
+        WorkerInputs{config, refit_data_->data, refit_.options, refit_start_, nullptr, load_seconds_, memory_.get()});
   }
   training_ = std::make_unique<RankedTraining>(group_, assembly_, inputs, run_.engine.backend());
 }

@@ -78,13 +78,13 @@ class WorkerStart {
   std::optional<WarmStartFactors> refit_warm_;
   std::optional<WarmStart> warm_start_;
   std::optional<WarmStart> refit_start_;
-  std::optional<RankedInputs> refit_inputs_;
+  std::optional<WorkerInputs> refit_inputs_;
   std::unique_ptr<RunSnapshots> snapshots_;
   std::promise<const RankedTraining*> begun_;
   std::unique_ptr<RankedTraining> training_;
   // `training_` shares these two objects, and must be their last owner.
   std::shared_ptr<Group> group_;
-  std::shared_ptr<Assembly> assembly_;
+  std::shared_ptr<GroupConnector> assembly_;
   std::vector<std::shared_ptr<void>> subscriptions_;  ///< Declared last, so that they end before `group_` is released.
 };
 

@@ -76,7 +76,7 @@ void BlockStates::decode(std::span<const BlockId> blocks) {
   for (const BlockId b : blocks) decode_locked(b);
 }
 
-void BlockStates::settle_packed(Block& mine) {
+void BlockStates::apply_pending_packed(Block& mine) {
   if (!std::exchange(mine.is_pending, false)) return;
   mine.needs_upload = true;
   ++changes_;
@@ -133,7 +133,7 @@ void BlockStates::keep_packed(BlockId block, SharedBytes state, bool is_in_backe
   mine.is_superseded = true;
   mine.is_pending = !is_in_backend;
   if (is_in_backend) mine.is_lent = mine.needs_upload = false;
-  if (!mine.is_lent && !is_frozen_) settle_packed(mine);
+  if (!mine.is_lent && !is_frozen_) apply_pending_packed(mine);
   if (side_ == Side::kUsers) return;
   decode_locked(block);  // Measuring reads all items on the host.
   mine.packed.reset();
@@ -197,7 +197,7 @@ void BlockStates::lend(BlockId block) {
   Block& mine = blocks_[block];
   for (const RowRange rows : plan_.pieces(block)) store_.factors().hold(rows);
   if (mine.packed) {
-    if (!mine.is_lent || mine.is_superseded) settle_packed(mine);
+    if (!mine.is_lent || mine.is_superseded) apply_pending_packed(mine);
     mine.is_pending = true;  // The backend needs the state again unless the step's result is accepted.
     mine.is_decoded = false;
   } else if (mine.apart.empty()) {
@@ -256,7 +256,7 @@ void BlockStates::apply_pending_states() {
   const std::scoped_lock lock(mutex_);
   for (const BlockId b : ids_) {
     if (blocks_[b].is_lent) continue;
-    settle_packed(blocks_[b]);
+    apply_pending_packed(blocks_[b]);
     if (!blocks_[b].apart.empty()) scatter(b, std::exchange(blocks_[b].apart, Floats()));
   }
 }

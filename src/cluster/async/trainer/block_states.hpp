@@ -123,7 +123,7 @@ class BlockStates {
   [[nodiscard]] Floats expand(BlockId block, std::span<const std::byte> packed) const;
   void expand_rows(std::span<const std::byte> packed, std::span<float> rows) const;
   void decode_locked(BlockId block);
-  void settle_packed(Block& mine);
+  void apply_pending_packed(Block& mine);
   void upload_packed(const std::map<BlockId, SharedBytes>& blocks);
 
   const BlockPlan& plan_;

@@ -11,7 +11,7 @@ namespace {
 constexpr double kCostOfDamping = 0.5;
 
 /// Returns the effective cost of a sweep that takes `seconds` if it reads stale replicas.
-double with_staleness(double seconds, const RunConditions& conditions) noexcept {
+double cost_with_staleness(double seconds, const RunConditions& conditions) noexcept {
   const RankFigures& mean = conditions.mean;
   return conditions.stale_epochs * std::max(seconds, mean.sweep_seconds() + mean.delay / 2.0) *
          (1.0 + kCostOfDamping * mean.damped);
@@ -58,11 +58,11 @@ double predicted_cost(const RunConditions& conditions, const TableLevel& level, 
       return std::max(conditions.lockstep + mean.delay,
                       is_adding ? conditions.lockstep / 2.0 + conditions.ranks * mean.delay : 0.0);
     case Level::kBounded:
-      return with_staleness(std::max(conditions.slowest, mean.delay / (level.max_lag + 1.0)), conditions);
+      return cost_with_staleness(std::max(conditions.slowest, mean.delay / (level.max_lag + 1.0)), conditions);
     case Level::kEventual:
       break;
   }
-  return with_staleness(mean.sweep_seconds(), conditions);
+  return cost_with_staleness(mean.sweep_seconds(), conditions);
 }
 
 double observed_cost(const RunConditions& conditions, const TableLevel& level, bool is_adding) noexcept {
@@ -71,7 +71,7 @@ double observed_cost(const RunConditions& conditions, const TableLevel& level, b
   const double predicted = predicted_cost(conditions, level, is_adding);
   // Ignore waiting under eventual, such as for hot rows, because every level would have it.
   if (level.level == Level::kEventual) return predicted;
-  return std::max(predicted, level.level == Level::kStrong ? seconds : with_staleness(seconds, conditions));
+  return std::max(predicted, level.level == Level::kStrong ? seconds : cost_with_staleness(seconds, conditions));
 }
 
 }  // namespace concerto

@@ -257,9 +257,9 @@ void SentinelServiceImpl::gather(RankSteps& steps, const Roster& /*roster*/, Rep
     heard = sentinel_->synchronizations();
   }
   SentinelFacts all{.is_enforced = is_enforced_, .max_drift = limits_.max_drift, .within_ms = limits_.within_ms};
-  add_sentinel_totals(gather_joined(steps, std::vector{mine}), all);
+  add_sentinel_totals(gather_concatenated(steps, std::vector{mine}), all);
   if (all.synchronization_count > 0)
-    all.synchronizations = merge_synchronizations(gather_joined(steps, heard), limits_);
+    all.synchronizations = merge_synchronizations(gather_concatenated(steps, heard), limits_);
   all.synchronization_count = std::max<std::uint64_t>(all.synchronization_count, all.synchronizations.size());
   // The worker that writes the report is the last watcher.
   if (sampler_) all.samples = sampler_->samples();

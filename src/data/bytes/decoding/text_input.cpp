@@ -67,7 +67,7 @@ std::size_t LineEndSource::read_some(char* into, std::size_t count) {
 constexpr std::string_view kByteOrderMark = "\xef\xbb\xbf";
 
 /// Returns the length in bytes of the leading lines that `text` has in common with `first`.
-std::size_t common_lines(std::string_view text, std::string_view first) {
+std::size_t shared_leading_line_bytes(std::string_view text, std::string_view first) {
   const std::size_t most = std::min(text.size(), first.size());
   const auto alike = static_cast<std::size_t>(
       std::mismatch(text.begin(), text.begin() + static_cast<std::ptrdiff_t>(most), first.begin()).first -
@@ -153,7 +153,7 @@ TextSample TextInput::sample(std::size_t bytes) {
       sample.text = std::move(text);
     } else {
       if (!sample.text.ends_with('\n')) sample.text += '\n';
-      sample.text += text.substr(common_lines(text, sample.text));
+      sample.text += text.substr(shared_leading_line_bytes(text, sample.text));
     }
     sample.is_whole = is_all && &file == &files_.back();
     if (!is_all || sample.text.size() >= bytes) break;

@@ -87,7 +87,7 @@ Assembly::Assembly(prepared::Writer& writer, const SpilledRatings& file, Selecti
       // The users are in random order, so all chunks get the same weight.
       user_owners_(
           Side::kUsers, users_.size(), [](RowIndex) { return EntryIndex{2}; }, space),
-      merged_(space.place()),
+      merged_(space.spill_location()),
       saturation_(std::move(training.saturation)) {
   const FileRows rows{&file, &users_.lookup(), &items_.lookup()};
   results_->pairs = replace_ids_with_rows(train_, rows, space);
@@ -150,8 +150,8 @@ void Assembly::add_held_out_file(const char* name, SpilledRatings& file, const F
 
 void Assembly::add_test(const SpilledPreparation::MakeTest& make) {
   HeldOut part = make(users_.id_map(), items_.id_map());
-  NonTrainingSet& test = others_.emplace_back(
-      NonTrainingSet{prepared::kTestPart, nullptr, Duplicates::kKeep, false, false, EntryFile(space_->place())});
+  NonTrainingSet& test = others_.emplace_back(NonTrainingSet{prepared::kTestPart, nullptr, Duplicates::kKeep, false,
+                                                             false, EntryFile(space_->spill_location())});
   test.facts = {0, 0, 0, 0, part.user_ids, part.item_ids, part.not_positive};
   test.unknown = part.unknown.size();
   results_->test_visits = std::move(part.visits);
@@ -168,9 +168,9 @@ Assembly::NonTrainingSet& Assembly::add_held_out_set(const char* name, const cha
                                                      const FileRows& rows) {
   const data::Team& team = space_->team();
   const bool drops_trained = key != nullptr && options_.duplicates != Duplicates::kKeep && !options_.keeps_repeats;
-  NonTrainingSet& part = others_.emplace_back(
-      NonTrainingSet{name, key, options_.duplicates, options_.use_values, drops_trained, EntryFile(space_->place())});
-  EntryFile unknown(space_->place());
+  NonTrainingSet& part = others_.emplace_back(NonTrainingSet{name, key, options_.duplicates, options_.use_values,
+                                                             drops_trained, EntryFile(space_->spill_location())});
+  EntryFile unknown(space_->spill_location());
   split_known_and_unknown(entries, rows, part.known, unknown, *space_);
   entries.clear();
   prepared::HeldOutWriter& files = writer_->held_out_writer(name);
@@ -188,13 +188,13 @@ void Assembly::add_left_out_pairs(const Selection& selection, const FileRows& ro
                       Duplicates::kLast,
                       false,
                       options_.keeps_repeats && !options_.hides_rejected(),
-                      EntryFile(space_->place())};
-  EntryFile unknown(space_->place());
+                      EntryFile(space_->spill_location())};
+  EntryFile unknown(space_->spill_location());
   for (const EntryFile* entries : {&selection.dropped, &selection.test, &selection.validation}) {
     if (entries == &selection.dropped || !options_.keeps_repeats)
       split_known_and_unknown(*entries, rows, part.known, unknown, *space_, options_.shows_events());
   }
-  EntryFile unknown_of_file(space_->place());
+  EntryFile unknown_of_file(space_->spill_location());
   const bool hides_file = validation.file != nullptr && !options_.keeps_repeats;
   if (hides_file)
     split_known_and_unknown(validation.file->entries, validation, part.known, unknown_of_file, *space_,
@@ -246,8 +246,8 @@ Buckets Assembly::group_users() {
   return train;
 }
 
-GroupedEntries Assembly::merge(const Buckets& users, std::size_t bucket, MergeRule rule, bool needs_values,
-                               ThreadPool& pool) const {
+GroupedEntries Assembly::merge_user_bucket(const Buckets& users, std::size_t bucket, MergeRule rule, bool needs_values,
+                                           ThreadPool& pool) const {
   const RowRange rows = users.keys(bucket);
   Triples batch = users.read(bucket);
   GroupedEntries grouped =
@@ -276,14 +276,14 @@ bool Assembly::gains_values(const Buckets& users, const MergeRule& rule) const {
   if (!rule.use_values || rule.duplicates != Duplicates::kSum || team.any(users.has_values())) return false;
   bool has_sums = false;
   for (std::size_t bucket = 0; bucket < users.size() && !has_sums; ++bucket)
-    has_sums = !merge(users, bucket, rule, false, space_->pool()).matrix.values.empty();
+    has_sums = !merge_user_bucket(users, bucket, rule, false, space_->pool()).matrix.values.empty();
   return team.any(has_sums);
 }
 
 void Assembly::survey_sums(const Buckets& users, const MergeRule& rule, EntryIndex most) {
   if (!saturation_) return;
   const auto sum_bucket = [&](std::size_t bucket, ThreadPool& pool) {
-    return [&saturation = *saturation_, sums = merge(users, bucket, rule, false, pool).matrix] {
+    return [&saturation = *saturation_, sums = merge_user_bucket(users, bucket, rule, false, pool).matrix] {
       saturation.survey_sums(sums.view());
       return true;
     };
@@ -297,7 +297,7 @@ Workspace::OrderedStep Assembly::merge_non_training_bucket(NonTrainingSet& part,
   const RowIndex first = part.buckets->keys(bucket).begin;
   MergeRule rule = part.rule();
   rule.keeps_marks = options_.shows_events();
-  HeldOut rows{merge(*part.buckets, bucket, rule, part.gains_values, pool).matrix, {}};
+  HeldOut rows{merge_user_bucket(*part.buckets, bucket, rule, part.gains_values, pool).matrix, {}};
   const EntryIndex merged = part.buckets->entries(bucket) - rows.entries();
   const EntryIndex dropped =
       part.drops_trained ? drop_known_pairs(rows, train, part.key != nullptr && options_.shows_events()) : 0;
@@ -342,7 +342,7 @@ bool Assembly::write_users(Buckets& items, EntryFile& for_other_items, bool stop
   };
   data::PairWeightCapping::CappedSums saturated;
   const auto sort_bucket = [&](std::size_t bucket, ThreadPool& pool) {
-    GroupedEntries merged = merge(train, bucket, rule, train_gains, pool);
+    GroupedEntries merged = merge_user_bucket(train, bucket, rule, train_gains, pool);
     const RowIndex first = train.keys(bucket).begin;
     data::PairWeightCapping::CappedSums capped;
     if (saturation_)
@@ -377,7 +377,7 @@ bool Assembly::write_users(Buckets& items, EntryFile& for_other_items, bool stop
   return !space_->team().any(must_stop());
 }
 
-void Assembly::write_repeats() {
+void Assembly::write_merged_entries() {
   const EntryIndex before = space_->team().sum_before(writer_->by_user().entries());
   space_->for_each_batch(merged_count_, [&](EntryIndex begin, EntryIndex end) {
     writer_->by_user().append_merged(merged_.read(begin, end), before);
@@ -435,9 +435,9 @@ bool Assembly::write(bool stops_at_repeat) {
   const RowRange own = owners.own();
   const KeyCountFunction count_of = [&](RowIndex item) { return item_counts_[own.begin + item]; };
   Buckets items(split_key_ranges(own.size(), count_of, space_->batch()), count_of, *space_);
-  EntryFile for_other_items(space_->place());
+  EntryFile for_other_items(space_->spill_location());
   if (!write_users(items, for_other_items, stops_at_repeat)) return false;
-  write_repeats();
+  write_merged_entries();
   combine_team_results();
   owners.send(for_other_items);
   items.add_all(for_other_items, [own](Triples& batch) { return rebase_rows(own.begin, batch.items); });

@@ -65,8 +65,8 @@ class Assembly {
   /// Sends all interactions to the owners of their user rows, distributes them to buckets, and returns the training
   /// buckets. Afterwards, user rows and bucket keys are relative to this worker's first row.
   [[nodiscard]] Buckets group_users();
-  [[nodiscard]] GroupedEntries merge(const Buckets& users, std::size_t bucket, MergeRule rule, bool needs_values,
-                                     ThreadPool& pool) const;
+  [[nodiscard]] GroupedEntries merge_user_bucket(const Buckets& users, std::size_t bucket, MergeRule rule,
+                                                 bool needs_values, ThreadPool& pool) const;
   /// Returns whether interactions without values will get values because repeated pairs are summed.
   [[nodiscard]] bool gains_values(const Buckets& users, const MergeRule& rule) const;
   /// Makes an extra merging pass over all users to find extreme sums. Resets `saturation_` if there are none.
@@ -75,7 +75,7 @@ class Assembly {
                                                                  const CompressedRows& train, ThreadPool& pool);
   void append_users(RowIndex first, GroupedEntries& users);
   [[nodiscard]] bool write_users(Buckets& items, EntryFile& for_other_items, bool stops_at_repeat);
-  void write_repeats();
+  void write_merged_entries();
   void write_items(const Buckets& items);
   void combine_team_results();
 

@@ -35,7 +35,7 @@ class Workspace {
  public:
   Workspace(std::filesystem::path folder, SpillOptions options, ThreadPool& pool);
 
-  [[nodiscard]] SpillLocation place() const { return {folder_, options_.key != nullptr}; }
+  [[nodiscard]] SpillLocation spill_location() const { return {folder_, options_.key != nullptr}; }
   [[nodiscard]] const SharedKey& key() const noexcept { return options_.key; }
   [[nodiscard]] ThreadPool& pool() const noexcept { return *pool_; }
   [[nodiscard]] const data::Team& team() const noexcept { return team_; }

@@ -56,7 +56,7 @@ BucketedEntries sort_into_buckets(const Triples& entries, std::vector<std::uint3
 }
 
 Buckets::Buckets(std::vector<RowRange> ranges, const KeyCountFunction& count_of, const Workspace& space)
-    : space_(&space), ranges_(std::move(ranges)), begins_{0}, file_(space.place()) {
+    : space_(&space), ranges_(std::move(ranges)), begins_{0}, file_(space.spill_location()) {
   const std::uint64_t most_groups = std::max<std::uint64_t>(std::uint64_t{1} << 15U, 16 * size());
   while (size() > 0 && ranges_.back().end >> group_bits_ > most_groups) ++group_bits_;
   for (std::uint32_t bucket = 0; bucket < size(); ++bucket) {

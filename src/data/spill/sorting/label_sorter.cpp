@@ -88,7 +88,7 @@ LabelFile LabelSorter::merge() {
   }
   const auto is_later = [](const Cursor* one, const Cursor* other) { return one->label() > other->label(); };
   std::ranges::make_heap(heap, is_later);
-  LabelFile distinct(space_->place());
+  LabelFile distinct(space_->spill_location());
   std::string last;
   while (!heap.empty()) {
     std::ranges::pop_heap(heap, is_later);
@@ -105,7 +105,7 @@ LabelFile LabelSorter::merge() {
     }
   }
   distinct.flush();
-  labels_ = LabelFile(space_->place());
+  labels_ = LabelFile(space_->spill_location());
   return distinct;
 }
 

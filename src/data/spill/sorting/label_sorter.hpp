@@ -18,7 +18,10 @@ namespace concerto::spill {
 class LabelSorter {
  public:
   explicit LabelSorter(const Workspace& space)
-      : space_(&space), labels_(space.place()), places_(space.place()), ranks_(space.place()) {}
+      : space_(&space),
+        labels_(space.spill_location()),
+        places_(space.spill_location()),
+        ranks_(space.spill_location()) {}
 
   /// Returns the table of the current run. Several threads may insert into it, but not during `end_run`.
   [[nodiscard]] data::LabelTable& table() noexcept { return table_; }

@@ -16,7 +16,7 @@ namespace {
 void send_as_labels(SpilledRatings& file, const IdBorders* borders, const Workspace& space) {
   IdColumn& users = file.metadata.users;
   const LabelBlock labels = users.is_label ? file.user_labels.read(0, file.user_labels.size()) : LabelBlock();
-  LabelFile of_lines(space.place());
+  LabelFile of_lines(space.spill_location());
   space.for_each_batch(file.entries.size, [&](EntryIndex begin, EntryIndex end) {
     for (const std::uint32_t user : file.entries.users.read(begin, end))
       users.is_label ? of_lines.append(labels[user]) : of_lines.append(users.text(user));

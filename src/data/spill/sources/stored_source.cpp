@@ -11,7 +11,8 @@ namespace concerto::spill {
 
 SpilledRatings read_spilled(const StoredSource& source, const SpilledRatings* other, Workspace& space) {
   const data::Team& team = space.team();
-  SpilledRatings file{source.metadata, EntryFile(space.place()), LabelFile(space.place()), LabelFile(space.place())};
+  SpilledRatings file{source.metadata, EntryFile(space.spill_location()), LabelFile(space.spill_location()),
+                      LabelFile(space.spill_location())};
   std::array<IdSurvey, 2> surveys;
   source.for_each_batch([&](RawRatings batch) {
     space.throw_if_stopped();
@@ -33,7 +34,7 @@ SpilledRatings read_spilled(const StoredSource& source, const SpilledRatings* ot
   };
   if (file.metadata.items.is_label) copy_labels(Side::kItems, {0, kNoRow}, file.item_labels);
   if (!file.metadata.users.is_label) return file;
-  const RowRange own = file.borders.numbers_of(team.index(), kNoRow);
+  const RowRange own = file.borders.id_range_of(team.index(), kNoRow);
   copy_labels(Side::kUsers, own, file.user_labels);
   transform_column(
       file.entries.users, 0, file.entries.size, [own](std::uint32_t id) { return id - own.begin; }, space);

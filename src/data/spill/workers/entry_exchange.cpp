@@ -69,7 +69,7 @@ EntryFile send_to_owners(const EntryFile& entries, const OwnersOf& owners_of, co
                          const LabelledUsers* users) {
   const data::Team& team = space.team();
   std::vector<EntryIndex> next = sender_offsets(entries.size, owners_of, space);
-  EntryFile own(space.place());
+  EntryFile own(space.spill_location());
   own.size = next.back();
   Triples piece;
   LabelsInTransit labels;

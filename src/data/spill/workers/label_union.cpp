@@ -76,7 +76,7 @@ LabelFile unite_labels(const LabelFile& own, const Workspace& space) {
   for (const auto& [labels, bytes] : team.gather(LabelFile::Origin{range.size(), range.text_bytes()}))
     origins.push_back({origins.back().label + labels, origins.back().byte + bytes});
   if (origins.back().label >= kMaxRows) throw data::too_many_labels();
-  LabelFile all(space.place());
+  LabelFile all(space.spill_location());
   all.flush();  // Even an empty file needs its first offset.
   std::vector<std::uint64_t> received(team.size());
   for (std::uint64_t next = 0; all.size() < origins.back().label;) {

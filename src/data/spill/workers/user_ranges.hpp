@@ -31,7 +31,7 @@ struct IdBorders {
     return static_cast<std::uint32_t>(std::ranges::upper_bound(numbers, number) - numbers.begin());
   }
   /// Returns the range of integer ids below `end` that the worker `member` owns.
-  [[nodiscard]] RowRange numbers_of(std::size_t member, RowIndex end) const {
+  [[nodiscard]] RowRange id_range_of(std::size_t member, RowIndex end) const {
     return {member > 0 ? std::min(numbers[member - 1], end) : 0,
             member < numbers.size() ? std::min(numbers[member], end) : end};
   }

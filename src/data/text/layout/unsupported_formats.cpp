@@ -80,7 +80,7 @@ bool starts_with_ignoring_case(std::string_view text, std::string_view prefix) {
   });
 }
 
-bool is_tag_within(std::string_view text, std::string_view tag) {
+bool has_tag_near_start(std::string_view text, std::string_view tag) {
   constexpr std::size_t kFar = 4096;
   text = text.substr(0, kFar);
   while (text.size() >= tag.size()) {
@@ -135,7 +135,7 @@ void reject_numpy_array(std::string_view head, const std::filesystem::path& file
 
 void reject_html_and_xml(std::string_view text, const std::string& file) {
   const bool is_html = starts_with_ignoring_case(text, "<!doctype html") || starts_with_ignoring_case(text, "<html") ||
-                       (text.starts_with('<') && is_tag_within(text, "<html"));
+                       (text.starts_with('<') && has_tag_near_start(text, "<html"));
   if (is_html) {
     throw Error(ErrorCode::kBadInput,
                 "this is an HTML page, not data (perhaps a sign-in or error page); download the file again", file);

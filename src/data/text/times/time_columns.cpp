@@ -31,8 +31,8 @@ void for_each_ambiguous_date(const TimePieces& pieces, const Visit& visit) {
 /// Returns whether reading the ambiguous dates in `order` puts them all near `end_of_log`, the latest time of the
 /// earlier data. Swapping the day and the month moves a date by at least 27 days, which is more than the default
 /// window.
-bool continues_log(const TimePieces& pieces, DateOrder order, double end_of_log, double days_after = 14.0,
-                   double days_before = 7.0) {
+bool continues_earlier_data(const TimePieces& pieces, DateOrder order, double end_of_log, double days_after = 14.0,
+                            double days_before = 7.0) {
   bool continues = true;
   for_each_ambiguous_date(pieces, [&](const AmbiguousDate& date, std::int64_t) {
     const double days =
@@ -49,7 +49,7 @@ std::string format_ambiguous_date(const AmbiguousDate& date) {
 DateOrder order_of_dates(const TimePieces& pieces, const std::string& file, std::optional<double> end_of_log,
                          const Team& team) {
   for (const DateOrder order : {DateOrder::kDayFirst, DateOrder::kMonthFirst, DateOrder::kYearFirst}) {
-    if (end_of_log && !team.any(!continues_log(pieces, order, *end_of_log))) return order;
+    if (end_of_log && !team.any(!continues_earlier_data(pieces, order, *end_of_log))) return order;
   }
   constexpr int kMonths = 12;
   std::optional<AmbiguousDate> day_first;
@@ -74,7 +74,7 @@ DateOrder order_of_dates(const TimePieces& pieces, const std::string& file, std:
   };
   // Reading the year first instead of last moves a date by about a year or more, so a wider window is safe here.
   const auto is_near = [&](DateOrder order) {
-    return end_of_log && !team.any(!continues_log(pieces, order, *end_of_log, 180.0));
+    return end_of_log && !team.any(!continues_earlier_data(pieces, order, *end_of_log, 180.0));
   };
   const bool is_last = years.is_year_last() || is_near(DateOrder::kDayFirst) || is_near(DateOrder::kMonthFirst);
   if (years.is_year_first() || (!is_last && is_near(DateOrder::kYearFirst))) return DateOrder::kYearFirst;
@@ -111,7 +111,7 @@ struct TimeColumnStats {
 std::string date_order_warning(DateOrder order, const TimePieces& pieces, const std::string& file, double end_of_log) {
   const DateOrder other = order == DateOrder::kDayFirst ? DateOrder::kMonthFirst : DateOrder::kDayFirst;
   std::string doubt;
-  if (order == DateOrder::kYearFirst || !continues_log(pieces, other, end_of_log, 0.0, 100.0)) return doubt;
+  if (order == DateOrder::kYearFirst || !continues_earlier_data(pieces, other, end_of_log, 0.0, 100.0)) return doubt;
   for_each_ambiguous_date(pieces, [&](const AmbiguousDate& date, std::int64_t) {
     if (!doubt.empty() || date.time(order) == date.time(other)) return;
     doubt = fmt::format(

@@ -43,9 +43,9 @@ void add_scaled(std::span<float> to, double scale, std::span<const float> values
   add_scaled(to, static_cast<float>(scale), values, to);
 }
 
-class GradientSolver final : public TileSolver {
+class ConjugateGradientTiles final : public TileSolver {
  public:
-  GradientSolver(const TileInputs& inputs, const TrainOptions& options)
+  ConjugateGradientTiles(const TileInputs& inputs, const TrainOptions& options)
       : inputs_(&inputs),
         problem_(&inputs.problem),
         rank_(options.rank),
@@ -271,7 +271,7 @@ class GradientSolver final : public TileSolver {
 }  // namespace
 
 std::unique_ptr<TileSolver> make_gradient_tiles(const TileInputs& inputs, const TrainOptions& options) {
-  return std::make_unique<GradientSolver>(inputs, options);
+  return std::make_unique<ConjugateGradientTiles>(inputs, options);
 }
 
 }  // namespace concerto

@@ -222,7 +222,7 @@ class ElasticRanks {
   void start(const std::optional<TrainingState>& from) {
     on_all([&](Rank, Life& life, Communicator& communicator, InprocFaults&) {
       life.training->start(history_, communicator);
-      life.training->begin(from);
+      life.training->set_initial_state(from);
     });
     advance(RunStage::kTraining);
   }

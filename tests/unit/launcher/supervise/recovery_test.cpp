@@ -89,15 +89,15 @@ TEST(JobRecovery, ALifeThatStaysStoppedOrHangsBeforeItJoinsIsReplaced) {
   job.admits = false;
   job.lose(1);
   JobRecovery& recovery = job.launchers[0].recovery;
-  recovery.seen_stopped(0, true, job.now);  // a member is the others' to judge
-  recovery.seen_stopped(1, true, job.now);
+  recovery.set_suspended(0, true, job.now);  // a member is the others' to judge
+  recovery.set_suspended(1, true, job.now);
   job.run_for(kWhile);
-  recovery.seen_stopped(1, false, job.now);
+  recovery.set_suspended(1, false, job.now);
   job.run_for(RecoveryOptions{}.join_limit - 3 * kWhile);
   EXPECT_TRUE(recovery.is_running({1, 2}));
   job.run_for(3 * kWhile);
   ASSERT_TRUE(recovery.is_running({1, 3}));
-  recovery.seen_stopped(1, true, job.now);
+  recovery.set_suspended(1, true, job.now);
   job.run_for(3 * kWhile);
   EXPECT_TRUE(recovery.is_running({0, 1}) && recovery.is_running({1, 4}));
 }
@@ -108,7 +108,7 @@ TEST(JobRecovery, AfterTheRunAScriptIsWaitedForUnlessItIsStopped) {
     job.lingerer = 0;
     job.roster.note = "3";
     EXPECT_THAT(job.conclude(), ElementsAre(-1, -1));
-    is_stopped ? job.launchers[0].recovery.seen_stopped(0, true, job.now) : job.end_process(0, {.value = 139});
+    is_stopped ? job.launchers[0].recovery.set_suspended(0, true, job.now) : job.end_process(0, {.value = 139});
     const int status = is_stopped ? 3 : 139;
     EXPECT_THAT(job.conclude(), ElementsAre(status, status));
   }
@@ -133,7 +133,7 @@ TEST(JobRecovery, TheLossOfAllMembersEndsTheJob) {
 TEST(JobRecovery, AStoppedMemberIsNotWaitedForWhenTheOthersAreDead) {
   TrainingJob job(pairs(2, 9));
   job.stands_still = true;
-  for (const Rank rank : {0U, 2U}) job.launchers[rank / 2].recovery.seen_stopped(rank, true, job.now);
+  for (const Rank rank : {0U, 2U}) job.launchers[rank / 2].recovery.set_suspended(rank, true, job.now);
   job.run_for(6 * kWhile);
   for (const Rank rank : {1U, 3U}) job.lose(rank);
   EXPECT_EQ(job.failure, "");

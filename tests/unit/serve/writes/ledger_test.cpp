@@ -144,7 +144,7 @@ class Simulation {
     const auto add = [&](const StoredEvent& event) {
       if (event.user == user) model.items.insert(event.item);
     };
-    model.place = truth_.read(model.place, EventStore::kEnd, add).place();
+    model.place = truth_.read(model.place, EventStore::kEnd, add).head_cursor();
     return model;
   }
 
