@@ -17,7 +17,6 @@
 #include "interpreter.hpp"
 #include "setup/engine.hpp"
 #include "setup/train_options.hpp"
-#include "setup/training_memory.hpp"
 
 namespace concerto::python {
 namespace {

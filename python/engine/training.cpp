@@ -1,7 +1,6 @@
 // Implements training.hpp. Training runs on a separate thread, and Python callbacks run on the calling thread.
 #include "training.hpp"
 
-#include <atomic>
 #include <chrono>
 #include <condition_variable>
 #include <exception>
@@ -19,7 +18,6 @@
 
 #include "concerto/library/training.hpp"
 
-#include "arrays.hpp"
 #include "config/losses.hpp"
 #include "interpreter.hpp"
 #include "messages.hpp"

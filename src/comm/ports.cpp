@@ -2,8 +2,6 @@
 // network namespace and are released when their process exits.
 #include "concerto/comm/ports.hpp"
 
-#include <system_error>
-
 #include <fmt/format.h>
 #include <sys/socket.h>
 #include <sys/un.h>

@@ -16,7 +16,6 @@
 #include "recommend/histories.hpp"
 #include "recommend/request/audience.hpp"
 #include "setup/data/sources/user_items.hpp"
-#include "setup/json_text.hpp"
 
 namespace concerto {
 namespace {

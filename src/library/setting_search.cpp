@@ -21,7 +21,6 @@
 #include "pipeline/trained_model.hpp"
 #include "setup/machine.hpp"
 #include "setup/model/fitted_settings.hpp"
-#include "setup/model/more_rows.hpp"
 #include "setup/train_options.hpp"
 #include "setup/training_memory.hpp"
 

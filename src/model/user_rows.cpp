@@ -1,6 +1,5 @@
 // Access to the user factors of a model, whether they are in memory or read on demand (see model.hpp).
 #include <algorithm>
-#include <numeric>
 #include <utility>
 
 #include "concerto/data/partition.hpp"

@@ -14,9 +14,7 @@
 #include "concerto/data/partition.hpp"
 
 #include "compute/row_copies.hpp"
-#include "pipeline/trained_model.hpp"
 #include "recommend/cold_rows.hpp"
-#include "setup/model/more_rows.hpp"
 #include "setup/model/own_rows.hpp"
 #include "train/features/row_priors.hpp"
 #include "train/solvers/support.hpp"

@@ -7,7 +7,6 @@
 #include <string>
 #include <vector>
 
-#include "data/features/feature_table.hpp"
 #include "recommend/factor_source.hpp"
 #include "recommend/own_counts.hpp"
 #include "train/solvers/row_solver.hpp"

@@ -23,7 +23,6 @@
 #include "serve/pages.hpp"
 #include "serve/requests/request_cost.hpp"
 #include "serve/requests/requests.hpp"
-#include "setup/json_text.hpp"
 
 namespace concerto::serve {
 namespace {

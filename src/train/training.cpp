@@ -8,7 +8,6 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/base/tree_sum.hpp"
 #include "concerto/data/partition.hpp"

@@ -2,7 +2,6 @@
 // row and the column.
 #include "base/random/normal_series.hpp"
 #include "base/random/philox.hpp"
-#include "core/bf16.cuh"
 #include "resident/row_runs.cuh"
 
 namespace concerto::cuda {

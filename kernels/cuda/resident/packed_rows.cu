@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <vector>
 
-#include "core/bf16.cuh"
 #include "core/cuda_backend.hpp"
 #include "core/shadow.hpp"
 #include "resident/row_runs.cuh"

@@ -2,7 +2,6 @@
 // compute/quantized_rows.cpp: an exponent, the factors as multiples of 2^(exponent - 15), and the bias.
 #include <vector>
 
-#include "core/bf16.cuh"
 #include "core/cuda_backend.hpp"
 #include "resident/row_runs.cuh"
 

@@ -7,7 +7,6 @@
 #include <algorithm>
 #include <span>
 
-#include "core/cuda_backend.hpp"
 #include "core/shadow.hpp"
 #include "device/launch.cuh"
 

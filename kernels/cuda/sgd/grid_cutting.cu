@@ -4,7 +4,6 @@
 // sorted, so a run is found by binary search, and nothing needs sorting. The first pass counts the interactions and
 // runs, and the second writes them.
 #include "core/search.cuh"
-#include "core/shadow.hpp"
 #include "device/launch.cuh"
 #include "sgd/sgd_buffer.cuh"
 

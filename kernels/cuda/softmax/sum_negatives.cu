@@ -4,7 +4,6 @@
 // scores, their masked exponentials and the weighted sum of the negatives. The scores never leave the multiprocessor.
 #include <numbers>
 
-#include "core/shadow.hpp"
 #include "device/launch.cuh"
 #include "softmax/batch.hpp"
 #include "softmax/lane_sum.cuh"

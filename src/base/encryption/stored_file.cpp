@@ -3,7 +3,6 @@
 #include "concerto/base/stored_file.hpp"
 
 #include <algorithm>
-#include <system_error>
 #include <utility>
 
 #include <fmt/format.h>

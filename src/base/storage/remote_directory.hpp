@@ -18,7 +18,6 @@
 
 #include "concerto/base/file.hpp"
 
-#include "base/storage/object_store.hpp"
 #include "base/storage/write_claim.hpp"
 
 namespace concerto::storage {

@@ -16,7 +16,6 @@
 #include "base/storage/listing_cache.hpp"
 #include "base/storage/remote_directory.hpp"
 #include "base/storage/storage.hpp"
-#include "data/bytes/parts/file_shares.hpp"
 #include "setup/data/preparing.hpp"
 #include "setup/data/sources/prepared_source.hpp"
 

@@ -7,7 +7,6 @@
 
 #include "concerto/comm/store.hpp"
 #include "concerto/config/config.hpp"
-#include "concerto/node/roster.hpp"
 
 #include "cluster/rendezvous/job_store.hpp"
 #include "cluster/rendezvous/rendezvous.hpp"

@@ -4,7 +4,6 @@
 #include <chrono>
 #include <optional>
 #include <string>
-#include <utility>
 
 #include <boost/asio/connect.hpp>
 #include <boost/asio/ssl.hpp>

@@ -11,8 +11,6 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/error.hpp"
-
 #include "comm/threads.hpp"
 #include "comm/tls/keys.hpp"
 

@@ -6,13 +6,10 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/error.hpp"
-
 #include "data/columns/column_errors.hpp"
 #include "data/columns/contents.hpp"
 #include "data/columns/events.hpp"
 #include "data/text/layout/header.hpp"
-#include "data/text/missing.hpp"
 #include "data/text/times/times.hpp"
 #include "data/text/values.hpp"
 

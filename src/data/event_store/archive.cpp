@@ -3,11 +3,9 @@
 #include "data/event_store/archive.hpp"
 
 #include <algorithm>
-#include <array>
 #include <charconv>
 #include <chrono>
 #include <filesystem>
-#include <tuple>
 #include <utility>
 
 #include <fmt/format.h>

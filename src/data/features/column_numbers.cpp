@@ -9,7 +9,6 @@
 
 #include "data/features/amounts.hpp"
 #include "data/features/cells.hpp"
-#include "data/text/ids.hpp"
 #include "data/text/missing.hpp"
 #include "data/text/times/ambiguous_date.hpp"
 #include "data/text/times/times.hpp"

@@ -7,7 +7,6 @@
 #include <fmt/format.h>
 
 #include "data/features/cells.hpp"
-#include "data/text/layout/header.hpp"
 #include "data/text/parse_number.hpp"
 
 namespace concerto {

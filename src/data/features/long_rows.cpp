@@ -11,7 +11,6 @@
 
 #include "data/features/cells.hpp"
 #include "data/features/column_numbers.hpp"
-#include "data/text/layout/header.hpp"
 
 namespace concerto {
 namespace {

@@ -16,7 +16,6 @@
 #include "data/features/id_column.hpp"
 #include "data/features/long_rows.hpp"
 #include "data/text/ids.hpp"
-#include "data/text/layout/header.hpp"
 #include "data/text/missing.hpp"
 #include "data/text/text_fields.hpp"
 

@@ -3,7 +3,6 @@
 #include "data/handoff/handoff_file.hpp"
 
 #include <algorithm>
-#include <functional>
 #include <span>
 #include <vector>
 

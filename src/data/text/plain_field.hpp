@@ -6,8 +6,6 @@
 #include <cstring>
 #include <string_view>
 
-#include "data/text/parse_number.hpp"
-
 namespace concerto::data {
 
 /// Returns a pointer to the first character from `text` on that is `delimiter`, a double quote, a control character or

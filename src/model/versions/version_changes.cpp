@@ -18,7 +18,6 @@
 
 #include "base/storage/listing_cache.hpp"
 #include "base/storage/remote_directory.hpp"
-#include "base/storage/requests.hpp"
 #include "base/storage/storage.hpp"
 #include "model/model_files.hpp"
 #include "model/version_files.hpp"

@@ -13,7 +13,6 @@
 
 #include "concerto/base/log.hpp"
 #include "concerto/base/thread_pool.hpp"
-#include "concerto/data/dataset.hpp"
 #include "concerto/train/metrics.hpp"
 
 #include "setup/memory.hpp"

@@ -4,8 +4,6 @@
 #include <algorithm>
 #include <array>
 
-#include "concerto/data/partition.hpp"
-
 #include "compute/row_copies.hpp"
 #include "model/adjustments.hpp"
 #include "setup/model/own_rows.hpp"

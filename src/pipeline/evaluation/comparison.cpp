@@ -4,9 +4,7 @@
 #include "pipeline/evaluation/comparison.hpp"
 
 #include <algorithm>
-#include <functional>
 #include <iterator>
-#include <numeric>
 
 #include <fmt/format.h>
 

@@ -7,7 +7,6 @@
 #include <string>
 #include <vector>
 
-#include "concerto/data/dataset.hpp"
 #include "concerto/model/model.hpp"
 #include "concerto/train/metrics.hpp"
 

@@ -2,7 +2,6 @@
 #include "pipeline/evaluation/list_evaluation.hpp"
 
 #include <algorithm>
-#include <numeric>
 
 #include "concerto/base/error.hpp"
 

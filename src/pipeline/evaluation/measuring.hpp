@@ -8,7 +8,6 @@
 
 #include "concerto/base/log.hpp"
 #include "concerto/compute/backend.hpp"
-#include "concerto/data/dataset.hpp"
 #include "concerto/model/model.hpp"
 #include "concerto/train/metrics.hpp"
 

@@ -13,8 +13,6 @@
 #include "data/dataset/ids/extended_ids.hpp"
 #include "data/event_store/interactions.hpp"
 #include "data/text/times/times.hpp"
-#include "data/timeline/timeline.hpp"
-#include "model/adjustments.hpp"
 #include "model/lineage.hpp"
 #include "recommend/histories.hpp"
 #include "recommend/request/live_users.hpp"

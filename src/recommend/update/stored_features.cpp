@@ -4,7 +4,6 @@
 #include <fmt/format.h>
 
 #include "compute/row_copies.hpp"
-#include "model/feature_map.hpp"
 #include "recommend/cold_rows.hpp"
 #include "setup/model/fitted_settings.hpp"
 #include "train/solvers/support.hpp"

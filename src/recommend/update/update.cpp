@@ -42,7 +42,6 @@
 #include "recommend/update/stored_features.hpp"
 #include "recommend/update/touched_rows.hpp"
 #include "setup/data/sources/user_items.hpp"
-#include "setup/data/training_data.hpp"
 #include "setup/data/value_checks.hpp"
 #include "setup/json_text.hpp"
 #include "setup/memory.hpp"

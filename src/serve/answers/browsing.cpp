@@ -7,7 +7,6 @@
 
 #include "data/features/cells.hpp"
 #include "data/features/encoding/words.hpp"
-#include "data/timeline/timeline.hpp"
 #include "model/adjustments.hpp"
 #include "model/losses.hpp"
 #include "recommend/explained_score.hpp"

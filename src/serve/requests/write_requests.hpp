@@ -1,7 +1,6 @@
 // Parses the requests that write to the event store. Invalid input throws Refusal, in which case nothing is written.
 #pragma once
 
-#include "serve/views/query.hpp"
 #include "serve/views/view.hpp"
 
 namespace concerto::serve {

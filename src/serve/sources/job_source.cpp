@@ -16,7 +16,6 @@
 #include "concerto/comm/roles.hpp"
 #include "concerto/comm/run_keys.hpp"
 #include "concerto/comm/trust.hpp"
-#include "concerto/model/versions.hpp"
 
 #include "serve/sources/channel_links.hpp"
 #include "serve/views/model_views.hpp"

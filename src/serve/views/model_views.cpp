@@ -6,8 +6,6 @@
 #include <numeric>
 #include <utility>
 
-#include <fmt/format.h>
-
 #include "concerto/base/error.hpp"
 #include "concerto/compute/backends.hpp"
 

@@ -5,8 +5,6 @@
 #include <filesystem>
 #include <functional>
 
-#include "concerto/data/spill.hpp"
-
 #include "data/prepared/parts/part_table.hpp"
 #include "setup/data/training_data.hpp"
 

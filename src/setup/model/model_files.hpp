@@ -7,7 +7,6 @@
 #include <string>
 
 #include "concerto/base/log.hpp"
-#include "concerto/base/thread_pool.hpp"
 #include "concerto/data/dataset.hpp"
 #include "concerto/model/model.hpp"
 #include "concerto/train/trainer.hpp"

@@ -13,7 +13,6 @@
 #include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
-#include "concerto/comm/job_environment.hpp"
 #include "concerto/model/versions.hpp"
 
 #include "app/commands/follow/follow.hpp"

@@ -1,7 +1,6 @@
 // `concerto explain MODEL --user A --item B`: shows how much each of a user's interactions contributes to an item's
 // score.
 #include <algorithm>
-#include <filesystem>
 #include <span>
 #include <utility>
 #include <vector>

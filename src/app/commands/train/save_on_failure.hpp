@@ -5,7 +5,6 @@
 #include <memory>
 #include <optional>
 
-#include "concerto/data/dataset.hpp"
 #include "concerto/model/model.hpp"
 
 #include "app/commands/train/train_run.hpp"

@@ -6,8 +6,6 @@
 #include <string>
 #include <vector>
 
-#include "concerto/model/model.hpp"
-
 #include "app/commands/train/train_run.hpp"
 #include "app/output/report.hpp"
 #include "pipeline/publication.hpp"

@@ -10,7 +10,6 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
-#include "concerto/base/file.hpp"
 #include "concerto/base/processors.hpp"
 #include "concerto/model/succession.hpp"
 

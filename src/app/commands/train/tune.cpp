@@ -4,7 +4,6 @@
 #include <array>
 #include <chrono>
 #include <cstdlib>
-#include <deque>
 #include <filesystem>
 #include <limits>
 
@@ -13,7 +12,6 @@
 #include "concerto/base/at_rest_key.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
-#include "concerto/data/partition.hpp"
 #include "concerto/train/trainer.hpp"
 
 #include "app/commands/commands.hpp"
@@ -27,7 +25,6 @@
 #include "setup/data/sources/reading_rules.hpp"
 #include "setup/data/training_data.hpp"
 #include "setup/engine.hpp"
-#include "setup/machine.hpp"
 #include "setup/model/fitted_settings.hpp"
 #include "setup/paths.hpp"
 #include "setup/train_options.hpp"

@@ -9,7 +9,6 @@
 #include <string>
 
 #include "concerto/train/adopted_course.hpp"
-#include "concerto/train/state.hpp"
 
 #include "cluster/async/driver/run_service.hpp"
 #include "cluster/async/epochs/best_epoch.hpp"

@@ -16,7 +16,6 @@
 #include "data/features/encoding/column_survey.hpp"
 #include "data/features/encoding/column_values.hpp"
 #include "data/features/long_rows.hpp"
-#include "data/text/layout/header.hpp"
 #include "data/text/missing.hpp"
 
 namespace concerto {
