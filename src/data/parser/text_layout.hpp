@@ -1,5 +1,5 @@
 // What kind of text a file holds, told from its beginning: format, delimiter, columns, and the lines before the
-// entries. Columns are told apart in columns/columns.hpp, headers in text/header.hpp.
+// entries. Columns are told apart in columns/columns.hpp, headers in text/layout/header.hpp.
 #pragma once
 
 #include <cstdint>
