@@ -74,8 +74,11 @@ class DeviceTile {
   virtual void sum(const TileProblem& problem, std::uint32_t pass, RowRange tile, std::span<float> sums) = 0;
   virtual void solve(const TileProblem& problem, std::uint32_t pass, RowRange slice, std::span<const float> totals,
                      std::span<float> results) = 0;
-  virtual std::span<const float> apply(const TileProblem& problem, std::uint32_t pass,
-                                       std::span<const float> results) = 0;
+  /// The default returns `results` unchanged, for solvers whose results are already the new rows.
+  virtual std::span<const float> apply(const TileProblem& /*problem*/, std::uint32_t /*pass*/,
+                                       std::span<const float> results) {
+    return results;
+  }
 };
 
 class Device {

@@ -75,7 +75,7 @@ class LocalSweepStrategy final : public LocalStrategy {
 
   void read_ahead(const StepId& step) {
     const bool is_last = step.round + 1 == steps(step.side);
-    const Side next = is_last == (step.side == Side::kUsers) ? Side::kItems : Side::kUsers;
+    const Side next = is_last ? other_side(step.side) : step.side;
     disk_.advance(run_.table(step.side).entries, steps_[index(step.side)][step.round], run_.table(next).entries,
                   steps_[index(next)][is_last ? 0 : step.round + 1]);
   }

@@ -1,7 +1,6 @@
 // Implements the recomputation of lost rows (see lost_rows.hpp).
 #include "train/lost_rows.hpp"
 
-#include <algorithm>
 #include <cstddef>
 #include <numeric>
 #include <optional>
@@ -9,6 +8,8 @@
 #include <vector>
 
 #include "concerto/data/partition.hpp"
+
+#include "compute/row_copies.hpp"
 
 namespace concerto {
 
@@ -21,9 +22,7 @@ LostRowSolver::LostRowSolver(Backend& backend, const Dataset& data, const TrainO
       side_(side),
       fixed_(&fixed),
       priors_(&priors),
-      sweep_(solver_->begin_sweep(
-          backend, whole_fixed_side(data, side == Side::kUsers ? Side::kItems : Side::kUsers, fixed.buffer()),
-          options.epochs)) {}
+      sweep_(solver_->begin_sweep(backend, whole_fixed_side(data, other_side(side), fixed.buffer()), options.epochs)) {}
 
 RowIndex LostRowSolver::solve(std::span<const RowRange> rows, FactorTable& into, RowIndex first) const {
   const RowIndex count = data_->lengths(side_).rows;
@@ -54,8 +53,7 @@ RowIndex LostRowSolver::solve_batch(RowRange batch, std::span<const RowRange> ro
     for (RowIndex r = local.begin; r < local.end; ++r) {
       // The non-negative kernel is not used above 1,024 factors, so negative factors are clipped here.
       if (is_nonnegative_) solver_->constrain(side_, true, table.row(r));
-      std::ranges::copy(table.row(r), into.row(batch.begin + r - first).begin());
-      if (into.shape().biases) into.biases()[batch.begin + r - first] = table.bias(r);
+      copy_factors(table, r, into, batch.begin + r - first);
       solved += entries.count(r) > 0 ? 1 : 0;
     }
   }

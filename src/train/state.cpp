@@ -38,7 +38,7 @@ void append_arrays(Side side, FactorTable& factors, std::span<float> rates, Fact
     to.push_back({name, side, table.rows(), table.rank(), table.data(), table.stride()});
     if (table.shape().biases) to.push_back({name + ".biases", side, table.rows(), 1, table.biases().data(), 1});
   };
-  const std::string whose = side == Side::kUsers ? "users" : "items";
+  const std::string whose = side_name(side);
   append_table(whose, factors);
   if (!rates.empty()) to.push_back({whose + ".rates", side, factors.rows(), 1, rates.data(), 1});
   if (best.rows() > 0) append_table("best." + whose, best);

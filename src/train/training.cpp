@@ -364,10 +364,6 @@ bool Training::needs_final_user_sweep() const {
          run_.solver()->scheduled_momentum(kept_.epoch, Side::kUsers) > 0.0;
 }
 
-bool Training::restore_kept() {
-  return restore_kept([] {});
-}
-
 bool Training::restore_kept(const std::function<void()>& before_solving) {
   restore_kept_factors();
   const bool is_unsettled = needs_final_user_sweep();

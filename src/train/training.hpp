@@ -83,11 +83,8 @@ class Training {
   void stop_within_epoch();
 
   /// Moves the kept epoch into the host's matrices. Returns true if the users had to be solved once more, which each
-  /// worker does for its own users.
-  [[nodiscard]] bool restore_kept();
-  /// Restores the kept epoch like the other overload, and calls `before_solving` if the users are about to be solved
-  /// once more.
-  [[nodiscard]] bool restore_kept(const std::function<void()>& before_solving);
+  /// worker does for its own users. In that case, `before_solving` is called first.
+  [[nodiscard]] bool restore_kept(const std::function<void()>& before_solving = [] {});
   /// Computes the metrics that are still missing for the kept epoch. Then exchange `sums` and call
   /// `apply_result_metrics`.
   void evaluate_result();

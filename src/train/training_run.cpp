@@ -98,7 +98,8 @@ TrainOptions TrainingRun::settled_options() const {
 void TrainingRun::fit_priors(Side side) {
   if (epoch <= 1 && !starts_warm && !options.is_warm) return;  // The rows are still random.
   RowPriors& mine = priors(side);
-  side == Side::kUsers&& are_users_apart ? mine.fit_shared(users.own, sharding.ranks, epoch) : mine.fit(epoch);
+  if (side == Side::kUsers && are_users_apart) return mine.fit_shared(users.own, sharding.ranks, epoch);
+  mine.fit(epoch);
 }
 
 std::unique_ptr<RowSweep> TrainingRun::begin_sweep(Side side) {

@@ -42,11 +42,6 @@ class SystemTile final : public DeviceTile {
     backend_->pack_rows(*copy, {&in_copy, 1}, false, results.data());
   }
 
-  std::span<const float> apply(const TileProblem& /*problem*/, std::uint32_t /*pass*/,
-                               std::span<const float> results) override {
-    return results;
-  }
-
  private:
   const SystemRows& cached_system_rows(const TileProblem& problem, RowRange slice) {
     const std::pair key(slice.begin, slice.end);

@@ -21,11 +21,6 @@ class SoftmaxTile final : public DeviceTile {
                           totals.data(), results.data());
   }
 
-  std::span<const float> apply(const TileProblem& /*problem*/, std::uint32_t /*pass*/,
-                               std::span<const float> results) override {
-    return results;
-  }
-
  private:
   CudaBackend* backend_;
 };

@@ -110,14 +110,6 @@ Ridge::Sums Ridge::multiply(const CompressedRows& matrix, RowRange rows, const S
   return total;
 }
 
-void Ridge::fit(const FactorTable& rows, std::uint32_t steps) {
-  fit(&rows, {}, steps);
-}
-
-void Ridge::fit(std::span<const float> right_side, std::uint32_t steps) {
-  fit(nullptr, right_side, steps);
-}
-
 void Ridge::fit(const FactorTable* rows, std::span<const float> right_side, std::uint32_t steps) {
   const RowIndex features = features_->by_feature.rows;
   Slices residual = large_array<Slice>(features);

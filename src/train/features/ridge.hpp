@@ -41,10 +41,10 @@ class Ridge {
         double regularization, unsigned threads, std::function<void()> on_pass = {});
 
   /// Takes up to `steps` conjugate gradient steps, with `rows` as the regression targets.
-  void fit(const FactorTable& rows, std::uint32_t steps);
+  void fit(const FactorTable& rows, std::uint32_t steps) { fit(&rows, {}, steps); }
   /// Takes up to `steps` conjugate gradient steps for a precomputed right side, to which `add_right_side` has added all
   /// rows.
-  void fit(std::span<const float> right_side, std::uint32_t steps);
+  void fit(std::span<const float> right_side, std::uint32_t steps) { fit(nullptr, right_side, steps); }
   [[nodiscard]] std::size_t right_side_floats() const noexcept;
   /// Adds the contribution of `rows` to `right_side`. Their factors are in `table`, starting at row `place`.
   void add_right_side(const FactorTable& table, RowIndex place, RowRange rows, std::span<float> right_side);

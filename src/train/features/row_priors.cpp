@@ -25,7 +25,7 @@ constexpr std::uint64_t kLargePriorBytes = std::uint64_t{64} << 20U;
 std::vector<float> regression_weights(const Dataset& data, Side side, const RowFeatures& features,
                                       const TrainOptions& options) {
   const RowRange read{0, features.has_only_positives ? 0 : data.lengths(side).rows};
-  const RowIndex others = data.lengths(side == Side::kUsers ? Side::kItems : Side::kUsers).rows;
+  const RowIndex others = data.lengths(other_side(side)).rows;
   Objective unit = options.objective;
   unit.regularization = 1.0;
   std::vector<float> weights;
