@@ -28,10 +28,8 @@ template <class Value>
 
 /// Gathers one message from every worker, in the order of the membership view. Lengths may differ.
 [[nodiscard]] inline std::vector<std::string> gather_messages(RankSteps& steps, std::span<const std::byte> mine) {
-  std::vector<std::uint64_t> lengths(steps.ranks(), mine.size());
+  const std::vector<std::uint64_t> lengths = all_gather_values<std::uint64_t>(steps, mine.size());
   std::vector<GatherBlock> blocks(steps.ranks());
-  for (Rank r = 0; r < steps.ranks(); ++r) blocks[r] = {r, r * sizeof(std::uint64_t), sizeof(std::uint64_t)};
-  steps.all_gather(std::as_writable_bytes(std::span(lengths)), blocks);
   std::size_t end = 0;
   for (Rank r = 0; r < steps.ranks(); ++r) blocks[r] = {r, std::exchange(end, end + lengths[r]), lengths[r]};
   std::string all(end, '\0');
@@ -41,6 +39,23 @@ template <class Value>
   std::vector<std::string> messages(steps.ranks());
   for (Rank r = 0; r < steps.ranks(); ++r) messages[r] = all.substr(blocks[r].offset, blocks[r].bytes);
   return messages;
+}
+
+/// Returns the lists of all workers, concatenated in the order of the membership view. Lengths may differ. The result
+/// is the same on every worker. Takes up to two exchanges.
+template <class T>
+[[nodiscard]] std::vector<T> gather_concatenated(RankSteps& steps, const std::vector<T>& mine) {
+  static_assert(std::is_trivially_copyable_v<T>);
+  const std::vector<std::uint64_t> counts = all_gather_values<std::uint64_t>(steps, mine.size());
+  std::vector<GatherBlock> blocks(steps.ranks());
+  std::vector<T> all;
+  for (Rank r = 0; r < steps.ranks(); ++r) {
+    blocks[r] = {r, all.size() * sizeof(T), counts[r] * sizeof(T)};
+    all.resize(all.size() + counts[r]);
+    if (r == steps.rank()) std::ranges::copy_backward(mine, all.end());
+  }
+  if (!all.empty()) steps.all_gather(std::as_writable_bytes(std::span(all)), blocks);
+  return all;
 }
 
 /// Broadcasts a vector or string from the member at position `root` to all members.

@@ -4,7 +4,6 @@
 #include "concerto/node/dial_history.hpp"
 
 #include "cluster/control/level_change/level_change_service.hpp"
-#include "cluster/exchange/gather_joined.hpp"
 #include "cluster/exchange/gathered_values.hpp"
 #include "cluster/exchange/rank_steps.hpp"
 #include "cluster/metrics/level_names.hpp"

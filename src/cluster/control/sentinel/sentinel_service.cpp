@@ -17,7 +17,7 @@
 
 #include "cluster/async/driver/asynchronous_messages.hpp"
 #include "cluster/control/sentinel/sentinel_sampler.hpp"
-#include "cluster/exchange/gather_joined.hpp"
+#include "cluster/exchange/gathered_values.hpp"
 #include "cluster/metrics/replication_facts.hpp"
 
 namespace concerto {

@@ -2,35 +2,30 @@
 #include "cluster/run/output/joint_measurements.hpp"
 
 #include <algorithm>
-#include <cstddef>
+#include <array>
 #include <cstdint>
 #include <span>
 #include <vector>
 
 #include "concerto/train/sharded_popularity.hpp"
 
+#include "cluster/exchange/gathered_values.hpp"
+
 namespace concerto {
 
 PairSample sample_pairs_together(RankSteps& steps, const Dataset& train, const PairSample& stored,
                                  const RankShare& share, ThreadPool& pool) {
-  constexpr std::size_t kNumbers = PairSample::kMost + 1;  // The count, followed by the values.
-  std::vector<std::uint64_t> numbers(kNumbers * steps.ranks());
   PairSample mine = stored;
   steps.work_together([&] {
     if (mine.empty()) mine = sample_pairs(share.by_user, share.user_numbers, train.users(), train.items(), pool);
   });
-  const std::span<std::uint64_t> own = std::span(numbers).subspan(kNumbers * steps.rank(), kNumbers);
-  own.front() = mine.lowest.size();
+  // The count, followed by the values.
+  std::array<std::uint64_t, PairSample::kMost + 1> own{mine.lowest.size()};
   std::ranges::copy(mine.lowest, own.begin() + 1);
-  std::vector<GatherBlock> blocks(steps.ranks());
-  constexpr std::size_t kBytes = kNumbers * sizeof(std::uint64_t);
-  for (Rank r = 0; r < steps.ranks(); ++r) blocks[r] = {r, r * kBytes, kBytes};
-  steps.all_gather(std::as_writable_bytes(std::span(numbers)), blocks);
-  std::vector<PairSample> all(steps.ranks());
-  for (Rank r = 0; r < steps.ranks(); ++r) {
-    const std::span<const std::uint64_t> theirs = std::span(numbers).subspan(kNumbers * r, kNumbers);
-    const auto begin = theirs.begin() + 1;
-    all[r].lowest.assign(begin, begin + static_cast<std::ptrdiff_t>(theirs.front()));
+  std::vector<PairSample> all;
+  for (const auto& theirs : all_gather_values(steps, own)) {
+    const std::span<const std::uint64_t> lowest = std::span(theirs).subspan(1, theirs.front());
+    all.emplace_back().lowest.assign(lowest.begin(), lowest.end());
   }
   return sample_of_all(all);
 }
