@@ -2,8 +2,14 @@
 // that changes `Roster::formed`.
 #pragma once
 
+#include <condition_variable>
 #include <memory>
+#include <mutex>
+#include <optional>
 #include <stdexcept>
+#include <stop_token>
+#include <string>
+#include <thread>
 
 #include "concerto/comm/communicator.hpp"
 #include "concerto/node/roster.hpp"
@@ -11,6 +17,8 @@
 #include "cluster/membership/group.hpp"
 
 namespace concerto {
+
+class RankConnections;
 
 /// Thrown if the members' joint work was interrupted and must be repeated under a newer membership view.
 class Regroup : public std::runtime_error {
@@ -45,8 +53,32 @@ class GroupConnector {
   void abort_exchanges();
 
  private:
-  class Impl;
-  std::unique_ptr<Impl> impl_;
+  void notify_change();
+  void watch_group(const std::stop_token& stop);
+  [[nodiscard]] std::optional<std::string> abort_reason() const;
+  [[nodiscard]] bool is_outdated(const Roster& roster) const;
+  void abort_if_obsolete();
+  void disconnect();
+  void require_current(const Roster& roster) const;
+  void connect(const Roster& roster);
+  void await_eviction() const;
+  [[nodiscard]] std::unique_ptr<RankConnections> connect_members(const Roster& roster);
+
+  Group* group_;
+  bool is_failure_reported_ = false;  ///< Whether the communicator's failure was already passed to the group.
+  /// Whether the communicator had already failed when `communicator_for()` last returned it.
+  bool was_handed_out_failed_ = false;
+
+  std::mutex mutex_;  // Guards the next three fields, which only the caller's thread replaces.
+  Roster roster_;
+  std::stop_source stop_;
+  std::unique_ptr<RankConnections> connections_;
+
+  std::mutex change_mutex_;
+  std::condition_variable_any changed_;
+  bool has_change_ = false;
+  std::shared_ptr<void> subscription_;
+  std::jthread watcher_;
 };
 
 }  // namespace concerto

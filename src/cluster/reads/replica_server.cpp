@@ -67,7 +67,7 @@ void ReplicaServer::update_readers(const ReaderList& roll) {
     if (!has_lost_trust && !reader_list_.revoked.contains(name_in_keys(reader->peer()))) continue;
     reader->cut({FailureKind::kRefused, "revoked"});
   }
-  if (!reader_list_.readers.empty() && !opening_) opening_.emplace().push([this] { open(); });
+  if (!reader_list_.readers.empty() && !opening_) opening_.emplace().push([this] { listen(); });
 }
 
 void ReplicaServer::update_trust() {
@@ -77,16 +77,7 @@ void ReplicaServer::update_trust() {
   own_keyring_->trust(std::move(authorities));
 }
 
-void ReplicaServer::open() {
-  try {
-    listen();
-  } catch (const std::exception& error) {
-    group_.setup().log.warn(
-        fmt::format("factors cannot be read from rank {}: {}", group_.setup().job.rank, error.what()));
-  }
-}
-
-void ReplicaServer::listen() {
+void ReplicaServer::listen() try {
   const GroupSetup& setup = group_.setup();
   const JobStore& meeting_place = setup.meeting_place;
   const NetworkLimits limits{.linger = std::chrono::milliseconds(100)};
@@ -109,6 +100,9 @@ void ReplicaServer::listen() {
   const auto told =
       put_until_stopped(meeting_place.store(), key, listener_->address() + authority, ending_.get_token());
   if (!told && !ending_.stop_requested()) throw Error(ErrorCode::kIo, told.failure().message, "rendezvous store");
+} catch (const std::exception& error) {
+  const GroupSetup& setup = group_.setup();
+  setup.log.warn(fmt::format("factors cannot be read from rank {}: {}", setup.job.rank, error.what()));
 }
 
 ChannelEvents ReplicaServer::accept(std::shared_ptr<Channel> channel) {

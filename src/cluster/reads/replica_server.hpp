@@ -61,7 +61,6 @@ class ReplicaServer {
   };
 
   void update_readers(const ReaderList& roll);
-  void open();
   void listen();
   [[nodiscard]] ChannelEvents accept(std::shared_ptr<Channel> channel);
   void answer(const std::weak_ptr<Channel>& channel, ReadRequest question);
