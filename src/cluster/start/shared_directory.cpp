@@ -29,23 +29,13 @@ std::string lock_file_of(const std::filesystem::path& directory) {
   return directory.string() + kLockSuffix;
 }
 
-/// Tries to lock the directory's lock file. Also returns false if the file has been removed since it was opened.
-bool try_lock(int descriptor, int kind, const std::filesystem::path& directory) {
+/// Tries to lock the directory's lock file. Also returns false if the file is not open, or has been removed since it
+/// was opened.
+bool try_lock(const Descriptor& file, int kind, const std::filesystem::path& directory) {
   struct stat held {};
   struct stat named {};
-  return flock(descriptor, kind | LOCK_NB) == 0 && fstat(descriptor, &held) == 0 &&
+  return file && flock(file.get(), kind | LOCK_NB) == 0 && fstat(file.get(), &held) == 0 &&
          stat(lock_file_of(directory).c_str(), &named) == 0 && held.st_ino == named.st_ino;
-}
-
-void close_and_remove_if_unused(int descriptor, const std::filesystem::path& directory) {
-  if (descriptor < 0) return;
-  if (try_lock(descriptor, LOCK_EX, directory)) {
-    std::error_code ignored;
-    std::filesystem::remove(directory / kFilledMark, ignored);
-    std::filesystem::remove_all(directory, ignored);
-    unlink(lock_file_of(directory).c_str());
-  }
-  close(descriptor);
 }
 
 /// Returns the directories whose key begins with `key`, which are found through their lock files.
@@ -61,8 +51,14 @@ std::vector<std::filesystem::path> directories_in(const std::filesystem::path& f
 }
 
 void remove_unused_in(const std::filesystem::path& folder) {
-  for (const std::filesystem::path& directory : directories_in(folder, ""))
-    close_and_remove_if_unused(open(lock_file_of(directory).c_str(), O_RDWR | O_CLOEXEC | O_NOFOLLOW), directory);
+  for (const std::filesystem::path& directory : directories_in(folder, "")) {
+    const Descriptor lock(open(lock_file_of(directory).c_str(), O_RDWR | O_CLOEXEC | O_NOFOLLOW));
+    if (!try_lock(lock, LOCK_EX, directory)) continue;
+    std::error_code ignored;
+    std::filesystem::remove(directory / kFilledMark, ignored);
+    std::filesystem::remove_all(directory, ignored);
+    unlink(lock_file_of(directory).c_str());
+  }
 }
 
 }  // namespace
@@ -82,7 +78,7 @@ std::unique_ptr<SharedDirectory> SharedDirectory::fill_or_await(const std::files
   auto directory = std::make_unique<SharedDirectory>(folder / (kNamePrefix + key));
   std::random_device random;  // Random delays keep processes from blocking each other in lockstep.
   while (!directory->try_to_use(fill)) {
-    close(std::exchange(directory->lock_, -1));
+    directory->lock_.reset();
     if (stop.stop_requested()) throw Error(ErrorCode::kCancelled, "stopped while loading data; nothing was saved");
     std::this_thread::sleep_for(std::chrono::milliseconds(5 + random() % 20));
   }
@@ -98,7 +94,7 @@ std::unique_ptr<SharedDirectory> SharedDirectory::make_for_team(const std::files
   std::random_device random;
   const std::uint64_t token = std::uint64_t{random()} << 32U | random();
   auto own = named(token);
-  while (!own->try_lock_shared(true)) close(std::exchange(own->lock_, -1));
+  while (!own->try_lock_shared(true)) own->lock_.reset();
   if (mkdir(own->path_.c_str(), 0700) != 0) throw io_error("create", own->path_.string());
   own->creator_ = team.index();
   const std::vector<std::uint64_t> tokens = team.gather(token);
@@ -115,10 +111,10 @@ std::unique_ptr<SharedDirectory> SharedDirectory::make_for_team(const std::files
 
 bool SharedDirectory::try_lock_shared(bool creates) {
   const std::string file = lock_file_of(path_);
-  lock_ = open(file.c_str(), O_RDWR | O_CLOEXEC | O_NOFOLLOW | (creates ? O_CREAT : 0), 0600);
-  if (creates && lock_ < 0) throw io_error("create", file);
-  if (creates && flock(lock_, LOCK_SH | LOCK_NB) != 0 && errno != EWOULDBLOCK) throw io_error("lock", file);
-  return lock_ >= 0 && try_lock(lock_, LOCK_SH, path_);
+  lock_.reset(open(file.c_str(), O_RDWR | O_CLOEXEC | O_NOFOLLOW | (creates ? O_CREAT : 0), 0600));
+  if (creates && !lock_) throw io_error("create", file);
+  if (creates && flock(lock_.get(), LOCK_SH | LOCK_NB) != 0 && errno != EWOULDBLOCK) throw io_error("lock", file);
+  return try_lock(lock_, LOCK_SH, path_);
 }
 
 bool SharedDirectory::is_filled() const {
@@ -143,8 +139,8 @@ bool SharedDirectory::try_to_use(const Fill& fill) {
 }
 
 SharedDirectory::~SharedDirectory() {
-  if (lock_ < 0) return;
-  close(lock_);
+  if (!lock_) return;
+  lock_.reset();
   remove_unused_in(path_.parent_path());
 }
 

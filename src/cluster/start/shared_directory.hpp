@@ -9,6 +9,7 @@
 #include <string>
 #include <utility>
 
+#include "base/system/descriptor.hpp"
 #include "data/team/team.hpp"
 
 namespace concerto {
@@ -49,7 +50,7 @@ class SharedDirectory {
   [[nodiscard]] bool is_filled() const;
 
   std::filesystem::path path_;
-  int lock_ = -1;
+  Descriptor lock_;
   std::size_t creator_ = 0;
 };
 
