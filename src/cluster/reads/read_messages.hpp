@@ -46,8 +46,8 @@ struct ReadRequest {
     kDescription,  ///< Asks for the output of `encode_description`, starting at `offset`.
   };
   Kind kind = Kind::kListBlocks;
-  std::uint64_t layout =
-      0;  ///< The `block_layout_checksum()` value that a `kRows` or `kDescription` request refers to.
+  /// The `block_layout_checksum()` value that a `kRows` or `kDescription` request refers to.
+  std::uint64_t layout = 0;
   std::uint32_t block = 0;
   std::uint64_t offset = 0;
   std::vector<RowIndex> rows{};

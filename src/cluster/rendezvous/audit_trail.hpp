@@ -48,8 +48,8 @@ class AuditTrail {
   std::condition_variable_any changed_;
   std::deque<StoreEntry> unsent_;
   std::uint64_t added_ = 0;
-  std::uint64_t dropped_refusals_ =
-      0;  ///< The number of "refused" events that were dropped because the queue was full.
+  /// The number of "refused" events that were dropped because the queue was full.
+  std::uint64_t dropped_refusals_ = 0;
   std::string last_key_;
   std::jthread thread_;
 };

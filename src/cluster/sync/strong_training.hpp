@@ -174,8 +174,8 @@ class StrongTraining {
   std::unique_ptr<ShardedTrainer> trainer_;
   bool has_state_ = false;    ///< Whether the trainer has a state of this run.
   bool was_stopped_ = false;  ///< The `was_stopped` of the adopted blocks.
-  std::optional<std::uint32_t>
-      reported_epoch_;  ///< The last epoch that was passed to `on_epoch`, or that was complete when this worker began.
+  /// The last epoch that was passed to `on_epoch`, or that was complete when this worker began.
+  std::optional<std::uint32_t> reported_epoch_;
   RecoveryFacts unreported_recovery_;  ///< The totals of the recoveries since `on_resumed` was last called.
   RankOutcome total_;
   MoveFacts moves_;

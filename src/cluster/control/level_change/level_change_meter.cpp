@@ -42,8 +42,8 @@ void LevelChangeMeter::step_begins(SweepClock sweep, Moment at) {
   if (!progress_.step_ended || is_reached()) progress_.sweep_began = at;
   for (; is_reached(); progress_.pending_changes.pop_front()) {
     if (!progress_.step_ended && sweep > 1) continue;  // A joining worker also learns of changes that are long past.
-    LevelChangeMeasurement& measure =
-        measures_[progress_.current_change.emplace(progress_.pending_changes.front().roster)];
+    progress_.current_change = progress_.pending_changes.front().roster;
+    LevelChangeMeasurement& measure = measures_[*progress_.current_change];
     measure.cost_seconds = std::exchange(progress_.idle_seconds, 0.0);
     for (const SweepTimes& one : std::exchange(progress_.recent, {})) add_sweeps(one, measure.before);
   }

@@ -57,8 +57,8 @@ class LevelChangeMeter {
   };
   struct TrainingProgress {
     std::deque<PendingChange> pending_changes;  ///< The changes whose first sweep has not been reached yet.
-    std::optional<std::uint32_t>
-        current_change;             ///< The epoch of the membership view that ordered the last measured change.
+    /// The epoch of the membership view that ordered the last measured change.
+    std::optional<std::uint32_t> current_change;
     std::deque<SweepTimes> recent;  ///< The times of the most recent sweeps since that change, one element per sweep.
     Moment sweep_began;
     std::optional<double> step_ended;
