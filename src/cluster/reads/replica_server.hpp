@@ -61,6 +61,7 @@ class ReplicaServer {
   };
 
   void update_readers(const ReaderList& roll);
+  /// Opens the port for readers and publishes its address in the store. A failure is only logged.
   void listen();
   [[nodiscard]] ChannelEvents accept(std::shared_ptr<Channel> channel);
   void answer(const std::weak_ptr<Channel>& channel, ReadRequest question);

@@ -45,7 +45,7 @@ class PartService {
   PartService& operator=(const PartService&) = delete;
 
   /// Starts serving. All members call this together. Returns false, and serves nothing, unless all of them can listen.
-  /// Otherwise each worker with `is_home` (one per directory) stores all addresses beside its directory.
+  /// On success, each worker with `is_home` (one per directory) stores all addresses beside its directory.
   [[nodiscard]] bool listen(const data::Team& team, bool is_home);
   /// Returns whether the directory depends on workers that have called `listen`.
   [[nodiscard]] static bool needs_workers(const std::filesystem::path& directory);
