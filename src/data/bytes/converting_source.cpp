@@ -1,7 +1,6 @@
 // Buffers converted text, and serves it in reads of any size.
 #include "data/bytes/converting_source.hpp"
 
-#include <algorithm>
 #include <utility>
 
 namespace concerto::data {
@@ -20,8 +19,7 @@ std::size_t ConvertingSource::read_some(char* into, std::size_t count) {
       failure_ = std::current_exception();
     }
   }
-  const std::size_t size = std::min(count, text_.size() - served_);
-  std::copy_n(text_.data() + served_, size, into);
+  const std::size_t size = text_.copy(into, count, served_);
   served_ += size;
   return size;
 }

@@ -23,32 +23,95 @@
 namespace concerto::data {
 namespace {
 
+constexpr std::size_t kCompressedBufferBytes = std::size_t{1} << 18U;
+constexpr std::uint64_t kUncheckedOutputBytes = std::uint64_t{1} << 26U;
+
+struct Compression {
+  const char* name;
+  const char* extension;
+  bool (*recognizes)(std::string_view head);
+  std::unique_ptr<Decoder> (*make)();
+  std::uint64_t max_expansion;
+};
+
 /// Reads a compressed file as a stream of decompressed bytes, and limits the expansion ratio to guard against
 /// decompression bombs. Zero bytes between concatenated members are padding. Any other data that does not start a
 /// member counts as corruption.
 class CompressedSource final : public ByteSource {
  public:
-  /// `kind` is the name of the format in messages. Reading throws Error{kBadInput} if the output exceeds both 64 MiB
-  /// and `most_expansion` times the compressed input read so far.
-  CompressedSource(const std::filesystem::path& path, std::string kind, std::unique_ptr<Decoder> decoder,
-                   std::uint64_t most_expansion);
+  /// Reading throws Error{kBadInput} if the output exceeds both 64 MiB and `kind.max_expansion` times the compressed
+  /// input read so far. `kind` must outlive this object.
+  CompressedSource(const std::filesystem::path& path, const Compression& kind)
+      : file_(path), kind_(kind), decoder_(kind.make()), input_(kCompressedBufferBytes) {}
 
-  [[nodiscard]] double progress() const noexcept override;
+  [[nodiscard]] double progress() const noexcept override {
+    return file_.size() == 0 ? 1.0 : std::min(1.0, static_cast<double>(consumed()) / static_cast<double>(file_.size()));
+  }
 
  protected:
-  std::size_t read_some(char* into, std::size_t count) override;
+  std::size_t read_some(char* into, std::size_t count) override {
+    if (problem_ != nullptr) throw_corrupt(problem_);
+    for (;;) {
+      if (!in_member_ && !begin_member()) return 0;
+      const bool has_more = has_input();
+      const DecodeResult step = decoder_->decode(std::string_view(input_.data() + used_, filled_ - used_), into, count);
+      used_ += step.consumed;
+      in_member_ = !step.ends_member;
+      const bool is_stuck = in_member_ && step.consumed == 0 && step.produced == 0;
+      if (is_stuck && has_more) problem_ = "the stream does not end";
+      if (step.problem != nullptr) problem_ = step.problem;
+      // If there is output, return it first and report the error later.
+      if (problem_ != nullptr && step.produced == 0) throw_corrupt(problem_);
+      if (is_stuck) {
+        throw Error(ErrorCode::kCorrupt, fmt::format("unexpected end of {} data: the file is truncated", kind_.name),
+                    file_.name());
+      }
+      produced_ += step.produced;
+      check_expansion_limit();
+      if (step.produced > 0) return step.produced;
+    }
+  }
 
  private:
-  bool has_input();
-  bool begin_member();
-  void check_expansion_limit() const;
-  [[noreturn]] void throw_corrupt(const char* problem) const;
+  /// Returns whether more compressed input is available, and refills the buffer if it is empty.
+  bool has_input() {
+    if (used_ < filled_) return true;
+    filled_ = file_.read_at(offset_, input_.data(), input_.size());
+    used_ = 0;
+    offset_ += filled_;
+    return filled_ > 0;
+  }
+
+  bool begin_member() {
+    while (has_input()) {
+      if (members_ == 0 || input_[used_] != '\0') {
+        decoder_->begin_member();
+        ++members_;
+        return true;
+      }
+      ++used_;
+    }
+    return false;
+  }
+
+  void check_expansion_limit() const {
+    if (produced_ <= kUncheckedOutputBytes || produced_ <= kind_.max_expansion * consumed()) return;
+    throw Error(
+        ErrorCode::kBadInput,
+        fmt::format("file expands to more than {} times its compressed size; if this is expected, decompress it first",
+                    kind_.max_expansion),
+        file_.name());
+  }
+
+  [[noreturn]] void throw_corrupt(const char* problem) const {
+    throw Error(ErrorCode::kCorrupt, fmt::format("the {} data is corrupt: {}", kind_.name, problem), file_.name());
+  }
+
   [[nodiscard]] std::uint64_t consumed() const noexcept { return offset_ - (filled_ - used_); }
 
   InputFile file_;
-  std::string kind_;
+  const Compression& kind_;
   std::unique_ptr<Decoder> decoder_;
-  std::uint64_t max_expansion_;
   std::vector<char> input_;
   std::size_t used_ = 0;
   std::size_t filled_ = 0;
@@ -58,79 +121,6 @@ class CompressedSource final : public ByteSource {
   const char* problem_ = nullptr;  // A decoding error to report on the next read, or null.
   bool in_member_ = false;
 };
-
-constexpr std::size_t kCompressedBufferBytes = std::size_t{1} << 18U;
-
-constexpr std::uint64_t kUncheckedOutputBytes = std::uint64_t{1} << 26U;
-
-CompressedSource::CompressedSource(const std::filesystem::path& path, std::string kind,
-                                   std::unique_ptr<Decoder> decoder, std::uint64_t most_expansion)
-    : file_(path),
-      kind_(std::move(kind)),
-      decoder_(std::move(decoder)),
-      max_expansion_(most_expansion),
-      input_(kCompressedBufferBytes) {}
-
-double CompressedSource::progress() const noexcept {
-  return file_.size() == 0 ? 1.0 : std::min(1.0, static_cast<double>(consumed()) / static_cast<double>(file_.size()));
-}
-
-// Returns whether more compressed input is available, and refills the buffer if it is empty.
-bool CompressedSource::has_input() {
-  if (used_ < filled_) return true;
-  filled_ = file_.read_at(offset_, input_.data(), input_.size());
-  used_ = 0;
-  offset_ += filled_;
-  return filled_ > 0;
-}
-
-bool CompressedSource::begin_member() {
-  while (has_input()) {
-    if (members_ == 0 || input_[used_] != '\0') {
-      decoder_->begin_member();
-      ++members_;
-      return true;
-    }
-    ++used_;
-  }
-  return false;
-}
-
-void CompressedSource::check_expansion_limit() const {
-  if (produced_ <= kUncheckedOutputBytes || produced_ <= max_expansion_ * consumed()) return;
-  throw Error(
-      ErrorCode::kBadInput,
-      fmt::format("file expands to more than {} times its compressed size; if this is expected, decompress it first",
-                  max_expansion_),
-      file_.name());
-}
-
-void CompressedSource::throw_corrupt(const char* problem) const {
-  throw Error(ErrorCode::kCorrupt, fmt::format("the {} data is corrupt: {}", kind_, problem), file_.name());
-}
-
-std::size_t CompressedSource::read_some(char* into, std::size_t count) {
-  if (problem_ != nullptr) throw_corrupt(problem_);
-  for (;;) {
-    if (!in_member_ && !begin_member()) return 0;
-    const bool has_more = has_input();
-    const DecodeResult step = decoder_->decode(std::string_view(input_.data() + used_, filled_ - used_), into, count);
-    used_ += step.consumed;
-    in_member_ = !step.ends_member;
-    const bool is_stuck = in_member_ && step.consumed == 0 && step.produced == 0;
-    if (is_stuck && has_more) problem_ = "the stream does not end";
-    if (step.problem != nullptr) problem_ = step.problem;
-    // If there is output, return it first and report the error later.
-    if (problem_ != nullptr && step.produced == 0) throw_corrupt(problem_);
-    if (is_stuck) {
-      throw Error(ErrorCode::kCorrupt, fmt::format("unexpected end of {} data: the file is truncated", kind_),
-                  file_.name());
-    }
-    produced_ += step.produced;
-    check_expansion_limit();
-    if (step.produced > 0) return step.produced;
-  }
-}
 
 class PlainSource final : public ByteSource {
  public:
@@ -177,13 +167,6 @@ bool has_xz_magic(std::string_view head) {
   return head.starts_with(std::string_view("\xfd\x37zXZ\0", 6));
 }
 
-struct Compression {
-  const char* name;
-  const char* extension;
-  bool (*recognizes)(std::string_view head);
-  std::unique_ptr<Decoder> (*make)();
-  std::uint64_t max_expansion;
-};
 // The last field is the limit on the expansion ratio. Logs that repeat long strings in each line expand up to 60 times
 // with gzip and 350 times with xz. A single line repeated endlessly expands 190 and 2,000 times.
 constexpr std::array<Compression, 4> kCompressions = {{{"gzip", ".gz", has_gzip_magic, gzip_decoder, 150},
@@ -208,9 +191,7 @@ bool is_compressed(const std::filesystem::path& path) {
 }
 
 std::unique_ptr<ByteSource> open_file(const std::filesystem::path& path) {
-  if (const Compression* const kind = compression_of(path)) {
-    return std::make_unique<CompressedSource>(path, kind->name, kind->make(), kind->max_expansion);
-  }
+  if (const Compression* const kind = compression_of(path)) return std::make_unique<CompressedSource>(path, *kind);
   for (const Compression& kind : kCompressions) {
     if (path.extension() != kind.extension) continue;
     throw Error(ErrorCode::kCorrupt,

@@ -161,11 +161,9 @@ class JsonFieldFinder {
 /// Appends `text`, with whitespace characters replaced by spaces. Other control characters are kept, so that the parser
 /// can reject them as invalid ids.
 void append_field(std::string& line, std::string_view text) {
-  const std::size_t begin = line.size();
+  const auto is_whitespace = [](char character) { return character >= '\t' && character <= '\r'; };
   line += text;
-  std::replace_if(
-      line.begin() + static_cast<std::ptrdiff_t>(begin), line.end(),
-      [](char character) { return character >= '\t' && character <= '\r'; }, ' ');
+  std::replace_if(line.end() - std::ssize(text), line.end(), is_whitespace, ' ');
 }
 
 }  // namespace
@@ -220,8 +218,7 @@ class MemorySource final : public ByteSource {
 
  protected:
   std::size_t read_some(char* into, std::size_t count) override {
-    const std::size_t size = std::min(count, text_.size());
-    std::copy_n(text_.data(), size, into);
+    const std::size_t size = text_.copy(into, count);
     text_.remove_prefix(size);
     return size;
   }

@@ -30,12 +30,22 @@ enum class LineEnds {
 /// Converts the line endings of a source to LF.
 class LineEndSource final : public ByteSource {
  public:
-  LineEndSource(std::unique_ptr<ByteSource> source, LineEnds ends);
+  LineEndSource(std::unique_ptr<ByteSource> source, LineEnds ends) : source_(std::move(source)), ends_(ends) {}
 
   [[nodiscard]] double progress() const noexcept override { return source_->progress(); }
 
  protected:
-  std::size_t read_some(char* into, std::size_t count) override;
+  std::size_t read_some(char* into, std::size_t count) override {
+    for (;;) {
+      const std::size_t got = source_->read(into, count);
+      if (ends_ == LineEnds::kReturns) {
+        std::replace(into, into + got, '\r', '\n');
+        return got;
+      }
+      const auto kept = static_cast<std::size_t>(std::remove(into, into + got, '\r') - into);
+      if (kept > 0 || got == 0) return kept;
+    }
+  }
 
  private:
   std::unique_ptr<ByteSource> source_;
@@ -49,29 +59,11 @@ LineEnds recognize_line_ends(std::string_view head) noexcept {
   return head.find("\r\r\n") == std::string_view::npos ? LineEnds::kUsual : LineEnds::kDoubledReturns;
 }
 
-LineEndSource::LineEndSource(std::unique_ptr<ByteSource> source, LineEnds ends)
-    : source_(std::move(source)), ends_(ends) {}
-
-std::size_t LineEndSource::read_some(char* into, std::size_t count) {
-  for (;;) {
-    const std::size_t got = source_->read(into, count);
-    if (ends_ == LineEnds::kReturns) {
-      std::replace(into, into + got, '\r', '\n');
-      return got;
-    }
-    const auto kept = static_cast<std::size_t>(std::remove(into, into + got, '\r') - into);
-    if (kept > 0 || got == 0) return kept;
-  }
-}
-
 constexpr std::string_view kByteOrderMark = "\xef\xbb\xbf";
 
 /// Returns the length in bytes of the leading lines that `text` has in common with `first`.
 std::size_t shared_leading_line_bytes(std::string_view text, std::string_view first) {
-  const std::size_t most = std::min(text.size(), first.size());
-  const auto alike = static_cast<std::size_t>(
-      std::mismatch(text.begin(), text.begin() + static_cast<std::ptrdiff_t>(most), first.begin()).first -
-      text.begin());
+  const auto alike = static_cast<std::size_t>(std::ranges::mismatch(text, first).in1 - text.begin());
   // If there is no newline, npos + 1 is 0.
   return alike == text.size() ? alike : text.substr(0, alike).rfind('\n') + 1;
 }
@@ -206,10 +198,10 @@ std::unique_ptr<ByteSource> TextInput::open(LineOrigins& origins) {
 
 void TextInput::use_fallback_encoding() {
   style_.reset();
+  json_fields_.clear();
+  preamble_ = {};
   if (!wanted_encoding_.empty()) {
     prefers_utf8_ = false;
-    json_fields_.clear();
-    preamble_ = {};
     return;
   }
   EncodingStatistics others;
@@ -217,8 +209,6 @@ void TextInput::use_fallback_encoding() {
     PeekedSource bytes(open_file(file));
     if (recognize_encoding(bytes.head()).iconv_name.empty()) others.count(bytes);
   }
-  json_fields_.clear();
-  preamble_ = {};
   if (others.utf8 <= others.invalid_bytes && others.invalid_bytes > others.letters) {
     throw Error(ErrorCode::kBadInput,
                 "cannot detect the text encoding; save the file as UTF-8, or specify it with data.encoding or "

@@ -93,8 +93,8 @@ std::vector<Partition> with_partition(std::vector<Partition> partitions, const s
 }
 
 /// Matches `name` against a pattern with shell wildcards and alternatives such as {01,02}.
-bool matches_glob(const std::string& pattern,
-                  const std::string& name) {  // NOLINT(misc-no-recursion): once for each brace
+// NOLINTNEXTLINE(misc-no-recursion): once for each brace
+bool matches_glob(const std::string& pattern, const std::string& name) {
   const std::size_t open = pattern.find('{');
   const std::size_t close = pattern.find('}', open);
   if (close == std::string::npos) return ::fnmatch(pattern.c_str(), name.c_str(), 0) == 0;

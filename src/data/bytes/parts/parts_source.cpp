@@ -32,9 +32,8 @@ bool resembles_header(std::string_view line, std::string_view header, Delimiter 
   Fields names;
   split_fields(line, delimiter, fields);
   split_fields(header, delimiter, names);
-  const auto shared = std::count_if(names.begin(), names.end(), [&](std::string_view name) {
-    return !name.empty() && std::find(fields.begin(), fields.end(), name) != fields.end();
-  });
+  const auto is_shared = [&](std::string_view name) { return !name.empty() && std::ranges::count(fields, name) > 0; };
+  const auto shared = std::ranges::count_if(names, is_shared);
   return shared > 0 && 2 * static_cast<std::size_t>(shared) >= names.size();
 }
 
