@@ -67,8 +67,7 @@ EventState EventStore::bounds(const EventCursor& known) {
 }
 
 EventState EventStore::read(const EventCursor& known, EventPosition last, const EventVisitor& visit, Merges merges) {
-  EventState result;
-  transact(kReading, known, [&](EventState& state) {
+  return transact(kReading, known, [&](EventState& state) {
     read_erasures(0, merges == Merges::kAll, state);
     if (merges == Merges::kNew) read_erasures(state.common, true, state);
     last = std::min(last, state.head);
@@ -76,15 +75,13 @@ EventState EventStore::read(const EventCursor& known, EventPosition last, const 
       read_range(state.common, std::min(last, state.pruned), std::string(" AND ") + kIsOfErasedUser, "", visit);
     for (EventPosition after = std::max(state.common, state.pruned); after < last; after += kEventsPerBatch)
       read_range(after, std::min(last, after + kEventsPerBatch), "", "", visit);
-    result = std::move(state);
   });
-  return result;
 }
 
 StoreChanges EventStore::read_changes(const EventCursor& known, std::span<const EventCursor> models) {
   constexpr EventPosition kMostEvents = 50'000;
   StoreChanges news;
-  transact(kReading, known, [&](EventState& state) {
+  news.state = transact(kReading, known, [&](EventState& state) {
     for (const EventCursor& model : models) news.models[model] = read_bounds(model).common;
     const EventPosition after = state.common < known.position ? 0 : known.position;
     if (after > 0 && after >= state.pruned && state.head - after <= kMostEvents) {
@@ -102,7 +99,6 @@ StoreChanges EventStore::read_changes(const EventCursor& known, std::span<const 
           std::uint64_t& last = writer.lost[std::stoull(row[2])];
           last = std::max<std::uint64_t>(last, std::stoull(row[3]));
         });
-    news.state = std::move(state);
   });
   return news;
 }
@@ -148,17 +144,14 @@ EventState EventStore::read_users(std::span<const std::string> users, EventPosit
 EventState EventStore::read_items(const std::set<std::string>& items, EventPosition after, const EventCursor& known,
                                   const EventVisitor& visit) {
   const std::string item = cipher().is_plain() && items.size() == 1 ? *items.begin() : "";
-  EventState result;
-  transact(kReading, known, [&](EventState& state) {
+  return transact(kReading, known, [&](EventState& state) {
     read_erasures(after, true, state);
     for (; !items.empty() && after < state.head; after += kEventsPerBatch) {
       read_range(after, after + kEventsPerBatch, item.empty() ? "" : " AND item_id = $3", item, [&](StoredEvent event) {
         if (items.contains(event.item)) visit(std::move(event));
       });
     }
-    result = std::move(state);
   });
-  return result;
 }
 
 void EventStore::for_each_active_user(std::int64_t time, const std::function<void(const std::string&)>& visit) {

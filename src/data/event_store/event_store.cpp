@@ -137,16 +137,18 @@ EventState EventStore::read_bounds(const EventCursor& known) {
   return state;
 }
 
-void EventStore::transact(Intent intent, const EventCursor& known, const std::function<void(EventState&)>& work) {
+EventState EventStore::transact(Intent intent, const EventCursor& known, const std::function<void(EventState&)>& work) {
+  EventState state;
   with_connection([&] {
     database_->begin(intent);
-    EventState state = read_bounds(known);
+    state = read_bounds(known);
     work(state);
     if (intent == Intent::kWrite)
       database_->run("UPDATE concerto_store SET head = $1, pruned = $2",
                      {std::to_string(state.head), std::to_string(state.pruned)});
     database_->run("COMMIT", {});
   });
+  return state;
 }
 
 void EventStore::warn_of_gaps(const EventCursorsByStore& mark, const Log& log) {

@@ -105,8 +105,9 @@ class EventStore {
   explicit EventStore(StoreInfo about) : info_(std::move(about)) {}
   /// Runs `work` with an open connection, and closes the connection if `work` throws.
   void with_connection(const std::function<void()>& work);
-  /// Runs `work` in a transaction, which holds the store's lock unless it is read-only.
-  void transact(Database::Intent intent, const EventCursor& known, const std::function<void(EventState&)>& work);
+  /// Runs `work` in a transaction, which holds the store's lock unless it is read-only. Returns the state as `work`
+  /// left it.
+  EventState transact(Database::Intent intent, const EventCursor& known, const std::function<void(EventState&)>& work);
   void add_tables(const SharedKey& key);
   [[nodiscard]] EventState read_bounds(const EventCursor& known);
   void read_erasures(EventPosition after, bool with_merges, EventState& state);
