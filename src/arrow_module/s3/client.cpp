@@ -241,8 +241,8 @@ Response send(const Request& request) {
       ProcessWide<ClientState>()->buckets[bucket] = settings;
     if (response.status < 300 || response.status > 403 || detours == kMaxRedirects) return response;
     std::string region = region_from_response(response);
-    if (region.empty() &&
-        response.is_for_other_region()) {  // AWS includes the region in every response to a listing, even in an error.
+    if (region.empty() && response.is_for_other_region()) {
+      // AWS includes the region in every response to a listing, even in an error.
       const Request question{
           .method = "GET", .address = request.address, .query = {{"max-keys", "0"}}, .is_for_bucket = true};
       region = region_from_response(perform(question, url_of(question, bucket, settings), "s3", settings, credentials));

@@ -15,6 +15,7 @@
 
 #include <fcntl.h>
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <spawn.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -202,9 +203,7 @@ SharedKey AtRestKey::find(std::uint64_t id) {
 std::string AtRestKey::draw_text() {
   RawKey key{};
   crypto::fill_random(key);
-  std::string text;
-  for (const std::byte byte : key) text += fmt::format("{:02x}", std::to_integer<unsigned>(byte));
-  return text + '\n';
+  return fmt::format("{:02x}\n", fmt::join(key, ""));
 }
 
 }  // namespace concerto

@@ -39,10 +39,8 @@ unsigned guess_id_column(const TableSample& table, ColumnRole role, const Column
     const std::string name = column_name(table.names, column);
     const CellCounts counts = count_cells(table, column);
     const ColumnRole other = role == ColumnRole::kUser ? ColumnRole::kItem : ColumnRole::kUser;
-    const int evidence = (10 * counts.repeats() > counts.filled ? 5
-                          : counts.repeats() > 0                ? 3
-                                                                : 1) +
-                         (counts.distinct > 10 ? 2 : 0) + (name_key(name).ends_with("id") ? 1 : 0);
+    const int repetition = 10 * counts.repeats() > counts.filled ? 5 : (counts.repeats() > 0 ? 3 : 1);
+    const int evidence = repetition + (counts.distinct > 10 ? 2 : 0) + (name_key(name).ends_with("id") ? 1 : 0);
     scores[column] =
         may_hold_ids(table, column) && name_score(name, other) == 0 ? name_score(name, role) + evidence : 0;
   }

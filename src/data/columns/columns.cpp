@@ -412,10 +412,11 @@ void ColumnChooser::choose_time_column() {
   const auto usable_score = [&](unsigned column) {
     const int score = time_score(column);
     if (score >= kKnownNameScore) return score;
-    if (score <= 1) return 0;                               // A name such as "ship_date" refers to another event.
-    const CellCounts counts = count_cells(table_, column);  // A single date in all lines may be the export date.
-    return 10 * counts.filled >= 9 * table_.lines.size() && (counts.distinct > 1 || score >= kClearNameScore) ? score
-                                                                                                              : 0;
+    if (score <= 1) return 0;  // A name such as "ship_date" refers to another event.
+    const CellCounts counts = count_cells(table_, column);
+    const bool is_filled = 10 * counts.filled >= 9 * table_.lines.size();
+    // A single date in all lines may be the export date.
+    return is_filled && (counts.distinct > 1 || score >= kClearNameScore) ? score : 0;
   };
   if (places_.time == kNoColumn) places_.time = best_column(usable_score);
   const unsigned chosen = places_.time;
@@ -565,8 +566,8 @@ bool contains_configured_names(const Fields& line, const ColumnNames& settings) 
     const std::string& wanted = settings.*role.setting;
     if (wanted.empty() || is_digits(wanted)) continue;
     if (role.role >= ColumnRole::kValue && wanted == kNoValueColumn) {
-      has_name = has_name ||
-                 has_user_and_item_names(line);  // In other lines, "none" is more likely a missing value than a name.
+      // In other lines, "none" is more likely a missing value than a name.
+      has_name = has_name || has_user_and_item_names(line);
       continue;
     }
     const std::string key = name_key(wanted);

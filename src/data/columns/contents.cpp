@@ -34,8 +34,8 @@ bool may_hold_ids(const TableSample& table, unsigned column) {
 }
 
 bool holds_times(const TableSample& table, unsigned column) {
-  return most_cells_match(
-      table, column, [](std::string_view cell) { return static_cast<bool>(read_date_both_ways(cell)); }, false);
+  const auto is_time = [](std::string_view cell) { return static_cast<bool>(read_date_both_ways(cell)); };
+  return most_cells_match(table, column, is_time, false);
 }
 
 bool is_in_time_order(const TableSample& table, unsigned column) {

@@ -1,24 +1,22 @@
 // Hashes ids. A string that spells an integer gets the hash of that integer (see pair_hash.hpp).
 #include "data/dataset/pair_hash.hpp"
 
-#include <charconv>
+#include <optional>
 #include <span>
-#include <system_error>
 
 #include "concerto/base/checksum.hpp"
 
 #include "data/text/ids.hpp"
+#include "data/text/parse_number.hpp"
 
 namespace concerto::data {
 
 std::uint64_t hash_of_id(std::string_view text) noexcept {
   std::string scratch;
   text = normalize_id(text, scratch);  // Normalize, because a model from Python keeps the original spelling of its ids.
-  std::uint64_t number = 0;
-  const char* const end = text.data() + text.size();
-  const auto [stop, status] = std::from_chars(text.data(), end, number);
+  const std::optional<std::uint64_t> number = digits_value(text);
   const bool is_plain = text == "0" || !text.starts_with('0');
-  if (status == std::errc{} && stop == end && is_plain) return hash_of_id(number);
+  if (number && is_plain) return hash_of_id(*number);
   return mix_bits(checksum(std::as_bytes(std::span(text.data(), text.size()))));
 }
 

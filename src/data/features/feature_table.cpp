@@ -63,11 +63,10 @@ class FeatureTextReader {
     throw Error(ErrorCode::kBadInput, problem, source_);
   }
 
-  void split(std::string_view line, Fields& fields) {
+  QuoteFacts split(std::string_view line, Fields& fields) {
     const bool may_have_lists = line.find('[') != std::string_view::npos && delimiter_ != Delimiter::kDoubleColon;
-    const QuoteFacts quotes =
-        may_have_lists ? split_around_lists(line, delimiter_, fields, masked_) : split_fields(line, delimiter_, fields);
-    has_escapes_ = quotes.has_escapes;
+    if (may_have_lists) return split_around_lists(line, delimiter_, fields, masked_);
+    return split_fields(line, delimiter_, fields);
   }
 
   /// Sets up JSON input for a version 1 encoding. Such models were trained on the tab-separated table that the
@@ -165,8 +164,7 @@ class FeatureTextReader {
 
   void parse_delimited_line(std::string_view line, std::uint64_t number) {
     if (line == header_) return;
-    split(line, fields_);
-    if (has_escapes_) unescape_quotes(line, fields_, unescaped_);
+    if (split(line, fields_).has_escapes) unescape_quotes(line, fields_, unescaped_);
     while (fields_.size() > names_.size() && fields_.back().empty()) fields_.pop_back();
     if (std::ranges::all_of(fields_, &std::string_view::empty)) return;
     if (fields_.size() != names_.size() && (is_comment_line(line) || is_sql_client_decoration(line))) return;
@@ -194,7 +192,6 @@ class FeatureTextReader {
   std::uint64_t skip_bytes_ = 0;
   std::uint64_t skip_lines_ = 0;
   Fields fields_;
-  bool has_escapes_ = false;
   std::string masked_;
   std::string unescaped_;
 };
@@ -255,9 +252,8 @@ CompressedMatrix read_sparse_features(const std::filesystem::path& path, const F
 FeatureTable read_feature_matrix(const std::filesystem::path& path, const FeatureFileOptions& options) {
   FeatureTable table{path.string()};
   table.is_dense = path.extension() == ".npy";
-  const RowIndex rows =
-      table.matrix.emplace(table.is_dense ? read_dense_features(path, options) : read_sparse_features(path, options))
-          .rows;
+  table.matrix = table.is_dense ? read_dense_features(path, options) : read_sparse_features(path, options);
+  const RowIndex rows = table.matrix->rows;
   const std::filesystem::path id_file = std::filesystem::path(path).replace_extension(".ids.txt");
   if (!storage::is_file(id_file)) {
     for (RowIndex row = 0; row < rows; ++row) table.ids.add(std::to_string(row));

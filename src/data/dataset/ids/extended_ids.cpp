@@ -58,9 +58,8 @@ IdMap as_labels(const IdMap& ids) {
 }
 
 IdMap remaining_ids(const IdMap& known, std::span<const RowIndex> places) {
-  if (known.kind() == IdKind::kLabel)
-    return merge_into_id_map<std::string>(
-        IdKind::kLabel, known, [&known](RowIndex rank) { return known.text_at(rank); }, {}, places);
+  const auto label = [&known](RowIndex rank) { return known.text_at(rank); };
+  if (known.kind() == IdKind::kLabel) return merge_into_id_map<std::string>(IdKind::kLabel, known, label, {}, places);
   const auto number = [&known](RowIndex rank) { return known.number_at(rank).value_or(0); };
   return merge_into_id_map<std::uint64_t>(IdKind::kInteger, known, number, {}, places);
 }
