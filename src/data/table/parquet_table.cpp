@@ -1,20 +1,50 @@
-// Iterates over the part files of a Parquet table.
+// Reads the schema of a Parquet table, and iterates over its part files.
 #include "data/table/parquet_table.hpp"
 
 #include <algorithm>
 #include <array>
+#include <map>
 #include <string_view>
 
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
 
+#include "data/bytes/decoding/nested_values.hpp"
 #include "data/bytes/input_file.hpp"
 #include "data/table/parquet_part.hpp"
+#include "data/text/lists.hpp"
+#include "data/text/parse_number.hpp"
 #include "data/text/text_fields.hpp"
 
 namespace concerto::data {
 namespace {
+
+/// Reads the pandas index from the metadata of `file`. Ignores metadata that does not match the file, as happens if
+/// another program has removed rows.
+PandasIndex read_pandas_index(const storage::ParquetReader& file) {
+  std::map<std::string, std::string> fields;
+  for (const NestedValue& value : flatten_nested(file.metadata("pandas")).value_or(std::vector<NestedValue>()))
+    fields[value.path] = value.text;
+  const auto is_stored = [&file](std::string_view name) {
+    return std::ranges::count(file.columns(), name, &storage::ParquetColumn::name) > 0;
+  };
+  PandasIndex index;
+  if (ListSplitter names; names.split(fields[".index_columns"]) == ListKind::kFlat) {
+    for (const std::string_view name : names.elements()) {
+      if (is_stored(name)) index.columns.emplace_back(name);
+    }
+  }
+  const auto number = [&fields](const std::string& key) {
+    constexpr std::int64_t kFarthest = std::int64_t{1} << 60U;
+    return std::clamp(parse_time(fields[".index_columns." + key]).value_or(0), -kFarthest, kFarthest);
+  };
+  const PandasIndex::Range range{fields[".index_columns.name"], number("start"), number("step")};
+  if (range.step == 0 || is_stored(range.name)) return index;
+  const std::int64_t length = (number("stop") - range.start + range.step - (range.step > 0 ? 1 : -1)) / range.step;
+  if (std::cmp_equal(length, file.rows())) index.range = range;
+  return index;
+}
 
 class ParquetRows final : public TableRows {
  public:

@@ -5,6 +5,7 @@
 // those. A new kind of table therefore works with all of these readers, under the same rules as text.
 #pragma once
 
+#include <cstdint>
 #include <filesystem>
 #include <functional>
 #include <memory>
@@ -17,7 +18,6 @@
 #include "base/storage/arrow_module.hpp"
 #include "data/bytes/parts/part_files.hpp"
 #include "data/table/cells.hpp"
-#include "data/table/pandas_index.hpp"
 #include "data/team/team.hpp"
 
 namespace concerto::data {
@@ -55,6 +55,17 @@ struct FrameRoles {
   ColumnNames columns;
   bool has_given_values = false;               ///< See `TableSample::has_given_values`.
   std::function<void()> before_batch = [] {};  ///< Called before each batch. May throw to interrupt the reading.
+};
+
+/// The index of a pandas frame, as the metadata of a Parquet file describes it.
+struct PandasIndex {
+  struct Range {
+    std::string name;
+    std::int64_t start = 0;
+    std::int64_t step = 1;
+  };
+  std::vector<std::string> columns;  ///< The names of the index levels that are stored as columns.
+  std::optional<Range> range;        ///< An index of evenly spaced integers, which is stored only in the metadata.
 };
 
 struct TableSchema {

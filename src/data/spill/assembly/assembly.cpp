@@ -13,7 +13,6 @@
 #include "data/dataset/split.hpp"
 #include "data/prepared/part_joining.hpp"
 #include "data/prepared/stored_lines.hpp"
-#include "data/spill/assembly/training_rows.hpp"
 
 namespace concerto::spill {
 namespace {

@@ -13,8 +13,8 @@
 
 #include "data/dataset/grouping.hpp"
 #include "data/prepared/prepared_writer.hpp"
+#include "data/spill/assembly/row_mapping.hpp"
 #include "data/spill/assembly/row_owners.hpp"
-#include "data/spill/assembly/unknown_entries.hpp"
 #include "data/spill/files/job_preparation.hpp"
 #include "data/spill/selection.hpp"
 

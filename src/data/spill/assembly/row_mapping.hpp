@@ -1,9 +1,12 @@
-// Handles held-out and dropped interactions whose user or item has no row in the training data.
+// Replaces the ids in interactions with their training rows, and handles the held-out and dropped interactions whose
+// user or item has no row.
 #pragma once
 
 #include <cstdint>
 #include <string>
 #include <vector>
+
+#include "concerto/data/pair_sample.hpp"
 
 #include "data/spill/spilled_ids.hpp"
 
@@ -15,6 +18,11 @@ struct FileRows {
   const RowLookup* users;
   const RowLookup* items;
 };
+
+/// Replaces the ids in the training interactions `entries` with rows. This is the last step at which a worker has both
+/// the interactions and their ids, so it also returns the equivalent of `sample_pairs` for the interactions of all
+/// workers. All workers must call this together.
+[[nodiscard]] PairSample replace_ids_with_rows(EntryFile& entries, const FileRows& rows, const Workspace& space);
 
 /// Appends the interactions whose user and item both have rows to `known`, with rows in place of ids. Appends the
 /// others to `unknown`, with their ids and times. With `skips_shown`, skips the interactions for which
