@@ -4,7 +4,6 @@
 #include "data/labels/label_order.hpp"
 
 #include <algorithm>
-#include <bit>
 #include <cstddef>
 #include <span>
 #include <utility>
@@ -17,24 +16,8 @@ namespace {
 constexpr std::size_t kBucketLabels = std::size_t{1} << 12U;
 constexpr std::size_t kSamplesPerBucket = 16;
 
-/// Returns the eight characters after the first `skip` as an integer that sorts in the same order. A shorter string is
-/// padded with zeros.
-[[nodiscard]] std::uint64_t key_of(std::string_view text, std::size_t skip) noexcept {
-  static_assert(std::endian::native == std::endian::little);
-  std::uint64_t word = 0;
-  if (text.size() >= skip + sizeof(word)) {
-    std::memcpy(&word, text.data() + skip, sizeof(word));
-  } else if (text.size() > skip) {
-    std::memcpy(&word, text.data() + skip, text.size() - skip);
-  }
-  return __builtin_bswap64(word);
-}
-
 [[nodiscard]] std::size_t common_prefix_length(std::string_view one, std::string_view other) noexcept {
-  const std::size_t most = std::min(one.size(), other.size());
-  std::size_t length = 0;
-  while (length < most && one[length] == other[length]) ++length;
-  return length;
+  return static_cast<std::size_t>(std::ranges::mismatch(one, other).in1 - one.begin());
 }
 
 /// The sorted strings that separate the buckets. A string belongs to bucket k if exactly k splitters are less than or
@@ -46,12 +29,12 @@ class Splitters {
     for (std::size_t k = 1; k < buckets; ++k) texts_.push_back(sample[k * sample.size() / buckets]);
     if (texts_.empty()) return;
     prefix_ = texts_.front().substr(0, common_prefix_length(texts_.front(), texts_.back()));
-    for (const std::string_view text : texts_) keys_.push_back(key_of(text, prefix_.size()));
+    for (const std::string_view text : texts_) keys_.push_back(byte_order_key(text, prefix_.size()));
   }
 
   [[nodiscard]] std::uint32_t bucket(std::string_view text) const noexcept {
     if (!text.starts_with(prefix_)) return text < prefix_ ? 0 : static_cast<std::uint32_t>(texts_.size());
-    const std::uint64_t key = key_of(text, prefix_.size());
+    const std::uint64_t key = byte_order_key(text, prefix_.size());
     std::size_t bucket = count_smaller_keys(key);
     if (bucket < keys_.size() && keys_[bucket] == key) {
       const auto equal = std::upper_bound(keys_.begin() + static_cast<std::ptrdiff_t>(bucket), keys_.end(), key);
@@ -106,7 +89,7 @@ void visit_sorted(std::span<const NumberedLabel> labels, const Take& take) {
     prefix = common_prefix_length(first.substr(0, prefix), label_text(labels[k].label));
   }
   std::vector<Keyed> order(labels.size());
-  for (std::uint32_t k = 0; k < labels.size(); ++k) order[k] = {key_of(label_text(labels[k].label), prefix), k};
+  for (std::uint32_t k = 0; k < labels.size(); ++k) order[k] = {byte_order_key(label_text(labels[k].label), prefix), k};
   std::sort(order.begin(), order.end(), [&](const Keyed& left, const Keyed& right) {
     if (left.key != right.key) return left.key < right.key;
     return label_text(labels[left.position].label) < label_text(labels[right.position].label);

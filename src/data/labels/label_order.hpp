@@ -1,6 +1,7 @@
 // Sorts distinct strings in byte order, using a thread pool.
 #pragma once
 
+#include <bit>
 #include <cstdint>
 #include <cstring>
 #include <string>
@@ -33,6 +34,19 @@ struct NumberedLabel {
   std::memcpy(label, &size, sizeof(size));
   std::memcpy(label + sizeof(size), text.data(), text.size());
   return label;
+}
+
+/// Returns the eight characters after the first `skip` as an integer that sorts in the same order. A shorter string is
+/// padded with zeros.
+[[nodiscard]] inline std::uint64_t byte_order_key(std::string_view text, std::size_t skip) noexcept {
+  static_assert(std::endian::native == std::endian::little);
+  std::uint64_t word = 0;
+  if (text.size() >= skip + sizeof(word)) {
+    std::memcpy(&word, text.data() + skip, sizeof(word));
+  } else if (text.size() > skip) {
+    std::memcpy(&word, text.data() + skip, text.size() - skip);
+  }
+  return __builtin_bswap64(word);
 }
 
 /// Returns the strings of all `parts` in ascending byte order, and sets `ranks[number]` to the sorted position of each.

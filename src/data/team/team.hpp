@@ -61,6 +61,18 @@ class Team {
     for (std::size_t member = 0; member < size(); ++member) RecordDecoder(messages[member]).read_trusted(all[member]);
     return all;
   }
+  /// Draws `value_at(k)` on each worker for every `stride`-th k below `count`, and returns the values of all workers in
+  /// ascending order.
+  [[nodiscard]] auto gather_sorted_sample(std::uint64_t count, std::uint64_t stride, const auto& value_at) const {
+    Message drawn;
+    for (std::uint64_t k = 0; k < count; k += stride) append_fields(drawn, value_at(k));
+    std::vector<decltype(value_at(0))> sample;
+    for (const Message& message : gather(drawn)) {
+      for (RecordDecoder reader(message); !reader.is_at_end();) reader.read_trusted(sample.emplace_back());
+    }
+    std::ranges::sort(sample);
+    return sample;
+  }
   /// Returns the value of the first worker that has one.
   template <class T>
   [[nodiscard]] std::optional<T> first_present(const std::optional<T>& own) const {

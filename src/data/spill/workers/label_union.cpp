@@ -17,13 +17,7 @@ std::vector<std::uint64_t> split_label_ranges(const LabelFile& own, const data::
   constexpr std::uint64_t kSamplesOfMember = 256;
   const auto label_at = [&own](std::uint64_t k) { return std::string(own.read(k, k + 1)[0]); };
   const std::uint64_t stride = team.max(own.size()) / kSamplesOfMember + 1;
-  data::Message drawn;
-  for (std::uint64_t k = 0; k < own.size(); k += stride) append_fields(drawn, label_at(k));
-  std::vector<std::string> sample;
-  for (const data::Message& message : team.gather(drawn)) {
-    for (RecordDecoder reader(message); !reader.is_at_end();) reader.read_trusted(sample.emplace_back());
-  }
-  std::ranges::sort(sample);
+  const std::vector<std::string> sample = team.gather_sorted_sample(own.size(), stride, label_at);
   const auto positions = std::views::iota(std::uint32_t{0}, static_cast<std::uint32_t>(own.size()));
   std::vector<std::uint64_t> borders(team.size() + 1, own.size());
   for (std::size_t member = 0; member < team.size() && !sample.empty(); ++member) {

@@ -1,6 +1,7 @@
 // See user_ranges.hpp. The borders are quantiles of a sample of the lines.
 #include "data/spill/workers/user_ranges.hpp"
 
+#include "data/labels/label_order.hpp"
 #include "data/spill/sorting/label_sorter.hpp"
 #include "data/spill/workers/entry_exchange.hpp"
 
@@ -11,13 +12,7 @@ template <class Id>
 std::vector<Id> sample_borders(EntryIndex lines, const std::function<Id(EntryIndex)>& id_of, const data::Team& team) {
   constexpr EntryIndex kSamplesOfMember = 1024;
   const EntryIndex stride = team.sum(lines) / (kSamplesOfMember * team.size()) + 1;
-  data::Message drawn;
-  for (EntryIndex line = 0; line < lines; line += stride) append_fields(drawn, id_of(line));
-  std::vector<Id> sample;
-  for (const data::Message& message : team.gather(drawn)) {
-    for (RecordDecoder reader(message); !reader.is_at_end();) reader.read_trusted(sample.emplace_back());
-  }
-  std::ranges::sort(sample);
+  const std::vector<Id> sample = team.gather_sorted_sample(lines, stride, id_of);
   std::vector<Id> borders(team.size() - 1);
   for (std::size_t k = 0; k < borders.size() && !sample.empty(); ++k)
     borders[k] = sample[(k + 1) * sample.size() / team.size()];
@@ -31,26 +26,18 @@ class LabelOwners {
     if (borders.labels.empty()) return;
     const std::string& first = borders.labels.front();
     prefix_.assign(first.begin(), std::ranges::mismatch(first, borders.labels.back()).in1);
-    for (const std::string& label : borders.labels) keys_.push_back(key_of(label));
+    for (const std::string& label : borders.labels) keys_.push_back(data::byte_order_key(label, prefix_.size()));
   }
 
   [[nodiscard]] std::uint32_t owner(std::string_view label) const {
     if (!label.starts_with(prefix_)) return borders_->owner(label);
-    const std::uint64_t key = key_of(label);
+    const std::uint64_t key = data::byte_order_key(label, prefix_.size());
     std::uint32_t owner = 0;
     for (const std::uint64_t border : keys_) owner += border < key ? 1 : 0;
     return owner < keys_.size() && keys_[owner] == key ? borders_->owner(label) : owner;
   }
 
  private:
-  /// Returns the eight bytes after the prefix as an integer that sorts in the same order.
-  [[nodiscard]] std::uint64_t key_of(std::string_view label) const {
-    std::uint64_t key = 0;
-    for (std::size_t k = prefix_.size(); k < prefix_.size() + sizeof(key); ++k)
-      key = key << 8U | (k < label.size() ? static_cast<unsigned char>(label[k]) : 0U);
-    return key;
-  }
-
   const IdBorders* borders_;
   std::string prefix_;  ///< The common prefix of all borders.
   std::vector<std::uint64_t> keys_;
