@@ -75,7 +75,7 @@ void ValueCapping::cap(std::span<const std::uint32_t> users, std::span<const std
   }
 }
 
-void ValueCapping::report(const std::function<std::string(Side, std::uint32_t)>& id_text, BuildCounts& counts) const {
+void ValueCapping::report(const IdFormatter& id_text, BuildCounts& counts) const {
   const std::vector<float> extremes = team_.gather(extreme_);
   const auto most = std::ranges::max_element(extremes, {}, [this](float value) { return range_.excess(value); });
   const auto finder = static_cast<std::size_t>(most - extremes.begin());  // Only this worker knows the value's ids.

@@ -57,7 +57,7 @@ class ValueCapping {
   void cap(std::span<const std::uint32_t> users, std::span<const std::uint32_t> items, std::span<float> values);
   /// Reports the outliers of all workers with `report_outliers`. `id_text` returns the original id for a user or item
   /// number that was passed to `cap`.
-  void report(const std::function<std::string(Side, std::uint32_t)>& id_text, BuildCounts& counts) const;
+  void report(const IdFormatter& id_text, BuildCounts& counts) const;
 
  private:
   const DatasetOptions& options_;

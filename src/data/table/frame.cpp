@@ -11,18 +11,15 @@
 #include "concerto/base/file.hpp"
 #include "concerto/base/little_endian.hpp"
 
+#include "base/codec/record.hpp"
+
 namespace concerto::data {
 namespace {
-
-void append_text(std::vector<std::byte>& bytes, std::string_view text) {
-  append_numbers(bytes, std::uint64_t{text.size()});
-  append_array(bytes, text);
-}
 
 void append_cells(std::vector<std::byte>& bytes, const Cells& cells, std::size_t rows) {
   append_numbers(bytes, cells.type(), std::uint8_t{cells.holds_numbers()});
   if (cells.is_text()) {
-    for (std::size_t row = 0; row < rows; ++row) append_text(bytes, cells.text(row));
+    for (std::size_t row = 0; row < rows; ++row) append_fields(bytes, cells.text(row));
     return;
   }
   const std::size_t bitmap = bytes.size();
@@ -117,7 +114,7 @@ void Frame::store(const std::filesystem::path& path) const {
   file.write(little_endian(std::uint64_t{length_}));
   for (const std::size_t column : all_columns()) {
     std::vector<std::byte> bytes;
-    append_text(bytes, columns[column].name);
+    append_fields(bytes, columns[column].name);
     append_cells(bytes, read_(column, 0, length_), length_);
     file.write(bytes);
   }

@@ -2,7 +2,6 @@
 #include "data/text/ids.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <cstdlib>
 #include <cstring>
 #include <memory>
@@ -169,12 +168,8 @@ std::optional<std::uint64_t> number_of_id(std::string_view text) {
   std::string scratch;
   text = normalize_id(text, scratch);
   if (const auto exact = exact_integer(text)) return exact;
-  if (const std::string_view whole = whole_number(text); !whole.empty()) text = whole;
-  std::uint64_t number = 0;
-  const char* const end = text.data() + text.size();
-  const auto [stop, error] = std::from_chars(text.data(), end, number);
-  if (error != std::errc{} || stop != end) return std::nullopt;
-  return number;
+  const std::string_view whole = whole_number(text);
+  return whole.empty() || whole.starts_with('-') ? std::nullopt : digits_value(whole);
 }
 
 bool is_normalized_id(std::string_view id) noexcept {
@@ -191,8 +186,7 @@ std::optional<RowIndex> find_spelling(std::string_view written, const FindLabel&
   if (const auto exact = exact_integer(id)) return find_label(std::to_string(*exact));
   const std::string_view whole = whole_number(id);
   if (!whole.empty() && whole.size() < id.size()) return find_label(whole);
-  const bool has_only_digits = !id.empty() && id.find_first_not_of("0123456789") == std::string_view::npos;
-  return has_only_digits ? find_label(std::string(id) + ".0") : std::nullopt;
+  return is_digits(id) ? find_label(std::string(id) + ".0") : std::nullopt;
 }
 
 void rename_labels(IdColumn& column, std::vector<std::string> names) {

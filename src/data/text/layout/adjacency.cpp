@@ -59,7 +59,7 @@ bool end_in_times(const std::vector<Fields>& lines) {
 
 }  // namespace
 
-FieldCounts count_fields(const std::vector<Fields>& lines) {
+FieldCounts count_fields(std::span<const Fields> lines) {
   std::map<std::size_t, std::size_t> seen;
   for (const Fields& fields : lines) ++seen[fields.size()];
   FieldCounts counts;

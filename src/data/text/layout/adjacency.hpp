@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstddef>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -15,7 +16,7 @@ struct FieldCounts {
   std::size_t modal_lines = 0;
   std::size_t distinct = 0;
 };
-[[nodiscard]] FieldCounts count_fields(const std::vector<Fields>& lines);
+[[nodiscard]] FieldCounts count_fields(std::span<const Fields> lines);
 
 /// Returns true if the lines are lists of ids that cannot be tabular data. Set `is_expected` if sibling files are
 /// adjacency lists. The lines then need not differ in length.

@@ -38,8 +38,7 @@ constexpr std::string_view kUserNouns =
 constexpr std::string_view kItemNouns =
     "item product prod sku asin isbn upc ean gtin article stock goods movie film book track song game video recipe "
     "course anime business restaurant cafe hotel venue poi listing beer wine artikel art mat produkt producto produit "
-    "produto "
-    "prodotto articulo \u5546\u54c1 \u4ea7\u54c1";
+    "produto prodotto articulo \u5546\u54c1 \u4ea7\u54c1";
 // These weaker nouns get half the score, so that a column with one of the nouns above is preferred.
 constexpr std::string_view kOtherUserNouns = "session cookie anonymous profile email";
 constexpr std::string_view kOtherItemNouns =
@@ -114,8 +113,7 @@ int value_score(std::string_view name) {
   if (has_word_of(name, "id key avg average mean date time stock available")) return -1;
   constexpr std::string_view kOfInteraction =
       "rating stars score quantity quantities qty units review reviews user customer my star given overall value order "
-      "ordered "
-      "purchased sold sales line transaction";
+      "ordered purchased sold sales line transaction";
   const bool is_clear = std::ranges::all_of(words_of_name(name),
                                             [&](const std::string& word) { return is_word_of(word, kOfInteraction); });
   const bool is_rating = has_word_of(name, "rating ratings stars overall") || name_key(name) == "reviewscore";

@@ -3,11 +3,12 @@
 
 #include <algorithm>
 #include <array>
-#include <map>
+#include <span>
 #include <utility>
 
 #include "concerto/base/error.hpp"
 
+#include "data/text/layout/adjacency.hpp"
 #include "data/text/layout/sample.hpp"
 #include "data/text/parse_number.hpp"
 
@@ -22,22 +23,14 @@ constexpr std::array<std::pair<std::string_view, Delimiter>, 6> kSeparators = {{
                                                                                 {"pipe", Delimiter::kPipe},
                                                                                 {"space", Delimiter::kSpace}}};
 
-/// Returns the number of fields that at least 90% of the lines from `first` on have, or 0 if there is no such number.
-std::size_t dominant_field_count(const std::vector<Fields>& lines, std::size_t first) {
-  std::map<std::size_t, std::size_t> seen;
-  for (std::size_t line = first; line < lines.size(); ++line) ++seen[lines[line].size()];
-  const auto usual = std::max_element(seen.begin(), seen.end(),
-                                      [](const auto& one, const auto& other) { return one.second < other.second; });
-  return 10 * usual->second >= 9 * (lines.size() - first) ? usual->first : 0;
-}
-
-// Scores how well `lines` were split. Returns 2 if they have a consistent number of fields, 3 if their first two fields
-// are also integers, and otherwise the fraction of lines with more than one field. A few damaged lines may differ. The
-// first line may be a header, which may lack a name for the column of row names.
+// Scores how well `lines` were split. Returns 2 if at least 90% of them have the same number of fields, 3 if their
+// first two fields are also integers, and otherwise the fraction of lines with more than one field. The first line may
+// be a header, which may lack a name for the column of row names.
 double delimiter_score(std::vector<Fields> lines) {
   lines.erase(lines.begin(), lines.begin() + static_cast<std::ptrdiff_t>(count_title_lines(lines)));
   const std::size_t first = lines.size() > 1 ? 1 : 0;
-  const std::size_t count = dominant_field_count(lines, first);
+  const FieldCounts counts = count_fields(std::span(lines).subspan(first));
+  const std::size_t count = 10 * counts.modal_lines >= 9 * (lines.size() - first) ? counts.modal : 0;
   const std::size_t top = lines.front().size();
   if (count >= 2 && (top == count || top + 1 == count)) {
     const auto has_ids = [count](const Fields& fields) {
@@ -125,7 +118,7 @@ Delimiter detect_delimiter(const std::vector<std::string_view>& lines) {
     if (points < best_points || (points == best_points && !is_finer)) continue;
     best = delimiter;
     best_points = points;
-    best_columns = fields.back().size();
+    best_columns = columns;
   }
   return best;
 }
