@@ -280,8 +280,7 @@ class FileSink final : public data::EntrySink {
   }
 
   void renumber(std::size_t side, const std::vector<std::uint32_t>& ranks) {
-    transform_column(
-        column(side), 0, file_.size, [&ranks](std::uint32_t id) { return ranks[id]; }, *space_);
+    transform_column(column(side), 0, file_.size, *space_, [&ranks](std::uint32_t id) { return ranks[id]; });
   }
 
   void rewrite_times(const std::function<void(std::span<std::int64_t>)>& change) {

@@ -79,12 +79,7 @@ void EntryFile::write(EntryIndex first, const EntrySpans& entries) {
 }
 
 Triples EntryFile::read(EntryIndex begin, EntryIndex end) const {
-  Triples entries;
-  entries.users = users.read(begin, end);
-  entries.items = items.read(begin, end);
-  entries.values = values.read(begin, end);
-  entries.times = times.read(begin, end);
-  return entries;
+  return {users.read(begin, end), items.read(begin, end), values.read(begin, end), times.read(begin, end)};
 }
 
 void EntryFile::clear() noexcept {

@@ -82,7 +82,7 @@ void Workspace::plan(const IdMemory& tables, EntryIndex entries) {
   most_entries_ = (room - batch_ * bytes_in_transit()) / kBytesOfEntry;
 }
 
-bool Workspace::run_ordered(std::size_t count, EntryIndex entries,
+void Workspace::run_ordered(std::size_t count, EntryIndex entries,
                             const std::function<OrderedStep(std::size_t, ThreadPool&)>& work, const char* name) const {
   LongStep step(name);
   const auto lanes = std::clamp<std::size_t>(most_entries_ / entries, 1, std::min(pool_->size(), kMostLanes));
@@ -114,7 +114,6 @@ bool Workspace::run_ordered(std::size_t count, EntryIndex entries,
     }
   });
   if (failure) std::rethrow_exception(failure);
-  return goes_on;
 }
 
 void Workspace::run_batches_ordered(EntryIndex entries, const std::function<OrderedStep(EntryIndex, EntryIndex)>& work,

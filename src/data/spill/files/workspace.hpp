@@ -79,9 +79,8 @@ class Workspace {
   using OrderedStep = std::function<bool()>;
   /// Processes `count` batches of at most `entries` interactions each, running as many in parallel as threads and
   /// memory allow. `work(batch, pool)` gets a private pool and returns the batch's sequential step. These steps run one
-  /// at a time in batch order, and an exception from `work` is rethrown in the same order. Returns false if a step
-  /// returned false.
-  bool run_ordered(std::size_t count, EntryIndex entries,
+  /// at a time in batch order, and an exception from `work` is rethrown in the same order.
+  void run_ordered(std::size_t count, EntryIndex entries,
                    const std::function<OrderedStep(std::size_t, ThreadPool&)>& work,
                    const char* name = "preparing the data") const;
   /// Divides `entries` interactions into batches, and processes them with `run_ordered`, calling `work(begin, end)` for
@@ -107,8 +106,8 @@ class Workspace {
 
 /// Replaces each number of a column from `begin` to `end` with `change(number)`.
 template <class Change>
-void transform_column(Column<std::uint32_t>& column, EntryIndex begin, EntryIndex end, const Change& change,
-                      const Workspace& space) {
+void transform_column(Column<std::uint32_t>& column, EntryIndex begin, EntryIndex end, const Workspace& space,
+                      const Change& change) {
   space.run_batches_ordered(end - begin, [&](EntryIndex first, EntryIndex last) {
     std::vector<std::uint32_t> numbers = column.read(begin + first, begin + last);
     for (std::uint32_t& number : numbers) number = change(number);

@@ -128,8 +128,7 @@ void LabelSorter::for_each_range(
 
 void LabelSorter::renumber(Column<std::uint32_t>& column) {
   for_each_range([&](EntryIndex begin, EntryIndex end, std::span<const std::uint32_t> ranks) {
-    transform_column(
-        column, begin, end, [ranks](std::uint32_t number) { return ranks[number]; }, *space_);
+    transform_column(column, begin, end, *space_, [ranks](std::uint32_t number) { return ranks[number]; });
   });
 }
 

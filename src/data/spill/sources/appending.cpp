@@ -44,7 +44,7 @@ void make_item_labels(SpilledRatings& file, const Workspace& space) {
   }
   file.item_labels.flush();
   const auto place_of = [&](std::uint32_t item) { return places[ranks.rank(item)]; };
-  transform_column(file.entries.items, 0, file.entries.size, place_of, space);
+  transform_column(file.entries.items, 0, file.entries.size, space, place_of);
   items = {{}, true, {}, std::nullopt};
 }
 
@@ -57,8 +57,8 @@ LabelFile unify_label_numbers(Side side, SpilledRatings& file, SpilledRatings& m
   for (SpilledRatings* one : {&file, &more}) {
     const std::vector<std::uint32_t> places = positions_in(all, one->labels(side));
     const auto place_of = [&places](std::uint32_t id) { return places[id]; };
-    transform_column(side == Side::kUsers ? one->entries.users : one->entries.items, 0, one->entries.size, place_of,
-                     space);
+    EntryFile& entries = one->entries;
+    transform_column(side == Side::kUsers ? entries.users : entries.items, 0, entries.size, space, place_of);
   }
   return all;
 }

@@ -36,8 +36,7 @@ SpilledRatings read_spilled(const StoredSource& source, const SpilledRatings* ot
   if (!file.metadata.users.is_label) return file;
   const RowRange own = file.borders.id_range_of(team.index(), kNoRow);
   copy_labels(Side::kUsers, own, file.user_labels);
-  transform_column(
-      file.entries.users, 0, file.entries.size, [own](std::uint32_t id) { return id - own.begin; }, space);
+  transform_column(file.entries.users, 0, file.entries.size, space, [own](std::uint32_t id) { return id - own.begin; });
   // A worker without users gets the same border as the next worker.
   const std::string first = file.user_labels.size() > 0 ? file.id_text(Side::kUsers, 0) : "";
   std::vector<std::string> firsts = team.gather(first);
