@@ -14,7 +14,6 @@
 #include <netinet/tcp.h>
 #include <poll.h>
 #include <sys/eventfd.h>
-#include <unistd.h>
 
 #include "concerto/comm/ports.hpp"
 
@@ -27,18 +26,15 @@ Failure socket_failure(int number = errno) {
 
 bool poll_until(std::vector<pollfd>& waits, Deadline deadline, const std::stop_token& stop) {
   constexpr std::chrono::milliseconds kLongestPoll = std::chrono::hours(1);
-  const int bell = ::eventfd(0, EFD_CLOEXEC);  // If this fails, poll ignores the negative descriptor.
-  waits.push_back({bell, POLLIN, 0});
+  const Descriptor bell(::eventfd(0, EFD_CLOEXEC));  // If this fails, poll ignores the negative descriptor.
+  waits.push_back({bell.get(), POLLIN, 0});
+  const std::stop_callback ring(stop, [&bell] { (void)::eventfd_write(bell.get(), 1); });
   bool is_ready = false;
-  {
-    const std::stop_callback ring(stop, [bell] { (void)::eventfd_write(bell, 1); });
-    for (int left = 1; !is_ready && left > 0;) {
-      left = static_cast<int>(std::min(time_until(deadline), kLongestPoll).count());
-      is_ready = ::poll(waits.data(), waits.size(), left) > 0;
-    }
+  for (int left = 1; !is_ready && left > 0;) {
+    left = static_cast<int>(std::min(time_until(deadline), kLongestPoll).count());
+    is_ready = ::poll(waits.data(), waits.size(), left) > 0;
   }
   waits.pop_back();
-  if (bell >= 0) (void)::close(bell);
   return is_ready && !stop.stop_requested();
 }
 
@@ -80,18 +76,14 @@ std::string SocketAddress::text() const {
 
 Socket::Socket(int family, int type) : descriptor_(::socket(family, type | SOCK_CLOEXEC | SOCK_NONBLOCK, 0)) {}
 
-Socket::~Socket() {
-  if (descriptor_ >= 0) (void)::close(descriptor_);
-}
-
 Result<Socket> Socket::listen(const std::string& address) {
   const auto place = SocketAddress::resolve(address);
   if (!place) return socket_failure(EADDRNOTAVAIL);
   Socket socket(place->storage.ss_family, SOCK_STREAM);
-  if (socket.descriptor_ < 0) return socket_failure();
+  if (!socket.descriptor_) return socket_failure();
   enable_socket_option(socket, SOL_SOCKET, SO_REUSEADDR);
   enable_socket_option(socket, IPPROTO_TCP, TCP_NODELAY);
-  if (::bind(socket.descriptor_, place->get(), place->size) != 0 || ::listen(socket.descriptor_, SOMAXCONN) != 0) {
+  if (::bind(socket.descriptor(), place->get(), place->size) != 0 || ::listen(socket.descriptor(), SOMAXCONN) != 0) {
     return socket_failure();
   }
   return socket;
@@ -101,14 +93,14 @@ Result<Socket> Socket::connect(const std::string& address, Deadline deadline, co
   const auto place = SocketAddress::resolve(address);
   if (!place) return socket_failure(EADDRNOTAVAIL);
   Socket socket(place->storage.ss_family, SOCK_STREAM);
-  if (socket.descriptor_ < 0) return socket_failure();
+  if (!socket.descriptor_) return socket_failure();
   enable_socket_option(socket, IPPROTO_TCP, TCP_NODELAY);
-  if (::connect(socket.descriptor_, place->get(), place->size) != 0 && errno != EINPROGRESS) return socket_failure();
-  std::vector waits{pollfd{socket.descriptor_, POLLOUT, 0}};
+  if (::connect(socket.descriptor(), place->get(), place->size) != 0 && errno != EINPROGRESS) return socket_failure();
+  std::vector waits{pollfd{socket.descriptor(), POLLOUT, 0}};
   if (!poll_until(waits, deadline, stop)) return Failure{FailureKind::kTimeout, "no answer"};
   int error = 0;
   socklen_t size = sizeof error;
-  if (::getsockopt(socket.descriptor_, SOL_SOCKET, SO_ERROR, &error, &size) != 0) return socket_failure();
+  if (::getsockopt(socket.descriptor(), SOL_SOCKET, SO_ERROR, &error, &size) != 0) return socket_failure();
   if (error != 0) return socket_failure(error);
   return socket;
 }
@@ -117,7 +109,7 @@ std::optional<std::size_t> Socket::await_any(const std::vector<const Socket*>& s
                                              const std::stop_token& stop) {
   std::vector<pollfd> waits;
   waits.reserve(sockets.size());
-  for (const Socket* socket : sockets) waits.push_back({socket->descriptor_, POLLIN, 0});
+  for (const Socket* socket : sockets) waits.push_back({socket->descriptor(), POLLIN, 0});
   if (!poll_until(waits, deadline, stop)) return std::nullopt;
   const auto ready = std::ranges::find_if(waits, [](const pollfd& wait) { return wait.revents != 0; });
   return static_cast<std::size_t>(ready - waits.begin());
@@ -125,13 +117,13 @@ std::optional<std::size_t> Socket::await_any(const std::vector<const Socket*>& s
 
 Result<Socket> Socket::accept() const {
   Socket accepted;
-  accepted.descriptor_ = ::accept4(descriptor_, nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK);
-  if (accepted.descriptor_ < 0) return socket_failure();
+  accepted.descriptor_.reset(::accept4(descriptor(), nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK));
+  if (!accepted.descriptor_) return socket_failure();
   return accepted;
 }
 
 Result<void> Socket::write(std::string_view bytes) const {
-  const ssize_t written = ::send(descriptor_, bytes.data(), bytes.size(), MSG_NOSIGNAL);
+  const ssize_t written = ::send(descriptor(), bytes.data(), bytes.size(), MSG_NOSIGNAL);
   if (written != std::ssize(bytes)) return socket_failure(written < 0 ? errno : EMSGSIZE);
   return {};
 }
@@ -140,7 +132,7 @@ Result<std::string> Socket::read(std::size_t bytes, Deadline deadline, const std
   std::string all(bytes, '\0');
   for (std::size_t have = 0; have < bytes;) {
     if (!await_any({this}, deadline, stop)) return Failure{FailureKind::kTimeout, "no answer"};
-    const ssize_t got = ::recv(descriptor_, &all[have], bytes - have, 0);
+    const ssize_t got = ::recv(descriptor(), &all[have], bytes - have, 0);
     if (got < 0 && errno == EAGAIN) continue;
     if (got <= 0) return Failure{FailureKind::kLost, "connection closed by the peer"};
     have += static_cast<std::size_t>(got);
@@ -150,7 +142,7 @@ Result<std::string> Socket::read(std::size_t bytes, Deadline deadline, const std
 
 SocketAddress Socket::address() const {
   SocketAddress own;
-  (void)::getsockname(descriptor_, reinterpret_cast<sockaddr*>(&own.storage), &own.size);
+  (void)::getsockname(descriptor(), reinterpret_cast<sockaddr*>(&own.storage), &own.size);
   return own;
 }
 

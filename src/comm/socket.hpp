@@ -7,13 +7,13 @@
 #include <stop_token>
 #include <string>
 #include <string_view>
-#include <utility>
 #include <vector>
 
 #include <sys/socket.h>
 
 #include "concerto/base/result.hpp"
 
+#include "base/system/descriptor.hpp"
 #include "comm/rendezvous.hpp"
 
 namespace concerto {
@@ -37,12 +37,6 @@ class Socket {
  public:
   Socket() = default;
   Socket(int family, int type);
-  Socket(Socket&& other) noexcept : descriptor_(other.release()) {}
-  Socket& operator=(Socket&& other) noexcept {
-    std::swap(descriptor_, other.descriptor_);
-    return *this;
-  }
-  ~Socket();
 
   [[nodiscard]] static Result<Socket> listen(const std::string& address);
   [[nodiscard]] static Result<Socket> connect(const std::string& address, Deadline deadline,
@@ -59,11 +53,11 @@ class Socket {
   [[nodiscard]] Result<std::string> read(std::size_t bytes, Deadline deadline, const std::stop_token& stop = {}) const;
 
   [[nodiscard]] SocketAddress address() const;
-  [[nodiscard]] int descriptor() const noexcept { return descriptor_; }
-  [[nodiscard]] int release() noexcept { return std::exchange(descriptor_, -1); }
+  [[nodiscard]] int descriptor() const noexcept { return descriptor_.get(); }
+  [[nodiscard]] int release() noexcept { return descriptor_.release(); }
 
  private:
-  int descriptor_ = -1;
+  Descriptor descriptor_;
 };
 
 }  // namespace concerto

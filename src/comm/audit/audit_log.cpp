@@ -26,20 +26,10 @@
 namespace concerto {
 namespace {
 
-class LogFile {
- public:
-  LogFile(const std::filesystem::path& path, int flags) : descriptor_(Descriptor::open(path, flags, 0600)) {}
-  [[nodiscard]] int get() const noexcept { return descriptor_.get(); }
-  /// Tries to lock the file without blocking. Always succeeds on a file system that does not support locks.
-  [[nodiscard]] bool lock(int kind) const { return ::flock(get(), kind | LOCK_NB) == 0 || errno != EWOULDBLOCK; }
-  [[nodiscard]] bool is_regular() const {
-    struct stat facts {};
-    return ::fstat(get(), &facts) == 0 && S_ISREG(facts.st_mode);
-  }
-
- private:
-  Descriptor descriptor_;
-};
+/// Tries to lock the file without blocking. Always succeeds on a file system that does not support locks.
+bool try_lock_log(const Descriptor& file, int kind) {
+  return ::flock(file.get(), kind | LOCK_NB) == 0 || errno != EWOULDBLOCK;
+}
 
 /// Returns the last record, or nullopt if the file does not end with a complete record.
 std::optional<audit::Record> last_record(const InputFile& file) {
@@ -72,8 +62,11 @@ class AuditLog::Impl {
       : path_(path.string()),
         by_(std::move(by)),
         log_(std::move(log)),
-        file_(path, O_WRONLY | O_APPEND | O_NONBLOCK | (open == Open::kContinue ? 0 : O_CREAT)) {
-    if (!file_.is_regular()) throw Error(ErrorCode::kBadInput, "the audit log must be a regular file", path_);
+        file_(
+            Descriptor::open(path, O_WRONLY | O_APPEND | O_NONBLOCK | (open == Open::kContinue ? 0 : O_CREAT), 0600)) {
+    struct stat facts {};
+    if (::fstat(file_.get(), &facts) != 0 || !S_ISREG(facts.st_mode))
+      throw Error(ErrorCode::kBadInput, "the audit log must be a regular file", path_);
     take_lock();
     const InputFile present(path);
     size_ = present.size();
@@ -120,7 +113,7 @@ class AuditLog::Impl {
   void take_lock() const {
     constexpr int kAttempts = 20;
     for (int attempt = 0; attempt < kAttempts; ++attempt) {
-      if (file_.lock(LOCK_EX)) return;
+      if (try_lock_log(file_, LOCK_EX)) return;
       std::this_thread::sleep_for(std::chrono::milliseconds(25));
     }
     throw Error(ErrorCode::kBadInput,
@@ -171,7 +164,7 @@ class AuditLog::Impl {
   std::string by_;
   Log log_;
   audit::Signer signer_;
-  LogFile file_;
+  Descriptor file_;
   std::mutex mutex_;  // Guards the members below.
   AuditHead head_ = audit::empty_log_head();
   std::uint64_t size_ = 0;
@@ -199,7 +192,7 @@ AuditHead AuditLog::sync() {
 }
 
 AuditVerdict verify_audit_log(const std::filesystem::path& path, std::span<const AuditHead> heads) {
-  const auto is_being_written = [&] { return !LogFile(path, O_RDONLY | O_NONBLOCK).lock(LOCK_SH); };
+  const auto is_being_written = [&] { return !try_lock_log(Descriptor::open(path, O_RDONLY | O_NONBLOCK), LOCK_SH); };
   AuditVerdict verdict{audit::empty_log_head(), 0, {}, is_being_written()};
   const auto damage = [&](const std::string& what) {
     return Error(ErrorCode::kCorrupt, what, fmt::format("{}:{}", path.string(), verdict.head.records + 1));

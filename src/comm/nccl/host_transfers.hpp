@@ -43,8 +43,8 @@ class HostTransfers {
   Communicator* hosts_;
   OperationBook* operations_;
   std::unique_ptr<StagingPath> path_;  ///< Created on first use, because it pins memory.
-  std::map<std::pair<Rank, bool>, std::deque<QueuedTransfer>>
-      queues_;  ///< One FIFO queue for each partner and direction.
+  /// One FIFO queue for each partner and direction.
+  std::map<std::pair<Rank, bool>, std::deque<QueuedTransfer>> queues_;
 };
 
 }  // namespace concerto

@@ -62,8 +62,8 @@ LockFile lock_control_path(const std::filesystem::path& named) {
 }
 
 void require_replaceable_path(const std::filesystem::path& named) {
-  const std::optional<FoundJob> present =
-      try_read_control_file(named);  // Read first, because its job may remove it meanwhile.
+  // Read the file first, because its job may remove it meanwhile.
+  const std::optional<FoundJob> present = try_read_control_file(named);
   struct stat facts {};
   if (::lstat(named.c_str(), &facts) != 0) return;  // The later write reports any problem with the path.
   if (present ? present->is_stale : S_ISREG(facts.st_mode) && facts.st_size == 0) return;
