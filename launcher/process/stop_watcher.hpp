@@ -28,8 +28,6 @@ class StopWatcher {
   /// `run_guarded` leaves them.
   StopWatcher(const Descriptor& guard, ExitOptions ending);
   ~StopWatcher() { dismiss(); }
-  StopWatcher(const StopWatcher&) = delete;
-  StopWatcher& operator=(const StopWatcher&) = delete;
 
   /// Waits up to `limit` for one of these signals or a hang-up of the guard, and returns true if one occurred.
   [[nodiscard]] bool is_stopped_within(std::chrono::milliseconds limit) const;

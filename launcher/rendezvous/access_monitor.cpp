@@ -2,7 +2,6 @@
 #include "rendezvous/access_monitor.hpp"
 
 #include <algorithm>
-#include <condition_variable>
 #include <utility>
 
 #include <fmt/format.h>
@@ -10,16 +9,12 @@
 #include "concerto/comm/roles.hpp"
 #include "concerto/comm/run_keys.hpp"
 
+#include "http/periodic_task.hpp"
+
 namespace concerto {
 namespace {
 
 constexpr std::chrono::milliseconds kAccessPollInterval{200};
-
-void sleep_one_poll_interval(const std::stop_token& stop) {
-  std::mutex mutex;
-  std::unique_lock lock(mutex);
-  std::condition_variable_any().wait_for(lock, stop, kAccessPollInterval, [] { return false; });
-}
 
 }  // namespace
 
@@ -44,13 +39,14 @@ void AccessMonitor::schedule_write(WallTime time, ScheduledWrite due) {
 
 void AccessMonitor::run(Store& store, Revision after, const std::stop_token& stop) {
   auto watch = store.watch(run_keys::kAll, after);
-  for (; !watch && !stop.stop_requested(); sleep_one_poll_interval(stop)) watch = store.watch(run_keys::kAll, after);
+  for (; !watch && !stop.stop_requested(); serve::sleep_unless_stopped(kAccessPollInterval, stop))
+    watch = store.watch(run_keys::kAll, after);
   if (!watch) return;
   const std::stop_callback interrupt(stop, [&watch] { watch.value()->interrupt(); });
   while (!stop.stop_requested()) {
     auto batch = watch.value()->next(kAccessPollInterval);
     if (!batch) {
-      sleep_one_poll_interval(stop);
+      serve::sleep_unless_stopped(kAccessPollInterval, stop);
       continue;
     }
     handle_events(store, std::move(batch).value().events);

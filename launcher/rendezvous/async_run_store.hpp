@@ -48,8 +48,6 @@ class AsyncRunStore {
   AsyncRunStore(Store& store, Revision job_revision, Admission admit);
   /// Drops pending requests, and waits for the calls that are in progress.
   ~AsyncRunStore();
-  AsyncRunStore(const AsyncRunStore&) = delete;
-  AsyncRunStore& operator=(const AsyncRunStore&) = delete;
 
   void read(const ReadRun& what);
   void create(const CreateKey& what);

@@ -32,11 +32,6 @@ DuplicateLeaderCheck::DuplicateLeaderCheck(std::string rendezvous, std::string o
         }
       }) {}
 
-DuplicateLeaderCheck::~DuplicateLeaderCheck() {
-  stop();
-  thread_.join();
-}
-
 void DuplicateLeaderCheck::stop() {
   const std::lock_guard lock(mutex_);
   is_stopped_ = true;

@@ -26,9 +26,7 @@ class DuplicateLeaderCheck {
   DuplicateLeaderCheck(std::string rendezvous, std::string own_fingerprint, std::chrono::milliseconds every,
                        std::function<void(const std::string&)> found);
   /// Waits for a check that is in progress.
-  ~DuplicateLeaderCheck();
-  DuplicateLeaderCheck(const DuplicateLeaderCheck&) = delete;
-  DuplicateLeaderCheck& operator=(const DuplicateLeaderCheck&) = delete;
+  ~DuplicateLeaderCheck() { stop(); }
   /// Ends the checks, without waiting for one that is in progress.
   void stop();
 
@@ -36,7 +34,7 @@ class DuplicateLeaderCheck {
   std::mutex mutex_;
   std::condition_variable changed_;
   bool is_stopped_ = false;
-  std::thread thread_;
+  std::jthread thread_;
 };
 
 }  // namespace concerto

@@ -117,11 +117,11 @@ void JobRecovery::handle_signal(int number, Tick now) {
   });
   const bool is_drained = options_.leaves_on_sigterm && number == SIGTERM;
   const bool is_finishing = view_.is_past_training() && !supervisor_->is_stopping() && !supervisor_->is_guest();
+  const int status = ExitStatus{.is_signal = true, .value = number}.code();
   if (leave_) {
-    const ExitStatus status{.is_signal = true, .value = number};
     const std::string words =
         fmt::format("interrupted by {} before the workers on this node had left the job", signal_name(number));
-    supervisor_->withdraw(launcher_failure(options_.node, status.code(), words), now);
+    supervisor_->withdraw(launcher_failure(options_.node, status, words), now);
   } else if (is_drained && is_finishing) {
     leave_ = {.signal = number, .request = {}, .refusal = {}};
     supervisor_->notice(
@@ -130,7 +130,7 @@ void JobRecovery::handle_signal(int number, Tick now) {
     leave_ = {.signal = number,
               .request = {},
               .refusal = {},
-              .status = is_drained ? ExitStatus{.is_signal = true, .value = number}.code() : 0,
+              .status = is_drained ? status : 0,
               .not_before = is_drained && supervisor_->is_first_remaining() ? now + kFirstLeavesAfter : now};
     options_.joining_workers = 0;
     supervisor_->notice(
@@ -376,7 +376,7 @@ void JobRecovery::kill_non_members(Tick now) {
 
 void JobRecovery::kill_stuck_workers(Tick now) {
   const std::optional<Roster>& roster = view_.roster();
-  if (!roster || !view_.has_begun()) return;
+  if (!roster) return;
   if (!startup_duration_ && view_.has_started_training()) startup_duration_ = now - began_at_;
   const bool is_open = roster->stage == RunStage::kTraining && !supervisor_->is_store_away();
   open_since_ = is_open ? std::optional(open_since_.value_or(now)) : std::nullopt;
@@ -413,7 +413,7 @@ std::string JobRecovery::stuck_reason(const LocalWorker& local, Tick now) {
 
 void JobRecovery::fail_without_members(Tick now) {
   const std::optional<Roster>& roster = view_.roster();
-  if (!roster || !view_.has_begun() || view_.is_done()) return;
+  if (!roster || view_.is_done()) return;
   const WorkerAssignment* last = nullptr;
   for (const RosterMember& member : roster->members) {
     const auto found = view_.worker_assignments().find(member.rank);
