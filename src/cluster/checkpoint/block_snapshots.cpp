@@ -161,7 +161,7 @@ void BlockSnapshots::answer(std::uint32_t epoch, BlockId subject, std::span<cons
 }
 
 std::vector<SnapshotTable> BlockSnapshots::snapshot_tables(Side side, RowIndex rows) const {
-  const std::string name = side == Side::kUsers ? "users" : "items";
+  const std::string name = side_name(side);
   std::vector<SnapshotTable> tables = {{name, rows, setup_.options.rank}};
   if (setup_.options.objective.biases) tables.push_back({name + ".biases", rows, 1});
   if (setup_.options.traits().has_row_rates) tables.push_back({name + ".rates", rows, 1});

@@ -15,6 +15,7 @@
 #include <mutex>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "concerto/base/log.hpp"
@@ -63,7 +64,7 @@ class RunSnapshots final : public StateTaker {
   [[nodiscard]] std::optional<TrainingState> begin_together(const LoadedData& data, const RankShare& share,
                                                             RankSteps& steps, const NeededUsers& needed = {});
   /// Begins on a joining worker, given the `origin()` of an initial worker. Accesses no files.
-  void begin_late(SnapshotOrigin origin);
+  void begin_late(SnapshotOrigin origin) { origin_ = std::move(origin); }
   [[nodiscard]] const SnapshotOrigin& origin() const noexcept { return origin_; }
   /// Returns when this process last finished a checkpoint, in seconds since 1970, or 0 if it has not. Thread-safe.
   [[nodiscard]] std::int64_t last_finished() const noexcept { return last_finished_; }

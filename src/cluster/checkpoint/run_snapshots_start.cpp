@@ -142,10 +142,6 @@ std::optional<TrainingState> RunSnapshots::begin_together(const LoadedData& data
   return state;
 }
 
-void RunSnapshots::begin_late(SnapshotOrigin origin) {
-  origin_ = std::move(origin);
-}
-
 void RunSnapshots::broadcast_state(Rank root, const std::string& name, const NeededUsers& needed,
                                    std::optional<TrainingState>& state, RankSteps& steps) {
   std::string record = state ? encode_course(state->course) : "";
@@ -154,11 +150,11 @@ void RunSnapshots::broadcast_state(Rank root, const std::string& name, const Nee
   if (course && !state) state.emplace(*std::move(course), train_, options_, needed.has_value(), partitioned_side_);
   find_writers(steps);
   if (state) {
-    broadcast_state_rows(steps, root, *state, other_side(partitioned_side_),
-                         {0, state->of(other_side(partitioned_side_)).factors.rows()});
-    needed ? distribute_users(root, name, *needed, *state, steps)
-           : broadcast_state_rows(steps, root, *state, partitioned_side_,
-                                  {0, state->of(partitioned_side_).factors.rows()});
+    const auto broadcast_whole = [&](Side side) {
+      broadcast_state_rows(steps, root, *state, side, {0, state->of(side).factors.rows()});
+    };
+    broadcast_whole(other_side(partitioned_side_));
+    needed ? distribute_users(root, name, *needed, *state, steps) : broadcast_whole(partitioned_side_);
   }
   restart_interval(sequence_number(state ? state->course.epoch : 0, true));
 }

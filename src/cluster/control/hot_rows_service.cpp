@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "cluster/exchange/gathered_values.hpp"
 #include "cluster/exchange/rank_steps.hpp"
 #include "cluster/metrics/hot_rows_facts.hpp"
 #include "cluster/metrics/replication_facts.hpp"
@@ -56,11 +57,7 @@ class HotRowsService final : public RunService {
   void gather(RankSteps& steps, const Roster&, ReplicationFacts& facts) const override {
     facts.hot_rows = observed_;
     if (std::ranges::none_of(plan_.blocks, &ReplicatedBlock::is_hot)) return;
-    std::vector<HotRowsFacts> all(steps.ranks(), observed_);
-    std::vector<GatherBlock> places;
-    places.reserve(steps.ranks());
-    for (Rank r = 0; r < steps.ranks(); ++r) places.push_back({r, r * sizeof observed_, sizeof observed_});
-    steps.all_gather(std::as_writable_bytes(std::span(all)), places);
+    std::vector<HotRowsFacts> all = all_gather_values(steps, observed_);
     all.erase(all.begin() + steps.rank());
     for (const HotRowsFacts& theirs : all) {
       for (std::size_t side = 0; side < theirs.size(); ++side) {

@@ -100,8 +100,7 @@ std::optional<BlockStep> AsynchronousNode::hot_step_before(const BlockStep& step
 // ---- What a step may read ----
 
 Side AsynchronousNode::reads(const BlockStep& step) const noexcept {
-  if (options_.is_adding) return Side::kItems;
-  return step.table == Side::kItems ? Side::kUsers : Side::kItems;
+  return options_.is_adding ? Side::kItems : other_side(step.table);
 }
 
 SweepClock AsynchronousNode::need(const BlockStep& step) const noexcept {

@@ -110,9 +110,6 @@ class AsynchronousTrainer::Impl {
   };
 
   [[nodiscard]] static std::size_t index(Side side) noexcept { return static_cast<std::size_t>(side); }
-  [[nodiscard]] static Side opposite_side(Side side) noexcept {
-    return side == Side::kUsers ? Side::kItems : Side::kUsers;
-  }
   [[nodiscard]] BlockStates& states(Side side) const noexcept { return *sides_[index(side)].states; }
   [[nodiscard]] BlockStates& states_of(BlockId block) const noexcept { return states(plan_.blocks[block].table); }
   [[nodiscard]] bool uses_sgd() const noexcept { return !options_.traits().solves_rows; }

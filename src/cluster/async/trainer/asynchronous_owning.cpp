@@ -112,7 +112,7 @@ void AsynchronousTrainer::Impl::restore(BlockId block, const TableState& from) {
 void AsynchronousTrainer::Impl::recompute(Side side, std::span<const BlockId> blocks) {
   const std::vector<RowRange> rows = plan_.rows_of(blocks, side);
   RowStore& target = states(side).store();
-  const LostRowSolver lost(backend_, data_, options_, side, states(opposite_side(side)).store(),
+  const LostRowSolver lost(backend_, data_, options_, side, states(other_side(side)).store(),
                            *sides_[index(side)].priors);
   lost.solve(rows, target.factors());
   lost.estimate_rates(rows, target.rates());

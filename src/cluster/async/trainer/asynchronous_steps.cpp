@@ -94,7 +94,7 @@ std::vector<float> AsynchronousTrainer::Impl::small_positive_rows(BlockId block)
 }
 
 void AsynchronousTrainer::Impl::prepare_solving(const BlockStep& step, const Replicator& replicator) {
-  BlockStates& fixed = states(opposite_side(step.table));
+  BlockStates& fixed = states(other_side(step.table));
   if (step.has_deadline && (step.clock > 1 || step.table == Side::kUsers) && starts_positive()) {
     for (const BlockId b : fixed.blocks()) {
       if (replicator.clock(b) == 0) fixed.lend(b, small_positive_rows(b));
@@ -137,7 +137,7 @@ void AsynchronousTrainer::Impl::run(const BlockStep& step) {
 }
 
 RowSweep& AsynchronousTrainer::Impl::sweep_of(const BlockStep& step) {
-  const Side fixed = opposite_side(step.table);
+  const Side fixed = other_side(step.table);
   const auto put_in = [this](RowRange rows) { return active_sweep_.sweep->update(rows, 1.0F); };
   if (!active_sweep_.is_current || !std::ranges::all_of(std::exchange(active_sweep_.taken_out, {}), put_in)) {
     active_sweep_.sweep.reset();  // Destroy the old sweep first, so that the new one can reuse its memory.

@@ -40,7 +40,7 @@ CompressedMatrix select_rows(const Dataset& data, Side side, std::span<const Row
                              const CompressedRows& held) {
   const RowLengths lengths = data.lengths(side);
   if (held.entries() == 0 && are_whole_chunks(rows, lengths.rows)) return data.rows(side, rows);
-  const RowIndex columns = data.lengths(side == Side::kUsers ? Side::kItems : Side::kUsers).rows;
+  const RowIndex columns = data.lengths(other_side(side)).rows;
   CompressedMatrix selected{lengths.rows, columns, kept_offsets(lengths, rows), {}, {}};
   selected.columns.resize(selected.offsets.back());
   if (data.has_values()) selected.values.resize(selected.offsets.back());

@@ -22,8 +22,8 @@ constexpr double kFreeChanges = 3.0;              ///< The number of changes bef
 constexpr double kSecondsToForgetAChange = 1200.0;
 constexpr double kMaxReportAgeSeconds = 5.0;
 constexpr double kSweepsToApplyChange = 2.0;
-constexpr double kStrongFinishBudget =
-    0.25;  ///< The time that a strong finish may add, as a fraction of the time so far.
+/// The time that a strong finish may add, as a fraction of the time so far.
+constexpr double kStrongFinishBudget = 0.25;
 constexpr double kNotableDrift = 0.02;
 constexpr double kNotableRise = 0.05;  ///< A relative increase of the loss.
 constexpr double kNotableFall = 1e-4;
@@ -38,7 +38,7 @@ constexpr TableLevel kStrongLevel{Level::kStrong, 0};
 constexpr TableLevel kEventualLevel{Level::kEventual, 0};
 
 const char* factor_matrix_name(std::size_t table) {
-  return static_cast<Side>(table) == Side::kItems ? "items" : "users";
+  return side_name(static_cast<Side>(table));
 }
 
 std::string format_short_duration(double seconds) {
