@@ -16,12 +16,6 @@ using Hour = HourlyCounts::Hour;
 /// Activity below this fraction of the usual rate does not count as a continuation of the log.
 constexpr double kMinActivityFraction = 0.05;
 
-void add_lines(Hour& hour, const Hour& more) {
-  const std::uint64_t lines = hour.lines + more.lines;
-  if (more.seconds > hour.seconds) hour = more;
-  hour.lines = lines;
-}
-
 }  // namespace
 
 class HourlyCounts::Collector {
@@ -31,7 +25,9 @@ class HourlyCounts::Collector {
     if (more.seconds < -kOrigin) return;
     const auto number = static_cast<std::int64_t>((more.seconds + kOrigin) / 3600.0);
     if (number != number_) current_ = &hours_[number_ = number];
-    add_lines(*current_, more);
+    const std::uint64_t lines = current_->lines + more.lines;
+    if (more.seconds > current_->seconds) *current_ = more;
+    current_->lines = lines;
   }
   [[nodiscard]] std::vector<Hour> hours() const {
     std::vector<Hour> all;
