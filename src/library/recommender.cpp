@@ -18,7 +18,6 @@
 #include "recommend/adjust/cold_share.hpp"
 #include "recommend/cold_rows.hpp"
 #include "recommend/histories.hpp"
-#include "recommend/update/from_events.hpp"
 #include "recommend/update/removal.hpp"
 #include "recommend/update/update.hpp"
 #include "setup/data/sources/prepared_source.hpp"

@@ -9,11 +9,38 @@
 #include "concerto/base/error.hpp"
 
 #include "recommend/histories.hpp"
+#include "setup/data/sources/entry_files.hpp"
 #include "setup/data/sources/large_entries.hpp"
 #include "setup/data/sources/prepared_source.hpp"
 #include "setup/data/sources/user_items.hpp"
 
 namespace concerto {
+namespace {
+
+/// Returns the rows of the selected items. Throws Error{kBadInput}, naming the responsible option, if none is left.
+std::vector<RowIndex> choose_items(const Model& model, const ItemChoice& choice, IdFiles& files, const Log& log) {
+  const bool has_two_lists = !choice.items_file.empty() && !choice.exclude_items_file.empty();
+  const auto read = [&](const std::string& file) {
+    IdList list = files.read(file, Side::kItems, has_two_lists);
+    log_unknown_ids(file, {}, list.match, log);
+    return std::move(list.rows);
+  };
+  std::vector<RowIndex> items = choice.items_file.empty() ? model.item_ids.used_rows() : read(choice.items_file);
+  if (items.empty()) {
+    throw Error(ErrorCode::kBadInput,
+                "the model knows none of the items in this file; write the ids as in the training data",
+                "--items-file " + choice.items_file);
+  }
+  if (!choice.exclude_items_file.empty()) {
+    const std::vector<RowIndex> excluded = read(choice.exclude_items_file);
+    std::erase_if(items, [&](RowIndex item) { return std::ranges::binary_search(excluded, item); });
+    if (items.empty()) throw Error(ErrorCode::kBadInput, "no items are left to recommend", "--exclude-items-file");
+  }
+  drop_rare_items(model, choice.min_count, fmt::format("--min-count {}", choice.min_count), items);
+  return items;
+}
+
+}  // namespace
 
 Catalog::Catalog(Model model, std::uint32_t rank)
     : model_(std::move(model)),
@@ -180,6 +207,14 @@ void check_excluded(const std::string& name, const HeldOut& pairs, const Model& 
   log_known_fraction(name, pairs, "the model", log);
   if (!model.seen && !include_seen && !recommends_repeats(model))
     check_covers_training_data(name, pairs.known.view(), model, false, pool, log);
+}
+
+void drop_rare_items(const Model& model, std::uint32_t min_count, const std::string& option,
+                     std::vector<RowIndex>& items) {
+  if (min_count <= 1) return;
+  require_item_counts(model, option);
+  std::erase_if(items, [&](RowIndex item) { return model.item_counts[item] < min_count; });
+  if (items.empty()) throw Error(ErrorCode::kBadInput, "no items are left to recommend", option);
 }
 
 }  // namespace concerto

@@ -20,12 +20,19 @@
 #include "concerto/model/model.hpp"
 
 #include "data/timeline/timeline.hpp"
-#include "recommend/items/item_choice.hpp"
+#include "recommend/items/id_files.hpp"
 #include "recommend/items/item_table.hpp"
 #include "recommend/items/popular_items.hpp"
 #include "setup/data/overlaps.hpp"
 
 namespace concerto {
+
+/// The item options of `recommend` and `similar`.
+struct ItemChoice {
+  std::string items_file;          ///< A file of the allowed items. If empty, all items with factors are allowed.
+  std::string exclude_items_file;  ///< A file of items to leave out, or empty.
+  std::uint32_t min_count = 1;     ///< The minimum number of training interactions of an item.
+};
 
 /// The options of `recommend` and `serve` that apply to every list. Copies share `has_warned`, so that a server warns
 /// only once that no seen items are excluded.
@@ -57,9 +64,9 @@ class Catalog {
   /// Constructs the catalog of `model`, and calls `apply` with `rules`.
   Catalog(Model model, std::uint32_t rank, const ListRules& rules, const Log& log, const Catalog* before = nullptr);
 
-  /// Reads the files that `rules` names, and applies the rules. Throws the errors of `choose_items` and
-  /// `load_with_id_maps`. If `before` is given, it must have the same model and rules, and large files that are
-  /// unchanged are not read again.
+  /// Reads the files that `rules` names, and applies the rules. Throws Error{kBadInput} if no item is left, and
+  /// the errors of `load_with_id_maps`. If `before` is given, it must have the same model and rules, and large files
+  /// that are unchanged are not read again.
   void apply(const ListRules& rules, IdFiles& files, const Log& log, const Catalog* before = nullptr);
   /// Sets the table of item attributes. `table` may be null.
   void set_table(std::shared_ptr<const ItemTable> table);
@@ -134,5 +141,10 @@ class Catalog {
 /// seen items, warns unless they are the training data.
 void check_excluded(const std::string& name, const HeldOut& pairs, const Model& model, bool include_seen,
                     ThreadPool& pool, const MismatchReporter& log);
+
+/// Removes the items with fewer than `min_count` training interactions. Throws Error{kBadInput}, naming `option`, if
+/// none is left.
+void drop_rare_items(const Model& model, std::uint32_t min_count, const std::string& option,
+                     std::vector<RowIndex>& items);
 
 }  // namespace concerto

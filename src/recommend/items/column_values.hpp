@@ -3,15 +3,25 @@
 
 #include <mutex>
 #include <optional>
+#include <span>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
 #include "data/features/column_numbers.hpp"
-#include "recommend/items/category_paths.hpp"
+#include "data/features/feature_table.hpp"
 #include "recommend/items/item_filter.hpp"
 
 namespace concerto {
+
+/// How a column writes lists and category paths, such as "Home > Lights, Sale" or "Home/Lights".
+struct CellSyntax {
+  CellSyntax(const FeatureColumn& column, RowIndex rows);
+
+  char level_mark = '\0';  ///< The separator between the levels of a path, or 0 if the column has no paths.
+  char separator = '|';    ///< The separator between the elements of a list.
+};
 
 /// A cell matches these values: its whole text, each element of a list, each level of a path, and each prefix of a
 /// path, with or without the root that all paths share. Thread-safe.

@@ -1,6 +1,4 @@
-// Updates a model from an event store (see from_events.hpp).
-#include "recommend/update/from_events.hpp"
-
+// Updates a model from an event store (see `updated_from_events` in update.hpp).
 #include <algorithm>
 #include <cmath>
 #include <ctime>
@@ -19,6 +17,7 @@
 #include "recommend/update/aging.hpp"
 #include "recommend/update/known_input.hpp"
 #include "recommend/update/removal.hpp"
+#include "recommend/update/update.hpp"
 #include "setup/json_text.hpp"
 #include "setup/provenance.hpp"
 
