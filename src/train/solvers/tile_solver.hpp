@@ -53,8 +53,8 @@ void for_each_item(const TileInputs& inputs, std::size_t count, const Visit& vis
     for (std::size_t k = begin; k < end; ++k) visit(static_cast<RowIndex>(k));
   };
   ThreadPool* const pool = inputs.backend->host_threads();
-  pool != nullptr&& count > kItemsOfTask ? pool->parallel_for(count, kItemsOfTask, visit_range)
-                                         : visit_range(0, count, 0);
+  if (pool == nullptr || count <= kItemsOfTask) return visit_range(0, count, 0);
+  pool->parallel_for(count, kItemsOfTask, visit_range);
 }
 
 /// Adds up the workers' partial sums in worker order. `parts` holds them back to back, and `totals` may alias the first

@@ -31,82 +31,78 @@ void blend_directions(std::span<const float> prior, std::size_t interactions, st
 
 class SoftmaxFoldIn {
  public:
-  SoftmaxFoldIn(Backend& backend, const FixedItems& fixed, const Objective& objective);
-  FactorTable operator()(Backend& backend, const CompressedRows& histories, const FactorTable* prior) const;
+  SoftmaxFoldIn(Backend& backend, const FixedItems& fixed, const Objective& objective)
+      : items_(fixed),
+        terms_{Side::kUsers, static_cast<float>(objective.temperature), static_cast<float>(objective.balance),
+               static_cast<float>(objective.popularity)} {
+    const RowIndex items = fixed.trained_rows;
+    // Rows are in random order, so the first ones are a random sample.
+    std::vector<RowIndex> first(std::min(items, kMostCandidates));
+    std::iota(first.begin(), first.end(), RowIndex{0});
+    const FactorTable candidates = items_.rows(first);
+    std::vector<EntryIndex> offsets{0};
+    for (const RowIndex row : first) {
+      const bool is_used = std::ranges::any_of(candidates.row(row), [](float value) { return value != 0.0F; });
+      offsets.push_back(offsets.back() + (is_used && !std::ranges::binary_search(fixed.cold_rows, row) ? 1 : 0));
+    }
+    DrawPlan plan = plan_draw({candidates.rows(), offsets}, Side::kItems, items, kNegatives, 0, 0);
+    for (float& weight : plan.pool_weights) weight *= static_cast<float>(items) / static_cast<float>(first.size());
+    const auto table = upload_fp32_table(candidates, backend);
+    samples_ = backend.read_negatives(
+        *backend.draw_negatives(plan.draw(*table, Side::kItems, kNegatives, terms_.temperature)));
+  }
+
+  FactorTable operator()(Backend& backend, const CompressedRows& histories, const FactorTable* prior) const {
+    FactorTable users({histories.rows, samples_.anchors.rank(), false});
+    std::vector<std::vector<RowIndex>> groups(samples_.anchors.rows());
+    for (RowIndex user = 0; user < histories.rows; ++user) {
+      if (histories.count(user) > 0) groups[nearest_anchor(histories, user)].push_back(user);
+    }
+    for (RowIndex anchor = 0; anchor < groups.size(); ++anchor) {
+      if (!groups[anchor].empty()) solve_group(backend, histories, anchor, groups[anchor], users);
+    }
+    for (RowIndex user = 0; prior != nullptr && user < histories.rows; ++user) {
+      if (histories.count(user) > 0) blend_directions(prior->row(user), histories.count(user), users.row(user));
+    }
+    return users;
+  }
 
  private:
-  [[nodiscard]] RowIndex nearest_anchor(const CompressedRows& histories, RowIndex user) const;
+  [[nodiscard]] RowIndex nearest_anchor(const CompressedRows& histories, RowIndex user) const {
+    const FactorTable items = items_.rows(histories.row_columns(user));
+    std::vector<float> sum(items.rank());
+    for (RowIndex k = 0; k < items.rows(); ++k) {
+      const float weight = histories.value(histories.offsets[user] + k);
+      for (std::size_t c = 0; c < sum.size(); ++c) sum[c] += weight * items.row(k)[c];
+    }
+    std::vector<float> scores(samples_.anchors.rows());
+    for (RowIndex a = 0; a < scores.size(); ++a)
+      scores[a] = std::inner_product(sum.begin(), sum.end(), samples_.anchors.row(a).begin(), 0.0F);
+    return static_cast<RowIndex>(std::ranges::max_element(scores) - scores.begin());
+  }
+
   void solve_group(Backend& backend, const CompressedRows& histories, RowIndex anchor, std::span<const RowIndex> group,
-                   FactorTable& users) const;
+                   FactorTable& users) const {
+    CompressedMatrix entries = gather_rows(histories, group);
+    NegativeSamples sample{FactorTable({1, users.rank(), false}), gather_rows(samples_.lists.view(), {&anchor, 1})};
+    const auto fixed = upload_fp32_table(items_.rows(compact_columns({&entries, &sample.lists})), backend);
+    const auto ratings = backend.load_ratings(entries.view());
+    const auto negatives = backend.load_negatives(std::move(sample));
+    FactorTable solved({entries.rows, users.rank(), false});
+    const auto target = create_fp32_table(solved.shape(), backend);
+    SoftmaxStep step{ratings.get(), fixed.get(), negatives.get(), target.get(), {0, entries.rows}, terms_};
+    for (const float rate : rates_from_zero()) {
+      step.terms.rate = rate;
+      backend.softmax_step(step);
+    }
+    backend.read_rows(*target, {0, entries.rows}, solved);
+    for (RowIndex k = 0; k < entries.rows; ++k) users.copy_rows(solved, {k, k + 1}, group[k]);
+  }
 
   FixedItems items_;
   SoftmaxTerms terms_;
   NegativeSamples samples_;
 };
-
-SoftmaxFoldIn::SoftmaxFoldIn(Backend& backend, const FixedItems& fixed, const Objective& objective)
-    : items_(fixed),
-      terms_{Side::kUsers, static_cast<float>(objective.temperature), static_cast<float>(objective.balance),
-             static_cast<float>(objective.popularity)} {
-  const RowIndex items = fixed.trained_rows;
-  // Rows are in random order, so the first ones are a random sample.
-  std::vector<RowIndex> first(std::min(items, kMostCandidates));
-  std::iota(first.begin(), first.end(), RowIndex{0});
-  const FactorTable candidates = items_.rows(first);
-  std::vector<EntryIndex> offsets{0};
-  for (const RowIndex row : first) {
-    const bool is_used = std::ranges::any_of(candidates.row(row), [](float value) { return value != 0.0F; });
-    offsets.push_back(offsets.back() + (is_used && !std::ranges::binary_search(fixed.cold_rows, row) ? 1 : 0));
-  }
-  DrawPlan plan = plan_draw({candidates.rows(), offsets}, Side::kItems, items, kNegatives, 0, 0);
-  for (float& weight : plan.pool_weights) weight *= static_cast<float>(items) / static_cast<float>(first.size());
-  const auto table = upload_fp32_table(candidates, backend);
-  samples_ =
-      backend.read_negatives(*backend.draw_negatives(plan.draw(*table, Side::kItems, kNegatives, terms_.temperature)));
-}
-
-RowIndex SoftmaxFoldIn::nearest_anchor(const CompressedRows& histories, RowIndex user) const {
-  const FactorTable items = items_.rows(histories.row_columns(user));
-  std::vector<float> sum(items.rank());
-  for (RowIndex k = 0; k < items.rows(); ++k) {
-    const float weight = histories.value(histories.offsets[user] + k);
-    for (std::size_t c = 0; c < sum.size(); ++c) sum[c] += weight * items.row(k)[c];
-  }
-  std::vector<float> scores(samples_.anchors.rows());
-  for (RowIndex a = 0; a < scores.size(); ++a)
-    scores[a] = std::inner_product(sum.begin(), sum.end(), samples_.anchors.row(a).begin(), 0.0F);
-  return static_cast<RowIndex>(std::ranges::max_element(scores) - scores.begin());
-}
-
-void SoftmaxFoldIn::solve_group(Backend& backend, const CompressedRows& histories, RowIndex anchor,
-                                std::span<const RowIndex> group, FactorTable& users) const {
-  CompressedMatrix entries = gather_rows(histories, group);
-  NegativeSamples sample{FactorTable({1, users.rank(), false}), gather_rows(samples_.lists.view(), {&anchor, 1})};
-  const auto fixed = upload_fp32_table(items_.rows(compact_columns({&entries, &sample.lists})), backend);
-  const auto ratings = backend.load_ratings(entries.view());
-  const auto negatives = backend.load_negatives(std::move(sample));
-  FactorTable solved({entries.rows, users.rank(), false});
-  const auto target = create_fp32_table(solved.shape(), backend);
-  step_from_zero(backend, {ratings.get(), fixed.get(), negatives.get(), target.get(), {0, entries.rows}, terms_});
-  backend.read_rows(*target, {0, entries.rows}, solved);
-  for (RowIndex k = 0; k < entries.rows; ++k) users.copy_rows(solved, {k, k + 1}, group[k]);
-}
-
-FactorTable SoftmaxFoldIn::operator()(Backend& backend, const CompressedRows& histories,
-                                      const FactorTable* prior) const {
-  FactorTable users({histories.rows, samples_.anchors.rank(), false});
-  std::vector<std::vector<RowIndex>> groups(samples_.anchors.rows());
-  for (RowIndex user = 0; user < histories.rows; ++user) {
-    if (histories.count(user) > 0) groups[nearest_anchor(histories, user)].push_back(user);
-  }
-  for (RowIndex anchor = 0; anchor < groups.size(); ++anchor) {
-    if (!groups[anchor].empty()) solve_group(backend, histories, anchor, groups[anchor], users);
-  }
-  for (RowIndex user = 0; prior != nullptr && user < histories.rows; ++user) {
-    if (histories.count(user) > 0) blend_directions(prior->row(user), histories.count(user), users.row(user));
-  }
-  return users;
-}
 
 }  // namespace
 

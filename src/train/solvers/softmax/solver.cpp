@@ -135,13 +135,6 @@ std::unique_ptr<Buffer> draw_negatives(Backend& backend, const TrainOptions& opt
       plan.draw(*fixed.table, fixed.side, negatives, static_cast<float>(temperature_of(options, epoch))));
 }
 
-void step_from_zero(Backend& backend, SoftmaxStep step) {
-  for (const float rate : rates_from_zero()) {
-    step.terms.rate = rate;
-    backend.softmax_step(step);
-  }
-}
-
 void SoftmaxSolver::constrain(Side side, bool is_warm, std::span<float> row) const {
   const std::span<float> direction = row.first(row.size() - 1);
   const double length = std::sqrt(std::inner_product(direction.begin(), direction.end(), direction.begin(), 0.0));

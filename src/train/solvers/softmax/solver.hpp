@@ -44,8 +44,4 @@ class SoftmaxSolver final : public RowSolver {
                                                      const FixedSide& fixed, std::uint32_t epoch,
                                                      std::uint32_t part = 0, std::uint32_t parts = 1);
 
-/// Computes rows from scratch with a fixed sequence of steps. The rows must be zero, and the learning rate in `step` is
-/// ignored.
-void step_from_zero(Backend& backend, SoftmaxStep step);
-
 }  // namespace concerto
