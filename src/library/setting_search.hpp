@@ -21,8 +21,8 @@ namespace concerto {
 struct SearchData {
   const Dataset& train;
   HeldOut& validation;
-  bool trains_on_validation =
-      true;               ///< Whether the validation set was split off the data that the final run trains on.
+  /// Whether the validation set was split off the data that the final run trains on.
+  bool trains_on_validation = true;
   ColumnNames columns{};  ///< The columns of the training file, which help to find the ids of feature files.
 };
 

@@ -252,8 +252,8 @@ tune::Plan plan_for(const Config& config, const ChoiceData& data, const Training
                           is_chosen_by_auto(config, "model.cold_share") && !config.data.has_validation();
   plan_own_counts(config, data, plan, log);
   plan.higher_is_better = metric_of_choice(config).higher_is_better();
-  if (!config.model.automatic)
-    plan.min_standard_errors = 0.0;  // model.loss = "auto" takes the better loss, however close.
+  // model.loss = "auto" takes the better loss, however close.
+  if (!config.model.automatic) plan.min_standard_errors = 0.0;
   return plan;
 }
 

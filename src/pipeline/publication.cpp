@@ -261,13 +261,9 @@ Publication judge_model_in_team(const TrainingSetup& setup, const Model& model, 
   const auto compare = [&](const Log& noting) {
     Comparison comparison;
     if (!outcome.test) return comparison;
-    const ComparisonInputs run{model.seen->trained.rows,
-                               *outcome.test,
-                               options.metrics,
-                               options.clip_to_range,
-                               engine.backend(),
-                               engine.pool(),
-                               own};
+    const CompressedRows& seen = model.seen->trained.rows;
+    const bool clips = options.clip_to_range;
+    const ComparisonInputs run{seen, *outcome.test, options.metrics, clips, engine.backend(), engine.pool(), own};
     team.run_together([&] { comparison = compare_with_previous(output.model, model, run, noting); });
     return comparison;
   };

@@ -89,8 +89,8 @@ class ListFiller {
       const std::size_t k = unfinished_.front();
       std::vector<RowIndex> closed = unavailable_items(k);
       if (closed.size() == items() || (catalog_.day_counting() && deeper_[k].top >= items())) continue;
-      if (catalog_.day_counting()) {  // Scores with own counts depend on what is excluded, so start again with a longer
-                                      // list.
+      if (catalog_.day_counting()) {
+        // Scores with own counts depend on what is excluded, so start again with a longer list.
         deepen(k);
         lists_[k] = {lists_[k].missing_factors, {}, {}, lists_[k].offset};
       } else {

@@ -60,8 +60,8 @@ struct SubjectFactors {
                                                     std::span<const ListRequest> requests);
 
 struct ItemList {
-  MissingFactors missing_factors =
-      MissingFactors::kNone;    ///< Unless this is `kNone`, the list is empty or the popularity fallback.
+  /// Unless this is `kNone`, the list is empty or the popularity fallback.
+  MissingFactors missing_factors = MissingFactors::kNone;
   std::vector<RowIndex> items;  ///< Best first. Equal scores are ordered by id.
   std::vector<float> scores;
   double offset = 0.0;  ///< The mean plus the user's bias, which must be added to every score.

@@ -121,20 +121,16 @@ class Search {
     return higher_is_better_ ? a > 1.003 * b : a < 0.9995 * b;
   }
 
-  /// Sets `score` by training a point for `epochs` epochs, or from an earlier identical trial. Returns false if the
-  /// time is up.
-  bool train(const Point& point, std::uint32_t epochs, double& score) {
+  /// Returns the score of a point after `epochs` epochs, by training it or from an earlier identical trial. Returns
+  /// nothing if the time is up.
+  std::optional<double> train(const Point& point, std::uint32_t epochs) {
     const auto known = std::ranges::find_if(
         outcome_.trials, [&](const Trial& trial) { return trial.point == point && trial.epochs == epochs; });
-    if (known != outcome_.trials.end()) {
-      score = known->score;
-      return true;
-    }
+    if (known != outcome_.trials.end()) return known->score;
     const std::optional<Trial> trial = score_(point, space_.at(point), epochs);
-    if (!trial) return false;
+    if (!trial) return std::nullopt;
     outcome_.trials.push_back(*trial);
-    score = trial->score;
-    return true;
+    return trial->score;
   }
 
   /// Returns the number of epochs for a trial that should get 1 / `share` of the full training. SGD and the softmax
@@ -154,9 +150,9 @@ class Search {
     for (std::uint32_t share = 3;; --share) {
       std::vector<std::pair<double, std::size_t>> ranked;
       for (std::size_t k = 0; k < points.size(); ++k) {
-        double score = 0.0;
-        if (!train(points[k], epochs_of(points[k], share), score)) return std::nullopt;
-        ranked.emplace_back(score, k);
+        const std::optional<double> score = train(points[k], epochs_of(points[k], share));
+        if (!score) return std::nullopt;
+        ranked.emplace_back(*score, k);
       }
       const double of_centre = ranked.front().first;
       std::ranges::stable_sort(ranked, [this](const auto& a, const auto& b) { return is_better(a.first, b.first); });
@@ -203,20 +199,19 @@ void apply_softmax_point(const Point& point, ModelConfig& model) {
 }
 
 void apply_squared_point(const Point& point, const DataShape& shape, Config& config) {
+  ModelConfig& model = config.model;
   const double penalty = typical_row_penalty(config, shape) * point.regularization;
-  if (config.model.alpha) {
-    config.model.alpha = round_setting(*config.model.alpha * point.weight);
-  } else if (config.model.unobserved_weight) {
-    config.model.unobserved_weight = round_setting(*config.model.unobserved_weight * point.weight);
+  if (model.alpha) {
+    model.alpha = round_setting(*model.alpha * point.weight);
+  } else if (model.unobserved_weight) {
+    model.unobserved_weight = round_setting(*model.unobserved_weight * point.weight);
   }
-  config.model.regularization_exponent =
-      round_setting(std::max(0.0, *config.model.regularization_exponent + point.exponent));
-  const double before = *config.model.regularization;
-  config.model.regularization =
-      round_setting(penalty / std::pow(typical_row_count(config, shape), *config.model.regularization_exponent));
-  if (config.model.biases && before > 0.0) {
-    config.model.bias_regularization =
-        round_setting(*config.model.bias_regularization * *config.model.regularization / before);
+  model.regularization_exponent = round_setting(std::max(0.0, *model.regularization_exponent + point.exponent));
+  const double before = *model.regularization;
+  model.regularization =
+      round_setting(penalty / std::pow(typical_row_count(config, shape), *model.regularization_exponent));
+  if (model.biases && before > 0.0) {
+    model.bias_regularization = round_setting(*model.bias_regularization * *model.regularization / before);
   }
 }
 
@@ -233,9 +228,7 @@ bool operator==(const Point& a, const Point& b) noexcept {
 Space make_search_space(const Config& config, const DataShape& shape) {
   Space space;
   space.shape = shape;
-  const auto is_open = [&](std::string_view key) {
-    return std::ranges::find(config.unnamed, key) != config.unnamed.end();
-  };
+  const auto is_open = [&](std::string_view key) { return std::ranges::count(config.unnamed, key) > 0; };
   space.with_rank = is_open("model.rank");
   space.with_epochs = loss_named(config.model.loss).is_annealed && is_open("solver.epochs");
   space.with_features = !config.data.item_features.empty() || !config.data.user_features.empty();
@@ -251,17 +244,17 @@ Space make_search_space(const Config& config, const DataShape& shape) {
 
 Config Space::at(const Point& point) const {
   Config config = bases[point.solver];
-  is_softmax(config) ? apply_softmax_point(point, config.model) : apply_squared_point(point, shape, config);
-  if (with_features)
-    config.model.feature_regularization =
-        round_setting(config.model.feature_regularization * point.feature_regularization);
-  if (with_features)
-    config.model.feature_strength = round_setting(config.model.feature_strength + point.feature_strength);
-  if (with_cold_scale) config.model.cold_scale = round_setting(config.model.cold_scale * point.cold_scale);
-  config.model.rank <<= point.rank_doublings;
+  ModelConfig& model = config.model;
+  is_softmax(config) ? apply_softmax_point(point, model) : apply_squared_point(point, shape, config);
+  if (with_features) {
+    model.feature_regularization = round_setting(model.feature_regularization * point.feature_regularization);
+    model.feature_strength = round_setting(model.feature_strength + point.feature_strength);
+  }
+  if (with_cold_scale) model.cold_scale = round_setting(model.cold_scale * point.cold_scale);
+  model.rank <<= point.rank_doublings;
   config.solver.epochs <<= point.epoch_doublings;
-  config.unnamed.clear();           // All settings now have explicit values.
-  config.model.defaults = "fixed";  // A saved configuration omits the keys that have their fixed defaults.
+  config.unnamed.clear();    // All settings now have explicit values.
+  model.defaults = "fixed";  // A saved configuration omits the keys that have their fixed defaults.
   return config;
 }
 

@@ -17,7 +17,19 @@
 
 namespace concerto {
 
-struct EvaluationResult;
+struct Baselines {
+  std::optional<MetricValues> popularity;
+  std::optional<MetricValues> item_to_item;
+  std::optional<MetricValues> recent_popularity;
+  std::optional<MetricValues> other_lists;
+  std::optional<MetricValues> own_most_frequent;
+};
+
+struct EvaluationResult {
+  MetricValues values;
+  Baselines baselines;
+  std::vector<PartMetrics> parts;  ///< Empty unless the test set has new users, cold users or cold items.
+};
 
 /// The inputs of an evaluation. All matrices use the model's row numbers.
 struct EvaluationTask {
@@ -42,20 +54,6 @@ struct EvaluationTask {
   const RawRatings* lines = nullptr;  ///< The raw test set. Its timestamps show whether the model was trained on it.
 
   [[nodiscard]] std::optional<CompressedRows> hidden() const { return excluded ? excluded->rows : trained; }
-};
-
-struct Baselines {
-  std::optional<MetricValues> popularity;
-  std::optional<MetricValues> item_to_item;
-  std::optional<MetricValues> recent_popularity;
-  std::optional<MetricValues> other_lists;
-  std::optional<MetricValues> own_most_frequent;
-};
-
-struct EvaluationResult {
-  MetricValues values;
-  Baselines baselines;
-  std::vector<PartMetrics> parts;  ///< Empty unless the test set has new users, cold users or cold items.
 };
 
 [[nodiscard]] bool has_ranking(const std::vector<Metric>& metrics);

@@ -69,7 +69,7 @@ RawRatings without_held_out(RawRatings history, const Model& model, ThreadPool& 
       settings.validation_period = *text;
   }
   const auto [test, validation] = held_out_splits(settings);
-  if ((!test && !validation)) return history;
+  if (!test && !validation) return history;
 
   DatasetOptions rules = history_rules(model, history);
   rules.min_item_entries = static_cast<std::uint32_t>(json_number(config, "/data/min_count").value_or(1.0));
@@ -333,29 +333,17 @@ Model model_with_extended_ids(const Model& old, const RawRatings& added) {
   return model;
 }
 
-/// Chooses the backend of an update. It stays on the CPU unless a GPU is requested or the update is large enough for
-/// one, because a GPU takes about a second to start.
-class UpdateBackend {
- public:
-  UpdateBackend(std::string name, const Objective& objective, ThreadPool& pool, const Log& log)
-      : name_(std::move(name)), objective_(objective), log_(log), backend_(make_cpu_backend(pool)) {}
-
-  [[nodiscard]] const std::shared_ptr<Backend>& chosen() const { return backend_; }
-  Backend& choose(const MemoryShape& shape, double work) {
-    const bool pays = name_ == "auto" && work >= backend_->work_per_second() && cuda_is_present();
-    if (!pays && !named_gpu(name_)) return *backend_;
-    Engine engine({.backend = name_, .threads = 1, .gather = "fp32"}, log_);  // A GPU backend may outlive this engine.
-    std::shared_ptr<Backend> other = engine.solving_backend(shape, objective_, "the update");
-    if (device_of(*other) != nullptr) backend_ = std::move(other);
-    return *backend_;
-  }
-
- private:
-  std::string name_;
-  Objective objective_;
-  const Log& log_;
-  std::shared_ptr<Backend> backend_;
-};
+/// Returns the GPU backend for an update if `name` requests one or the update is large enough for one, and `cpu`
+/// otherwise. A GPU takes about a second to start.
+std::shared_ptr<Backend> choose_update_backend(const std::string& name, const std::shared_ptr<Backend>& cpu,
+                                               const Objective& objective, const MemoryShape& shape, double work,
+                                               const Log& log) {
+  const bool pays = name == "auto" && work >= cpu->work_per_second() && cuda_is_present();
+  if (!pays && !named_gpu(name)) return cpu;
+  Engine engine({.backend = name, .threads = 1, .gather = "fp32"}, log);  // A GPU backend may outlive this engine.
+  const std::shared_ptr<Backend> other = engine.solving_backend(shape, objective, "the update");
+  return device_of(*other) != nullptr ? other : cpu;
+}
 
 }  // namespace
 
@@ -411,9 +399,12 @@ Model learn_interactions(const Model& old, const UpdateData& given, const std::s
   const CompressedRows item_lengths{by_user.column_count, by_user.rows, item_offsets, {}, {}};
   mark_used(model.user_ids, old.user_ids, by_user);
   mark_used(model.item_ids, old.item_ids, item_lengths);
-  UpdateBackend backend(given.backend, old.objective, pool, log);
-  auto [users, items] = compute_touched_rows(old, {before, added.view(), by_user, item_lengths},
-                                             std::bind_front(&UpdateBackend::choose, &backend));
+  std::shared_ptr<Backend> backend = make_cpu_backend(pool);
+  const auto backend_for = [&](const MemoryShape& shape, double work) -> Backend& {
+    backend = choose_update_backend(given.backend, backend, old.objective, shape, work, log);
+    return *backend;
+  };
+  auto [users, items] = compute_touched_rows(old, {before, added.view(), by_user, item_lengths}, backend_for);
   const std::array<std::size_t, 2> touched{users.rows.size(),
                                            items.rows.size() - std::ranges::count(items.rows, kNoRow)};
   // The timestamps are built only now, so that they are not in memory at the same time as the users' factors.
@@ -431,7 +422,7 @@ Model learn_interactions(const Model& old, const UpdateData& given, const std::s
              ": all items are new to the model; check that the ids are written as before, with any leading zeros");
   for (RowIndex item = 0; item < item_lengths.rows; ++item)
     model.item_counts.push_back(static_cast<std::uint32_t>(item_lengths.count(item)));
-  if (old.adjustments) adjust_update(model, old, dated, added.view(), users, backend.chosen(), pool);
+  if (old.adjustments) adjust_update(model, old, dated, added.view(), users, backend, pool);
   if (!counts.empty()) mutable_adjustments(model).set_own_counts(dated.by_user, std::move(counts));
   set_updated_users(model, old, users);
   for (const float value : all->values) {
