@@ -9,6 +9,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/little_endian.hpp"
 
+#include "base/codec/record.hpp"
 #include "model/model_files.hpp"
 
 namespace concerto {
@@ -59,28 +60,21 @@ RowReader reader_of(FactorTable table) {
 }
 
 void model::write_adjustments(const Adjustments& adjustments, const WriteBytes& write) {
-  std::vector<std::byte> out;
-  const auto put = [&out](const auto& values) {
-    append_numbers(out, std::uint64_t{values.size()});
-    append_array(out, values);
-  };
+  RecordEncoder out;
   const RepeatSettings& repeats = adjustments.repeats;
-  append_numbers(out, repeats.weight > 0.0 ? kAdjustmentsVersion : 1U);
-  if (repeats.weight > 0.0) append_numbers(out, repeats.weight, repeats.half_life, repeats.bestseller_weight);
-  append_numbers(out, adjustments.trend_half_life, adjustments.recency, adjustments.cold_share.value_or(-1.0));
-  put(adjustments.trend);
-  put(adjustments.recent);
-  put(adjustments.new_items);
-  append_numbers(out, std::uint64_t{adjustments.filtered_items.size()});
-  std::ranges::for_each(adjustments.filtered_items, put);
-  write(out);
+  out(repeats.weight > 0.0 ? kAdjustmentsVersion : 1U);
+  if (repeats.weight > 0.0) out(repeats.weight, repeats.half_life, repeats.bestseller_weight);
+  out(adjustments.trend_half_life, adjustments.recency, adjustments.cold_share.value_or(-1.0));
+  out(adjustments.trend, adjustments.recent, adjustments.new_items);
+  out.each(adjustments.filtered_items, [&out](const std::string& id) { out(id); });
+  write(std::move(out).bytes());
   if (adjustments.trained_items) write_packed_rows(*adjustments.trained_items, write);
 }
 
 Adjustments model::read_adjustments(std::span<const std::byte> image, const TableShape& items,
                                     const std::string& where) {
-  LittleEndianReader in(image);
-  const auto version = in.number<std::uint32_t>();
+  RecordDecoder in(image);
+  const auto version = in.next<std::uint32_t>();
   if (version == 0 || version > kAdjustmentsVersion)
     throw Error(ErrorCode::kUnsupported, "the file was written by a later version of Concerto; upgrade it", where);
   Adjustments adjustments;
@@ -88,19 +82,18 @@ Adjustments model::read_adjustments(std::span<const std::byte> image, const Tabl
   const std::array settings{&repeats.weight, &repeats.half_life, &repeats.bestseller_weight,
                             &adjustments.trend_half_life, &adjustments.recency};
   for (double* setting : std::span(settings).last(version == 1 ? 2 : settings.size())) {
-    in.read(*setting);
-    if (!std::isfinite(*setting) || *setting < 0.0) in.fail();
+    in(*setting);
+    in.require(std::isfinite(*setting) && *setting >= 0.0);
   }
-  if (const auto share = in.number<double>(); share >= 0.0) adjustments.cold_share = share;
+  if (const auto share = in.next<double>(); share >= 0.0) adjustments.cold_share = share;
   for (std::vector<float>* counts : {&adjustments.trend, &adjustments.recent}) {
-    *counts = in.array<float>(in.number<std::uint64_t>());
-    if (!all_finite(*counts) || (!counts->empty() && counts->size() != items.rows)) in.fail();
+    in(*counts);
+    in.require(all_finite(*counts) && (counts->empty() || counts->size() == items.rows));
   }
-  adjustments.new_items = in.array<RowIndex>(in.number<std::uint64_t>());
-  if (std::ranges::any_of(adjustments.new_items, [&items](RowIndex item) { return item >= items.rows; })) in.fail();
-  for (auto left = in.number<std::uint64_t>(); left > 0 && in.ok(); --left)
-    adjustments.filtered_items.emplace_back(in.text(in.number<std::uint64_t>()));
-  if (in.ok() && in.rest().empty()) return adjustments;
+  in(adjustments.new_items);
+  in.require(std::ranges::all_of(adjustments.new_items, [&items](RowIndex item) { return item < items.rows; }));
+  in.each(adjustments.filtered_items, [&in](std::string& id) { in(id); });
+  if (in.is_whole()) return adjustments;
   if (!in.ok() || items.biases || in.rest().size() != std::uint64_t{items.rows} * items.rank * sizeof(float))
     throw Error(ErrorCode::kCorrupt, "the adjustments do not match the model", where);
   adjustments.trained_items = std::make_shared<const FactorTable>(read_packed_rows(in.rest(), items.rank, where));

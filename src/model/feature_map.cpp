@@ -12,6 +12,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/little_endian.hpp"
 
+#include "base/codec/record.hpp"
 #include "model/losses.hpp"
 #include "model/model_files.hpp"
 
@@ -22,12 +23,6 @@ namespace {
 constexpr std::uint32_t kFeatureImageVersion = 2;
 constexpr std::array kStyleFlags{&NumberStyle::has_dates, &NumberStyle::is_day_first, &NumberStyle::is_order_known,
                                  &NumberStyle::has_decimal_comma, &NumberStyle::has_grouping_point};
-
-template <class Values>
-void put_length_prefixed(std::vector<std::byte>& out, const Values& values) {
-  append_numbers(out, std::uint64_t{values.size()});
-  append_array(out, values);
-}
 
 std::string_view take_text(LittleEndianReader& in) {
   return in.text(in.number<std::uint64_t>());
@@ -92,24 +87,17 @@ void model::write_feature_image(const SideFeatures& features,
   const FeatureMap& map = *features.map;
   const FeatureEncoding& encoding = map.encoding;
   std::vector<std::byte> out;
-  append_numbers(out, encoding.is_first_version ? 1U : kFeatureImageVersion, features.trained_rows, map.length,
-                 map.pull, map.scale, map.strength, map.last_factor, encoding.scale);
-  for (const bool flag : {encoding.has_header, encoding.is_weighted, encoding.has_intercept})
-    append_numbers(out, static_cast<std::uint8_t>(flag));
-  put_length_prefixed(out, features.cold_rows);
-  put_length_prefixed(out, encoding.id_column);
-  append_numbers(out, static_cast<std::uint32_t>(encoding.columns.size()));
+  append_fields(out, encoding.is_first_version ? 1U : kFeatureImageVersion, features.trained_rows);
+  append_fields(out, map.length, map.pull, map.scale, map.strength, map.last_factor, encoding.scale);
+  append_fields(out, encoding.has_header, encoding.is_weighted, encoding.has_intercept);
+  append_fields(out, features.cold_rows, encoding.id_column, static_cast<std::uint32_t>(encoding.columns.size()));
   for (const ColumnEncoding& column : encoding.columns) {
-    put_length_prefixed(out, column.name);
-    append_numbers(out, column.role, column.separator, static_cast<std::uint8_t>(column.has_counts),
-                   column.tokens.size());
-    for (std::uint32_t k = 0; k < column.tokens.size(); ++k) put_length_prefixed(out, column.tokens[k]);
-    for (const std::vector<float>* values : {&column.knots, &column.centers, &column.weights})
-      put_length_prefixed(out, *values);
+    append_fields(out, column.name, column.role, column.separator, column.has_counts, column.tokens.size());
+    for (std::uint32_t k = 0; k < column.tokens.size(); ++k) append_fields(out, column.tokens[k]);
+    append_fields(out, column.knots, column.centers, column.weights);
     if (encoding.is_first_version) continue;
-    for (const auto flag : kStyleFlags) append_numbers(out, static_cast<std::uint8_t>(column.style.*flag));
-    put_length_prefixed(out, column.style.unit);
-    put_length_prefixed(out, column.example);
+    for (const auto flag : kStyleFlags) append_fields(out, column.style.*flag);
+    append_fields(out, column.style.unit, column.example);
   }
   constexpr std::size_t kPieceBytes = std::size_t{1} << 20U;
   for (RowIndex feature = 0; feature < map.weights.rows(); ++feature) {

@@ -16,6 +16,8 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/little_endian.hpp"
 
+#include "base/codec/record.hpp"
+
 namespace concerto::snapshots {
 namespace {
 
@@ -24,15 +26,22 @@ constexpr std::string_view kReceiptMagic = "concerto-receipt\n";
 constexpr std::uint32_t kSnapshotFormat = 1;
 constexpr std::int64_t kLastSecond = 253'402'300'799;  // The last second of the year 9999.
 
-std::string add_header_and_checksum(std::string_view magic, std::string_view body) {
-  std::string bytes(magic);
-  append_numbers(bytes, kSnapshotFormat);
-  bytes += body;
+/// Returns an encoder that already holds the header of a file.
+RecordEncoder<> begin_with_header(std::string_view magic) {
+  RecordEncoder out;
+  out.to_end(magic);
+  out(kSnapshotFormat);
+  return out;
+}
+
+std::string end_with_checksum(const RecordEncoder<>& out) {
+  std::string bytes = out.text();
   append_numbers(bytes, checksum(std::as_bytes(std::span(bytes))));
   return bytes;
 }
 
-LittleEndianReader verify_header_and_checksum(std::string_view magic, std::string_view text, const std::string& where) {
+/// Returns a decoder for the fields between the header and the checksum.
+RecordDecoder<> verify_header_and_checksum(std::string_view magic, std::string_view text, const std::string& where) {
   constexpr std::size_t kSumBytes = sizeof(std::uint64_t);
   const std::span<const std::byte> bytes = std::as_bytes(std::span(text));
   if (bytes.size() < kSumBytes) throw Error(ErrorCode::kCorrupt, "file is truncated", where);
@@ -48,77 +57,41 @@ LittleEndianReader verify_header_and_checksum(std::string_view magic, std::strin
                             format, kSnapshotFormat),
                 where);
   }
-  return in;
+  return RecordDecoder(in.rest());
 }
 
-void require_end(const LittleEndianReader& in, const std::string& where) {
-  if (!in.ok() || !in.rest().empty()) throw Error(ErrorCode::kCorrupt, "file contains invalid values", where);
+void require_end(const RecordDecoder<>& in, const std::string& where) {
+  if (!in.is_whole()) throw Error(ErrorCode::kCorrupt, "file contains invalid values", where);
 }
 
-void put_text(std::string& out, std::string_view text) {
-  append_numbers(out, std::uint64_t{text.size()});
-  out += text;
+/// The checksums of a block have no length before them, because their number follows from its other fields.
+void block_checksums(RecordEncoder<>& out, const StoredBlock& stored) {
+  out.to_end(stored.checksums);
 }
 
-std::string take_text(LittleEndianReader& in) {
-  return std::string(in.text(in.number<std::uint64_t>()));
+void block_checksums(RecordDecoder<>& in, StoredBlock& stored) {
+  const RowRange rows = stored.block.rows;
+  const std::uint64_t piece_floats = std::uint64_t{stored.piece_rows} * stored.width;
+  in.require(rows.begin < rows.end && piece_floats > 0 && piece_floats <= kMostPieceFloats);
+  if (in.ok()) in.array(stored.checksums, (rows.size() - 1) / stored.piece_rows + 1);
 }
 
-template <class T>
-void put_list(std::string& out, const std::vector<T>& list, void (*put)(std::string&, const T&)) {
-  append_numbers(out, std::uint64_t{list.size()});
-  for (const T& one : list) put(out, one);
+void part_fields(auto& fields, auto& part) {
+  fields(part.writer);
+  fields.each(part.blocks, [&](auto& stored) {
+    auto& block = stored.block;
+    fields(block.table, block.rows.begin, block.rows.end, block.term, block.serial, block.clock);
+    fields(stored.width, stored.piece_rows);
+    block_checksums(fields, stored);
+  });
 }
 
-/// Reads a list. It reserves no memory for the stored length, which may exceed the elements that are present.
-template <class T>
-std::vector<T> take_list(LittleEndianReader& in, T (*take)(LittleEndianReader&)) {
-  std::vector<T> list;
-  for (auto left = in.number<std::uint64_t>(); left > 0 && in.ok(); --left) list.push_back(take(in));
-  return list;
-}
-
-void put_table(std::string& out, const SnapshotTable& table) {
-  put_text(out, table.name);
-  append_numbers(out, table.rows, table.width);
-}
-
-SnapshotTable take_table(LittleEndianReader& in) {
-  SnapshotTable table{take_text(in)};
-  in.read(table.rows, table.width);
-  return table;
-}
-
-void put_block(std::string& out, const StoredBlock& stored) {
-  const SnapshotBlock& block = stored.block;
-  put_text(out, block.table);
-  append_numbers(out, block.rows.begin, block.rows.end, block.term, block.serial, block.clock, stored.width,
-                 stored.piece_rows);
-  for (const std::uint64_t sum : stored.checksums) append_numbers(out, sum);
-}
-
-StoredBlock take_block(LittleEndianReader& in) {
-  StoredBlock stored;
-  SnapshotBlock& block = stored.block;
-  block.table = take_text(in);
-  in.read(block.rows.begin, block.rows.end, block.term, block.serial, block.clock, stored.width, stored.piece_rows);
-  if (block.rows.begin >= block.rows.end || stored.width == 0 || stored.piece_rows == 0 ||
-      std::uint64_t{stored.piece_rows} * stored.width > kMostPieceFloats) {
-    in.fail();
-  } else {
-    stored.checksums = in.array<std::uint64_t>((block.rows.size() - 1) / stored.piece_rows + 1);
-  }
-  return stored;
-}
-
-void put_part(std::string& out, const StoredPart& part) {
-  append_numbers(out, part.writer);
-  put_list(out, part.blocks, put_block);
-}
-
-StoredPart take_part(LittleEndianReader& in) {
-  const auto writer = in.number<Rank>();
-  return {writer, take_list(in, take_block)};
+void manifest_fields(auto& fields, auto& snapshot) {
+  auto& head = snapshot.head;
+  fields(snapshot.run, snapshot.finished, head.epoch, head.ranks, head.data, head.config, head.record);
+  fields.require(snapshot.finished >= 0 && snapshot.finished <= kLastSecond);
+  fields.each(head.tables, [&](auto& table) { fields(table.name, table.rows, table.width); });
+  fields.each(snapshot.parts, [&](auto& part) { part_fields(fields, part); });
 }
 
 /// Returns an error message if `ranges` do not cover the rows of `table` exactly once, and otherwise an empty string.
@@ -194,24 +167,15 @@ std::optional<SnapshotEntry> parse_snapshot_name(const std::filesystem::path& pa
 }
 
 std::string encode_manifest(const Snapshot& snapshot) {
-  const SnapshotHead& head = snapshot.head;
-  std::string body;
-  append_numbers(body, snapshot.run, snapshot.finished, head.epoch, head.ranks);
-  for (const std::string* text : {&head.data, &head.config, &head.record}) put_text(body, *text);
-  put_list(body, head.tables, put_table);
-  put_list(body, snapshot.parts, put_part);
-  return add_header_and_checksum(kManifestMagic, body);
+  RecordEncoder out = begin_with_header(kManifestMagic);
+  manifest_fields(out, snapshot);
+  return end_with_checksum(out);
 }
 
 Snapshot decode_manifest(std::string_view bytes, const std::string& where) {
-  LittleEndianReader in = verify_header_and_checksum(kManifestMagic, bytes, where);
+  RecordDecoder in = verify_header_and_checksum(kManifestMagic, bytes, where);
   Snapshot snapshot;
-  SnapshotHead& head = snapshot.head;
-  in.read(snapshot.run, snapshot.finished, head.epoch, head.ranks);
-  if (snapshot.finished < 0 || snapshot.finished > kLastSecond) in.fail();
-  for (std::string* text : {&head.data, &head.config, &head.record}) *text = take_text(in);
-  head.tables = take_list(in, take_table);
-  snapshot.parts = take_list(in, take_part);
+  manifest_fields(in, snapshot);
   require_end(in, where);
   if (const std::string flaw = find_layout_error(snapshot); !flaw.empty())
     throw Error(ErrorCode::kCorrupt, flaw, where);
@@ -219,14 +183,15 @@ Snapshot decode_manifest(std::string_view bytes, const std::string& where) {
 }
 
 std::string encode_receipt(const StoredPart& part) {
-  std::string body;
-  put_part(body, part);
-  return add_header_and_checksum(kReceiptMagic, body);
+  RecordEncoder out = begin_with_header(kReceiptMagic);
+  part_fields(out, part);
+  return end_with_checksum(out);
 }
 
 StoredPart decode_receipt(std::string_view bytes, const std::string& where) {
-  LittleEndianReader in = verify_header_and_checksum(kReceiptMagic, bytes, where);
-  StoredPart part = take_part(in);
+  RecordDecoder in = verify_header_and_checksum(kReceiptMagic, bytes, where);
+  StoredPart part;
+  part_fields(in, part);
   require_end(in, where);
   return part;
 }
