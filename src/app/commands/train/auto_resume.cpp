@@ -1,6 +1,5 @@
-// Compares the newest intact checkpoint with the run that is about to start.
-#include "app/commands/train/auto_resume.hpp"
-
+// `train --auto-resume`: continues an unfinished run if its newest intact checkpoint has the same data and settings,
+// and otherwise starts anew.
 #include <algorithm>
 #include <optional>
 #include <string>
@@ -11,6 +10,7 @@
 
 #include "concerto/base/error.hpp"
 
+#include "app/commands/train/train_run.hpp"
 #include "cluster/checkpoint/snapshot_compatibility.hpp"
 #include "model/snapshot/earlier_runs.hpp"
 #include "setup/json_text.hpp"

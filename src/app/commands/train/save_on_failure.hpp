@@ -16,9 +16,10 @@ namespace concerto {
 
 /// The results that a worker had when the run failed.
 struct WorkerResults {
-  std::optional<Model> model;  ///< The trained model. Set if training had finished.
-  std::optional<PublicationStatus>
-      publication_status;  ///< The decision on publishing the model. Set if it had been made.
+  /// The trained model. Set if training had finished.
+  std::optional<Model> model;
+  /// The decision on publishing the model. Set if it had been made.
+  std::optional<PublicationStatus> publication_status;
 };
 
 /// Takes the lock that surviving workers need to save a model. The coordinator holds it while all workers write the

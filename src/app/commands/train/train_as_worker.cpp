@@ -61,26 +61,22 @@ int train_and_publish(TrainRun& run, const JobEnvironment& job, RankedTraining& 
   return publisher.finish();
 }
 
-int load_and_train(TrainRun& run, const JobEnvironment& job, bool& has_met) {
-  WorkerStart start(run, job);
-  RankedTraining& training = start.begin();
-  has_met = true;
-  if (job.rank == 0 && run.config.replication.precision == "int8" && training.is_partitioned() &&
-      run.options.traits().solves_rows) {
-    run.console.log.warn("replication.precision has no effect, because this job is partitioned and sends exact sums");
-  }
-  run.signals.cuts_short(nullptr);
-  run.signals.leaves(kStopSavesCommonEpoch);
-  return train_and_publish(run, start.job(), training);
-}
-
 }  // namespace
 
 int train_as_worker(TrainRun& run, const JobEnvironment& job) {
   if (!job.joins) run.signals.cuts_short("stopped before the rendezvous was complete; nothing was saved");
   bool has_met = false;
   try {
-    return load_and_train(run, job, has_met);
+    WorkerStart start(run, job);
+    RankedTraining& training = start.begin();
+    has_met = true;
+    if (job.rank == 0 && run.config.replication.precision == "int8" && training.is_partitioned() &&
+        run.options.traits().solves_rows) {
+      run.console.log.warn("replication.precision has no effect, because this job is partitioned and sends exact sums");
+    }
+    run.signals.cuts_short(nullptr);
+    run.signals.leaves(kStopSavesCommonEpoch);
+    return train_and_publish(run, start.job(), training);
   } catch (const Error& error) {
     if (!job.joins || error.code() != ErrorCode::kCancelled || has_met) throw;
     // Exit with success, because only members of the job may determine the job's exit status after a stop.

@@ -9,7 +9,6 @@
 #include "concerto/base/file.hpp"
 #include "concerto/compute/backends.hpp"
 
-#include "app/output/train_summary.hpp"
 #include "base/gpu/device_counters.hpp"
 #include "cluster/run/progress_reporter.hpp"
 #include "model/snapshot/earlier_runs.hpp"
@@ -43,8 +42,13 @@ std::string first_user(const IdMap& users) {
 /// for this run's.
 void write_or_warn(const std::string& path, const char* what, const std::string& text,
                    const std::function<void()>& confirm, const Log& log) {
-  const auto give_up = [&](const Error& error) {
+  try {
+    StagedFile file(path);
     confirm();
+    file.write(text);
+    file.commit();
+  } catch (const Error& error) {
+    confirm();  // If `confirm` threw this error, it throws again.
     std::error_code ignored;
     const bool is_stream = path.starts_with("/dev/std") || path.starts_with("/dev/fd/") || path.starts_with("/proc/");
     // Remove a link's target, not the link.
@@ -53,14 +57,6 @@ void write_or_warn(const std::string& path, const char* what, const std::string&
         !is_stream && std::filesystem::is_regular_file(file, ignored) && std::filesystem::remove(file, ignored);
     log.warn(fmt::format("{} was not written{}: {}", what, is_removed ? ", and the previous one was removed" : "",
                          error.what()));
-  };
-  try {
-    StagedFile file(path);
-    confirm();
-    file.write(text);
-    file.commit();
-  } catch (const Error& error) {
-    give_up(error);  // If `confirm` threw this error, `give_up` calls it again and it throws again.
   }
 }
 
@@ -170,14 +166,6 @@ void write_reports(TrainRun& run, const TrainResult& result, const TrainReport& 
   } catch (const Error& error) {
     log.warn(fmt::format("cannot note that the run has finished, so --auto-resume would resume it: {}", error.what()));
   }
-}
-
-int report_run(TrainRun& run, const TrainingOutcome& outcome, TrainReport& report) {
-  complete_report(run, outcome, report);
-  write_reports(run, outcome.result, report, [] {});
-  run.console.begin_summary();
-  print_summary(run.config, report, run.console);
-  return exit_status(report.publication.status);
 }
 
 }  // namespace concerto

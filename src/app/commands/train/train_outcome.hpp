@@ -25,10 +25,6 @@ void log_publication(const std::string& model, const Publication& publication, c
 /// Adds the training results, the configuration, and this process's hardware and resource usage to `report`.
 void complete_report(TrainRun& run, const TrainingOutcome& outcome, TrainReport& report);
 
-/// Writes the report, prints the summary, and returns the exit status. Call this after the model was written or
-/// rejected.
-[[nodiscard]] int report_run(TrainRun& run, const TrainingOutcome& outcome, TrainReport& report);
-
 [[nodiscard]] AuditEvent publication_audit_event(const OutputConfig& output, const Publication& publication);
 
 /// Writes the report and the HTML page, and records in the checkpoint directory that the run has finished, unless it

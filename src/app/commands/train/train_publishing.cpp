@@ -15,6 +15,7 @@
 
 #include "app/commands/train/train_outcome.hpp"
 #include "app/output/train_summary.hpp"
+#include "base/codec/record.hpp"
 #include "base/progress/activity.hpp"
 #include "base/progress/long_step.hpp"
 #include "base/storage/requests.hpp"
@@ -35,6 +36,25 @@
 
 namespace concerto {
 namespace {
+
+constexpr auto kVerdictCodec = make_codec<ModelVerdict>([](auto& fields, auto& verdict) {
+  const auto plain = [&](auto& value) { fields(value); };
+  const auto metrics = [&](auto& measured) {
+    fields.each(measured.values, [&](auto& value) { fields(value.first, value.second); });
+    fields.each(measured.standard_errors, [&](auto& error) { fields(error.first, error.second); });
+    fields(measured.users_evaluated, measured.users_skipped, measured.unknown_entries, measured.unknown_users,
+           measured.ranked_one_in);
+  };
+  auto& publication = verdict.publication;
+  auto& target = publication.target;
+  fields(verdict.trained_json, publication.status, publication.model, target.directory, target.tag,
+         target.becomes_current);
+  fields.each(publication.conditions,
+              [&](auto& condition) { fields(condition.text, condition.value, condition.holds, condition.limit); });
+  fields.each(publication.reasons, plain);
+  fields.each(publication.previous, metrics);
+  fields.each(verdict.test, metrics);
+});
 
 /// Returns the coordinator's message that says where the model is. Local paths include the host name, because the
 /// message is also logged on other machines.
@@ -180,7 +200,8 @@ void DistributedPublisher::finalize_and_judge(const data::Team& team, const Mode
     verdict = {std::move(publication), result.final_test, model.trained_json};
   }
   outcome_.test.reset();
-  verdict_ = parse_verdict(team.gather(is_first_ ? encode_verdict(verdict) : "").front());
+  const std::string encoded = team.gather(is_first_ ? kVerdictCodec.encode_text(verdict) : "").front();
+  verdict_ = kVerdictCodec.decode_or_throw(encoded, "the verdict on the model");
   verdict_.publication.target.keeps_seen = output.keep_seen;
   has_verdict_ = true;
   report_.publication = verdict_.publication;

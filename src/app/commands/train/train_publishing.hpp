@@ -10,12 +10,21 @@
 
 #include "app/commands/train/save_on_failure.hpp"
 #include "app/commands/train/train_run.hpp"
-#include "app/commands/train/train_verdict.hpp"
 #include "app/output/report.hpp"
 #include "cluster/run/model_writing.hpp"
 #include "cluster/run/ranked_training.hpp"
+#include "pipeline/publication.hpp"
 
 namespace concerto {
+
+/// The coordinator's decision on publishing a run's model. It is sent to all workers before anything is written.
+/// Otherwise a new coordinator would decide again, and might compare the model with its own published copy.
+struct ModelVerdict {
+  Publication publication;
+  std::optional<MetricValues> test;  ///< The test metrics that the decision was based on.
+  /// The coordinator's copy of the model's provenance, so that all workers record the same time.
+  std::string trained_json;
+};
 
 class DistributedPublisher {
  public:

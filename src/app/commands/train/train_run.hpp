@@ -4,6 +4,8 @@
 #include <chrono>
 
 #include "concerto/comm/job_environment.hpp"
+#include "concerto/data/dataset.hpp"
+#include "concerto/data/held_out.hpp"
 
 #include "app/process/log.hpp"
 #include "app/process/signals.hpp"
@@ -30,6 +32,12 @@ struct TrainRun : TrainingSetup {
 
   [[nodiscard]] double seconds() const { return std::chrono::duration<double>(Clock::now() - begin).count(); }
 };
+
+/// Decides whether `train --auto-resume` resumes. Only one process calls this, after the data is loaded and before any
+/// setting is derived from the data. It clears `run.resumes` if there is no matching checkpoint of an unfinished run,
+/// and then sets `run.spared_checkpoint` if there are checkpoints to replace. It changes no checkpoint, because the run
+/// may still be rejected. Throws Error if the checkpoint directory is unreadable or in use by another run.
+void prepare_auto_resume(TrainRun& run, const Dataset& train, const SharedHeldOut& validation);
 
 /// These functions run the training in a single process, or as one worker of a job. They return the command's exit
 /// status.

@@ -10,11 +10,11 @@
 
 #include <fmt/format.h>
 
-#include "app/commands/train/auto_resume.hpp"
 #include "app/commands/train/train_checks.hpp"
 #include "app/commands/train/train_outcome.hpp"
 #include "app/commands/train/train_run.hpp"
 #include "app/output/progress.hpp"
+#include "app/output/train_summary.hpp"
 #include "base/storage/requests.hpp"
 #include "cluster/checkpoint/run_snapshots.hpp"
 #include "cluster/run/progress_reporter.hpp"
@@ -169,7 +169,11 @@ int train_single_process(TrainRun& run) {
     audit_log->add(publication_audit_event(config.output, report.publication));
     report.audit = audit_log->sync();
   }
-  return report_run(run, outcome, report);
+  complete_report(run, outcome, report);
+  write_reports(run, outcome.result, report, [] {});
+  run.console.begin_summary();
+  print_summary(config, report, run.console);
+  return exit_status(report.publication.status);
 }
 
 }  // namespace concerto

@@ -14,7 +14,6 @@
 #include "concerto/comm/stores.hpp"
 #include "concerto/config/fit.hpp"
 
-#include "app/commands/train/auto_resume.hpp"
 #include "app/commands/train/train_checks.hpp"
 #include "base/codec/record.hpp"
 #include "base/progress/activity.hpp"
@@ -293,8 +292,8 @@ void WorkerStart::agree_on_settings(RankSteps& steps, const data::Team& team, co
 
 void WorkerStart::inspect_checkpoints() {
   const LoadedData& data = data_->data;
-  choose_lease_timing(run_, data.train,
-                      job_.world_size);  // This affects the defaults that a checkpoint is compared with.
+  // The lease timing affects the defaults that a checkpoint is compared with.
+  choose_lease_timing(run_, data.train, job_.world_size);
   if (run_.resumes_automatically) {
     prepare_auto_resume(run_, data.train, data.validation);
     // `began_warm` has a value once `continue_from` has been called. The initial rank 0 calls it before the rendezvous.
