@@ -26,21 +26,15 @@ std::string type_name(const Value& value) {
 }
 
 std::string format_config_value(const Value& value) {
-  struct ValueFormatter {
-    std::string operator()(bool flag) const { return flag ? "true" : "false"; }
-    std::string operator()(std::int64_t number) const { return fmt::format("{}", number); }
-    std::string operator()(double number) const {
-      std::string text = fmt::format("{}", number);
-      return text.find_first_not_of("-0123456789") == std::string::npos ? text + ".0" : text;
-    }
-    std::string operator()(const std::string& text) const {
-      return string_literal(text.size() > kMaxShownBytes ? text.substr(0, kMaxShownBytes) + "..." : text);
-    }
-    std::string operator()(const UnsupportedValue&) const { return {}; }
-    std::string operator()(const List&) const { return {}; }
-    std::string operator()(const TableMark&) const { return {}; }
-  };
-  return std::visit(ValueFormatter{}, value);
+  if (const auto* flag = std::get_if<bool>(&value)) return *flag ? "true" : "false";
+  if (const auto* integer = std::get_if<std::int64_t>(&value)) return fmt::format("{}", *integer);
+  if (const auto* real = std::get_if<double>(&value)) {
+    std::string text = fmt::format("{}", *real);
+    return text.find_first_not_of("-0123456789") == std::string::npos ? text + ".0" : text;
+  }
+  if (const auto* text = std::get_if<std::string>(&value))
+    return string_literal(text->size() > kMaxShownBytes ? text->substr(0, kMaxShownBytes) + "..." : *text);
+  return {};
 }
 
 }  // namespace concerto::config

@@ -33,12 +33,13 @@ void require_versions(const std::filesystem::path& directory);
 
 /// Returns `path` with symbolic links resolved and without a trailing slash.
 [[nodiscard]] std::filesystem::path resolved_path(const std::filesystem::path& path);
-/// These functions return the lock files for replacing the whole directory, and for changing its versions.
+/// Returns the lock file for replacing a whole model directory. Hold the lock from inspecting the old directory until
+/// it is replaced.
 [[nodiscard]] std::filesystem::path replacement_lock_path(const std::filesystem::path& directory);
+/// Returns the lock file for changing versions. It is inside the directory, because two machines may share nothing
+/// else.
 [[nodiscard]] std::filesystem::path version_lock_path(const std::filesystem::path& directory);
-/// Takes the lock for replacing a whole model directory. Hold it from inspecting the old directory until it is
-/// replaced.
-[[nodiscard]] LockFile lock_for_replacement(const std::filesystem::path& directory);
+
 /// Throws Error{kBadInput} if writing a plain model to `path` would replace, change or hide versions.
 void require_no_versions(const std::filesystem::path& path);
 

@@ -23,6 +23,8 @@
 namespace concerto {
 namespace {
 
+using Json = nlohmann::ordered_json;
+
 constexpr const char* kEpochVariable = "SOURCE_DATE_EPOCH";
 
 std::string format_utc_time(std::time_t time) {
@@ -60,7 +62,7 @@ DataSource inspect_data_source(const std::string& path) {
 }
 
 std::string provenance_json(const DataSource& source, const Dataset& train, std::uint32_t epochs) {
-  nlohmann::ordered_json json;
+  Json json;
   json["at"] = format_utc_time(source.epoch.value_or(std::time(nullptr)));
   json["version"] = CONCERTO_VERSION;
   json["data"] = source.path;
@@ -70,7 +72,7 @@ std::string provenance_json(const DataSource& source, const Dataset& train, std:
   json["items"] = train.lengths(Side::kItems).rows_with_entries();
   json["entries"] = train.entries();
   json["epochs"] = epochs;
-  return with_event_cursors(json.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace), source.events);
+  return with_event_cursors(json.dump(-1, ' ', false, Json::error_handler_t::replace), source.events);
 }
 
 std::string provenance_of_update(const std::string& before, const DataSource& source, const Dataset& all,
@@ -79,7 +81,7 @@ std::string provenance_of_update(const std::string& before, const DataSource& so
   const auto count = [&before](const char* name) {
     return static_cast<std::uint32_t>(json_number(before, name).value_or(0.0));
   };
-  auto json = nlohmann::ordered_json::parse(provenance_json(source, all, count("/epochs")));
+  auto json = Json::parse(provenance_json(source, all, count("/epochs")));
   json["trained_at"] = time_of_training(before);
   json["updates"] = count("/updates") + 1;
   std::vector<std::string> inputs = update_input_digests(before);
@@ -97,7 +99,7 @@ bool was_updated(const Model& model) {
 }
 
 std::string provenance_of_change(const std::string& before) {
-  auto json = nlohmann::ordered_json::parse(json_object(before, ""));
+  auto json = Json::parse(json_object(before, ""));
   json["trained_at"] = time_of_training(before);
   json["at"] = format_utc_time(source_date_epoch().value_or(std::time(nullptr)));
   return json.dump();
@@ -105,7 +107,7 @@ std::string provenance_of_change(const std::string& before) {
 
 std::string provenance_of_removal(const std::string& before, RowIndex users, RowIndex items,
                                   std::optional<EntryIndex> entries) {
-  auto json = nlohmann::ordered_json::parse(provenance_of_change(before));
+  auto json = Json::parse(provenance_of_change(before));
   json["users"] = users;
   json["items"] = items;
   if (entries) json["entries"] = *entries;
@@ -128,7 +130,7 @@ data::LogEnd end_of_log(const Model& model) {
 
 std::string with_end_of_log(const std::string& provenance, const data::LogEnd& end, unsigned doubts) {
   if (end.seconds <= data::kUndated) return provenance;
-  auto json = nlohmann::ordered_json::parse(json_object(provenance, ""));
+  auto json = Json::parse(json_object(provenance, ""));
   json["log_end"] = {{"seconds", end.seconds}, {"last_week", end.last_week}};
   if (doubts > 0) json["log_end"]["doubts"] = doubts;
   return json.dump();
@@ -136,16 +138,15 @@ std::string with_end_of_log(const std::string& provenance, const data::LogEnd& e
 
 std::vector<std::string> update_input_digests(const std::string& provenance) {
   std::vector<std::string> digests;
-  for (const auto& digest :
-       nlohmann::ordered_json::parse(json_object(provenance, "")).value("update_digests", nlohmann::ordered_json())) {
+  for (const auto& digest : Json::parse(json_object(provenance, "")).value("update_digests", Json())) {
     if (digest.is_string()) digests.push_back(digest.get<std::string>());
   }
   return digests;
 }
 
 EventCursorsByStore event_cursors_of(const std::string& provenance) {
-  const auto positions = nlohmann::ordered_json::parse(json_object(provenance, "/event_positions"));
-  const auto stamps = nlohmann::ordered_json::parse(json_object(provenance, "/event_stamps"));
+  const auto positions = Json::parse(json_object(provenance, "/event_positions"));
+  const auto stamps = Json::parse(json_object(provenance, "/event_stamps"));
   EventCursorsByStore mark;
   for (const auto& [store, position] : positions.items()) {
     mark[store].position = position.get<EventPosition>();
@@ -159,7 +160,7 @@ EventCursorsByStore event_cursors_of(const std::string& provenance) {
 std::string with_event_cursors(const std::string& provenance, const EventCursorsByStore& mark,
                                const EventNotes& notes) {
   if (mark.empty()) return provenance;
-  auto json = nlohmann::ordered_json::parse(json_object(provenance, ""));
+  auto json = Json::parse(json_object(provenance, ""));
   for (const auto& [store, place] : mark) {
     json["event_positions"][store] = place.position;
     if (place.stamp) json["event_stamps"][store] = {place.position, *place.stamp};

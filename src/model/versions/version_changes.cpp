@@ -13,6 +13,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
 #include "concerto/base/folder.hpp"
+#include "concerto/base/lock_file.hpp"
 #include "concerto/model/model.hpp"
 #include "concerto/model/versions.hpp"
 
@@ -36,12 +37,6 @@ constexpr const char* kUntagged = "untagged";
 constexpr const char* kIncomingVersion = "incoming";
 constexpr const char* kRemovedVersion = ".removed";
 constexpr const char* kLockFileName = ".turn";
-
-/// Takes the lock for changing versions. The lock file is inside the directory, because two machines may share nothing
-/// else.
-LockFile lock_for_version_change(const fs::path& directory) {
-  return LockFile(model::version_lock_path(directory));
-}
 
 void throw_if_version_io_failed(const std::error_code& error, const char* action, const fs::path& path) {
   if (error) throw Error(ErrorCode::kIo, fmt::format("cannot {}: {}", action, error.message()), path.string());
@@ -250,10 +245,6 @@ fs::path model::resolved_path(const fs::path& path) {
   return real.has_filename() ? real : real.parent_path();
 }
 
-LockFile model::lock_for_replacement(const fs::path& directory) {
-  return LockFile(replacement_lock_path(directory));
-}
-
 fs::path model::replacement_lock_path(const fs::path& directory) {
   const fs::path real = resolved_path(directory);
   return real.parent_path() / ("." + real.filename().string() + kLockFileName);
@@ -278,7 +269,7 @@ fs::path model::begin_version(const ModelTarget& target) {
   const fs::path& directory = target.directory;
   require_version_name(target.tag);
   require_outside_versions(directory);
-  const LockFile turn = lock_for_replacement(directory);
+  const LockFile turn(replacement_lock_path(directory));
   if (has_versions(directory)) return directory / kIncomingVersion;
   if (storage::is_remote(directory)) {
     begin_remote_versions(directory);
@@ -376,7 +367,7 @@ std::string free_version_name(const fs::path& directory, const std::string& want
 
 void use_version(const fs::path& directory, const std::string& name) {
   model::require_versions(directory);
-  const LockFile turn = lock_for_version_change(directory);
+  const LockFile turn(model::version_lock_path(directory));
   const fs::path folder = version_folder(directory, name);
   verify_model(folder);
   switch_version(directory, [&] {
@@ -386,7 +377,7 @@ void use_version(const fs::path& directory, const std::string& name) {
 
 std::string use_earlier_version(const fs::path& directory) {
   model::require_versions(directory);
-  const LockFile turn = lock_for_version_change(directory);
+  const LockFile turn(model::version_lock_path(directory));
   return switch_version(directory, [&] {
     model::History history = model::read_history(directory);
     if (!history.empty()) history.erase(history.begin());
@@ -406,7 +397,7 @@ std::string use_earlier_version(const fs::path& directory) {
 
 void remove_versions(const fs::path& directory, const std::vector<std::string>& names) {
   model::require_versions(directory);
-  const LockFile turn = lock_for_version_change(directory);
+  const LockFile turn(model::version_lock_path(directory));
   const std::optional<std::string> current = current_version(directory);
   std::vector<fs::path> folders;
   for (const std::string& name : names) {
@@ -450,7 +441,7 @@ void remove_versions(const fs::path& directory, const std::vector<std::string>& 
 std::vector<fs::path> remove_abandoned_versions(const fs::path& directory) {
   model::require_versions(directory);
   std::vector<fs::path> removed = remove_abandoned(directory / kIncomingVersion);
-  const LockFile turn = lock_for_version_change(directory);
+  const LockFile turn(model::version_lock_path(directory));
   std::error_code error;
   if (fs::remove_all(directory / kRemovedVersion, error) > 0 && !error) removed.push_back(directory / kRemovedVersion);
   return removed;

@@ -163,7 +163,6 @@ void log_reading(const ReadAs& read_as, const Log& log);
 /// interactions.
 void require_joinable_validation(const DataConfig& data, const ReadingRules& rules, const std::string& key);
 
-struct PreparedSource;
 /// Returns true if the run must build its own matrices from the raw interactions that the directory stores. If memory
 /// is short and the run can do without the rebuild, logs a warning and returns false.
 [[nodiscard]] bool needs_rebuild(const PreparedSource& source, const DataConfig& data, const ReadingRules& rules,

@@ -2,11 +2,13 @@
 #include "setup/data/sources/file_layout.hpp"
 
 #include <algorithm>
+#include <array>
 #include <optional>
 
 #include "concerto/base/error.hpp"
 #include "concerto/data/dataset.hpp"
 
+#include "data/text/parse_number.hpp"
 #include "setup/data/sources/reading_rules.hpp"
 #include "setup/json_text.hpp"
 
@@ -24,13 +26,9 @@ ReadOptions with_layout(ReadOptions reading, const ReadOptions& layout) {
   return reading;
 }
 
-bool is_number(const std::string& column) {
-  return !column.empty() && column.find_first_not_of("0123456789") == std::string::npos;
-}
-
 bool has_column_numbers(const ColumnNames& columns) {
-  return is_number(columns.user) || is_number(columns.item) || is_number(columns.value) || is_number(columns.time) ||
-         is_number(columns.event);
+  const std::array<std::string_view, 5> names{columns.user, columns.item, columns.value, columns.time, columns.event};
+  return std::ranges::any_of(names, data::is_digits);
 }
 
 bool is_default_layout(const ReadOptions& layout) {

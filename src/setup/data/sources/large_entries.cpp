@@ -130,8 +130,8 @@ SpilledText::SpilledText(const std::filesystem::path& path, const IdMap& users, 
                              scratch_.path().parent_path().string()));
   FileRules how = rules;
   how.reading = rules.layouts.options_for(rules.reading, path);
-  how.reading.declared_users = how.reading.declared_items = how.building.declared_users = how.building.declared_items =
-      0;
+  how.reading.declared_users = how.reading.declared_items = 0;
+  how.building.declared_users = how.building.declared_items = 0;
   how.building.use_values = how.building.use_values && !how.reading.may_lack_values;
   how.building.min_item_entries = 1;
   how.building.outliers = OutlierAction::kKeep;

@@ -25,8 +25,8 @@ struct ReadingRules {
   bool trains_on_validation = false;  ///< Whether `data.validation` is part of the training set, as for `solver.refit`.
   bool wants_times = false;           ///< Whether to keep timestamps if the data has valid ones and they fit in memory.
   bool is_automatic = false;          ///< The value of `model.auto`.
-  const char* key_requiring_times =
-      nullptr;                 ///< The name of a key that requires timestamps, for error messages, or null.
+  /// The name of a key that requires timestamps, for error messages, or null.
+  const char* key_requiring_times = nullptr;
   bool keeps_repeats = false;  ///< The value of `model.repeats`.
   /// Whether the data is stored for later runs, and so must keep what features and `model.auto` would need.
   bool is_for_any_run = false;
