@@ -1,6 +1,4 @@
 // Implements the Python bindings of `Ratings` and id arrays, and the helpers that inspect input data and settings.
-#include "entries.hpp"
-
 #include <algorithm>
 #include <string>
 #include <utility>
@@ -9,6 +7,7 @@
 #include "concerto/library/ratings.hpp"
 
 #include "arrays.hpp"
+#include "bindings.hpp"
 #include "config/parsing/period.hpp"
 #include "interpreter.hpp"
 #include "library/imported_ids.hpp"

@@ -1,7 +1,5 @@
 // Implements the Python bindings of `Recommender`. Arguments already have the right types when they get here. An
 // invalid value throws `Error`, which Python sees as a ValueError.
-#include "factorization.hpp"
-
 #include <algorithm>
 #include <array>
 #include <charconv>
@@ -18,11 +16,11 @@
 #include "concerto/model/versions.hpp"
 
 #include "arrays.hpp"
+#include "bindings.hpp"
 #include "library/entries.hpp"
 #include "messages.hpp"
 #include "model/lineage.hpp"
 #include "setup/model/model_files.hpp"
-#include "training.hpp"
 
 namespace concerto::python {
 namespace {
@@ -397,8 +395,8 @@ void bind_model_accessors(nb::class_<Recommender>& type) {
       .def(
           "has_integer_ids",
           [](const Recommender& self, bool of_users) {
-            const IdType type = id_type_of(self, of_users);
-            return type == IdType::kUnknown ? std::nullopt : std::optional(is_integer(type));
+            const IdType id_type = id_type_of(self, of_users);
+            return id_type == IdType::kUnknown ? std::nullopt : std::optional(is_integer(id_type));
           },
           "of_users"_a)
       .def(

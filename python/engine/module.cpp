@@ -5,14 +5,11 @@
 
 #include "concerto/base/error.hpp"
 
-#include "entries.hpp"
-#include "factorization.hpp"
+#include "bindings.hpp"
 #include "implicit_als.hpp"
 #include "interpreter.hpp"
 #include "monitor/log/events.hpp"
 #include "ranking.hpp"
-#include "tables.hpp"
-#include "training.hpp"
 
 namespace concerto::python {
 namespace {

@@ -1,11 +1,10 @@
-// Implements tables.hpp. `Cells` holds no Python objects, so the engine's threads need the GIL only while they fetch
-// cells.
-#include "tables.hpp"
-
+// Implements the Python bindings for tabular inputs. `Cells` holds no Python objects, so the engine's threads need the
+// GIL only while they fetch cells.
 #include "concerto/data/dataset.hpp"
 
 #include "arrays.hpp"
 #include "base/storage/listing_cache.hpp"
+#include "bindings.hpp"
 #include "data/labels/text_arena.hpp"
 #include "data/table/frame.hpp"
 #include "data/table/parquet_table.hpp"

@@ -1,5 +1,6 @@
-// Implements training.hpp. Training runs on a separate thread, and Python callbacks run on the calling thread.
-#include "training.hpp"
+// Implements the Python bindings for training and tuning. Training runs on a separate thread, and Python callbacks run
+// on the calling thread.
+#include "concerto/library/training.hpp"
 
 #include <chrono>
 #include <condition_variable>
@@ -16,8 +17,8 @@
 #include <nanobind/stl/map.h>
 #include <nanobind/stl/string_view.h>
 
-#include "concerto/library/training.hpp"
-
+#include "arrays.hpp"
+#include "bindings.hpp"
 #include "config/losses.hpp"
 #include "interpreter.hpp"
 #include "messages.hpp"
