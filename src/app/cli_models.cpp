@@ -27,22 +27,18 @@ void add_list_output(CLI::App& command, ListArguments& list) {
       ->capture_default_str();
   command.add_flag("--write-header", list.writes_header,
                    "Write the column names as the first row of tsv, csv or excel");
-  command
-      .add_option(
-          "--out", list.out,
-          "Write to this file, atomically, instead of standard output. Without --output-format, a name that ends in "
-          ".parquet selects Parquet")
-      ->type_name("FILE");
+  add_file_option(
+      command, "--out", list.out,
+      "Write to this file, atomically, instead of standard output. Without --output-format, a name that ends in "
+      ".parquet selects Parquet");
 }
 
 /// Adds the options that `recommend` and `similar` share. `ids` is "users" or "items", for the help of --fallback.
 void add_item_lists(CLI::App& command, ItemListArguments& arguments, const char* ids) {
   add_list_options(command, arguments);
-  command
-      .add_option("--exclude", arguments.exclude,
+  add_file_option(command, "--exclude", arguments.exclude,
                   "Leave out the items that the user has interacted with in this file, in addition to those that the "
-                  "model stores as seen")
-      ->type_name("FILE");
+                  "model stores as seen");
   command.add_flag("--include-seen", arguments.include_seen,
                    "Allow the items that the model stores as seen by the user");
   command.add_option(
@@ -58,16 +54,15 @@ void add_item_lists(CLI::App& command, ItemListArguments& arguments, const char*
 
 void add_recommend(CLI::App& program, RecommendArguments& arguments) {
   CLI::App& command = *program.add_subcommand("recommend", "Print the top-N recommendations for users");
-  const auto add_file = [&command](const char* name, std::string& file, const char* help) {
-    command.add_option(name, file, help)->type_name("FILE");
-  };
   command.add_option("MODEL", arguments.model, kModelHelp)->required();
   add_ids(command, "--users", arguments.users, "User");
-  add_file("--users-file", arguments.users_file,
-           "Recommend to the users in this file, which has one id per line or a user column. Unknown users are skipped "
-           "with a warning");
-  add_file("--history", arguments.history,
-           "Recommend to the users in this file from the interactions in it (fold-in). They need not be in the model");
+  add_file_option(
+      command, "--users-file", arguments.users_file,
+      "Recommend to the users in this file, which has one id per line or a user column. Unknown users are skipped "
+      "with a warning");
+  add_file_option(
+      command, "--history", arguments.history,
+      "Recommend to the users in this file from the interactions in it (fold-in). They need not be in the model");
   add_top(command, arguments.top, "Number of items for each user");
   add_overlap(command, arguments.overlap);
   command
@@ -99,8 +94,8 @@ void add_similar(CLI::App& program, SimilarArguments& arguments) {
   add_ids(command, "--items", arguments.items, "Item")->required();
   add_top(command, arguments.top, "Number of similar items for each item");
   auto* const user = command.add_option("--user", arguments.user, "Leave out the items that this user has seen");
-  command.add_option("--history", arguments.history, "Take the user's seen items from this file instead of the model")
-      ->type_name("FILE");
+  add_file_option(command, "--history", arguments.history,
+                  "Take the user's seen items from this file instead of the model");
   add_item_lists(command, arguments, "items");
   for (const char* name : {"--history", "--recent", "--exclude", "--include-seen"})
     command.get_option(name)->needs(user);
@@ -115,10 +110,8 @@ void add_audience(CLI::App& program, AudienceArguments& arguments) {
   command.add_option("MODEL", arguments.model, kModelHelp)->required();
   add_ids(command, "--items", arguments.items, "Item")->required();
   add_top(command, arguments.top, "Number of users for each item");
-  command
-      .add_option("--exclude", arguments.exclude,
-                  "Also leave out the users who have interacted with the item in this file")
-      ->type_name("FILE");
+  add_file_option(command, "--exclude", arguments.exclude,
+                  "Also leave out the users who have interacted with the item in this file");
   command.add_flag("--include-seen", arguments.include_seen,
                    "Allow the users for whom the model stores the item as seen");
   add_list_output(command, arguments.list);
@@ -141,8 +134,7 @@ void add_prune(CLI::App& program, PruneArguments& arguments) {
       .add_option("--older-than", arguments.older_than,
                   "Keep the events that were received within this time, which may be 0")
       ->capture_default_str();
-  command.add_option("--out", arguments.out, "Write the events to this new, unencrypted CSV file first")
-      ->type_name("FILE");
+  add_file_option(command, "--out", arguments.out, "Write the events to this new, unencrypted CSV file first");
   command
       .add_option("--archive", arguments.archive,
                   "Move the events to this directory, from which training reads them with data.event_archive")
@@ -158,8 +150,7 @@ void add_explain(CLI::App& program, ExplainArguments& arguments) {
   command.add_option("MODEL", arguments.model, kModelHelp)->required();
   command.add_option("--user", arguments.user, "User id")->required();
   command.add_option("--item", arguments.item, "Id of the item whose score is explained")->required();
-  command.add_option("--history", arguments.history, "The user's interactions. The default is the training data")
-      ->type_name("FILE");
+  add_file_option(command, "--history", arguments.history, "The user's interactions. The default is the training data");
   add_top(command, arguments.top, "Number of interactions to show");
   add_catalog(command, arguments.catalog);
   add_list_output(command, arguments.list);
@@ -214,10 +205,8 @@ void add_update(CLI::App& program, UpdateArguments& arguments) {
       ->type_name("PATH")
       ->required();
   command.add_option("--tag", arguments.tag, "Write the result as a version with this name")->type_name("NAME");
-  command
-      .add_option("--history", arguments.history,
-                  "All earlier interactions. Required unless the model was trained with output.keep_seen")
-      ->type_name("FILE");
+  add_file_option(command, "--history", arguments.history,
+                  "All earlier interactions. Required unless the model was trained with output.keep_seen");
   command.add_flag("--again", arguments.learns_again, "Learn DATA even if the model has already learned it");
   command
       .add_option("--event-store", arguments.event_store,
@@ -229,10 +218,8 @@ void add_update(CLI::App& program, UpdateArguments& arguments) {
                     "Remove these " + side + ", separated by commas, with their stored interactions")
         ->type_name("IDS")
         ->allow_extra_args(false);
-    command
-        .add_option("--remove-" + side + "-file", ids.file,
-                    "Remove the " + side + " in this file, which has one id per line or a column of ids")
-        ->type_name("FILE");
+    add_file_option(command, "--remove-" + side + "-file", ids.file,
+                    "Remove the " + side + " in this file, which has one id per line or a column of ids");
   };
   add_removal("users", arguments.remove_users);
   add_removal("items", arguments.remove_items);
@@ -252,10 +239,8 @@ void add_update(CLI::App& program, UpdateArguments& arguments) {
 void add_cold_rows_command(CLI::App& program, AddArguments& arguments) {
   CLI::App& command = *program.add_subcommand("add", "Add new items or users to a model from their features");
   command.add_option("MODEL", arguments.model, kModelHelp)->required();
-  command.add_option("--item-features", arguments.item_features, "File with the features of the new items")
-      ->type_name("FILE");
-  command.add_option("--user-features", arguments.user_features, "File with the features of the new users")
-      ->type_name("FILE");
+  add_file_option(command, "--item-features", arguments.item_features, "File with the features of the new items");
+  add_file_option(command, "--user-features", arguments.user_features, "File with the features of the new users");
   command.add_option("--out", arguments.out, "Model directory to write. The default is MODEL")->type_name("PATH");
   command.add_option("--tag", arguments.tag, "Write the result as a version with this name")->type_name("NAME");
   command.footer(

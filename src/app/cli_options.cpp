@@ -2,7 +2,6 @@
 #include "app/cli_options.hpp"
 
 #include <array>
-#include <charconv>
 #include <cmath>
 #include <cstdlib>
 #include <functional>
@@ -14,6 +13,7 @@
 #include "concerto/data/reader.hpp"
 
 #include "data/event_store/event_store.hpp"
+#include "data/text/parse_number.hpp"
 
 namespace concerto::cli {
 namespace {
@@ -60,10 +60,8 @@ void add_columns(CLI::App& command, const std::function<void(const ColumnsConfig
 
 CLI::Validator integer_validator(std::uint64_t lowest, std::uint64_t highest) {
   const auto problem = [lowest, highest](const std::string& text) -> std::string {
-    std::uint64_t number = 0;
-    const char* const end = text.data() + text.size();
-    const auto [stop, error] = std::from_chars(text.data(), end, number);
-    if (error == std::errc{} && stop == end && number >= lowest && number <= highest) return {};
+    const std::optional<std::uint64_t> number = data::digits_value(text);
+    if (number && *number >= lowest && *number <= highest) return {};
     return fmt::format("must be an integer from {} to {}, not {}", lowest, highest, text);
   };
   return {problem, ""};
@@ -115,6 +113,10 @@ CLI::Option* add_key_flag(CLI::App& command, const char* flag, const char* key, 
   return command.add_option_function<std::string>(flag, set, fmt::format("{} ({})", help, key));
 }
 
+CLI::Option* add_file_option(CLI::App& command, const std::string& name, std::string& file, const std::string& help) {
+  return command.add_option(name, file, help)->type_name("FILE");
+}
+
 void add_overrides(CLI::App& command, std::vector<std::string>& overrides) {
   command
       .add_option("--set", overrides,
@@ -147,8 +149,8 @@ void add_strict(CLI::App& command, bool& is_strict) {
 }
 
 void add_catalog(CLI::App& command, CatalogArguments& catalog) {
-  auto* const file = command.add_option("--catalog", catalog.file, "Table of the items, for titles, filters and caps")
-                         ->type_name("FILE");
+  auto* const file =
+      add_file_option(command, "--catalog", catalog.file, "Table of the items, for titles, filters and caps");
   command
       .add_option(
           "--where", catalog.where,
@@ -166,16 +168,14 @@ void add_catalog(CLI::App& command, CatalogArguments& catalog) {
 }
 
 void add_list_options(CLI::App& command, ListOptions& options) {
-  const auto add_file = [&command](const char* name, std::string& file, const char* help) {
-    command.add_option(name, file, help)->type_name("FILE");
-  };
-  add_file("--recent", options.recent,
-           "Interactions that are newer than the model. They are blended with their users, and not recommended");
+  add_file_option(command, "--recent", options.recent,
+                  "Interactions that are newer than the model. They are blended with their users, and not recommended");
   command.add_option("--offset", options.offset, "Skip this many of the best items, to get a later page of each list")
       ->check(integer_validator(0, kMaxUint32));
-  add_file("--items-file", options.choice.items_file,
-           "List only the items in this file, which has one id per line or an item column");
-  add_file("--exclude-items-file", options.choice.exclude_items_file, "Never list the items in this file");
+  add_file_option(command, "--items-file", options.choice.items_file,
+                  "List only the items in this file, which has one id per line or an item column");
+  add_file_option(command, "--exclude-items-file", options.choice.exclude_items_file,
+                  "Never list the items in this file");
   add_min_count(command, options.choice.min_count);
   add_catalog(command, options.catalog);
 }

@@ -33,6 +33,8 @@ void add_layout(CLI::App& command, std::vector<config::KeyFlag>& flags);
 /// Adds an option that sets a configuration key.
 CLI::Option* add_key_flag(CLI::App& command, const char* flag, const char* key, const std::string& help,
                           std::vector<config::KeyFlag>& flags);
+/// Adds an option whose value the help shows as FILE.
+CLI::Option* add_file_option(CLI::App& command, const std::string& name, std::string& file, const std::string& help);
 void add_overrides(CLI::App& command, std::vector<std::string>& overrides);
 void add_threads(CLI::App& command, ComputeConfig& compute);
 void add_backend(CLI::App& command, ComputeConfig& compute);

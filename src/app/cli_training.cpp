@@ -134,7 +134,7 @@ void add_prepare(CLI::App& program, PrepareArguments& arguments) {
       ->check(integer_validator(0, kMaxRows));
   command.add_option("--items", arguments.data.items, "Number of items, if ids are integers starting at 0")
       ->check(integer_validator(0, kMaxRows));
-  command.add_option("--test", arguments.data.test, "File with a test set to store with the data")->type_name("FILE");
+  add_file_option(command, "--test", arguments.data.test, "File with a test set to store with the data");
   const auto split = [&arguments]() -> SplitConfig& {
     if (!arguments.data.split) arguments.data.split.emplace();
     return *arguments.data.split;
@@ -242,11 +242,9 @@ void add_train(CLI::App& program, TrainArguments& arguments) {
   add_key_flag(command, "--out", "output.model", "Directory to write the model to", arguments.settings.flags)
       ->type_name("DIR");
   add_run_settings(command, arguments.settings);
-  command.add_option("--report", arguments.report, "Write a JSON report to this file (output.report)")
-      ->type_name("FILE");
-  command
-      .add_option("--page", arguments.page, "Write an HTML page with the learning curve and a timeline of the workers")
-      ->type_name("FILE");
+  add_file_option(command, "--report", arguments.report, "Write a JSON report to this file (output.report)");
+  add_file_option(command, "--page", arguments.page,
+                  "Write an HTML page with the learning curve and a timeline of the workers");
   arguments.metrics.declare([&command](const char* name, const char* type, std::string& value, const char* help) {
     command.add_option(name, value, help)->type_name(type);
   });
@@ -280,12 +278,10 @@ void add_tune(CLI::App& program, TuneArguments& arguments) {
   command.add_option("--budget", arguments.budget, "How long to search, such as 90s, 10m, 1h or \"60 epochs\"")
       ->capture_default_str();
   command.add_option("--metric", arguments.metric, "Metric to optimize. The default is the first of evaluate.metrics");
-  command
-      .add_option("--out", arguments.out,
-                  "Configuration file to write. By default it is named after the input, and ends in .tuned.toml")
-      ->type_name("FILE");
-  command.add_option("--page", arguments.page, "HTML report to write. By default it is next to the configuration")
-      ->type_name("FILE");
+  add_file_option(command, "--out", arguments.out,
+                  "Configuration file to write. By default it is named after the input, and ends in .tuned.toml");
+  add_file_option(command, "--page", arguments.page,
+                  "HTML report to write. By default it is next to the configuration");
   add_run_settings(command, arguments.settings);
   command.footer(
       "The search varies the regularization, its exponent, and the weight of unobserved pairs (or alpha).\n"
@@ -301,18 +297,13 @@ void add_tune(CLI::App& program, TuneArguments& arguments) {
 void add_evaluate(CLI::App& program, EvaluateArguments& arguments) {
   CLI::App& command = *program.add_subcommand("evaluate", "Compute the metrics of a model on a test set");
   command.add_option("MODEL", arguments.model, kModelHelp)->required();
-  command.add_option("--data", arguments.data, "The test set: a file, or a prepared directory that contains one")
-      ->type_name("FILE")
+  add_file_option(command, "--data", arguments.data, "The test set: a file, or a prepared directory that contains one")
       ->required();
-  command
-      .add_option("--exclude", arguments.exclude,
+  add_file_option(command, "--exclude", arguments.exclude,
                   "The training data, whose items are left out of each user's ranking. Ranking metrics need it unless "
-                  "the model stores it")
-      ->type_name("FILE");
-  command
-      .add_option("--history", arguments.history,
-                  "Interactions from which users that are new to the model are folded in")
-      ->type_name("FILE");
+                  "the model stores it");
+  add_file_option(command, "--history", arguments.history,
+                  "Interactions from which users that are new to the model are folded in");
   auto* include_seen = command.add_flag_callback(
       "--include-seen", [&arguments] { arguments.include_seen = true; },
       "Rank and score a user's own items too, and leave out only --exclude, as recommend --include-seen does");
@@ -322,13 +313,10 @@ void add_evaluate(CLI::App& program, EvaluateArguments& arguments) {
           "Leave out both the model's seen items and --exclude, as recommend does")
       ->excludes(include_seen)
       ->excludes("--history");
-  command
-      .add_option("--lists", arguments.lists,
+  add_file_option(command, "--lists", arguments.lists,
                   "Another system's recommendations to compare with: a user, an item and perhaps a rank or a score on "
-                  "each line")
-      ->type_name("FILE");
-  command.add_option("--per-user", arguments.per_user, "Write the ranking metrics of each user to this CSV file")
-      ->type_name("FILE");
+                  "each line");
+  add_file_option(command, "--per-user", arguments.per_user, "Write the ranking metrics of each user to this CSV file");
   command.add_option("--metrics", arguments.metrics, "Metrics, such as rmse,mae,recall@20,ndcg@20,coverage@100")
       ->delimiter(',');
   command
@@ -338,11 +326,9 @@ void add_evaluate(CLI::App& program, EvaluateArguments& arguments) {
   command.add_option("--clip", arguments.clip, "Set to range to clip predictions to the range of the training ratings");
   command.add_flag("--item-to-item", arguments.item_to_item,
                    "Also evaluate an item-to-item baseline, which is harder to beat than popularity");
-  command
-      .add_option("--item-features", arguments.item_features,
-                  "The features of all items, to compare cold items with a content-only baseline")
-      ->type_name("FILE");
-  command.add_option("--report", arguments.report, "Write a JSON report to this file")->type_name("FILE");
+  add_file_option(command, "--item-features", arguments.item_features,
+                  "The features of all items, to compare cold items with a content-only baseline");
+  add_file_option(command, "--report", arguments.report, "Write a JSON report to this file");
   add_list_options(command, arguments);
   add_overlap(command, arguments.overlap);
   add_strict(command, arguments.is_strict);
@@ -363,7 +349,7 @@ void add_snapshot(CLI::App& program, std::string& action, SnapshotArguments& arg
   command.add_option("FOLDER", arguments.folder, "The checkpoint directory (output.checkpoints)")->required();
   command.add_option("NAME", arguments.name, "Name or number of a checkpoint");
   command.add_flag("--json", arguments.is_json, "Print JSON");
-  command.add_option("--audit-log", arguments.audit_log, "Record a rollback in this audit log")->type_name("FILE");
+  add_file_option(command, "--audit-log", arguments.audit_log, "Record a rollback in this audit log");
   command.footer(
       "Actions:\n"
       "  list FOLDER           List the checkpoints\n"
@@ -427,7 +413,7 @@ void add_bench(CLI::App& program, BenchArguments& arguments) {
 void add_bench_page(CLI::App& program, BenchPageArguments& arguments) {
   CLI::App& command = *program.add_subcommand("bench-page", "Create an HTML page from the results of bench");
   command.add_option("RESULTS", arguments.results, "The results.json that concerto bench wrote")->required();
-  command.add_option("--out", arguments.out, "HTML file to write")->type_name("FILE")->required();
+  add_file_option(command, "--out", arguments.out, "HTML file to write")->required();
   command.footer(
       "The page is a single file that works offline. The benchmark does not need to be finished.\n\n"
       "Example:\n"
