@@ -20,6 +20,7 @@
 #include "base/storage/directory_in_use.hpp"
 #include "base/storage/storage.hpp"
 #include "data/event_store/event_store.hpp"
+#include "data/text/text_fields.hpp"
 
 namespace concerto {
 namespace {
@@ -58,10 +59,6 @@ std::vector<std::filesystem::path> stored_files_under(const std::string& folder)
   return files;
 }
 
-std::string format_file_count(std::size_t count) {
-  return fmt::format("{} file{}", count, count == 1 ? "" : "s");
-}
-
 void make_key_file(const std::string& file, Console& console) {
   storage::require_local(file, "a key cannot be kept", "name a local file");
   write_secret_file(file, AtRestKey::draw_text());
@@ -86,7 +83,7 @@ void show_keys(const std::string& path, Console& console) {
   }
   if (counts.empty()) console.out << path << ": no files\n";
   for (const auto& [keys, count] : counts)
-    console.out << fmt::format("{}: {} {}\n", path, format_file_count(count), keys);
+    console.out << fmt::format("{}: {} {}\n", path, data::counted(count, "file"), keys);
 }
 
 /// Locks directories for its lifetime, and throws if a training run is using one of them.
@@ -160,7 +157,7 @@ void change_keys(const KeyArguments& arguments, Console& console) {
   console.begin_summary();
   if (!console.is_quiet)
     console.out << fmt::format("{} now encrypted under the key {}\n",
-                               format_file_count(encrypted.size() + stores.size()), checksum_text(key->id()));
+                               data::counted(encrypted.size() + stores.size(), "file"), checksum_text(key->id()));
 }
 
 }  // namespace
@@ -169,7 +166,7 @@ void warn_of_unencrypted_files(const std::string& folder, const Log& log) {
   const auto is_plain = [](const std::filesystem::path& file) { return !is_encrypted(file); };
   const auto plain = static_cast<std::size_t>(std::ranges::count_if(stored_files_under(folder), is_plain));
   if (plain > 0)
-    log.warn(fmt::format("{} contains {} that will remain NOT encrypted", folder, format_file_count(plain)));
+    log.warn(fmt::format("{} contains {} that will remain NOT encrypted", folder, data::counted(plain, "file")));
 }
 
 void run_key(const KeyArguments& arguments, Console& console) {

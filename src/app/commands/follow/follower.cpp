@@ -1,14 +1,22 @@
-// Schedules the steps of `train --follow`, and reports their outcomes.
+// Schedules the steps of `train --follow`, runs them in child processes, and reports their outcomes.
 #include <atomic>
+#include <cerrno>
 #include <chrono>
+#include <csignal>
 #include <iterator>
 #include <map>
 #include <mutex>
 #include <sstream>
+#include <system_error>
 #include <thread>
 
+#include <fcntl.h>
 #include <fmt/chrono.h>
 #include <fmt/format.h>
+#include <sys/file.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
@@ -16,12 +24,14 @@
 #include "concerto/model/versions.hpp"
 
 #include "app/commands/follow/follow.hpp"
-#include "app/commands/follow/step_process.hpp"
 #include "app/commands/follow/steps.hpp"
 #include "app/process/signals.hpp"
 #include "base/storage/storage.hpp"
+#include "base/system/descriptor.hpp"
+#include "cluster/rendezvous/job_store.hpp"
 #include "data/event_store/event_store.hpp"
 #include "http/periodic_task.hpp"
+#include "monitor/progress.hpp"
 #include "setup/json_text.hpp"
 #include "setup/paths.hpp"
 #include "setup/provenance.hpp"
@@ -29,17 +39,73 @@
 namespace concerto {
 namespace {
 
+using monitor::seconds_since_1970;
+
 constexpr int kCandidateRejectedStatus = 3;
 constexpr std::chrono::milliseconds kFollowTick{100};
-
-double unix_now() {
-  return std::chrono::duration<double>(std::chrono::system_clock::now().time_since_epoch()).count();
-}
 
 std::filesystem::path lock_file_of(const FollowPlan& plan) {
   if (!storage::is_remote(plan.folder)) return plan.folder + "/lock";
   return std::filesystem::temp_directory_path() /
          ("concerto-follow-" + checksum_text(checksum(std::as_bytes(std::span(plan.folder)))));
+}
+
+/// An exclusive file lock that is held until the object is destroyed or the process exits.
+class FollowLock {
+ public:
+  /// Creates the lock file and its directory, without locking it. Throws Error{kIo} on failure.
+  explicit FollowLock(const std::filesystem::path& file) {
+    std::error_code ignored;
+    std::filesystem::create_directory(file.parent_path(), ignored);
+    descriptor_.reset(::open(file.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0666));
+    if (!descriptor_)
+      throw Error(ErrorCode::kIo,
+                  std::generic_category().message(errno) + "; --follow needs a writable directory beside the model",
+                  file.string());
+  }
+
+  /// Tries to take the lock without blocking. Always succeeds on a file system that does not support locks.
+  [[nodiscard]] bool try_lock() const {
+    return ::flock(descriptor_.get(), LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK;
+  }
+
+ private:
+  Descriptor descriptor_;
+};
+
+/// Runs a command and returns its exit status, or 128 plus the number of the signal that ended it. The command is
+/// killed if `stop` is requested or the calling thread exits. Throws Error{kIo} if it cannot be started.
+[[nodiscard]] int run_step_process(std::vector<std::string> command, const std::stop_token& stop) {
+  constexpr int kNotRun = 127;
+  std::vector<char*> words;
+  words.reserve(command.size() + 1);
+  for (std::string& word : command) words.push_back(word.data());
+  words.push_back(nullptr);
+  const pid_t parent = ::getpid();
+  const pid_t child = ::fork();
+  if (child < 0) throw Error(ErrorCode::kIo, "cannot start a process: " + std::generic_category().message(errno));
+  if (child == 0) {
+    sigset_t none;
+    sigemptyset(&none);
+    ::pthread_sigmask(SIG_SETMASK, &none, nullptr);
+    ::setsid();  // In a new session, the child does not receive Ctrl-C.
+    ::prctl(PR_SET_PDEATHSIG, SIGKILL);
+    if (::getppid() == parent) ::execvp(words[0], words.data());
+    ::_exit(kNotRun);
+  }
+  siginfo_t end{};
+  {  // The child's pid stays reserved until it is reaped below, so the callback cannot kill an unrelated process.
+    const std::stop_callback kill(stop, [child] {
+      ::kill(-child, SIGKILL);
+      ::kill(child, SIGKILL);  // The child may not have its own process group yet.
+    });
+    while (::waitid(P_PID, child, &end, WEXITED | WNOWAIT) != 0 && errno == EINTR) {
+    }
+  }
+  ::waitpid(child, nullptr, 0);
+  if (end.si_code == CLD_EXITED && end.si_status == kNotRun)
+    throw Error(ErrorCode::kIo, "cannot run this program; check its name and the PATH", command.front());
+  return end.si_code == CLD_EXITED ? end.si_status : 128 + end.si_status;
 }
 
 class Follower {
@@ -81,8 +147,8 @@ class Follower {
       } while (serve::sleep_unless_stopped(kFollowTick, stop_));
     });
     for (double next = 0.0; !stop_.stop_requested(); serve::sleep_unless_stopped(kFollowTick, stop_)) {
-      if (!has_new_model_.exchange(false) && unix_now() < next) continue;
-      next = unix_now() + *plan_.interval;
+      if (!has_new_model_.exchange(false) && seconds_since_1970() < next) continue;
+      next = seconds_since_1970() + *plan_.interval;
       refresh();
     }
     return 0;
@@ -98,7 +164,7 @@ class Follower {
     for (const auto& [step, record] : records_) text.add(record.failures, {{"step", step}});
     text.family("follow_step_running_seconds", "Time for which a step has been running, or 0.");
     for (const auto& [step, record] : records_)
-      text.add(record.began ? unix_now() - *record.began : 0.0, {{"step", step}});
+      text.add(record.began ? seconds_since_1970() - *record.began : 0.0, {{"step", step}});
   }
 
  private:
@@ -111,7 +177,7 @@ class Follower {
   /// Runs `work`, records its outcome for the metrics, and returns its exit status.
   int run_and_record(const std::string& step, const std::function<int()>& work) {
     std::unique_lock lock(mutex_);
-    records_[step].began = unix_now();
+    records_[step].began = seconds_since_1970();
     lock.unlock();
     int status = 1;
     try {
@@ -193,7 +259,7 @@ class Follower {
   /// at the next scheduled time. After an error, it is retried with exponential backoff.
   void retrain_if_due() {
     constexpr double kLongestPause = 3600.0;
-    const double began = unix_now();
+    const double began = seconds_since_1970();
     if (!plan_.retrains() || began < retrain_due_) return;
     const std::string accepted = tested_data_;
     int verdict = run_and_record("test", [&] {
@@ -205,7 +271,7 @@ class Follower {
     if (verdict != 0) tested_data_ = accepted;
     if (verdict != 0 && verdict != kCandidateRejectedStatus) {
       retry_pause_ = std::min(std::max(2.0 * retry_pause_, plan_.interval.value_or(0.0)), kLongestPause);
-      retrain_due_ = unix_now() + retry_pause_;
+      retrain_due_ = seconds_since_1970() + retry_pause_;
       return;
     }
     has_trained_ = false;
@@ -224,9 +290,10 @@ class Follower {
   void expire_if_due() {
     constexpr double kRunsInLifetime = 24.0;
     const std::optional<double> lifetime = plan_.kept_visitors ? plan_.kept_visitors : plan_.kept_events;
-    if (!lifetime || unix_now() < expiry_due_ || stop_.stop_requested()) return;
+    if (!lifetime || seconds_since_1970() < expiry_due_ || stop_.stop_requested()) return;
     run_step("expire");
-    expiry_due_ = unix_now() + std::max(plan_.interval.value_or(0.0), std::min(*lifetime / kRunsInLifetime, 86'400.0));
+    expiry_due_ =
+        seconds_since_1970() + std::max(plan_.interval.value_or(0.0), std::min(*lifetime / kRunsInLifetime, 86'400.0));
   }
 
   const FollowPlan& plan_;

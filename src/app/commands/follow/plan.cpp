@@ -31,9 +31,8 @@ std::optional<double> duration_if_given(const std::string& text, const char* opt
 /// Parses the value of --follow. It is checked before the other options, because --follow may have consumed the data
 /// file's name as its value.
 std::optional<double> parse_follow_interval(const std::string& text) {
-  return text == "once"
-             ? std::nullopt
-             : std::optional(parse_follow_duration(text, "must be an interval such as 1m, or once", "--follow"));
+  if (text == "once") return std::nullopt;
+  return parse_follow_duration(text, "must be an interval such as 1m, or once", "--follow");
 }
 
 int minutes_of_day(const std::string& text) {

@@ -18,7 +18,6 @@
 #include "concerto/comm/stores.hpp"
 #include "concerto/config/config.hpp"
 
-#include "app/commands/job/job_access.hpp"
 #include "app/commands/job/job_status.hpp"
 #include "app/process/signals.hpp"
 #include "cluster/client/job_client.hpp"

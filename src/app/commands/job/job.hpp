@@ -52,4 +52,11 @@ struct JobArguments {
 /// Error{kIo} if it does not answer or ends before the request is carried out.
 void run_job_action(const JobArguments& arguments, Console& console);
 
+// These actions manage who may access a job and in which role. They are defined in job_access.cpp. `name` is the job's
+// name. It may be empty if a control file or access file identifies the job.
+void grant_role(const JobArguments& arguments, const std::string& name, Console& console);
+void list_access(const JobArguments& arguments, const std::string& name, Console& console);
+void revoke_access(const JobArguments& arguments, const std::string& name, Console& console);
+void init_etcd(const JobArguments& arguments, const std::string& name, Console& console);
+
 }  // namespace concerto

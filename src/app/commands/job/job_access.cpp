@@ -1,6 +1,4 @@
 // Implements the access control actions of `concerto job`: grant, access, revoke and init.
-#include "app/commands/job/job_access.hpp"
-
 #include <algorithm>
 #include <ctime>
 #include <filesystem>
@@ -16,6 +14,7 @@
 #include "concerto/comm/join.hpp"
 #include "concerto/comm/roles.hpp"
 
+#include "app/commands/job/job.hpp"
 #include "base/storage/storage.hpp"
 #include "setup/paths.hpp"
 

@@ -44,10 +44,9 @@ LearningProgress find_learning_progress(EventStore& store, const std::vector<std
     };
     const bool has_ratings = json_string_at(rules.config_json, "/model/objective") == "explicit";
     const EventValues::IntegerIds ids{is_integer("/user_id_type"), is_integer("/item_id_type")};
-    if (settings
-            .insert(
-                fmt::format("{} {} {} {}", entry_rules(rules, std::nullopt).events, has_ratings, ids.users, ids.items))
-            .second)
+    const std::string setting =
+        fmt::format("{} {} {} {}", entry_rules(rules, std::nullopt).events, has_ratings, ids.users, ids.items);
+    if (settings.insert(setting).second)
       learners.values.emplace_back(entry_rules(rules, std::nullopt), has_ratings, ids);
   };
   for (const std::string& model : models) {
