@@ -21,8 +21,6 @@ class HttpParser {
 
   explicit HttpParser(std::size_t most_body_bytes);
   ~HttpParser();
-  HttpParser(const HttpParser&) = delete;
-  HttpParser& operator=(const HttpParser&) = delete;
 
   void feed(std::string_view bytes);
   /// Parses the bytes fed so far, up to the end of the next request. Do not call it again after an `HttpProblem`.

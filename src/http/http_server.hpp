@@ -46,8 +46,6 @@ class HttpServer {
   /// Binds the port. Connections wait until `run` is called. Throws Error{kBadInput, kIo}, naming the option at fault.
   explicit HttpServer(const HttpOptions& options);
   ~HttpServer();
-  HttpServer(const HttpServer&) = delete;
-  HttpServer& operator=(const HttpServer&) = delete;
 
   /// Returns a URL such as "http://127.0.0.1:8080", with the port that was actually bound.
   [[nodiscard]] std::string url() const;

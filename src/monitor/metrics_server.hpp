@@ -39,8 +39,6 @@ class MetricsServer {
   /// Error{kBadInput} for invalid options.
   MetricsServer(const MetricsOptions& options, Log log);
   ~MetricsServer();
-  MetricsServer(const MetricsServer&) = delete;
-  MetricsServer& operator=(const MetricsServer&) = delete;
 
   /// Logs the address and starts serving on a background thread. `watch` must outlive this object. Call it only once.
   void serve(JobWatch& watch);

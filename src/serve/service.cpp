@@ -329,11 +329,10 @@ class Service final : public HttpHandler {
   bool add_events(const SharedCall& call, Reading reading) {
     call->reading = std::move(reading);
     if (options_.events == nullptr) return true;
-    return options_.events->attach_events(call->query, *call->reading, call->began, call->deadline,
-                                          [this, call](const Refusal* refusal, const std::string&) {
-                                            refusal != nullptr ? finish(*call, refusal_response(*refusal))
-                                                               : queue(call);
-                                          });
+    auto done = [this, call](const Refusal* refusal, const std::string&) {
+      refusal != nullptr ? finish(*call, refusal_response(*refusal)) : queue(call);
+    };
+    return options_.events->attach_events(call->query, *call->reading, call->began, call->deadline, std::move(done));
   }
 
   void await_source(const std::vector<SharedCall>& calls, unsigned /*worker*/) {

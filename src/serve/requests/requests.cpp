@@ -169,9 +169,8 @@ class QueryReader {
     } else if (query_.kind == Query::Kind::kModel) {
       require_known_members(object, {"level"});
     } else if (query_.kind == Query::Kind::kItems) {
-      query_.search =
-          std::exchange(query_.subqueries.emplace_back(parse_subquery(object, {}, {"level"})).id, std::nullopt)
-              .value_or("");
+      Subquery& ask = query_.subqueries.emplace_back(parse_subquery(object, {}, {"level"}));
+      query_.search = std::exchange(ask.id, std::nullopt).value_or("");
     } else {
       Subquery common = parse_subquery(object, {}, {"level", "batch", many, "after", "max_staleness"});
       add_restrictions(restrictions, common);

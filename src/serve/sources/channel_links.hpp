@@ -25,8 +25,6 @@ class ChannelLinks final : public ReaderLinks {
 
   explicit ChannelLinks(std::unique_ptr<Network> network) : network_(std::move(network)) {}
   ~ChannelLinks() override;
-  ChannelLinks(const ChannelLinks&) = delete;
-  ChannelLinks& operator=(const ChannelLinks&) = delete;
 
   /// Sets the workers to stay connected to. Starts the missing connections and closes those to other workers. Does not
   /// block.

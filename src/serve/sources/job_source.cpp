@@ -75,8 +75,6 @@ class JobSource final : public Source {
     refreshing_ = {};
     (void)client_->store().erase(own_key());
   }
-  JobSource(const JobSource&) = delete;
-  JobSource& operator=(const JobSource&) = delete;
 
   std::optional<Reading> try_read(const Query& query) override { return replica_.try_read(query); }
 

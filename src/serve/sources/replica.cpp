@@ -158,7 +158,6 @@ class Replica::CopyView final : public View {
 };
 
 Replica::Replica(ReaderLinks& links, ReplicaOptions options) : links_(links), options_(std::move(options)) {}
-Replica::~Replica() = default;
 
 std::shared_ptr<const Replica::Copy> Replica::complete_copy() const {
   const std::scoped_lock lock(mutex_);

@@ -61,9 +61,6 @@ class Replica {
  public:
   /// `links` must outlive this object.
   Replica(ReaderLinks& links, ReplicaOptions options);
-  ~Replica();
-  Replica(const Replica&) = delete;
-  Replica& operator=(const Replica&) = delete;
 
   /// Returns a reading if the level is `eventual` and no worker needs to be contacted, and nullopt otherwise.
   [[nodiscard]] std::optional<Reading> try_read(const Query& query);

@@ -104,9 +104,9 @@ class PagedView final : public FileView {
     // The row cache is still empty, so its memory is free for this check.
     constexpr std::uint64_t kMostCheckedBytes = std::uint64_t{128} << 20U;
     const RowIndex users = reader_.piece_rows(Side::kUsers);
+    const std::uint64_t step_bytes = std::min(kMostCheckedBytes, cache_bytes / 4);
     const std::uint64_t step =
-        users * std::max<std::uint64_t>(
-                    std::min(kMostCheckedBytes, cache_bytes / 4) / FactorTable::bytes(catalog_->shape(users)), 1);
+        users * std::max<std::uint64_t>(step_bytes / FactorTable::bytes(catalog_->shape(users)), 1);
     for (std::uint64_t p = 0; p < row_chunk_count(Side::kUsers, step); ++p)
       (void)reader_.rows(Side::kUsers, row_chunk_range(Side::kUsers, step, p));
   }

@@ -286,8 +286,8 @@ bool LiveEvents::attach_events(const Query& query, Reading& reading, Deadline be
   double until = seconds_at(deadline);
   if (query.after || !is_strict)
     until = std::min(until, seconds_now() + (query.after ? kTokenWait : Ledger::kFetchWait));
-  waiters_[ledger_.enqueue_read(read->need, until)] = [this,
-                                                       read](const Ledger::Outcome& outcome) -> std::function<void()> {
+  const Ledger::Ticket ticket = ledger_.enqueue_read(read->need, until);
+  waiters_[ticket] = [this, read](const Ledger::Outcome& outcome) -> std::function<void()> {
     if (outcome.verdict == Verdict::kDone && gather(*read)) return [this, read] { scans_->push("", read); };
     return bind_completion(read->done, outcome.verdict, false, "");
   };
