@@ -119,7 +119,7 @@ class CurlHandle {
     int count = 0;
     (void)curl_->curl_multi_perform(multi_.get(), &count);
     while (const CURLMsg* message = curl_->curl_multi_info_read(multi_.get(), &count)) {
-      if (message->msg == CURLMSG_DONE) return message->data.result;
+      if (message->msg == CURLMSG_DONE) return message->data.result;  // NOLINT(*-union-access): libcurl's type
     }
     return std::nullopt;
   }

@@ -87,7 +87,7 @@ class RecordEncoder {
  private:
   template <class T>
   void put(const T& field) {
-    if constexpr (std::ranges::contiguous_range<T> && !requires { std::tuple_size<T>::value; }) {
+    if constexpr (std::ranges::contiguous_range<T> && !requires { sizeof(std::tuple_size<T>); }) {
       put(static_cast<RecordLength<Format>>(field.size()));
       to_end(field);
     } else if constexpr (Format != RecordFormat::kDecimal) {

@@ -1,5 +1,5 @@
 // A small, fixed sample of training interactions and their factor rows, with which the watcher compares the workers'
-// replicas during a run. This file has only the arithmetic. The messages are handled in sentinel_sampler.hpp.
+// replicas during a run. This file has only the arithmetic. The messages are handled in sentinel_service.cpp.
 #pragma once
 
 #include <cstddef>

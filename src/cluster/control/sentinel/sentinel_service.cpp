@@ -4,8 +4,11 @@
 #include <algorithm>
 #include <bit>
 #include <chrono>
+#include <cstddef>
+#include <cstdint>
 #include <map>
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
 #include <variant>
@@ -16,12 +19,139 @@
 #include "concerto/node/sentinel.hpp"
 
 #include "cluster/async/driver/asynchronous_messages.hpp"
-#include "cluster/control/sentinel/sentinel_sampler.hpp"
+#include "cluster/async/driver/run_service.hpp"
+#include "cluster/control/sentinel/fixed_sample.hpp"
 #include "cluster/exchange/gathered_values.hpp"
+#include "cluster/metrics/consistency_index.hpp"
 #include "cluster/metrics/replication_facts.hpp"
+#include "cluster/metrics/sentinel_facts.hpp"
 
 namespace concerto {
 namespace {
+
+// Lets the watcher ask all members for their replicas of the fixed sample, and compare them with the owners' rows. If a
+// reply is lost, that sample is abandoned. The drift guarantee does not depend on the samples.
+
+class SentinelSampler {
+ public:
+  /// Throws the errors of `draw_fixed_sample()`.
+  explicit SentinelSampler(const ServiceSetup& setup);
+
+  /// Starts a sample every `replication.sample_seconds`. Samples are taken less often if they would exceed 0.3 % of the
+  /// run's traffic, unless versions are overdue.
+  void poll(const ServiceHost& host, const Sentinel& sentinel, double now, SentinelEffects& out);
+  /// Handles a request or a reply, which must have been sent under the host's current `Membership`. Raises the
+  /// sentinel's alarm if a completed sample calls for it. Returns false if the values have the wrong length.
+  [[nodiscard]] bool received(const ServiceHost& host, Rank peer, const SampledCopies& copies, Sentinel& sentinel,
+                              SentinelEffects& out);
+  /// Returns the results of at most 256 samples, spread evenly over the run.
+  [[nodiscard]] const std::vector<SentinelFacts::Sample>& samples() const noexcept { return samples_; }
+
+ private:
+  [[nodiscard]] std::vector<float> read_own_copies(const Replicator& replicator) const;
+  void record_sample(const Divergence& divergence);
+
+  const ReplicationConfig& config_;
+  const AsynchronousTrainer& trainer_;
+  Rank self_;
+  FixedSample sample_;
+  std::vector<SampledRow> rows_;
+  std::size_t shared_rows_ = 0;
+
+  // The state of the most recently started sample.
+  std::uint32_t number_ = 0;
+  double begun_at_ = 0.0;
+  std::uint64_t bytes_at_start_ = 0;
+  std::uint64_t synchronizations_at_start_ = 0;
+  std::vector<std::vector<float>> copies_;  ///< Indexed by rank number.
+  std::size_t missing_replies_ = 0;
+  double late_seconds_ = 0.0;
+
+  std::vector<SentinelFacts::Sample> samples_;
+  std::uint64_t completed_ = 0;
+  std::uint64_t stride_ = 1;
+};
+
+SentinelSampler::SentinelSampler(const ServiceSetup& setup)
+    : config_(setup.config.replication),
+      trainer_(setup.trainer),
+      self_(setup.node.replicator.self),
+      sample_(draw_fixed_sample(setup.data, setup.options)),
+      shared_rows_(setup.node.is_adding ? sample_.items.size() : sample_.rows()) {
+  for (const RowIndex item : sample_.items) rows_.push_back({setup.plan.block_of(Side::kItems, item), item});
+  for (const RowIndex user : sample_.users) rows_.push_back({setup.plan.block_of(Side::kUsers, user), user});
+}
+
+std::vector<float> SentinelSampler::read_own_copies(const Replicator& replicator) const {
+  const std::size_t width = sample_.row_values();
+  std::vector<float> values(rows_.size() * width);
+  for (std::size_t i = 0; i < rows_.size(); ++i) {
+    if (i >= shared_rows_ && !replicator.owns(rows_[i].block)) continue;
+    trainer_.copy_row(rows_[i].block, rows_[i].row, std::span(values).subspan(i * width, width));
+  }
+  return values;
+}
+
+void SentinelSampler::poll(const ServiceHost& host, const Sentinel& sentinel, double now, SentinelEffects& out) {
+  constexpr std::uint64_t kBytesForOne = 333;
+  const double patience = missing_replies_ > 0 ? config_.sentinel.within_ms / 1000.0 : 0.0;
+  if (sentinel.watcher() != self_ || now - begun_at_ < std::max(config_.sample_seconds, patience)) return;
+  const AsynchronousNode& node = host.node();
+  if (sentinel.is_synchronizing() || !node.is_in_place() || node.phase() != RunPhase::kTraining) return;
+  const std::uint64_t bytes = host.counters().bytes_sent;
+  const bool is_cheap = bytes - bytes_at_start_ >= kBytesForOne * rows_.size() * sample_.row_values() * sizeof(float);
+  if (!is_cheap && !is_overdue(sentinel.late_seconds(), config_.sentinel)) return;
+
+  const Membership& record = host.record();
+  ++number_;
+  begun_at_ = now;
+  bytes_at_start_ = bytes;
+  synchronizations_at_start_ = sentinel.synchronization_count();
+  late_seconds_ = sentinel.late_seconds();
+  copies_.assign(record.members.size(), {});
+  copies_[self_] = read_own_copies(node.replicator());
+  missing_replies_ = 0;
+  for (Rank r = 0; r < record.members.size(); ++r) {
+    if (r == self_ || !record.has(r)) continue;
+    ++missing_replies_;
+    out.sends.push_back({r, {record.epoch, SampledCopies{number_}}});
+  }
+}
+
+bool SentinelSampler::received(const ServiceHost& host, Rank peer, const SampledCopies& copies, Sentinel& sentinel,
+                               SentinelEffects& out) {
+  const Membership& record = host.record();
+  if (copies.values.empty()) {
+    if (!host.node().is_in_place()) return true;
+    const SampledCopies mine{copies.number, sentinel.late_seconds(), read_own_copies(host.node().replicator())};
+    out.sends.push_back({peer, {record.epoch, mine}});
+    return true;
+  }
+  if (copies.values.size() != rows_.size() * sample_.row_values()) return false;
+  if (missing_replies_ == 0 || copies.number != number_ || !record.has(peer) || !copies_[peer].empty()) return true;
+  copies_[peer] = copies.values;
+  late_seconds_ = std::max(late_seconds_, copies.late_seconds);
+  if (--missing_replies_ > 0) return true;
+
+  std::vector<Rank> owners(rows_.size());
+  std::ranges::transform(rows_, owners.begin(), [&](const SampledRow& row) { return record.places[row.block].owner; });
+  const Divergence divergence = compare_copies(sample_, copies_, owners, shared_rows_);
+  record_sample(divergence);
+  const bool is_mended = sentinel.synchronization_count() != synchronizations_at_start_;
+  if (!is_mended) sentinel.raise(alarm_for(divergence, late_seconds_, config_.sentinel));
+  return true;
+}
+
+void SentinelSampler::record_sample(const Divergence& divergence) {
+  constexpr std::size_t kMost = 256;
+  if (completed_++ % stride_ != 0) return;
+  if (samples_.size() == kMost) {
+    for (std::size_t i = 0; i < kMost / 2; ++i) samples_[i] = samples_[2 * i];
+    samples_.resize(kMost / 2);
+    stride_ *= 2;
+  }
+  samples_.push_back({begun_at_, divergence.index, divergence.loss, divergence.loss_gap});
+}
 
 std::string describe_alarm(const DriftAlarm& alarm, const SentinelConfig& limits) {
   switch (alarm.cause) {
