@@ -1,17 +1,16 @@
 // Parses port ranges and store addresses (see addresses.hpp).
 #include "base/addresses.hpp"
 
-#include <charconv>
 #include <system_error>
+
+#include "base/codec/decimal.hpp"
 
 namespace concerto::addresses {
 namespace {
 
 /// Returns 0 if `text` is not a number from 1 to 65535.
 std::uint16_t port_number(std::string_view text) {
-  std::uint16_t number = 0;
-  const auto [end, status] = std::from_chars(text.data(), text.data() + text.size(), number);
-  return status == std::errc{} && end == text.data() + text.size() ? number : std::uint16_t{0};
+  return parse_exactly<std::uint16_t>(text).value_or(0);
 }
 
 bool is_host_and_port(std::string_view text) {

@@ -1,7 +1,6 @@
 // Builds and reads the provenance JSON of a model.
 #include "setup/provenance.hpp"
 
-#include <charconv>
 #include <cstdlib>
 #include <string_view>
 #include <system_error>
@@ -15,6 +14,7 @@
 #include "concerto/base/pages.hpp"
 #include "concerto/model/model.hpp"
 
+#include "base/codec/decimal.hpp"
 #include "base/storage/storage.hpp"
 #include "data/event_store/address.hpp"
 #include "model/adjustments.hpp"
@@ -36,9 +36,8 @@ std::optional<std::time_t> source_date_epoch() {
   const char* const given = std::getenv(kEpochVariable);
   if (given == nullptr) return std::nullopt;
   const std::string_view text = given;
-  std::time_t time = 0;
-  const auto [end, status] = std::from_chars(text.data(), text.data() + text.size(), time);
-  if (status != std::errc{} || end != text.data() + text.size() || time < 0 || time >= kYear10000) {
+  const std::time_t time = parse_exactly<std::time_t>(text).value_or(-1);
+  if (time < 0 || time >= kYear10000) {
     throw Error(ErrorCode::kBadInput, fmt::format("must be a Unix timestamp in seconds, not \"{}\"", text),
                 kEpochVariable);
   }

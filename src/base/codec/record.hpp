@@ -12,7 +12,6 @@
 #pragma once
 
 #include <algorithm>
-#include <charconv>
 #include <chrono>
 #include <cstdint>
 #include <filesystem>
@@ -28,6 +27,8 @@
 #include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/base/little_endian.hpp"
+
+#include "base/codec/decimal.hpp"
 
 namespace concerto {
 
@@ -199,8 +200,9 @@ class RecordDecoder {
     } else {
       const std::string_view digits = in_.text(std::min(rest_as_text().find(separator_), rest().size()));
       in_.skip(is_at_end() ? 0 : 1);
-      const auto [end, status] = std::from_chars(digits.begin(), digits.end(), field);
-      require(status == std::errc{} && end == digits.end());
+      const std::optional<T> number = parse_exactly<T>(digits);
+      require(number.has_value());
+      field = number.value_or(0);
     }
   }
   template <class T>

@@ -3,8 +3,8 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 
+#include "base/codec/decimal.hpp"
 #include "base/codec/record.hpp"
 
 namespace concerto::tls {
@@ -26,13 +26,6 @@ bool is_granted(JoinPurpose purpose) {
 
 constexpr auto kTextsCodec = make_codec<std::vector<std::string>, RecordFormat::kBinary32>(
     [](auto& fields, auto& texts) { fields.each_to_end(texts, [&](auto& text) { fields(text); }); });
-
-std::optional<std::uint32_t> number(const std::string& text) {
-  std::uint32_t value = 0;
-  const auto [stop, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-  if (error != std::errc{} || stop != text.data() + text.size()) return std::nullopt;
-  return value;
-}
 
 }  // namespace
 
@@ -61,16 +54,16 @@ std::optional<JoinRequest> parse_join_request(const Message& message) {
   const auto* const type = std::ranges::find(kRequestOfPurpose, message.type);
   const auto texts = type != kRequestOfPurpose.end() ? kTextsCodec.decode(message.payload) : std::nullopt;
   if (!texts || texts->size() <= kNumbers) return std::nullopt;
-  const auto node = number(texts->at(1));
-  const auto nodes = number(texts->at(2));
-  const auto ranks = number(texts->at(3));
+  const auto node = parse_exactly<std::uint32_t>(texts->at(1));
+  const auto nodes = parse_exactly<std::uint32_t>(texts->at(2));
+  const auto ranks = parse_exactly<std::uint32_t>(texts->at(3));
   if (!node || !nodes || !ranks) return std::nullopt;
   const auto purpose = static_cast<JoinPurpose>(type - kRequestOfPurpose.begin());
   const JoinShape shape{
       .nodes = *nodes & ~kCoordinatorBit, .ranks_per_node = *ranks, .has_coordinator = (*nodes & kCoordinatorBit) != 0};
   JoinRequest request{texts->front(), *node, shape, {texts->begin() + kNumbers, texts->end()}, purpose};
   if (!is_granted(purpose)) return request;
-  const auto life = number(request.requests.front());
+  const auto life = parse_exactly<std::uint32_t>(request.requests.front());
   if (!life || request.requests.size() == 1) return std::nullopt;
   request.life_s = *life;
   request.requests.erase(request.requests.begin());

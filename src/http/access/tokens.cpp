@@ -4,7 +4,6 @@
 #include <algorithm>
 #include <array>
 #include <cctype>
-#include <charconv>
 #include <sstream>
 #include <utility>
 
@@ -18,6 +17,8 @@
 #include "concerto/comm/join.hpp"
 #include "concerto/comm/roles.hpp"
 
+#include "base/codec/decimal.hpp"
+
 namespace concerto::serve {
 namespace {
 
@@ -30,8 +31,8 @@ std::optional<Token> parse_token_line(const std::string& line) {
   std::string expires;
   std::string rest;
   std::istringstream(line) >> token.name >> role >> expires >> token.digest >> rest;
-  const auto [end, error] = std::from_chars(expires.data(), expires.data() + expires.size(), token.expires_s);
-  const bool is_time = error == std::errc{} && *end == '\0' && token.expires_s >= 0 && token.expires_s <= kLatestExpiry;
+  token.expires_s = parse_exactly<std::int64_t>(expires).value_or(-1);
+  const bool is_time = token.expires_s >= 0 && token.expires_s <= kLatestExpiry;
   const bool is_digest = token.digest.size() == std::size_t{2} * SHA256_DIGEST_LENGTH &&
                          token.digest.find_first_not_of("0123456789abcdef") == std::string::npos;
   if (!is_job_name(token.name) || !parse_role(role) || !is_time || !is_digest || !rest.empty()) return std::nullopt;

@@ -2,7 +2,6 @@
 #include "model/export/export_parquet.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <string>
 #include <vector>
 
@@ -11,16 +10,15 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
 
+#include "base/codec/decimal.hpp"
 #include "base/storage/arrow_module.hpp"
 #include "base/storage/storage.hpp"
 
 namespace concerto {
 
 std::optional<std::int64_t> integer_of_id(std::string_view id) {
-  std::int64_t number = 0;
-  const auto [end, error] = std::from_chars(id.data(), id.data() + id.size(), number);
   const bool is_padded = (id.starts_with('0') && id.size() > 1) || id.starts_with("-0");
-  return error == std::errc() && end == id.data() + id.size() && !is_padded ? std::optional(number) : std::nullopt;
+  return is_padded ? std::nullopt : parse_exactly<std::int64_t>(id);
 }
 
 bool has_integer_ids(const Model& model, Side side) {

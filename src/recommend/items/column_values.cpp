@@ -2,7 +2,6 @@
 #include "recommend/items/column_values.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <cmath>
 
 #include <fmt/format.h>
@@ -10,6 +9,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/nearest.hpp"
 
+#include "base/codec/decimal.hpp"
 #include "data/features/cells.hpp"
 #include "data/features/encoding/column_survey.hpp"
 #include "data/features/encoding/words.hpp"
@@ -86,9 +86,8 @@ bool separates_paths(const Vocabulary& texts, char separator, char mark) {
 }
 
 std::optional<double> plain_number(std::string_view text) {
-  double number = 0.0;
-  const auto [end, error] = std::from_chars(text.begin(), text.end(), number);
-  return error == std::errc{} && end == text.end() && std::isfinite(number) ? std::optional(number) : std::nullopt;
+  const std::optional<double> number = parse_exactly<double>(text);
+  return number && std::isfinite(*number) ? number : std::nullopt;
 }
 
 std::optional<double> number_in_style(std::string_view text, const NumberStyle& style) {

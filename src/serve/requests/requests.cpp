@@ -16,23 +16,18 @@
 #include "concerto/base/error.hpp"
 #include "concerto/model/versions.hpp"
 
+#include "base/codec/decimal.hpp"
 #include "serve/requests/json_fields.hpp"
 
 namespace concerto::serve {
 namespace {
-
-std::optional<std::uint32_t> parse_request_uint(std::string_view text) {
-  std::uint32_t number = 0;
-  const auto [end, error] = std::from_chars(text.begin(), text.end(), number);
-  return error == std::errc{} && end == text.end() ? std::optional(number) : std::nullopt;
-}
 
 ReadLevel parse_read_level(const Json& json) {
   const std::string text = json.is_string() ? json.get<std::string>() : "";
   if (text == "strong") return {ReadLevel::Kind::kStrong};
   if (text == "eventual") return {};
   const std::string rest = text.substr(text.find('=') + 1);
-  if (const auto lag = parse_request_uint(rest); lag && text.starts_with("bounded="))
+  if (const auto lag = parse_exactly<std::uint32_t>(rest); lag && text.starts_with("bounded="))
     return {ReadLevel::Kind::kBounded, *lag};
   if (text.starts_with("at=") && is_version_name(rest)) return {ReadLevel::Kind::kAt, 0, rest};
   throw invalid_request("level must be strong, bounded=EPOCHS, eventual or at=VERSION, not " + quote_for_error(text));
@@ -102,9 +97,9 @@ bool parse_json_flag(const Json& json, const char* name) {
 }
 
 std::uint32_t parse_json_count(const Json& json, const char* name, std::uint32_t least) {
-  const auto count = parse_request_uint(json.is_string()   ? json.get<std::string>()
-                                        : json.is_number() ? json.dump()
-                                                           : "");
+  const auto count = parse_exactly<std::uint32_t>(json.is_string()   ? json.get<std::string>()
+                                                  : json.is_number() ? json.dump()
+                                                                     : "");
   if (count && *count >= least) return *count;
   throw invalid_request(fmt::format("{} must be a {} integer", name, least > 0 ? "positive" : "non-negative"));
 }
