@@ -32,9 +32,10 @@ namespace concerto {
 struct AutoDialOptions {
   DialSetting start;
   std::uint32_t epochs = 1;
-  bool is_adding = false;           ///< Whether the solver is SGD, whose steps add deltas to shared blocks.
-  bool always_takes_turns = false;  ///< Whether the run uses SGD with leases, which behaves the same at all levels.
-  bool has_step_overhead = false;   ///< Whether a step has a fixed cost, however few blocks it updates.
+  bool is_adding = false;  ///< Whether the solver is SGD, whose steps add deltas to shared blocks.
+  /// Whether the run uses SGD with leased placement, whose workers take turns updating items at every level.
+  bool always_takes_turns = false;
+  bool has_step_overhead = false;  ///< Whether a step has a fixed cost, however few blocks it updates.
   bool may_change_steps = true;
   double window_bytes = 1 << 20;  ///< The most bytes that can be in flight to one worker.
   double stale_epochs = 1.0;  ///< The number of asynchronous epochs that make the progress of one synchronous epoch.
@@ -99,7 +100,7 @@ class AutoDial {
   double recent_changes_ = 0.0;  ///< The decaying count of recent changes, as of `changed_at_`.
   bool has_tried_steps_ = false;
 
-  // The CUSUM sums since the last change, in seconds.
+  // The evidence for a level change, in seconds accumulated since the last change (CUSUM).
   double saved_by_eventual_ = 0.0;
   double saved_by_strong_ = 0.0;
   double stale_for_ = 0.0;

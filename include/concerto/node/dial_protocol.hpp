@@ -28,7 +28,7 @@ struct DialMessage {
   Kind kind = Kind::kHold;
   std::uint32_t roster = 0;   ///< The epoch of the membership view that the message belongs to.
   std::uint32_t attempt = 0;  ///< Numbers the coordinator's attempts to reach an agreement.
-  SweepClock sweep = 0;       ///< The sweep before which the sender holds.
+  SweepClock sweep = 0;       ///< The sweep that the sender will not begin until the change is decided.
   friend bool operator==(const DialMessage&, const DialMessage&) = default;
 };
 
@@ -68,8 +68,8 @@ struct DialContext {
 
 class DialProtocol {
  public:
-  /// `patience` is how many seconds all workers are held for a member that does not reply. It doubles each time it runs
-  /// out.
+  /// `patience` is how many seconds the other workers are kept waiting for a member that does not reply. The limit
+  /// doubles each time it runs out.
   explicit DialProtocol(Rank self, double patience = 1.0) : self_(self), first_patience_(patience) {}
 
   /// Requests a change. Call this on the coordinator. Requests are served in order. Each one ends in a membership view
@@ -103,14 +103,15 @@ class DialProtocol {
   std::uint32_t roster_ = 0;
   std::vector<Rank> members_;
   bool is_training_ = true;
-  /// The coordinator's latest hold or release. It may belong to a membership view that this worker has not seen yet.
+  /// The coordinator's latest `kHold` or `kRelease` message. It may belong to a membership view that this worker has
+  /// not seen yet.
   DialMessage directive_;
   std::optional<DialMessage> answer_;  ///< This worker's reply to `directive_`.
 
   // Only the coordinator uses the following fields.
   std::deque<DialWish> wishes_;
   Stage stage_ = Stage::kIdle;
-  std::map<Rank, SweepClock> holds_;  ///< The sweep that each member has named in this attempt.
+  std::map<Rank, SweepClock> holds_;  ///< The sweep before which each member has promised to wait in this attempt.
   std::string proposed_;              ///< The encoded change that was proposed.
   double asked_at_ = 0.0;
   double patience_ = 0.0;

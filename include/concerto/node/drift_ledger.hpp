@@ -18,7 +18,8 @@ struct DriftLimits {
 
 /// Upper bounds on the drift of one replica. They also hold if the replica has a newer version than assumed.
 struct CopyDrift {
-  /// False if the replica is older than the ledger. The bounds then cover only the moves that the ledger has.
+  /// False if the replica is older than the recorded history of its block. The bounds then cover only the recorded
+  /// changes.
   bool is_known = true;
   double drift = 0.0;         ///< The current drift.
   double lasting = 0.0;       ///< The drift that the replica had `within_seconds` ago.
@@ -26,10 +27,12 @@ struct CopyDrift {
   double late_seconds = 0.0;  ///< How long the replica has been out of date.
 };
 
-/// Records the moves of one block. Times are in seconds on the owner's clock. Each call costs at most O(`kMostMoves`).
+/// Records how far each new version moved one block. Times are in seconds on the owner's clock. Each call costs at most
+/// O(`kMostMoves`).
 class DriftLedger {
  public:
-  /// Beyond this number, moves that are close in time are merged, which can only raise the bounds.
+  /// The most version changes that are stored. Beyond it, changes that are close in time are merged, which can only
+  /// raise the drift bounds.
   static constexpr std::size_t kMostMoves = 64;
 
   /// `first` is the version that the owner starts with. The default is the version of the initial factors.
@@ -38,7 +41,8 @@ class DriftLedger {
   /// Records that `version` is `distance` away from the previous version and has the given `norm`. A NaN counts as a
   /// very large drift.
   void moved(const Version& version, double distance, double norm, double now);
-  /// Discards the moves up to `version`. Call this when every replica holder has this version or a newer one.
+  /// Discards the recorded changes up to `version`. Call this when every replica holder has this version or a newer
+  /// one.
   void forget_up_to(const Version& version);
 
   [[nodiscard]] CopyDrift of_copy(const Version& held, const DriftLimits& limits, double now) const;

@@ -18,8 +18,8 @@
 
 namespace concerto {
 
-/// Older shares are used for an epoch once the run is this many epochs past it. At level strong, all shares of the
-/// epoch have arrived by then.
+/// Once the run is this many epochs past an epoch, missing partial metrics of that epoch are replaced by older ones. At
+/// level strong, none is missing by then.
 inline constexpr std::uint32_t kEpochsOfPatience = 2;
 
 struct MeasuredShare {
@@ -41,8 +41,8 @@ struct MeasuredEpochs {
   std::uint32_t every = 1;
 };
 
-/// Decides when a worker evaluates which user blocks. A share is due only if one of its blocks has reached a further
-/// one of the `MeasuredEpochs`.
+/// Decides when a worker evaluates which user blocks. An evaluation is due only if one of its blocks has reached a new
+/// epoch among the `MeasuredEpochs`.
 class ShareSchedule {
  public:
   /// `users` lists the user blocks in ascending order.
@@ -51,8 +51,8 @@ class ShareSchedule {
   void step_begins(const AsynchronousNode& node, const BlockStep& step);
   /// Records that this worker has published a block of either matrix.
   void published(BlockId block);
-  /// Returns the share to evaluate before the next step, if any, with empty `sums`. Call this between steps. Takes
-  /// O(blocks) time while users are being solved.
+  /// Returns the user blocks to evaluate before the next step, if any, with `sums` left empty. Call this between steps.
+  /// Takes O(blocks) time while users are being solved.
   [[nodiscard]] std::optional<MeasuredShare> take_due(const AsynchronousNode& node);
   /// Returns whether the last step ran at level strong.
   [[nodiscard]] bool is_in_lockstep() const noexcept { return is_in_lockstep_; }
@@ -71,23 +71,24 @@ class ShareSchedule {
   bool is_in_lockstep_ = false;
   bool is_adding_ = false;
   bool has_deadlines_ = false;
-  std::uint32_t amid_ = 0;  ///< The half-sweep in which the last step has left work to do, or 0.
+  std::uint32_t amid_ = 0;  ///< The half-sweep of the last step, or 0 if that step completed its half-sweep.
   bool has_published_ = false;
 };
 
-/// Stores the shares that may still be needed. The coordinator stores those of all workers. Every other worker stores
-/// its own, in case the coordinator changes.
+/// Stores the partial metrics (`MeasuredShare`) that may still be needed. The coordinator stores those of all workers.
+/// Every other worker stores its own, in case the coordinator changes.
 class EpochLedger {
  public:
   explicit EpochLedger(std::span<const BlockId> users) : users_(users.begin(), users.end()) {}
 
-  /// Adds a share. Shares may arrive in any order and more than once. Returns false if the share has no blocks, or a
-  /// block that is not a user block.
+  /// Adds the partial metrics of some user blocks. They may arrive in any order and more than once. Returns false if
+  /// `share` has no blocks, or a block that is not a user block.
   [[nodiscard]] bool add(MeasuredShare share);
-  /// Returns the shares that make up `epoch`, sorted by their first block, or nullopt if they are not available yet.
-  /// `passed` is the number of epochs that the run has completed.
+  /// Returns the partial metrics that add up to those of `epoch`, sorted by their first block, or nullopt if they are
+  /// not available yet. `passed` is the number of epochs that the run has completed.
   [[nodiscard]] std::optional<std::vector<MeasuredShare>> cover(std::uint32_t epoch, std::uint32_t passed);
-  /// Notes that the metrics of all epochs up to `epoch` are recorded, and drops the shares that are no longer needed.
+  /// Notes that the metrics of all epochs up to `epoch` are recorded, and drops the partial metrics that are no longer
+  /// needed.
   void recorded(std::uint32_t epoch);
   [[nodiscard]] std::span<const MeasuredShare> shares() const noexcept { return shares_; }
 
@@ -98,7 +99,7 @@ class EpochLedger {
 
   std::vector<BlockId> users_;
   std::vector<MeasuredShare> shares_;  ///< Sorted by epoch.
-  std::vector<MeasuredShare> cover_;   ///< The last complete set of shares that was found.
+  std::vector<MeasuredShare> cover_;   ///< The last set of partial metrics that was found to cover all user blocks.
 };
 
 }  // namespace concerto

@@ -34,8 +34,8 @@ struct JudgeOptions {
   /// The time from the start in which all other workers must be connected, or 0 if there are no such connections.
   Tick connect_within{0};
   std::vector<std::string> hosts;  ///< The host of each rank. Empty if all workers are on one machine.
-  /// How long this worker's own heartbeats may fail to come back. 0 means that they never come back, and that the store
-  /// is assumed to work.
+  /// How long this worker may go without reading its own heartbeats back from the store. 0 means that they are not read
+  /// back, and that the store is assumed to work.
   Tick store_silence{0};
   std::string store = "the store";  ///< The name of the store in messages.
   std::string store_remedy{};       ///< Advice that is appended to the message that the store is unresponsive.
@@ -78,7 +78,7 @@ class FailureJudge {
   void reached_at(const std::string& address) { reached_at_ = address; }
   /// Records a request to stop at a time when there is no progress to save.
   void stopped(const std::string& message);
-  /// Records a request to stop, which this worker will do together with the others if they respond.
+  /// Records a request to stop. This worker then stops together with the others, provided that they respond.
   void hurry() noexcept { is_hurried_ = true; }
 
   // -- verdicts --
@@ -94,7 +94,7 @@ class FailureJudge {
   struct Link {
     bool has_met = false;
     std::string address;  ///< The address that was tried last.
-    std::string why;      ///< The reason why that attempt failed.
+    std::string why;      ///< The reason why the last connection attempt failed.
     std::optional<Tick> first_failed;
   };
   struct FailedCollective {

@@ -70,7 +70,8 @@ class SpeedMeter {
   std::array<Table, 2> tables_;      ///< Indexed by the `Side` that steps update.
   std::vector<double> first_costs_;  ///< The seconds per unit of work of each of the first steps.
   double first_seconds_ = 0.0;
-  SweepClock watched_sweeps_ = 1;  ///< With deadlines, the estimate is made after this many sweeps.
+  /// If deadlines can cut passes short, the initial speed estimate is made after this many sweeps.
+  SweepClock watched_sweeps_ = 1;
   bool is_estimating_ = true;
 };
 
@@ -102,12 +103,12 @@ class LeaseBalancer {
     /// The seconds that each worker has reported in the current round, or 0 if it has not reported yet.
     std::vector<double> reported;
     std::vector<double> estimated;  ///< The seconds that each worker has reported as its initial estimate, or 0.
-    std::deque<Slowness> rounds;    ///< The completed rounds, newest first.
+    std::deque<Slowness> rounds;    ///< The workers' slowness in each completed round of reports, newest first.
   };
-  /// How large a gain must be, and in how many rounds it must appear, before blocks are moved.
+  /// How much time a new assignment must save, and in how many rounds of speed reports, before blocks are moved.
   struct Hysteresis {
     std::size_t rounds = 0;
-    double gain = 0.0;  ///< A fraction of the time of a pass.
+    double gain = 0.0;  ///< The required saving, as a fraction of the time of a pass over the blocks.
   };
   /// A new assignment of one matrix's blocks to owners.
   struct Plan {
@@ -116,7 +117,8 @@ class LeaseBalancer {
   };
 
   void restart(const Membership& record);
-  /// Returns the slowness of the completed round and resets `reported`. Returns nullopt if a report is still missing.
+  /// Returns the workers' slowness in the completed round of reports, and resets `reported`. Returns nullopt if a
+  /// report is still missing.
   [[nodiscard]] std::optional<Slowness> close_round(const Table& table, std::vector<double>& reported);
   [[nodiscard]] std::optional<Plan> plan(const Table& table, const std::deque<Slowness>& rounds,
                                          Hysteresis needed) const;
@@ -126,7 +128,8 @@ class LeaseBalancer {
   std::array<Table, 2> tables_;  ///< Indexed by `Side`.
   Slowness last_known_;          ///< Each worker's latest slowness, from either matrix.
   std::uint64_t record_ = 0;
-  std::uint32_t rounds_ = 0;  ///< The number of rounds completed under the current assignment of blocks.
+  /// The number of rounds of speed reports completed under the current assignment of blocks.
+  std::uint32_t rounds_ = 0;
   std::uint32_t orders_ = 0;
   double ordered_at_ = 0.0;
 };

@@ -25,7 +25,7 @@ struct RunConditions {
   RankFigures mean;  ///< The mean over the workers, except that `drift` is the maximum.
   Rank slowest_rank = kNoRank;
   double slowest = 0.0;   ///< The seconds per sweep of `slowest_rank`.
-  double lockstep = 0.0;  ///< The sum of the slowest half-sweep times of the two matrices.
+  double lockstep = 0.0;  ///< The slowest worker's half-sweep time for the users, plus that for the items.
   /// The fastest worker's half-sweep time for each `Side`, which stragglers do not affect.
   std::array<double, 2> fastest{};
   double stale_epochs = 1.0;  ///< See AutoDialOptions.

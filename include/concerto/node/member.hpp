@@ -81,7 +81,7 @@ class Member {
 
   // -- events from the store and from other workers --
   void watched(const StoreEvent& event);
-  /// Takes the listing with which a watch begins.
+  /// Takes the listing of the store's keys that is read before watching them for changes.
   void watched(Store::Listing listing);
   /// Takes the result of a successful `kRead` call.
   void listed(Store::Listing listing);
@@ -150,7 +150,7 @@ class Member {
  private:
   using Peer = PeerMonitor::Peer;
   using Sign = PeerMonitor::Sign;
-  // Times are on the clock of `PeerMonitor::awake()`, except for those of the lease.
+  // The times below are on the clock of `PeerMonitor::awake()`, except for the times of lease renewals.
   struct Advance {
     std::uint32_t from = 0;
     RunStage stage = RunStage::kTraining;
@@ -217,7 +217,8 @@ class Member {
   bool is_paused_ = false;
   bool has_handed_over_ = false;
   std::uint32_t suited_epoch_ = 0;
-  std::uint32_t announced_ = 0;       ///< The changes up to this epoch have been logged by some coordinator.
+  /// The membership changes up to this view's epoch have been logged by some coordinator.
+  std::uint32_t announced_ = 0;
   std::optional<Roster> unrecorded_;  ///< The final `kDone` view, if the store did not accept it in time.
   std::optional<GroupEnd> end_;
   std::vector<MemberLine> lines_;
@@ -239,8 +240,9 @@ class Member {
 
   Tick works_until_;
   Tick renewed_at_{0};
-  std::optional<Tick> unread_renewal_;  ///< The start of a lease renewal that takes effect only after the next read.
-  /// The start of a lease renewal that takes effect when the current read completes.
+  /// The start time of a lease renewal that takes effect only after the next read of the store.
+  std::optional<Tick> unread_renewal_;
+  /// The start time of a lease renewal that takes effect when the current read of the store completes.
   std::optional<Tick> read_renewal_;
 
   std::optional<StoreCall> next_call_;

@@ -33,23 +33,24 @@ struct Beat {
 [[nodiscard]] std::string to_text(const Beat& beat);
 [[nodiscard]] std::optional<Beat> parse_beat(std::string_view text);
 
-/// Intervals and timeouts that are chosen so that a silent death is confirmed within `dead_after`. The values in
-/// brackets result from the default limits.
+/// Intervals and timeouts that are chosen so that a worker that dies silently is confirmed dead within `dead_after`.
+/// The defaults given below result from the default `DetectorLimits`.
 struct DetectorTimes : DetectorLimits {
   explicit DetectorTimes(const DetectorLimits& limits) : DetectorLimits(limits) {}
 
   Tick tick_every = std::min(dead_after / 20, Tick{100});
-  Tick beat_every = std::min(heartbeat_every, dead_after / 20);  ///< The interval of heartbeats over channels [0.25 s].
-  /// The interval of lease renewals, each of which also writes a heartbeat to the store [1 s].
+  /// The interval of heartbeats over channels, 0.25 s by default.
+  Tick beat_every = std::min(heartbeat_every, dead_after / 20);
+  /// The interval of lease renewals, 1 s by default. Each renewal also writes a heartbeat to the store.
   Tick renew_every = std::min(heartbeat_every, dead_after / 5);
-  Tick poll_every = std::min(dead_after / 10, Tick{1'000});  ///< The interval of polling the store [0.5 s].
+  Tick poll_every = std::min(dead_after / 10, Tick{1'000});  ///< The interval of polling the store, 0.5 s by default.
   Tick confirm_within = std::min(dead_after / 4, Tick{600});
-  Tick suspect_after = dead_after - confirm_within;  ///< The silence after which a peer is suspected [4.4 s].
-  /// How long a connection must stay closed to count as a sign of failure [0.5 s]. This gives it time to come back, and
-  /// gives a launcher time to report that the exit of the process ends the job.
+  Tick suspect_after = dead_after - confirm_within;  ///< The silence after which a peer is suspected, 4.4 s by default.
+  /// How long a connection must stay closed to count as a sign of failure, 0.5 s by default. This gives the peer time
+  /// to reconnect, and gives a launcher time to report that the exit of the process ends the job.
   Tick closed_for = std::min(dead_after / 2, Tick{500});
   Tick lease = std::max(dead_after, Tick{1'000});
-  /// A worker pauses this long after the start of its last successful lease renewal [3.5 s].
+  /// A worker pauses this long after the start of its last successful lease renewal, 3.5 s by default.
   Tick pause_after = lease * 7 / 10;
 };
 

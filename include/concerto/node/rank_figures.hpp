@@ -22,8 +22,10 @@ struct ReplicatedBlock;
 
 /// One worker's measurements. Arrays are indexed by `Side`, and no value is negative.
 struct RankFigures {
-  SweepClock setting = 0;  ///< The first sweep of the setting under which the worker's last step ran.
-  double sweeps = 0.0;     ///< The number of sweeps that the worker has done under that setting.
+  /// Identifies the level setting of the worker's last step, by the first sweep under that setting.
+  SweepClock setting = 0;
+  /// The number of sweeps that the worker has done under the level setting that `setting` identifies.
+  double sweeps = 0.0;
   /// The seconds of a half-sweep that writes the matrix, or 0 if the worker has no such work.
   std::array<double, 2> compute{};
   std::array<double, 2> waiting{};  ///< The seconds per sweep that steps waited to read the matrix.
@@ -65,7 +67,8 @@ class RankMeter {
   /// Records `count` acknowledgments whose delays add up to `seconds`.
   void acknowledged(double seconds, std::uint64_t count);
   void sent(std::uint64_t bytes);
-  /// Records the merge of a delta. `unseen` is the merge's `ReplicaEffect::unseen`.
+  /// Records the merge of an SGD delta. `unseen` counts the versions by other writers since the one that the delta was
+  /// computed from.
   void merged(std::uint32_t unseen);
 
   /// Returns all measurements except the drift. If a matrix has had no step yet, its time is predicted from the other

@@ -64,8 +64,10 @@ struct RecoveryLayout {
   std::vector<Rank> staying;  ///< The positions of the members that continue training.
   std::uint32_t item_blocks = 0;
   std::vector<Rank> user_owners;  ///< The owner of each user block, as an index into `staying`.
-  std::vector<Rank> successors;   ///< The distances within `staying` from an owner to the holders of its replicas.
-  /// If false, the kept epoch is always the last one, and newer user blocks replace those of that epoch.
+  /// The members that hold an owner's replicas, as offsets from the owner's index in `staying`, which wrap around.
+  std::vector<Rank> successors;
+  /// Whether the user blocks of `Standing::best_epoch` must be kept. If false, that epoch is always the last one, and
+  /// newer user blocks replace its blocks.
   bool keeps_best_users = true;
   Side first_side = Side::kItems;  ///< See NodeOptions.
 };
@@ -77,8 +79,8 @@ struct RecoveryPlan {
     Rank to = 0;
     std::vector<EpochBlock> blocks;
   };
-  /// A user block that no member holds. After the transfers, its owner has the items of that epoch to recompute it
-  /// from.
+  /// A user block that no member holds. After the transfers, the block's owner has the item factors that are needed to
+  /// recompute it.
   struct Missing {
     EpochBlock block;
     Rank owner = 0;

@@ -55,8 +55,10 @@ struct RosterMember {
 };
 
 struct Roster {
-  std::uint32_t epoch = 1;   ///< The number of this view. It is unrelated to training epochs.
-  std::uint32_t formed = 1;  ///< The epoch of the last view whose change required new communicators.
+  std::uint32_t epoch = 1;  ///< The number of this view. It is unrelated to training epochs.
+  /// The epoch of the last view whose change required new communicators. The views that share this value are called a
+  /// formation.
+  std::uint32_t formed = 1;
   RunStage stage = RunStage::kStarting;
   std::vector<RosterMember> members;  ///< Sorted by rank number, and never empty. The first member is the coordinator.
   std::string snapshot;               ///< The checkpoint that the run was last rolled back to, or empty.

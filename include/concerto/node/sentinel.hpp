@@ -43,11 +43,12 @@ struct SentinelOptions {
 /// which are checked every 20 ms.
 struct DriftMeasures {
   double peak = 0.0;
-  double lasting = 0.0;  ///< The largest `CopyDrift::lasting`.
-  /// The largest `CopyDrift::lasting` among replicas that had not exceeded D for longer than T.
+  double lasting = 0.0;  ///< The largest drift that a replica had `within_seconds` earlier (`CopyDrift::lasting`).
+  /// Like `lasting`, but only among replicas that had not exceeded `max_drift` for longer than `within_seconds`.
   double lasting_permitted = 0.0;
   double far_seconds = 0.0;
-  /// The time from the last moment for which all owners confirmed this worker's replicas to the start of a step.
+  /// The longest time between the start of a step and the last moment at which this worker's replicas were confirmed to
+  /// be within `max_drift`.
   double unvouched_seconds = 0.0;
 };
 
@@ -57,7 +58,8 @@ struct SentinelEffects {
     SentinelMessage message;
   };
   std::vector<Send> sends;
-  /// On the watcher, the synchronizations that have just begun or have just made all replicas equal.
+  /// The forced synchronizations that have just begun or have just made all replicas equal. It is filled only on the
+  /// worker that directs them (`Sentinel::watcher()`).
   std::vector<Synchronization> news;
 };
 
@@ -88,7 +90,7 @@ class Sentinel {
 
   // -- queries --
   [[nodiscard]] bool allows_steps(double now) const noexcept;
-  /// Returns the watcher, or `kNoRank` before the first call to `membership()`.
+  /// Returns the member that directs forced synchronizations, or `kNoRank` before the first call to `membership()`.
   [[nodiscard]] Rank watcher() const noexcept { return watcher_; }
   [[nodiscard]] bool is_synchronizing() const noexcept { return stage() != SyncStage::kGo; }
   /// Returns the member whose confirmation of this worker's replicas is oldest, or `kNoRank` if there is no other
@@ -111,7 +113,7 @@ class Sentinel {
     double vouched_at = kNever;
     double asked_at = kNever;
     bool is_asked = false;
-    std::uint32_t vain_answers = 0;  ///< The number of consecutive answers that did not yield a usable permit.
+    std::uint32_t vain_answers = 0;  ///< The number of consecutive answers that did not allow this worker to run steps.
     double round_trip = 0.0;
   };
   /// The state of a peer as a reader of this worker's blocks. A question that was sent under a later `Membership` is
@@ -166,13 +168,14 @@ class Sentinel {
   DriftMeasures measures_;
 
   std::vector<Owner> owners_;  ///< Indexed by rank number.
-  double vouched_at_;          ///< Each of this worker's replicas was within D at this time or at some later time.
+  double vouched_at_;  ///< Each of this worker's replicas was within `max_drift` at this time or at some later time.
 
   std::uint64_t directive_record_ = 0;
   SyncDirective directive_;
   std::vector<Reported> reports_;  ///< Indexed by rank number, including this worker's own.
   DriftAlarm alarm_;
-  std::size_t turn_blocks_ = 0;  ///< The number of blocks that this worker may still update in its turn.
+  /// When workers take turns (`SyncStage::kTurn`), the number of blocks that this worker may still update in its turn.
+  std::size_t turn_blocks_ = 0;
   double worked_at_ = 0.0;
   std::vector<Synchronization> history_;
   std::uint64_t count_ = 0;

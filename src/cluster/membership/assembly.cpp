@@ -25,8 +25,8 @@ bool must_abort_exchanges(const Roster& roster) {
          roster.change == RosterChange::kRolledBack || roster.is_first_start();
 }
 
-/// Erases the keys that any incarnation of `rank` has published for earlier formations. Keys that remain after an error
-/// are erased the next time.
+/// Erases the keys that any incarnation of `rank` has published to connect under views before `formed`. Keys that
+/// remain after an error are erased the next time.
 void erase_formations_before(Store& store, Rank rank, std::uint32_t formed) {
   const std::string prefix = fmt::format("ranks/{}/{}", rank, kFormations);
   const auto listing = store.list(prefix);
@@ -54,8 +54,8 @@ Communicator& GroupConnector::communicator_for(const Roster& roster) {
   const std::lock_guard lock(mutex_);
   roster_ = roster;
   is_failure_reported_ = false;
-  // If this worker has already aborted the communicator, further exchanges on it need a new formation, as they do on
-  // the other workers.
+  // The communicator may already have been aborted by this worker. Remember that, so that further exchanges on it count
+  // as failed and lead to a reconnection, as they do on the other workers.
   if (connections_->communicator().failure()) was_handed_out_failed_ = true;
   return connections_->communicator();
 }
@@ -100,7 +100,7 @@ void GroupConnector::watch_group(const std::stop_token& stop) {
   }
 }
 
-/// Returns the reason why the exchanges of the current formation must end, if there is one.
+/// Returns the reason why the exchanges on the current communicator must end, if there is one.
 std::optional<std::string> GroupConnector::abort_reason() const {
   if (const auto end = group_->end()) return make_run_error(end->why, group_->setup().job.rank).message();
   const std::vector<Roster> later = group_->rosters_after(roster_.formed);
@@ -161,8 +161,8 @@ void GroupConnector::connect(const Roster& roster) {
   connections_ = std::move(made);
 }
 
-/// Waits long enough for a dead worker to be evicted. A failure of the first connection ends the job, unless its
-/// cause is such a worker.
+/// Waits long enough for a dead worker to be evicted. A failure to connect under the first view ends the job, unless a
+/// dead worker has caused it.
 void GroupConnector::await_eviction() const {
   const ClusterConfig& cluster = group_->setup().config.cluster;
   const std::chrono::milliseconds limit(std::uint64_t{cluster.dead_after_ms} + cluster.heartbeat_ms);

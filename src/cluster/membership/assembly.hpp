@@ -26,7 +26,7 @@ class Regroup : public std::runtime_error {
   Regroup() : std::runtime_error("the membership of the run has changed") {}
 };
 
-/// Owns the communicator of the current formation. Use it from one thread only. Exchanges are aborted as soon as this
+/// Owns the communicator of the current members. Use it from one thread only. Exchanges are aborted as soon as this
 /// worker's membership ends, a later view is `kLost`, `kReconnected` or `kRolledBack`, or the members change while they
 /// load the data. For other changes, the callers choose when to reconnect.
 class GroupConnector {
@@ -38,12 +38,12 @@ class GroupConnector {
   GroupConnector& operator=(const GroupConnector&) = delete;
 
   /// Returns the communicator of `roster`. Its ranks are positions in `roster`, and its tags carry `roster.formed`. If
-  /// it does not exist yet, closes that of the earlier formation and waits for all members. The communicator is valid
-  /// until a call for another formation.
+  /// it does not exist yet, closes the previous communicator and waits for all members to connect. The communicator is
+  /// valid until a call with a different `roster.formed`.
   ///
-  /// Throws `Regroup` if a later formation appears meanwhile, and the group's error if this worker's membership has
-  /// ended. For the first view, it also throws the errors of `RankConnections`. Only then does the wait have a time
-  /// limit. Later, the group's failure detection handles members that do not connect.
+  /// Throws `Regroup` if a later view calls for new connections meanwhile, and the group's error if this worker's
+  /// membership has ended. For the first view, the wait has a time limit, and the errors of `RankConnections` are
+  /// thrown too. For later views, the group's failure detection handles members that do not connect.
   Communicator& communicator_for(const Roster& roster);
   /// Returns whether an exchange has failed, as opposed to some worker's own work.
   [[nodiscard]] bool has_failed() const;

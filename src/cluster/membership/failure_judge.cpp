@@ -140,8 +140,8 @@ std::optional<FailRun> FailureJudge::judge(Tick now, const std::function<std::st
   return miss_connections(now);
 }
 
-/// Returns a failure if a connection was not established in time. In each pair of workers, the higher rank connects. It
-/// knows the error, so its limit is slightly shorter and it reports first.
+/// Returns a failure if a connection was not established in time. In each pair of workers, the higher rank connects and
+/// therefore knows the error. Its time limit is slightly shorter, so that it reports first.
 std::optional<FailRun> FailureJudge::miss_connections(Tick now) const {
   if (missing_ == 0 || planted(NodeBug::kAwaitConnectionsForever)) return std::nullopt;
   const Tick limit = options_.connect_within;

@@ -73,7 +73,8 @@ GroupOrigin create_run(const GroupSetup& setup) {
   if (setup.job.rank == 0 && !warning.empty()) setup.log.warn(warning);
   Roster first;
   for (Rank rank = 0; rank < founders.size(); ++rank) first.members.push_back({rank, founders[rank].incarnation});
-  // Only rank 0 writes the first view, because no second view can be proposed before rank 0 has done its part under it.
+  // Only rank 0 writes the first view. The others need not wait for it, because no second view can be proposed before
+  // rank 0 has done its work under the first.
   if (setup.job.rank == 0) {
     require_store_success(write_once(store, run_keys::roster(1), encode_roster(first), rendezvous_deadline(setup)),
                           "creating the run");
@@ -275,7 +276,7 @@ bool Group::Impl::can_have_channels(const RankLinks& first, const RankLinks& now
 std::unique_ptr<Mesh> Group::Impl::make_heartbeat_mesh(const std::string& address, MeshEvents events) {
   const JobEnvironment& job = setup.job;
   std::optional<PortRange> range = parse_port_range(initial_config.cluster.ports);
-  // The upper half is for factors.
+  // Heartbeats use the lower half of the port range, which leaves the upper half for exchanging factors.
   if (range) range->last = static_cast<std::uint16_t>(range->first + range->size() / 2);
   MeshOptions options;
   options.self = {job.job, Role::kRank, job.rank, job.incarnation};

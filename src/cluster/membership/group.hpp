@@ -106,8 +106,9 @@ class Group {
   [[nodiscard]] std::shared_ptr<void> on_readers_change(std::function<void(const ReaderList&)> follow);
 
   // -- events from this worker, of which only `give_up()` blocks --
-  /// Reports the progress of this worker's node. `place` completes the phrase "while rank 0 was ...", or is empty to
-  /// keep the previous phrase. While no node is running, report a heartbeat whose `owes` is false.
+  /// Reports the progress of this worker's training. `place` completes the phrase "while rank 0 was ...", or is empty
+  /// to keep the previous phrase. While no training is running, report a heartbeat with `owes` false, which means that
+  /// no progress is expected.
   void report(const Heartbeat& heartbeat, std::string place);
   /// Reports that a connection to `rank` has closed. This is only a hint of a failure.
   void report_closed_connection(Rank rank);
@@ -116,9 +117,10 @@ class Group {
   void report_dead_link(RankLife peer, Tick silence);
   /// Reports that this leaving worker has handed over its blocks. A `kLeft` view follows.
   void depart();
-  /// Proposes an order (see `is_order()`) as the successor of the view with epoch `after`, once no verdict or request
-  /// is pending. Does nothing if that view already has a successor or an offer, or is not in stage `kTraining`. With
-  /// `reconnects`, the workers reconnect under the new view, as they do after a join.
+  /// Proposes a change of levels or block owners (see `is_order()`) as the successor of the view with epoch `after`,
+  /// once no verdict or request is pending. Does nothing if that view is not in stage `kTraining`, or already has a
+  /// successor or such a proposal. With `reconnects`, the workers reconnect under the new view, as they do after a
+  /// join.
   void propose_order(std::uint32_t after, RosterChange change, std::string evidence, std::string order,
                      bool reconnects = false);
   /// Call this once the configuration is final. Settings that depend on the data may be chosen after the rendezvous.
@@ -135,7 +137,8 @@ class Group {
   /// Waits for the successor of `from` without a time limit, and returns it.
   Roster await_next(const Roster& from);
   /// Reports that the collectives of `from` have failed or could not be connected. `suspects` are rank numbers, not
-  /// positions in the view. Returns when there is a later formation than that of `from`, or the run is done.
+  /// positions in the view. Returns when a later view calls for new connections (see `Roster::formed`), or the run is
+  /// done.
   void await_verdict(const Roster& from, const Failure& failure, const std::vector<Rank>& suspects);
   /// Checks with the store that this worker is still a member, unless the run cannot continue without it anyway. Call
   /// this before an irreversible action.

@@ -126,7 +126,7 @@ void Member::enter(const Roster& next) {
 }
 
 /// Logs the change if this worker is the coordinator. If several workers die at once, the previous coordinator may be
-/// among them, so this also logs the losses that it did not.
+/// among them, so this also logs the losses that the previous coordinator did not log.
 void Member::announce(const Roster& next) {
   if (next.change != RosterChange::kLost) {
     announced_ = next.epoch - 1;
@@ -147,7 +147,8 @@ void Member::announce(const Roster& next) {
 void Member::choose_peers() {
   std::vector<RankLife> followed = ring_after(roster(), options_.self.rank);
   if (followed.size() >= kMaxWorkersForFullMonitoring) {
-    // The workers that a suspect monitors need another observer, so suspects do not count toward `kObservers`.
+    // If a neighbor is suspected, the workers that it monitors need another observer. Suspected neighbors therefore do
+    // not count toward `kObservers`.
     auto end = followed.begin();
     for (std::size_t sound = 0; sound < kObservers && end != followed.end(); ++end) {
       if (!has_joined_ || accusers(*end).empty() || planted(NodeBug::kObserveNoFurther)) ++sound;
@@ -187,7 +188,7 @@ void Member::pass_time(Tick now) {
 }
 
 void Member::renewed(Tick began, bool is_behind) {
-  // After a pause, the watch may also be far behind on suspicions, so read the store first.
+  // After a pause, this worker's copy of the records may also lack recent suspicions, so read the store first.
   if ((is_behind || is_paused_) && !planted(NodeBug::kResumeUnread)) {
     unread_renewal_ = began;
     must_read_ = true;
@@ -219,7 +220,7 @@ void Member::miss_store() {
     finish(survives_losses() ? GroupEnd::Kind::kCutOff : GroupEnd::Kind::kFailed, *failure_);
   }
   if (!survives_losses() && roster().stage == RunStage::kPublishing) {
-    // Nothing is left to agree on, so the store is no longer needed.
+    // The members have nothing left to agree on, so an unresponsive store no longer ends the run.
     if (failure_ && !gave_up_at_) gave_up_at_ = monitor_.awake();
     return;
   }
@@ -263,8 +264,8 @@ void Member::decide() {
   std::optional<StoreCall> call = choose_call();
   miss_store();
   if (is_over() || is_calling_ || since(retry_at_) < Tick{0}) return;
-  // A watch can hang on an etcd server that is cut off. A worker that waits for another worker's record therefore also
-  // polls.
+  // A watch of the store can hang if its etcd server is cut off. A worker that waits for another worker's record
+  // therefore also polls the store.
   const bool is_waiting = collective_ || !has_joined_ || is_anybody_missed();
   if (must_read_ || (!call && is_waiting && since(read_at_) >= times().poll_every)) call = StoreCall{};
   next_call_ = std::move(call);
@@ -282,12 +283,13 @@ std::optional<StoreCall> Member::choose_call() {
     if (!next) call = update_suspicions();
     if (const auto& request = records_.request(); !next && !call && request && is_first()) call = serve(*request);
     if (!next && !call) call = answer_level_request();
-    if (!next && !call) next = offer_;  // Last, because a stream of orders could starve the rest.
+    // Level changes and block moves come last, because a stream of them could starve the rest.
+    if (!next && !call) next = offer_;
   }
   if (!failure_) return next ? propose(*next) : call;
   std::string key = run_keys::failure_of(options_.self.rank, options_.self.incarnation);
-  // If the key exists and has not ended the run, this worker was not a member when it was written. A joining worker's
-  // failure only withdraws its application.
+  // If this failure is already in the store and has not ended the run, this worker was not a member when it was
+  // written. The failure of a joining worker only withdraws its request to join.
   if (records_.value(key) != nullptr) finish(GroupEnd::Kind::kCutOff, *failure_);
   return StoreCall{StoreCall::Kind::kCreate, std::move(key), encode_failure(*failure_)};
 }

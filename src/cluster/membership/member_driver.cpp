@@ -138,7 +138,7 @@ void MemberDriver::run_clock_loop() {
   for (bool is_last = false; !is_last;) {
     update([this](Member& member) {
       if (stop_.stop_requested()) member.hurry();
-      // A rollback resets the furthest epoch, which an old heartbeat must not set again.
+      // A rollback resets the highest training epoch that was reported. An old heartbeat must not raise it again.
       if (member.roster().stage == RunStage::kStarting) reported_.epoch = 0;
       member.report(heartbeat_with_activity(), "");
     });
@@ -243,7 +243,8 @@ Result<void> MemberDriver::watch() {
   while (sleep_until(Tick{0})) {
     const auto batch = stream.value()->next(std::chrono::minutes(1));
     if (!batch) return batch.failure();
-    if (batch.value().is_reset) break;  // Start over, because only a listing tells its revision.
+    // The store has lost events. Start over with a new listing, which also gives the revision to watch from.
+    if (batch.value().is_reset) break;
     update_records([&](Member& member) {
       for (const StoreEvent& event : batch.value().events) member.watched(event);
     });

@@ -57,7 +57,8 @@ class MemberDriver {
     const std::scoped_lock lock(mutex_);
     return question(member_);
   }
-  /// Blocks until `is_so` returns true or the member is over. `is_so` must depend only on the records.
+  /// Blocks until `is_so` returns true or `Member::is_over()` does. `is_so` must depend only on the member's
+  /// `RunRecords`.
   void await(const std::function<bool(const Member&)>& is_so);
   /// Returns whether the lease is about to expire. This reads the clock directly, so a worker that wakes from
   /// suspension knows it before any of the driver's threads has run.
@@ -77,7 +78,7 @@ class MemberDriver {
   [[nodiscard]] Tick now() const noexcept { return std::chrono::duration_cast<Tick>(Clock::now() - origin_); }
   void update_records(const std::function<void(Member&)>& event);
   void handle_store_failure(const Failure& failure);
-  /// Sleeps until `time`. Returns false if the driver is shutting down or the member is over.
+  /// Sleeps until `time`. Returns false if the driver is shutting down, the membership has ended or the run is done.
   [[nodiscard]] bool sleep_until(Tick time);
   [[nodiscard]] bool is_ending() const { return is_closing_ || member_.is_over(); }
 

@@ -18,8 +18,8 @@ namespace {
 /// How long a suspicion may go unconfirmed before the run fails, in units of `dead_after`.
 constexpr int kLoneObserverTimeoutFactor = 5;
 constexpr std::uint32_t kMostReconnections = 3;
-/// A join counts as recent for this many epochs, because they may begin before any data is exchanged with the new
-/// worker.
+/// A join counts as recent for this many training epochs, because that many can begin before any data is exchanged with
+/// the new worker.
 constexpr std::uint32_t kRecentJoinEpochs = 2;
 /// How long to wait for another worker to report the cause of a failed collective.
 constexpr Tick kExplanationTimeout{1'000};
@@ -60,7 +60,7 @@ bool Member::is_anybody_missed() const {
 /// incarnation may have left some keys behind.
 std::optional<StoreCall> Member::update_suspicions() const {
   const RankLife self = options_.self;
-  // For a stall, the stalled worker itself can act as the second observer.
+  // An eviction needs two observers. A worker that has stalled can be the second one by reporting itself.
   const bool is_stalled = node_.owes && since(moved_at_) > times().stalled_after;
   const auto key_of = [&](RankLife life) { return run_keys::suspicion(self.rank, life.rank, life.incarnation); };
   for (const auto& [observer, suspect] : records_.accusations()) {
@@ -111,7 +111,8 @@ std::optional<Roster> Member::judge(const Peer& suspect) {
   }
 
   const Tick waited = since(suspect.suspected);
-  // A worker that hears nothing from several peers may itself be cut off, so it gives the others time to report that.
+  // A worker that hears nothing from several peers may itself be cut off. It therefore waits longer, which gives the
+  // other workers time to report it.
   const bool is_plain_cut = std::ranges::all_of(monitor_.peers(), [&](const Peer& peer) {
     return peer.life == life ? peer.silence >= times().suspect_after : peer.silence <= times().dead_after / 2;
   });
@@ -151,7 +152,7 @@ std::optional<Roster> Member::answer_accuser() {
   const RankLife self = options_.self;
   const Peer* accuser = monitor_.peer(accuser_);
   if (accuser == nullptr || accuser->sign != Sign::kNone || planted(NodeBug::kIgnoreAccuser)) return std::nullopt;
-  // An accuser that has lost the store cannot withdraw its suspicion, so that time does not count.
+  // An accuser that cannot reach the store cannot withdraw its suspicion, so the timer restarts.
   if (!accuser->last || accuser->last->is_paused) accused_at_ = monitor_.awake();
   const std::string* said = records_.value(run_keys::suspicion(accuser_, self.rank, self.incarnation));
   if (said == nullptr || since(accused_at_) < times().dead_after) return std::nullopt;

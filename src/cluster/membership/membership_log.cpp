@@ -77,7 +77,7 @@ void MembershipLog::record_resumption(const Roster& roster, Resumption resumptio
   setup.log.info(fmt::format("training continues with {} worker{} after {:.2f} s; {} of {} blocks were moved", ranks,
                              ranks == 1 ? "" : "s", resumption.seconds, resumption.moved, resumption.blocks));
   if (roster.index_of(setup.job.rank) == 0 && resumption.recomputed + resumption.restored > 0) {
-    // Only SGD keeps replicas of users.
+    // Suggest more replicas only for SGD, because no other solver keeps replicas of user factors.
     const std::string remedy = setup.config.solver.kind == "sgd"
                                    ? fmt::format(
                                          "; to prevent this, set replication.replicas (currently {}) higher than the "

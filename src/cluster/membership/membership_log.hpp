@@ -26,8 +26,8 @@ class MembershipLog {
   MembershipLog(const MembershipLog&) = delete;
   MembershipLog& operator=(const MembershipLog&) = delete;
 
-  /// Records that this worker is beginning its first step under `roster` or a later view. Does nothing for the first
-  /// formation (`Roster::formed`), or for one that was recorded before. Does not block.
+  /// Records that this worker is beginning its first step under `roster` or a later view. Does nothing if
+  /// `roster.formed` is that of the first view, or was recorded before. Does not block.
   void record_resumption(const Roster& roster, Resumption resumption);
   /// Returns the changes up to the newest membership view. If there were any, it reads their costs from the store. If
   /// that fails, it reports what this worker observed.

@@ -35,8 +35,8 @@ struct ConsistencyMetrics {
   std::uint64_t propagation_samples = 0;
   /// Pairs of the seconds since training began and the consistency index at that time.
   std::vector<std::pair<double, double>> consistency_index;
-  /// The longest time from sending a sample's marker until a worker copied the sample, measured by the workers' own
-  /// clocks.
+  /// The longest delay between the request for a consistency sample and a worker's copying of the sampled rows,
+  /// measured by the workers' own clocks.
   std::optional<double> consistency_skew_ms;
 };
 

@@ -8,7 +8,7 @@
 
 namespace concerto {
 
-/// With only the limits filled in, this describes a synchronous run, whose steps read exact replicas.
+/// Drift statistics of a run. A synchronous run fills in only the limits, because its steps read exact replicas.
 struct SentinelFacts {
   struct ForcedSynchronization {
     double seconds = 0.0;  ///< The time since training began.

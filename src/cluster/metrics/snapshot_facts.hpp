@@ -10,7 +10,7 @@ struct SnapshotFacts {
   std::uint64_t finished = 0;
   std::uint64_t failed = 0;  ///< The number of checkpoints that were begun but not finished.
   std::uint64_t bytes = 0;   ///< The bytes that this process wrote.
-  double seconds = 0.0;      ///< The time spent writing them, concurrently with training.
+  double seconds = 0.0;      ///< The time spent writing checkpoints, concurrently with training.
   std::string newest;        ///< The name of the last finished checkpoint, or empty.
   std::string resumed_from;  ///< The checkpoint that the run resumed from, or empty.
   std::uint32_t resumed_epoch = 0;

@@ -15,8 +15,9 @@ inline constexpr double kShortestAdvisedSeconds = 2.0;
 struct JobConditions {
   bool has_network = false;  ///< Whether the workers are connected by more than the loopback interface.
   bool is_partitioned = false;
-  bool can_send_changes = false;  ///< Whether the layout and the transport would use 8-bit changes.
-  double processor_load = 0.0;    ///< The fraction of its share of the cores that the reporting worker used.
+  bool can_send_changes = false;  ///< Whether the layout and the transport support replication.precision = "int8".
+  /// The CPU load of the reporting worker, as a fraction of the cores that are allotted to it.
+  double processor_load = 0.0;
 };
 
 /// Returns one line of advice. Returns an empty string if the job is healthy, or if the helpful setting is already in

@@ -84,8 +84,8 @@ std::optional<std::vector<std::uint32_t>> RangeBalancer::decide(std::span<const 
                                                                 std::uint32_t epochs_left) {
   constexpr double kClearGain = 0.25;
   constexpr double kLeastGain = 0.1;
-  constexpr double kEpochsOfMove = 0.5;   // The cost of the workers reading their interactions again.
-  constexpr double kSecondsOfMove = 0.1;  // The cost of reconnecting.
+  constexpr double kEpochsOfMove = 0.5;   // The cost of a move in epochs, for reading the interactions again.
+  constexpr double kSecondsOfMove = 0.1;  // The cost of a move in seconds, for reconnecting.
   const std::vector<double> earlier = std::exchange(earlier_seconds_, {seconds.begin(), seconds.end()});
   std::vector<std::uint32_t> blocks = divide_blocks(compute_speeds(seconds));
   double expected = gain(blocks, seconds);

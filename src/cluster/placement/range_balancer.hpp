@@ -41,7 +41,8 @@ class RangeBalancer {
  private:
   [[nodiscard]] std::vector<double> compute_speeds(std::span<const double> seconds) const;
   [[nodiscard]] std::vector<std::uint32_t> divide_blocks(std::span<const double> speeds) const;
-  /// Returns the fraction of that epoch's time that these ranges would have saved.
+  /// Returns the fraction of an epoch's time that would be saved if each worker had the number of blocks in `blocks`.
+  /// `seconds` has each worker's compute time in that epoch.
   [[nodiscard]] double gain(std::span<const std::uint32_t> blocks, std::span<const double> seconds) const;
 
   RangeBalancerOptions options_;

@@ -37,15 +37,17 @@ Lineup inherit_departed_blocks(const Lineup& departed, Lineup newcomers, std::ve
   return newcomers;
 }
 
-/// Applies the later `lineups` to `owners`, which are the owners under the first one. Returns the final owners as
-/// positions in the last lineup, and adds to `moved` how many blocks each lineup moves. With `keeps_ranges`, a worker
-/// that replaces another gets exactly that worker's blocks, so that no other worker needs more memory meanwhile.
+/// Replays changes of the worker list. `owners` has the block owners under the first of the `lineups`. Returns the
+/// final owners as positions in the last lineup, and adds to `moved` how many blocks each lineup moves. With
+/// `keeps_ranges`, a worker that replaces another gets exactly that worker's blocks, so that no other worker needs more
+/// memory meanwhile.
 std::vector<Rank> replay_lineups(std::span<const PlacedBlock> blocks, std::vector<Rank> owners,
                                  std::span<const Lineup> lineups, std::span<std::uint32_t> moved, bool keeps_ranges,
                                  std::span<const RangeLeases> leases) {
   for (std::size_t k = 1; k < lineups.size(); ++k) {
     if (k < leases.size() && !leases[k].empty()) {
-      // The data of a refit may have a different number of blocks than the leases were made for, so scale the leases.
+      // `leases` has each worker's number of blocks. Scale these numbers, because the data of a refit may have a
+      // different total.
       const std::size_t total = std::reduce(leases[k].begin(), leases[k].end());
       std::size_t given = 0;
       std::size_t block = 0;

@@ -11,12 +11,12 @@ enum class NodeBug : std::uint8_t {
   kAwaitConnectionsForever,  ///< Connections that are never established are awaited forever.
   kIgnoreIdleHeartbeats,     ///< A heartbeat counts only if its worker has made progress.
   kBlameReporter,            ///< The worker that reports a failure is blamed for it.
-  kBlameFirstSuspect,        ///< The worker that ended a collective is blamed before there is evidence.
+  kBlameFirstSuspect,        ///< The suspect of a failed collective is blamed before there is evidence.
   kHideStop,                 ///< A request to stop is reported to other workers as a failure.
   kForgetRefused,            ///< Messages that did not fit into a full connection are never sent.
   kSendOldVersion,           ///< A delayed message describes the state at the time when it was queued.
   kEndUnconnected,           ///< A run finishes although some workers were never connected.
-  kBelieveStoreAlone,        ///< A worker whose lease has ended counts as dead, although it takes a new one.
+  kBelieveStoreAlone,        ///< A worker whose lease has expired counts as dead, although it then gets a new lease.
   kBlameRanksForStore,       ///< Silence is counted while the store cannot deliver heartbeats.
   kNoGraceAfterOutage,       ///< After a store outage, the first worker to recover judges the others at once.
   kAwaitStoreForever,        ///< An unresponsive store is awaited forever.
@@ -26,8 +26,9 @@ enum class NodeBug : std::uint8_t {
   kNoNewCopies,              ///< Replicas are not recreated after a recovery.
   kTrustUndecidedEpoch,      ///< SGD continues from blocks of an epoch that was not completed.
   kForgetOlderItems,         ///< The items needed to recompute lost users are replaced by newer ones.
-  kIgnoreRoundsInFlight,     ///< A pass over a tile begins before the results of its last pass are installed.
-  kKeepReplacedUsers,        ///< Partitioned users of the last epoch are solved again although newer ones exist.
+  /// A new pass over a tile of items begins before the results of the previous pass are installed.
+  kIgnoreRoundsInFlight,
+  kKeepReplacedUsers,  ///< Partitioned user factors of the last epoch are solved again although newer ones exist.
   // Bugs in the membership logic.
   kTrustStarvedClock,          ///< Time in which a worker could not run counts as its peers' silence.
   kCountStoreSilence,          ///< A peer that is polled through the store counts as silent when the store is.
@@ -40,32 +41,33 @@ enum class NodeBug : std::uint8_t {
   kNeverWithdraw,              ///< A suspicion remains after the suspect responds again.
   kAwaitSecondForever,         ///< A suspicion that no other observer confirms is never resolved.
   kIgnoreAccuser,              ///< A link that is broken in one direction ends the run.
-  kYieldToDeaf,                ///< A worker that receives nothing causes all others to be evicted.
+  kYieldToDeaf,                ///< A worker that can send but not receive gets all the others evicted.
   kIgnoreDeadLink,             ///< Heartbeats suffice although no factors get through.
-  kObserveNoFurther,           ///< In a large run, no worker replaces a dead observer.
-  kJudgeOwnOutage,             ///< A worker that was cut off blames the others for that time.
+  kObserveNoFurther,           ///< In a large run, no worker takes over the monitoring that a dead worker did.
+  kJudgeOwnOutage,             ///< A worker that was cut off blames the others for their silence during its own outage.
   kPutRoster,                  ///< Membership views are written without compare-and-swap.
   kSwapAgainUnread,            ///< A compare-and-swap that timed out is repeated without a read.
   kListInKeyOrder,             ///< A listing is applied in key order instead of revision order.
   kHeedExpelled,               ///< A failure written by a non-member ends the run.
   kNeverPause,                 ///< A worker keeps working without its lease.
   kResumeUnread,               ///< A worker resumes with a new lease without reading the membership views.
-  kLeaseFromAnswer,            ///< A lease is counted from the reply instead of the request.
+  kLeaseFromAnswer,            ///< The lifetime of a lease is counted from the store's reply instead of the request.
   kPauseForever,               ///< A paused worker waits for the store forever.
-  kConfirmByOldRead,           ///< A read that began earlier confirms membership.
+  kConfirmByOldRead,           ///< A read of the store that began before a membership check is accepted as its result.
   kNeedStoreForDone,           ///< An unresponsive store fails a run that has finished.
   kIgnoreMinRanks,             ///< A run continues with too few workers.
   kReconnectForever,           ///< Workers whose collectives always fail reconnect forever.
-  kAdvanceAnyRoster,           ///< Work that was finished under one membership view advances another view.
-  kJoinAtAnyStage,             ///< A worker joins a run that is not training.
-  kJoinUnheard,                ///< A worker joins members that it cannot reach.
-  kCountLeavers,               ///< Leaving workers count as staying when another is asked to leave.
-  kLeaveAfterLoss,             ///< A worker leaves although a loss has made it indispensable.
-  kGrantAgain,                 ///< A granted request is served again.
-  kLeaseBeyondMemory,          ///< A fast worker gets more users than it has memory for.
-  kLeaseOnOneEpoch,            ///< Every slow epoch moves blocks.
-  kFailWhileLoading,           ///< The loss of a worker ends a run that has not begun to train.
-  kAssumeItemsFirst,           ///< A recovery ignores that the partitioned side is solved first.
+  /// A stage that was finished under one membership view is marked as finished under a different one.
+  kAdvanceAnyRoster,
+  kJoinAtAnyStage,     ///< A worker joins a run that is not training.
+  kJoinUnheard,        ///< A worker joins members that it cannot reach.
+  kCountLeavers,       ///< Leaving workers count as staying when another is asked to leave.
+  kLeaveAfterLoss,     ///< A worker leaves although a loss has made it indispensable.
+  kGrantAgain,         ///< A granted request is served again.
+  kLeaseBeyondMemory,  ///< A fast worker gets more users than it has memory for.
+  kLeaseOnOneEpoch,    ///< Every slow epoch moves blocks.
+  kFailWhileLoading,   ///< The loss of a worker ends a run that has not begun to train.
+  kAssumeItemsFirst,   ///< A recovery ignores that the partitioned side is solved first.
   kCount
 };
 

@@ -15,11 +15,11 @@ namespace concerto {
 /// An instance serves one membership view. Use it from one thread at a time.
 class PublishedFactors {
  public:
-  /// `start` and `term` are as in `BlockStamp`. `server` must outlive this object.
+  /// `start` and `term` go into the `BlockStamp` of every published block. `server` must outlive this object.
   PublishedFactors(ReplicaServer& server, std::uint32_t start, std::uint64_t term);
-  /// Calls `ShardedTrainer::decide()` and returns its result. The blocks are copied first, because that call may set
-  /// the factor matrices aside, and the copy is published unless the call throws. `place` is this worker's position in
-  /// the trainer's plan.
+  /// Calls `ShardedTrainer::decide()` and returns whether training continues. The blocks are copied before that call,
+  /// which may move the factor matrices elsewhere. The copy is published unless the call throws. `place` is this
+  /// worker's position in the trainer's plan.
   [[nodiscard]] bool decide_and_publish(ShardedTrainer& trainer, Rank place, std::uint32_t epoch);
 
  private:

@@ -16,7 +16,7 @@
 
 namespace concerto {
 
-/// The most bytes of a description, or of rows, in one answer. An answer may exceed this by one row.
+/// The most bytes of rows or of an encoded `JobDescription` in one answer. An answer may exceed this by one row.
 inline constexpr std::size_t kMostReadBytes = std::size_t{2} << 20U;
 
 /// Identifies a version of a block.
@@ -59,8 +59,9 @@ struct ReadResponse {
   bool is_served = false;
   std::uint64_t layout = 0;
   std::vector<OwnedBlock> blocks{};  ///< The worker's blocks for `kListBlocks`, or the requested block for `kRows`.
-  std::uint64_t total = 0;           ///< The size of the whole description in bytes.
-  /// A part of the description, or each row's factors followed by its bias if the model has biases.
+  std::uint64_t total = 0;           ///< The size of the whole encoded `JobDescription` in bytes.
+  /// A part of the encoded `JobDescription`, or the requested rows. Each row has its factors, followed by its bias if
+  /// the model has biases.
   std::vector<std::byte> bytes{};
   std::uint64_t id = 0;  ///< The `id` of the request.
   friend bool operator==(const ReadResponse&, const ReadResponse&) = default;

@@ -58,8 +58,8 @@ std::shared_ptr<void> ReplicaServer::register_source(std::vector<BlockRows> bloc
 
 void ReplicaServer::update_readers(const ReaderList& roll) {
   const std::scoped_lock lock(mutex_);
-  // A reader that is its own certificate authority may have connected under any name. If one loses its trust, all
-  // readers are therefore disconnected, and the trusted ones reconnect.
+  // A reader that is its own certificate authority may have connected under any name, so its connections cannot be
+  // identified. If such a reader is no longer trusted, all readers are disconnected, and the trusted ones reconnect.
   const bool has_lost_trust = own_keyring_ && !std::ranges::includes(roll.readers, reader_list_.readers);
   reader_list_ = roll;
   update_trust();

@@ -21,8 +21,8 @@ namespace {
 
 using TransferWave = std::vector<RecoveryPlan::Transfer>;
 
-/// Splits the plan's transfers into waves, each with one piece of every unfinished transfer. This bounds the memory in
-/// transit and the duration of each operation.
+/// Splits the plan's transfers into rounds, called waves, each of which sends the next few blocks of every unfinished
+/// transfer. This bounds the memory in transit and the duration of each operation.
 std::vector<TransferWave> cut_into_waves(const RecoveryPlan& plan, const Holdings& holdings) {
   constexpr std::size_t kPieceBytes = std::size_t{8} << 20U;
   std::vector<TransferWave> waves;
@@ -68,8 +68,8 @@ class Reconciler {
     facts.blocks_recomputed += recreate_missing_blocks([&] { solve_from_items(); });
     CONCERTO_CHECK(plan_.missing.empty(), "users are missing that their owners have solved");
 
-    // All workers have what they need, since a wave ends with a barrier. No worker returns until all have dropped the
-    // rest.
+    // All workers have the blocks that they need, since each round of transfers ends with a barrier. No worker returns
+    // until all have dropped their other blocks.
     steps_.work_together([&] {
       if (!std::ranges::binary_search(options_->layout.staying, place())) return;
       trainer_->restore(options_->sharding, plan_, place(), progress);
@@ -135,7 +135,8 @@ class Reconciler {
     return static_cast<std::uint32_t>(before - plan_.missing.size());
   }
 
-  /// Restores only rows that will be trained further, because in a final result, old users would not match the items.
+  /// Restores lost user blocks from a checkpoint, but only if they will be trained further. In a final result, old user
+  /// factors would not match the item factors.
   void restore_from_snapshot() {
     if (place() != 0 || !options_->read_snapshot || plan_.standing.phase != Standing::Phase::kTraining) return;
     std::vector<EpochBlock> blocks;

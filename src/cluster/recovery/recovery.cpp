@@ -35,7 +35,8 @@ class RecoveryPlanner {
     }
     for (std::uint32_t b = 0; b < plan_.item_clocks.size(); ++b) {
       std::set<std::uint32_t> epochs = with_best_epoch({plan_.item_clocks[b]});
-      // Keep these items, because users that are lost now or later in this epoch are solved from them.
+      // Keep the item factors of the last completed epoch, because user factors that are lost now or during the next
+      // epoch are solved from them.
       if (is_training() && plan_.standing.are_users_apart && !planted(NodeBug::kForgetOlderItems)) {
         epochs.insert(plan_.standing.epoch);
       }
@@ -88,7 +89,8 @@ class RecoveryPlanner {
     return epochs;
   }
 
-  /// Returns the members that must hold a user block. If users are current only on their owners, the owner comes first.
+  /// Returns the members that must hold a user block. If only owners have up-to-date user factors, the owner comes
+  /// first.
   [[nodiscard]] std::vector<Rank> holders_of_users(std::uint32_t block) const {
     const std::vector<Rank>& staying = layout_->staying;
     if (!plan_.standing.are_users_apart) return staying;
@@ -141,7 +143,8 @@ std::optional<Inventory> parse_inventory(std::span<const std::byte> bytes) {
 }
 
 std::vector<Rank> successor_distances(std::span<const std::string> hosts, std::uint32_t replicas) {
-  // Each distance, with the number of members that would share a host with their successor.
+  // Each distance along the ring of members, with the number of members that share a host with the member at that
+  // distance.
   std::vector<std::pair<std::size_t, Rank>> by_risk;
   for (Rank distance = 1; distance < hosts.size(); ++distance) {
     std::size_t together = 0;

@@ -20,7 +20,7 @@ namespace concerto {
 namespace {
 
 /// Returns freed memory to the system every few blocks, while blocks move one by one between the factor matrices and
-/// the holdings.
+/// the store of block versions (`Holdings`).
 void release_memory_periodically(std::uint32_t block) {
   constexpr std::uint32_t kBlocksAtATime = 16;
   if (block % kBlocksAtATime == kBlocksAtATime - 1) release_freed_memory();
@@ -81,7 +81,7 @@ void Training::abandon_epoch() {
   for (const Side side : {Side::kUsers, Side::kItems}) {
     if (run_.is_partitioned(side)) continue;
     run_.table(side).kept_clocks = start_->kept_clocks(side);
-    // These are the blocks that `ShardedTrainer::save_epoch()` puts into the holdings on a CPU.
+    // Whether, on a CPU, `ShardedTrainer::save_epoch()` would have saved these blocks for a recovery.
     const bool is_held = is_epoch_complete_ && side == Side::kItems && run_.are_users_apart;
     if (!sets_aside && !is_held) continue;
     TableState state = start_->read(side);
@@ -108,17 +108,17 @@ void Training::suspend() {
   is_suspended_ = true;
 }
 
-/// Moves the blocks of `side` into the holdings. Rows are moved rather than copied, so that a recovery takes no more
-/// memory than training.
+/// Moves the blocks of `side` into the store of block versions (`Holdings`). Rows are moved rather than copied, so that
+/// a recovery takes no more memory than training.
 void Training::suspend(Side side) {
   TrainedTable& mine = run_.table(side);
   Holdings& holdings = *run_.holdings;
   FactorTable& table = mine.store.factors();
-  // If the kept epoch is not set aside, the backend has the same rows as `table`.
+  // The factors that are kept for the result. Without a separate copy, they are the rows in `table`.
   FactorTable& kept = has_kept_copy(side) ? kept_.factors(side) : table;
   for (std::uint32_t b = 0; b < mine.clocks.size(); ++b) {
     const RowRange rows = mine.shards->blocks[b];
-    // Save the newest version first. If it is also the best one, the copy with learning rates is then the one kept.
+    // Save the newest version first. If it is also the best version, it is then stored with its learning rates.
     const EpochBlock newest{side, b, mine.clocks[b]};
     if (newest.epoch != kNoClock && newest.epoch >= course_.epoch && !holdings.has(newest)) {
       mine.store.download(rows);
@@ -165,12 +165,13 @@ void Training::recompute(std::span<const EpochBlock> users) {
   }
 }
 
-/// Resumes from a recovery plan. The metrics of the kept epoch are dropped, because not all members know them. They are
-/// computed again if that epoch becomes the result.
+/// Resumes from a recovery plan. The metrics of the best epoch so far are dropped, because not all members know them.
+/// They are computed again if that epoch becomes the result.
 void Training::restore(const RecoveryPlan& plan, Rank place, Progress progress) {
   const Standing& standing = plan.standing;
   phase_ = static_cast<Phase>(standing.phase);
-  if (phase_ != Phase::kUnmeasured) adopted_.reset();  // Another member has already evaluated the adopted factors.
+  // Another member has already evaluated the factors from asynchronous training.
+  if (phase_ != Phase::kUnmeasured) adopted_.reset();
   course_ = std::move(progress.course);
   find_last_epoch();
   was_stopped_ = progress.was_stopped;
@@ -193,7 +194,7 @@ void Training::restore(Side side, std::span<const std::uint32_t> clocks) {
   Holdings& holdings = *run_.holdings;
   FactorTable& table = mine.store.factors();
   const bool is_training = phase_ == Phase::kTraining;
-  // Afterwards, the holdings contain only what `ShardedTrainer::save_epoch()` would have saved, and the replicas.
+  // Afterwards, `holdings` contains only what `ShardedTrainer::save_epoch()` would have saved, and the replicas.
   const bool is_saved =
       is_training && run_.are_users_apart && (side == Side::kItems || !run_.options.traits().solves_rows);
   if (has_kept_copy(side)) kept_.factors(side) = run_.blank_table(side);
@@ -280,7 +281,8 @@ Salvage Training::salvage() {
   run_.items.store.upload();
   const LostRowSolver lost(run_.backend, run_.data, run_.settled_options(), run_.model_side(Side::kUsers),
                            run_.items.store, run_.priors(Side::kUsers));
-  // In asynchronous training, blocks may have moved to other owners than those in the plan.
+  // Find the user blocks that the plan assigns to this worker but that it lacks. In asynchronous training, they may
+  // have moved to other owners.
   std::vector<RowRange> lacking;
   for (std::size_t b = 0; b < users.kept_clocks.size(); ++b) {
     const bool is_own = run_.plan.users.owners[b] == run_.sharding.rank;
@@ -288,7 +290,8 @@ Salvage Training::salvage() {
   }
   for (const RowRange rows : lacking) table.hold(rows);
   RowIndex remade = recomputed_users_ + lost.solve(lacking, table);
-  // The backend has no users if it ran out of memory for a larger share. Those on the host are then kept as they are.
+  // The backend has no users if it ran out of memory when this worker took over more of them. The user factors on the
+  // host are then kept as they are.
   const bool has_backend_users = users.ratings != nullptr;
   if (has_backend_users) users.store.upload();
   // This epoch's loss may not have been checked for divergence yet. The loss of this worker's own users is enough for

@@ -39,7 +39,8 @@ std::string encode_nccl_outcome(const Result<std::unique_ptr<Communicator>>& res
   return fmt::format("{}{}", is_interrupted ? kNcclInterrupted : kNcclFailed, failure.message.substr(0, kMostText));
 }
 
-/// Prefers a worker's own failure to the interruptions that it has caused.
+/// Returns the failure to report. A worker's own failure is preferred to the interruptions that it has caused on
+/// others.
 std::optional<Failure> first_nccl_failure(const std::map<Rank, std::string>& outcomes) {
   for (const std::string_view kind : {kNcclFailed, kNcclInterrupted}) {
     for (const auto& [rank, outcome] : outcomes) {

@@ -22,7 +22,7 @@ class NcclAttempt {
 
   struct Outcome {
     std::unique_ptr<Communicator> communicator;  ///< Null on all workers if any of them failed.
-    Failure failure;  ///< If so, the cause and the worker that had it. It is the same on all workers.
+    Failure failure;  ///< If any worker failed, the cause and that worker. It is the same on all workers.
   };
 
   explicit NcclAttempt(Formation formation);

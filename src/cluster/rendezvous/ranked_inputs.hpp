@@ -27,7 +27,7 @@ struct WorkerInputs {
   bool has_page = false;                      ///< Whether the coordinator keeps a history for `train --page`.
   /// The inputs for the second training of `solver.refit`, except for its number of epochs.
   const WorkerInputs* refit = nullptr;
-  std::optional<std::uint64_t> replaced_digest{};  ///< See FounderOrigin.
+  std::optional<std::uint64_t> replaced_digest{};  ///< A digest of `output.model`, if the run started from that model.
   double gpu_link = 0.0;                           ///< The gpu_link_speed() that the workers have agreed on.
 };
 

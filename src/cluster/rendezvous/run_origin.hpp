@@ -22,13 +22,13 @@ struct SnapshotOrigin {
 
 /// Facts about the rank 0 that began the run.
 struct FounderOrigin {
-  double began = 0.0;           ///< The start time of its process in seconds since 1970.
-  double load_seconds = 0.0;    ///< Its loading time, for the report.
-  std::string model{};          ///< Its `model_address()`.
+  double began = 0.0;           ///< The start time of that worker's process in seconds since 1970.
+  double load_seconds = 0.0;    ///< The time that the worker took to load the data, for the report.
+  std::string model{};          ///< The worker's `model_address()`.
   std::uint32_t warm_rank = 0;  ///< The number of factors of the warm start model, or 0 if there is none.
   bool has_biases = false;
-  std::optional<std::uint64_t> replaced_digest{};  ///< Identifies output.model if the run started from it.
-  double gpu_link = 0.0;                           ///< The layout was chosen for this gpu_link_speed().
+  std::optional<std::uint64_t> replaced_digest{};  ///< A digest of `output.model`, if the run started from that model.
+  double gpu_link = 0.0;                           ///< The `gpu_link_speed()` for which the layout was chosen.
   bool operator==(const FounderOrigin&) const = default;
 };
 
@@ -44,7 +44,7 @@ struct RunOrigin {
   double mean = 0.0;  ///< The mean rating of the objective.
   /// The completed epochs in the state that the run began with, or was last rolled back to.
   std::uint32_t epochs_before = 0;
-  std::string data_facts{};  ///< The input of `ShardedTrainer::take_facts`.
+  std::string data_facts{};  ///< The statistics of the training data, encoded for `ShardedTrainer::take_facts`.
   SnapshotOrigin snapshots{};
   FounderOrigin founder{};
   /// Whether an asynchronous run evaluates its epochs from the start. It is recorded because the workers may differ in
@@ -52,10 +52,11 @@ struct RunOrigin {
   bool measures_epochs = false;
   double training_began = 0.0;  ///< When training first began, in seconds since 1970.
   LevelControlOrigin level_control{};
-  bool lacks_memory = false;        ///< Whether some initial worker lacks the memory for the replicated layout.
-  std::uint32_t least_workers = 1;  ///< With fewer workers, some initial worker would lack the memory for its share.
-  std::uint32_t refit_epochs = 0;   ///< Positive once the run has begun its refit.
-  bool has_left_gpu = false;        ///< See WorkerInputs.
+  bool lacks_memory = false;  ///< Whether some initial worker lacks the memory for the replicated layout.
+  /// With fewer workers, some initial worker would lack the memory for its part of the job.
+  std::uint32_t least_workers = 1;
+  std::uint32_t refit_epochs = 0;  ///< Positive once the run has begun its refit.
+  bool has_left_gpu = false;       ///< Whether some worker has fallen back to the CPU.
   bool operator==(const RunOrigin&) const = default;
 };
 

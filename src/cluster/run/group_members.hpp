@@ -74,7 +74,7 @@ class GroupMembers final : public RunMembers {
   std::vector<Change> changes_;
   std::size_t resumed_ = 0;  ///< The number of `changes_` under which training has resumed.
   std::optional<WorkerWait> wait_;
-  std::uint32_t wait_formed_ = 0;  ///< The `Roster::formed` of the view under which the wait began.
+  std::uint32_t wait_formed_ = 0;  ///< The `Roster::formed` of the view under which the wait for more workers began.
   std::optional<Error> wait_failure_;
   bool is_over_ = false;
 };

@@ -34,7 +34,8 @@ void RankedTraining::serve_level_requests(const Roster& roster, StrongHooks& hoo
     const std::optional<DialWish>& wish = *taken;
     if (!wish) return;
     const Standing standing = trainer().standing();
-    // After the last epoch, the request is left for a refit, or is answered when training has ended.
+    // After the last epoch, the level is not changed. The request stays pending for a refit, or is answered when
+    // training has ended.
     if (standing.phase == Standing::Phase::kOver)
       return group_->propose_order(roster.epoch, RosterChange::kAdvanced, "", "", true);
     group_->propose_order(roster.epoch, RosterChange::kDialed, wish->reason,

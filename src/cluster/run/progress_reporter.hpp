@@ -1,4 +1,4 @@
-// Writes this worker's progress to the job's store, for `job status`, the metrics and the page of `train --page`.
+// Writes this worker's progress to the job's store, for `job status`, the metrics and the HTML page of `train --page`.
 #pragma once
 
 #include <memory>
@@ -34,10 +34,10 @@ class ProgressReporter {
   /// Starts reporting until the returned handle is destroyed. The handle must not outlive `group`. `dial` is the
   /// setting at the start.
   [[nodiscard]] std::shared_ptr<void> start(const Group& group, const DialSetting& dial, bool is_synchronous);
-  /// Makes a last report before the page is written. Does nothing if there is no page.
+  /// Makes a last report before the HTML page of `train --page` is written. Does nothing without that option.
   void flush();
-  /// Returns the job's history for the page. It is null unless the run has a page and this worker has been the
-  /// coordinator.
+  /// Returns the job's history for the HTML page of `train --page`. It is null unless that option is set and this
+  /// worker has been the coordinator.
   [[nodiscard]] monitor::JobWatch* watch();
 
  private:

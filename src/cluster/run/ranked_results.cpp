@@ -123,7 +123,8 @@ MembershipFacts RankedTraining::membership() const {
   facts.blocks_recomputed += without_copy_.recomputed;
   facts.blocks_restored += without_copy_.restored;
   if (asynchronous_ || facts.changes.empty()) return facts;
-  // Synchronous workers resume only once after several simultaneous changes, so take each change's count from the plan.
+  // After several simultaneous changes, synchronous workers resume only once. The number of blocks that each change
+  // moved is therefore taken from the plan.
   const std::vector<std::uint32_t> moved = strong_->blocks_moved(group_->rosters_after(0));
   for (MembershipChange& change : facts.changes) {
     if (change.resumption) change.resumption->moved = moved.at(change.epoch - 1);

@@ -1,4 +1,4 @@
-// Waits for a replacement when the remaining workers lack the memory for the share of a lost worker.
+// Waits for a replacement when the remaining workers lack the memory to take over the work of a lost worker.
 #pragma once
 
 #include <chrono>

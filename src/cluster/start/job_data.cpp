@@ -65,15 +65,16 @@ std::optional<std::filesystem::path> choose_preparation_folder(const Config& con
 void prepare_directory_alone(Preparation task, const std::filesystem::path& path) {
   task.budget.ranks = 1;
   task.directory = path / kPreparedName;
-  std::filesystem::remove_all(task.directory);  // A team may have failed after writing it.
+  std::filesystem::remove_all(task.directory);  // A failed joint preparation may have left files here.
   prepare(task);
 }
 
-/// While a team is still loading, a missing part means that a member has failed, and the others begin again.
+/// Whether the workers are still loading the data together. If so, a missing part of the prepared data means that a
+/// worker has failed, and the others start over.
 using TeamIsLoading = std::shared_ptr<std::atomic<bool>>;
 
-/// Returns the fallback with which a worker prepares all data again in the middle of a job. It reads the timestamps
-/// from the text only if the team did.
+/// Returns the fallback with which a worker prepares all data again in the middle of a job. The fallback reads
+/// timestamps from the input only if the jointly prepared data has them.
 PartService::PrepareAll make_fallback_preparation(const Preparation& task, const std::filesystem::path& folder,
                                                   const std::string& name, const std::filesystem::path& in_parts,
                                                   const TeamIsLoading& is_loading) {

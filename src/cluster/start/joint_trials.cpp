@@ -1,5 +1,5 @@
-// Implements `train_jointly` (see joint_trials.hpp). If a worker is lost, the others start over, so this needs no node
-// and no recovery.
+// Implements `train_jointly` (see joint_trials.hpp). If a worker is lost, the others start over, so no recovery logic
+// is needed.
 #include "cluster/start/joint_trials.hpp"
 
 #include "concerto/train/sharded.hpp"

@@ -30,8 +30,8 @@ std::filesystem::path file_of_addresses(const std::filesystem::path& directory) 
   return directory.string() + ".workers";
 }
 
-/// Identifies a range by its index in the table of parts. The answer has the bytes, or is empty if the worker that was
-/// asked lacks them.
+/// A request for bytes of prepared data. `range` is an index into `PartTable::ranges`. The answer has the bytes, or is
+/// empty if the worker that was asked lacks them.
 struct PartRequest {
   static constexpr std::uint64_t kMostBytes = std::uint64_t{1} << 20U;
 
@@ -79,7 +79,8 @@ struct PartPeer::Connection {
   std::optional<std::vector<std::byte>> answer;
   bool is_closed = false;
 
-  /// Applies `edit` if the connection still exists. The network's thread may call this after it has been dropped.
+  /// Applies `edit` if the connection still exists. The network's thread may call this after the connection has been
+  /// dropped.
   static void change(const std::weak_ptr<Connection>& weak, const std::function<void(Connection&)>& edit) {
     const std::shared_ptr<Connection> connection = weak.lock();
     if (!connection) return;
@@ -112,7 +113,7 @@ struct PartPeer::Connection {
 bool PartPeer::fetch(Network& network, const PartRequest& request, std::span<std::byte> bytes,
                      std::chrono::milliseconds patience, const std::stop_token& stop) {
   constexpr std::chrono::milliseconds kBetweenLooks{20};
-  const OpaqueWait waiting;  // If the other worker hangs, this one is not to blame.
+  const OpaqueWait waiting;  // Waiting for a peer that hangs must not count as a stall of this worker.
   const bool had_failed = has_failed;
   const std::scoped_lock turn(request_mutex_);
   const std::uint64_t incarnation = incarnation_;
@@ -232,7 +233,8 @@ class PartService::Impl {
   }
 
  private:
-  /// A restarted worker serves the parts that its predecessor has left on this machine.
+  /// Listens at the address of this worker's previous incarnation, to serve the prepared data that it has left on this
+  /// machine.
   void replace_listener(const std::string& address) try {
     listener_ = network_->listen(address, std::bind_front(&Impl::accept, this));
   } catch (const Error& error) {
@@ -267,7 +269,8 @@ class PartService::Impl {
     (void)channel.send(std::move(reply));
   }
 
-  /// Returns the workers in the order in which they are asked for a part. It spreads the work over a machine's workers.
+  /// Returns the workers in the order in which they are asked for a part of the prepared data. The order varies with
+  /// `part`, which spreads the requests over a machine's workers.
   [[nodiscard]] std::vector<std::size_t> peers_for(std::uint64_t part) const {
     std::vector<std::size_t> order;
     for (const std::uint64_t home : peers_.empty() ? std::vector<std::uint64_t>() : table_.homes_in_copy_order(part)) {
@@ -296,13 +299,13 @@ class PartService::Impl {
         return peers_[peer].fetch(*network_, {place, offset + done, some.size()}, some, links_.timeout, stop);
       };
       if (std::ranges::any_of(peers_for(range.part), supplies)) continue;
-      // A second round replaces broken connections.
+      // Try all peers once more, which replaces broken connections.
       if (std::ranges::none_of(peers_for(range.part), supplies)) return false;
     }
     return true;
   }
 
-  /// Returns the first worker of a home (see `PartHomes`) that is still in the job.
+  /// Returns the first worker that uses the shared directory `home` (see `PartHomes`) and is still in the job.
   [[nodiscard]] std::optional<std::size_t> first_member_of(std::uint64_t home) const {
     for (std::size_t peer = 0; peer < peers_.size(); ++peer) {
       if (table_.homes[peer] == home && !peers_[peer].has_left) return peer;
@@ -310,8 +313,8 @@ class PartService::Impl {
     return std::nullopt;
   }
 
-  /// Returns whether some worker still serves the part of `home`. A restarted worker keeps copies like its predecessor,
-  /// unless it has a new disk or address.
+  /// Returns whether some worker that uses the shared directory `home` still serves that directory's own part. A
+  /// restarted worker does, unless it has a new disk or address.
   [[nodiscard]] bool serves_its_part(std::uint64_t home, const std::stop_token& stop) {
     const auto is_own = [home](const prepared::FileRange& range) { return range.part == home && range.bytes > 0; };
     const auto range = std::ranges::find_if(table_.ranges, is_own);
@@ -362,8 +365,9 @@ class PartService::Impl {
   prepared::PartTable table_;
   SharedKey key_;
   std::atomic<bool> is_open_ = false;
-  std::deque<PartPeer> peers_;      // Indexed by part.
-  std::optional<std::size_t> own_;  // This worker's part, if it serves one. A worker that joined later has none.
+  std::deque<PartPeer> peers_;  // Indexed by part.
+  // The index of the part of the prepared data that this worker serves. A worker that joined later has none.
+  std::optional<std::size_t> own_;
 
   std::once_flag preparing_;
   std::filesystem::path whole_;

@@ -27,7 +27,7 @@ namespace concerto {
 struct WorkerLinks {
   Identity self;
   std::function<std::unique_ptr<Network>()> make_network;
-  std::string host;  ///< The address at which it may listen, or empty if the job has no port to spare.
+  std::string host;  ///< The address at which this worker may listen, or empty if the job has no port to spare.
   std::optional<PortRange> ports;
   std::chrono::milliseconds timeout{};  ///< How long a member of the job may take to answer.
 };
@@ -47,7 +47,7 @@ class PartService {
   /// Starts serving. All members call this together. Returns false, and serves nothing, unless all of them can listen.
   /// On success, each worker with `is_home` (one per directory) stores all addresses beside its directory.
   [[nodiscard]] bool listen(const data::Team& team, bool is_home);
-  /// Returns whether the directory depends on workers that have called `listen`.
+  /// Returns whether some of the directory's data must be fetched from workers that have called `listen`.
   [[nodiscard]] static bool needs_workers(const std::filesystem::path& directory);
 
   /// Call this once the directory exists, and before `read` and `follow`.

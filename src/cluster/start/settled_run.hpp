@@ -25,7 +25,7 @@ namespace concerto {
 struct SettledRun {
   std::string settings;  ///< The result of `shared_settings`.
   RankFacts facts;       ///< The first worker's facts, with its final configuration and its data.
-  std::string choices;   ///< The encoded comparisons of model.auto, for the report.
+  std::string choices;   ///< The encoded results of the trials of model.auto, for the report.
   FounderOrigin founder{};
   Rank founders = 1;
   bool was_relaxed = false;  ///< Whether the level has been changed to a relaxed one since the start.

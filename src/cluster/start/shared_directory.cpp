@@ -68,7 +68,7 @@ std::unique_ptr<SharedDirectory> SharedDirectory::find(const std::filesystem::pa
     auto directory = std::make_unique<SharedDirectory>(path);
     if (directory->try_lock_shared(false) && directory->is_filled()) return directory;
   }
-  remove_unused_in(folder);  // Their disk space may be needed.
+  remove_unused_in(folder);  // Free the disk space of unused directories.
   return nullptr;
 }
 
@@ -85,7 +85,8 @@ std::unique_ptr<SharedDirectory> SharedDirectory::fill_or_await(const std::files
   return directory;
 }
 
-/// Every member makes a directory, and then takes the first one that it can see.
+/// Every member creates a directory, and then uses the first of the members' directories that is visible in its file
+/// system.
 std::unique_ptr<SharedDirectory> SharedDirectory::make_for_team(const std::filesystem::path& folder,
                                                                 const std::string& key, const data::Team& team) {
   const auto named = [&](std::uint64_t token) {

@@ -92,7 +92,8 @@ ShardedOptions StrongTraining::sharding_of(std::span<const Roster> history) cons
                             &roster != &history.back() && !sharding.lineups.empty();
     if (has_waited) next = sharding.lineups.back();
     sharding.lineups.push_back(std::move(next));
-    // Nothing is held yet, so the workers that begin training can divide the blocks as if there had been no others.
+    // No worker holds any state yet, so the workers that begin training divide the blocks as if they had been the only
+    // members from the start.
     if (roster.is_first_start()) std::ranges::fill(sharding.lineups, lineup_of(roster));
     const bool has_order = roster.change == RosterChange::kLeased && !sharding.only_concludes;
     sharding.leases.push_back(has_order ? parse_range_order(roster.order).blocks : RangeLeases());
@@ -185,7 +186,7 @@ void StrongTraining::train(Group& group, GroupConnector& assembly, const Roster&
     return;
   }
   if (ending == Ending::kPaused && hooks.on_paused) hooks.on_paused();
-  // Every worker proposes the order, so that it does not depend on the survival of any one.
+  // Every worker proposes the block moves, so that the proposal survives the loss of any one worker.
   if (const auto order = std::exchange(order_, std::nullopt))
     group.propose_order(roster.epoch, RosterChange::kLeased, order_reason_, *order, true);
   if (assembly.has_failed()) assembly.await_verdict();
@@ -193,7 +194,8 @@ void StrongTraining::train(Group& group, GroupConnector& assembly, const Roster&
 }
 
 StrongTraining::Ending StrongTraining::train(const ConnectedRoster& formation, const StrongHooks& hooks) {
-  // After load balancing, SGD users are on the workers that held their leases, not on the plan's owners.
+  // After load balancing, the user factors of SGD are on the workers to which they were moved, not on the owners in the
+  // plan.
   const bool have_users_moved = !setup_.options.traits().solves_rows &&
                                 std::ranges::count(formation.history, RosterChange::kLeased, &Roster::change) > 0;
   if (have_users_moved || !has_starting_placement(formation.history)) {

@@ -53,8 +53,8 @@ struct StrongHooks {
   /// Returns the newest intact checkpoint that this worker can read. It is called on the coordinator, from another
   /// thread.
   ReadState read_snapshot;
-  /// Returns what is known about the epochs before `epoch`. It is called on all members, before the blocks from
-  /// asynchronous training are evaluated as that epoch.
+  /// Returns the training history before `epoch`. It is called on all members, before the factors from asynchronous
+  /// training are evaluated as the result of that epoch.
   std::function<AdoptedCourse(Communicator&, std::uint32_t epoch)> agree_on_course;
   /// If set, it is called to propose the next stage, instead of `kPublishing` being proposed.
   std::function<void()> on_finished;
@@ -106,8 +106,8 @@ class StrongTraining {
   void set_least_workers(Rank least) noexcept { least_workers_ = least; }
   /// Reads this worker's share of the interactions, assuming that all initial workers take part.
   void load_as_founder();
-  /// Runs the stage `kStarting`, which all members must do. Drops the current state and loads this worker's share under
-  /// the view, except under the first view, which uses the share from `load_as_founder()`. Then exchanges the
+  /// Runs the stage `kStarting`, which all members must do. Drops the current state and loads this worker's
+  /// interactions under the view. The first view instead uses those from `load_as_founder()`. Then exchanges the
   /// statistics of the data (tagged `Purpose::kRecovery`).
   void start(const Group& group, const Roster& roster, Communicator& communicator);
   void start(std::span<const Roster> history, Communicator& communicator);
@@ -140,7 +140,7 @@ class StrongTraining {
   /// each has only its part of partitioned users.
   [[nodiscard]] TrainResult finish();
   /// Updates the trainer's `plan()` and `share()` to those of `roster`, without communicating. Call this after
-  /// `finish()`, or on a worker that has no state.
+  /// `finish()`, or on a worker that has no training state.
   void update_plan(const Group& group, const Roster& roster);
   /// Fills in the schedule, bytes and seconds of synchronous training, totaled over all membership views.
   void fill_facts(ReplicationFacts& facts) const;
@@ -166,7 +166,7 @@ class StrongTraining {
   [[nodiscard]] RecoveryFacts recover(const ConnectedRoster& formation, const StrongHooks& hooks);
   [[nodiscard]] Ending drive(const ConnectedRoster& formation, const StrongHooks& hooks);
   void gather_state(const ConnectedRoster& formation, const StrongHooks& hooks);
-  /// Returns the function for RankRun::rebalances.
+  /// Returns the callback that decides whether to move blocks between workers (`RankRun::rebalances`).
   [[nodiscard]] auto make_balancer(const Roster& roster, const StrongHooks& hooks);
 
   StrongSetup setup_;

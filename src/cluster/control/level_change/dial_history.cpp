@@ -1,5 +1,5 @@
-// Implements the history of level changes (see dial_history.hpp). If a period ends with a skip, a lagging block still
-// runs the period's first sweep, which may have to wait for earlier strong sweeps, and its last sweep.
+// Implements the history of level changes (see dial_history.hpp). A lagging block that skips sweeps still runs the
+// first and the last sweep of the period. The first one may have to wait for earlier sweeps at level strong.
 #include "concerto/node/dial_history.hpp"
 
 #include <algorithm>

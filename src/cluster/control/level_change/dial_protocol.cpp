@@ -62,8 +62,8 @@ void DialProtocol::received(Rank peer, const DialMessage& message, const DialCon
   poll(context);
 }
 
-/// Carries out and answers the coordinator's directive. A release is answered too, because it may be the only message
-/// that a previously unresponsive member receives.
+/// Carries out and answers the coordinator's `kHold` or `kRelease` message. `kRelease` is answered too, because it may
+/// be the only message that a previously unresponsive member receives.
 void DialProtocol::obey(const DialContext& context) {
   if (directive_.roster != roster_ || members_.empty() || is_coordinator()) return;
   SweepClock sweep = 0;

@@ -59,7 +59,8 @@ class LevelChangeMeter {
     std::deque<PendingChange> pending_changes;  ///< The changes whose first sweep has not been reached yet.
     /// The epoch of the membership view that ordered the last measured change.
     std::optional<std::uint32_t> current_change;
-    std::deque<SweepTimes> recent;  ///< The times of the most recent sweeps since that change, one element per sweep.
+    /// The times of the most recent sweeps since `current_change`, one element per sweep.
+    std::deque<SweepTimes> recent;
     Moment sweep_began;
     std::optional<double> step_ended;
     double idle_seconds = 0.0;  ///< The idle seconds that will be charged to the next change.

@@ -22,7 +22,7 @@ struct LevelRequests {
   /// Returns the oldest request that was not granted by any membership view passed to the service so far. It is cheap
   /// to call.
   std::function<const std::optional<OperatorRequest>&()> oldest_pending;
-  /// Replies to a request, like `Group::answer`.
+  /// Replies to a request, like `Group::answer_level_request`.
   std::function<void(std::string name, std::string words)> answer;
 };
 

@@ -52,8 +52,8 @@ struct LevelRequest {
 
 /// Interprets the text of an operator's level request. Returns the change to make, with `DialWish::request` left empty.
 /// If nothing is to change, returns the reply to store under `run_keys::answer` instead. `is_automatic` tells whether
-/// the run has control = "auto". A run that does not predict the best level passes `automatic`, whose levels a request
-/// for "auto" restores.
+/// the run has control = "auto". If such a run uses fixed levels instead of predicting the best ones, it passes them as
+/// `automatic`, and a request for "auto" restores them.
 [[nodiscard]] std::variant<DialWish, std::string> interpret_level_request(
     std::string_view words, const LevelState& position, bool is_automatic,
     const std::optional<DialSetting>& automatic = {});

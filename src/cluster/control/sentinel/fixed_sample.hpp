@@ -1,5 +1,5 @@
-// A small, fixed sample of training interactions and their factor rows, with which the watcher compares the workers'
-// replicas during a run. This file has only the arithmetic. The messages are handled in sentinel_service.cpp.
+// A small, fixed sample of training interactions and their factor rows, on which the workers' replicas are compared
+// during a run. This file has only the arithmetic. The messages are handled in sentinel_service.cpp.
 #pragma once
 
 #include <cstddef>
@@ -57,9 +57,9 @@ struct Divergence {
 /// quarter of `within_ms`.
 [[nodiscard]] bool is_overdue(double late_seconds, const SentinelConfig& limits) noexcept;
 
-/// Returns an alarm if a threshold is exceeded while a version is overdue, and cause `kNone` otherwise. A version must
-/// be overdue because, in the first sweeps, every version in flight makes the replicas differ widely, yet arrives
-/// sooner than a synchronization could finish.
+/// Returns an alarm if `divergence` exceeds a threshold while an update is late (see `is_overdue()`), and cause `kNone`
+/// otherwise. Divergence alone is not enough. In the first sweeps, every update in flight makes the replicas differ
+/// widely, yet it arrives sooner than a synchronization could finish.
 [[nodiscard]] DriftAlarm alarm_for(const Divergence& divergence, double late_seconds, const SentinelConfig& limits);
 
 }  // namespace concerto

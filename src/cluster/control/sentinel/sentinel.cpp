@@ -1,5 +1,5 @@
-// Implements the sentinel's permits (see sentinel.hpp). Owners track the drift of their blocks' replicas, and readers
-// turn the owners' answers into permits.
+// Implements the sentinel's permits, which allow a worker to run steps for a limited time (see sentinel.hpp). Owners
+// track the drift of their blocks' replicas, and readers turn the owners' answers into permits.
 #include "concerto/node/sentinel.hpp"
 
 #include <algorithm>
@@ -14,9 +14,11 @@ namespace concerto {
 namespace {
 
 // Fractions of the time limit T (`within_seconds`).
-constexpr double kPermitShare = 0.95;  // The remainder allows for differing clock rates.
+// How long a confirmation of low drift is valid. The rest allows for differing clock rates.
+constexpr double kPermitShare = 0.95;
 constexpr double kRenewalShare = 0.45;
-constexpr double kAlarmShare = 0.5;  // The remainder leaves time to repair the drift.
+// How long drift may exceed its limit before an alarm. The rest is time to repair the drift.
+constexpr double kAlarmShare = 0.5;
 constexpr double kMinIntervalShare = 0.1;
 
 constexpr double kSlowestClockRate = 0.99;
@@ -38,8 +40,8 @@ Sentinel::Sentinel(const SentinelOptions& options, std::span<const ReplicatedBlo
 
 void Sentinel::membership(const Membership& record) {
   if (record.epoch <= record_ || record.places.empty() || !record.has(options_.self)) return;
-  // Another worker may still be taking its turn. The turn is over once that worker has answered under the new
-  // `Membership`, so the current permit is discarded.
+  // If the workers were taking turns, another worker may still be running its steps. That turn is over once the worker
+  // has answered under the new `Membership`, so the earlier confirmations of low drift are discarded.
   if (is_synchronizing() && directive_.synchronization.alarm.cause == AlarmCause::kRoundTrip) vouched_at_ = kNever;
   if (is_synchronizing() && planted(SentinelBug::kStayStopped)) directive_record_ = record.epoch;
   record_ = record.epoch;
@@ -62,7 +64,7 @@ void Sentinel::membership(const Membership& record) {
 void Sentinel::moved(BlockId block, const Version& version, double distance, double norm, double now) {
   if (!blocks_[block].is_read_by_all) return;
   ledgers_[block].moved(version, distance, norm, now);
-  // The replicas may receive this version before the next `survey()` sees its drift.
+  // Record the peak now, because the replicas may receive this version before the next `survey()` measures the drift.
   if (!peers_.empty() && std::isfinite(distance / norm)) measures_.peak = std::max(measures_.peak, distance / norm);
 }
 
@@ -150,7 +152,7 @@ void Sentinel::survey(const Replicator& replicator, double now) {
   if (!planted(SentinelBug::kNoAlarm)) raise(worst);
 }
 
-/// Answers the peer's pending question, but not before the answer would give it a usable permit.
+/// Answers the peer's pending question about its drift, but not before the answer would allow the peer to run steps.
 void Sentinel::answer(Rank peer, const Replicator& replicator, double now, SentinelEffects& out) {
   Reader& reader = readers_[peer];
   if (!reader.is_waiting || reader.record != record_) return;
@@ -224,7 +226,7 @@ void Sentinel::ask(double now, SentinelEffects& out) {
 
 bool Sentinel::allows_steps(double now) const noexcept {
   if (!options_.is_enforced || members_.size() == 1) return true;
-  // The watcher of a `Membership` that this worker has not seen yet may have stopped all workers.
+  // A directive from a `Membership` that this worker has not seen yet may have told all workers to stop.
   if (directive_record_ > record_) return false;
   if (is_synchronizing()) return has_turn();
   return now - vouched_at_ < kPermitShare * options_.limits.within_seconds;

@@ -29,8 +29,9 @@
 namespace concerto {
 namespace {
 
-// Lets the watcher ask all members for their replicas of the fixed sample, and compare them with the owners' rows. If a
-// reply is lost, that sample is abandoned. The drift guarantee does not depend on the samples.
+// Lets the member with the lowest rank number ask all members for their replicas of a fixed sample of rows, and compare
+// them with the owners' rows. If a reply is lost, that sample is abandoned. The drift guarantee does not depend on the
+// samples.
 
 class SentinelSampler {
  public:
@@ -38,7 +39,7 @@ class SentinelSampler {
   explicit SentinelSampler(const ServiceSetup& setup);
 
   /// Starts a sample every `replication.sample_seconds`. Samples are taken less often if they would exceed 0.3 % of the
-  /// run's traffic, unless versions are overdue.
+  /// run's traffic, unless updates are late in reaching the replicas (see `is_overdue()`).
   void poll(const ServiceHost& host, const Sentinel& sentinel, double now, SentinelEffects& out);
   /// Handles a request or a reply, which must have been sent under the host's current `Membership`. Raises the
   /// sentinel's alarm if a completed sample calls for it. Returns false if the values have the wrong length.
@@ -270,7 +271,8 @@ class SentinelServiceImpl final : public SentinelService {
   std::uint64_t bytes_ = 0;
   double stopped_seconds_ = 0.0;
   std::optional<double> stopped_at_;  ///< The time of the last poll, if that poll found this worker paused.
-  double last_unblocked_at_ = 0.0;    ///< The time of the last poll that did not find this worker waiting for a permit.
+  /// The time of the last poll that did not find this worker waiting for owners to confirm its replicas.
+  double last_unblocked_at_ = 0.0;
   std::uint64_t long_stops_ = 0;
   bool is_in_long_stop_ = false;
   bool has_stepped_ = false;
@@ -282,7 +284,8 @@ Sentinel& SentinelServiceImpl::updated_sentinel(const ServiceHost& host) {
     clock_offset_ = host.seconds() - now();
     const ReplicatorOptions& own = setup_.node.replicator;
     SentinelOptions options{self_, {limits_.max_drift, limits_.within_ms / 1000.0}, is_enforced_};
-    // No initial worker runs a step before it is connected to all others, so the first permit needs no round trip.
+    // No initial worker runs a step before it is connected to all others. Its replicas are therefore exact now, and its
+    // first steps need no confirmation from the owners.
     if (self_ < own.founders.size() && own.founders[self_] == own.incarnation) options.exact_at = clock_offset_;
     sentinel_.emplace(options, setup_.plan.blocks, own.ranks);
   }
@@ -370,7 +373,7 @@ void SentinelServiceImpl::track_pause(const AsynchronousNode& node, double time)
   if (stopped_at_) stopped_seconds_ += time - *stopped_at_;
   stopped_at_ = is_stopped ? std::optional(time) : std::nullopt;
   if (is_allowed) is_in_long_stop_ = false;
-  // Pauses during a synchronization are not logged here, because the watcher logs the synchronization.
+  // Pauses during a synchronization are not logged here, because the worker that directs the synchronization logs it.
   if (!is_stopped || sentinel_->is_synchronizing()) last_unblocked_at_ = time;
   if (time - last_unblocked_at_ < kLongSeconds) return;
   if (std::exchange(is_in_long_stop_, true) || !should_log_occurrence(++long_stops_)) return;
@@ -391,7 +394,7 @@ void SentinelServiceImpl::gather(RankSteps& steps, const Roster& /*roster*/, Rep
   if (all.synchronization_count > 0)
     all.synchronizations = merge_synchronizations(gather_concatenated(steps, heard), limits_);
   all.synchronization_count = std::max<std::uint64_t>(all.synchronization_count, all.synchronizations.size());
-  // The worker that writes the report is the last watcher.
+  // The samples need not be gathered, because the worker that writes the report is also the last one that took them.
   if (sampler_) all.samples = sampler_->samples();
   all.watchers = watchers_;
   facts.sentinel = std::move(all);

@@ -1,4 +1,5 @@
-// Implements forced synchronizations (see sentinel.hpp). The watcher issues directives, and every worker follows them.
+// Implements forced synchronizations (see sentinel.hpp). The member with the lowest rank number, called the watcher,
+// issues directives, and every worker follows them.
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
@@ -13,7 +14,7 @@
 namespace concerto {
 namespace {
 
-/// A worker that begins no step for this long has nothing to do, and gives up its turn.
+/// When workers take turns, one that begins no step for this long has nothing to do, and gives up its turn.
 constexpr double kIdleTurnSeconds = 0.05;
 
 }  // namespace
@@ -37,7 +38,8 @@ void Sentinel::take_directive(std::uint64_t record, const SyncDirective& directi
   directive_ = directive;
   alarm_ = {};
   worked_at_ = now;
-  // A turn lasts half a sweep, so that an SGD worker does not return to blocks whose owners have merged its deltas.
+  // When workers take turns, each turn lasts half a sweep. An SGD worker then does not revisit blocks whose owners have
+  // already merged its deltas.
   const auto added_to = static_cast<std::size_t>(std::ranges::count(blocks_, true, &ReplicatedBlock::has_many_writers));
   turn_blocks_ = std::max<std::size_t>(1, (added_to > 0 ? added_to : own_.size()) / 2);
 
@@ -50,7 +52,7 @@ void Sentinel::take_directive(std::uint64_t record, const SyncDirective& directi
   }
 }
 
-/// Follows the current directive, and reports to the watcher once per directive.
+/// Follows the current synchronization directive, and reports once to the worker that issued it.
 void Sentinel::obey(const AsynchronousNode& node, double now, SentinelEffects& out) {
   if (directive_record_ > record_ || has_reported(options_.self)) return;
   if (node.is_working()) worked_at_ = now;

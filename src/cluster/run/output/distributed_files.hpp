@@ -19,8 +19,8 @@ class DistributedFiles {
  public:
   using Store = std::function<void(std::uint64_t piece, std::span<const std::byte> bytes)>;
 
-  /// `writers` lists the positions of the workers that can store pieces, in ascending order. `steps` must outlive this
-  /// object.
+  /// `writers` lists the positions of the workers that can write to the files, in ascending order. `steps` must outlive
+  /// this object.
   DistributedFiles(RankSteps& steps, std::vector<Rank> writers);
 
   /// Adds a file and returns its number. All workers must add the same files in the same order.
@@ -31,12 +31,12 @@ class DistributedFiles {
   /// Returns how many bytes a task should write.
   [[nodiscard]] std::uint64_t task_bytes() const noexcept;
 
-  /// Runs the tasks and returns when all pieces are stored. All workers call this together, each with its own tasks.
-  /// Throws the errors of `RankSteps::work_together`.
+  /// Runs the tasks and returns when the files are completely stored. All workers call this together, each with its own
+  /// tasks. Throws the errors of `RankSteps::work_together`.
   void run(std::span<const std::function<void()>> tasks);
 
  private:
-  /// A range of bytes within one piece.
+  /// A range of bytes within one of the fixed-size pieces in which a file is stored.
   struct Fragment {
     std::uint64_t offset = 0;
     std::vector<std::byte> bytes;

@@ -1,6 +1,6 @@
-// Implements `DistributedUpload` (see distributed_upload.hpp). Each file is assembled twice. The pieces of the model
-// file are checksummed and encrypted, and then become byte ranges of the stored object. The pieces of that object are
-// the parts of its multipart upload.
+// Implements `DistributedUpload` (see distributed_upload.hpp). Each file is assembled in two stages. First, fixed-size
+// pieces of the model file are checksummed and encrypted, which yields byte ranges of the stored object. Second, these
+// ranges are assembled into the parts of the object's multipart upload.
 #include "cluster/run/output/distributed_upload.hpp"
 
 #include "base/encryption/file_cipher.hpp"
@@ -31,7 +31,8 @@ DistributedUpload::DistributedUpload(RankSteps& steps, const std::filesystem::pa
     std::string upload;
     try {
       upload = storage::begin_multipart_upload(probe);
-      (void)storage::put_part(probe, upload, 0, "test");  // Parts may need further permissions.
+      // Uploading a part may need more permissions than starting an upload.
+      (void)storage::put_part(probe, upload, 0, "test");
     } catch (const Error&) {
       can_write = 0;
     }

@@ -29,10 +29,10 @@ std::uint32_t rounds_for_small_buffers(RowIndex rows, const TrainOptions& option
       std::min(std::uint64_t{rows} * options.rank * sizeof(float) / kRoundBytes, kMostRounds));
 }
 
-/// Returns whether an epoch of conjugate gradient is predicted to be faster with partitioned users, which exchange
-/// products, than with replicated users. A CPU makes the same passes in both layouts, so only the bytes count. A GPU
-/// that has all interactions of an item reads each of them once. If it has only some, it reads them again for each
-/// step, and waits for more exchanges.
+/// Returns whether an epoch of conjugate gradient is predicted to be faster with partitioned users, for which workers
+/// exchange matrix-vector products, than with replicated users. A CPU makes the same passes in both layouts, so only
+/// the bytes sent count. A GPU reads an item's interactions once if it has all of them. With partitioned users it has
+/// only some, so it reads them again for each CG step and waits for more exchanges.
 bool are_products_faster(const CollectiveBytes& bytes, const TrainOptions& options, EntryIndex own_entries,
                          double gpu_link) {
   constexpr double kGatheredBytesPerSecond = 1.5e12;
@@ -87,7 +87,7 @@ std::string obstacle_to_partitioning(const Config& config, const TrainOptions& o
 
 namespace {
 
-/// Returns the layout if only the side that is given as `users` may be partitioned.
+/// Chooses the layout, allowing only the matrix that is passed as `users` to be partitioned.
 ShardedOptions layout_by_users(const Config& config, const TrainOptions& options, const RowLengths& users,
                                const RowLengths& items, Rank founders, bool lacks_memory, double gpu_link) {
   const ReplicationConfig& replication = config.replication;

@@ -8,10 +8,10 @@
 
 namespace concerto {
 
-/// Returns whether the job has replication.control = "auto" and a solver with deadlines (see `has_deadlines`). Such a
-/// job derives its level from its layout instead of predicting costs. It balances the load with leases, and takes the
-/// layout that a job with the default settings would. Its level is strong if that layout is partitioned, and relaxed
-/// otherwise.
+/// Returns whether the job derives its level from its layout instead of predicting costs. That is the case with
+/// replication.control = "auto" and a solver whose steps have deadlines (see `has_deadlines`). Such a job takes the
+/// same layout as with the default settings, and balances the load by moving blocks. Its level is strong if the layout
+/// is partitioned, and relaxed otherwise.
 [[nodiscard]] bool level_follows_layout(const Config& config, const TrainOptions& options);
 
 /// Returns `config` with the replicated layout, which a job takes after an operator has relaxed its level.

@@ -66,7 +66,7 @@ class WorkerSizes {
   [[nodiscard]] std::uint64_t replicas() const { return std::clamp(job_->config.replication.replicas, 1U, workers_); }
 
   /// Returns the size of the row offsets in a sparse matrix of this worker's users. On the CPU, the offsets also cover
-  /// the rows between these users, which may be nearly all rows once blocks have changed owners.
+  /// other workers' rows that lie in between. Once blocks have changed owners, that may be nearly all rows.
   [[nodiscard]] std::uint64_t own_offsets() const {
     const bool are_contiguous = !is_sgd_ && !job_->is_elastic;
     const bool are_local = layout_->is_partitioned && !layout_->only_concludes && (job_->is_cuda || are_contiguous);
@@ -94,15 +94,15 @@ class WorkerSizes {
     sum += per_worker(2 * offsets_ + shape_.entries * ((shape_.values ? 8 : 4) + (has_times ? 16 : 0)));
     if (has_times && config.model.repeats) sum += per_worker(4 * shape_.entries + 24 * job_->data->merging.merged);
     sum += per_worker(24 * std::max(job_->data->test.facts().entries(), job_->data->validation.facts().entries()));
-    if (layout_->is_partitioned) sum += items_;  // Lost rows would be solved from the other matrix.
+    if (layout_->is_partitioned) sum += items_;  // Room to solve lost rows from the other matrix.
     if (!needs_all_items(config, *job_->data)) return sum;
-    // The trained model is kept, because this work is repeated if a worker is lost.
+    // A copy of the trained model is kept, because the work after training is repeated if a worker is lost.
     sum += 2 * items + (layout_->is_partitioned && !layout_->is_transposed ? 0 : users);
     return sum + (config.model.recency > 0.0 ? per_worker(users) + items : 0);
   }
 
-  /// Returns the extra memory after a worker is lost. A synchronous worker then reads its larger share while it still
-  /// has the previous one.
+  /// Returns the extra memory needed after a worker is lost. A synchronous worker then reads its new, larger set of
+  /// interactions while it still has the previous set.
   [[nodiscard]] std::uint64_t recovery_bytes() const {
     if (workers_ >= layout_->ranks || layout_->only_concludes) return 0;
     return offsets_ + per_worker(shape_.entries * (shape_.values ? 8 : 4));
@@ -150,9 +150,10 @@ class WorkerSizes {
   [[nodiscard]] std::uint64_t asynchronous_bytes() const {
     const ReplicationConfig& replication = job_->config.replication;
     std::uint64_t sum = items_ + (layout_->is_partitioned ? replicas() * per_worker(users_) : users_);
-    // The separate copies of blocks and those in transit. SGD also has deltas to the items.
+    // Add the extra copies of blocks, including those in transit. SGD also stores its deltas to the item factors.
     sum += is_sgd_ ? 2 * per_worker(users_) + 3 * items_ : per_worker(users_ + items_) + users_ / 2;
-    if (replication.precision == "int8") sum += per_worker(users_ + items_) / 4;  // The owner keeps its last changes.
+    // Each owner keeps the last 8-bit changes of its blocks.
+    if (replication.precision == "int8") sum += per_worker(users_ + items_) / 4;
     // Early stopping keeps the best epoch, three epochs that wait for their metrics, and one that is being evaluated.
     if (keeps_best_) sum += 5 * (items_ + per_worker(users_));
     return sum + (replication.sample_seconds > 0.0 ? predict_sampling_bytes(shape_) : 0);
@@ -184,7 +185,8 @@ bool job_fits_in_memory(const WorkerMemory& job, Rank workers, std::uint64_t roo
 std::uint64_t device_exchange_bytes(const WorkerMemory& job, const ShardedOptions& layout, Rank workers) {
   const MemoryShape shape = trained_shape(job.shape, layout);
   const std::uint64_t row = (std::uint64_t{shape.rank} + 2) * sizeof(float);
-  if (!job.options.traits().solves_rows) return 2 * row * shape.items;  // Parts are padded to the longest.
+  // Each worker's part is padded to the longest one.
+  if (!job.options.traits().solves_rows) return 2 * row * shape.items;
   if (layout.collective == Collective::kFactors) {
     const RowIndex rows = std::max(shape.users, shape.items);
     const std::uint32_t rounds = std::min(rounds_in_place(rows, workers), layout.rounds - std::min(layout.rounds, 2U));
@@ -209,7 +211,9 @@ std::uint64_t extra_device_bytes(const WorkerMemory& job, const ShardedOptions& 
   std::uint64_t sum = descends ? (sgd_grid_count(layout, workers) - 1) * sizeof(float) * rows : 0;
   const MemoryShape of_model = trained_shape(own, layout);
   sum += priors_device_bytes(job.options, of_model.users, of_model.items);
-  if (layout.only_concludes) {  // This worker's rows before a step and in 16 bits, plus a batch of other workers' rows.
+  // Asynchronous training. ALS holds this worker's rows twice, from before a step and in 16 bits, plus a batch of other
+  // workers' rows.
+  if (layout.only_concludes) {
     constexpr std::uint64_t kOneBatchBytes = std::uint64_t{12} << 20U;
     if (!descends) return sum + 2 * row * rows / workers + kOneBatchBytes;
     // SGD holds the items of a step before and after it, and one block of users on its way to the host.
@@ -217,13 +221,13 @@ std::uint64_t extra_device_bytes(const WorkerMemory& job, const ShardedOptions& 
   }
   const bool are_apart = descends || layout.collective != Collective::kFactors;
   if (!descends && are_apart && !layout.is_partitioned) sum += own.entries * (own.values ? 8 : 4);
-  // The factors with which the epoch began.
+  // Add a copy of the factors from the start of the epoch.
   sum += row * (own.items + (layout.is_partitioned ? 0 : own.users / (are_apart ? workers : 1)));
   return sum + device_exchange_bytes(job, layout, workers);
 }
 
-/// Returns MemoryCheckResult::least_to_replicate. During the change, a worker holds one more copy of the training
-/// state.
+/// Returns the fewest workers with which the job can change to the replicated layout, or `kNoRank` if it cannot. During
+/// the change, a worker holds one more copy of the training state.
 Rank least_to_replicate(WorkerMemory job, const ShardedOptions& from, Rank workers, const auto& has_room) {
   if (!level_follows_layout(job.config, job.options)) return kNoRank;
   job.config = with_replicated_layout(job.config);
@@ -323,7 +327,7 @@ std::uint64_t WorkerMemory::least_gpu_bytes(Rank workers) const {
 }
 
 std::optional<Rank> WorkerMemory::fewest_workers(std::uint64_t room) const {
-  room -= room / 50;  // The next run may have a little less memory.
+  room -= room / 50;  // Leave a margin of 2 %, because the next run may have less memory.
   for (Rank workers = 2; workers <= kBlocksPerTable; ++workers) {
     if (job_fits_in_memory(*this, workers, room)) return workers;
   }

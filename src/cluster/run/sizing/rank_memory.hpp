@@ -40,11 +40,12 @@ struct WorkerMemory {
   MemoryShape shape;
   std::uint64_t comparison_bytes;  ///< The memory for evaluating the previous model.
   Rank min_workers = 0;            ///< The value of --min-ranks, or 0 if the job need not fit with fewer workers.
-  /// The memory that each of `min_workers` workers gains from the lost workers on its machine.
+  /// The memory that lost workers on the same machine free for each remaining worker, if the job shrinks to
+  /// `min_workers`.
   std::uint64_t freed_bytes = 0;
   bool is_elastic = true;  ///< Whether the job survives the loss of a worker.
   bool is_cuda = false;
-  double gpu_link = 0.0;  ///< See job_layout().
+  double gpu_link = 0.0;  ///< The bytes per second between GPU workers, or 0 (see `gpu_link_speed()`).
 };
 
 /// The result of a worker's check of its own memory.
@@ -52,7 +53,7 @@ struct MemoryCheckResult {
   std::optional<WorkerMemory> predictor{};
   std::uint64_t held_bytes = 0;  ///< The resident memory when the prediction was made.
   bool lacks_memory = false;     ///< Whether the replicated layout does not fit.
-  Rank least_workers = 1;        ///< With fewer workers, this worker's share would not fit.
+  Rank least_workers = 1;        ///< With fewer workers, this worker's part of the job would not fit in memory.
   /// A partitioned job needs this many workers to change to the replicated layout. It is kNoRank if that does not fit.
   Rank least_to_replicate = kNoRank;
 };
