@@ -52,8 +52,8 @@ bool is_known_table(const Entry& entry) {
   return false;
 }
 
-/// Chooses the initial consistency level for `replication.control`. The sentinel defaults to "eventual", because at
-/// "strong" it would have no drift to watch. Automatic control starts at "bounded".
+/// Chooses the initial consistency level. With `replication.control = "sentinel"`, the default is "eventual", because
+/// at "strong" replicas have no drift to monitor. With "auto", the run starts at "bounded".
 void choose_initial_level(Config& config, bool is_named) {
   ReplicationConfig& run = config.replication;
   if (run.control == "sentinel" && !is_named) run.level = "eventual";

@@ -112,10 +112,11 @@ class HyperparameterChooser {
     set_if_unset("solver.epochs", config_.solver.epochs, is_sgd ? 20U : 10U);
     if (!is_sgd || (!is_unnamed("solver.learning_rate") && config_.model.defaults == "fixed")) return;
     set_if_unset("solver.value_scale", config_.solver.value_scale, spread);
-    // Without a mean or biases, the large first gradients lower the adaptive rates for the rest of the training.
+    // Without a mean or biases, the first gradients are large, which lowers SGD's adaptive learning rates for the rest
+    // of the training.
     const bool is_plain_nmf = config_.model.nonnegative && !config_.model.center && !config_.model.biases;
-    // With few factors, all of them are needed. A higher rate lets each grow from its small initial values within the
-    // epochs.
+    // With few factors, every factor is needed. A higher learning rate lets each one grow from its small initial values
+    // before the epochs run out.
     const double rate = std::clamp(0.08 * std::pow(16.0 / config_.model.rank, 0.8), 0.08, 0.2);
     set_if_unset("solver.learning_rate", config_.solver.learning_rate, is_plain_nmf ? 0.25 : rate);
     set_if_unset("solver.decay", config_.solver.decay, 0.1);
@@ -131,15 +132,16 @@ class HyperparameterChooser {
                    0.6 * confidence * noise_edge() / penalty_multiplier(typical_row_length()));
       return;
     }
-    // Long rows dominate the noise, so a few very popular items count as much as dense data.
+    // Measures how long the rows effectively are. Long rows dominate the noise, so data with a few very popular items
+    // is treated like dense data.
     const double length = std::max(
         {typical_row_length() / 70.0, std::sqrt(per_user_ * shape_.item_crowd) / 130.0, per_user_ / items_ / 0.02});
     // The more items a user has, the stronger the evidence that a missing item is unwanted. On large, sparse data, the
     // unobserved pairs together must still outweigh the interactions several times.
     const double side = std::sqrt(users_ * items_);
     const double sparsity = std::clamp(2.0 - 2.0 * length, 0.0, 1.0);
-    // On such data, plain conjugate gradient stops short of the minimum, which regularizes implicitly. The
-    // preconditioned variant therefore needs stronger regularization.
+    // On large, sparse data, plain conjugate gradient stops short of the minimum, which regularizes implicitly. The
+    // preconditioned variant lacks this effect, so it needs stronger regularization.
     const double stronger =
         config_.solver.inner == "pcg" ? 1.0 + 0.4 * sparsity * std::clamp(side / 15'000.0 - 1.0, 0.0, 1.0) : 1.0;
     const double outweighing = stronger * std::min(10.0, 4.0 * std::pow(side / 15'000.0, 0.8)) * sparsity;
@@ -180,8 +182,8 @@ class HyperparameterChooser {
   /// Chooses the hyperparameters of the softmax loss. Rows with few interactions overfit at a low temperature, and
   /// users in dense data have broader tastes. A large `model.balance` helps only if there are many users and items.
   void choose_for_softmax() {
-    // `tail` is between 0 and 1. It is 1 if a few items dominate a long tail of rare ones, whose directions are then
-    // mostly noise.
+    // `tail` is between 0 and 1. It is 1 if a few popular items dominate a long tail of rare ones. The directions of
+    // the rare items' factor vectors are then mostly noise.
     const double tail = std::clamp(std::log(shape_.item_crowd / per_item_ / 8.0 + 1e-9) / std::log(4.0), 0.0, 1.0) *
                         std::min(1.0, 20.0 / per_item_);
     set_if_unset("model.popularity", config_.model.popularity, 0.6 + 0.4 * tail);
@@ -204,8 +206,8 @@ class HyperparameterChooser {
     return has_weights && shape_.value_size > 0.0 ? shape_.value_size : 1.0;
   }
 
-  /// Returns the penalty for implicit feedback as a fraction of the noise edge. It grows slightly with the ratio of
-  /// interactions per item to interactions per user.
+  /// Returns the penalty for implicit feedback as a fraction of `noise_edge`, the largest singular value expected from
+  /// noise. The fraction grows slightly with the ratio of interactions per item to interactions per user.
   [[nodiscard]] double implicit_penalty_fraction() const { return 0.42 * std::pow(per_item_ / per_user_, 0.05); }
 
   [[nodiscard]] bool is_unnamed(std::string_view key) const {
@@ -365,7 +367,7 @@ std::string describe_differences(const Config& config, const Config& other) {
   for (const std::string_view key : config::data_dependent_keys()) {
     const std::string own = config::toml_text(*config::find_rule(key), config);
     const std::string others = config::toml_text(*config::find_rule(key), other);
-    // Not worth listing, because it only reaches the same minimum sooner.
+    // A different inner solver is not worth listing, because it only changes how soon the same minimum is reached.
     if (key == "solver.inner" && config.model.defaults == "auto") continue;
     if (own == others || !affects_run(key, config) || !affects_run(key, other)) continue;
     text += fmt::format("{}{} = {} instead of {}", text.empty() ? "" : ", ", key, own, others);

@@ -22,7 +22,8 @@ namespace concerto::config {
 /// value.
 [[nodiscard]] bool is_in_use(const SettingSupport& row, const Config& config);
 
-/// Returns the settings that select a solver which supports the row, such as `solver.kind = "als" or "sgd"`.
+/// Returns the settings that select a solver which supports the setting in `row`, such as `solver.kind = "als" or
+/// "sgd"`.
 [[nodiscard]] std::string solvers_that_support(const SettingSupport& row);
 
 }  // namespace concerto::config

@@ -20,7 +20,7 @@ namespace concerto::config {
 /// caller does.
 [[nodiscard]] std::string value_hint(std::string_view key, std::string_view value,
                                      std::span<const std::string_view> known);
-/// Returns a hint for any other name that must be one of `known`.
+/// Returns a hint for an invalid `name` that is not a key, table or value. `known` holds the valid names.
 [[nodiscard]] std::string name_hint(std::string_view name, std::span<const std::string_view> known);
 
 }  // namespace concerto::config

@@ -55,14 +55,14 @@ struct Adjustments {
 
   /// The item factors before adjustment, or null if they were not adjusted.
   std::shared_ptr<const FactorTable> trained_items{};
-  // The next two are loaded only with SeenPart::kPairsAndValues.
+  // `trained_users` and `seconds` are loaded only with `SeenPart::kPairsAndValues`.
   RowReader trained_users{};  ///< Reads the user factors before adjustment. Empty if they were not adjusted.
   SharedSeconds seconds{};    ///< The time of each interaction in `SeenItems::trained`, or null.
 
   RepeatSettings repeats{};
-  /// How often each user repeated each item: the pairs of `SeenItems::trained`, with values from `data::DayCounting`.
-  /// Present only with `model.repeats` and timestamps, and may lack the rows of the last users. If `repeats.weight` is
-  /// positive, it is loaded with any `SeenPart`.
+  /// For each pair of `SeenItems::trained`, the number of days on which the user interacted with the item (see
+  /// `data::DayCounting`). Present only with `model.repeats` and timestamps, and may lack the rows of the last users.
+  /// If `repeats.weight` is positive, it is loaded with any `SeenPart`.
   SharedRows own_counts{};
 
   [[nodiscard]] bool uses_times() const noexcept {
@@ -94,8 +94,8 @@ using WriteBytes = std::function<void(std::span<const std::byte>)>;
 
 /// Serializes the adjustments, except `trained_users`, `seconds` and `own_counts`, which have their own files.
 void write_adjustments(const Adjustments& adjustments, const WriteBytes& write);
-/// Parses the output of `write_adjustments`. Throws Error{kCorrupt} naming `where` if it does not match `items`, the
-/// shape of the model's item matrix.
+/// Parses the output of `write_adjustments`. Throws Error{kCorrupt} if it does not match `items`, the shape of the
+/// model's item matrix. `where` is the error's location.
 [[nodiscard]] Adjustments read_adjustments(std::span<const std::byte> image, const TableShape& items,
                                            const std::string& where);
 

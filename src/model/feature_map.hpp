@@ -15,8 +15,8 @@ namespace concerto {
 struct FeatureMap {
   FeatureEncoding encoding;
   FactorTable weights{};  ///< One row per feature, with a bias if the model has biases.
-  /// Calibration rescales cold factors of norm n to the norm scale * n^(1 - pull) * length^pull. The last factor of a
-  /// softmax model is not part of the norm.
+  /// Calibration rescales a cold row's factors from their norm n to `scale * n^(1 - pull) * length^pull`, so `pull`
+  /// moves the norm toward `length`. The last factor of a softmax model is not part of the norm.
   float length = 1.0F;
   float pull = 0.0F;
   float scale = 1.0F;
@@ -36,11 +36,12 @@ namespace model {
 /// Serializes the feature map of the users or items, and passes the bytes to `write` in pieces.
 void write_feature_image(const SideFeatures& features, const std::function<void(std::span<const std::byte>)>& write);
 
-/// Parses the output of `write_feature_image`. Throws Error{kCorrupt} naming `where` if it does not match `shape`, the
-/// shape of the corresponding factor matrix.
+/// Parses the output of `write_feature_image`. Throws Error{kCorrupt} if it does not match `shape`, the shape of the
+/// corresponding factor matrix. `where` is the error's location.
 [[nodiscard]] SideFeatures read_feature_image(std::span<const std::byte> image, const TableShape& shape,
                                               const std::string& where);
-/// Parses the encoded features of `rows` rows. Throws Error{kCorrupt} naming `where` if they are invalid.
+/// Parses the encoded features of `rows` rows. Throws Error{kCorrupt} if they are invalid. `where` is the error's
+/// location.
 [[nodiscard]] CompressedMatrix read_row_features(std::span<const std::byte> image, RowIndex rows, RowIndex features,
                                                  const std::string& where);
 

@@ -16,9 +16,10 @@ struct LossParameter {
 };
 
 struct LossInfo {
-  std::string_view name;                        ///< The value of model.loss.
-  std::span<const LossParameter> parameters{};  ///< Models store these in addition to those of the squared loss.
-  std::string_view stabilizing_key;             ///< Raising this setting prevents divergence.
+  std::string_view name;  ///< The value of model.loss.
+  /// The parameters that a model stores in addition to those of the squared loss.
+  std::span<const LossParameter> parameters{};
+  std::string_view stabilizing_key;  ///< Raising this setting prevents divergence.
   std::uint32_t min_factors = 1;
   /// The number of trailing factors that have a special meaning. If it is positive, the others form a unit vector.
   std::uint32_t reserved_factors = 0;
@@ -52,7 +53,7 @@ inline constexpr std::array<std::pair<ObjectiveKind, std::string_view>, 4> kObje
      {ObjectiveKind::kImplicitAlpha, "implicit_alpha"},
      {ObjectiveKind::kImplicitSoftmax, "implicit_softmax"}}};
 
-/// Returns the default loss for a name that is not in the table, such as "auto".
+/// Returns the loss called `name`, or the default loss if `kLossTable` has no such name, as for "auto".
 [[nodiscard]] constexpr const LossInfo& loss_named(std::string_view name) noexcept {
   const auto* const found = std::ranges::find(kLossTable, name, &LossInfo::name);
   return found == kLossTable.end() ? kLossTable.front() : *found;

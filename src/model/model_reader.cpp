@@ -405,7 +405,7 @@ class ModelReader::Impl {
     return file;
   }
 
-  /// Reads whole pieces from `offset` into `bytes`, and verifies their checksums.
+  /// Reads from `offset` into `bytes`, and verifies the checksums. The range must consist of whole checksummed pieces.
   void read_verified(const File& file, std::uint64_t offset, std::span<std::byte> bytes) const {
     file.input->read_at(offset, bytes);
     verify(file, offset, bytes);

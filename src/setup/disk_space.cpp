@@ -65,7 +65,7 @@ DiskVerdict check_disk_space(const ModelSize& size, const ModelDisk& disk) {
   if (size.bytes() <= disk.free_bytes) return verdict;
   if (disk.has_old_model) verdict.what += " (the old model is kept until the new one is complete)";
   if (disk.has_versions) verdict.what += " (old versions are kept until you run `concerto versions MODEL remove NAME`)";
-  // The advice is pessimistic, unlike the check. It leaves room for the manifest and for partly filled disk blocks.
+  // Unlike the check above, the advice includes a margin for the manifest and for partly filled disk blocks.
   const std::uint64_t spare = (std::uint64_t{64} << 10U) + size.column_bytes / 64;
   const std::uint64_t for_factors = disk.free_bytes - std::min(disk.free_bytes, size.other_bytes + spare);
   const std::uint64_t fitting = for_factors / std::max<std::uint64_t>(size.column_bytes, 1);

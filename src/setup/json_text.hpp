@@ -20,8 +20,8 @@ namespace concerto {
 [[nodiscard]] std::optional<std::string> json_string_at(const std::string& text, const std::string& pointer);
 [[nodiscard]] std::optional<bool> json_flag(const std::string& text, const std::string& pointer);
 
-/// Flattens a JSON object into pairs ("table.key", "value"). Throws Error{kCorrupt} naming `where` if `text` is not
-/// valid JSON.
+/// Flattens a JSON object into pairs ("table.key", "value"). Throws Error{kCorrupt}, with `where` as the error's
+/// location, if `text` is not valid JSON.
 [[nodiscard]] std::vector<std::pair<std::string, std::string>> json_leaves(const std::string& text,
                                                                            const std::string& where);
 /// Returns the object at a JSON pointer as JSON text, or "{}" if there is no object.

@@ -149,7 +149,8 @@ EventCursorsByStore event_cursors_of(const std::string& provenance) {
   EventCursorsByStore mark;
   for (const auto& [store, position] : positions.items()) {
     mark[store].position = position.get<EventPosition>();
-    // Use the stamp only if it belongs to this position. An update by version 0.4 moves the position but not the stamp.
+    // Use the stored commit time (stamp) only if it belongs to this position. An update by version 0.4 moves the
+    // position but not the stamp.
     if (stamps.contains(store) && stamps[store][0] == position)
       mark[store].stamp = stamps[store][1].get<std::int64_t>();
   }

@@ -56,8 +56,8 @@ struct Model;
 /// Returns the time at which the model's interaction history ends. Its `seconds` are `data::kUndated` if the model has
 /// no recorded end, no timestamps and no reference time.
 [[nodiscard]] data::LogEnd end_of_log(const Model& model);
-/// Returns `provenance` with the end of the interaction history recorded in it. `doubts` is the number of consecutive
-/// updates whose timestamps lay so far after the end that they were not allowed to move it.
+/// Returns `provenance` with `end`, the time at which the interaction history ends, recorded in it. `doubts` counts the
+/// consecutive updates whose timestamps were too far in the future to be accepted as the new end.
 [[nodiscard]] std::string with_end_of_log(const std::string& provenance, const data::LogEnd& end, unsigned doubts = 0);
 
 /// Returns the digests of the inputs of the most recent updates. Only inputs with timestamps have a digest.

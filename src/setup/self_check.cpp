@@ -131,7 +131,7 @@ SolverCase solver_case_for(const MemoryShape& shape, const GpuKernelNeeds& uses)
                   .is_implicit = shape.is_implicit};
   if (shape.solver == Solver::kSubspace) {
     kind.slice = std::clamp(shape.slice, 1U, shape.rank);
-    // Keeps only one full slice and the last slice.
+    // Shrinks the rank to one full subspace plus the last, possibly partial, one.
     kind.rank = std::min(shape.rank, kind.slice + (shape.rank - 1) % kind.slice + 1);
   }
   if (kind.rank > kLargestRank) kind.rank = kLargestRank - kind.rank % 16;
@@ -329,7 +329,8 @@ class SoftmaxProblem {
   explicit SoftmaxProblem(const SolverCase& kind) : rank_(kind.rank), is_job_(kind.uses.is_job) {
     Random random(1, 7);
     std::vector<RowIndex> lengths{40, 0, 1, 7, kLongRow};
-    lengths.resize(std::size_t{kAnchors} * 66, 2);  // At least one anchor gets more than a tile of rows.
+    // Enough rows that at least one anchor (a cluster of rows with a shared sample) gets more than one kernel tile.
+    lengths.resize(std::size_t{kAnchors} * 66, 2);
     for (const RowIndex length : lengths) {
       const auto first = static_cast<RowIndex>(random.below(kFixedRows - length));
       for (RowIndex column = first; column < first + length; ++column) {
@@ -513,7 +514,8 @@ std::string check_gpu_training(const CudaOptions& options, MemoryShape shape, co
   if (!failure.empty() || !uses.is_job || shape.solver == Solver::kSoftmax) return failure;
   // A distributed job may also need an exact solver, to recompute lost rows, and may exchange partial Gram matrices.
   shape.solver = shape.rank <= kMaxCholeskyRank ? Solver::kCholesky : Solver::kCg;
-  // No extra-long row is needed, because the partial Gram matrices use the kernels for long rows.
+  // Zero sizes leave out the test row of `kSegmentedRow` interactions. It is not needed, because partial Gram matrices
+  // use the kernels for long rows.
   shape.users = shape.items = 0;
   return check_gpu_solver(options, shape, {.is_job = true});
 }

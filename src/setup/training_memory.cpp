@@ -30,7 +30,7 @@ std::uint64_t bytes_without_comparison(const Config& config, MemoryShape shape, 
   const unsigned copies = kept * (config.output.snapshots.empty() ? 1 : 2) + (config.solver.refit ? 1 : 0);
   const std::uint64_t warm =
       config.model.warm_start.empty() ? 0 : 2 * FactorTable::bytes({shape.items, shape.rank, shape.biases});
-  // Recency keeps the trained factors beside the adjusted ones, and needs each time in seconds.
+  // `model.recency` needs a copy of the unadjusted factors, and the timestamp of each interaction in seconds.
   const std::uint64_t recency = config.model.recency > 0.0
                                     ? FactorTable::bytes({shape.users, shape.rank, shape.biases}) +
                                           FactorTable::bytes({shape.items, shape.rank, shape.biases}) +
@@ -52,10 +52,10 @@ bool benefits_from_partitioning(const Config& config, const MemoryShape& shape) 
 }  // namespace
 
 ComparisonSizes::ComparisonSizes(const TableShape& previous, RowIndex users, EntryIndex entries, std::size_t workers)
-    // Each user also needs offsets and row numbers, and each interaction is held once in the row numbering of each
-    // model.
+    // Besides its factors, each user needs offsets and row numbers. Each interaction is held twice, in the row
+    // numbering of the new model and in that of the previous one.
     : user_bytes(FactorTable::bytes({1, previous.rank, previous.biases}) + 64 + 16 * entries / std::max(users, 1U)),
-      // Each group may read the whole previous model, so limit the number of groups to about 32.
+      // Evaluating a group of users may read the whole previous model, so limit the number of groups to about 32.
       group_bytes(std::max(kBatchBytes, workers * users * user_bytes / 32)) {}
 
 std::uint64_t predict_comparison_bytes(const Config& config, const MemoryShape& shape) {

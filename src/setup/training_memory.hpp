@@ -28,9 +28,9 @@ struct ComparisonSizes {
 /// Returns the bytes needed to evaluate the previous model, or 0 if no condition needs it or there is no such model.
 [[nodiscard]] std::uint64_t predict_comparison_bytes(const Config& config, const MemoryShape& shape);
 
-/// Returns how much memory to ask the user for when a run that streams the directory `prepared` from disk cannot get
-/// `need_bytes`. The result includes the size of the data if, with the higher limit, the run would load the data
-/// instead of streaming it.
+/// Returns the memory requirement to report when a run that streams the directory `prepared` cannot get `need_bytes`.
+/// If raising the limit by that much would make the run load the data instead of streaming it, the size of the data is
+/// added.
 [[nodiscard]] std::uint64_t need_without_streaming(const std::filesystem::path& prepared, std::uint64_t need_bytes);
 
 /// Returns the peak host memory of single-process training, in bytes.

@@ -18,7 +18,8 @@ struct Condition {
   Relation relation = Relation::kAtLeast;
   Reference reference = Reference::kNumber;
   double factor = 1.0;  ///< Multiplies the reference's value.
-  double offset = 0.0;  ///< Added to that product. With `Reference::kNumber`, it is the limit itself.
+  /// Added to `factor` times the reference's value. With `Reference::kNumber`, it is the limit itself.
+  double offset = 0.0;
 
   [[nodiscard]] bool is_of_size() const noexcept;
   /// Returns the threshold for the metric, given the reference's value of the same metric.

@@ -26,8 +26,8 @@ struct DataShape {
   std::uint64_t entries = 0;
   double value_size = 1.0;    ///< The mean absolute value of the interactions, or 1 if they have no values.
   double value_stddev = 0.0;  ///< The standard deviation of the values, or 0 if there are none.
-  /// The expected number of interactions of the item in a randomly chosen interaction, or 0 if unknown. It is far above
-  /// the mean per item if a few items are very popular.
+  /// The mean popularity (number of interactions) of an item, averaged over interactions instead of items, or 0 if
+  /// unknown. It is far above the plain mean if a few items are very popular.
   double item_crowd = 0.0;
 };
 

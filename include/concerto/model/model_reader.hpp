@@ -42,8 +42,8 @@ class ModelReader {
   /// Returns the bytes of memory that the seen items and the adjustments take when they are loaded.
   [[nodiscard]] std::uint64_t seen_bytes(SeenPart part) const;
   [[nodiscard]] IdMap ids(Side side) const;
-  /// Reads and verifies `rows`, which must consist of whole pieces, and returns them as a new matrix. More than 32 MiB
-  /// are read on several threads.
+  /// Reads and verifies `rows`, and returns them as a new matrix. The range must consist of whole checksummed pieces
+  /// (see `piece_rows`). More than 32 MiB are read on several threads.
   [[nodiscard]] FactorTable rows(Side side, RowRange rows) const;
 
  private:

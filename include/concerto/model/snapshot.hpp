@@ -113,7 +113,7 @@ struct SnapshotTarget {
 void load_snapshot(const Snapshot& snapshot, std::span<const SnapshotTarget> targets, ThreadPool& pool);
 
 /// Works like `load_snapshot`, but loads only `rows` of each target. The ranges must be in ascending order. Only the
-/// pieces that contain these rows are verified, and little else is read.
+/// checksums that cover these rows are verified, and little else is read.
 void load_snapshot_rows(const Snapshot& snapshot, std::span<const SnapshotTarget> targets,
                         std::span<const RowRange> rows, ThreadPool& pool);
 

@@ -91,11 +91,11 @@ class SnapshotFolder {
   /// error or if a writer has failed, and Error{kCorrupt} if the parts do not cover the tables exactly once. After an
   /// error, this turn and earlier ones are removed.
   std::optional<Snapshot> finish(std::uint64_t turn, const SnapshotHead& head, Rank writers);
-  /// Removes the parts of the turns from `first` to `last`.
+  /// Removes the parts of the unfinished checkpoints whose turn numbers are from `first` to `last`.
   void discard(std::uint64_t first, std::uint64_t last) const;
   /// Protects the named checkpoint from being removed as too old, until the next call. May be called from any thread.
   void spare(std::string name);
-  /// Works like `roll_back_snapshots`, for a checkpoint that the caller has verified. No turn may be in progress.
+  /// Works like `roll_back_snapshots`, for a checkpoint that the caller has verified. No checkpoint may be in progress.
   /// Throws Error{kIo} on failure.
   void roll_back(const SnapshotEntry& chosen) const;
 
@@ -125,7 +125,7 @@ void write_snapshot_part(const std::filesystem::path& folder, std::uint64_t run,
 
 struct SnapshotCounts {
   std::uint64_t finished = 0;  ///< The number of checkpoints that this writer has finished.
-  std::uint64_t failed = 0;    ///< The number of turns that this writer knows to have failed.
+  std::uint64_t failed = 0;    ///< The number of checkpoints that this writer knows to have failed.
   std::uint64_t bytes = 0;     ///< The size of this writer's parts in bytes.
   double seconds = 0.0;        ///< The time that this writer's thread spent writing its parts.
   std::string newest{};        ///< The name of the last checkpoint that this writer finished.

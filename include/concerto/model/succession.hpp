@@ -18,9 +18,9 @@ void revoke_staged(const std::filesystem::path& staged);
 /// writer first gets `patience` to finish, because it may belong to another run.
 void revoke_staged_for(const std::filesystem::path& target, std::chrono::milliseconds patience);
 
-/// Breaks the locks of this model directory that stay held for longer than `patience`, and revokes what their holder
-/// was about to move into place. Staged models are kept, because they may belong to other runs. The caller must revoke
-/// its own.
+/// Breaks the locks of this model directory that stay held for longer than `patience`, and removes the temporaries that
+/// their holder was about to rename into place. Staged models are kept, because they may belong to other runs. The
+/// caller must call `revoke_staged` for those of its own run.
 void fence_model_writers(const ModelTarget& target, std::chrono::milliseconds patience);
 
 /// Returns true if `model` is already stored at `target`. In that case, makes it durable, and makes it the current

@@ -45,7 +45,8 @@ std::string one_line_summary(const Config& config, const TrainReport& report) {
 std::string level_changes_line(const LevelControlFacts& facts) {
   double cost = 0.0;
   for (const LevelChangeFacts& one : facts.changes) cost += one.cost_seconds;
-  // Some changes keep the level, and affect only the steps or whether the level is chosen automatically.
+  // Some changes keep the consistency level, and affect only the steps or whether the level is chosen automatically.
+  // This predicate skips them.
   const auto is_of_level = [](const LevelChangeFacts& one) {
     return describe(one.from) != describe(one.change.wish.setting);
   };

@@ -53,7 +53,8 @@ void add_override(const std::string& text, config::ConfigBuilder& given) {
   }
 }
 
-/// Unlike TOML, a command line may write a number as ".1" or "04".
+/// Parses a flag's value as `true`, an integer or a real number, and otherwise keeps it as a string. Unlike TOML, it
+/// accepts numbers such as ".1" or "04".
 config::Value number_or_text(const std::string& text) {
   const auto parses = [&text](auto& number) {
     const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
@@ -87,7 +88,8 @@ std::string infer_objective(config::ConfigBuilder& given, const std::function<co
     const bool is_asked_for = given.has("model.auto") && config.model.automatic;
     if (kind == config::ValueKind::kRatings || (kind == config::ValueKind::kAmounts && !is_asked_for)) return {};
   } catch (const Error&) {
-    // Normally the run reports the error later. With these keys, it would wrongly blame the objective, so rethrow.
+    // Normally the error is left for the run to report. With these keys, the run would instead reject the objective,
+    // which is misleading, so rethrow.
     if (given.has("model.auto") && (given.has("model.trend") || given.has("model.cold_share"))) throw;
     return {};
   }
@@ -157,7 +159,8 @@ config::RunConfig config::load_run_config(const RunSettings& settings, ConfigUse
   } else if (!input.empty()) {
     given.add({.name = "data.train", .value = input, .where = one_line(input)});
   }
-  if (file.empty()) {  // Configuration files keep the defaults that they were written for.
+  // These newer defaults apply only without a configuration file, so that existing files keep their meaning.
+  if (file.empty()) {
     given.add({.name = "model.defaults", .value = std::string("auto"), .where = {}});
     given.add({.name = "output.keep_seen", .value = true, .where = {}});
   }

@@ -35,8 +35,8 @@ namespace {
 
 using ValueType = storage::ColumnValues::Type;
 
-/// Throws Error{kBadInput} if `path` exists and is not an earlier export. Only the end of the file is searched for the
-/// mark, because it follows the row group descriptions in the footer.
+/// Throws Error{kBadInput} if `path` exists and is not an earlier export. Only the end of the file is searched for
+/// `kExportMark`, because that key follows the row group descriptions in the footer.
 void require_replaceable_export(const std::filesystem::path& path) {
   if (storage::is_folder(path))
     throw Error(ErrorCode::kBadInput, "the path is a directory; specify a file name", path.string());

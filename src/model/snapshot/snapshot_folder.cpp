@@ -46,7 +46,7 @@ constexpr std::string_view kRemoteMark = "running";  // A marker file, because a
 constexpr const char* kInUseMessage =
     "another run is writing checkpoints to this directory; stop that run, or set output.checkpoints to another "
     "directory";
-// A piece of 256 KiB stays in the CPU cache between checksumming and copying.
+// Each checksum covers about 256 KiB, which stays in the CPU cache between checksumming and copying.
 constexpr std::uint32_t kPieceFloats = 1U << 16U;
 
 void throw_if_checkpoint_io_failed(const std::error_code& error, std::string_view action, const Path& path) {
@@ -90,8 +90,8 @@ bool is_run_name(std::string_view name) {
          name.find_first_not_of("0123456789abcdef", kRunPrefix.size()) == std::string_view::npos;
 }
 
-/// Returns the directory of a turn, which the first writer creates. The run's directory is never recreated, so a fenced
-/// writer fails here.
+/// Returns the directory for the parts of checkpoint `turn`, and creates it if needed. Its parent, the run's directory,
+/// is never recreated, so a writer that has been fenced off fails here.
 Path turn_directory(const Path& folder, std::uint64_t run, std::uint64_t turn) {
   const bool is_remote = storage::is_remote(folder);
   Path directory = is_remote ? remote_parts(folder, run, turn) : run_directory(folder, run) / std::to_string(turn);
@@ -206,8 +206,8 @@ StoredBlock write_block(StoredStream& file, const SnapshotPart::Rows& rows) {
   return stored;
 }
 
-/// Reads and removes the receipts, and returns the parts sorted by writer. Returns nothing if some receipts are still
-/// missing.
+/// Reads and removes the receipts, the small files by which writers confirm their parts, and returns the parts sorted
+/// by writer. Returns nothing if some receipts are still missing.
 std::optional<std::vector<StoredPart>> collect_receipts(const Path& directory, Rank writers) {
   std::vector<Path> receipts;
   for (const std::string& name : names_in(directory)) {
@@ -251,7 +251,7 @@ bool holds_only_a_snapshot(const Path& snapshot) {
 }
 
 std::vector<std::string> set_aside_after(const Path& folder, const SnapshotEntry& chosen) {
-  // Set the newest aside last. Until then a run resumes from it, so the rollback is atomic.
+  // Set the newest checkpoint aside last. Until then, a run still resumes from it, so the rollback is atomic.
   std::vector<SnapshotEntry> entries = list_snapshots(folder);
   std::ranges::reverse(entries);
   std::vector<std::string> set_aside;
@@ -298,7 +298,8 @@ bool is_of_finished_run(const Snapshot& snapshot) {
 
 void clear_snapshots(const SnapshotFolder& folder, const std::string& spared) {
   std::vector<SnapshotEntry> entries = list_snapshots(folder.path());
-  std::ranges::reverse(entries);  // Remove the newest last, so that a restart after a kill makes the same decision.
+  // Remove the newest last, so that a run that is killed here and restarted still finds the same newest checkpoint.
+  std::ranges::reverse(entries);
   for (const SnapshotEntry& entry : entries) {
     if (entry.is_set_aside) continue;
     if (entry.name != spared && snapshots::holds_only_a_snapshot(entry.path)) {
@@ -366,7 +367,8 @@ void write_snapshot_part(const std::filesystem::path& folder, std::uint64_t run,
     file.finish();
     const std::filesystem::path receipt = snapshots::writer_file_path(directory, snapshots::kReceiptPrefix, writer);
     if (storage::is_remote(folder)) return write_file(receipt, snapshots::encode_receipt(stored));
-    // A receipt must appear atomically, but need not be durable, because it is useless after its run.
+    // The receipt, which confirms that this part is written, must appear atomically. It need not be durable, because it
+    // is useless after its run.
     const std::filesystem::path draft = snapshots::writer_file_path(directory, "draft-", writer);
     OutputFile(draft).write(snapshots::encode_receipt(stored));
     snapshots::move_to(draft, receipt);
@@ -406,7 +408,7 @@ SnapshotFolder::SnapshotFolder(const std::filesystem::path& path, std::uint32_t 
 
 SnapshotFolder::~SnapshotFolder() {
   if (storage::is_remote(path_)) discard(0, std::numeric_limits<std::uint64_t>::max());
-  // A writer may have created another file in this directory while it was being fenced off.
+  // Removes the directory of earlier terms. It may remain if a writer created a file in it while being fenced off.
   const std::filesystem::path fenced = snapshots::run_directory(path_, run_in_term(run_, 0));
   if (std::error_code ignored; std::filesystem::exists(fenced, ignored)) snapshots::remove_quietly(fenced);
   snapshots::remove_quietly(snapshots::run_directory(path_, run_));

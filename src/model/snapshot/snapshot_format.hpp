@@ -27,7 +27,7 @@ inline constexpr std::uint32_t kMostPieceFloats = 1U << 20U;
 
 [[nodiscard]] std::string encode_manifest(const Snapshot& snapshot);
 /// Decodes a manifest, leaving `Snapshot::path` empty. Throws Error{kCorrupt} if it is damaged or does not have each
-/// row exactly once, and Error{kUnsupported} for a newer format. Both name `where`.
+/// row exactly once, and Error{kUnsupported} for a newer format. `where` is the location for both errors.
 [[nodiscard]] Snapshot decode_manifest(std::string_view bytes, const std::string& where);
 
 [[nodiscard]] std::string encode_receipt(const StoredPart& part);

@@ -1,5 +1,5 @@
-// Reads a checkpoint: first its manifest, and then its pieces in parallel. Each piece is verified while it is in the
-// CPU cache.
+// Reads a checkpoint: first its manifest, and then its data in parallel. The data is read in pieces with one checksum
+// each, and each piece is verified while it is in the CPU cache.
 #include <algorithm>
 #include <chrono>
 #include <cstring>
@@ -228,7 +228,8 @@ std::optional<Snapshot> restore_snapshot(const std::filesystem::path& folder, co
                          static_cast<double>(snapshot.bytes()) / 1e6, took.count()));
     return snapshot;
   }
-  if (refusal) std::rethrow_exception(refusal);  // Report the I/O error, because that checkpoint may be intact.
+  // Report an I/O error in preference to corruption, because the unreadable checkpoint may be intact.
+  if (refusal) std::rethrow_exception(refusal);
   throw Error(ErrorCode::kCorrupt,
               std::ranges::any_of(entries, &SnapshotEntry::is_set_aside)
                   ? "every checkpoint is corrupt or set aside; use `concerto checkpoint rollback` to restore one"

@@ -88,7 +88,8 @@ class SnapshotWriter::Impl {
     Rank writers = 0;
   };
   static constexpr std::size_t kMaxPendingTurns = 8;
-  /// The polling interval for receipts. File systems send no notifications about writes from other machines.
+  /// The interval of polling for the other writers' receipt files. File systems send no notifications about writes from
+  /// other machines.
   static constexpr std::chrono::milliseconds kPollInterval{50};
 
   template <class Change>
@@ -117,7 +118,8 @@ class SnapshotWriter::Impl {
       auto part = std::exchange(next_part_, std::nullopt);
       lock.unlock();
       if (part) {
-        // Finish complete turns first, so that they are not delayed and disk space is freed for this part.
+        // First finish the checkpoints that have all their parts, so that they are not delayed and disk space is freed
+        // for this part.
         finish_turns(part->first);
         write_part(part->first, part->second);
       }
@@ -154,7 +156,8 @@ class SnapshotWriter::Impl {
       failed_turns_.erase(failed_turns_.begin(), failed_turns_.upper_bound(turn->first));
       waiting_.erase(waiting_.begin(), at);
     }
-    // Drop excess turns but keep the oldest, because a writer that is far behind completes it first.
+    // Drop excess pending checkpoints but keep the oldest, because a writer that is far behind completes that one
+    // first.
     while (waiting_.size() > kMaxPendingTurns) {
       const auto dropped = waiting_.extract(std::next(waiting_.begin()));
       held_folder_->discard(dropped.key(), dropped.key());
@@ -162,7 +165,8 @@ class SnapshotWriter::Impl {
     }
   }
 
-  /// Tries to finish a turn. Returns true if it has succeeded or failed, and false if parts are still missing.
+  /// Tries to finish the checkpoint of turn `number`. Returns true if it has succeeded or failed, and false if parts
+  /// are still missing.
   bool try_finish_turn(std::uint64_t number, const Turn& turn) {
     if (failed_turns_.contains(number)) {
       held_folder_->discard(0, number);

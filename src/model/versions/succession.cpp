@@ -47,8 +47,8 @@ bool is_stored_at(const Model& model, const fs::path& place) {
   }
 }
 
-/// Removes the lock file `turn` of a lost writer, and the temporaries with which it was replacing `guarded`. `guarded`
-/// may be empty.
+/// Removes `turn`, the lock file of a lost writer, and the temporary files that this writer had staged to replace the
+/// path `guarded`. `guarded` may be empty.
 void break_lost_lock(const fs::path& turn, const fs::path& guarded, std::chrono::milliseconds patience) {
   std::error_code ignored;
   if (stays_locked(turn, patience)) {
@@ -63,8 +63,8 @@ void break_lost_lock(const fs::path& turn, const fs::path& guarded, std::chrono:
 }  // namespace
 
 void revoke_staged(const fs::path& staged) {
-  // Rename first, so that the creator cannot move a half-removed directory into place. With one more digit, the name is
-  // still that of a temporary.
+  // Rename first, so that the creator cannot move a half-removed directory into place. Temporary names end in digits,
+  // so with "0" appended the path is still recognized as a temporary.
   const fs::path revoked = staged.string() + "0";
   std::error_code error;
   fs::rename(staged, revoked, error);
@@ -89,7 +89,7 @@ void revoke_staged_for(const fs::path& target, std::chrono::milliseconds patienc
     }
   }
   for (const fs::path& staged : found) {
-    // Gives a live writer time to finish, after which there is nothing to revoke.
+    // Waits for a live writer to finish. If it does, there is nothing left to revoke.
     (void)stays_locked(staged, patience);
     revoke_staged(staged);
   }
@@ -97,7 +97,7 @@ void revoke_staged_for(const fs::path& target, std::chrono::milliseconds patienc
 
 void fence_model_writers(const ModelTarget& target, std::chrono::milliseconds patience) {
   const fs::path& directory = target.directory;
-  // When the first version is added, the whole directory is staged and replaced.
+  // Adding the first version replaces the whole directory, so a lost writer may have left a staged copy of it.
   break_lost_lock(model::replacement_lock_path(directory), target.tag.empty() ? fs::path() : directory, patience);
   break_lost_lock(model::version_lock_path(directory), directory / model::kCurrentVersionFile, patience);
 }

@@ -146,7 +146,7 @@ void remove_remote_version(const fs::path& directory, const fs::path& folder) {
 void forget_version(const fs::path& directory, const std::string& name) {
   model::change_history(directory, [&]() -> std::optional<model::History> {
     model::History history = read_history_or_empty(directory);
-    // Clears the history, so that no earlier version silently becomes current.
+    // If `name` is the current version, clear the whole history, so that no earlier version silently becomes current.
     if (!history.empty() && history.front() == name) history = {name};
     if (std::erase(history, name) == 0 || find_version_ignoring_case(directory, name)) return std::nullopt;
     return history;
@@ -168,7 +168,7 @@ bool copy_plain_model(const fs::path& directory, const fs::path& contents) {
   try {
     storage::publish_directory(contents, directory / model::kVersionsFolder / kUntagged, [&] {
       if (is_replaced()) throw Error(ErrorCode::kIo, "another run has replaced the model", directory.string());
-      // Checked last, because the plain model's pointer is removed once a history exists.
+      // Check for a history last, because the pointer to the plain model's files is removed once a history exists.
       require_no_history(directory);
     });
     return true;
@@ -200,7 +200,8 @@ void begin_remote_versions(const fs::path& directory) {
     if (has_history(directory)) return;
     throw;
   }
-  // The plain model may have been replaced between the last copy and the history, so the manifests are compared.
+  // Another run may have replaced the plain model after it was copied and before the history was written. Compare the
+  // manifests, and copy it again if they differ.
   if (const fs::path latest = storage::resolve_contents(directory); latest != directory) {
     const fs::path of_copy = storage::resolve_contents(untagged) / model::kManifestName;
     if (!storage::is_file(of_copy) || read_file(of_copy) != read_file(latest / model::kManifestName))
@@ -335,7 +336,8 @@ void check_model_target(const ModelTarget& target) {
     check_model_target(directory);
   } catch (const std::exception&) {
     storage::forget_listings();
-    // Checked after the failure, because another run may just be converting the directory to versions.
+    // Look for versions only after the failure, because another run may be converting the directory to versions right
+    // now.
     if (!has_versions(directory)) throw;
     (void)current_version(directory);
   }

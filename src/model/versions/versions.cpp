@@ -130,7 +130,8 @@ bool has_versions(const fs::path& directory) {
   const bool has_any = std::ranges::any_of(version_names(directory), [&](const std::string& name) {
     return has_manifest(directory / model::kVersionsFolder / name);
   });
-  if (has_any) storage::forget_listings();  // Another writer may have added the history since it was looked for.
+  // Another writer may have added the history file since the check above, so drop the cached listings.
+  if (has_any) storage::forget_listings();
   return has_any;
 }
 
@@ -156,7 +157,7 @@ std::vector<std::string> version_names(const fs::path& directory) {
   std::vector<std::string> names;
   const fs::path folder = directory / model::kVersionsFolder;
   if (!storage::is_folder(folder)) return names;  // Object stores have no empty folders.
-  // On S3, this listing also serves the checks in the loop.
+  // On S3, this listing is cached, and also answers the `version_exists` calls in the loop.
   for (storage::Entry& entry : storage::list(folder, storage::is_remote(folder))) {
     if (version_exists(directory, entry.name)) names.push_back(std::move(entry.name));
   }

@@ -35,7 +35,7 @@ namespace {
 // first worker of the team needs to have read the store. The file's string ids are divided among the workers, so the
 // first worker asks their owners how the file spells the ids of the events.
 
-/// Returns an id column without values, whose labels are the file's spellings of `ids`.
+/// Returns an id column without values, whose labels are `ids` in the form in which `file` writes them.
 IdColumn known_spellings(const spill::SpilledRatings& file, Side side, const std::vector<std::string>& ids,
                          const spill::Workspace& space) {
   IdColumn known = file.column(side);
@@ -219,8 +219,8 @@ bool surely_fits_in_memory(const Preparation& task, std::uint64_t left) {
   return least <= left / kTimesForAnyIds || 3 * least + max_string_id_bytes(task) <= left;
 }
 
-/// Writes the record and the sample of pairs. Also discards the raw lines if the matrices hold all of them, which was
-/// not yet known when the lines were stored.
+/// Writes the `DataRecord` and the sample of training pairs. Also discards the stored input lines if the matrices
+/// turned out to hold all of them.
 void complete_directory(const DataRecord& record, prepared::Writer& writer) {
   if (record.is_lossless()) writer.discard(prepared::kSourceLines);
   const std::string bytes = encode_record(record);
@@ -271,14 +271,14 @@ void require_room_without_spilling(const Preparation& task, const MemoryShortage
   const DataConfig& data = task.data;
   release_freed_memory();
   const std::uint64_t left = memory_left(task.budget);
-  // `needed_bytes` is an overestimate, so only half of it counts, to avoid rejecting data that may fit. Ids take more
-  // space in memory than when spilled, though.
+  // Computes a lower bound for preparing in memory. `needed_bytes` is an overestimate, so only half of it counts. Each
+  // id takes `kMoreBytesOfId` more bytes in memory than when spilled.
   constexpr std::uint64_t kMoreBytesOfId = 30;
   const auto* const of_ids = dynamic_cast<const spill::IdShortage*>(&shortage);
   const std::uint64_t least = predict_loading_bytes(data.train, task.rules.use_values, 0) +
                               shortage.needed_bytes() / 2 + (of_ids != nullptr ? kMoreBytesOfId * of_ids->ids() : 0);
   if (least <= left) return;
-  // A test file that is still to be read may have as many ids again.
+  // A text test file may still have to be read, and may double the number of ids.
   const std::uint64_t needed =
       shortage.needed_bytes() * (is_text_file(data.test, task) ? 2 : 1) + in_memory_test_bytes(task);
   throw memory_error(needed, left, task.budget, fmt::format("preparing {} ({})", data.train, shortage.message()), "");

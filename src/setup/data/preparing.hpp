@@ -24,9 +24,9 @@ struct Preparation : Loader {
 /// `Dataset::write`. The message of an Error{kOutOfMemory} says how much memory is needed.
 DataRecord prepare(const Preparation& task);
 
-/// Writes the directory like `prepare`, but always spills to disk. A team writes the directory in parts, which are
-/// stored as `homes` says. Throws `MemoryShortage` on all workers if the ids, or the interactions of one user, do not
-/// fit in memory.
+/// Writes the directory like `prepare`, but always spills to disk. A team of workers writes it in parts, and `homes`
+/// says which workers' directories keep each part. Throws `MemoryShortage` on all workers if the ids, or the
+/// interactions of one user, do not fit in memory.
 DataRecord prepare_spilled(const Preparation& task, const data::Team& team = {},
                            const prepared::PartHomes& homes = {{0}});
 

@@ -65,8 +65,9 @@ struct LoadedData : DataRecord {
   std::vector<DataPart> parts;
 
   TrainingFeatures features;
-  /// Replaces `test` if the set can be evaluated only after training, because it has only cold users or items, or only
-  /// new users who are folded in (see `VisitEntry`). `cold_validation` does the same for `validation`.
+  /// Holds the test set instead of `test` if it can be evaluated only after training. That is the case if it has only
+  /// cold users or items, or only new users who are folded in (see `VisitEntry`). `cold_validation` does the same for
+  /// `validation`.
   LoadedSet cold_test;
   LoadedSet cold_validation;
 
@@ -74,8 +75,9 @@ struct LoadedData : DataRecord {
   /// not.
   std::shared_ptr<const PreparedDirectory> stored;
 
-  /// Returns the union of the left-out pairs of the users in `own`, in the rows of `users` and `items`. This is a
-  /// collective. Only the team's first worker needs the user ids, and it also gets the users who have no row.
+  /// Returns the pairs that count as seen but are not trained on, for the users in `own`, numbered by `users` and
+  /// `items`. This is a collective. Only the team's first worker needs the user ids, and its result also includes the
+  /// users who have no row.
   [[nodiscard]] UserItems left_out_pairs(const IdMap& users, const IdMap& items, const data::OwnUsers& own = {}) const;
 };
 
@@ -85,8 +87,9 @@ struct LoadedData : DataRecord {
 /// must consist of whole chunks. `stored` is `LoadedData::stored`.
 [[nodiscard]] std::vector<std::int64_t> times_of_users(const Dataset& train, const PreparedDirectory* stored,
                                                        std::span<const RowRange> users);
-/// Calls `visit` for each element of `EntryTimes::merged` that belongs to `users`. The interactions of these users are
-/// numbered from 0. The arguments are as for `times_of_users`.
+/// Calls `visit` for each interaction of `users` that was merged into a later one of the same pair (see
+/// `EntryTimes::merged`). The interactions of these users are numbered from 0. The arguments are as for
+/// `times_of_users`.
 void for_each_repeat(const Dataset& train, const PreparedDirectory* stored, std::span<const RowRange> users,
                      const std::function<void(const MergedEntry&)>& visit);
 
@@ -108,8 +111,8 @@ struct Loader {
   std::stop_token stop{};
   LoaderRole role = LoaderRole::kSingleProcess;
 
-  /// Runs all three steps of the loader. If `lines` is given, it replaces the file, and `data.train` is only its name
-  /// in messages.
+  /// Builds the training set, reads the held-out files and checks the result. If `lines` is given, it replaces the
+  /// file, and `data.train` is only its name in messages.
   [[nodiscard]] LoadedData load(std::optional<RawRatings> lines = {}) const;
   /// Works like `load`, for a directory in which a job has prepared the data with exactly these settings.
   [[nodiscard]] LoadedData load_prepared_for_job(const PreparedSource& source) const;
@@ -120,8 +123,8 @@ struct Loader {
   /// `on_lines`, which is called with the raw interactions before each attempt to build.
   [[nodiscard]] LoadedData build(std::optional<RawRatings> lines,
                                  const std::function<void(const RawRatings&)>& on_lines = {}) const;
-  /// Returns the rules for the training file, and notes them in `record`. The result's log holds a reference to
-  /// `record`, and adds its warnings to it.
+  /// Returns the rules for reading the training file, and notes them in `record`. Warnings sent to the result's log are
+  /// added to `record`, which must outlive that log.
   [[nodiscard]] FileRules training_rules(DataRecord& record, bool has_times, EntryIndex entries,
                                          const data::Team& team = {}) const;
   /// Works like `training_rules` for the stored lines of a prepared directory, and checks the directory against the
@@ -159,8 +162,8 @@ void log_reading(const ReadAs& read_as, const Log& log);
 /// Returns true if there is enough memory for the optional timestamps of `entries` interactions.
 [[nodiscard]] bool can_fit_timestamps(EntryIndex entries, const MemoryBudget& budget);
 
-/// Throws Error{kBadInput} at `key` if the validation set cannot be added to the training set. It reads no
-/// interactions.
+/// Throws Error{kBadInput}, with `key` as the error's location, if the validation set cannot be added to the training
+/// set. Reads no interactions.
 void require_joinable_validation(const DataConfig& data, const ReadingRules& rules, const std::string& key);
 
 /// Returns true if the run must build its own matrices from the raw interactions that the directory stores. If memory

@@ -72,7 +72,8 @@ LoadedFeatures load_side(const Config& config, Side side, const Dataset& train, 
                             data::quote(table.ids[0]), noun, data::quote(ids.text(ids.used_rows().front())), remedy),
                 path);
   }
-  // An intercept would give every item without known features the direction of the most popular ones.
+  // Items get no intercept with implicit feedback. It would make every item without known features point in the same
+  // direction as the most popular items.
   loaded.encoding = learn_encoding(table, is_trained, options.roles, of_users || config.model.objective == "explicit");
   log_warnings(table, log);
   loaded.cold.features = encode_rows(table, loaded.encoding, cold);

@@ -47,7 +47,8 @@ void log_counts(const BuildCounts& counts, const Log& log) {
 
 void log_equal_values(const TrainingSummary& train, const ReadingRules& rules, const Log& log) {
   const std::vector<float>& values = train.extremes;
-  const bool is_weighted = rules.is_implicit && rules.need_values;  // With model.alpha, equal values have a meaning.
+  // False with `model.alpha`, where values matter even if they are all equal.
+  const bool is_weighted = rules.is_implicit && rules.need_values;
   if (train.entries < 2 || values.front() != values.back() || (rules.is_implicit && !is_weighted)) return;
   if (is_weighted) {
     log.info(fmt::format("all interactions have the weight {:g}, so the weights carry no information", values.front()));

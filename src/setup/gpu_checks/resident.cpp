@@ -134,7 +134,7 @@ void check_features(Backend& backend, const SmallSweep& sweep, Recorder& recorde
     BackendFloats right_side(backend, ridge.right_side_floats());
     on_device->sum_right_side(*target, runs, 1.0F, right_side.floats());
     on_device->fit(right_side.floats(), kSteps);
-    // With no rows, this measures only the penalty of the map.
+    // With an empty range of rows, this measures only the regularization penalty of the feature map.
     on_device->measure_penalty_change(*target, std::array{RowRun{}}, penalty);
     moved.device_prior = &on_device->predict(*target, runs);
     device->finish();

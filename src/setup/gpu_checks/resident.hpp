@@ -22,8 +22,8 @@ void check_row_copies(Backend& backend, const FactorTable& table, Recorder& reco
 void check_test_set(Backend& backend, const TableShape& shape, Recorder& recorder);
 /// Checks fitting a linear map from features to factors, and solving rows with its predictions as priors.
 void check_features(Backend& backend, const SmallSweep& sweep, Recorder& recorder);
-/// Checks the kernels with which a job with partitioned users computes its items. For the softmax loss, `problem` holds
-/// the negatives.
+/// Checks the kernels that compute item factors when the users are partitioned among workers. For the softmax loss,
+/// `problem` holds the negatives.
 void check_tiles(Backend& backend, const SmallSweep& sweep, bool sums_products, const TileProblem& problem,
                  Recorder& recorder);
 

@@ -20,10 +20,11 @@
 namespace concerto {
 namespace {
 
-/// The users of a model above this size are read on demand.
+/// If a model's files are larger than this, its user factors are read on demand.
 constexpr std::uint64_t kMostLoadedBytes = std::uint64_t{256} << 20U;
 
-/// Calls `visit(row, old_row)` for the `wanted` rows of `ids` whose id is in `old_ids`. Neither map stays resident.
+/// Calls `visit(row, old_row)` for the `wanted` rows of `ids` whose id is in `old_ids`. Both id maps are streamed, so
+/// neither stays in memory.
 template <class Visit>
 void match_ids(const IdMap& ids, std::span<const RowRange> wanted, const IdMap& old_ids, const Visit& visit) {
   ids.stream([&](RowRange ranks) {

@@ -8,8 +8,8 @@
 
 namespace concerto {
 
-/// Throws Error{kBadInput} naming `where` if `type` is an integer type and an id that `after` adds to `before` is not
-/// an integer.
+/// Throws Error{kBadInput} if `type` is an integer type and `after` has a non-integer id that is not in `before`.
+/// `where` is the error's location.
 void require_integer_ids(IdType type, const IdMap& before, const IdMap& after, const char* noun,
                          const std::string& where);
 
@@ -34,8 +34,8 @@ void set_updated_users(Model& model, const Model& old, const ChangedRows& change
 /// Returns `matrix` extended to the given size. The new rows are empty, and the interactions are shared with `matrix`.
 [[nodiscard]] SharedRows with_more_rows(const SharedRows& matrix, RowIndex rows, RowIndex columns);
 
-/// Renumbers `pairs`, which uses the user rows `before`, for the ids of `model`. Users and items that had no row may
-/// have one in `model`.
+/// Renumbers `pairs` from the user rows of `before` to those of `model`. Users and items that had no row may have one
+/// in `model`.
 [[nodiscard]] UserItems with_more_ids(const UserItems& pairs, const IdMap& before, const Model& model);
 
 }  // namespace concerto

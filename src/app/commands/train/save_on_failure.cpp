@@ -80,8 +80,8 @@ void LastEpochSaver::save(const std::exception& failure, WorkerResults achieved)
     if (training_.kept_epoch() == 0) log.info("this worker has no complete epoch to save");
     return;
   }
-  // If the store itself is down, all workers notice at about the same time and withdraw. If some do not, the run may be
-  // continuing without this worker.
+  // This worker may have lost contact with the job's store. If the store itself is down, all workers notice at about
+  // the same time and withdraw. If some do not withdraw, the run may be continuing without this worker.
   const bool may_go_on =
       training_.has_ended(GroupEnd::Kind::kCutOff) && !presence_.await_absence(kStoreLossDetectionTime);
   try {
@@ -99,10 +99,11 @@ void LastEpochSaver::write_under_lock(WorkerResults achieved, bool may_go_on) {
   const std::filesystem::path partial = partial_path(output.model);
   const auto turn = take_survivor_lock(run_.config);
   remove_stale_temporaries(output.model, log);
-  // If the run may be continuing, use a different mark, so that this model is not mistaken for the run's last one.
+  // The mark identifies the run that salvaged a model. If the run may be continuing, use a different mark, so that this
+  // model is not mistaken for the run's last one.
   const std::string mark = training_.mark() + (may_go_on ? fmt::format("-{}", training_.roster().epoch) : "");
   auto kept = places_.find_new_model(mark);
-  // The coordinator may already have written the final model, which has no mark.
+  // The coordinator may already have written the final model. That model was not salvaged, so its `mark` is empty.
   if (!kept && (achieved.publication_status || training_.has_ended(GroupEnd::Kind::kCutOff)))
     kept = places_.find_new_model("");
   if (kept) {

@@ -57,7 +57,7 @@ void check_paths(const Config& config, const std::string& config_file, bool is_f
     storage::require_writable(config.output.snapshots, storage::Kind::kDirectory);
   std::vector<NamedPath> inputs = inputs_of(config.data, {{"CONFIG", config_file}});
   require_no_overlap({"output.model", config.output.model}, inputs);
-  // Added only now, because the output model may replace it.
+  // The warm-start model is added only after the check above, because the output model may replace it.
   inputs.push_back({"model.warm_start", config.model.warm_start});
   require_no_overlap({"output.report", config.output.report}, inputs);
   require_no_overlap({"output.factor_log", config.output.versions}, inputs);

@@ -48,7 +48,7 @@ void write_or_warn(const std::string& path, const char* what, const std::string&
     file.write(text);
     file.commit();
   } catch (const Error& error) {
-    confirm();  // If `confirm` threw this error, it throws again.
+    confirm();  // If the error came from `confirm`, this throws it again, so that no file is removed.
     std::error_code ignored;
     const bool is_stream = path.starts_with("/dev/std") || path.starts_with("/dev/fd/") || path.starts_with("/proc/");
     // Remove a link's target, not the link.

@@ -190,8 +190,8 @@ void DistributedPublisher::finalize_and_judge(const data::Team& team, const Mode
   finish_model(model, run_, data(), output.keep_seen || has_conditions, &outcome_, run_.engine, log, own);
   if (has_conditions && !outcome_.test && data().test.is_there()) outcome_.test = data().test.read(own);
 
-  // An unfinished refit must not replace a model, because it is worse than the first training, whose progress the user
-  // has seen.
+  // A stopped refit counts as terminated, so that it does not replace an existing model. Its result is worse than that
+  // of the first training, whose progress the user has seen.
   const bool was_terminated =
       team.any(result.was_stopped && (run_.signals.was_terminated() || training_.is_refitting()));
   ModelVerdict verdict = verdict_;
@@ -228,8 +228,8 @@ ModelWriteHooks DistributedPublisher::make_writing_callbacks(const Roster& roste
 void DistributedPublisher::store_model(const Roster& roster, const ModelWriteHooks& writing, RankSteps& steps) {
   const Publication& publication = verdict_.publication;
   const OutputConfig& output = run_.config.output;
-  // This is exchanged before the model is written, so that the exchange cannot fail a run whose model is already in
-  // place.
+  // Share the message about the model's location before writing the model, so that a failed exchange cannot fail a run
+  // whose model is already in place.
   std::string word = steps.text_of_first(is_first_ ? describe_model_location(output.model, publication) : "");
   const bool is_elsewhere = is_first_ && model_address(output.model) != training_.founder().model;
   const bool is_displaced = roster.formed > 1 && sum_over_ranks(steps, is_elsewhere ? 1 : 0) > 0;
@@ -281,7 +281,7 @@ void DistributedPublisher::finish_snapshots(const Roster& roster, RankSteps& ste
   steps.work_together([&] { snapshots_->wait(); });
   steps.work_together([&] { facts = snapshots_->finish(); });
   // A coordinator that joined late has counted only part of the run, so report the totals of the longest-serving worker
-  // if they are larger. They are smaller if the coordinator writes the checkpoints alone.
+  // if they are larger. That worker's totals are smaller if only the coordinator writes checkpoints.
   if (const Rank eldest = training_.eldest(roster); eldest != 0) {
     facts.bytes = std::max(facts.bytes, all_gather_values(steps, facts.bytes)[eldest]);
     facts.seconds = std::max(facts.seconds, all_gather_values(steps, facts.seconds)[eldest]);
@@ -302,8 +302,8 @@ void DistributedPublisher::write_report() {
   if (job_.joins) report_.total_seconds = std::max(report_.total_seconds, training_.seconds());
   run_.watch = training_.watch();
   if (run_.watch != nullptr) run_.watch->catch_up(training_.meeting_place().store());
-  // If a new coordinator takes over after this check, it finds the staged files and revokes them. A failed run gets no
-  // new coordinator, so it needs no check.
+  // The callback confirms that this worker may still write. A coordinator that takes over after that check finds the
+  // staged files and revokes them. A failed run gets no new coordinator, so it needs no check.
   write_reports(run_, outcome_.result, report_, [this] {
     if (!training_.has_ended(GroupEnd::Kind::kFailed)) training_.confirm();
   });
@@ -333,7 +333,8 @@ std::string DistributedPublisher::find_advice() const {
 }
 
 int DistributedPublisher::finish() {
-  // The launcher ends the job at the first nonzero status, which could cut off the coordinator's summary.
+  // Other workers return 0, because the launcher ends the job at the first nonzero status, which could cut off the
+  // coordinator's summary.
   if (!is_first_) return 0;
   if (!has_reported_) {
     if (snapshots_ != nullptr) report_.snapshots = snapshots_->finish();

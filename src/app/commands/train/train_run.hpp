@@ -25,8 +25,8 @@ struct TrainRun : TrainingSetup {
   bool resumes_automatically = false;  ///< If set, `resumes` is true until `prepare_auto_resume` has decided.
   std::string page{};
   monitor::JobWatch* watch = nullptr;  ///< The progress record for the HTML page and the metrics endpoint, or null.
-  /// If this has a value, the checkpoints of the earlier run are removed, except that the one with this name is set
-  /// aside. See `RunSnapshots::replace_earlier_run`.
+  /// If set, the earlier run's checkpoints are removed. The checkpoint with this name is set aside instead. See
+  /// `RunSnapshots::replace_earlier_run`.
   std::optional<std::string> spared_checkpoint{};
   Clock::time_point begin = Clock::now();
 

@@ -90,7 +90,7 @@ RankedTraining& WorkerStart::begin() {
           *group_, *assembly_, [&] { start_as_initial_worker(now); }, has_lost_touch);
   }
   if (job_.joins) join_training();
-  // The others cannot have begun without this worker, unless they evicted it.
+  // If training has not been set up here, the other workers can only have begun by evicting this one.
   if (!training_) require_membership(*group_, group_->roster());
   if (snapshots_) snapshots_->set_lineage(run_.lineage);
   begun_.set_value(training_.get());
@@ -155,8 +155,8 @@ void WorkerStart::start_as_initial_worker(const Roster& roster) {
       gather_matching_facts(loaded, team);  // The next steps exchange arrays whose sizes depend on the data.
       run_.check_times(data_->data, team);
       agree_on_settings(steps, team, interruption.get_token());
-      // Memory was checked for the layout that the first link speed implied, so keep that speed if the membership
-      // changes.
+      // The memory check assumed the layout that was chosen for the first GPU link speed, so keep that speed if the
+      // membership changes.
       if (!memory_) gpu_link_ = gpu_link_speed(group_->links(roster), assembly_->communicator_for(roster).name());
       gpu_link_ = std::ranges::min(team.gather(gpu_link_));
       if (!memory_) prepare_initial_factors();
@@ -188,7 +188,8 @@ void WorkerStart::join_training() {
     throw Error(ErrorCode::kIo, "the run did not begin to train, so this worker cannot join it");
   }
   {
-    // Others may be waiting, because this worker is already a member if training began just as it joined.
+    // Other workers may be waiting for this load, because this worker is already a member if training began just as it
+    // joined.
     const AwaitedWork owed;
     run_.pin_events(settled->settings);
     load({}, run_.signals.token());
@@ -218,7 +219,7 @@ WorkerLinks WorkerStart::links() const {
                     : job_store_.make_network({.handshake = store_patience(job_.world_size)});
   };
   std::optional<PortRange> ports = parse_port_range(original_config_.cluster.ports);
-  // The upper half of the range is for exchanging factors.
+  // Use only the lower half of the port range. The upper half is for exchanging factors.
   if (ports) ports->last = static_cast<std::uint16_t>(ports->first + ports->size() / 2);
   const bool may_listen = group_ && group_->has_spare_ports();
   return {self, make_network, may_listen ? group_->links(group_->roster()).addresses.at(job_.rank) : "", ports,
@@ -237,7 +238,8 @@ void WorkerStart::subscribe_to_membership(const std::shared_ptr<PartService>& pa
 void WorkerStart::load(const data::Team& team, const std::stop_token& stop) {
   Config given = original_config_;
   if (!given.data.event_store.empty()) {
-    // Use the earliest position, which is that of any worker that has already loaded its data or is resuming a run.
+    // All workers read the event store up to the earliest of their positions. That is the position of any worker that
+    // has already loaded its data or is resuming a run.
     const EventPosition position = team.min(run_.config.data.event_position);
     given.data.event_position = run_.config.data.event_position = run_.source.events.begin()->second.position =
         position;
@@ -292,7 +294,7 @@ void WorkerStart::agree_on_settings(RankSteps& steps, const data::Team& team, co
 
 void WorkerStart::inspect_checkpoints() {
   const LoadedData& data = data_->data;
-  // The lease timing affects the defaults that a checkpoint is compared with.
+  // Call this first, because it affects the default settings that a checkpoint's settings are compared with.
   choose_lease_timing(run_, data.train, job_.world_size);
   if (run_.resumes_automatically) {
     prepare_auto_resume(run_, data.train, data.validation);
@@ -357,7 +359,7 @@ void WorkerStart::prepare_initial_factors(bool is_replicated) {
   const Config config = is_replicated ? with_replicated_layout(run_.config) : run_.config;
   memory_ = std::make_unique<MemoryCheckResult>(require_rank_memory(
       config, run_.options, refit_data_ ? refit_data_->data : data, run_.engine, job_, sharing_workers(), gpu_link_));
-  // A remote model needs no check, because the workers upload its large files directly.
+  // A remote model needs no check of disk space, because the workers upload its large files directly.
   if (is_first_ && !storage::is_remote(run_.config.output.model))
     require_disk_space(predict_model_size(data.train, run_.options, run_.config),
                        disk_of_model(run_.config.output.model), log);
@@ -365,7 +367,8 @@ void WorkerStart::prepare_initial_factors(bool is_replicated) {
   try {
     if (refit_data_) refit_warm_ = refit_.load_warm_start_tables(refit_data_->data, nullptr);
   } catch (const Error& error) {
-    // A worker that joins must not end the job because the warm-start model has been removed or replaced since.
+    // The warm-start model may have been removed or replaced since the job began. A joining worker must not end the job
+    // for that.
     if (!job_.joins) throw;
     log.warn(fmt::format("this worker will begin the refit from random factors: {}", error.what()));
   }

@@ -26,8 +26,8 @@ class WorkerStart {
 
   /// Performs the startup, and returns a training that is ready to run. The training lives as long as this object.
   [[nodiscard]] RankedTraining& begin();
-  /// Returns the job's environment. A worker that replaced another before the first epoch counts as an initial worker
-  /// in it.
+  /// Returns the job's environment. If this worker replaced another before the first epoch, the environment describes
+  /// it as an initial worker, not a joining one.
   [[nodiscard]] const JobEnvironment& job() const noexcept { return job_; }
 
  private:

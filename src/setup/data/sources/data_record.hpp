@@ -64,7 +64,7 @@ void for_each_stored_setting(const auto& visit, auto&... data) {
 }
 
 [[nodiscard]] std::string encode_record(DataRecord record);
-/// Reads the record of a prepared directory. Throws Error{kCorrupt} if it is damaged.
+/// Reads the `DataRecord` of a prepared directory. Throws Error{kCorrupt} if it is damaged.
 [[nodiscard]] DataRecord read_record(const PreparedDirectory& files);
 
 }  // namespace concerto

@@ -162,7 +162,7 @@ void spill_held_out_file(SpilledPreparation& work, Input input, const std::files
     return has_values_and_times(read_as);
   };
   const auto has_repeats = [&] { return work.has_repeats(input); };
-  // The set is built later, together with the training set.
+  // The build step here only checks for duplicates. The held-out set is built later, together with the training set.
   read_and_build({read, has_repeats,
                   [&](const DatasetOptions&, bool stops_at_repeat) { return !stops_at_repeat || !has_repeats(); }},
                  fitted);

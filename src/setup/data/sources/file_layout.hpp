@@ -23,8 +23,8 @@ namespace concerto {
 class FileLayouts {
  public:
   FileLayouts() = default;
-  /// Uses the layout in `data` as the only candidate. `is_remembered` means that it comes from a model. In that case a
-  /// file's header takes precedence over column numbers, and UTF-8 over the encoding.
+  /// Uses the layout in `data` as the only candidate. `is_remembered` means that the layout was stored in a model. In
+  /// that case, a file's own header overrides stored column numbers, and UTF-8 overrides the stored encoding.
   explicit FileLayouts(const DataConfig& data, bool is_remembered = false);
   /// Uses the layout `given` on the command line, completed by the one stored in `model`. Throws Error{kBadInput} if a
   /// layout is given that fits none of the text files in `files`. Empty file names are ignored.

@@ -168,7 +168,8 @@ CompressedMatrix SpilledText::known_entries(RowIndex rows) const {
     });
   };
   CompressedMatrix known{rows, model_items_, {}, {}, {}};
-  // With this capacity, the other users can be appended without a copy. It takes no memory until it is used.
+  // Reserves room, so that users whom the model does not know can be appended without a copy. Unused capacity takes no
+  // physical memory.
   known.offsets.reserve(rows + counts_.unknown_users + 1);
   known.columns.reserve(data_.lengths(Side::kUsers).entries());
   known.offsets.resize(std::size_t{rows} + 1);

@@ -51,10 +51,11 @@ bool merges_differently(const PreparedSource& source, const DataConfig& data, co
   const prepared::Header& header = source.files->header();
   const Duplicates stored = header.merging.duplicates;
   const Duplicates wanted = parse_duplicates(data.duplicates, rules.is_implicit);
-  // Stored timestamps change the order in which a pair's values are visited.
+  // Neither side merges duplicates. But a directory with timestamps orders the values of a repeated pair differently
+  // from a run that reads no timestamps.
   if (stored == Duplicates::kKeep && wanted == stored)
     return source.has_record && rules.use_values && header.has_times && !rules.keep_times && !rules.wants_times;
-  // In a directory without a record, duplicates stay unmerged unless `data.duplicates` is set, so that existing
+  // In a directory without a `DataRecord`, duplicates stay unmerged unless `data.duplicates` is set, so that existing
   // checkpoints can be resumed.
   if (stored == Duplicates::kKeep) return source.has_record || rules.names_duplicates;
   if (!source.has_record) return false;
@@ -62,8 +63,8 @@ bool merges_differently(const PreparedSource& source, const DataConfig& data, co
   const bool kept_newest = keeps_newest_value(record.settings.duplicates, record.is_implicit, record.use_values);
   if (rules.use_values)
     return wanted != stored || kept_newest != keeps_newest_value(data.duplicates, rules.is_implicit, true);
-  // Without values, only the set of pairs matters. But if the directory kept only the newest line of each pair, the
-  // older lines were hidden from filters, splits and `model.auto`.
+  // Without values, only the set of pairs matters. But if the directory kept only the newest line of each pair, its
+  // filters and splits never saw the older lines, and `model.auto` would not see them either.
   return kept_newest && record.has_read_times && (record.dropped() + record.counts.held_out > 0 || rules.is_automatic);
 }
 
@@ -77,7 +78,8 @@ bool caps_differently(const DataRecord& record, const DataConfig& data, const Re
   return data.outliers != "keep" && (record.settings.outliers == "keep" || (record.is_implicit && !rules.is_implicit));
 }
 
-/// Checks a directory without a record, which has lost the lines that were dropped or merged.
+/// Checks the settings against a directory without a `DataRecord`. Such a directory does not store the input lines that
+/// were dropped or merged.
 void check_lost_lines(const prepared::Header& header, const DataConfig& data, const ReadingRules& rules,
                       const Log& log) {
   if (rules.keep_left_out) {
@@ -111,7 +113,7 @@ void PreparedSource::complete_settings(Config& config) const {
   DataConfig& data = config.data;
   DataConfig stored = record.settings;
   if (stored.duplicates == "keep" || stored.duplicates == "error")
-    stored.duplicates.clear();  // Neither rule has merged any duplicates, so the run is free to choose.
+    stored.duplicates.clear();  // "keep" and "error" merge nothing, so the run may use any rule.
   const DataConfig defaults;
   if (is_open("data.duplicates") && !stored.duplicates.empty() &&
       data.duplicates == duplicates_name(parse_duplicates("", config.model.objective == "implicit")))
@@ -142,8 +144,8 @@ bool PreparedSource::has_values() const {
 bool PreparedSource::has_repeats() const {
   const prepared::Header& header = files->header();
   const bool were_kept = header.merging.duplicates == Duplicates::kKeep;
-  // Duplicates are not counted among dropped lines, or across the training and test sets, so assume that there are
-  // some.
+  // The counts miss duplicates among dropped lines and across the training and test sets, so assume that there are some
+  // in these cases.
   if (has_record)
     return found_duplicate_pairs(record.counts) || record.summary.has_repeats || record.dropped() > 0 ||
            ((were_kept || record.keeps_repeats) && header.has_test);
@@ -273,7 +275,7 @@ bool PreparedSource::has_filters_of(const DatasetOptions& options) const {
          files->header().merging.events.empty() == options.events.empty();
 }
 
-/// The rule matters only if it merged interactions, and if the run uses their values or their number.
+/// The rule for duplicates matters only if some were merged, and if the run uses their values or their number.
 void require_same_merging(const PreparedSource& source, PreparedPart part, const std::string& name, Duplicates wanted,
                           bool uses_values) {
   const MergeFacts& stored = source.files->header().merging;

@@ -25,8 +25,8 @@ struct PreparedSource {
 
   /// Sets the unset `[data]` keys of `config` to the values that the directory was prepared with.
   void complete_settings(Config& config) const;
-  /// Throws Error{kBadInput} for a setting that needs information which the directory has not kept. Warns of
-  /// information that would merely have been useful.
+  /// Throws Error{kBadInput} if a setting needs information that the directory has not kept. Only warns if the missing
+  /// information is useful but not required.
   void check(const DataConfig& data, const ReadingRules& rules, const Log& log) const;
   /// Returns the name of the key that makes the run rebuild the matrices, or null if it can use the stored ones. With
   /// `only_needs`, keys whose effect the run can do without are ignored.
@@ -39,8 +39,9 @@ struct PreparedSource {
   [[nodiscard]] RawRatings lines(const ReadOptions& options, bool only_training = false) const;
   /// Returns one worker's share of `lines`, for workers that build the data together. The result refers to this object.
   [[nodiscard]] spill::StoredSource share(const ReadOptions& options, data::Share share) const;
-  /// Returns the training set for use with a model, as in an update. If the model's filters drop the same lines as
-  /// `prepare` did, these lines are included, so that they count as seen. `name` is the path of the directory.
+  /// Returns the raw training interactions for use with an existing model, as in an update. The lines that `prepare`
+  /// dropped are included if the model's filters drop the same ones, so that they count as seen. `name` is the path of
+  /// the directory.
   [[nodiscard]] RawRatings lines_for_model(const std::string& name, const FileRules& rules, ThreadPool& pool) const;
 
   [[nodiscard]] EntryIndex line_count() const { return std::max(record.counts.read, files->header().entries); }
@@ -55,7 +56,8 @@ struct PreparedSource {
   [[nodiscard]] bool has_separate_test() const { return files->header().has_test && !record.settings.splits_test(); }
 
   std::shared_ptr<const PreparedDirectory> files;
-  bool has_record;    ///< False for formats 3 to 5, and for directories from `Dataset::write`.
+  /// Whether the directory stores a `DataRecord`. False for formats 3 to 5, and for directories from `Dataset::write`.
+  bool has_record;
   DataRecord record;  ///< Default-constructed if `has_record` is false.
 };
 

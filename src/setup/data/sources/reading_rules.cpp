@@ -259,7 +259,8 @@ ReadOptions read_options(const DataConfig& data, const ReadingRules& rules) {
   options.need_values = rules.need_values || data.min_value || data.max_value;
   if (rules.is_implicit && !data.events.empty()) options.need_values = false;  // A test file may list only pairs.
   options.forces_indices = data.ids == "indices";
-  // A prepared directory keeps the lines that only some runs would skip.
+  // Data that is prepared for later runs keeps lines with a missing value, because only runs that use values would skip
+  // them.
   const bool spares_lines = rules.is_for_any_run && !rules.need_values && options.missing == MissingEntries::kSkip;
   options.may_lack_values = (!rules.use_values || spares_lines) && !options.need_values;
   if (spares_lines && rules.use_values) options.missing_value = prepared::kMissingValue;

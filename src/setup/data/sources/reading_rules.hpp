@@ -28,15 +28,17 @@ struct ReadingRules {
   /// The name of a key that requires timestamps, for error messages, or null.
   const char* key_requiring_times = nullptr;
   bool keeps_repeats = false;  ///< The value of `model.repeats`.
-  /// Whether the data is stored for later runs, and so must keep what features and `model.auto` would need.
+  /// Whether the data is prepared for later runs. It must then keep everything that a run with features or `model.auto`
+  /// would need.
   bool is_for_any_run = false;
   bool names_objective = false;   ///< Whether the objective was passed explicitly to `prepare`.
   bool names_duplicates = false;  ///< Whether `data.duplicates` was set explicitly, even if to its default.
-  bool nets_returns = false;  ///< Whether a negative value is a product return, which cancels that much of its pair.
+  /// Whether a negative value means a returned product, which cancels that amount of the same user-item pair.
+  bool nets_returns = false;
 
   /// Returns true if the run needs the timestamps of the earlier occurrences of a repeated pair.
   [[nodiscard]] bool needs_repeat_times() const noexcept { return is_implicit && (is_automatic || keeps_repeats); }
-  /// Whether held-out pairs are stored as seen.
+  /// Whether held-out pairs are stored as seen, which hides them from recommendations.
   [[nodiscard]] bool hides_held_out() const noexcept { return keep_left_out && !keeps_repeats; }
 };
 
