@@ -33,7 +33,8 @@ struct RatingsOrigin {
   std::optional<Error> time_error;  ///< Why the timestamps could not be read.
   IdType user_id_type = IdType::kUnknown;
   IdType item_id_type = IdType::kUnknown;
-  std::vector<std::string> user_spellings;  ///< See data::normalize_ids.
+  /// The original spellings of user ids that data::normalize_ids has changed.
+  std::vector<std::string> user_spellings;
   std::vector<std::string> item_spellings;
   /// All spellings of item ids in a data frame. They take precedence over those of a catalog.
   std::vector<std::string> item_labels;

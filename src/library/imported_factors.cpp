@@ -42,8 +42,9 @@ class SuppliedFactors {
                                   (negative - given_.factors.begin()) / given_.rank, *negative));
   }
 
-  /// Checks that the rows have unit directions if the loss requires that. Cold rows may have other lengths, so this
-  /// only detects factors of a different loss.
+  /// Checks that the rows, without their reserved last factors, have unit length if the loss requires that. Cold rows
+  /// may have other lengths, so the check fails only if few rows pass, as for factors that were trained with another
+  /// loss.
   void require_unit_directions(const LossInfo& loss) const {
     std::size_t used = 0;
     std::size_t units = 0;

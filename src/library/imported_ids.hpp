@@ -14,13 +14,13 @@ namespace concerto {
 /// their spelling.
 class ImportedIds {
  public:
-  /// Files do not distinguish numbers from strings of digits. Set `keeps_type` for a typed table of the calling
-  /// program, so that such strings stay strings.
+  /// With `keeps_type`, a string of digits stays a string instead of becoming a number. Set it for a typed table from
+  /// the calling program, but not for a file, which does not distinguish the two.
   explicit ImportedIds(bool keeps_type = false) : keeps_type_(keeps_type) {}
 
   void add(std::string_view text);
-  /// Adds the id in one cell. Throws Error{kBadInput}, naming `where`, for a missing id and for a floating-point number
-  /// that is not an exact integer.
+  /// Adds the id in one cell. Throws Error{kBadInput} for a missing id and for a floating-point number that is not an
+  /// exact integer, with `where` as the location of the error.
   void add(const data::Cells& cells, std::size_t row, const std::string& where);
 
   [[nodiscard]] const IdArray& array() const noexcept { return ids_; }

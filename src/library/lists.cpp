@@ -40,7 +40,7 @@ void append_list(RowLists& lists, std::size_t longest, const ItemList& list) {
   lists.scores.insert(lists.scores.end(), longest - list.items.size(), -std::numeric_limits<float>::infinity());
 }
 
-/// Returns null if the rules let all items pass.
+/// Converts `rules` to a filter. Returns null if they let all items pass.
 std::shared_ptr<const ItemFilter> filter_of(const CatalogRules& rules) {
   ItemFilter filter = parse_filter(rules.where);
   for (const auto& [column, comparison, values] : rules.conditions) filter.add(column, comparison, values);
@@ -294,7 +294,7 @@ std::vector<std::vector<ScoredItem>> Recommender::similar_items(const std::vecto
 RowLists Recommender::similar_rows_with(std::span<const RowIndex> items, const RecommendOptions& options,
                                         const std::optional<std::string>& user) const {
   const std::scoped_lock lock(state_->lock);
-  RecommendOptions bounded = options;  // No list contains its own item.
+  RecommendOptions bounded = options;  // An item is not in its own list, so at most all other items are listed.
   if (!options.popular_fallback)
     bounded.count = list_length(options.count, std::max<RowIndex>(model().item_ids.used(), 1) - 1);
   return state_->answer_rows(Side::kItems, {items}, bounded, {.query = {.viewer = user}});

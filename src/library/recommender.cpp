@@ -43,7 +43,8 @@ bool had_conditions(const Model& model) {
   return json_string_at(model.config_json, "/output/publish_if/0").has_value();
 }
 
-/// Returns whether `own` is an update of the model at `path`, which has already passed the publication conditions.
+/// Returns whether `own` was made by updating the model at `path`. That model has already passed the publication
+/// conditions.
 bool is_update_of(const Model& own, const std::filesystem::path& path) {
   return own.lineage->digest_at(path) && json_string_at(own.trained_json, "/trained_at") ==
                                              time_of_training(json_object(read_manifest(path), "/trained"));
@@ -62,7 +63,7 @@ Recommender Recommender::open(const std::filesystem::path& model, const ComputeC
 
 Recommender Recommender::open_lazily(const std::filesystem::path& model, const ComputeConfig& compute) {
   const char* const what = "Recommender::open_lazily";
-  // Reading a small model twice from S3 would save little.
+  // Load a remote model completely. Lazy loading would read it twice from S3, and save little if it is small.
   if (storage::is_remote(model))
     return State::make_recommender(open_model(model, what, 2, SeenPart::kPairsAndValues), compute);
   require_model(model, what);

@@ -117,8 +117,8 @@ class SettingSearch::TrialTrainer {
     return options;
   }
 
-  /// Returns the validation score of a trained model. A validation set without warm interactions is scored on its
-  /// largest cold part. Any other set is scored with all items in one list.
+  /// Returns the validation score of a trained model. If every validation pair has a cold user or item, the score is
+  /// that of the largest part from `evaluate_parts`. Otherwise warm and cold items are ranked together.
   double score_of(const TrainResult& trained, const Config& config, const TrainOptions& options,
                   const TrainingFeatures& features) {
     if (!rewrites_rows(config, features)) return trained.final_validation.value().values.front().second;
@@ -213,7 +213,8 @@ SettingSearch::SettingSearch(const Config& given, Engine& engine, const SearchDa
   space_.with_cold_scale = whole_space_.with_cold_scale =
       config.model.objective != "explicit" && is_measured_in_training(&data.validation, data.train, config.data) &&
       has_cold_items(data.validation, data.train.items(), features_);
-  // Trials of an annealed loss are full runs, whose scores differ by less than the noise of a small sample.
+  // With an annealed loss (softmax), every trial is a full run and the scores differ little, so it takes a larger
+  // sample of users to tell them apart.
   if (features_.empty()) keep_some_users(data.validation, loss_named(config.model.loss).is_annealed ? 40'000 : 10'000);
   trainer_ =
       std::make_unique<TrialTrainer>(engine, data.train, data.validation, features_, metric_, budget, std::move(stop));

@@ -68,8 +68,8 @@ void check_missing_times(std::span<const std::int64_t> times, const DataConfig& 
   log.warn(fmt::format("{}: {}; they count as older than all others", name, fact));
 }
 
-/// Warns of ids that look missing or damaged. A file with such ids is rejected, but a data frame has its own markers
-/// for missing values.
+/// Warns of ids that look missing or damaged. A file with such ids is rejected. In-memory data only gets a warning,
+/// because a data frame has its own markers for missing values.
 void warn_of_odd_ids(const IdColumn& ids, const char* noun, bool keeps_words, const std::string& name, const Log& log) {
   const auto count_entries = [&ids] {
     std::vector<EntryIndex> counts(ids.labels.size());
@@ -169,7 +169,7 @@ class Training {
     setup.id_types = {origin.user_id_type, origin.item_id_type};
     setup.source = inspect_data_source(origin.file);
     const Config& config = setup.config;
-    // Keeps the key loaded until the model holds it.
+    // Keeps the encryption key loaded until the model holds it.
     const SharedKey key = AtRestKey::read(config.security.at_rest_key);
     setup.pin_events();
     const Log warnings([&log](LogLevel level, const std::string& line) {
@@ -237,7 +237,7 @@ class Training {
     setup.continue_from(state.model().config_json);
     for (const auto& [store, place] : event_cursors_of(state.model().trained_json))
       setup.config.data.event_position = place.position;
-    // `Recommender::publish` then computes the metrics that its conditions need.
+    // Drop the conditions for now. `Recommender::publish` later computes the metrics that they need.
     setup.config.output.publish_if.clear();
     setup.rules.keep_left_out = false;
     setup.rules.trains_on_validation = config.solver.refit;
@@ -366,7 +366,8 @@ Config find_settings(const Ratings& ratings, const Config& config, const SearchB
 Config implied_by_named_keys(const Config& config) {
   try {
     return as_given(config, config);
-  } catch (const Error&) {  // The named keys are invalid without another key that was set as a field.
+    // The keys in `config.named` are valid only together with a field that the program set directly.
+  } catch (const Error&) {
     return default_config(config.model.objective);
   }
 }

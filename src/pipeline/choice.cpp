@@ -81,7 +81,7 @@ std::vector<std::string> trends_to_try(double days, const Log& log) {
   return {};
 }
 
-/// Adds the repeat settings to `plan` if the model recommends repeats. They weight each user's own item counts.
+/// If the model recommends repeats, adds to `plan` the settings that weight how often a user had each item.
 void plan_own_counts(const Config& config, const ChoiceData& data, tune::Plan& plan, const Log& log) {
   if (!config.model.automatic || !config.model.repeats || config.model.objective != "implicit") return;
   plan.tries_repeat_weight = is_chosen_by_auto(config, "model.repeat_weight");
@@ -252,7 +252,7 @@ tune::Plan plan_for(const Config& config, const ChoiceData& data, const Training
                           is_chosen_by_auto(config, "model.cold_share") && !config.data.has_validation();
   plan_own_counts(config, data, plan, log);
   plan.higher_is_better = metric_of_choice(config).higher_is_better();
-  // model.loss = "auto" takes the better loss, however close.
+  // Without model.auto, only the loss is chosen, and the better one wins even by a tiny margin.
   if (!config.model.automatic) plan.min_standard_errors = 0.0;
   return plan;
 }

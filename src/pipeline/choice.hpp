@@ -26,8 +26,9 @@ struct ChoiceTeam {
   /// Trains on all workers together, and gives each the result that a single process would get. If it is empty, each
   /// worker trains alone.
   std::function<TrainResult(const Dataset&, const TrainOptions&, const std::optional<WarmStart>&)> train{};
-  unsigned local_workers = 1;                 ///< The number of workers that share this machine's memory.
-  const PreparedDirectory* stored = nullptr;  ///< See `LoadedData::stored`.
+  unsigned local_workers = 1;  ///< The number of workers that share this machine's memory.
+  /// The prepared directory from which a worker reads timestamps on demand, or null.
+  const PreparedDirectory* stored = nullptr;
   std::span<const VisitEntry> validation_visits{};
 };
 

@@ -25,8 +25,9 @@ RowRange sample_of_users(const Config& config, const Dataset& data, std::uint64_
   constexpr EntryIndex kFewestEntries = 5'000'000;
   constexpr EntryIndex kLargestSample = 20'000'000;
   constexpr RowIndex kMostUsers = 1'000'000;
-  constexpr std::uint64_t kBytesOfEntry = 48;    // Includes the timestamp and the copies during the split.
-  constexpr std::uint64_t kCopiesOfFactors = 5;  // The best model and a candidate, trained and adjusted.
+  constexpr std::uint64_t kBytesOfEntry = 48;  // Includes the timestamp and the copies during the split.
+  // Covers the best model and a candidate, each before and after its adjustments.
+  constexpr std::uint64_t kCopiesOfFactors = 5;
   const RowLengths users = data.lengths(Side::kUsers);
   const EntryIndex entries =
       config.model.automatic ? std::clamp(users.entries() / 10, kFewestEntries, kLargestSample) : kLargestSample;
@@ -179,7 +180,8 @@ ChoiceData split_sample(const DatedSample& sample, const HeldCounts& cut, const 
   std::vector<std::int64_t> times;
   std::vector<std::int64_t> earlier_times;
   std::vector<data::EarlierTime> earlier_entries;
-  const float largest = all.values.empty() ? 1.0F : std::ranges::max(all.values);  // Outliers stay capped.
+  // An upper bound on the values, so that capped outliers stay capped.
+  const float largest = all.values.empty() ? 1.0F : std::ranges::max(all.values);
   const auto copy = [&all](EntryIndex e, CompressedMatrix& to) {
     to.columns.push_back(all.columns[e]);
     if (!all.values.empty()) to.values.push_back(all.values[e]);

@@ -13,7 +13,8 @@
 
 namespace concerto {
 
-/// The users are the first rows of the full training data, and the items keep their row numbers.
+/// The training sample and the validation set on which candidate settings are compared. The users are the first rows of
+/// the full training data, and the items keep their row numbers.
 struct ChoiceData {
   Dataset train;
   HeldOut validation;

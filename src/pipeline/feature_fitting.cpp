@@ -64,8 +64,8 @@ SideFeatures fit_side(const Model& model, Side side, const LoadedFeatures& loade
 
 bool is_measured_in_training(const SharedHeldOut& held_out, const Dataset& train, const DataConfig& data) {
   if (!held_out.is_there() || (data.item_features.empty() && data.user_features.empty())) return true;
-  // If ids are indices, a cold id has a row too, so check for training interactions. The first chunk of users usually
-  // settles the question.
+  // Look for a held-out pair whose user and item both have training interactions. Having a row is not enough, because a
+  // cold id has one too if ids are indices. The first chunk of users usually contains such a pair.
   const RowLengths users = train.lengths(Side::kUsers);
   const auto is_warm_item = [items = train.lengths(Side::kItems)](RowIndex item) { return items.count(item) > 0; };
   for (RowIndex chunk = 0; held_out.facts().known_entries > 0 && chunk < chunk_count(users.rows); ++chunk) {

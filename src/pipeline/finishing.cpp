@@ -34,7 +34,8 @@ DatedRows training_times(const Config& config, const Dataset& train, const Prepa
                          const data::OwnUsers& own) {
   const ReadingRules rules = reading_rules(config);
   const data::Team& team = own.team;
-  // A job decides by the size of the whole data, as a single process does, so that both produce the same model.
+  // Workers check the memory limit against the size of the whole data, not of their own part. They then use timestamps
+  // exactly if a single process would, and produce the same model.
   const bool are_wanted = rules.is_implicit && rules.wants_times &&
                           can_fit_timestamps(train.entries(), {config.compute.memory_limit_bytes});
   DatedRows dated{{}, nullptr, own};

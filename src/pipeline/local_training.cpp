@@ -23,7 +23,8 @@ namespace {
 TrainedRun train_once(TrainingSetup& setup, LoadedData data, const TrainingHooks& hooks, Engine& engine, const Log& log,
                       const std::stop_token& stop) {
   const bool is_refit = setup.rules.trains_on_validation;
-  const HeldOut* const any_validation = data.validation.whole.get();  // `prepare_data` may set it aside as cold.
+  // Saved first, because `prepare_data` may set aside a validation set in which every pair has a cold user or item.
+  const HeldOut* const any_validation = data.validation.whole.get();
   Dataset& train = data.train;
   setup.prepare_data(data, engine, is_refit ? Log() : log);
   setup.check_times(data);

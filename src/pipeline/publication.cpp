@@ -100,7 +100,7 @@ JudgedCondition evaluate_publish_condition(const Condition& condition, const Tra
                : condition.reference == Condition::Reference::kRecentPopularity ? facts.recent_popularity
                : condition.reference == Condition::Reference::kOwnMostFrequent  ? facts.own_most_frequent
                                                                                 : facts.popularity);
-  if (is_of_previous && previous.comparison.is_waived)  // Only ranking metrics have recent popularity.
+  if (is_of_previous && previous.comparison.is_waived)  // Recent popularity exists only for ranking metrics.
     reference = std::max(value_of(facts.popularity), value_of(facts.recent_popularity));
   if (is_of_previous && !reference) {
     judged.holds = !previous.exists;
@@ -221,7 +221,7 @@ Publication decide_publication(const OutputConfig& output, const TrainedFacts& f
 }
 
 void warn_of_model_problems(const Model& model, const TrainingOutcome& outcome, const Log& log) {
-  // The threshold is above zero, because training converges before vanishing factors reach zero.
+  // Factors below this magnitude count as zero. Training converges before collapsing factors reach exactly zero.
   constexpr float kVanishing = 3e-3F;
   if (const std::optional<MetricValues>& test = outcome.result.final_test) {
     warn_of_unranked_users(*test, log);
@@ -249,8 +249,8 @@ Publication judge_model_in_team(const TrainingSetup& setup, const Model& model, 
   const bool is_first = team.index() == 0;  // The other workers may have no access to the model's path.
   TrainResult& result = outcome.result;
   const bool is_before_refit = !outcome.refit_sizes_json.empty();
-  // If only the refit was terminated, the model from before it is complete. If there is no model at the output path
-  // yet, the conditions judge it like that of a finished run.
+  // If SIGTERM ended only the refit, the model of the first training is complete. Unless a model already exists at the
+  // output path, the publication conditions treat the run as finished.
   if (is_before_refit && !output.publish_if.empty() && !is_model(output.model)) was_terminated = false;
   const bool has_conditions = is_first && !output.publish_if.empty() && !(was_terminated && is_model(output.model));
   if (team.any(result.was_stopped && has_conditions) && outcome.test &&

@@ -28,7 +28,8 @@ enum class PublicationStatus : std::uint8_t {
 
 struct JudgedCondition {
   std::string text;
-  /// The new model's value. If it is compared with the previous model, it covers the users that both models know.
+  /// The new model's value. For a comparison with the previous model, it is measured on the users that both models
+  /// know.
   double value = 0.0;
   std::optional<double> limit;  ///< The threshold, or nothing if there is no value to compare with.
   bool holds = true;
@@ -75,11 +76,14 @@ using CompareWithPrevious = std::function<Comparison(const Log& log)>;
 [[nodiscard]] std::vector<std::string> find_training_problems(const TrainedFacts& facts, const TrainOptions& options,
                                                               double errors = 0.0);
 
-/// Decides whether to publish a model. Each result of `find_training_problems` is logged as a warning. If
-/// output.publish_if has conditions, a result that exceeds the noise rejects the model instead. A condition that refers
-/// to the previous model holds if there is no previous model. If that model is damaged or cannot be evaluated fairly,
-/// the better popularity baseline takes its place. `compare` is called only if a condition needs it. `was_terminated`
-/// says that SIGTERM ended the run.
+/// Decides whether to publish a model. `was_terminated` says that SIGTERM ended the run.
+///
+/// Each problem from `find_training_problems` is logged as a warning. If output.publish_if has conditions, a problem
+/// that is larger than noise rejects the model instead.
+///
+/// A condition that refers to the previous model holds if there is no previous model. If that model is damaged or
+/// cannot be evaluated fairly, the better popularity baseline takes its place. `compare` is called only if a condition
+/// needs it.
 [[nodiscard]] Publication decide_publication(const OutputConfig& output, const TrainedFacts& facts,
                                              const TrainOptions& options, bool was_terminated,
                                              const CompareWithPrevious& compare, const Log& log);

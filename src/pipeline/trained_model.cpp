@@ -42,7 +42,7 @@ Model trained_model(TrainResult& result, const TrainOptions& options, const Data
   model.objective.mean = result.mean;
   model.users = std::move(result.users);
   model.items = std::move(result.items);
-  // The data can have values even if its own were ignored, because time decay stores its weights there.
+  // `train` can have values even if those of the input were ignored, because time decay stores its weights as values.
   model.values_ignored = !train.has_values() || !reading_rules(config.model).use_values;
   model.lowest_value = result.lowest_value;
   model.highest_value = result.highest_value;

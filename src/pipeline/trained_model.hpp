@@ -19,7 +19,7 @@ namespace concerto {
 /// If a model's training values are unknown, its value range is plus or minus this bound, so that nothing is clipped.
 inline constexpr float kUnknownValueBound = 1e30F;
 
-/// The record of the second training of solver.refit.
+/// The history of the refit, the second training run that solver.refit requests.
 struct RefitFacts {
   std::vector<EpochRecord> epochs;
   std::uint64_t train_entries = 0;

@@ -59,7 +59,7 @@ struct TrainingSetup {
   /// checkpoint lacks.
   [[nodiscard]] bool would_undo_update(const std::string& json) const;
 
-  /// Returns the setup of the second training of solver.refit.
+  /// Returns the setup for the refit, the second training run that solver.refit requests.
   [[nodiscard]] TrainingSetup for_refit(std::uint32_t epochs) const;
 
   Config config;

@@ -137,8 +137,8 @@ class Catalog {
   mutable std::optional<PopularItems> popular_;
 };
 
-/// Logs how well the excluded `pairs` match the model, using `name` in the messages. If they have to stand in for the
-/// seen items, warns unless they are the training data.
+/// Logs how well the excluded `pairs` match the model, using `name` in the messages. If the model stores no seen items
+/// and relies on `pairs` instead, warns unless they are its training data.
 void check_excluded(const std::string& name, const HeldOut& pairs, const Model& model, bool include_seen,
                     ThreadPool& pool, const MismatchReporter& log);
 

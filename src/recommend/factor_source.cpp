@@ -23,7 +23,8 @@ std::optional<RowIndex> Candidates::index_of(RowIndex item) const noexcept {
 
 TopKResult Candidates::best(CandidateQuery task) const {
   const CompressedRows exclude = task.exclude;
-  if (size() == exclude.column_count) return rank(task);  // The part has all items, so its indices are the rows.
+  // All items are candidates, so their indices equal their rows.
+  if (size() == exclude.column_count) return rank(task);
   CompressedMatrix places{exclude.rows, size(), {0}, {}, {}};
   for (RowIndex query = 0; query < exclude.rows; ++query) {
     const std::span<const RowIndex> items = exclude.row_columns(query);

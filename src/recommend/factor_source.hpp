@@ -55,7 +55,7 @@ class Candidates {
 /// The subset of the listed items from which a list is chosen.
 struct ItemSubset {
   std::vector<RowIndex> rows;                ///< In ascending order.
-  std::unique_ptr<const Candidates> part{};  ///< A copy of their factors, or null.
+  std::unique_ptr<const Candidates> part{};  ///< A copy of the factors of `rows`, ready to be ranked, or null.
   std::vector<std::uint8_t> is_listed{};     ///< If `part` is null, this marks the subset among all items.
 };
 
@@ -72,10 +72,10 @@ class FactorSource {
   [[nodiscard]] virtual const Model& with_histories() const { return catalog().model(); }
   /// Returns the factors of `rows`, in the same order.
   [[nodiscard]] virtual FactorTable factors(Side side, std::span<const RowIndex> rows) const = 0;
-  /// Visits disjoint parts that together cover all listed items.
+  /// Visits disjoint `Candidates` objects that together cover all listed items.
   virtual void for_each_part(const std::function<void(const Candidates&)>& visit) const = 0;
-  /// Makes a part from listed `items` in ascending order. Its time and memory grow with their number, not with the size
-  /// of the model.
+  /// Makes a `Candidates` object from listed `items` in ascending order. Its time and memory grow with the number of
+  /// `items`, not with the size of the model.
   [[nodiscard]] virtual std::unique_ptr<const Candidates> make_part(std::vector<RowIndex> items,
                                                                     FactorTable factors) const = 0;
   /// Returns all listed items with their unadjusted factors. Only for a model whose item factors were adjusted after

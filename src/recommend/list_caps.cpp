@@ -90,7 +90,8 @@ class ListFiller {
       std::vector<RowIndex> closed = unavailable_items(k);
       if (closed.size() == items() || (catalog_.day_counting() && deeper_[k].top >= items())) continue;
       if (catalog_.day_counting()) {
-        // Scores with own counts depend on what is excluded, so start again with a longer list.
+        // If the user's own item counts are merged in, the scores depend on which items are excluded. So instead of
+        // excluding more items, start again with a longer ranking.
         deepen(k);
         lists_[k] = {lists_[k].missing_factors, {}, {}, lists_[k].offset};
       } else {

@@ -10,7 +10,7 @@
 
 namespace concerto {
 
-/// Thread-safe.
+/// A thread-safe cache that evicts the least recently used values to stay within a number of bytes.
 template <class Key, class Value>
 class LruCache {
  public:

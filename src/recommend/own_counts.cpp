@@ -98,7 +98,8 @@ void merge_own_counts(const RepeatSettings& settings, std::span<const RowIndex> 
     }
   }
 
-  // The first `top` ranked items score at least `least`, so most of the others can be dropped before sorting.
+  // The first `top` items of `ranked` all score at least `least`. Items that score lower cannot make the list, so drop
+  // them before sorting.
   if (top > 0 && top <= std::min<std::size_t>(ranked.size(), kMergedPlaces) && ranked[top - 1] != kNoRow)
     std::erase_if(own, [least = score_of_place(top)](const WeightedItem& one) { return one.weight < least; });
   const auto end = own.begin() + static_cast<std::ptrdiff_t>(std::min<std::size_t>(top, own.size()));

@@ -30,8 +30,8 @@ class Chooser {
     const bool has_priors = plan_.tries_features && try_change("features in training", [this](Candidate& next) {
                               next.config.model.feature_strength = user_config_.model.feature_strength;
                             });
-    // The other losses train without features, which also hurts cold items. The validation set does not show that, so
-    // these losses must win by twice the margin if features helped.
+    // The other losses cannot use features in training, which also hurts cold items. The validation set does not show
+    // that harm, so if features helped, these losses must win by twice the usual margin.
     for (const std::string& loss : std::span(plan_.losses).subspan(1)) {
       if (try_loss(loss, has_priors ? 2.0 : 1.0)) try_trend_and_recency();
     }
@@ -62,7 +62,7 @@ class Chooser {
     return choice.is_chosen;
   }
 
-  /// Tries a trend and recency weighting, unless the best model already has them.
+  /// Tries model.trend and model.recency, each unless the best model already uses it.
   void try_trend_and_recency() {
     if (best_.candidate.config.model.trend.empty()) {
       for (const std::string& trend : plan_.trends)

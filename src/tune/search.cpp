@@ -26,7 +26,7 @@ bool has_priors(const Space& space, const Config& config) {
 
 /// The step sizes of a round. `exponent` is additive, and the others are logarithms of multipliers.
 struct Steps {
-  double regularization;  // Smaller for rating errors, whose minimum is narrower than that of ranking metrics.
+  double regularization;  // Smaller for rating errors, which have a narrower optimum than ranking metrics.
   double weight = std::log(2.5);
   double exponent = 0.2;
   double features = std::log(3.0);
@@ -137,7 +137,7 @@ class Search {
   /// loss always get all epochs, because their early epochs say little about the result.
   [[nodiscard]] std::uint32_t epochs_of(const Point& point, std::uint32_t share) const {
     const SolverConfig& solver = space_.bases[point.solver].solver;
-    // The alternative to SGD also gets all epochs.
+    // A solver that competes with SGD (`point.solver` > 0) also gets all epochs.
     const bool is_judged_whole = solver.kind == "sgd" || point.solver > 0;
     if (loss_named(space_.bases[point.solver].model.loss).is_annealed) return solver.epochs << point.epoch_doublings;
     return is_judged_whole ? solver.epochs : std::max(1U, solver.epochs / share);
@@ -253,8 +253,9 @@ Config Space::at(const Point& point) const {
   if (with_cold_scale) model.cold_scale = round_setting(model.cold_scale * point.cold_scale);
   model.rank <<= point.rank_doublings;
   config.solver.epochs <<= point.epoch_doublings;
-  config.unnamed.clear();    // All settings now have explicit values.
-  model.defaults = "fixed";  // A saved configuration omits the keys that have their fixed defaults.
+  config.unnamed.clear();  // All settings now have explicit values.
+  // A saved configuration omits the keys that equal their fixed defaults, so these defaults must apply.
+  model.defaults = "fixed";
   return config;
 }
 

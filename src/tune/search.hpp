@@ -51,7 +51,7 @@ struct Space {
   /// Returns the searched settings at a point, as pairs such as ("model.rank", "64").
   [[nodiscard]] std::vector<std::pair<std::string, std::string>> settings(const Point& point) const;
   /// Returns the point's coordinate for each searched setting, in the order of `settings()`. The coordinates show which
-  /// settings were changed. The values do not, because they depend on each other.
+  /// settings the search changed. The values from `settings()` cannot show that, because they depend on each other.
   [[nodiscard]] std::vector<double> steps(const Point& point) const;
 };
 

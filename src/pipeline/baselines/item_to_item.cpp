@@ -15,7 +15,7 @@
 namespace concerto {
 namespace {
 
-/// This value works well on data with a thousand to a hundred thousand items.
+/// The L2 penalty of EASE. This value works well on data with a thousand to a hundred thousand items.
 constexpr float kEasePenalty = 500.0F;
 constexpr RowIndex kMaxEaseItems = 30'000;
 constexpr std::size_t kNearest = 200;

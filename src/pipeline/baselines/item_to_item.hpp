@@ -55,7 +55,7 @@ class ItemToItem {
 /// Returns "EASE" or "cosine".
 [[nodiscard]] std::string name_of(ItemToItem::Kind kind);
 
-/// Throws Error{kBadInput}, located at `where`, unless there is a ranking metric.
+/// Throws Error{kBadInput} unless there is a ranking metric, with `where` as the location of the error.
 void require_ranking(const std::vector<Metric>& metrics, const std::string& where);
 
 /// Trains the baseline, logs which variant it uses, and evaluates it on `held_out` with the ranking metrics among

@@ -98,7 +98,8 @@ RawRatings read_other_lists(const std::filesystem::path& path, FileRules rules, 
     });
     if (named != found.ignored.end()) options.columns.value = *named;
   };
-  // Each match overrides the earlier ones. A column of predictions takes precedence over a column of true ratings.
+  // Choose the value column by its name. A later `take_column` that finds a column overrides the earlier ones. A column
+  // of predictions takes precedence over a column of true ratings.
   const std::string value = data::name_key(found.columns.value);
   if (value.empty()) {
     take_column(kDistanceWords, false);

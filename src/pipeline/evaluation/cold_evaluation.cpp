@@ -45,7 +45,8 @@ void clear_factors(FactorTable& table, bool keeps_biases) {
 
 class PartEvaluator {
  public:
-  /// The part consists of the test interactions with `items`, either of the cold users or of the warm users.
+  /// Evaluates the test interactions with `items`. Only those of cold users count if `has_cold_users` is true, and only
+  /// those of warm users otherwise.
   PartEvaluator(const Model& model, const EvaluationTask& task, std::vector<RowIndex> items, bool has_cold_users,
                 Backend& backend, ThreadPool& pool)
       : model_(model), task_(task), items_(std::move(items)), backend_(backend), pool_(pool) {
@@ -252,7 +253,7 @@ bool do_features_help(const PartMetrics& part) {
   if (!part.without_features || part.interactions < kEnoughToTell) return true;
   const double without = part.without_features->at(name);
   if (!parse_metric(name).higher_is_better()) return value < 0.9995 * without;
-  // The baseline of cold items is a random order, which is noisier.
+  // For cold items, the baseline without features is a random order. Its score is noisy, so require a margin.
   const double margin = part.name == "cold_items" ? 0.25 : 0.0;
   return value >= without + margin * std::min(without, 1.0 - without);
 }

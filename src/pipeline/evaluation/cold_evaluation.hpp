@@ -14,9 +14,9 @@ namespace concerto {
 [[nodiscard]] std::vector<PartMetrics> evaluate_parts(const Model& model, const EvaluationTask& task, Backend& backend,
                                                       ThreadPool& pool);
 
-/// Returns whether the first metric of a cold part beats the baseline without features. Rating errors and the rankings
-/// of cold items must beat it by a margin, and for the rankings of cold users a tie is enough. Also returns true if the
-/// part has too few interactions to tell, or no such baseline.
+/// Returns whether the model beats the baseline without features on the first metric of `part`, the cold users or cold
+/// items of a test set. Rating errors and the rankings of cold items must win by a margin. For the rankings of cold
+/// users, a tie is enough. Also returns true if `part` has too few interactions to tell, or no such baseline.
 [[nodiscard]] bool do_features_help(const PartMetrics& part);
 
 /// Evaluates visits, which are the interactions of users who first appear in a held-out set. Folds in the first items

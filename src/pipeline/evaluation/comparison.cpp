@@ -24,7 +24,7 @@ namespace {
 
 /// The fraction of the previous training set that should still be present. Data loses a few interactions between runs.
 constexpr double kMinTrainingOverlap = 0.9;
-/// A smaller fraction of new users changes a mean by less than its noise.
+/// If new users are less than this fraction of the test users, they change a mean metric by less than its noise.
 constexpr double kNegligibleNewUserShare = 0.01;
 
 /// Splits this worker's users into groups. All workers get the same number of groups, so the last ones may be empty.
@@ -152,7 +152,7 @@ class PreviousModelEvaluator {
   bool ranks_;
   HeldOutFacts test_;
   BatchEvaluator measures_;
-  HeldOutFacts facts_;  ///< The counts of the test set, as the previous model sees it.
+  HeldOutFacts facts_;  ///< The sizes of the test set, as the previous model sees it.
   Overlap trained_;     ///< The overlap between the training sets of the run and of the previous model.
   Overlap tested_;      ///< The overlap between the test set and the previous model's training set.
 };
@@ -235,7 +235,8 @@ Comparison compare_with_previous(const std::filesystem::path& path, const Model&
   for (Metric& metric : metrics) metric.includes_seen = false;
   const ComparisonInputs fair{seen.view(), test, metrics, run.clips, run.backend, run.pool, run.own};
   Comparison comparison = compare_models(old, name, model, fair, log);
-  // Lookups find the first value of a name, so rankings without the new users take precedence over these values.
+  // Append the new model's metrics on all test users. A lookup returns the first value with a given name, so ranking
+  // metrics that were already computed without the new users take precedence.
   std::ranges::copy(
       measure_model(model, test, seen.view(), metrics, run.clips, run.backend, run.own).values,
       std::back_inserter((comparison.current ? *comparison.current : comparison.current.emplace()).values));

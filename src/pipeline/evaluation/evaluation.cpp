@@ -270,7 +270,8 @@ Baselines evaluate_baselines(const Model& model, const EvaluationTask& task, con
   const std::span<const RowIndex> order = model.item_ids.rank_order();
   std::vector<Metric> metrics = task.metrics;
   if (!model.objective.is_implicit() && !task.own.team.any(!task.trained->values.empty())) {
-    std::erase_if(metrics, [](const Metric& metric) { return !metric.is_ranking(); });  // Item means need the ratings.
+    // The baseline for rating metrics predicts item means, which need the training ratings.
+    std::erase_if(metrics, [](const Metric& metric) { return !metric.is_ranking(); });
   }
   const CompressedRows hidden = task.excluded ? task.excluded->rows : *task.trained;
   Baselines baselines;
@@ -293,7 +294,8 @@ EvaluationResult evaluate_model(const Model& model, const EvaluationTask& task, 
   if (!stored.seen || !was_updated(stored) || scores_repeats) return evaluate_unfiltered(model, task, engine, log);
   HeldOut rest = task.test;
   const CompressedMatrix taken = take_trained_pairs(rest, model, stored);
-  // If no other pairs remain, the caller is evaluating the fit to the training data, and gets a warning that says so.
+  // If the model was trained on all test pairs, the caller is evaluating the fit to the training data. Keep the pairs
+  // then. `evaluate_unfiltered` warns of this.
   if (taken.columns.empty() || rest.known.columns.empty()) return evaluate_unfiltered(model, task, engine, log);
   log.report_mismatch(
       fmt::format("{}: {} of the {} interactions are not evaluated, because the model was trained or updated with them",

@@ -47,9 +47,11 @@ struct EvaluationTask {
   const Model* stored = nullptr;            ///< The model before users were folded in, for its ids and seen items.
   std::optional<SharedRows> excluded{};     ///< The pairs that rankings exclude, if they differ from `trained`.
   const RawRatings* other_lists = nullptr;  ///< Another system's recommendations, as a further baseline.
-  /// In a job, the matrices hold only these users. Only the popularity baselines and `evaluate_parts` support that.
+  /// In a distributed job, the matrices hold only these users of this worker. Only the popularity baselines and
+  /// `evaluate_parts` support such partial matrices.
   data::OwnUsers own{};
-  /// If this is set, it is called after the checks, and replaces the usual rankings. See list_evaluation.hpp.
+  /// An optional function that computes the metrics in place of the usual rankings. It is called after the test set has
+  /// been checked. See list_evaluation.hpp.
   std::function<EvaluationResult(const EvaluationTask&, const CompressedRows& hidden)> measure{};
   const RawRatings* lines = nullptr;  ///< The raw test set. Its timestamps show whether the model was trained on it.
 

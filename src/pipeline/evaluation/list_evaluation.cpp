@@ -65,8 +65,8 @@ EvaluationResult measure_lists(const EvaluationTask& task, const CompressedRows&
                                const ListQuery& query, ListInputs inputs, ThreadPool& pool, const Log& log) {
   const Catalog& catalog = source.catalog();
   RankingSums sums(task.metrics, catalog.ids(Side::kItems).size());
-  // Discarded, because the resolver logs the same warnings later. Errors must be thrown before the baselines use the
-  // filter.
+  // Check the filter now, so that an invalid one throws before the baselines use it. The warnings are discarded,
+  // because the `ListResolver` logs the same ones later.
   std::vector<std::string> checked;
   if (query.where) catalog.check_filter(*query.where, checked);
   std::vector<PopularLists> baselines = popular_baselines(catalog, task, query, inputs, sums);

@@ -101,7 +101,7 @@ void BatchEvaluator::add(FactorTable users, const HeldOut& part, const Compresse
   scorer.users = &store.buffer();
   scorer.host_users = &store.factors();
   sums_.measure_ratings(scorer, part);
-  // Global row numbers determine the sample. They do not index `host_users`.
+  // The global row numbers only determine which users are sampled. They do not index `host_users`.
   scorer.user_numbers = LocalRows(std::move(rows));
   if (merger_) {
     scorer.top_k = [&, &merger = *merger_](const TopKQuery& query) {

@@ -25,8 +25,8 @@ class ColdBlend {
  public:
   ColdBlend(const Model& model, std::vector<RareItem> rare);
 
-  /// Returns the weight of each item's cold factors at `scale`. Cold factors may only raise an item, so their weight is
-  /// 0 if the trained factors reach equally high scores.
+  /// Returns the weight of each item's cold (feature-based) factors when they are multiplied by `scale`. Blending must
+  /// not lower an item's scores, so the weight is 0 if its trained factors reach equally high scores.
   [[nodiscard]] std::vector<float> weights_at(float scale) const;
 
   std::vector<RareItem> items;
@@ -45,12 +45,15 @@ class ColdExposure {
   ColdExposure(const Model& model, std::vector<RareItem> rare, const std::function<bool(RowIndex)>& is_trained,
                const CompressedRows& seen, const data::OwnUsers& own = {});
 
-  /// Returns whether the model has so few items that a share of a list means little.
+  /// Returns whether the model has so few items that a top-N list holds most of them. The fraction of list positions
+  /// that new items fill then means little.
   [[nodiscard]] static bool lists_have_most_items(const Model& model);
 
-  /// Returns the fraction of all list positions that the counted items gain through their cold factors at `scale`.
+  /// Returns the fraction of all list positions that the items with `RareItem::is_counted` gain through their cold
+  /// factors, if these factors are multiplied by `scale`.
   [[nodiscard]] double share_at(float scale) const;
-  /// Returns the largest scale up to `limit` at which `share_at` is at most `share`, but at least `limit` / 1000.
+  /// Returns the largest scale up to `limit` at which `share_at` is at most `share`. The result is at least `limit` /
+  /// 1000.
   [[nodiscard]] float largest_scale(double share, float limit) const;
 
  private:
@@ -60,7 +63,7 @@ class ColdExposure {
     float cold;
   };
   struct SampledUser {
-    std::vector<float> best_others;  ///< The best scores of the other items, in descending order.
+    std::vector<float> best_others;  ///< The best scores of the items that are not rare, in descending order.
     std::vector<RareScore> rare;
   };
 

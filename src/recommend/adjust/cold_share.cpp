@@ -23,9 +23,10 @@ namespace concerto {
 namespace {
 
 /// The norm toward which cold items are pulled, as a multiple of the average norm of the warm items. Unless the user
-/// sets a share, calibration only scales them down from there.
+/// sets model.cold_share, calibration can only shrink the cold factors from this norm.
 constexpr double kMaxColdNormRatio = 1.35;
-/// The minimum estimated share, so that new items get a chance even in a catalog that seems never to change.
+/// The lower bound on the estimated fraction of list positions that new items should fill. It gives them a chance even
+/// in a catalog that seems never to change.
 constexpr double kLeastColdShare = 0.01;
 
 /// Returns how well the features distinguish items. It is 1 if there are many features and no two items have the same
@@ -137,7 +138,7 @@ void record_new_items(Model& model, std::span<const RowIndex> items) {
   mutable_adjustments(model).new_items = std::move(all);
 }
 
-/// Returns the scale of the cold factors at which new items get their share of the lists.
+/// Returns the multiplier of the cold item factors at which new items fill the target fraction of list positions.
 float scale_for_share(Model& model, const Config& config, const DatedRows& data, const Log& log) {
   constexpr float kLargestScale = 16.0F;
   const std::vector<RowIndex>& cold = model.features_of(Side::kItems).cold_rows;
@@ -152,7 +153,7 @@ float scale_for_share(Model& model, const Config& config, const DatedRows& data,
   if (!given && ColdExposure::lists_have_most_items(model)) return 1.0F;
 
   std::vector<RareItem> rare = rare_items(model);
-  // Rare items stand in for future cold ones.
+  // If there are no cold items yet, calibrate on the items with few interactions instead.
   for (RareItem& item : rare) item.is_counted = item.is_counted || cold.empty();
   const CompressedRows& by_user = data.by_user.rows;
   const auto is_trained = [&](RowIndex user) { return by_user.count(data.own.numbers.local(user)) > 0; };
@@ -220,10 +221,11 @@ void limit_added_items(Model& model, const Model& before) {
         model, std::move(cold), [&model](RowIndex user) { return is_warm(model, Side::kUsers, user); },
         model.seen && !recommends_repeats(model) ? model.seen->trained.rows : CompressedRows());
   };
-  // The share applies before model.cold_scale multiplies the factors.
+  // The target share of list positions holds before model.cold_scale multiplies the factors.
   const auto given = static_cast<float>(json_number(model.config_json, "/model/cold_scale").value_or(1.0));
   const float usual = given * exposure_of(std::move(all_scaled)).largest_scale(*share, 1.0F / given);
-  // The earlier cold items may already fill the share, so each call may use a part of a small reserve beyond it.
+  // The earlier cold items may already fill the target share of list positions. So the total may grow toward
+  // `kWithReserve` times that share, and each call may use `kPartOfReserve` of the remaining room.
   constexpr double kWithReserve = 1.25;
   constexpr double kPartOfReserve = 0.25;
   const ColdExposure exposure = exposure_of(std::move(added_scaled));

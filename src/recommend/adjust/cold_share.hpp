@@ -20,7 +20,7 @@ void calibrate_cold_items(Model& model, const Config& config, const DatedRows& d
 void blend_rare_items(Model& model);
 
 /// Scales down the cold items that are new or changed compared with `before`, until all cold items together fill little
-/// more than the model's share of the lists. The other items keep their scores.
+/// more than the model's target fraction of list positions. The other items keep their scores.
 void limit_added_items(Model& model, const Model& before);
 
 }  // namespace concerto

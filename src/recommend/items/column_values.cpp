@@ -68,8 +68,8 @@ char level_mark_of(const Vocabulary& texts) {
 }
 
 /// Returns whether `separator` separates several paths, as in "Home > Lights, Sale", instead of being part of a name,
-/// as in "Food, Drink > Tea". It does if the text after it begins like some cell, or if the path before it is also a
-/// whole cell.
+/// as in "Food, Drink > Tea". It counts as separating paths if the text after it starts with the first level of some
+/// cell, or if the path before it also occurs as a whole cell.
 bool separates_paths(const Vocabulary& texts, char separator, char mark) {
   Vocabulary roots;
   Vocabulary paths;
@@ -249,7 +249,7 @@ bool ColumnValues::find_cells(const std::string& value, const auto& visit) const
 }
 
 std::string ColumnValues::suggestion_for(const std::string& value) const {
-  constexpr std::size_t kMostCompared = 10'000;  // A server must not spend long on this.
+  constexpr std::size_t kMostCompared = 10'000;  // Bounds the time that a server spends on a spelling suggestion.
   const std::string key = path_key(levels_of(value, syntax_.level_mark));
   std::vector<std::string_view> candidates;
   for (std::uint32_t k = 0; k < keys_.size() && candidates.size() < kMostCompared; ++k) {

@@ -32,8 +32,8 @@ class ColumnValues {
 
   /// Returns the distinct elements and levels, each in its first spelling.
   [[nodiscard]] const Vocabulary& names() const noexcept { return names_; }
-  /// Returns, for each row, the groups that a cap counts. These are its elements and whole paths. A row with several of
-  /// them omits the ancestors of its other paths, and any element that every nonempty row has.
+  /// Returns, for each row, the values that count toward a cap: its list elements and its whole category paths. If a
+  /// row has several, two kinds are omitted: ancestors of its other paths, and values that every nonempty row has.
   [[nodiscard]] CompressedRows groups() const noexcept { return groups_.view(); }
 
   // The next two functions throw Error{kBadInput} for a bound that cannot be compared with the column.

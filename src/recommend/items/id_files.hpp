@@ -18,11 +18,12 @@ class IdFiles {
   /// command's `interaction_files`, in which empty names are ignored. `model` and `log` must outlive the object.
   IdFiles(const Model& model, DataConfig layout, std::vector<std::string> interaction_files, const Log& log);
 
-  /// Reads a list and logs how it was read. `has_sibling` says that the command has another list of the same side.
+  /// Reads a file of user or item ids, and logs how it was read. `has_sibling` says that the command has another file
+  /// with the same kind of ids.
   [[nodiscard]] IdList read(const std::string& file, Side side, bool has_sibling = false, bool must_be_certain = false);
 
-  /// Returns the files to pass to `file_rules`, of which at least one must match the input file options. The result is
-  /// empty if the lists read so far had all the columns that these options name.
+  /// Returns the interaction files to pass to `file_rules`, which requires that one of them matches the input file
+  /// options. Returns none if the id lists read so far had all the columns that these options name.
   [[nodiscard]] std::vector<std::string> files_to_check() const;
 
  private:

@@ -16,7 +16,7 @@
 
 namespace concerto {
 
-/// The table has its own row numbers, so it can serve several models. Thread-safe.
+/// The titles and attributes of items. The table has its own row numbers, so it can serve several models. Thread-safe.
 class ItemTable {
  public:
   /// Reads the table from `path`. The model helps to find the column of ids. Throws Error{kBadInput} for an invalid

@@ -11,8 +11,8 @@
 
 namespace concerto {
 
-/// Throws Error{kBadInput}, naming `option`, if the model has no interaction counts of its items. Imported models and
-/// those older than format 3 lack them.
+/// Throws Error{kBadInput} if the model has no interaction counts of its items, with `option` as the location of the
+/// error. Imported models and those older than format 3 lack the counts.
 void require_item_counts(const Model& model, const std::string& option);
 
 class PopularItems {

@@ -23,14 +23,16 @@ void convert_to_percentiles(const FactorSource& source, std::span<const ListRequ
   const FactorTable users = gather_subject_factors(source, Side::kUsers, requests).factors;
   const std::vector<RowIndex> all = model.item_ids.used_rows();
   pool.parallel_for(lists.size(), 1, [&](std::size_t begin, std::size_t end, unsigned /*worker*/) {
-    std::vector<float> listed;               // The scores of the list, in ascending order.
-    std::vector<std::uint64_t> first_above;  // Counts the items by the first of these scores that exceeds theirs.
+    std::vector<float> listed;  // The scores of the list, in ascending order.
+    // Element k counts the items for which `listed[k]` is the lowest score above theirs.
+    std::vector<std::uint64_t> first_above;
     for (std::size_t i = begin; i < end; ++i) {
       if (lists[i].missing_factors != MissingFactors::kNone) continue;
       const std::span<const float> user = users.row(static_cast<RowIndex>(i));
       const std::size_t count = lists[i].items.size();
       lists[i].offset = 0.0;
-      // With own counts, items outside the list have no comparable score, so use list positions.
+      // If the user's own item counts are merged into the scores, items outside the list have no comparable score.
+      // Derive the percentiles from the list positions instead.
       if (source.catalog().day_counting()) {
         for (std::size_t place = 0; place < count; ++place)
           lists[i].scores[place] =

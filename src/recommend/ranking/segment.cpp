@@ -13,8 +13,8 @@
 namespace concerto {
 namespace {
 
-/// Building the quantized index costs about as much as it saves in this many queries. The blocks of a running job may
-/// be replaced before they get that many.
+/// The quantized index is built after this many queries, in which it would have saved about its cost. Building it at
+/// once could be wasted, because the item blocks served from a running job may be replaced sooner.
 constexpr std::uint64_t kQueriesBeforeIndexing = 32;
 
 /// A sample of users with their exact lists.
@@ -75,7 +75,8 @@ Segment::Segment(std::vector<RowIndex> items, const FactorTable* factors, const 
 
 std::uint64_t Segment::bytes(const TableShape& shape) noexcept {
   constexpr std::uint64_t kBesideARow = 40;
-  return FactorTable::bytes(shape) * 49 / 32 + shape.rows * kBesideARow;  // Each of two indexes adds 17/64.
+  // 49/32 covers the factors and two quantized indexes, each 17/64 of their size.
+  return FactorTable::bytes(shape) * 49 / 32 + shape.rows * kBesideARow;
 }
 
 std::shared_ptr<const RankingIndex> Segment::make_index(bool cosine, ThreadPool* pool) const {
@@ -135,7 +136,8 @@ double Segment::calibrate_approximation(const FactorSource& source, double overl
   float low = -0.25F;
   float high = RankingIndex::kExact;
   while (high - low > 0.004F) {
-    margin_ = std::min(low + 0.25F, (low + high) / 2.0F);  // Wide margins are slow to try.
+    // Bisect in steps of at most 0.25, because a large margin makes the search slow.
+    margin_ = std::min(low + 0.25F, (low + high) / 2.0F);
     (sample.overlap(2.0) >= overlap ? high : low) = margin_;
   }
   margin_ = high;

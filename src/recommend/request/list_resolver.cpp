@@ -58,7 +58,8 @@ const ResolvedList& ListResolver::resolve(const ListQuery& query) {
 ListRequest ListResolver::request_for(const ListQuery& query, RowIndex row, std::string id) {
   const ResolvedList& list = resolve(query, row, std::move(id));
   ListRequest request = list.request;
-  if (list.id.empty() && list.excluded.empty() && request.folded == nullptr) {  // Most requests need no stored data.
+  // Most requests do not point into `list`, so it can be freed.
+  if (list.id.empty() && list.excluded.empty() && request.folded == nullptr) {
     request.id = {};
     lists_.pop_back();
   }
@@ -210,7 +211,8 @@ void ListResolver::add_recent(const ListQuery& query, const LiveUser& live, Reso
   std::vector<RowIndex> disliked;
   std::ranges::set_difference(items_of(model.seen->untrained, model.user_ids, row, request.id),
                               list.recent.unhidden_items, std::back_inserter(disliked));
-  // With repeats, this only lifts the stored dislikes. Those that still hold are excluded again below.
+  // For a model that recommends repeats, `include_seen` only stops excluding the stored dislikes. The dislikes that
+  // were not canceled are excluded again below.
   request.include_seen = true;
   if (disliked.empty()) return;
   std::ranges::copy(request.exclude, std::back_inserter(disliked));

@@ -32,9 +32,10 @@ struct LiveUser {
 using SharedItems = std::shared_ptr<const std::vector<RowIndex>>;
 
 struct LiveUsers {
-  std::set<std::string> erased;           ///< The users whose data in the model must be ignored.
-  std::map<std::string, LiveUser> users;  ///< Keyed by the id of a query, which is an item for an audience query.
-  const EventValues* values = nullptr;    ///< Converts events to the model's values. Set if `users` is not empty.
+  std::set<std::string> erased;  ///< The users whose data in the model must be ignored.
+  /// Keyed by the query's id, which is an item id if the query asks for an item's best users.
+  std::map<std::string, LiveUser> users;
+  const EventValues* values = nullptr;  ///< Converts events to the model's values. Set if `users` is not empty.
   /// A cached version of `hidden_items_of`, so that a list stays cheap however many events its user has.
   std::function<SharedItems(const std::shared_ptr<const OlderEvents>&)> hidden_by;
 

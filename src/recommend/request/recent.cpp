@@ -44,7 +44,7 @@ void record_recent_items(const Catalog& catalog, std::span<const RecentEntry> en
   if (const auto& days = catalog.day_counting()) blend.user.counts = count_days(std::move(dated), *days);
 }
 
-/// Fills in everything in `blend` except the factors and their weights.
+/// Merges the recent `entries` by item, and fills in everything in `blend` except the factors and their weights.
 void merge_recent(const Catalog& catalog, std::vector<RecentEntry> entries, RecentUser& blend) {
   constexpr std::size_t kMostRecentItems = 100;
   FoldedUser& user = blend.user;

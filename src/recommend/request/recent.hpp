@@ -19,7 +19,7 @@ struct RecentEntry {
   std::optional<float> value{};
   double seconds = kNow;  ///< Interactions without a timestamp are the newest, in their given order.
   bool may_hide = true;
-  bool is_learned = false;  ///< Whether the model has already counted it, so that it is only folded in.
+  bool is_learned = false;  ///< Whether the model has already learned this interaction, so that it is only folded in.
   bool is_folded = true;    ///< Whether it is folded in. Otherwise it only counts as seen.
 };
 

@@ -25,7 +25,8 @@ namespace concerto {
 
 namespace {
 
-/// In an update, pre-orders with future timestamps can be a large part of the interactions.
+/// Limits how many interactions of an update may be treated as late outliers. The fraction is high, because pre-orders
+/// with future timestamps can be a large part of an update.
 constexpr data::LateLineLimits kLateInUpdate{0.25, 4};
 
 /// Returns the longest gap between interactions, in seconds, that is still normal for this log.
@@ -34,15 +35,16 @@ double usual_pause(const data::LogEnd& log) {
   return std::max(1.0, 10.0 * weeks_of_hundred) * data::kWeekInSeconds;
 }
 
-/// Returns the end of the new timestamps, ignoring backfills of earlier days and those after `until`.
+/// Returns the time at which the new interactions end. Ignores timestamps that are more than a day before the end of
+/// `log` (backfills) or after `until`.
 data::LogEnd end_of_new_interactions(const data::LogEnd& log, std::vector<double> seconds, double until) {
   std::erase_if(seconds, [&](double time) { return time < log.seconds - data::kDayInSeconds || time > until; });
   return data::HourlyCounts(seconds).end(kLateInUpdate);
 }
 
-/// Returns whether new interactions that end at `added`, long after the log, are ordinary activity after a pause.
-/// Pre-orders differ in that they are too few, have few users or items, or come with more interactions from before the
-/// pause.
+/// Returns whether new interactions that end at `added`, long after the end of `log`, are ordinary activity after a
+/// pause rather than pre-orders. They count as pre-orders if they are too few, have few users or items, or come with
+/// more interactions from before the pause.
 bool resumes_log(const data::LogEnd& log, const data::LogEnd& added, const RawRatings& lines,
                  std::vector<double> seconds) {
   constexpr std::uint64_t kEnoughLines = 10;
@@ -65,7 +67,8 @@ bool resumes_log(const data::LogEnd& log, const data::LogEnd& added, const RawRa
   return is_as_busy || 2 * after_pause > std::ssize(seconds);
 }
 
-/// Returns the end of a log after new interactions, and counts the consecutive updates that lay far after it.
+/// Returns the end of the interaction log after an update. `doubts` is the previous value of `UpdateEnd::far_updates`,
+/// and the result has the new one.
 UpdateEnd advance_log_end(const data::LogEnd& log, unsigned doubts, const RawRatings& lines,
                           const std::vector<double>& seconds) {
   constexpr unsigned kMostDoubts = 2;
@@ -170,7 +173,8 @@ UpdateEnd end_after_update(const Model& old, const UpdateData& data, const Log& 
       result.far_updates > doubts
           ? ", or ignore this if the log has paused, because the third such update in a row moves its end"
           : ""));
-  // The late interactions get the latest ordinary timestamp of the update. If there is none, they all get the same one.
+  // Interactions after `end` get the update's latest timestamp that is not after `end`. If there is none, they all get
+  // its latest timestamp.
   std::size_t latest = 0;
   const auto place = [&](std::size_t k) { return std::pair(seconds[k] <= end, seconds[k]); };
   for (std::size_t k = 0; k < seconds.size(); ++k) {

@@ -14,13 +14,14 @@ inline constexpr double kLargestAgingGap = 20.0;
 
 struct UpdateEnd {
   data::LogEnd end;
-  unsigned far_updates = 0;  ///< The number of consecutive updates that lay far after the end but did not move it.
+  /// The number of consecutive updates whose timestamps were far after `end` and did not advance it.
+  unsigned far_updates = 0;
   /// If some new interactions lie after `end`, a copy with their timestamps capped.
   std::optional<RawRatings> capped{};
 };
 
-/// Returns the end of the log after an update. New interactions advance it, unless they are a few outliers far after
-/// it. Warns of such outliers.
+/// Returns the time at which the interaction log ends after an update. New interactions advance that time, unless they
+/// are a few outliers in the far future. Warns of such outliers.
 [[nodiscard]] UpdateEnd end_after_update(const Model& old, const UpdateData& data, const Log& log);
 
 /// The earlier and the added weights are each relative to their own newest timestamp. Multiplying them by

@@ -24,8 +24,8 @@
 namespace concerto {
 namespace {
 
-/// Converts numeric ids to strings if a stored id has leading zeros. A server accepts "007" while a version with string
-/// ids is current, and that id is distinct from 7.
+/// Converts the model's numeric ids to strings if the id of a stored event has leading zeros. A server accepts "007"
+/// while it serves a model version with string ids, and that id is distinct from 7.
 void keep_leading_zeros(IdMap& known, const IdColumn& stored) {
   if (known.kind() == IdKind::kLabel || std::ranges::none_of(stored.labels, has_leading_zero)) return;
   std::vector<EntryIndex> uses{0};
@@ -38,7 +38,7 @@ void keep_leading_zeros(IdMap& known, const IdColumn& stored) {
 /// events if the model's times are not real dates (its log ends over ten years from now). Otherwise it applies to
 /// events so late that time decay would erase everything else.
 void clamp_event_times(const Model& model, RawRatings& events, const std::string& name, const Log& log) {
-  // Smaller values would be mistaken for another unit.
+  // Smaller timestamps would be mistaken for another unit of time.
   constexpr std::int64_t kEarliest = 100'000'000 * data::kTicksPerSecond;
   for (std::int64_t& time : events.times) time = std::max(time, kEarliest);
   const double end = model.reference_time.value_or(end_of_log(model).seconds);

@@ -33,7 +33,7 @@ struct TouchedEntries {
   CompressedRows source;  ///< All interactions, by user.
   CompressedMatrix held{};
   std::optional<AbsentSums> absent{};
-  mutable std::unique_ptr<Buffer> loaded{};  ///< `held` in the backend. It is loaded on first use.
+  mutable std::unique_ptr<Buffer> loaded{};  ///< A copy of `held` in the backend, made on first use.
 
   [[nodiscard]] EntryIndex count(RowIndex k) const { return held.view().count(k) + (absent ? absent->counts[k] : 0); }
 };
@@ -43,8 +43,8 @@ struct TouchedRows {
   RowIndex new_rows = 0;
   /// The rare items that are solved along with their users, but whose new factors are discarded (see `UpdatePlan`).
   std::vector<RowIndex> temporary_rows;
-  /// First all interactions. If the rows are shifted (see `UpdatedSide::shift`), a second element has only the earlier
-  /// ones.
+  /// Element 0 has all interactions of the rows. If the rows are shifted (see `UpdatedSide::shift`), element 1 has only
+  /// those from before the update.
   std::vector<TouchedEntries> entries;
   std::optional<FactorTable> priors;
   bool stopped_early = false;  ///< Whether training stopped short of the rows' exact solutions, as SGD does.
@@ -167,7 +167,7 @@ void read_users(const Model& old, Backend& backend, const RowSolver& solver, std
                                     [&](RowIndex user) { return users.place_of(user); });
     if (!users.places.empty()) entries.absent.emplace();
   }
-  // Each batch makes a pass over all sums, so it should not be much smaller than they are.
+  // Each batch of users makes a pass over all `AbsentSums`, so a batch should not be much smaller than these sums.
   const std::uint64_t batch_bytes = std::max(std::uint64_t{8} << 20U, users.places.empty() ? 0 : sum_bytes / 2);
   for (const RowRange rows : cut_batches(old.users.rows(), old.users.stride() * sizeof(float), batch_bytes)) {
     FactorTable batch = trained_users(old, rows);
@@ -261,8 +261,9 @@ class UpdatedSide {
   }
   void solve(RowSweep& sweep, RowRange rows, Effort effort) { solve(sweep, rows, effort, touched_.entries.front()); }
 
-  /// Shifts each row by the change that the new interactions cause in its exact solution. This preserves what that
-  /// solution lacks: the early stopping by which SGD avoids overfitting, or a prior that the model has not stored.
+  /// Adds to each row the difference between its exact solutions with and without the new interactions. Unlike
+  /// replacing the row by its exact solution, this keeps the effect of SGD's early stopping, which avoids overfitting,
+  /// and of a prior that the model has not stored.
   void shift(RowSweep& sweep, RowRange rows) {
     const TouchedEntries& all = touched_.entries.front();
     const TouchedEntries& before = touched_.entries.back();
@@ -305,7 +306,7 @@ class UpdatedSide {
   HeldRows held_;
   RowIndex cold_rows_;
   FactorTable gathered_;
-  std::unique_ptr<Buffer> whole_;  ///< The held rows, as a buffer of the backend.
+  std::unique_ptr<Buffer> whole_;  ///< The rows that are in memory, as a buffer of the backend.
   std::unique_ptr<Buffer> target_;
 };
 
@@ -321,7 +322,7 @@ std::array<ChangedRows, 2> compute_touched_rows(const Model& old, const UpdateMa
   const UpdatePlan plan = make_row_solver(options)->update_plan();
   TouchedRows of_users = touched_rows(old, data, Side::kUsers, options.solver, 0);
   TouchedRows of_items = touched_rows(old, data, Side::kItems, options.solver, plan.rare_item_entries);
-  // A shift must be applied only once.
+  // Shifting (see `UpdatedSide::shift`) adds a correction to each row, so it must run for only one epoch.
   options.epochs = of_users.is_shifted() || of_items.is_shifted() ? 1 : plan.epochs;
   const std::unique_ptr<RowSolver> solver = make_row_solver(options);
   for (TouchedEntries& entries : of_users.entries)

@@ -185,7 +185,7 @@ CompressedMatrix merge_update_interactions(const CompressedRows& before, const C
       } else if (has_values) {
         const float earlier = all.values.back();
         const float value = aging.added_decay * added.value(e);
-        // If values are ignored, these are time-decay weights, and the newer interaction has the larger one.
+        // If the model ignores input values, `value` and `earlier` are time-decay weights, and the newer one is larger.
         all.values.back() = mark(rules.use_values ? value + (adds_up ? earlier : 0.0F) : std::max(value, earlier),
                                  EventWeights::is_shown(earlier) && EventWeights::is_shown(added.value(e)));
       }
@@ -358,7 +358,7 @@ Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, 
 Model learn_interactions(const Model& old, const UpdateData& given, const std::string& digest, ThreadPool& pool,
                          const Log& log) {
   require_updatable(old, given, pool);
-  drop_file_pages(std::as_bytes(*adjustments_of(old).seconds));  // The check for known input has paged these in.
+  drop_file_pages(std::as_bytes(*adjustments_of(old).seconds));  // `skips_known_input` has paged in the timestamps.
   const UpdateEnd ending = end_after_update(old, given, log);
   const UpdateData data{ending.capped ? *ending.capped : given.added, given.name, given.history};
   Model model = model_with_extended_ids(old, data.added);

@@ -53,8 +53,8 @@ struct FixedSide {
   RowLengths moved_lengths{};  ///< The row lengths of the written matrix over all workers, if they are known.
 };
 
-/// The contribution of the fixed rows that are not in memory to the steps of the rows being solved, which must be
-/// items. The absent rows do not change, so one pass over them serves all epochs.
+/// For each item being solved, the summed contribution of the fixed rows (users) that are not in memory. These absent
+/// rows do not change, so one pass over them serves all epochs.
 struct AbsentSums {
   std::vector<float> sums;         ///< `RowSolver::summed_floats()` values for each item.
   std::vector<EntryIndex> counts;  ///< For each item, the number of interactions that count toward its penalty.
@@ -72,11 +72,11 @@ struct MovedSide {
   CompressedRows entries;              ///< The content of `ratings`, in host memory.
   const FactorTable* prior = nullptr;  ///< If this is set, rows are regularized toward it instead of zero.
   double momentum = 0.0;
-  bool is_whole_sweep = false;  ///< See SolveStep::is_of_half_sweep.
+  bool is_whole_sweep = false;  ///< Whether the Gram matrix serves the whole sweep (see `SolveStep::is_of_half_sweep`).
   Effort effort = Effort::kEpoch;
   std::span<float> losses = {};  ///< See `SolveStep::losses`. It may only be set if a single range of rows is solved.
   const Buffer* device_prior = nullptr;  ///< Replaces `prior` in training epochs on a GPU.
-  const AbsentSums* absent = nullptr;    ///< See FixedSide::row_slots.
+  const AbsentSums* absent = nullptr;    ///< The contribution of the fixed rows that are not in memory, or null.
 };
 
 /// Holds what all steps against one fixed matrix share, such as its Gram matrix or the sampled negatives.

@@ -26,7 +26,7 @@ inline constexpr std::array kSolverTable{SolverInfo{SolverKind::kAls, "squared",
                                          SolverInfo{SolverKind::kSoftmax, "softmax", "model.loss", "softmax"}};
 
 enum class Support : std::uint8_t {
-  kNo,  ///< The setting is rejected. A missing cell has this value.
+  kNo,  ///< The setting is rejected. This is the default for a solver that a table row omits.
   kYes,
   kOnGpu,     ///< On a CPU, the setting is ignored with a warning.
   kWithBf16,  ///< On a CPU that does not multiply in bf16, the setting is ignored with a warning.

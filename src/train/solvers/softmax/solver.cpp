@@ -155,7 +155,7 @@ std::vector<RowIndex> SoftmaxSolver::sampled_rows(const FixedSide& fixed, std::u
   return std::move(plan.pool);
 }
 
-/// Without negatives, the sums of a step do not depend on the rows being solved, so zeros can stand in for them.
+/// Runs a step without negatives. Its sums then do not depend on the factors being solved, so zeros replace them.
 void SoftmaxSolver::sum_entries(Backend& backend, const SumStep& step, const CompressedRows& entries,
                                 std::span<float> sums) const {
   const auto none = backend.load_negatives({FactorTable({1, options_.rank}), {1, 0, {0, 0}, {}, {}}});
@@ -169,7 +169,8 @@ void SoftmaxSolver::apply_trend(float trend, float /*count*/, std::span<float> i
 }
 
 WorkModel SoftmaxSolver::work_model() const {
-  // The negatives use dense matrix products, which are several times faster.
+  // A negative costs less than an interaction, because negatives use dense matrix products, which are several times
+  // faster.
   return {4.0 * options_.rank, 0.5 * options_.rank * options_.negatives};
 }
 

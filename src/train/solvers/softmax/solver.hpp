@@ -28,7 +28,7 @@ class SoftmaxSolver final : public RowSolver {
   [[nodiscard]] Collapse detect_collapse(const FactorTable& items) const override;
   /// The first two epochs establish the users' normalizers and the coarse structure.
   [[nodiscard]] std::uint32_t opening_epochs() const override { return 2; }
-  /// Users cannot be solved in tiles, because each user's negatives are sampled from all items.
+  /// Returns false, because solving a user needs negatives sampled from all items, so the items cannot be partitioned.
   [[nodiscard]] bool is_symmetric() const override { return false; }
   [[nodiscard]] UpdatePlan update_plan() const override { return {.epochs = 12, .rare_item_entries = 3}; }
   [[nodiscard]] MemoryShape::Solver kernel() const override { return MemoryShape::Solver::kSoftmax; }

@@ -103,7 +103,8 @@ Explanation SquaredSolver::explain(const FixedItems& items, const CompressedRows
   for (std::size_t c = 0; c < table.rank(); ++c) system.at(c, c) += penalty;
   if (table.shape().biases) system.at(table.rank(), table.rank()) += objective.bias_penalty(count);
   std::vector<double> solved = wanted;
-  // The positive factors of a non-negative user solve the unconstrained system that has only those factors.
+  // With the non-negativity constraint, remove the user's zero factors from the system. The positive factors are the
+  // unconstrained solution of what remains.
   for (std::size_t c = 0; objective.nonnegative && c < user.size(); ++c) {
     if (user[c] > 0.0F) continue;
     for (std::size_t other = 0; other < system.size(); ++other) system.at(c, other) = system.at(other, c) = 0.0;

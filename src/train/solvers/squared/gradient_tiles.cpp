@@ -100,7 +100,7 @@ class ConjugateGradientTiles final : public TileSolver {
   /// The conjugate gradient state of one item in this worker's slice.
   struct Item {
     double penalty = 0.0;
-    double divisor = 0.0;  ///< d in the formula above, or 0 if the item has no interactions.
+    double divisor = 0.0;  ///< d in the formula at the top of this file, or 0 if the item has no interactions.
     double ratings = 0.0;  ///< The sum of the right-hand side weights h_k (see `SystemLayout`).
     double norm = 0.0;     ///< The squared norm of the residual, or 0 once the item takes no more steps.
     double stop_threshold = 0.0;
@@ -124,7 +124,7 @@ class ConjugateGradientTiles final : public TileSolver {
   void begin_tile(RowRange tile) {
     tile_ = tile;
     for (std::vector<float>* rows : {&directions_, &updated_solutions_}) {
-      // Tiles differ in size by at most one row.
+      // Reserve one extra row, because a later tile may be larger by at most one row.
       if (rows->empty()) reserve_large(*rows, (std::size_t{tile.size()} + 1) * rank_);
       rows->resize(std::size_t{tile.size()} * rank_);
     }
@@ -159,7 +159,7 @@ class ConjugateGradientTiles final : public TileSolver {
     for (float& value : base_) value = static_cast<float>(objective.base_weight() * value);
   }
 
-  /// Stores R v in `products_` for each vector v of the slice.
+  /// Stores R v in `products_` for each v in `vectors`. R is defined at the top of this file.
   void apply_shared_terms(std::span<const float> vectors) {
     products_.assign(vectors.size(), 0.0F);
     if (!base_.empty()) inputs_->backend->multiply_vectors(base_, rank_, vectors, products_);
@@ -193,7 +193,7 @@ class ConjugateGradientTiles final : public TileSolver {
     return length;
   }
 
-  /// Writes the next direction of each item that takes another step.
+  /// Writes the next conjugate gradient search direction of each item that takes another step.
   void write_directions(std::uint32_t pass, std::span<const float> last, std::span<float> results) {
     if (!inverse_.empty()) inputs_->backend->multiply_vectors(inverse_, rank_, residuals_, products_);
     for_each_item(*inputs_, items_.size(), [&](std::size_t k) {
@@ -257,10 +257,11 @@ class ConjugateGradientTiles final : public TileSolver {
   std::vector<float> updated_solutions_;
   std::vector<float> directions_;
   std::vector<float> with_biases_;  ///< The finished rows, if the model has biases.
-  // State of this worker's slice.
+  // State of this worker's slice, the items of the tile that it solves.
   std::vector<Item> items_;
   std::vector<float> residuals_;
-  std::vector<float> user_sums_;  ///< s in the formula above. Empty without biases.
+  /// Each item's sum of user vectors (s at the top of this file). Empty without biases.
+  std::vector<float> user_sums_;
   std::vector<float> products_;
   // State of the sweep.
   std::vector<float> gram_;

@@ -13,13 +13,15 @@ bool SquaredSolver::starts_positive() const {
   return options_.preconditions && options_.accelerate && options_.objective.is_implicit();
 }
 
-/// Momentum needs no safeguard. The loss is a parabola along the line from a row to the result of its steps, so
-/// overshooting that result by less than the distance traveled still lowers the loss.
+/// Momentum cannot increase the loss, so it needs no safeguard. Along the line from a row's old value to its solved
+/// value, the loss is a parabola. Overshooting the solved value by less than the distance between the two therefore
+/// still lowers the loss.
 double SquaredSolver::scheduled_momentum(std::uint32_t epoch, Side side) const {
   // The first epoch starts from random values, so its change has no direction that is worth following.
   if (!options_.accelerate || options_.solver != SolverKind::kAls || epoch <= 1) return 0.0;
   if (!options_.preconditions) return std::min({0.2 + 0.05 * epoch, 0.75, 0.2 * (options_.epochs - epoch)});
-  // With early stopping, any epoch may become the model, and must be validated as it would be saved.
+  // With early stopping, any epoch may turn out to be the last. Its users must be validated as they would be saved,
+  // which is without momentum.
   if (side == Side::kUsers && options_.stop_after > 0) return 0.0;
   // This schedule cannot depend on the number of epochs, which is known only one epoch ahead.
   if (epoch < options_.epochs) return 0.55;
@@ -38,8 +40,8 @@ CgVariant SquaredSolver::cg_variant_for_epoch(std::uint32_t epoch, RowIndex fixe
   variant.gram_weight =
       kGramMultiple * objective.base_weight() / std::max(objective.penalty(1.0, fixed_rows), kLeastPenalty);
   if (!options_.accelerate || epoch >= options_.epochs) return variant;
-  // The systems of long rows are closest to the Gram matrix, so a single step suffices. It is used only in every second
-  // epoch, because they would otherwise zigzag.
+  // The systems of rows with many interactions are closest to the Gram matrix, so one conjugate gradient step suffices
+  // for them. This shortcut is used only in every second epoch, because these rows would otherwise zigzag.
   if (epoch % 2 == 0) variant.single_step_entries = kLongRow;
   if (epoch == 1 && !options_.is_warm) variant.single_step_entries = 0;
   return variant;
