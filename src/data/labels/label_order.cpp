@@ -106,7 +106,7 @@ std::vector<std::string> sort_labels(std::vector<std::vector<NumberedLabel>> par
   const std::size_t buckets = count / kBucketLabels + 1;
   const Splitters splitters = choose_splitters(parts, buckets);
 
-  // Indexed by part and bucket. Holds counts at first, and then write positions.
+  // `places[part][bucket]` first counts the part's labels in that bucket, and later holds their next write position.
   std::vector<std::vector<std::size_t>> places(parts.size());
   pool.parallel_for(parts.size(), 1, [&](std::size_t part, std::size_t, unsigned) {
     places[part].resize(buckets);

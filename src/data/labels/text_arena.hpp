@@ -25,7 +25,7 @@ class TextArena {
   };
   std::vector<Block> blocks_;
   std::size_t block_ = 0;  // The index of the block that is being filled.
-  std::size_t used_ = 0;   // The number of bytes used in that block.
+  std::size_t used_ = 0;   // The number of bytes used in the block that is being filled.
 };
 
 }  // namespace concerto::data

@@ -162,8 +162,8 @@ ListColumn ListLayoutDetector::requested_column() const {
   const ListColumn numbered = find_column_by_number(wanted);
   if (!numbered) return find_column_by_name(wanted);
   if (!options_.is_shared) return numbered;
-  // The column numbers are meant for another file if they contradict this list's header, or if they select a column
-  // without known ids while another column has some.
+  // The column numbers in the options may be meant for another input file. Ignore them if they contradict this list's
+  // header, or if they select a column without known ids while another column has some.
   const ColumnNames& columns = options_.given.columns;
   const ListColumn other = find_column_by_number(is_of_users_ ? columns.item : columns.user);
   if (other && *other < names_.size() && is_name_for_role(names_[*other], role()) && !has_user_and_item_names(names_))
@@ -182,8 +182,8 @@ ListColumn ListLayoutDetector::find_named_column() {
   for (const std::string_view name : known_names(role())) {
     const ListColumn column = find_column_by_name(name);
     if (!column) continue;
-    // In a table with the header `id,product`, the product column may hold titles. But numbers in the `id` column may
-    // be just row numbers.
+    // With the header `id,product`, the product column may hold titles, so prefer `id` if it has known ids and the
+    // other column has none. If the model has string ids, do not trust numbers in `id`, which may be just row numbers.
     const bool has_titles = id && !has_known(*column) && !has_numbers(*column) && has_known(*id) &&
                             (known_.kind() != IdKind::kLabel || !has_numbers(*id));
     return has_titles ? id : column;
@@ -199,8 +199,8 @@ ListColumn ListLayoutDetector::find_named_column() {
     if (const ListColumn column = find_column_by_name(*best); column && has_known(*column)) return column;
   }
   if (!id || has_known(*id)) return id;
-  // The `id` column has no known ids, so either all ids are new or the model uses another column. A few numbers in
-  // another column may match by chance.
+  // The `id` column has no ids that the model knows, so either all ids are new or they are in another column. Keep `id`
+  // if no column has known ids, or if the matches are numbers that may agree by chance.
   const std::vector<std::size_t> counts = known_by_column();
   const auto best = static_cast<std::size_t>(std::ranges::max_element(counts) - counts.begin());
   const std::size_t rows = fields_.size() - (has_named_fields_ ? 0 : 1);
@@ -208,8 +208,8 @@ ListColumn ListLayoutDetector::find_named_column() {
   return counts[best] == 0 || (has_numbers(*id) && has_numbers(best) && !counts_rows) ? id : std::nullopt;
 }
 
-/// Returns the positions that the list's side (users or items) and the other side had in training data without a
-/// header.
+/// Returns the user and item column positions of the training data, assuming that it had no header. The position for
+/// the kind of id in this list comes first.
 std::pair<std::size_t, std::size_t> ListLayoutDetector::training_column_positions() const {
   const ListColumn item = find_column_by_number(options_.trained.columns.item);
   const std::size_t user = find_column_by_number(options_.trained.columns.user).value_or(item == 0U ? 1 : 0);
@@ -415,7 +415,7 @@ void ListLayoutDetector::find_in_text() {
   const std::string_view first = whole.front();
   start_at_first_line();
   const std::string_view line = lines_.text.front();
-  // A line such as "[deleted]" above other ids is an id.
+  // Decide whether the file is one list in brackets. A first line such as "[deleted]" above plain ids is just an id.
   const bool is_open = first.find(']') == std::string_view::npos;
   const bool is_closed = first.ends_with(']') && (whole.size() == 1 || whole[1].starts_with('['));
   const bool has_bracket = line[line.find_first_not_of(" \t")] == '[';

@@ -35,7 +35,7 @@ struct ListLayout {
   std::uint64_t skip_lines = 0;
   bool has_numbers = false;  ///< Whether the ids are numbers, so that a word such as "None" is a missing value.
   bool has_given_column = false;
-  std::string read_as;  ///< See `IdList::read_as`.
+  std::string read_as;  ///< Describes for messages where the ids were found, such as "in column 2".
   std::string warning;  ///< A warning if the layout is ambiguous, and otherwise empty.
 };
 

@@ -15,7 +15,8 @@ std::size_t max_outlier_count(std::uint64_t total) {
   return std::min(std::max(total / 100, std::min<std::uint64_t>(total / 10, 3)), kMostOutliers);
 }
 
-/// Returns how many ordinary values below a gap are used to judge it.
+/// Returns how many of the values below a gap are examined to decide whether the gap separates outliers from ordinary
+/// values.
 std::size_t gap_comparison_count(std::uint64_t total) {
   return std::min<std::uint64_t>(total / 4, 100);
 }
@@ -29,9 +30,9 @@ double hill_estimate(std::span<const double> descending) {
   return descending.size() > 1 ? sum / static_cast<double>(descending.size() - 1) : 0.0;
 }
 
-/// Returns the minimum ratio between the smallest of `count` outliers and the next value. The ratio is lower at the end
-/// of a rating scale, which is a clear limit. It is higher for many large weights, which probably belong to a rare
-/// event type such as a purchase.
+/// Returns the ratio by which the smallest of `count` outliers must exceed the largest ordinary value. The ratio is
+/// lower if that value is the top of a rating scale (`is_scale_end`), which is a clear limit. It is higher for many
+/// large weights, which probably belong to a rare event type such as a purchase.
 double min_outlier_ratio(bool are_ratings, bool is_scale_end, std::size_t count) {
   if (are_ratings) return is_scale_end ? 2.0 : 5.0;
   return count < 10 ? 50.0 : 1000.0;
@@ -39,7 +40,9 @@ double min_outlier_ratio(bool are_ratings, bool is_scale_end, std::size_t count)
 
 /// Counts the outliers among the largest of `total` values, by their distances from `origin`.
 std::size_t count_upper_outliers(std::vector<double> descending, double origin, std::uint64_t total, bool are_ratings) {
-  constexpr double kUnlikelyGap = 7.0;  // A Pareto tail has such a gap in about 1 of 1,000 data sets.
+  // The factor by which the logarithm of a gap must exceed the Hill estimate. A Pareto tail has such a gap in about 1
+  // of 1,000 data sets.
+  constexpr double kUnlikelyGap = 7.0;
   for (double& value : descending) value -= origin;
   for (std::size_t count = max_outlier_count(total); count > 0; --count) {
     const double ordinary = std::max(descending[count], std::fabs(origin));
@@ -67,8 +70,8 @@ void LargestNumbers::insert(double number) {
 
 void LargestNumbers::merge_across_team(const Team& team) {
   if (team.size() == 1) return;
-  // Send fewer numbers by agreeing on a threshold. If every worker has its share of the capacity at or above the
-  // threshold, further numbers at or below it cannot affect the result.
+  // Send fewer numbers by agreeing on a threshold, `least`. Every worker has at least `share` numbers at or above it,
+  // which together fill `capacity_`. Further numbers at or below the threshold therefore cannot affect the result.
   std::vector<double> own = descending();
   const std::size_t share = capacity_ / team.size() + 1;
   const double least = team.min(own.size() >= share ? own[share - 1] : -std::numeric_limits<double>::infinity());
@@ -98,7 +101,8 @@ OrdinaryRange ValueSurvey::range() const {
   if (std::min(highest.size(), lowest.size()) <= most + gap_comparison_count(count_)) return {};
   const std::size_t above = count_upper_outliers(highest, std::min(-lowest[most], 0.0), count_, are_ratings_);
   std::size_t below = count_upper_outliers(lowest, std::min(-highest[most], 0.0), count_, are_ratings_);
-  if (!are_ratings_ && lowest[below] <= 0.0) below = 0;  // A negative weight must not become a positive one.
+  // Do not cap low weights if that would turn a negative weight into a positive one.
+  if (!are_ratings_ && lowest[below] <= 0.0) below = 0;
   return {static_cast<float>(-lowest[below]), static_cast<float>(highest[above]), above + below > 0};
 }
 

@@ -35,8 +35,8 @@ void ArraySink::append_array(std::vector<T>& all, const T* more, std::size_t cou
   soon_written_.push_back(std::as_writable_bytes(std::span(all.data() + next, std::min(kPage, expected - next))));
 }
 
-// Faults in one queued page. Otherwise the kernel would zero the page during `append`, while all other threads wait for
-// their turn.
+// Touches one memory page that an array will soon grow into, so that the kernel allocates it now. Otherwise the kernel
+// would zero the page during `append`, while all other threads wait for their turn.
 void ArraySink::prepare_next_append() {
   std::unique_lock lock(mutex_);
   if (soon_written_.empty()) return;

@@ -112,7 +112,8 @@ std::size_t TextParser::take_plain_labels(const Cells& cells, std::size_t first,
 
 std::size_t TextParser::take_plain_rows(const RowBatch& batch, std::size_t first, std::size_t count) {
   const ColumnAssignment& places = rules_.layout.places;
-  // Each column is parsed up to its first cell that is not plain, which reduces `count` for the columns after it.
+  // Each column is parsed up to its first cell that the fast path cannot handle. This reduces `count` for the later
+  // columns.
   const auto take_column = [&](unsigned column, auto* results, const auto& take) {
     const Cells& cells = batch.columns[column];
     std::size_t done = 0;
@@ -153,8 +154,8 @@ bool TextParser::write_row(const RowBatch& batch, std::size_t row) {
     const bool is_id = column == places.user || column == places.item;
     std::int64_t number = 0;
     const bool is_kept = is_id && cells.is_text();
-    // Assigning from a view reuses the buffer, so an equal text keeps its address. The cached key of a repeated id may
-    // point to it.
+    // Assign from a view to reuse the string's buffer. If an id repeats, its cached key may still point into that
+    // buffer.
     if (!is_kept)
       text->assign(std::string_view(cells.read_integer(row, number) ? std::to_string(number) : cells.to_text(row)));
     fields_[column] = is_kept ? cells.text(row) : *text;
@@ -170,8 +171,8 @@ bool TextParser::take_flat_rows(const RowBatch& batch, std::span<const std::int3
   const ColumnAssignment& places = rules_.layout.places;
   const auto is_single = [&](unsigned column) { return !lines.empty() && !batch_.columns[column].is_list(); };
   std::optional<std::uint64_t> written_line;
-  // The run length grows while the rows are plain, so a row that is not plain wastes at most twice the useful work
-  // before it.
+  // `run` is the number of rows to try on the fast path at once. It roughly doubles after each success, so a row that
+  // needs the slow path wastes at most twice the useful work before it.
   for (std::size_t row = 0, run = 1; row < batch.rows;) {
     const std::size_t wanted = std::min(run, batch.rows - row);
     const std::size_t taken = take_plain_rows(batch, row, wanted);

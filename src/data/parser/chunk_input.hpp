@@ -1,4 +1,4 @@
-// The source of chunks for the reader's pipeline, which are either lines of text or batches of a typed table. Both go
+// The source of chunks for the reader's pipeline. A chunk is either lines of text or a batch of a typed table. Both go
 // through the same parser, so that ids, values, times and missing cells follow the same rules.
 #pragma once
 
@@ -35,8 +35,7 @@ class ChunkInput {
   [[nodiscard]] virtual FileFormat format(const TextLayout& layout) const = 0;
 };
 
-/// Returns a `ChunkInput` that reads text. Its arguments, like that of `make_table_chunk_input`, must outlive the
-/// result.
+/// These functions return a `ChunkInput` that reads text or a typed table. Their arguments must outlive the result.
 [[nodiscard]] std::unique_ptr<ChunkInput> make_text_chunk_input(TextInput& text, const std::vector<PartFile>& files);
 [[nodiscard]] std::unique_ptr<ChunkInput> make_table_chunk_input(Table& table);
 

@@ -21,8 +21,8 @@ class DictionaryLabelCache {
   /// only one dictionary.
   void set_dictionary(const Cells& cells);
 
-  /// Writes the flagged codes of the rows from `first` on to `ids`, and returns how many it wrote. Stops at a null or
-  /// at a label that fails `is_plain`. A label that has passed is not checked again.
+  /// Writes the dictionary codes of the rows from `first` on to `ids`, each with the bit `kCoded` set, and returns how
+  /// many it wrote. Stops at a null or at a label that fails `is_plain`. A label that has passed is not checked again.
   template <class IsPlain>
   std::size_t read_codes(const Cells& cells, std::size_t first, std::span<std::uint32_t> ids, const IsPlain& is_plain) {
     for (std::size_t k = 0; k < ids.size(); ++k) {
@@ -35,17 +35,20 @@ class DictionaryLabelCache {
     return ids.size();
   }
 
-  /// Returns the label of `id`, which is either a flagged code or a position in `labels`.
+  /// Returns the label of `id`, which is either a dictionary code with the bit `kCoded` set or a position in `labels`.
   [[nodiscard]] std::string_view text(std::uint32_t id, const LabelList& labels) const {
     return id < kCoded ? labels.texts()[id] : std::string_view(cells_.dictionary()[id - kCoded]);
   }
-  /// Replaces each id, whether a flagged code or a position in `labels`, with the number of its label in `table`.
+  /// Replaces each id with the number of its label in `table`. On input, an id is either a dictionary code with the bit
+  /// `kCoded` set or a position in `labels`.
   void assign_numbers(std::span<std::uint32_t> ids, LabelList& labels, LabelTable& table);
 
  private:
   Cells cells_;  // Keeps the dictionary alive, so that no other dictionary can reuse its address.
-  std::vector<std::uint8_t> has_passed_;  // By code, whether the label has passed `is_plain`.
-  std::vector<std::uint32_t> by_code_;    // By code, the label's number in the `LabelTable`, or `kNoRow`.
+  // For each dictionary code, whether its label has passed the `is_plain` test of `read_codes`.
+  std::vector<std::uint8_t> has_passed_;
+  // For each dictionary code, the number of its label in the `LabelTable`, or `kNoRow`.
+  std::vector<std::uint32_t> by_code_;
   std::vector<std::uint32_t> by_position_;
   std::uint64_t generation_ = 0;  // The generation of the `LabelTable` for which `by_code_` is valid.
 };

@@ -21,8 +21,8 @@
 namespace concerto::data {
 namespace {
 
-// For each unset role that no top-level field has a known name for, looks for a nested field that does, such as
-// "business.business_id".
+// Assigns nested fields such as "business.business_id" to the roles (user, item, value, time) that are unset in
+// `columns`. This happens only if no top-level field has a standard name for the role.
 void find_inner_fields(const std::vector<JsonField>& fields, ColumnNames& columns) {
   constexpr std::array<std::pair<ColumnRole, std::string ColumnNames::*>, 4> kRoles = {
       {{ColumnRole::kUser, &ColumnNames::user},
@@ -66,7 +66,8 @@ TextLayout layout_with_array_fields(const DetectLayout& detect, std::vector<Json
     try {
       return table_layout(detect, candidates, options);
     } catch (const Error&) {
-      if (!failure) failure = std::current_exception();  // Keep the first error, which also lists the arrays.
+      // Keep the first error, because its message lists the array fields too.
+      if (!failure) failure = std::current_exception();
       return std::nullopt;
     }
   };

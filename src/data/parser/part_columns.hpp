@@ -16,8 +16,8 @@ namespace concerto::data {
 /// object store, where each part costs requests, returns only the last part.
 [[nodiscard]] std::vector<PartFile> sample_later_parts(std::vector<PartFile> files);
 
-/// Returns whether a column called `name` would get a role (such as user, value or time) that no name in `fields`
-/// matches.
+/// Returns whether a column called `name` would get a role (such as user, value or time) for which `fields` has no
+/// column yet.
 [[nodiscard]] bool fills_unassigned_role(const std::string& name, const std::vector<JsonField>& fields,
                                          const ReadOptions& options);
 

@@ -353,8 +353,8 @@ bool TextParser::take_value(unsigned field, float& value) {
   }
   const ParsedFloat parsed = parse_value(text, rules_.layout.decimal_mark);
   value = parsed.kind == NumberKind::kFinite ? parsed.value : rules_.missing_value.value_or(1.0F);
-  // If values are optional, text such as "not rated" is acceptable. But if no header was detected, such a word may
-  // belong to a missed header, so it is still checked.
+  // If values are optional, text such as "not rated" is acceptable. But if no header was detected, such text may belong
+  // to an undetected header, so it is still checked unless it is a marker for a missing value.
   if (rules_.missing_value && (rules_.layout.read_as.has_header || cell_kind(text) != CellKind::kData)) return true;
   switch (parsed.kind) {
     case NumberKind::kFinite:
@@ -375,7 +375,7 @@ bool TextParser::take_time(unsigned field, std::int64_t& time) {
   if (parsed || is_missing_time_cell(fields_[field])) return true;
   reject_line(field + 1, quote(fields_[field]) + " " + kNoTimestamp);
   if (problem_ || !rules_.may_lack_times) return false;
-  --skipped_;  // As with a missing time, the line is kept because times are optional.
+  --skipped_;  // Undo the count of `reject_line`. Times are optional, so the line is kept as if its time were missing.
   return true;
 }
 

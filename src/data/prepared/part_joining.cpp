@@ -33,7 +33,8 @@ class PartJoiner {
  public:
   PartJoiner(std::filesystem::path directory, Header own, const PartHomes& homes, SharedKey key, data::Team team)
       : directory_(std::move(directory)), table_{homes}, key_(std::move(key)), team_(std::move(team)) {
-    // This is a collective, which works because all workers have the same matrices in the same order.
+    // `make_offsets_global` is a collective. The calls match up because all workers list the same matrices in the same
+    // order.
     for (FileRecord& file : own.files) {
       if (file.name.ends_with(kOffsets)) make_offsets_global(file);
     }

@@ -45,7 +45,7 @@ void PieceWriter::append_to_blocks(std::span<const std::byte> bytes, std::uint64
 }
 
 void PieceWriter::start_writeback() {
-  // Flush whole steps only, or a page that is still growing would be written twice.
+  // Flush only multiples of 2 MiB. Otherwise a partly filled memory page would be written to disk twice.
   constexpr std::uint64_t kStep = std::uint64_t{1} << 21U;
   const std::uint64_t length = record_.bytes / kStep * kStep;
   if (length == stored_bytes_) return;
@@ -144,7 +144,8 @@ void Writer::write_training(const Dataset& train) {
   const auto all_of = [](const IdMap& ids) { return RowLayout{ids.size(), chunk_rows(ids.size())}; };
   set_rows(all_of(train.users()), all_of(train.items()));
   for (const auto& [name, ids] : {std::pair("users.ids", &train.users()), {"items.ids", &train.items()}}) {
-    ids->write_image(false, sink(name));  // The row lengths already show which ids are used.
+    // Pass false to omit which ids have interactions, because the row lengths already show that.
+    ids->write_image(false, sink(name));
     file(name).start_writeback();
   }
   by_user_->append(0, train.by_user(), train.times());

@@ -21,13 +21,14 @@
 
 namespace concerto::prepared {
 
-/// Writes one file, and computes a checksum for each of its consecutive pieces.
+/// Writes one file as a sequence of numbered byte ranges (pieces), and computes a checksum for each piece.
 class PieceWriter {
  public:
   PieceWriter(const std::filesystem::path& folder, const std::string& name, SharedKey key);
-  /// Appends `bytes` to a piece. `piece` must not be less than in the previous call.
+  /// Appends `bytes` to the file as part of the checksummed range number `piece`, which must not be less than in the
+  /// previous call.
   void append(std::size_t piece, std::span<const std::byte> bytes);
-  /// Appends `bytes`, starting a new piece every `block_bytes` bytes of the file.
+  /// Appends `bytes`, starting a new checksum every `block_bytes` bytes of the file.
   void append_to_blocks(std::span<const std::byte> bytes, std::uint64_t block_bytes = kBlockBytes);
   /// Starts flushing the written data to disk. Does not wait for it.
   void start_writeback();
@@ -57,10 +58,11 @@ struct RowLayout {
 class MatrixWriter {
  public:
   MatrixWriter(const std::filesystem::path& folder, const std::string& name, RowLayout rows, const SharedKey& key);
-  /// Appends rows that start at row `first`. Rows must be appended in order, but `first` may repeat the last row in
-  /// order to continue it.
+  /// Appends rows that start at row `first`. Rows must be appended in ascending order. If `first` is the last row that
+  /// was appended, that row is extended.
   void append(RowIndex first, const CompressedRows& rows, const EntryTimes& times = {});
-  /// Appends `EntryTimes::merged` records separately from their rows. `before` is added to the position in each record.
+  /// Appends records of interactions that were merged into a later duplicate (`EntryTimes::merged`), separately from
+  /// their rows. `before` is added to the position in each record.
   void append_merged(std::span<const MergedEntry> merged, EntryIndex before);
 
   [[nodiscard]] bool has_values() const noexcept { return values_.bytes() > 0; }

@@ -37,8 +37,8 @@ IdColumn column_without_entries(const IdMap& ids) {
   return column;
 }
 
-/// Returns the number of indices if the last one has no interactions, which means that the count was declared in the
-/// input. Otherwise returns 0.
+/// Returns the number of users or items that the input declared, or 0 if there is no sign of one. A declared count is
+/// recognized by ids that are matrix indices, the last of which has no interactions.
 RowIndex declared_count(const IdMap& ids, const RowLengths& lengths) {
   if (ids.kind() != IdKind::kIndex || ids.size() == 0) return 0;
   return lengths.count(ids.row_order().back()) == 0 ? ids.size() : 0;

@@ -61,7 +61,7 @@ class StoredLines::Cursor {
   [[nodiscard]] T number() {
     return LittleEndianReader(take(sizeof(T))).number<T>();
   }
-  /// The result is valid until the next call.
+  /// Reads a length-prefixed string. The result is valid until the next read.
   [[nodiscard]] std::string_view label() {
     const auto length = number<std::uint32_t>();
     return LittleEndianReader(take(length)).text(length);

@@ -11,7 +11,7 @@
 
 namespace concerto::prepared {
 
-/// The value that marks a line without a value. Only runs that use values skip such lines.
+/// The value that is stored for an input line without a value. Such lines are skipped only if training uses values.
 inline constexpr float kMissingValue = std::numeric_limits<float>::min();
 
 /// Writes a `.lines` file. The caller writes the user labels, the item labels, and then the arrays of users, items,

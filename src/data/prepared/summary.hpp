@@ -17,7 +17,8 @@ namespace concerto::prepared {
 
 struct TrainingSummary {
   static constexpr std::size_t kMostLevels = 101;
-  /// How many values are counted in `levels`. Users are in random order, so the first values are a random sample.
+  /// The number of interaction values that are sampled for `levels`. Users are in random order, so the values of the
+  /// first users are a random sample.
   static constexpr EntryIndex kSampledValues = 250'000;
 
   RowIndex users = 0;  ///< The number of users that have interactions. `items` is counted likewise.
@@ -25,8 +26,8 @@ struct TrainingSummary {
   EntryIndex entries = 0;
   bool has_repeats = false;
   std::vector<float> extremes;  ///< The lowest and the highest value, or empty if there are no values.
-  /// The distinct values of the first users in ascending order, with their counts. Counting stops once there are more
-  /// than `kMostLevels` of them.
+  /// The distinct values among the first `kSampledValues` interactions in ascending order, with their counts. Counting
+  /// stops once there are more than `kMostLevels` distinct values.
   std::vector<std::pair<float, EntryIndex>> levels;
   EntryIndex largest_user_count = 0;
   EntryIndex second_largest_user_count = 0;
@@ -34,12 +35,13 @@ struct TrainingSummary {
   std::string busiest_user;  ///< The id of `busiest_row`. The builder sets it only if `has_dominant_user` is true.
   std::string latest_time;   ///< A log message about the latest timestamp.
 
-  /// Adds the next users, the first of which is row `first`. `rows` may consist of offsets only.
+  /// Adds the interactions of the next users to the statistics. `first` is the row of the first of these users. `rows`
+  /// may have only row offsets, without columns or values.
   void add(RowIndex first, const CompressedRows& rows);
   /// Combines the summaries of all workers, which must hold consecutive row ranges in worker order. `first_values`
   /// holds the first values that this worker has added, up to `kSampledValues` of them.
   void merge_across_team(std::span<const float> first_values, const data::Team& team);
-  /// Sets `latest_time` from the result of `TimeBatches::sample`.
+  /// Sets `latest_time` from a sample of the timestamps that includes the latest one (see `TimeBatches::sample`).
   void set_latest_time(std::span<const std::int64_t> sample);
   [[nodiscard]] bool has_dominant_user() const noexcept {
     return 10 * largest_user_count > entries && largest_user_count > 20 * second_largest_user_count;
@@ -54,12 +56,14 @@ struct BuildResults {
   PreparedTestFacts test_facts;
   PreparedTestFacts validation_facts;
   std::uint64_t unknown_validation_users = 0;
-  std::vector<VisitEntry> test_visits;  ///< See `HeldOut::visits`.
+  /// The interactions of a sample of the test users that are not in the training data. See `HeldOut::visits`.
+  std::vector<VisitEntry> test_visits;
   std::vector<VisitEntry> validation_visits;
-  std::optional<double> reference_time;  ///< See `BuiltDataset::reference_time`.
+  std::optional<double> reference_time;  ///< With a half-life, the time in seconds from which ages were measured.
   bool has_undated_lines = false;   ///< Whether some input line has no timestamp. Set only if the lines are stored.
   bool has_missing_values = false;  ///< Whether some input line has no value. Set only if the lines are stored.
-  /// Whether the left-out pairs with an unknown user or item were omitted because they did not fit in memory.
+  /// Whether the dropped and held-out pairs with an unknown user or item were omitted because they did not fit in
+  /// memory.
   bool lacks_unknown_left_out = false;
 };
 

@@ -19,8 +19,8 @@
 namespace concerto::spill {
 namespace {
 
-/// Removes the interactions that newer ones replace, and returns the `Part` of each remaining one. Those with values
-/// outside the limits get `Part::kDropped`.
+/// Removes the interactions that newer ones replace. For each remaining one, returns whether it is kept
+/// (`Part::kTrain`) or dropped, as it is if its value is outside the limits (`Part::kDropped`).
 std::vector<Part> filter(RawRatings& batch, const DatasetOptions& options, BuildCounts& counts, ThreadPool& pool) {
   if (is_newest_kept(batch, options)) counts.merged_duplicates += keep_newest(batch, pool);
   std::vector<Part> parts(batch.size(), Part::kTrain);
@@ -48,7 +48,7 @@ void cap_spilled_times(EntryFile& all, const SpilledRatings& file, const Dataset
   data::report_outliers(late.outliers(space.team()), options.outliers, counts);
 }
 
-/// Offsets returns (negative values) against the purchases in `part`, which is one of the files of `result`.
+/// Subtracts product returns (negative values) from the purchases in `part`, which is one of the files of `result`.
 void net_spilled_returns(EntryFile& part, Selection& result, const DatasetOptions& options, const Workspace& space) {
   bool has_some = false;
   space.for_each_batch(options.nets_returns ? part.size : 0, [&](EntryIndex begin, EntryIndex end) {
@@ -104,8 +104,8 @@ constexpr std::array kFilterCounts{&BuildCounts::merged_duplicates, &BuildCounts
 /// One pass over the kept interactions that filters them, splits them, or both.
 class SelectionPass {
  public:
-  /// A split by time must be the first of its pass, and that pass must not filter, because the cutoff time depends on
-  /// all interactions that remain after the earlier steps.
+  /// If `splits` has a split by time, it must come first and `filters` must be false, because its cutoff time depends
+  /// on all interactions that remain after the earlier steps.
   SelectionPass(const SpilledRatings& file, DatasetOptions options, bool filters, std::span<const HeldOutSplit> splits,
                 const Workspace& space)
       : options_(std::move(options)), filters_(filters), splits_(splits), file_(&file), space_(&space) {}

@@ -21,12 +21,12 @@ struct Selection {
   /// The dropped interactions. Filled only with `DatasetOptions::keep_left_out` or `names_unknown`.
   EntryFile dropped;
   BuildCounts counts;                    ///< The counts, summed over all workers.
-  std::optional<double> reference_time;  ///< See `BuiltDataset::reference_time`.
+  std::optional<double> reference_time;  ///< With a half-life, the time in seconds from which ages were measured.
   /// Set if summed weights are to be capped. The values of `kept` have already been passed to its `survey_lines`.
   std::optional<data::PairWeightCapping> saturation{};
 };
 
-/// A set to hold out from the interactions that earlier splits have left.
+/// Describes a test or validation set, which is taken from the interactions that remain after earlier splits.
 struct HeldOutSplit {
   Part part;
   SplitOptions options;

@@ -100,8 +100,8 @@ FoundIds SpilledIds::look_up(const SpilledRatings& other) const {
     numbers = distinct_ids(side_ == Side::kUsers ? other.entries.users : other.entries.items, other.entries.size,
                            *space_, space_->sharers(side_));
   }
-  // As in `IdColumn::first_index_in`, the indices of a matrix file refer to the same rows as those of the training
-  // matrix.
+  // If both files hold matrix indices, use the training file's first index (0 or 1), so that their rows correspond even
+  // if they count from different bases. `IdColumn::first_index_in` does the same.
   const std::uint64_t first = column.first_index && kind_ == IdKind::kIndex ? first_ : column.first_index.value_or(0);
   const std::uint64_t count = column.is_label ? labels.size() : numbers.size();
   const std::uint64_t step = labels.labels_per_block(2 * space_->batch());

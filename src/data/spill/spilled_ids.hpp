@@ -16,7 +16,8 @@
 
 namespace concerto::spill {
 
-/// The training rows of this worker's ids in another file.
+/// The result of looking up the ids of another file, such as a test file, in the training data. `lookup` maps the ids
+/// that this worker holds to training rows.
 struct FoundIds {
   RowLookup lookup;
   IdMatch match;  ///< The match counts for the whole file.
@@ -62,7 +63,7 @@ class SpilledIds {
   const Workspace* space_;
   data::Team owners_;
   IdBorders borders_;
-  std::uint32_t first_;  ///< The offset between the numbers in the file's column and the ids.
+  std::uint32_t first_;  ///< The value to add to a number in the file's column to get the original id.
   IdKind kind_ = IdKind::kLabel;
   RowLookup lookup_;
   /// The indices that have interactions. Set only for `IdKind::kIndex`, where unused indices have rows too.

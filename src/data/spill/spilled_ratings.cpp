@@ -68,9 +68,10 @@ std::vector<std::uint32_t> fold_labels(LabelFile& labels, const Workspace& space
   return numbers;
 }
 
-/// Merges the spellings of user ids that are divided among the workers by `borders`. `own` holds this worker's sorted
-/// ids, and `lines` has one id for each line that it parsed. A respelled id may belong to another worker, so this
-/// function rewrites `lines`. Returns whether any line changed on any worker.
+/// Merges different spellings of the same user id, such as "17" and "17.0", when users are divided among the workers by
+/// `borders`. `own` holds this worker's sorted ids, and `lines` has the user id of each line that this worker parsed. A
+/// respelled id may belong to another worker, so this function rewrites `lines`. Returns whether any line changed on
+/// any worker.
 bool fold_labels_of_lines(LabelFile& lines, const LabelFile& own, const IdBorders& borders, const Workspace& space) {
   const data::Team& team = space.team();
   const bool are_all_whole = !team.any(!has_only_whole_numbers(own));
@@ -298,7 +299,8 @@ class FileSink final : public data::EntrySink {
     if (!are_full()) return;
     const std::lock_guard lock(tables_mutex_);
     if (!are_full()) return;
-    ThreadPool sorting(space_->pool().size());  // The parser threads wait for the lock meanwhile.
+    // Use a new pool, because the parser threads are blocked on the lock during the sort.
+    ThreadPool sorting(space_->pool().size());
     sorters_[bytes_of(0) >= bytes_of(1) ? 0 : 1]->end_run(sorting);
   }
 
@@ -314,10 +316,13 @@ class FileSink final : public data::EntrySink {
   EntryIndex entries_ = 0;  // The number of interactions across all workers.
   const SpilledRatings* other_;
   std::array<std::unique_ptr<LabelSorter>, 2> sorters_;
-  std::shared_mutex tables_mutex_;  // Held shared to insert into the sorters' tables, and exclusively to end a run.
-  std::mutex mutex_;                // Guards the members below.
+  // Locked in shared mode to insert into a sorter's hash table, and exclusively to write that table to disk as a sorted
+  // run.
+  std::shared_mutex tables_mutex_;
+  std::mutex mutex_;  // Guards the members below.
   std::array<IdSurvey, 2> surveys_;
-  // For each thread's current chunk, the runs whose tables numbered its users and items.
+  // For the chunk that each thread is parsing, the `LabelSorter` runs in which its user ids and its item ids were
+  // numbered.
   std::map<const data::TextParser*, std::array<std::size_t, 2>> runs_of_chunks_;
 };
 

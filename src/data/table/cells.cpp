@@ -33,7 +33,8 @@ void append_texts(const arrow::Array& array, std::string_view format, std::vecto
     if (validity != nullptr && (validity[row / 8] >> (row % 8) & 1U) == 0) {
       texts[k] = {};
     } else if (has_views) {
-      // A view is the length, and then either 12 bytes of text, or a prefix, the number of a buffer and an offset.
+      // An Arrow string view has 16 bytes and starts with the length. A string of up to 12 bytes follows inline. For a
+      // longer one, the view holds a prefix, the index of a data buffer, and an offset into that buffer.
       const std::uint32_t* const view = static_cast<const std::uint32_t*>(array.buffers[1]) + 4 * row;
       texts[k] = {view[0] <= 12 ? reinterpret_cast<const char*>(view + 1)
                                 : static_cast<const char*>(array.buffers[2 + view[2]]) + view[3],
@@ -43,7 +44,8 @@ void append_texts(const arrow::Array& array, std::string_view format, std::vecto
 }
 
 std::string date_text(std::int64_t microseconds) {
-  constexpr std::int64_t kFarthest = 200'000'000'000'000'000;  // About the year 8300, which is also rejected as a time.
+  // Microseconds up to about the year 8300. A time clamped to this limit is still rejected by the parser.
+  constexpr std::int64_t kFarthest = 200'000'000'000'000'000;
   const std::chrono::sys_time<std::chrono::microseconds> time{
       std::chrono::microseconds(std::clamp(microseconds, -kFarthest, kFarthest))};
   const auto day = std::chrono::floor<std::chrono::days>(time);

@@ -39,8 +39,8 @@ void append_cells(std::vector<std::byte>& bytes, const Cells& cells, std::size_t
   append_cells(bytes, cells.elements().slice_from(cells.offset(0)), cells.offset(rows) - cells.offset(0));
 }
 
-/// Reads one stored column. `most` is the last `Cells::Type` that is allowed. The result must not be used if `in` has
-/// failed.
+/// Reads one stored column. Fails `in` if the column's type comes after `most` in the enumeration `Cells::Type`. The
+/// result must not be used if `in` has failed.
 Cells read_cells(LittleEndianReader& in, std::uint64_t rows, Cells::Type most, const Cells::Memory& memory) {
   const auto type = in.number<Cells::Type>();
   const bool holds_numbers = in.number<std::uint8_t>() != 0;

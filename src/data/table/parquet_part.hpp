@@ -25,8 +25,10 @@ namespace concerto::data {
 class ParquetPart : public std::enable_shared_from_this<ParquetPart> {
  public:
   /// Opens `file` and finds the columns of `pass` by name. Throws Error{kBadInput} if the file has rows but lacks a
-  /// required column. Only the row groups that begin in the byte range `range` are read, where positions are estimated
-  /// as if all rows had the same size. Each section that is decoded ahead can buffer about a million rows.
+  /// required column.
+  ///
+  /// Reads only the row groups that begin in the byte range `range`. Their positions are estimated as if all rows had
+  /// the same size. Each section (a run of row groups) that is decoded in advance can buffer about a million rows.
   ParquetPart(const std::vector<TableColumn>& columns, const PartFile& file, const TablePass& pass,
               storage::ParquetTypes types, ByteRange range);
 

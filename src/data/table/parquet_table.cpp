@@ -62,14 +62,16 @@ class ParquetRows final : public TableRows {
   const Table& table_;
   TablePass pass_;
   storage::ParquetTypes types_;
-  std::vector<ByteRange> ranges_;  // For each part, the bytes that belong to this pass's share.
+  std::vector<ByteRange> ranges_;  // For each part file, the byte range that this pass reads.
   std::shared_ptr<ParquetPart> part_;
   std::uint64_t rows_ = 0;  // The number of rows in the finished parts.
   std::uint64_t all_bytes_ = 0;
   std::uint64_t finished_bytes_ = 0;
-  mutable std::mutex mutex_;                // Guards the next two members.
-  std::vector<std::uint64_t> first_rows_;   // For each started part, its first row in this pass.
-  std::vector<std::uint64_t> rows_before_;  // For each started part, its rows that belong to earlier shares.
+  mutable std::mutex mutex_;  // Guards the next two members.
+  // For each part file opened so far, the number of its first row within this pass.
+  std::vector<std::uint64_t> first_rows_;
+  // For each part file opened so far, the number of its rows before the range that this pass reads.
+  std::vector<std::uint64_t> rows_before_;
 };
 
 }  // namespace

@@ -53,7 +53,7 @@ class TableRows {
 /// The column roles and options that the calling program supplies with its data frame.
 struct FrameRoles {
   ColumnNames columns;
-  bool has_given_values = false;               ///< See `TableSample::has_given_values`.
+  bool has_given_values = false;  ///< Whether the last column was passed separately, as the values or the event types.
   std::function<void()> before_batch = [] {};  ///< Called before each batch. May throw to interrupt the reading.
 };
 
@@ -73,8 +73,8 @@ struct TableSchema {
   std::vector<TableColumn> columns{};
   std::vector<PartFile> files{};  ///< The part files. Empty for a table in memory.
   PandasIndex index{};
-  /// Set for a data frame from Python. Its ids keep their spelling, and any string is a valid id unless bad lines are
-  /// being skipped.
+  /// Set if the table is a data frame from Python. The ids of such a table are not normalized, and any string is a
+  /// valid id unless bad lines are being skipped.
   std::optional<FrameRoles> frame{};
 };
 

@@ -35,10 +35,10 @@ struct OwnUsers {
   [[nodiscard]] std::vector<RowRange> to_global_rows(RowRange local) const;
 };
 
-/// A range of consecutive rows that this worker holds of a matrix that is divided among the workers.
+/// A range of consecutive rows that this worker holds, in a matrix that is divided among the workers.
 struct OwnedRowRange {
   RowRange rows;
-  RowRange local;    ///< The same rows in the worker's local numbering.
+  RowRange local;    ///< The range `rows` in the worker's local numbering.
   EntryIndex first;  ///< The number of nonzeros that precede these rows in the whole matrix.
 };
 

@@ -45,9 +45,9 @@ Error decode_member_failure(const Message& message) {
   return Error(code, text, where, cause).because(reason);
 }
 
-/// All-gathers one row from each worker. The rows must have the same length. Each message has a fixed cost, so in a
-/// large team each worker forwards what it has to only three others per round, for log4(size) rounds (Bruck et al.
-/// 1997).
+/// All-gathers one array of numbers (a row) from each worker. The rows must have the same length. Each message has a
+/// fixed cost, so in a large team each worker forwards the rows that it has to only three others per round, for
+/// log4(size) rounds (Bruck et al. 1997).
 std::vector<std::size_t> all_gather_rows(std::vector<std::size_t> rows, Share share, const Team::AllToAll& all_to_all) {
   const std::size_t width = rows.size();
   const std::size_t members = share.count;
@@ -81,7 +81,8 @@ std::vector<std::size_t> all_gather_rows(std::vector<std::size_t> rows, Share sh
 
 void Team::run_together(const std::function<void()>& work) const {
   if (size() == 1) return work();
-  (void)exchange(std::vector<Message>(size()));  // Lets the enclosing call handle any earlier failure.
+  // If a worker failed before this call, this empty exchange throws its error to the enclosing `run_together`.
+  (void)exchange(std::vector<Message>(size()));
   try {
     work();
     (void)exchange(std::vector<Message>(size()));
@@ -103,7 +104,8 @@ std::vector<Message> Team::exchange(std::vector<Message> messages) const {
 
 std::vector<Message> Team::exchange(std::vector<Message> messages, bool has_failed) const {
   constexpr std::size_t kShortWords = 8;
-  // A worker's row holds the sizes of its messages, the failure flag, the short-message flag and the short message.
+  // Each worker contributes one row to an all-gather. The row holds the sizes of its messages, a flag that it has
+  // failed, a flag that a short message is included, and that message.
   const std::size_t width = size() + 2 + kShortWords;
   std::vector<std::size_t> rows(width);
   const auto is_short = [&](std::size_t member) { return rows[member * width + size() + 1] != 0; };

@@ -16,7 +16,7 @@
 
 namespace concerto::data {
 
-/// A message between members. They run the same build, so they read it with RecordDecoder::read_trusted.
+/// A message between workers. They all run the same build, so they read it with `RecordDecoder::read_trusted`.
 using Message = std::vector<std::byte>;
 
 /// Selects one of `count` consecutive, nearly equal parts of a range.
@@ -43,9 +43,9 @@ class Team {
   [[nodiscard]] std::size_t index() const noexcept { return share_.index; }
   [[nodiscard]] std::size_t size() const noexcept { return share_.count; }
 
-  /// Runs `work` and propagates errors between the workers. If it throws on some workers, the others abort it at their
-  /// next exchange, and all throw the error of the first worker that failed. Errors may be caught only outside of such
-  /// a call, or by code that exchanges no messages.
+  /// Runs `work` and propagates errors between the workers. If `work` throws on some workers, the others abort it at
+  /// their next exchange of messages. All workers then throw the error of the first worker that failed. Code inside
+  /// `work` may catch an error only if that code exchanges no messages.
   void run_together(const std::function<void()>& work) const;
 
   /// Sends `messages[k]` to worker k, and returns the message received from each worker.

@@ -225,7 +225,8 @@ bool is_unbracketed_list_column(const std::vector<Fields>& lines, unsigned colum
     may_be_thousands = may_be_thousands && list.elements().front().size() <= 3 &&
                        std::all_of(list.elements().begin() + 1, list.elements().end(), is_group);
   }
-  // Two elements could be one number with a decimal comma, and "1,234,567" could be one id.
+  // Require varying lengths and some list of three or more elements, because "3,5" could be one number with a decimal
+  // comma. Unless the column name is a plural, also rule out thousands separators, as in "1,234,567".
   return lengths.size() > 1 && *lengths.rbegin() > 2 && (is_plural || !may_be_thousands);
 }
 

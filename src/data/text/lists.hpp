@@ -25,11 +25,11 @@ class ListSplitter {
   /// Splits a field of a column that is known to hold lists. Unlike `split`, it also accepts numbers without brackets,
   /// such as "10,11,12".
   ListKind split_in_list_column(std::string_view field);
-  /// Returns the elements of the last field, without quotes. They are valid until the next split, provided that the
-  /// field stays alive.
+  /// Returns the elements of the field that was split last, without quotes. They are valid until the next split,
+  /// provided that the field stays alive.
   [[nodiscard]] const Fields& elements() const noexcept { return elements_; }
-  /// Returns whether the last field is certainly a list rather than a title in brackets, because each of its elements
-  /// is a number, a quoted string or a marker for a missing value.
+  /// Returns whether the field that was split last is certainly a list rather than a title in brackets, because each of
+  /// its elements is a number, a quoted string or a marker for a missing value.
   [[nodiscard]] bool is_certain() const noexcept { return is_certain_; }
 
  private:

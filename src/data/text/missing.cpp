@@ -22,8 +22,8 @@ constexpr auto kMissingOfNumbers = std::to_array<std::string_view>(
 constexpr auto kTotals = std::to_array<std::string_view>(
     {"Grand Total", "Grand total", "Gesamt", "SUM", "Subtotal", "Sum", "Summe", "TOTAL", "Total", "Totals", "total"});
 
-/// For each first character and each last character, a bit mask of the lengths of the listed words that have it. This
-/// rules out nearly all ids without a search.
+/// A filter that rules out nearly all ids without searching the word lists above. Bit n of `by_first[c]` is set if a
+/// listed word of length n starts with the character c. `by_last` does the same for the last character.
 struct WordLengths {
   std::array<std::uint16_t, 256> by_first{};
   std::array<std::uint16_t, 256> by_last{};

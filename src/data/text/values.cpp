@@ -22,8 +22,8 @@ DecimalParts split_at(char mark, std::string_view text) {
   return is_digits(parts.whole) && is_digits(parts.decimals) ? parts : DecimalParts{};
 }
 
-/// Returns whether the mark must be a decimal mark. A thousands separator would follow one to three digits without a
-/// leading zero, and be followed by exactly three.
+/// Returns whether the point or comma between `parts` can only be a decimal mark. A thousands separator would follow
+/// one to three digits without a leading zero, and be followed by exactly three.
 bool is_unambiguous_decimal(const DecimalParts& parts) {
   constexpr std::size_t kGroup = 3;
   const auto& [whole, decimals] = parts;

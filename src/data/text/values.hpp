@@ -14,8 +14,9 @@ namespace concerto::data {
 /// The decimal mark that a file uses.
 enum class DecimalMark : std::uint8_t {
   kPoint,
-  kEither,  ///< A point, or a comma that cannot be a thousands separator, as in "3,5" or "0,125".
-  kComma,   ///< Always a comma.
+  /// Either a point or a comma. A comma is accepted only if it cannot be a thousands separator, as in "3,5" or "0,125".
+  kEither,
+  kComma,  ///< Always a comma.
 };
 
 /// Returns whether `text` is a number with any `DecimalMark`.

@@ -156,8 +156,8 @@ class ColumnSurvey {
   }
 
   /// Returns the separator of the list elements, or a space if the cells do not look like lists. Sentences contain
-  /// commas too, but unlike list elements their parts do not repeat. `is_list` says that the user assigned the list
-  /// role, which also allows "/".
+  /// commas too, but their clauses do not recur across cells as list elements do. If the user assigned the list role
+  /// (`is_list`), "/" is also tried as a separator.
   [[nodiscard]] char detect_separator(bool is_list) {
     const auto is_sentence = [](std::string_view text) {
       return std::ranges::count(text, ' ') > 3 * (1 + std::ranges::count(text, ',') + std::ranges::count(text, ';'));
@@ -191,8 +191,9 @@ class ColumnSurvey {
     return all;
   }
 
-  /// Sets the knots of `encoding` to all distinct numbers if there are few, and otherwise to quantiles. Integers that
-  /// repeat often may be category codes, so each of them gets a token too if it cannot have its own knot.
+  /// Sets the knots (interpolation points) of `encoding` to all distinct numbers if there are few, and otherwise to
+  /// quantiles. Integers that repeat often may be category codes. If there are too many for a knot each, they also
+  /// become categorical tokens.
   void collect_numbers(ColumnEncoding& encoding) const {
     constexpr std::size_t kRepeatsOfCode = 3;
     std::vector<double> numbers;

@@ -25,10 +25,11 @@ struct ColumnEncoding {
   FeatureRole role = FeatureRole::kIgnore;
   char separator = '\0';    ///< The separator of lists that have no brackets.
   bool has_counts = false;  ///< Whether the values are counts. A count v > 1 becomes 1 + log(v).
-  /// The categories or words, whose features are numbered after those of the knots. Empty if the input is a sparse
-  /// matrix, whose columns are the features.
+  /// The categories or words. Their features are numbered after the features of `knots`. Empty if the input is a sparse
+  /// matrix, because each matrix column is then a feature.
   Vocabulary tokens{};
-  /// The knots of a numeric column, in ascending order. A numeric column without knots is standardized.
+  /// The reference values between which the numbers of a column are interpolated, in ascending order. A numeric column
+  /// without them is standardized.
   std::vector<float> knots{};
   std::vector<float> centers{};  ///< The offset that is subtracted from each feature, or empty.
   std::vector<float> weights{};  ///< The factor by which each feature is multiplied.

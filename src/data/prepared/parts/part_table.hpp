@@ -24,15 +24,18 @@ struct FileRange {
 struct PartHomes {
   static constexpr std::size_t kCopiesForRecovery = 2;
 
-  std::vector<std::uint64_t> homes;  ///< The home of each part.
+  /// For each part, the lowest-numbered worker that shares a file system with the part's writer.
+  std::vector<std::uint64_t> homes;
   std::uint64_t copies = kCopiesForRecovery;
 
-  /// Returns all homes in the order in which they keep copies of a part. The part's own home comes first.
+  /// Returns all shared directories (homes) in the order in which they are chosen to keep copies of `part`. The home in
+  /// which the part was written comes first.
   [[nodiscard]] std::vector<std::uint64_t> homes_in_copy_order(std::uint64_t part) const;
 };
 
 struct PartTable : PartHomes {
-  std::vector<FileRange> ranges{};  ///< The ranges of all files. Those of one file are in file order.
+  /// The byte ranges of all divided files. The ranges of each file are in the order of their offsets.
+  std::vector<FileRange> ranges{};
   /// For each matrix, the name of its offsets file and its number of non-empty rows.
   std::vector<std::pair<std::string, std::uint64_t>> used_rows{};
 };

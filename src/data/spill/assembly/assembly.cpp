@@ -83,7 +83,7 @@ Assembly::Assembly(prepared::Writer& writer, const SpilledRatings& file, Selecti
       users_(Side::kUsers, file, train_, options, space),
       items_(Side::kItems, file, train_, options, space),
       item_counts_(items_.size()),
-      // The users are in random order, so all chunks get the same weight.
+      // The users are in random order, so all chunks of user rows are assumed to be the same amount of work.
       user_owners_(
           Side::kUsers, users_.size(), [](RowIndex) { return EntryIndex{2}; }, space),
       merged_(space.spill_location()),
@@ -133,7 +133,7 @@ void Assembly::add_held_out_file(const char* name, SpilledRatings& file, const F
   DatasetOptions options = options_;
   options.min_item_entries = 1;
   options.keep_left_out = options.names_unknown = false;
-  options.keep_times = true;  // Timestamps, if any, order `HeldOut::visits`.
+  options.keep_times = true;  // Timestamps, if any, order the interactions of unknown users in `HeldOut::visits`.
   options.half_life_seconds = 0.0;
   options.outliers = OutlierAction::kKeep;
   if (!space_->team().any(file.entries.values.exists())) options.accept_all_values();
@@ -252,8 +252,8 @@ GroupedEntries Assembly::merge_user_bucket(const Buckets& users, std::size_t buc
   GroupedEntries grouped =
       group_bucket({std::move(batch.users), std::move(batch.items), std::move(batch.values), std::move(batch.times)},
                    rows, items_.size(), pool);
-  // `EntryTimes::places` is needed only to rebuild the data set, which a distributed job never does with its own
-  // directory.
+  // `EntryTimes::places` records the input order of each user's interactions. It is needed only to rebuild the data set
+  // from the prepared directory, which a distributed job never does with the directory that it wrote.
   if (options_.keep_times && is_single_worker()) grouped.times.places.resize(grouped.times.times.size());
   RowIndex named_user = kNoRow;
   rule.pair_text = [&](RowIndex user, RowIndex item) {
@@ -389,7 +389,7 @@ void Assembly::write_items(const Buckets& items) {
     EntryIndex begin;
     EntryIndex end;
   };
-  std::vector<Batch> batches;  // Only a bucket with a single item can need several batches.
+  std::vector<Batch> batches;  // A bucket needs several batches only if it holds a single, very popular item.
   for (std::size_t bucket = 0; bucket < items.size(); ++bucket) {
     space_->for_each_batch(items.entries(bucket), [&](EntryIndex begin, EntryIndex end) {
       batches.push_back({bucket, begin, end});

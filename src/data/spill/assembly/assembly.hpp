@@ -36,8 +36,8 @@ class Assembly {
   [[nodiscard]] bool write(bool stops_at_repeat);
 
  private:
-  /// A set that is not trained on (test, validation or left-out). Unless noted otherwise, its counts cover only this
-  /// worker until `combine_team_results` is called.
+  /// A set that is not trained on: the test set, the validation set, or the pairs that were left out of training.
+  /// Unless noted otherwise, its counts cover only this worker until `combine_team_results` is called.
   struct NonTrainingSet {
     std::string name;
     const char* key;  ///< The configuration key of the split that created the set, or null.
@@ -59,8 +59,8 @@ class Assembly {
   void write_ids();
   NonTrainingSet& add_held_out_set(const char* name, const char* key, EntryFile entries, const FileRows& rows);
   void add_held_out_file(const char* name, SpilledRatings& file, const FoundIds& users, const FoundIds& items);
-  /// Collects the dropped and held-out pairs that count as seen. These may include all lines of a separate validation
-  /// file. `validation.file` is null if there is none.
+  /// Collects the pairs that were dropped or held out from training but still count as items that the user has seen.
+  /// These may include all lines of a separate validation file. `validation.file` is null if there is no such file.
   void add_left_out_pairs(const Selection& selection, const FileRows& rows, const FileRows& validation);
   /// Sends all interactions to the owners of their user rows, distributes them to buckets, and returns the training
   /// buckets. Afterwards, user rows and bucket keys are relative to this worker's first row.
@@ -69,7 +69,8 @@ class Assembly {
                                                  bool needs_values, ThreadPool& pool) const;
   /// Returns whether interactions without values will get values because repeated pairs are summed.
   [[nodiscard]] bool gains_values(const Buckets& users, const MergeRule& rule) const;
-  /// Makes an extra merging pass over all users to find extreme sums. Resets `saturation_` if there are none.
+  /// Makes an extra pass over all users that sums the weights of repeated pairs, to find sums that need capping. Resets
+  /// `saturation_` if there are none.
   void survey_sums(const Buckets& users, const MergeRule& rule, EntryIndex most);
   [[nodiscard]] Workspace::OrderedStep merge_non_training_bucket(NonTrainingSet& part, std::size_t bucket,
                                                                  const CompressedRows& train, ThreadPool& pool);
@@ -87,14 +88,15 @@ class Assembly {
   EntryFile train_;
   SpilledIds users_;
   SpilledIds items_;
-  KeyCounts item_counts_;  ///< The interactions of each item on all workers, before duplicates are merged.
+  KeyCounts item_counts_;  ///< The number of interactions of each item on all workers, before duplicates are merged.
   RowOwners user_owners_;
   std::optional<RowOwners> item_owners_;
   std::vector<NonTrainingSet> others_;
   CompressedMatrix made_test_;  ///< This worker's rows of a test set that was built in memory.
   BuildCounts repeats_;         ///< The counts of repeated pairs that this worker has found.
-  /// With several workers, this and `merged_` buffer data until the number of interactions on the preceding workers is
-  /// known.
+  /// With several workers, `first_values_` buffers the first interaction values for the summary, and `merged_` buffers
+  /// the records of merged duplicates. Both can be used only once the number of interactions on the preceding workers
+  /// is known.
   std::vector<float> first_values_;
   Column<MergedEntry> merged_;
   EntryIndex merged_count_ = 0;

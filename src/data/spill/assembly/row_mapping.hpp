@@ -25,13 +25,14 @@ struct FileRows {
 [[nodiscard]] PairSample replace_ids_with_rows(EntryFile& entries, const FileRows& rows, const Workspace& space);
 
 /// Appends the interactions whose user and item both have rows to `known`, with rows in place of ids. Appends the
-/// others to `unknown`, with their ids and times. With `skips_shown`, skips the interactions for which
-/// `EventWeights::is_shown` is true.
+/// others to `unknown`, with their ids and times. With `skips_shown`, skips the interactions whose event type has the
+/// option ":show" (see `EventWeights::is_shown`).
 void split_known_and_unknown(const EntryFile& entries, const FileRows& rows, EntryFile& known, EntryFile& unknown,
                              const Workspace& space, bool skips_shown = false);
 
 /// Merges the duplicates in `entries` and writes the result to `files`, one bucket of users at a time. Returns the
-/// number of remaining interactions across all workers. All workers get the same `visits`.
+/// number of remaining interactions across all workers. Fills `visits` with the interactions of a sample of the unknown
+/// users, which is the same on all workers.
 EntryIndex merge_unknown_entries(const EntryFile& entries, const FileRows& rows, const DatasetOptions& options,
                                  prepared::HeldOutWriter& files, std::vector<VisitEntry>& visits,
                                  const Workspace& space);

@@ -1,4 +1,5 @@
-// Assigns the user or item rows to the workers that sort and write them. Each worker gets consecutive whole chunks.
+// Assigns the user or item rows to the workers that sort and write them. Rows are grouped into chunks of `chunk_rows`
+// rows, and each worker gets a consecutive range of chunks.
 #pragma once
 
 #include <vector>
@@ -10,8 +11,8 @@ namespace concerto::spill {
 
 class RowOwners {
  public:
-  /// Divides the chunks so that the workers get about equal sums of `work_of`, which is called with the first row of
-  /// each chunk.
+  /// Divides the chunks of rows so that all workers get about the same amount of work. `work_of(row)` returns the work
+  /// for the chunk that starts at `row`.
   RowOwners(Side side, RowIndex rows, const KeyCountFunction& work_of, const Workspace& space);
 
   [[nodiscard]] RowRange own() const noexcept { return own_; }
@@ -24,7 +25,7 @@ class RowOwners {
   Side side_;
   const Workspace* space_;
   RowIndex rows_of_chunk_;
-  std::vector<std::uint32_t> owners_;  ///< The owner of each chunk.
+  std::vector<std::uint32_t> owners_;  ///< For each chunk of rows, the worker that owns it.
   RowRange own_;
 };
 

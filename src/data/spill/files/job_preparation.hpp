@@ -25,7 +25,7 @@ struct JobPreparation {
   prepared::PartHomes homes{{0}};
   std::optional<SplitOptions> validation{};
   bool stores_source = false;  ///< Whether to store the input lines as they were read. Requires a team of one worker.
-  /// Called just before the directory is committed, on the workers for which `is_home` is true.
+  /// Called just before the directory is committed, on one worker of each file system (see `is_home`).
   std::function<void(prepared::Writer&)> complete{};
   /// If set, supplies the training interactions instead of the training file.
   std::function<StoredSource(const ReadOptions&)> stored{};

@@ -33,7 +33,7 @@ class LabelFile {
   void append(std::string_view label);
   void append(const LabelBlock& block);
   void flush();
-  /// The label position and byte offset at which the contents of another file start in this one.
+  /// The place in this file where the labels copied from another file start, as a label position and a byte offset.
   struct Origin {
     std::uint64_t label = 0;
     std::uint64_t byte = 0;

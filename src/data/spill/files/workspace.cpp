@@ -31,8 +31,8 @@ constexpr EntryIndex kLeastBatch = EntryIndex{1} << 15U;
 /// The maximum number of concurrent batches. More would only wait for their turn to write.
 constexpr unsigned kMostLanes = 8;
 
-/// Returns the batch size at which each bucket gets `piece` interactions per write, given that a batch is distributed
-/// over entries / batch buckets.
+/// Returns the batch size at which a batch adds `piece` interactions to each bucket on average. There are `entries /
+/// size` buckets, so `piece = size * size / entries`.
 EntryIndex batch_for_write_size(EntryIndex entries, double piece) {
   return static_cast<EntryIndex>(std::sqrt(static_cast<double>(entries) * piece));
 }
@@ -49,8 +49,8 @@ Workspace::Workspace(std::filesystem::path folder, SpillOptions options, ThreadP
   options_.memory_bytes = team_.min(options_.memory_bytes);
 }
 
-/// Returns the memory for the exchange, per interaction of a batch. A worker may receive one batch from each other
-/// worker, and holds two copies of it.
+/// Returns the bytes needed to exchange interactions between workers, per interaction of a batch. A worker may receive
+/// one batch from each other worker, and holds two copies of each batch.
 std::uint64_t Workspace::bytes_in_transit() const noexcept {
   return 40 * (team_.size() - 1);
 }

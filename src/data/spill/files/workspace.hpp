@@ -15,8 +15,8 @@
 
 namespace concerto::spill {
 
-/// The peak memory per id. Collecting the ids takes 12 bytes. Afterwards an id has a rank (4), a row (4), counts for
-/// the training and held-out sets (4) and a temporary copy (4).
+/// The peak memory per id in bytes. While the ids are collected, each takes 12 bytes. Afterwards it takes 4 bytes each
+/// for its sorted position, its row, its counts in the training and held-out sets, and a temporary copy.
 inline constexpr std::uint64_t kBytesOfId = 16;
 
 /// The number of user and item ids of a file, and the peak memory of the tables that are indexed by them.
@@ -39,8 +39,9 @@ class Workspace {
   [[nodiscard]] const SharedKey& key() const noexcept { return options_.key; }
   [[nodiscard]] ThreadPool& pool() const noexcept { return *pool_; }
   [[nodiscard]] const data::Team& team() const noexcept { return team_; }
-  /// Returns the workers among which the ids of `side` are divided, which is the whole team for users and a team of one
-  /// for items. `sharers` returns the workers that all hold the same ids, which is the reverse.
+  /// `owners` returns the workers among which the ids of `side` are divided: the whole team for users, and a team of
+  /// one for items. `sharers` returns the workers that hold identical ids: a team of one for users, and the whole team
+  /// for items.
   [[nodiscard]] data::Team owners(Side side) const { return side == Side::kUsers ? team_ : data::Team(); }
   [[nodiscard]] data::Team sharers(Side side) const { return side == Side::kUsers ? data::Team() : team_; }
   /// Returns how many bytes of text a thread parses at a time.
@@ -56,9 +57,9 @@ class Workspace {
   /// Whether optional results of this size may be kept in memory.
   [[nodiscard]] bool can_keep(std::uint64_t bytes) const noexcept { return bytes <= options_.memory_bytes / 4; }
 
-  /// Chooses the batch size from the memory that `tables` leaves. Throws `IdShortage` if that is too little for
-  /// `entries` interactions. `tables` must be the largest of any worker and `entries` the total of all workers, so that
-  /// all workers get the same plan.
+  /// Chooses the batch size from the memory that remains after the id tables, whose size is `tables`. Throws
+  /// `IdShortage` if that is too little for `entries` interactions. To get the same batch size, all workers must pass
+  /// the largest `tables` of any worker and the total `entries` of all workers.
   void plan(const IdMemory& tables, EntryIndex entries);
   /// Checks that a user with `entries` interactions fits in memory, because a user is never split across batches.
   /// Throws `MemoryShortage` on all workers if the check fails on any of them.
@@ -96,7 +97,8 @@ class Workspace {
   SpillOptions options_;
   ThreadPool* pool_;
   data::Team team_;
-  /// The largest pool size of any worker. The plan assumes this and the smallest memory limit of any worker.
+  /// The largest thread pool size of any worker. Memory is planned for this many threads, and for the smallest memory
+  /// limit of any worker.
   unsigned threads_;
   std::size_t chunk_bytes_;
   IdMemory tables_;

@@ -36,8 +36,8 @@ class HighIds {
     if (pending_.size() > known_.size() / 4) merge_pending();  // This amortizes the cost of merging.
   }
 
-  /// Returns the union of the ids of all workers. In each round, every worker sends its ids to a worker at twice the
-  /// previous distance.
+  /// Returns the union of the ids of all workers. Uses recursive doubling: each worker sends all ids that it knows to
+  /// the worker 1, 2, 4, ... places before it.
   [[nodiscard]] AscendingIds gather_all(const data::Team& team) {
     merge_pending();
     for (std::size_t distance = 1; distance < team.size(); distance *= 2) {

@@ -1,5 +1,5 @@
-// See appending.hpp. Each added interaction is sent to the worker that owns its user in the first file, which appends
-// it to its own.
+// See appending.hpp. Each added interaction is sent to the worker that owns its user in the first file. That worker
+// appends the interaction to those that it already has.
 #include "data/spill/sources/appending.hpp"
 
 #include <algorithm>
@@ -48,7 +48,8 @@ void make_item_labels(SpilledRatings& file, const Workspace& space) {
   items = {{}, true, {}, std::nullopt};
 }
 
-/// Returns the union of this worker's labels in both files, and renumbers the interactions of both files to index it.
+/// Returns the union of this worker's string ids in both files. Replaces the ids in the interactions of both files with
+/// positions in that union.
 LabelFile unify_label_numbers(Side side, SpilledRatings& file, SpilledRatings& more, const Workspace& space) {
   LabelSorter sorter(space);
   for (const SpilledRatings* one : {&file, &more})

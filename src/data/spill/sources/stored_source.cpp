@@ -1,5 +1,5 @@
-// See stored_source.hpp. Label positions have the same order as the labels, so interactions are assigned to owners by
-// position.
+// See stored_source.hpp. A string id is stored as its position among the sorted ids, so interactions can be assigned to
+// workers by position, without comparing strings.
 #include "data/spill/sources/stored_source.hpp"
 
 #include <array>
@@ -37,7 +37,8 @@ SpilledRatings read_spilled(const StoredSource& source, const SpilledRatings* ot
   const RowRange own = file.borders.id_range_of(team.index(), kNoRow);
   copy_labels(Side::kUsers, own, file.user_labels);
   transform_column(file.entries.users, 0, file.entries.size, space, [own](std::uint32_t id) { return id - own.begin; });
-  // A worker without users gets the same border as the next worker.
+  // Each worker's range of users starts at its first user id. A worker without users takes the start of the next
+  // worker, which makes its range empty.
   const std::string first = file.user_labels.size() > 0 ? file.id_text(Side::kUsers, 0) : "";
   std::vector<std::string> firsts = team.gather(first);
   for (std::size_t member = firsts.size() - 1; member > 0; --member) {

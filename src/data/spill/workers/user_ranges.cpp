@@ -1,4 +1,4 @@
-// See user_ranges.hpp. The borders are quantiles of a sample of the lines.
+// See user_ranges.hpp. The borders between the workers' ranges are quantiles of the user ids in a sample of the lines.
 #include "data/spill/workers/user_ranges.hpp"
 
 #include "data/labels/label_order.hpp"

@@ -73,14 +73,14 @@ Words words_of_name(std::string_view name) {
   return words;
 }
 
-/// Scores `name` as the name of an id column. Such a name has one of the nouns, optionally followed by words such as
-/// "key" or "name", and optionally preceded by any other words.
+/// Scores `name` as the name of an id column. Such a name has one of the words in `nouns` or `other_nouns`, optionally
+/// followed by words such as "key" or "name", and optionally preceded by any other words.
 int id_score(std::string_view name, std::string_view nouns, std::string_view other_nouns) {
   if (has_word_of(name, "is has per of new total sales seller host job parent previous prev next referrer image"))
     return 0;
   if (is_word_of(name_key(name), "tracknumber trackno tracknum")) return 0;  // A position on an album, not an id.
   Words words = words_of_name(name);
-  std::erase(words, "s");  // As in "person's name".
+  std::erase(words, "s");  // Drop the possessive "s", as in "person's name".
   const auto is_noun = [&](std::string_view word) { return is_word_of(word, nouns) || is_word_of(word, other_nouns); };
   // Removes one of `endings` from the name, even from a single word such as "customerkey". Returns the ending's 1-based
   // position in the list, or 0.

@@ -31,9 +31,12 @@ bool has_name_of_id(const std::vector<Fields>& lines) {
   return false;
 }
 
-// A header names an id column, or is above a column of numbers or dates. It contains no number unless another field
-// names an id column (pandas calls a column of counts "0"). An empty field above data indicates a missing value in a
-// data line, unless it is the first field (above row names) or the line also names id columns.
+// The first line is a header if it names an id column, or if it is above a column of numbers or dates. There are two
+// exceptions:
+// - A line that contains a number is data, unless another field names an id column (pandas calls a column of counts
+//   "0").
+// - A line with an empty field above a filled column is data with a missing value. This does not apply to the first
+//   field (above row names), or if the line also names id columns.
 bool is_header(const std::vector<Fields>& lines) {
   const Fields& top = lines.front();
   if (top.size() < 2) return false;

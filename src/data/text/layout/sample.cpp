@@ -60,7 +60,8 @@ struct IdRange {
     largest = std::max(largest, id);
     distinct.insert(id);
   }
-  /// Returns whether `count` is a plausible number of ids, assuming that all ids have been added.
+  /// Returns whether `count` could be the declared number of ids in this column. Assumes that all its ids have been
+  /// added.
   [[nodiscard]] bool has_size(std::uint64_t count) const {
     return count == distinct.size() || count == largest || (smallest == 0 && count == largest + 1);
   }
@@ -207,9 +208,11 @@ bool join_quoted(SampleLines& lines, Delimiter delimiter) {
   return true;
 }
 
-// Leading lines with an unusual number of fields, or with only one filled field, are titles if they contain words and
-// are followed by a header or a table of numbers. A sparser line directly above a header with known id names holds the
-// names of column groups.
+// Leading lines are titles if they have an unusual number of fields or only one filled field, contain words, and are
+// followed by a header or a table of numbers.
+//
+// A line directly above a header with user and item names is counted too if it has fewer filled fields than that
+// header. Such a line names groups of columns.
 std::size_t count_title_lines(const std::vector<Fields>& lines) {
   constexpr std::size_t kMost = 20;
   const std::size_t columns = most_common_field_count(lines);

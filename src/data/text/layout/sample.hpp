@@ -52,10 +52,10 @@ bool join_quoted(SampleLines& lines, Delimiter delimiter);
 
 /// Describes a first line that gives the numbers of users, items and interactions, or only some of them.
 struct SizeLine {
-  /// The declared number of interactions. Set only if the line itself looks like an interaction. It is then a size line
-  /// only if exactly this many lines follow it.
+  /// The declared number of interactions. Set only if the line could also be read as an interaction. In that case, the
+  /// line is taken as a size declaration only if exactly this many lines follow it.
   std::optional<std::uint64_t> entries;
-  std::size_t lines = 1;  ///< The number of lines, which is 3 in the UCI bag-of-words format.
+  std::size_t lines = 1;  ///< The number of lines that declare sizes, which is 3 in the UCI bag-of-words format.
 };
 [[nodiscard]] std::optional<SizeLine> find_size_line(const std::vector<Fields>& lines, bool is_whole);
 

@@ -23,8 +23,9 @@ inline constexpr std::int64_t kTicksPerDay = 86400 * kTicksPerSecond;
   return std::chrono::sys_days(date).time_since_epoch().count() * kTicksPerDay;
 }
 
-/// A date whose year appears to come last, and whose order is not yet known. Until its whole column has been read, it
-/// is packed into a number of at least `kBegin`, which is above all real times.
+/// A date whose year appears to come last, but whose order of day, month and year is not yet known. Until its whole
+/// column has been read, the date is packed into one integer. That integer is at least `kBegin`, which is above all
+/// real times.
 struct AmbiguousDate {
   int first = 0;
   int second = 0;
@@ -58,8 +59,8 @@ struct AmbiguousDate {
   }
 };
 
-/// Collects statistics that distinguish YY/MM/DD from DD/MM/YY. An interaction log has more distinct days of the month
-/// than years.
+/// Collects statistics that distinguish YY/MM/DD from DD/MM/YY. It relies on an interaction log having more distinct
+/// days of the month than distinct years.
 struct YearPositionEvidence {
   std::uint32_t firsts = 0;  ///< A bit for each value that occurs as the first part of a date.
   std::uint32_t months = 0;
@@ -86,18 +87,20 @@ struct YearPositionEvidence {
     // Monthly data has the first or the last day of each month, in consecutive years.
     const bool has_month_limits = are_month_ends ? std::popcount(firsts) > 1 : firsts == 2;
     if (has_month_limits && std::popcount(months) > 2 && spread(lasts) < std::popcount(lasts)) return true;
-    // If all dates end in 01, they could also be monthly YY/MM/01, so require most days of a month.
+    // `lasts == 2` means that all dates end in 01. They could be monthly dates of the form YY/MM/01, so read the first
+    // parts as days only if they cover most of a month.
     if (lasts == 2) return std::popcount(firsts) >= kMostOfMonth && firsts >> 28U != 0;
     if (spread(firsts) >= kMostOfMonth && spread(lasts) <= 1) return true;
-    // With the year first, a few years with only a few days per month also give more distinct first parts than last
-    // parts. Unlike days, such years lie close together.
+    // More distinct first parts than last parts suggest that the day is first. But YY/MM/DD dates show the same pattern
+    // if they use only a few days of each month. Their first parts are then years, which lie closer together than days
+    // do.
     constexpr int kMostYears = 12;
     const bool may_be_days = std::popcount(firsts) >= kMostOfMonth || std::popcount(months) <= 2 ||
                              (spread(firsts) > kMostYears && spread(lasts) < 2 * std::popcount(lasts));
     return may_be_days && std::popcount(firsts) > std::popcount(lasts);
   }
-  /// Returns whether reading the year last, as is usual for dotted dates, would give more than two distinct years and
-  /// fewer distinct days than years, which is implausible.
+  /// Returns whether it is implausible that the last part is the year, as it usually is in dates with dots. That is the
+  /// case if there would be more than two distinct years, and more distinct years than distinct days.
   [[nodiscard]] bool is_year_last_implausible() const noexcept {
     return may_be_first && std::popcount(lasts) > std::max(std::popcount(firsts), 2);
   }

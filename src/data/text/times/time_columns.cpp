@@ -72,7 +72,8 @@ DateOrder order_of_dates(const TimePieces& pieces, const std::string& file, std:
   const auto refuse = [&](const std::string& problem) {
     throw Error(ErrorCode::kBadInput, problem + "; write dates as YYYY-MM-DD", file);
   };
-  // Reading the year first instead of last moves a date by about a year or more, so a wider window is safe here.
+  // Tests whether `order` puts all dates near `end_of_log`. Reading the year first instead of last moves a date by
+  // about a year or more, so it is safe to allow 180 days, which is more than the default.
   const auto is_near = [&](DateOrder order) {
     return end_of_log && !team.any(!continues_earlier_data(pieces, order, *end_of_log, 180.0));
   };
@@ -106,8 +107,8 @@ struct TimeColumnStats {
   }
 };
 
-/// Returns a warning if `order` may have been chosen wrongly because of `end_of_log`, and otherwise an empty string.
-/// That is the case if the dates, read with the day and month swapped, lie shortly before `end_of_log`.
+/// Returns a warning if `order` may be wrong, and otherwise an empty string. The order is doubtful if swapping the day
+/// and month would put all dates shortly before `end_of_log`, the latest time of the earlier data.
 std::string date_order_warning(DateOrder order, const TimePieces& pieces, const std::string& file, double end_of_log) {
   const DateOrder other = order == DateOrder::kDayFirst ? DateOrder::kMonthFirst : DateOrder::kDayFirst;
   std::string doubt;
@@ -154,8 +155,8 @@ std::string finalize_times(const TimePieces& pieces, const std::string& file, st
     });
   }
   const std::int64_t unit = team.min(census.unit);
-  // Fractional day numbers, such as a spreadsheet's 45292.5, stay in ticks. In thousandths, `TimeScale` could not
-  // distinguish them from seconds.
+  // Fractional day numbers, such as a spreadsheet's 45292.5, are not rescaled. If they were divided by 1000,
+  // `TimeScale` could not distinguish them from seconds.
   if (unit == 1 || (unit == 1000 && are_day_numbers(pieces, team))) return doubt;
   pieces([unit](std::span<std::int64_t> times) {
     for (std::int64_t& time : times)

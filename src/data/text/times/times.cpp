@@ -302,7 +302,7 @@ inline std::optional<std::int64_t> read_iso_time(std::string_view text) noexcept
 
 }  // namespace
 
-/// The limit for seconds is 10^11, which is in the year 5138.
+/// Numbers below 10^11 are taken as seconds, which covers dates up to the year 5138.
 std::int64_t ticks_of(std::int64_t number) noexcept {
   constexpr std::int64_t kMostSeconds = 100'000'000'000;
   const auto is_below = [number](std::int64_t limit) { return number > -limit && number < limit; };

@@ -71,9 +71,9 @@ struct DateReadings {
 /// Finalizes a whole column of parsed ticks in place. Resolves ambiguous dates, and converts the times to seconds, or
 /// to milliseconds or microseconds if that precision is needed.
 ///
-/// Throws Error{kBadInput} with the location `file` if dates such as 03/04/2021 are ambiguous and no date of the column
-/// decides the order, unless one order puts them all near `end_of_log`, the latest time of the earlier data. Returns a
-/// warning if that choice is doubtful, and otherwise an empty string.
+/// If no date shows whether the day or the month is first, as with 03/04/2021, chooses the order that puts all dates
+/// near `end_of_log`, the latest time of the earlier data. Returns a warning if that choice is doubtful, and otherwise
+/// an empty string. Throws Error{kBadInput} with the location `file` if the order cannot be determined.
 std::string finalize_times(std::vector<std::int64_t>& times, const std::string& file,
                            std::optional<double> end_of_log = {});
 
