@@ -114,7 +114,8 @@ class BlockSweepInverter {
     return true;
   }
 
-  /// Stores the transpose of W in `columns_` and the transpose of W P in `solved_`, as zero-padded blocks.
+  /// Stores W^T in `columns_` and (W P)^T in `solved_`, as zero-padded blocks. W is the columns of `block`, and P is
+  /// the inverse of its diagonal block.
   void read_columns(std::size_t block) {
     pool_.parallel_for(blocks_, 1, [&](std::size_t begin, std::size_t end, unsigned /*worker*/) {
       for (std::size_t other = begin; other < end; ++other) {

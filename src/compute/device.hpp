@@ -74,7 +74,8 @@ class DeviceTile {
   virtual void sum(const TileProblem& problem, std::uint32_t pass, RowRange tile, std::span<float> sums) = 0;
   virtual void solve(const TileProblem& problem, std::uint32_t pass, RowRange slice, std::span<const float> totals,
                      std::span<float> results) = 0;
-  /// The default returns `results` unchanged, for solvers whose results are already the new rows.
+  /// Applies the results of a pass, and returns the new rows after the last pass. The default returns `results`
+  /// unchanged, for solvers whose results are already the new rows.
   virtual std::span<const float> apply(const TileProblem& /*problem*/, std::uint32_t /*pass*/,
                                        std::span<const float> results) {
     return results;
@@ -89,7 +90,7 @@ class Device {
   [[nodiscard]] virtual std::unique_ptr<DeviceMemory> allocate(std::size_t floats, const char* what) = 0;
   /// Allocates page-locked host memory, which the device can copy to directly.
   [[nodiscard]] virtual std::unique_ptr<DeviceMemory> allocate_pinned(std::size_t floats) = 0;
-  /// Returns the bytes that can be allocated while still leaving room for the peak usage so far.
+  /// Returns the bytes that can be allocated while still leaving room for the highest memory usage seen so far.
   [[nodiscard]] virtual std::uint64_t spare_bytes() const = 0;
   /// Returns freed blocks and scratch memory to the driver, so that they count as free and other backends can use them.
   virtual void release_spare_memory() = 0;
@@ -135,7 +136,7 @@ class Device {
   virtual void upload_rounded(std::span<const std::span<const std::byte>> host, std::span<const RowRange> ranges,
                               Buffer& table) = 0;
 
-  // Solving. The steps process `ranges` in as few kernel launches as possible, and ignore their own `rows` field.
+  // Solving. Each `solve_ranges` processes `ranges` instead of `step.rows`, in as few kernel launches as possible.
   /// `priors` is the result of `DeviceRidge::predict`, or null.
   virtual void solve_ranges(const SolveStep& step, std::span<const RowRange> ranges, const Buffer* priors) = 0;
   virtual void solve_ranges(const SubspaceStep& step, std::span<const RowRange> ranges) = 0;

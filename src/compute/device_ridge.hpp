@@ -12,7 +12,8 @@ namespace concerto {
 /// The inputs of the regression. The arrays are in host memory, and are copied to the device.
 struct RidgeProblem {
   static constexpr std::size_t kSliceWidth = 16;
-  /// A slice has converged when the residuals of all its columns have fallen to this fraction of their initial values.
+  /// A slice of `kSliceWidth` columns has converged when each column's residual has fallen to this fraction of its
+  /// initial value.
   static constexpr double kTolerance = 1e-2;
 
   CompressedRows by_row;
@@ -37,8 +38,8 @@ class DeviceRidge {
   virtual void fit(std::span<const float> right_side, std::uint32_t steps) = 0;
   /// Returns the priors of the rows in `runs`, for `Device::solve_ranges`. They are valid until the next call.
   [[nodiscard]] virtual const Buffer& predict(const Buffer& table, std::span<const RowRun> runs) = 0;
-  /// These two are the device versions of `RowPriors::add_to_sums` and `RowPriors::penalty_change`. `Device::finish`
-  /// adds the result to `change`.
+  /// The device versions of `RowPriors::add_to_sums` and `RowPriors::penalty_change`. `change` is increased by the
+  /// result only during `Device::finish`.
   virtual void add_to_sums(RowRange rows, std::span<float> sums, std::size_t floats, std::size_t right) = 0;
   virtual void measure_penalty_change(const Buffer& table, std::span<const RowRun> runs, double& change) = 0;
 };

@@ -42,7 +42,8 @@ EpochFactors take_best(TrainingState& state) {
   return best;
 }
 
-/// Makes the adopted best epoch the kept epoch. The matrices on the host and in the backend still hold the last epoch.
+/// Stores the asynchronous run's best epoch in `kept_`, so that it becomes the result. The matrices on the host and in
+/// the backend still hold the last epoch.
 void Training::keep_adopted_best(AdoptedCourse& adopted) {
   kept_ = {};
   kept_.epoch = adopted.best_epoch;

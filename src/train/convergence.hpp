@@ -13,10 +13,12 @@
 
 namespace concerto {
 
-/// Returns the first epoch that changed the loss by less than `tolerance` times its value, and by no more than the
-/// epoch before it did. The second condition avoids stopping on the initial plateau of small random factors. Only the
-/// last two records are candidates, and never the first three. If training has continued beyond an older such epoch,
-/// the loss had only stalled because a worker was stalled.
+/// Returns the epoch at which the loss converged, if any. That is the first epoch that changed the loss by less than
+/// `tolerance` times its value, and by no more than the previous epoch did. The second condition avoids stopping on the
+/// initial plateau of small random factors.
+///
+/// The first three records are never candidates. Nor are records before the last two: if training continued beyond such
+/// an epoch, its small change was due to a stalled worker.
 [[nodiscard]] inline std::optional<std::uint32_t> converged_epoch(std::span<const EpochRecord> epochs,
                                                                   double tolerance) {
   for (std::size_t k = std::max<std::size_t>(epochs.size(), 5) - 2; k < epochs.size() && tolerance > 0.0; ++k) {
@@ -24,7 +26,8 @@ namespace concerto {
     const std::optional<double> second = epochs[k - 1].loss;
     const std::optional<double> third = epochs[k].loss;
     if (!first || !second || !third) continue;
-    // The loss can rise when a job has lost a worker, and a large rise must not count as convergence.
+    // The change is an absolute value, because a large rise, as after the loss of a worker, must not count as
+    // convergence.
     const double change = std::fabs(*second - *third);
     if (change < tolerance * *third && change <= std::fabs(*first - *second)) return epochs[k].epoch;
   }
@@ -46,15 +49,15 @@ namespace concerto {
   return recent * decay * decay / (1.0 + decay) < kMargin * tolerance;
 }
 
-/// Erases the losses that look like convergence from the history of a job with deadlines that has not converged. A
-/// resumed run then does not stop merely because a worker once stalled.
+/// Erases the losses that `converged_epoch` would mistake for convergence. Call this for an unconverged job whose
+/// workers can miss deadlines, so that a resumed run does not stop merely because a worker once stalled.
 inline void drop_false_convergence(std::span<EpochRecord> epochs, double tolerance) {
   while (const auto epoch = converged_epoch(epochs, tolerance))
     std::ranges::find(epochs, *epoch, &EpochRecord::epoch)->loss.reset();
 }
 
-/// Returns the number of epochs after `best` and up to `last` that count for early stopping. A job with deadlines
-/// records no score for an epoch in which some blocks took no part.
+/// Returns the number of epochs after `best` and up to `last` that have a validation score, and thus count for early
+/// stopping. If workers can miss deadlines, an epoch in which some blocks took no part has no score.
 [[nodiscard]] inline std::uint32_t epochs_without_gain(std::span<const EpochRecord> epochs, std::uint32_t best,
                                                        std::uint32_t last) {
   const auto is_unscored = [&](const EpochRecord& one) {

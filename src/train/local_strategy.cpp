@@ -15,11 +15,11 @@
 namespace concerto {
 namespace {
 
-/// Returns the number of steps for a sweep. Threads synchronize after each step, so steps are made no shorter than an
-/// acceptable delay for a stop request.
+/// Returns the number of steps for a sweep. Each step costs a synchronization of the threads, but a stop request must
+/// wait for the current step. Steps are therefore at least as long as the acceptable wait.
 std::uint32_t choose_step_count(const TrainingRun& run, const CompressedRows& entries) {
-  // These times assume the backend's conservative work rate, which ALS exceeds about fivefold. In longer steps, the
-  // long rows of ALS also share more memory reads.
+  // ALS gets a larger minimum because it runs about five times faster than the backend's conservative
+  // `work_per_second`. Longer steps also let its long rows share more memory reads.
   const double shortest_seconds = run.options.solver == SolverKind::kAls ? 1.25 : 0.25;
   if (run.options.steps_per_half_sweep > 0) return run.options.steps_per_half_sweep;
   const WorkModel model = run.solver()->work_model();

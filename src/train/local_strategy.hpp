@@ -1,5 +1,5 @@
-// The training strategies for a single process, which owns all rows and exchanges nothing. A matrix with a separate
-// host copy keeps the last complete epoch there, regardless of the steps taken since.
+// The training strategies for a single process, which owns all rows and exchanges nothing. If the host has a separate
+// copy of a factor matrix, that copy holds the last complete epoch, even while the next one is running.
 #pragma once
 
 #include <cstdint>

@@ -13,7 +13,7 @@
 
 namespace concerto {
 
-/// Solves lost rows. It works for any solver, and processes a few megabytes of rows at a time.
+/// Recomputes rows of which no copy is left. It works for any solver, and processes a few megabytes of rows at a time.
 class LostRowSolver {
  public:
   /// Prepares to solve rows of `side` against `fixed`, which must be current both on the host and in the backend. The

@@ -93,7 +93,7 @@ RowStore::RowStore(Backend& backend, FactorTable factors) : RowStore(backend, fa
 
 void RowStore::assign(FactorTable factors, std::span<const float> rates) {
   CONCERTO_CHECK(factors.shape() == shape_ && rates.size() <= host_rates().size(), "the state of another training");
-  // If the old rates are kept, the pending download must still happen.
+  // If the old rates are kept, the device may still have newer values of them, so their download stays pending.
   if (!has_rates() || !rates.empty()) stale_.clear();
   this->factors() = std::move(factors);
   std::ranges::copy(rates, this->rates().begin());
@@ -113,7 +113,8 @@ void RowStore::note_changed(RowRange rows) {
 }
 
 void RowStore::for_each_part(RowRange rows, const std::function<void(RowRange)>& visit) const {
-  constexpr std::size_t kPartFloats = 65'536;  // A part stays in the L2 cache between two passes.
+  // Small enough for a part to stay in the L2 cache between two passes over it.
+  constexpr std::size_t kPartFloats = 65'536;
   constexpr std::size_t kPartsOfLargePage = 8;
   const auto part_rows =
       static_cast<RowIndex>(std::max<std::size_t>(1, kPartFloats / FactorTable::padded(shape_.rank)));

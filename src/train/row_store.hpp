@@ -54,11 +54,11 @@ class RowStore {
   };
 
   RowStore() = default;
-  /// Creates a store that has no rows on the host until `assign` is called. Rates start at 1. `backend` must outlive
-  /// the store.
+  /// Creates a store that has no rows on the host until `assign` is called. The SGD learning rate accumulators
+  /// ("rates") start at 1. `backend` must outlive the store.
   RowStore(Backend& backend, const TableShape& shape, bool has_rates, HostRows host = HostRows::kShared,
            LocalRows numbers = {});
-  /// Creates a store without rates, with `factors` both on the host and in the backend.
+  /// Creates a store with `factors` both on the host and in the backend, and without learning rate accumulators.
   RowStore(Backend& backend, FactorTable factors);
 
   /// Replaces the host's matrix, which may be partial. Also replaces the rates unless `rates` is empty.
@@ -86,7 +86,7 @@ class RowStore {
   /// Returns the host's matrix, in which only the rows in `ranges` are guaranteed to be current.
   [[nodiscard]] const FactorTable& with_current_rows(std::span<const RowRange> ranges) const;
   [[nodiscard]] bool holds(RowRange rows) const noexcept { return host_table().holds(rows); }
-  /// Returns the rates of all rows, or an empty span if the solver has none.
+  /// Returns the SGD learning rate accumulator of each row, or an empty span if the solver has none.
   [[nodiscard]] std::span<float> rates() {
     fetch();
     return host_rates();
@@ -102,7 +102,8 @@ class RowStore {
   /// GPU.
   void note_changed(RowRange rows);
 
-  /// Appends runs that pack `ranges` consecutively, starting at `offset`. Returns the offset of their end.
+  /// Appends to `runs` one `RowRun` per range, laid out one after another from `offset` in a packed buffer. Returns the
+  /// offset of their end.
   std::size_t add_runs(std::span<const RowRange> ranges, std::size_t offset, std::vector<RowRun>& runs) const;
   /// These two pack rows into, and unpack them from, a buffer in the backend's memory. The local row indices must equal
   /// the global ones.
@@ -146,9 +147,9 @@ class RowStore {
   void fetch_stale() const;
   [[nodiscard]] bool is_in_buffer() const noexcept { return is_shared() && local_rows_ == shape_.rows; }
   void create_buffer();
-  /// Returns a window of the host's matrix that is shifted so that the global `row` is at its local index.
+  /// Returns a view of the host's matrix that uses the backend's row indices around the global index `row`.
   [[nodiscard]] FactorTable window_at(RowIndex row) const;
-  /// Points a shared buffer to the host's rows.
+  /// If the backend computes directly on the host's memory, points its buffer at the host's current rows.
   void update_shared_view();
 
   Backend* backend_ = nullptr;
@@ -160,7 +161,7 @@ class RowStore {
   /// Equals `buffer_` if the host and the backend share their rows, and is null otherwise.
   HostTable* shared_ = nullptr;
   mutable FactorTable factors_;          ///< The host's matrix, unless `is_in_buffer()`.
-  mutable AlignedVector<float> rates_;   ///< The host's rates, unless `is_shared()`.
+  mutable AlignedVector<float> rates_;   ///< The host's learning rate accumulators. Unused if `is_shared()`.
   mutable std::vector<RowRange> stale_;  ///< The rows for which the device has newer values than the host.
 };
 

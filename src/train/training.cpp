@@ -131,7 +131,9 @@ MeasurePlan Training::epoch_measure_plan(std::uint32_t epoch) const {
   MeasurePlan plan = plan_measures(options, is_evaluated, run_.test.own != nullptr, run_.validation.own != nullptr);
   plan.has_digests = sharding.ranks > 1 && sharding.digest_every > 0 &&
                      (epoch % sharding.digest_every == 0 || epoch == options.epochs);
-  plan.has_loss |= sharding.only_concludes;  // Asynchronous training can end before its slowest block's last epoch.
+  // After asynchronous training, the loss is always computed, because the run may end before its slowest block reaches
+  // the last epoch.
+  plan.has_loss |= sharding.only_concludes;
   if (is_evaluated && epoch != options.epochs) plan.test_one_in = sampled_one_in(run_.options, run_.test.whole);
   return plan;
 }
@@ -165,7 +167,7 @@ bool Training::decide(std::uint32_t epoch) {
   record_.loss = measures_.loss();
   if (record_.loss && !std::isfinite(*record_.loss)) throw diverged_error(options, values_, epoch);
   course_.loss_rose = record_.loss && course_.last_loss && *record_.loss > *course_.last_loss;
-  // Early stopping keeps a better epoch, so it tolerates a high loss.
+  // With early stopping, a high loss is not an error, because the best epoch so far remains available as the result.
   const bool may_recover = stops_early() || (!course_.loss_rose && epoch < options.epochs);
   if (record_.loss.value_or(0.0) > highest_loss_ && !may_recover) throw diverged_error(options, values_, epoch);
   if (record_.loss) course_.last_loss = record_.loss;
@@ -213,8 +215,9 @@ bool Training::should_stop_early() const {
          epochs_without_gain(course_.epochs, kept_.epoch, course_.epoch) >= run_.options.stop_after;
 }
 
-/// Passes the state to the `StateTaker`. A single process may also call this within the next epoch, as long as its
-/// steps have not changed the host's matrices. An SGD epoch is a single step, so it is never interrupted.
+/// Passes the state to the `StateTaker` for a checkpoint. A single process may also call this in the middle of the next
+/// epoch, provided that the host's matrices are still unchanged. An SGD epoch is a single step, so it is never
+/// interrupted.
 void Training::publish_state() {
   is_state_deferred_ = false;
   const auto view = [this](Side side) {
@@ -226,8 +229,8 @@ void Training::publish_state() {
 }
 
 bool Training::can_defer_state() const {
-  // Users that are current only on their owners are gathered right after the decision. With early stopping, the
-  // matrices have already been copied.
+  // Deferring is not possible if only their owners have the current users, because those are gathered right after
+  // `decide`. It is not needed with early stopping, which has already copied the matrices.
   if (run_.device == nullptr || taker_ == nullptr || run_.are_users_apart || stops_early()) return false;
   return next_epoch() <= max_epochs_ && !is_adjourned() && (is_distributed() || EpochStartCopy::fits(run_));
 }
@@ -260,7 +263,7 @@ void Training::set_continuity(Continuity continuity) {
   if (continuity.from) resume(*std::move(continuity.from));
 }
 
-/// Resumes from `state`. The metrics of the kept epoch are recomputed if it becomes the result.
+/// Resumes from `state`. If its best epoch becomes the result, the metrics of that epoch are recomputed.
 void Training::resume(TrainingState state) {
   if (run_.sharding.is_transposed) std::swap(state.users, state.items);
   for (const Side side : {Side::kUsers, Side::kItems}) {
@@ -282,7 +285,8 @@ void Training::resume(TrainingState state) {
     kept_.users = std::move(state.users.best);
     kept_.items = std::move(state.items.best);
   }
-  // This cannot be derived from the options, because the epoch may have become the last one since it was saved.
+  // Whether the users need a final sweep comes from the checkpoint, not from the options, because the saved epoch may
+  // have become the last one since.
   kept_.is_mixed = course_.is_unsettled;
   stopped_early_ = should_stop_early();
 }
@@ -301,8 +305,8 @@ void Training::keep(std::uint32_t epoch, double score, std::optional<MetricValue
   kept_.is_sampled = record_.ranked_one_in > (test ? test->ranked_one_in : 1);
   kept_.test = std::move(test);
   kept_.validation = std::move(validation);
-  // Keep the validation metrics only if they are exactly the requested ones. The stop metric may have been computed
-  // alone or in addition.
+  // Keep the validation metrics only if they are exactly the requested ones. They can differ because the early stopping
+  // metric may have been computed instead of them or in addition to them.
   if (kept_.validation && !std::ranges::equal(kept_.validation->values, run_.options.metrics, {},
                                               &std::pair<std::string, double>::first, &Metric::name)) {
     kept_.validation.reset();
@@ -310,8 +314,8 @@ void Training::keep(std::uint32_t epoch, double score, std::optional<MetricValue
   has_backend_kept_ = true;
   kept_.is_copied = false;
   for (TrainedTable* table : {&run_.users, &run_.items}) table->kept_clocks = table->clocks;
-  // A worker needs a copy, because the next epoch changes the host's matrices, and another worker may be lost during
-  // it. A GPU uses `EpochStartCopy` instead.
+  // A distributed worker copies the factors to recover from the loss of another worker during the next epoch, which
+  // overwrites the host's matrices. A GPU uses `EpochStartCopy` instead.
   const bool goes_on = epoch < run_.options.epochs && phase_ != Phase::kUnmeasured;
   if (stops_early() || (is_distributed() && goes_on && run_.device == nullptr)) copy_kept_factors();
 }
@@ -357,8 +361,8 @@ void Training::restore_kept_factors() {
   kept_.is_copied = false;
 }
 
-/// Returns true if the kept users must be solved once more. In epochs other than the last, momentum may have moved them
-/// past their solutions, but a result must hold actual solutions.
+/// Returns true if the users of the result must be solved once more. Before the last epoch, momentum may have moved
+/// them past their solutions, but a result must hold actual solutions.
 bool Training::needs_final_user_sweep() const {
   return kept_.is_mixed || (run_.options.momentum > 0.0 && kept_.epoch < run_.options.epochs) ||
          run_.solver()->scheduled_momentum(kept_.epoch, Side::kUsers) > 0.0;

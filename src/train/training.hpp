@@ -36,7 +36,7 @@ struct Standing;
 
 class Training {
  public:
-  /// `run` and `way` must outlive this object.
+  /// `run` and the strategy `way` must outlive this object.
   Training(TrainingRun& run, TrainingStrategy& way);
 
   /// Returns the buffer that workers exchange before the first epoch, to learn the mean and the range of the data's
@@ -64,11 +64,11 @@ class Training {
   /// Ends the steps of an epoch. Copies this worker's rows to the host, or waits for the GPU.
   void end_steps();
   /// Confirms that all workers have ended their steps without a failure. This is needed if NCCL exchanges the factors
-  /// in device memory. Until then, received rows may be wrong, because an aborted NCCL kernel lets its peers' kernels
-  /// finish.
+  /// in device memory, where a successful exchange proves nothing: an aborted NCCL kernel lets its peers' kernels
+  /// finish with rows that may be wrong.
   void confirm_steps() noexcept { is_epoch_complete_ = true; }
-  /// Calls `end_steps` if necessary, and computes this worker's sums for the epoch. If any worker passes `stop`, all
-  /// stop after this epoch. If any passes `adjourn`, all pause for a change of membership.
+  /// Calls `end_steps` if necessary, and computes this worker's part of the epoch's loss and metrics. If any worker
+  /// passes `stop`, all stop after this epoch. If any passes `adjourn`, all pause for a change of membership.
   void measure(std::uint32_t epoch, bool stop, bool adjourn = false);
   [[nodiscard]] Exchange sums() { return measures_.exchange(); }
   /// Processes the exchanged sums, and returns true if training continues after this epoch. Throws Error if training
@@ -82,11 +82,12 @@ class Training {
   /// completed.
   void stop_within_epoch();
 
-  /// Moves the kept epoch into the host's matrices. Returns true if the users had to be solved once more, which each
-  /// worker does for its own users. In that case, `before_solving` is called first.
+  /// Moves the factors of the kept epoch (the one that becomes the result) into the host's matrices. Returns true if
+  /// the users had to be solved once more, which each worker does for its own users. In that case, `before_solving` is
+  /// called first.
   [[nodiscard]] bool restore_kept(const std::function<void()>& before_solving = [] {});
-  /// Computes the metrics that are still missing for the kept epoch. Then exchange `sums` and call
-  /// `apply_result_metrics`.
+  /// Computes the metrics that are still missing for the epoch that becomes the result. The caller must then exchange
+  /// `sums` and call `apply_result_metrics`.
   void evaluate_result();
   void apply_result_metrics();
   /// Returns the result. May be called only once.
@@ -121,13 +122,13 @@ class Training {
   /// Parses the output of `encode_progress`. Throws Error{kCorrupt} if it is malformed.
   [[nodiscard]] static Progress parse_progress(std::string_view bytes);
   [[nodiscard]] Standing standing() const;
-  /// Copies the kept epoch's blocks of one side into the run's `Holdings`.
+  /// Copies one side's blocks of the kept epoch (see `KeptEpoch`) into the run's store of block versions, `Holdings`.
   void save_kept(Side side);
   void suspend();
   void recompute(std::span<const EpochBlock> users);
   void restore(const RecoveryPlan& plan, Rank place, Progress progress);
-  /// Leaves the user matrix with exactly those blocks of the kept epoch that this worker has. Call this before `finish`
-  /// if users are partitioned.
+  /// Makes the user matrix hold only the blocks that this worker has of the kept epoch (see `KeptEpoch`). Call this
+  /// before `finish` if users are partitioned.
   void collect_kept_users();
   void set_strategy(TrainingStrategy& way) noexcept { strategy_ = &way; }
 
@@ -149,8 +150,8 @@ class Training {
     std::optional<MetricValues> test;
     std::optional<MetricValues> validation;
 
-    /// Indexed by side. While a function is set, that side's copy is on the GPU, and `factors` calls the function to
-    /// download it.
+    /// For each side, a function that downloads the copy of the factors if that copy is still on the GPU. `factors`
+    /// calls and then clears it.
     std::array<std::function<FactorTable()>, 2> downloads;
 
     [[nodiscard]] FactorTable& factors(Side side) {
@@ -172,8 +173,8 @@ class Training {
   [[nodiscard]] bool is_best(double score) const;
   void resume(TrainingState state);
   void publish_state();
-  /// Returns true if the checkpoint can be read from `start_` during the next epoch, so that the GPU need not wait for
-  /// the copy.
+  /// Returns true if the checkpoint can be read during the next epoch from `start_`, the GPU's copy of the factors. The
+  /// GPU then need not wait for the download.
   [[nodiscard]] bool can_defer_state() const;
   void publish_deferred_state();
   void publish_tables(std::array<TableView, 2> tables);
@@ -183,8 +184,8 @@ class Training {
   [[nodiscard]] bool has_converged() const noexcept {
     return course_.epoch == run_.options.epochs && course_.epoch < max_epochs_;
   }
-  /// Returns true if a copy of this side's kept factors may be made. Partitioned users are copied only for early
-  /// stopping. If a worker is lost, they can be solved again or have replicas.
+  /// Returns true if this side's factors may be copied into `kept_`. Partitioned users are copied only for early
+  /// stopping. They need no copy for recovery, because lost users can be solved again or restored from replicas.
   [[nodiscard]] bool can_copy_kept(Side side) const { return !run_.is_partitioned(side) || stops_early(); }
   [[nodiscard]] bool has_kept_copy(Side side) const { return kept_.is_copied && can_copy_kept(side); }
   [[nodiscard]] bool is_distributed() const { return run_.sharding.ranks > 1 || run_.sharding.is_elastic; }
@@ -195,12 +196,13 @@ class Training {
             std::optional<MetricValues> validation);
 
   // Defined in training_recovery.cpp.
-  /// Abandons an undecided epoch on a GPU. Leaves the matrices and the kept epoch in the state that a CPU worker would
-  /// have.
+  /// Abandons an epoch on a GPU before `decide` has processed it. Leaves the matrices and `kept_` in the state that a
+  /// CPU worker would have.
   void abandon_epoch();
   void suspend(Side side);
   void restore(Side side, std::span<const std::uint32_t> clocks);
-  /// Moves the kept epoch's blocks that the host's matrix lacks from the run's `Holdings` into that matrix.
+  /// Completes the host's matrix with the missing blocks of the kept epoch (see `KeptEpoch`), which it moves out of the
+  /// run's `Holdings`.
   void load_kept(Side side);
   /// Solves the users of `owner` once more, without momentum.
   void solve_final_users(Rank owner);
@@ -208,8 +210,8 @@ class Training {
   void require_no_collapse() const;
 
   // Defined in adopted_course.cpp.
-  /// Applies `adopted_`. Returns true if `epoch`, which has just been measured, must still be decided, and false if the
-  /// adopted history already ends training.
+  /// Takes over the asynchronous run's history from `adopted_`. Returns true if `decide` must still process `epoch`,
+  /// which has just been evaluated, and false if that history already ends training.
   [[nodiscard]] bool apply_adopted_history(std::uint32_t epoch);
   void keep_adopted_best(AdoptedCourse& adopted);
 
@@ -227,17 +229,19 @@ class Training {
   TrainingCourse course_;
   StateTaker* taker_ = nullptr;
   bool has_facts_ = false;
-  /// Unless early stopping is enabled, a loss above this counts as divergence if it has just risen or is that of the
-  /// last epoch.
+  /// The loss limit for detecting divergence. A higher loss is an error if the loss has just risen or if the epoch is
+  /// the last one. The limit does not apply with early stopping.
   double highest_loss_ = 0.0;
   KeptEpoch kept_;
-  /// The GPU copy for rolling back or for a deferred checkpoint. It is kept until the epoch is decided.
+  /// The GPU's copy of the factors from the start of the epoch, for a rollback or a deferred checkpoint. `decide` frees
+  /// it.
   std::optional<EpochStartCopy> start_;
   bool is_epoch_complete_ = false;  ///< True once the GPU has finished the epoch's steps, including all exchanges.
   bool is_state_deferred_ = false;
   std::optional<AdoptedCourse> adopted_;
-  RowIndex recomputed_users_ = 0;  ///< The number of users that were recomputed for the adopted best epoch.
-  bool has_backend_kept_ = false;  ///< True if the backend's matrices hold the kept epoch.
+  /// The number of users that had to be solved again because the asynchronous run's best epoch lacked them.
+  RowIndex recomputed_users_ = 0;
+  bool has_backend_kept_ = false;  ///< True if the backend's matrices hold the factors of the epoch in `kept_`.
   bool was_stopped_ = false;
   bool is_closed_ = false;
   bool stopped_early_ = false;

@@ -115,7 +115,8 @@ void TrainingRun::forget_start(Side side, std::span<const RowRange> ranges) {
   TrainedTable& mine = table(side);
   for (const RowRange rows : ranges) {
     mine.store.reset_to_near_zero(rows);
-    if (sharding.is_transposed) mine.store.note_changed(rows);  // Tile solvers may start from the host's rows.
+    // A solver for partitioned items (`TileSolver`) may start from the host's rows, so these must be updated too.
+    if (sharding.is_transposed) mine.store.note_changed(rows);
   }
 }
 

@@ -35,7 +35,7 @@ struct AdoptedCourse {
   bool stopped_early = false;       ///< True if early stopping ended training after the last of `epochs`.
   std::uint32_t best_epoch = 0;     ///< 0 if no epoch was kept, in which case the fields below are unused.
   double best_score = 0.0;
-  EpochFactors best;  ///< Users that are missing here are solved against these items.
+  EpochFactors best;  ///< The factors of the best epoch. Users that it lacks are solved again from its items.
 };
 
 }  // namespace concerto

@@ -83,8 +83,8 @@ struct StateView {
   bool are_users_apart = false;  ///< If true, only the user rows that this worker owns are valid.
 };
 
-/// One worker's vote on taking a checkpoint. All workers pass their state to `StateTaker::take` if it is due on any
-/// worker and none is busy. They also do so when training is stopped.
+/// One worker's vote on taking a checkpoint. All workers pass their state to `StateTaker::take` if any worker sets
+/// `is_due` and none sets `is_busy`. They also do so when training is stopped.
 struct StateWish {
   bool is_due = false;
   bool is_busy = false;
@@ -95,7 +95,7 @@ class StateTaker {
  public:
   virtual ~StateTaker() = default;
   [[nodiscard]] virtual StateWish wish(std::uint32_t epoch) = 0;
-  /// Receives the state at the end of an epoch. After a stop, this may be an epoch that was already passed before.
+  /// Receives the state at the end of an epoch. After a stop request, it may receive the same epoch a second time.
   virtual void take(const StateView& state) = 0;
 };
 

@@ -1,6 +1,7 @@
 // Computes the loss and metrics of an asynchronous run in shares, each of which covers some of the users
-// (node/epoch_ledger.hpp). The schedule and the method are the same as with strong consistency. A share's loss includes
-// the penalties of a proportional part of the items, so shares that cover every user once add up to the objective.
+// (node/epoch_ledger.hpp). Which epochs are evaluated, and how, is the same as in synchronous training. A share's loss
+// includes the penalties of a proportional part of the items, so shares that cover every user once add up to the
+// objective.
 #pragma once
 
 #include <cstddef>
@@ -47,8 +48,8 @@ class SweepMeasures {
   /// Takes one pass over the users' interactions. Their held-out interactions are loaded if the share differs from the
   /// previous one. Throws Error{kCorrupt} if the stored interactions are damaged.
   [[nodiscard]] std::vector<std::byte> measure(std::span<const BlockId> users, bool evaluates, EpochFactors* copy);
-  /// Measures a share like the other overload, but computes the softmax loss with the temperature of `epoch` instead of
-  /// the last epoch's.
+  /// Works like the other overload, but computes the softmax loss with the temperature of `epoch` instead of the last
+  /// epoch's.
   [[nodiscard]] std::vector<std::byte> measure(std::span<const BlockId> users, bool evaluates, EpochFactors* copy,
                                                std::uint32_t epoch);
   /// Frees the cached interactions.
@@ -56,8 +57,8 @@ class SweepMeasures {
 
   /// Returns the size in bytes of the sums that `measure` returns.
   [[nodiscard]] std::size_t bytes() const noexcept;
-  /// Combines shares that cover every user exactly once into the epoch's record, leaving `seconds` unset. Returns
-  /// nullopt if training has diverged.
+  /// Builds the epoch's record from the results of `measure`, which together must cover every user exactly once. Leaves
+  /// `seconds` unset. Returns nullopt if training has diverged.
   [[nodiscard]] std::optional<EpochRecord> add_up(std::uint32_t epoch, std::span<const MeasuredShare> shares,
                                                   std::optional<double> last_loss) const;
   [[nodiscard]] bool has_hot_users() const noexcept { return !hot_users_.empty(); }
@@ -80,7 +81,8 @@ class SweepMeasures {
   std::vector<BlockId> hot_users_;
   std::optional<Metric> stop_metric_;
   std::unique_ptr<Rules> rules_;
-  std::unique_ptr<Entries> entries_;  ///< The cached data of the most recently measured share.
+  /// The data that is cached for the users that were measured last, such as their held-out interactions.
+  std::unique_ptr<Entries> entries_;
 };
 
 }  // namespace concerto

@@ -16,8 +16,8 @@
 namespace concerto::cpu {
 namespace {
 
-/// The target limit on the floats in the fixed rows that a group reads, so that they stay in the L2 cache between
-/// passes.
+/// A soft limit on the total floats of the fixed rows that one `CgGroup` reads, so that they stay in the L2 cache
+/// between passes.
 constexpr std::size_t kGroupFloats = 65'536;
 /// The number of floats that one thread can expect to keep in the L3 cache.
 constexpr std::size_t kSharedCacheFloats = 2'097'152;
@@ -83,9 +83,9 @@ class RowRangeSolver {
     return sorted_rows_;
   }
 
-  /// Adds a row to the current group, after solving that group if it is full. The fixed rows of a group should stay in
-  /// the L2 cache between passes. The limit grows for a wide Y^T Y, because filling the tiles of the dense product then
-  /// matters more.
+  /// Adds a row to the current group, after solving that group if it is full. A group's interactions are limited so
+  /// that its fixed rows stay in the L2 cache between passes. With many factors the limit is higher, because the
+  /// product with Y^T Y then dominates and needs a full tile of rows to be efficient.
   void add_to_group(RowIndex row) {
     const std::size_t tile = group_->tile_rows();
     const EntryIndex most = std::max<EntryIndex>(kGroupFloats / step_.gathered_stride(), 2 * tile * step_.width);
@@ -122,7 +122,8 @@ EntryIndex max_single_thread_entries(const RowStep& step, RowRange rows, const W
   const auto balanced = static_cast<EntryIndex>(work_of_rows(step.ratings, rows, work) / (4.0 * threads));
   const EntryIndex most = std::max(max_grouped_entries(step.width), std::min(cached, balanced));
   if (step.fixed_rows <= cached) return most;
-  // A row shorter than `dense` has too few interactions in each window of the fixed matrix to gain from sharing it.
+  // Rows that are solved together share their reads of the fixed matrix. A row shorter than `dense` reads too few fixed
+  // rows to gain from that.
   const EntryIndex dense = std::max<EntryIndex>(max_grouped_entries(step.width), step.fixed_rows / 256);
   if (dense >= most) return most;
   EntryIndex entries = 0;
@@ -137,7 +138,7 @@ void solve_rows_by_cg(ThreadPool& pool, RowStep step, RowRange rows, const Rotat
     step.fixed = turned->is_rounded() ? nullptr : turned->rows();
     step.rounded = turned->is_rounded() ? turned->rows() : nullptr;
   }
-  // Costs are in units of one interaction.
+  // The cost of a row is expressed as a multiple of the cost of one interaction.
   const WorkModel work{1.0, step.gram == nullptr ? 8.0 : 8.0 + static_cast<double>(step.width) / 4.0};
   const EntryIndex most = max_single_thread_entries(step, rows, work, pool.size());
   const std::vector<RowClass> classes = make_row_classes(step);

@@ -16,8 +16,8 @@ inline constexpr std::size_t kMaxBatchedSize = 96;
 
 /// Solves `rows` of the target. Throws Error if a system is not positive definite in single precision.
 ///
-/// A row with n interactions takes m * n * width + m^3 / 3 flops, where m = min(n, width). For implicit objectives
-/// without `turned`, m is always the width.
+/// A row with n interactions takes m * n * width + m^3 / 3 flops, where m = min(n, width). For implicit objectives, m
+/// is always the width unless the rotated factors `turned` are given.
 void solve_rows_exactly(ThreadPool& pool, const RowStep& step, RowRange rows, const RotatedFactors* turned);
 
 }  // namespace concerto::cpu

@@ -85,8 +85,8 @@ class CgGroupImpl final : public CgGroup {
   float* product(std::size_t u) { return x(3 * kMostRows + u); }
   /// Returns the sum of the fixed rows that row `u` interacts with, which is needed to eliminate its bias.
   float* sum(std::size_t u) { return x(4 * kMostRows + u); }
-  /// Returns M p, from which Y^T Y p follows without a dense product. It shares the storage of `sum`, because
-  /// preconditioned rows have no biases.
+  /// Returns M p for the preconditioner M = I + weight Y^T Y, from which Y^T Y p follows without a dense product. It
+  /// shares the storage of `sum`, because preconditioned rows have no biases.
   float* weighted_p(std::size_t u) { return sum(u); }
   [[nodiscard]] bool tracks_weighted_p() const { return step_.preconditioner != nullptr && turned_ == nullptr; }
   [[nodiscard]] bool has_biases() const { return step_.target_biases != nullptr; }
@@ -148,9 +148,9 @@ class CgGroupImpl final : public CgGroup {
     return product(0);
   }
 
-  /// Computes out_u = sign * (base Y^T Y + penalty I) in_u, and sets up the pieces for the pass that adds the
-  /// interactions' terms. For a curvature pass, out_u may be a different vector that has the same dot product with
-  /// in_u.
+  /// Computes out_u = sign * (base Y^T Y + penalty I) in_u for each row u, and sets up `pieces()` for the pass that
+  /// adds the interactions' terms. A curvature pass needs only the dot product of out_u with in_u, so out_u may then be
+  /// any vector that gives the same one.
   HWY_NOINLINE void prepare_pass(const float* in, float sign, float* out) {
     const Tag d;
     const bool is_known = tracks_weighted_p() && form_ != ProductForm::kResidual;

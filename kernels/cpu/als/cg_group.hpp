@@ -34,8 +34,8 @@ class CgGroup {
   /// Starts solving up to `kMostRows` rows, and prepares their first pass. Rows for which `RowStep::counted` is 0 are
   /// set to zero.
   virtual void begin(std::span<const RowIndex> rows) = 0;
-  /// Returns the work of the next pass, one piece per row. The piece of a converged row has no interactions. The span
-  /// is empty once the results have been stored.
+  /// Returns the interactions to process in the next pass, one range per row. The range of a converged row is empty.
+  /// The span itself is empty once the results have been stored.
   [[nodiscard]] virtual std::span<EntryPiece> pieces() = 0;
   [[nodiscard]] virtual ProductForm form() const = 0;
   /// Consumes the result of a pass, and then either prepares the next pass or stores the solved rows.

@@ -20,8 +20,8 @@ void add_to(float* sum, const float* term, std::size_t width) {
   for (std::size_t j = 0; j < width; ++j) sum[j] += term[j];
 }
 
-/// Processes all interactions of `pieces`, one window of columns at a time. Pieces are split only at block boundaries,
-/// so the result is the same as with `pass_over_entries`.
+/// Processes all interactions of `pieces`, one cache-sized range of fixed rows at a time. The work is split only
+/// between blocks of interactions, so the result is the same as with `pass_over_entries`.
 void pass_by_windows(const RowStep& step, ProductForm form, std::span<EntryPiece> pieces) {
   const std::span<const RowIndex> columns = step.ratings.columns;
   const std::size_t window = std::max<std::size_t>(1, kWindowFloats / step.gathered_stride());

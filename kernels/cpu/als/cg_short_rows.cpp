@@ -208,7 +208,8 @@ class LaneSolver {
   }
 
   /// Computes `form` for the `kCount` interactions starting at `first`. Returns `total` plus their contribution to the
-  /// curvature. For a residual, adds the products of their scores and right sides instead.
+  /// curvature p . A p. If `form` is `kResidual`, returns `total` plus the sum of score * right side over these
+  /// interactions.
   template <std::size_t kCount>
   HWY_NOINLINE Vec pass_over_tile(ProductForm form, std::size_t first, const float* in, float* out, Vec total) {
     const Tag d;

@@ -15,8 +15,8 @@
 
 namespace concerto::cpu {
 
-/// Returns the largest number of interactions of a short row. The panel for longer rows would exceed the L1 cache by
-/// too much.
+/// Returns the largest number of interactions of a short row. For longer rows, the buffer of transposed fixed rows
+/// would exceed the L1 cache by too much.
 [[nodiscard]] constexpr EntryIndex max_lane_entries(std::size_t width) noexcept {
   return 2048 / width;
 }

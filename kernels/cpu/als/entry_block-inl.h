@@ -51,7 +51,7 @@ HWY_INLINE void group_products(const EntryBlock<kWidth, kIsRounded>& block, std:
   const float* rows[kGroup];
   Vec sums[kGroup];
   const auto prefetch = [&](std::size_t begin, std::size_t end) __attribute__((always_inline)) {
-    // Without the attribute, g++ drops a call that only prefetches.
+    // Without always_inline, g++ drops a call that only prefetches.
     for (std::size_t r = begin; kEvery != 0 && r < end; ++r) {
       const float* next = block.row(block.next[k + r]);
       for (std::size_t j = 0; j < block.stride(); j += kEvery * kLineFloats) hwy::Prefetch(next + j);

@@ -81,7 +81,8 @@ HWY_NOINLINE void pass_with_width(const RowStep& step, ProductForm form, std::sp
   for (std::size_t k = 0; k < pieces.size(); ++k) {
     EntryPiece& piece = pieces[k];
     const EntryIndex following = k + 1 < pieces.size() ? pieces[k + 1].begin : piece.end;
-    if (k + 2 < pieces.size()) {  // Pieces need not be adjacent in memory, so prefetch the inputs of a later one.
+    // The ranges in `pieces` need not be adjacent in memory, so prefetch the inputs of the one after the next.
+    if (k + 2 < pieces.size()) {
       const EntryPiece& later = pieces[k + 2];
       for (EntryIndex e = later.begin; e < std::min(later.end, later.begin + 256); e += kLineFloats)
         hwy::Prefetch(&columns[e]);
@@ -93,15 +94,16 @@ HWY_NOINLINE void pass_with_width(const RowStep& step, ProductForm form, std::sp
                                            std::min<EntryIndex>(most, piece.end - first)};
       const EntryIndex next = first + most < piece.end ? first + most : following;
       block.next = block_columns(columns, next, copies[1]);
-      // A partial block prefetches only as many rows as it has, so the rest of the next block is prefetched here. The
-      // first `known` rows are skipped, because they overlap the previous prefetch after a short piece.
+      // A block prefetches only as many rows of the next block as it has itself, so the rest are prefetched here. The
+      // first `known` of them are skipped, because the previous prefetch already covered them.
       const std::size_t known = most - std::min<EntryIndex>(most, next - std::exchange(fetched, next));
       for (std::size_t e = std::max(block.count, known); e < most && k + 1 < pieces.size(); ++e)
         prefetch_row(block.row(block.next[e]), block.stride());
       if (weighs) weigh_entries(step, first, block.count, weights, rights);
       pass_over_block(block, form, weights, rights, sums_errors, piece);
       if (!has_biases) continue;
-      add_block<0>(block, weights, piece.plain_sum);  // The weights of an explicit objective are all 1.
+      // This gives the unweighted sum, because biases imply an explicit objective, whose weights are all 1.
+      add_block<0>(block, weights, piece.plain_sum);
       piece.number += std::accumulate(rights, rights + block.count, 0.0);
     }
   }

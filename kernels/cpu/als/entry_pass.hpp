@@ -25,11 +25,12 @@ struct EntryPiece {
   const float* vector = nullptr;
   float* sum = nullptr;        ///< Accumulates the weighted sum of the fixed rows.
   float* plain_sum = nullptr;  ///< Accumulates the unweighted sum of the fixed rows, for a residual with biases.
-  double number = 0.0;         ///< Accumulates the form's scalar result, such as the curvature.
+  double number = 0.0;         ///< Accumulates the scalar result of the `ProductForm`, such as the curvature.
 };
 
-/// Computes `form` for each piece, prefetching each block while the previous one is processed. If the step records
-/// losses, a residual pass adds the sum over interactions described at `RowStep::note_loss` to `EntryPiece::number`.
+/// Computes `form` for each range of interactions in `pieces`, prefetching each block of interactions while the
+/// previous one is processed. If the step records losses, a residual pass also adds to `EntryPiece::number` the sum
+/// that `RowStep::note_loss` describes.
 void pass_over_entries(const RowStep& step, ProductForm form, std::span<EntryPiece> pieces);
 
 /// Computes the dot products of `x` with the rows of `table` listed in the first `count` elements of `columns`. Rows

@@ -60,8 +60,8 @@ class NonnegativeSolver {
   static constexpr int kSweepsPerRound = 20;
   static constexpr int kMostRounds = 100;
   static constexpr int kMostExchanges = 100;
-  /// The number of full exchanges that may fail to reduce the number of violating factors. After that, factors are
-  /// exchanged one at a time.
+  /// Pivoting normally exchanges all factors that violate the optimality conditions at once. After this many exchanges
+  /// that fail to reduce their number, it exchanges one at a time.
   static constexpr int kMaxFailedExchanges = 3;
 
   void allocate() {

@@ -52,8 +52,9 @@ struct Segment {
 /// The maximum number of segments in a task. A task processes them in one pass, so that it can prefetch across them.
 constexpr std::size_t kSegmentsPerTask = 32;
 
-/// Returns the piece for a segment. It uses `vector` and `sums` directly, or three padded rows in `scratch` if the rank
-/// is less than the width. A row that has finished its steps has a zero vector, and gets an empty piece.
+/// Returns the `EntryPiece` that describes a segment. It points to `vector` and `sums` directly, or to three padded
+/// rows in `scratch` if the rank is less than the width. A row that has finished its steps has a zero vector, and gets
+/// no interactions to process.
 EntryPiece make_segment_piece(const RowStep& step, ProductForm form, const Segment& segment, const float* vector,
                               std::span<float> sums, float* scratch) {
   const bool is_idle =

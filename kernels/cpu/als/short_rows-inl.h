@@ -117,8 +117,8 @@ class WoodburySolver {
   }
 
  private:
-  /// The limit on the ratio between the terms of the scores Y B^-1 Y^T z and the scores themselves. If a row's fixed
-  /// rows are nearly linearly dependent and the penalty is weak, the terms are far larger than their sum, which
+  /// The limit on cancellation: how many times larger than a score (an element of Y B^-1 Y^T z) the terms of its sum
+  /// may be. They are far larger if a row's fixed rows are nearly linearly dependent and the penalty is weak, which
   /// amplifies the rounding error.
   static constexpr float kMostCancellation = 512.0F;
 

@@ -32,17 +32,19 @@ class RotatedFactors {
   /// Returns true if this object was built for the same fixed matrix, objective weights and precision.
   [[nodiscard]] bool matches(const RowStep& step, bool is_rounded) const noexcept;
 
-  /// Returns Y Q. It has the layout of `RowStep::rounded` if `is_rounded()`, and the layout of Y otherwise.
+  /// Returns the rotated fixed matrix Y Q. It has the layout of `RowStep::rounded` if `is_rounded()`, and the layout of
+  /// Y otherwise.
   [[nodiscard]] const float* rows() const noexcept { return rows_->data(); }
   [[nodiscard]] bool is_rounded() const noexcept { return is_rounded_; }
   /// Returns Q (width x width), which rotates a row into the eigenbasis.
   [[nodiscard]] const float* rotation() const noexcept { return rotation_.data(); }
-  /// Returns the diagonal of D, padded with zeros beyond the rank.
+  /// Returns the eigenvalues of Y^T Y (the diagonal of D), padded with zeros beyond the rank.
   [[nodiscard]] const float* eigenvalues() const noexcept { return eigenvalues_.data(); }
   /// Returns Q^T (width x width), which rotates a row back into the model's basis.
   [[nodiscard]] const float* inverse_rotation() const noexcept { return inverse_rotation_.data(); }
-  /// Returns the diagonal of (base D + penalty I)^-1/2 for a row with `counted` interactions, which must be fewer than
-  /// the width. It is zero beyond the rank, and has non-finite elements if the matrix is not positive definite.
+  /// Returns the diagonal of (base D + penalty I)^-1/2, where D holds the eigenvalues, for a row with `counted`
+  /// interactions. `counted` must be less than the width. The result is zero beyond the rank, and has non-finite
+  /// elements if the matrix is not positive definite.
   [[nodiscard]] const float* scales(std::size_t counted) const noexcept { return &scales_[counted * width_]; }
 
  private:

@@ -176,8 +176,8 @@ HWY_NOINLINE void sum_negatives(const float* panel, float* HWY_RESTRICT pairs, s
   for (std::size_t v = 0; v < 2; ++v) hn::Store(sums[v], d, masses + v * kLanes);
 }
 
-/// Lists the factor rows that the first panel of `rows` will read in `scratch.ahead`, and prefetches the interactions
-/// of the second panel.
+/// Fills `scratch.ahead` with the factor rows that the first `kPanel` of `rows` will read, and prefetches the
+/// interactions of the next `kPanel`.
 HWY_INLINE void plan_panel_prefetches(const SoftmaxView& view, std::span<const RowIndex> rows,
                                       SoftmaxScratch& scratch) {
   scratch.ahead.clear();

@@ -91,8 +91,9 @@ class BestList {
     highest_.clear();
     threshold_ = kLowest;
   }
-  /// Returns the score that a candidate must exceed to enter the list, or `kLowest` if there is no limit yet. It is
-  /// just below the k-th best score at its last update, because a candidate with an equal score may win the tie.
+  /// Returns the score that a candidate must exceed to enter the list, or `kLowest` if there is no limit yet. The
+  /// threshold is set just below the k-th best score, because a candidate with an equal score may win the tie. It may
+  /// lag behind the latest offers.
   [[nodiscard]] float threshold() const noexcept { return threshold_; }
   void offer(float score, RowIndex row) {
     kept_.push_back({score, row});

@@ -46,7 +46,7 @@ HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {
 
 Quantization choose_quantization_simd(const float* row, std::size_t stride, const QuantizationLimits& form) {
-  // One 16-bit accumulator sums the first two values of each quad, and another sums the last two.
+  // One 16-bit accumulator sums the first two of every four values, and another sums the last two.
   HWY_ALIGN static constexpr float kFirst[] = {1, 1, 0, 0, 1, 1, 0, 0, 1, 1, 0, 0, 1, 1, 0, 0};
   const Tag d;
   Vec peaks = hn::Zero(d);
@@ -112,7 +112,8 @@ HWY_INLINE hn::Vec<Words> multiply_pairs(hn::Vec<Bytes> raised, hn::Vec<Bytes> b
 #endif
 }
 
-/// Sets `totals` to the dot products of `kRows` queries with a block, which has `quads` rows after its correction row.
+/// Sets `totals` to the dot products of `kRows` queries with one block of a strip. The block has a row of initial sums,
+/// followed by `quads` rows with four bytes per candidate.
 template <std::size_t kRows, bool kPrefetches>
 HWY_INLINE void multiply_block(const std::int8_t* queries, std::size_t stride, const std::int8_t* block,
                                std::size_t quads, hn::Vec<Sums> (&totals)[kRows][kVectors]) {

@@ -41,8 +41,8 @@ inline constexpr QuantizationLimits kCandidateLimits{127.0F, 240.0F, 0};
 [[nodiscard]] float quantize_row(const float* row, std::size_t stride, const QuantizationLimits& form,
                                  const Quantization& range, std::int8_t* bytes);
 
-/// A batch of `thresholds.size()` quantized queries, which must be a multiple of `kQueryGroup`. Each has `stride`
-/// bytes. `scales`, `lengths` and `losses` hold the fields of each query's `Quantization`.
+/// A batch of quantized queries of `stride` bytes each. Their number is `thresholds.size()`, which must be a multiple
+/// of `kQueryGroup`. `scales`, `lengths` and `losses` hold the fields of each query's `Quantization`.
 struct ScreenQueries {
   const std::int8_t* bytes = nullptr;
   std::size_t stride = 0;
@@ -57,7 +57,7 @@ struct ScreenQueries {
 struct ScreenStrip {
   const std::int8_t* bytes = nullptr;
   const float* shifts = nullptr;  ///< The offset that is added to each candidate's dot product.
-  float shift_loss = 0.0F;        ///< A bound on the rounding error from adding a shift to a score.
+  float shift_loss = 0.0F;        ///< A bound on the rounding error from adding one of `shifts` to a dot product.
   Quantization range;
 };
 

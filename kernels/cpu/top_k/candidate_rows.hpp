@@ -36,9 +36,10 @@ void for_each_group(std::size_t begin, std::size_t end, const Visit& visit) {
 struct CandidateScan {
   const float* queries;               ///< Consecutive rows, padded as in a `FactorTable`.
   std::span<const float> thresholds;  ///< One threshold per query.
-  bool cosine;           ///< If true, dot products are divided by the candidate's norm. Otherwise, its bias is added.
-  float* scores;         ///< Receives `kScoredTogether` scores per query. Must be aligned.
-  std::uint32_t* above;  ///< Receives a bit mask per query that marks the scores above its threshold.
+  /// If true, a dot product is divided by the candidate's norm. Otherwise, the candidate's bias is added.
+  bool cosine;
+  float* scores;                   ///< Receives `kScoredTogether` scores per query. Must be aligned.
+  std::uint32_t* above;            ///< Receives a bit mask per query that marks the scores above its threshold.
   float* inverse_norms = nullptr;  ///< If not null and `cosine` is set, receives the candidates' inverse norms.
 };
 

@@ -49,7 +49,8 @@ class CandidateStrips {
   AlignedVector<std::int8_t> bytes_;
   AlignedVector<float> shifts_;
   std::vector<ScreenStrip> strips_;
-  /// For each strip, the highest shift in it and in the later strips of its cluster, plus a rounding margin.
+  /// For each strip, the highest score offset (see `CandidateTerms`) of the candidates in it and in the later strips of
+  /// its cluster, plus a rounding margin.
   std::vector<float> highest_shifts_;
 };
 

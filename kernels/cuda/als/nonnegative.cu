@@ -67,7 +67,7 @@ class NonnegativeRow {
     for (unsigned c = threadIdx.x; sum_ != nullptr && c < rank_; c += kNonnegativeBlock) product += sum_[c] * x_[c];
     product = sum_over_threads(product);
     if (a.bias_divisors == nullptr || sum_ != nullptr) return write_row(a, row, x_, residual_sum_, product);
-    SystemArguments without_bias = a;  // The row has no interactions, so its bias divisor is 0.
+    SystemArguments without_bias = a;  // The row has no interactions, so solving for its bias would divide by 0.
     without_bias.bias_divisors = nullptr;
     write_row(without_bias, row, x_, 0.0F, 0.0F);
     if (threadIdx.x == 0) a.target_biases[row] = 0.0F;
@@ -186,8 +186,8 @@ class NonnegativeRow {
   unsigned rank_;
   float base_;
   float penalty_;
-  float inverse_ = 0.0F;       ///< The inverse of the bias divisor (1 / d in row_system.cuh).
-  float residual_sum_ = 0.0F;  ///< The sum of the right sides (q in row_system.cuh).
+  float inverse_ = 0.0F;       ///< 1 / (interaction count + bias penalty), which is 1 / d in row_system.cuh.
+  float residual_sum_ = 0.0F;  ///< The sum of the interactions' right-side coefficients (q in row_system.cuh).
   float negligible_ = 0.0F;
   float* x_;  ///< The solution. The other vectors follow it in shared memory.
 };

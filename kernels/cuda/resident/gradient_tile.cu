@@ -17,7 +17,7 @@ constexpr const char* kTileVectors = "conjugate gradient vectors";
 struct ItemCgState {
   double norm;  ///< The squared residual norm, or 0 once the item has finished its steps.
   double convergence_threshold;
-  double ratings;  ///< The sum of the right sides h_k.
+  double ratings;  ///< The sum of the interactions' right-side coefficients, for the bias.
 };
 
 /// The kernel arguments for a slice, the part of a tile that this worker solves. `offsets`, `penalties` and `divisors`
@@ -25,7 +25,7 @@ struct ItemCgState {
 struct SliceArguments {
   const EntryIndex* offsets = nullptr;  ///< The prefix sums of the items' interaction counts.
   const float* penalties = nullptr;
-  const float* divisors = nullptr;  ///< The bias divisors, or null without biases.
+  const float* divisors = nullptr;  ///< Each item's interaction count plus its bias penalty. Null without biases.
   const float* gram = nullptr;      ///< The rank x rank Gram matrix, or null for explicit ratings.
   const float* inverse = nullptr;   ///< The rank x rank inverse preconditioner M^-1, or null.
   CgVariant variant;
@@ -48,7 +48,7 @@ struct SliceArguments {
 struct ItemVectors {
   std::uint32_t rank;
   bool has_entries;
-  double divisor;  ///< The bias divisor, or 0 if the item has no bias to solve for.
+  double divisor;  ///< The item's interaction count plus its bias penalty, or 0 if it has no bias to solve for.
   const float* total;
   const float* vector;
   float* residual;
@@ -158,7 +158,7 @@ __global__ void __launch_bounds__(kTileBlock, 4) advance_items(SliceArguments a)
                          a.user_sums + at,
                          a.images + at,
                          a.results + k * result_floats(a.form, a.rank, has_biases)};
-  // The shuffles below keep lane 0 from overwriting this before all lanes have read it.
+  // Lane 0 writes the state back at the end. The warp shuffles in between ensure that all lanes have read it by then.
   ItemCgState state = a.recurrences[k];
   if (is_first && has_biases) {
     for (std::uint32_t c = ItemVectors::lane(); c < a.rank; c += 32) item.user_sum[c] = item.total[a.rank + c];

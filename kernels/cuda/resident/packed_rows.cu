@@ -83,7 +83,7 @@ __global__ void digest_runs(RunList list, PackedTable<const float> table, unsign
   const RowRun run = list.runs[blockIdx.y];
   unsigned long long sum = 0;
   for_each_value(run.rows, table, nullptr, [&](float value, std::uint64_t place, std::uint16_t*) {
-    // Each step is invertible, so a single changed value always changes the sum.
+    // Each step of this hash is invertible, so a single changed value always changes the checksum.
     unsigned long long mixed = (place + 1) * 0x9E37'79B9'7F4A'7C15ULL + __float_as_uint(value);
     mixed = (mixed ^ mixed >> 32U) * 0xD6E8'FEB8'6659'FD93ULL;
     sum += mixed ^ mixed >> 32U;

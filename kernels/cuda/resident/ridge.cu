@@ -78,7 +78,7 @@ __device__ __forceinline__ void multiply_row(const RowRun& run, const FeatureMat
   visit(row, run.offset + k, sums);
 }
 
-/// Computes out = W (G vectors + table).
+/// Computes out = W (G vectors + table), where G holds the features and the diagonal W the rows' weights.
 __global__ void weigh_feature_rows(RunList list, FeatureMatrix features, const float* weights, const float* vectors,
                                    SliceOfRows<const float> table, float* out) {
   multiply_row(list.runs[blockIdx.y], features, vectors, [&](std::uint64_t row, std::uint64_t place, float(&sums)[4]) {
@@ -89,7 +89,8 @@ __global__ void weigh_feature_rows(RunList list, FeatureMatrix features, const f
   });
 }
 
-/// Sets `table` to the scaled prediction G map. If `weights` is not null, adds the scaled W G map to it instead.
+/// Sets `table` to the prediction `features` * `map`, times the table's scale. If `weights` is not null, each row's
+/// prediction is also multiplied by its weight, and is added to `table` instead.
 __global__ void predict_feature_rows(RunList list, FeatureMatrix features, const float* weights, const float* map,
                                      SliceOfRows<float> table) {
   multiply_row(list.runs[blockIdx.y], features, map, [&](std::uint64_t row, std::uint64_t place, float(&sums)[4]) {
@@ -99,7 +100,8 @@ __global__ void predict_feature_rows(RunList list, FeatureMatrix features, const
   });
 }
 
-/// Computes partial sums of G^T `of_rows`. Each warp sums one segment of a feature's nonzeros.
+/// Computes partial sums of the product of the transposed feature matrix with `of_rows`. Each warp sums one segment of
+/// a feature's nonzeros.
 __global__ void sum_feature_segments(const WorkItem* segments, FeatureMatrix features, const float* of_rows,
                                      float* partials) {
   const WorkItem segment = segments[blockIdx.x];
@@ -112,7 +114,7 @@ __global__ void sum_feature_segments(const WorkItem* segments, FeatureMatrix fea
   }
 }
 
-/// The vectors of conjugate gradient for one slice.
+/// The vectors of conjugate gradient for one slice of 16 columns.
 struct SliceVectors {
   /// Returns the sum of term(at, feature) over all features, where `at` indexes this thread block's column.
   template <class Term>
@@ -126,7 +128,8 @@ struct SliceVectors {
   RowIndex features;
   float ridge;
   const float* inverse_diagonal;
-  const float* image;  ///< G^T W G times the map in step 0, and times the direction in later steps.
+  /// The product of the normal matrix G^T W G with `map` in step 0, and with `direction` in later steps.
+  const float* image;
   float* map;
   float* residual;
   float* direction;
@@ -146,7 +149,7 @@ __global__ void __launch_bounds__(1024)
     bool has_converged = true;
     for (unsigned c = 0; c < kSlice; ++c) has_converged = has_converged && before[c] <= kEnough * norms[c];
     norm = before[blockIdx.x];
-    if (has_converged) return;  // The norms of this step stay zero.
+    if (has_converged) return;  // This step's norms stay zero, so later steps also return here.
     length = ratio(norm, v.sum([&](std::uint64_t at, std::uint64_t) {
       return v.direction[at] * (v.image[at] + v.ridge * v.direction[at]);
     }));
@@ -232,8 +235,9 @@ class CudaRidge final : public DeviceRidge {
                        shape_.rank, 0, penalty_, bias_penalty_});
   }
 
-  /// Uses the identity that, with the priors p = s G B, the sum of w p . (p / s - 2 x) over the rows equals s B . G^T W
-  /// (G B - 2 X).
+  /// A row x with the weight w and the prior p changes the penalty by w p . (p / s - 2 x), where s is the strength. The
+  /// priors are s G B, for the features G and the coefficients B. The sum over all rows X is therefore computed as s B
+  /// . G^T W (G B - 2 X), without forming the priors.
   void measure_penalty_change(const Buffer& table, std::span<const RowRun> runs, double& change) override {
     auto* const sums =
         backend_.results().reserve<float>(std::size_t{slices_} * kSlice, [this, &change](std::span<const float> all) {
@@ -267,7 +271,7 @@ class CudaRidge final : public DeviceRidge {
             .shared_bytes = 32 * sizeof(float)};
   }
 
-  /// Computes out = G^T W (G vectors + table), using only the rows in `runs`.
+  /// Computes out = G^T W (G vectors + table) for the features G and the weights W, using only the rows in `runs`.
   void multiply(std::span<const RowRun> runs, const float* vectors, const SliceOfRows<const float>& table, float* out) {
     if (features_ == 0) return;
     const auto& by_feature = buffer_as<RatingsBuffer>(by_feature_.get());
@@ -297,10 +301,11 @@ class CudaRidge final : public DeviceRidge {
   TableShape shape_;
   RowIndex features_;
   unsigned slices_ = blocks_for(shape_.rank + (shape_.biases ? 1 : 0), kSlice);
-  std::size_t floats_ = std::size_t{features_} * kSlice;  ///< The size of one slice of the map.
+  /// The number of floats in 16 columns of the coefficient matrix.
+  std::size_t floats_ = std::size_t{features_} * kSlice;
   float ridge_;
   float strength_;
-  float penalty_;  ///< Both `penalty_` and `bias_penalty_` are multiplied by `strength_`.
+  float penalty_;  ///< The regularization coefficient times `strength_`. `bias_penalty_` is scaled in the same way.
   float bias_penalty_;
   std::unique_ptr<Buffer> by_row_;
   std::unique_ptr<Buffer> by_feature_;
@@ -308,7 +313,7 @@ class CudaRidge final : public DeviceRidge {
   DeviceArray<float> weights_;
   DeviceArray<float> inverse_diagonal_;
   DeviceArray<float> map_ = DeviceArray<float>(pool_, (slices_ * floats_), kRegression);
-  /// Holds the image, the residual and the direction of `SliceVectors`.
+  /// The storage for `SliceVectors::image`, `residual` and `direction`.
   DeviceArray<float> vectors_{pool_, 3 * floats_, kRegression};
   std::unique_ptr<TableBuffer> priors_;
 };

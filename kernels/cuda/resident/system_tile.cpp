@@ -17,7 +17,8 @@ class SystemTile final : public DeviceTile {
     backend_->sum_systems_into({problem.ratings, problem.users, tile, problem.objective}, sums.data());
   }
 
-  /// Solves a copy of the slice, because the item matrix must not change before all workers have their results.
+  /// Solves a copy of the items in `slice`, because the item matrix must not change before all workers have their
+  /// results.
   void solve(const TileProblem& problem, std::uint32_t /*pass*/, RowRange slice, std::span<const float> totals,
              std::span<float> results) override {
     const TableShape shape = buffer_as<TableBuffer>(problem.items).shape;

@@ -17,7 +17,8 @@ constexpr EntryIndex kMostBlockEntries = EntryIndex{1} << 31;
 struct GridBuildArguments {
   const RowRange* user_blocks = nullptr;
   const RowRange* item_blocks = nullptr;
-  const unsigned* parts_used = nullptr;  ///< The number of parts in use, for each item block.
+  /// For each item block, the number of parts into which its grid blocks are split (see `sgd_parts_used`).
+  const unsigned* parts_used = nullptr;
   unsigned parts_per_block = 0;
   const EntryIndex* offsets = nullptr;
   /// The first pass writes each block's size here. In the second pass, it holds each block's start, followed by the end
@@ -36,8 +37,9 @@ struct GridBuildArguments {
   SgdPart* parts = nullptr;
 };
 
-/// Counts or writes one grid block per warp. Part w of a block begins after the run that completes the fraction w /
-/// `used` of the block's interactions. Parts from index `used` on are empty.
+/// Counts or writes one grid block per warp. Each block is split into `used` parts with about equal numbers of
+/// interactions: part w begins after the user whose interactions complete the fraction w / `used` of the block. The
+/// remaining parts are empty.
 __global__ void cut_grid_blocks(GridBuildArguments a) {
   const unsigned lane = threadIdx.x;
   const RowRange users = a.user_blocks[a.first_user_block + blockIdx.y];
@@ -61,7 +63,7 @@ __global__ void cut_grid_blocks(GridBuildArguments a) {
     }
     const unsigned with_runs = __ballot_sync(0xffffffffU, length > 0);
     if (with_runs == 0) continue;
-    // The prefix sum below turns this into the run's end within the block.
+    // The prefix sum below turns this into the offset within the block at which this user's interactions end.
     EntryIndex through = length + (lane == 0 ? done.entry : 0);
     for (unsigned step = 1; step < 32; step *= 2) {
       const EntryIndex earlier = __shfl_sync(0xffffffffU, through, (lane - step) % 32);

@@ -52,15 +52,17 @@ struct SoftmaxBatch {
   const std::uint32_t* sample_lengths = nullptr;
   const RowIndex* sample_rows = nullptr;
   const float* sample_weights = nullptr;
-  /// Two values for each position in a sample: the negative's last factor, and the offset that it adds to the base-2
-  /// exponent of e_j. The offset is -infinity beyond the end of the sample.
+  /// Two values for each position in a sample: the negative's last factor, and an offset for the base-2 exponent of its
+  /// softmax term (e_j in `SoftmaxStep`). The offset is -infinity beyond the end of the sample.
   float* exponents = nullptr;
 
   const GiantRow* rows = nullptr;
   std::uint32_t row_count = 0;
   const WorkItem* segments = nullptr;
   std::uint32_t segment_count = 0;
-  std::uint32_t first_segment = 0;  ///< The plan's index of the batch's first segment. `rows` uses the plan's indices.
+  /// The index of the batch's first segment in the `DeviceRowPlan`. The segment indices in `rows` also refer to that
+  /// plan.
+  std::uint32_t first_segment = 0;
 
   // `group_by_anchor` writes the next six arrays.
   RowIndex* table_rows = nullptr;        ///< Each row's index in `target`.
@@ -72,9 +74,13 @@ struct SoftmaxBatch {
 
   /// For each row, one bit per position in its sample, set if the row interacts with that negative.
   std::uint32_t* masks = nullptr;
-  float* pulls = nullptr;   ///< Each segment's sum of w_k y_k. The last factor holds the sum of w_k instead.
-  float* pushes = nullptr;  ///< Each row's sum of e_j y_j. The last factor holds the sum of e_j instead.
-  float* sums = nullptr;    ///< The output of `SoftmaxStep::sums`, or null to update the rows instead.
+  /// Each segment's weighted sum of the fixed rows that it interacts with. The last factor holds the sum of the weights
+  /// instead.
+  float* pulls = nullptr;
+  /// Each row's sum of its negatives, weighted by e_j (see `SoftmaxStep`). The last factor holds the sum of e_j
+  /// instead.
+  float* pushes = nullptr;
+  float* sums = nullptr;  ///< The output of `SoftmaxStep::sums`, or null to update the rows instead.
 };
 
 void group_by_anchor(const Stream& stream, const SoftmaxBatch& batch, const NegativesBuffer& negatives,

@@ -29,15 +29,16 @@ struct DrawArguments {
   const float* offsets = nullptr;
   std::uint32_t anchor_count = 0;
   std::uint32_t negatives = 0;
-  float* masses = nullptr;      ///< The mass m_j of each candidate.
-  float* affinities = nullptr;  ///< The affinities a_j, indexed by anchor and then by candidate.
+  float* masses = nullptr;      ///< The mass of each candidate (m_j in `NegativeDraw`).
+  float* affinities = nullptr;  ///< The affinities (a_j in `NegativeDraw`), indexed by anchor and then by candidate.
   std::uint32_t capacity = 0;
   std::uint32_t* lengths = nullptr;
   RowIndex* rows = nullptr;
   float* weights = nullptr;
 };
 
-/// Computes the masses and affinities. Each thread block handles one tile of candidates and one tile of anchors.
+/// Computes the masses and affinities that `NegativeDraw` defines. Each thread block handles one tile of candidates and
+/// one tile of anchors.
 __global__ void __launch_bounds__(kScoreTileBlock) weigh_candidates(DrawArguments a) {
   auto& tile = *reinterpret_cast<ScoreTile*>(dynamic_shared());
   const std::uint32_t first = blockIdx.x * kSoftmaxTile;

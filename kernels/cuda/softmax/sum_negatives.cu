@@ -84,8 +84,9 @@ __device__ __forceinline__ void compute_tile_exponentials(const SoftmaxBatch& b,
   __syncthreads();
 }
 
-/// Adds the tile of negatives that starts at `first`, weighted by e_j, to `b.pushes`. These sums stay in global memory,
-/// so any number of factors is supported. Each thread handles four columns of four rows at a time.
+/// Adds the tile of negatives that starts at `first`, weighted by their softmax terms in `shared`, to `b.pushes`. These
+/// sums stay in global memory, so any number of factors is supported. Each thread handles four columns of four rows at
+/// a time.
 __device__ __forceinline__ void add_negative_tile(const SoftmaxBatch& b, const PushTile& tile, std::uint32_t first,
                                                   const ScoreTile& shared) {
   const unsigned first_row = threadIdx.x / 16 * 4;
@@ -153,7 +154,8 @@ struct NegativeStage {
   }
 };
 
-/// One lane's fragments of its warp's 16 rows. They belong to the rows lane / 4 and lane / 4 + 8.
+/// One lane's tensor core fragments of the 16 rows that its warp handles. The lane holds parts of rows lane / 4 and
+/// lane / 4 + 8.
 template <unsigned kWidth>
 struct WarpRows {
   std::uint32_t directions[kWidth / 16][4];
@@ -237,7 +239,8 @@ struct WarpRows {
   }
 };
 
-/// Computes `b.pushes` on tensor cores. It is double-buffered: one stage is loaded while the other is used.
+/// Computes each row's weighted sum of negatives (`b.pushes`) on tensor cores. One buffer of negatives is loaded while
+/// the other is used.
 template <unsigned kWidth>
 __global__ void __launch_bounds__(kPushBlock, 2) push_in_bf16(SoftmaxBatch b) {
   require_bf16_products();

@@ -49,8 +49,8 @@ __device__ __forceinline__ void apply_force_to_row(const SoftmaxTerms& terms, co
   }
 }
 
-/// Computes each row's force and writes it to `b.sums`. If that is null, updates the row instead, using its part of
-/// `b.pushes` to hold the force.
+/// Computes each row's force (its descent direction, see `SoftmaxStep`) and writes it to `b.sums`. If `b.sums` is null,
+/// updates the row instead, using the row's part of `b.pushes` to hold the force.
 __global__ void __launch_bounds__(kMoveBlock) apply_row_forces(SoftmaxBatch b) {
   const std::uint64_t k = (blockIdx.x * kMoveBlock + threadIdx.x) / 32;
   if (k >= b.row_count) return;

@@ -28,11 +28,11 @@ constexpr unsigned kGroups = kBlock / kGroup;
 static_assert(kLeastScreened % kGroups == 0, "all lanes of a warp take part in every shuffle");
 
 constexpr double kSumErrorPerTerm = 0x1p-21;
-/// A relative error margin for adding a bias or multiplying by two scales in both scores, and for storing norms as
-/// floats.
+/// A relative margin for the remaining rounding errors: those of applying a bias or two scales to the bf16 score and to
+/// the exact score, and those of storing norms as floats.
 constexpr double kRelativeSlack = 0x1p-20;
-/// This value times sqrt(f) is added to every norm. It covers inputs and products that underflow or are flushed to
-/// zero.
+/// This value times the square root of the number of factors is added to every norm. It covers inputs and products that
+/// underflow or are flushed to zero.
 constexpr double kUnderflowNorm = 0x1p-62;
 /// Products of norms below this cannot overflow in fp32.
 constexpr double kLargestProduct = 0x1p126;

@@ -53,7 +53,7 @@ class Ridge {
   void predict(RowRange rows, FactorTable& table, RowIndex place, float scale);
   /// Returns a copy of this regression on a GPU, with B set to zero.
   [[nodiscard]] std::unique_ptr<DeviceRidge> copy_to(Device& device, float strength, const Objective& objective) const;
-  /// Replaces B by the map of `from`, which must come from `copy_to`.
+  /// Replaces the coefficients B by those of `from`, which must come from `copy_to`.
   void download_map(Backend& backend, DeviceRidge& from);
   /// Returns B with a row for each feature, and frees this object's copy of it.
   [[nodiscard]] FactorTable take_map() &&;
@@ -80,7 +80,7 @@ class Ridge {
   TableShape shape_;
   float ridge_ = 0.0F;
   std::vector<float> inverse_diagonal_;
-  std::vector<Slices> map_;  ///< B, indexed by slice and then by feature.
+  std::vector<Slices> map_;  ///< The coefficients B, indexed by slice of 16 columns and then by feature.
   ThreadPool pool_;
   std::function<void()> on_pass_;
 };

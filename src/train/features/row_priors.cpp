@@ -38,7 +38,9 @@ std::vector<float> regression_weights(const Dataset& data, Side side, const RowF
 }
 
 std::uint64_t priors_device_bytes(const TrainOptions& options, RowIndex users, RowIndex items) {
-  constexpr std::uint64_t kMaps = 6;  // The map, its right side, copies of both, and a job's exchange buffers.
+  // Arrays of the size of the coefficient matrix: that matrix, the right side, copies of both, and a job's exchange
+  // buffers.
+  constexpr std::uint64_t kMaps = 6;
   const std::uint64_t row_bytes = FactorTable::bytes({1, options.rank + (options.objective.biases ? 1 : 0), false});
   std::uint64_t bytes = 0;
   for (const Side side : {Side::kUsers, Side::kItems}) {
@@ -70,7 +72,7 @@ std::uint32_t RowPriors::begin_fit(std::uint32_t epoch) {
   predicted_.clear();
   device_priors_ = nullptr;
   is_host_map_stale_ = gpu_ != nullptr;
-  // Frees memory for the fit, which needs about as much.
+  // Large cached priors are freed, because the fit needs about as much memory as they take.
   if (FactorTable::bytes(priors_.shape()) > kLargePriorBytes) priors_ = {};
   return std::exchange(is_fitted_, true) || epoch == 2 ? kRidgeStepsOfSweep : kRidgeStepsToCatchUp;
 }

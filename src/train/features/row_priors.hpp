@@ -35,7 +35,7 @@ class RowPriors {
   /// Returns the current factors on the host. It is called only if they are needed, because a GPU must download them.
   using HostRows = std::function<const FactorTable&()>;
 
-  /// The rows in `lost` are excluded from the regression. All priors are zero until the map is fitted.
+  /// The rows in `lost` are excluded from the regression. All priors are zero until the regression is fitted.
   RowPriors(const Dataset& data, Side side, const TrainOptions& options, HostRows rows,
             std::span<const RowRange> lost = {}, std::function<void()> on_pass = {});
 
@@ -46,15 +46,19 @@ class RowPriors {
     const Buffer& table;
     const LocalRows& numbers;
   };
-  /// If `backend` is a GPU, moves the regression there. All spans of sums must then be in device memory.
+  /// If `backend` is a GPU, moves the regression there. The `sums` arguments of the other methods must then be in
+  /// device memory.
   void use_backend(Backend& backend, std::function<BackendRows()> rows);
-  /// Saves the GPU's current map, which a failed exchange can corrupt, and returns a function that restores it.
+  /// Saves the regression coefficients on the GPU, which a failed exchange can corrupt, and returns a function that
+  /// restores them.
   [[nodiscard]] std::function<void()> save_map();
 
-  /// Refits the map to all rows. `epoch` is the epoch whose sweep is about to start, or 0 outside a sweep.
+  /// Refits the regression coefficients to all rows. `epoch` is the epoch whose sweep is about to start, or 0 outside a
+  /// sweep.
   void fit(std::uint32_t epoch = 0);
-  /// Refits the map in a job where each of `workers` has only its `own` rows. Uses the totals that were passed to
-  /// `set_right_side`. If there are no new totals, an existing map is kept, and a first map is estimated from `own`.
+  /// Refits the regression in a job where each of `workers` has only its `own` rows. Uses the right side, summed over
+  /// all workers, that was passed to `set_right_side`. Without a new right side, it keeps the existing coefficients, or
+  /// estimates the first ones from `own`.
   void fit_shared(std::span<const RowRange> own, Rank workers, std::uint32_t epoch);
   [[nodiscard]] std::size_t sum_floats() const noexcept { return ridge_ ? ridge_->right_side_floats() : 0; }
   void compute_right_side(std::span<const RowRange> own, std::span<float> sums, float scale = 1.0F);
@@ -69,9 +73,11 @@ class RowPriors {
   /// Adds the priors of `items` to their summed systems, which have `floats` floats each. In each system, the right
   /// side begins at offset `right`, and the right side of the bias is the last float.
   void add_to_sums(RowRange items, std::span<float> sums, std::size_t floats, std::size_t right);
-  /// Returns the amount by which the priors change the penalty of `rows`, which must lie within `own`. The range with
-  /// row 0 also includes the penalty of the map. On a GPU, the range that begins `own` gets the total for all of `own`,
-  /// and other ranges get 0.
+  /// Returns the amount by which the priors change the penalty of `rows`, which must lie within `own`. The penalty of
+  /// the regression coefficients is counted with the range that contains row 0.
+  ///
+  /// On a GPU, only the sum over all ranges is meaningful: the first range of `own` gets the total, and the others get
+  /// 0.
   [[nodiscard]] double penalty_change(RowRange rows, const std::vector<RowRange>& own, const LocalRows& numbers = {});
 
  private:
@@ -89,7 +95,8 @@ class RowPriors {
   HostRows rows_;
   std::unique_ptr<Ridge> ridge_;
   bool is_fitted_ = false;
-  /// The pending right side, stored in `host_sums_` or `device_sums_`. Empty once it has been used.
+  /// The right side of the regression for the next fit, stored in `host_sums_` or `device_sums_`. Empty once it has
+  /// been used.
   std::span<float> sums_;
   std::vector<float> host_sums_;
   std::unique_ptr<DeviceMemory> device_sums_;

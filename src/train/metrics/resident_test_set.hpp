@@ -30,7 +30,7 @@ class ResidentTestSet {
   const Buffer* seen_ = nullptr;
   /// A copy of the training set by user. Rankings need it with SGD, which stores the training set as a grid.
   std::unique_ptr<Buffer> own_seen_;
-  /// The key holds the names of the metrics and the sampling interval `one_in`.
+  /// Keyed by the names of the metrics and by the sampling interval (one in how many users is ranked).
   std::map<std::pair<std::string, RowIndex>, Ranking> rankings_;
 };
 

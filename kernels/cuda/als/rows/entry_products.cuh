@@ -1,8 +1,8 @@
-// A pass of one warp over the interactions of a row. It multiplies a vector by their part of the row's system without
-// forming a Gram matrix.
+// A pass of one warp over the interactions of a row. It multiplies a vector by the interactions' term of the row's
+// system matrix, without forming a Gram matrix.
 //
 // A group of lanes shares an interaction, and each lane holds 16 columns of the vector and of the sums in registers.
-// With 64 factors, a warp thus reads eight interactions at once, and a score takes two shuffles.
+// With 64 factors, a warp thus reads eight interactions at once, and a dot product takes two shuffles.
 #pragma once
 
 #include <bit>
@@ -89,7 +89,7 @@ class EntryProducts {
   static_assert(std::has_single_bit(Width) && Width >= 32 && Width <= kPassFloats);
   static constexpr unsigned kLanes = Width / 16;
   static constexpr unsigned kGroups = 32 / kLanes;
-  static constexpr unsigned kPartColumns = 16 / sizeof(Element);  ///< A part is one load of 16 bytes.
+  static constexpr unsigned kPartColumns = 16 / sizeof(Element);  ///< The number of columns in one 16-byte load.
   static constexpr unsigned kParts = 16 / kPartColumns;
 
   struct Entry {

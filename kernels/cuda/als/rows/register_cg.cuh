@@ -75,8 +75,8 @@ struct RowVector {
 template <class Vector>
 struct InitialSums {
   Vector residual;
-  Vector sum;                 ///< The sum of the fixed rows, s.
-  float residual_sum = 0.0F;  ///< The sum of the right sides, q.
+  Vector sum;                 ///< The sum of the fixed rows (s in row_system.cuh).
+  float residual_sum = 0.0F;  ///< The sum of the interactions' right-side coefficients (q in row_system.cuh).
   float right_norm = 0.0F;    ///< The squared norm of the right side, or 0 if only the residual was computed.
 };
 
@@ -90,7 +90,8 @@ class GramSystem {
   /// scratch space.
   __device__ GramSystem(const SystemArguments& a, Accumulators<Shape>& sums, const RowSystemView& view)
       : sums_(sums), view_(view), width_(a.width) {
-    if (a.dense_part != nullptr) add_dense_part(a);  // Otherwise the ratings are explicit, and the scale is 1.
+    // Explicit ratings have no dense term, and their `a.scale` is 1, so `sums` needs no change.
+    if (a.dense_part != nullptr) add_dense_part(a);
     if constexpr (!kHasStaticSquares) halve_diagonal();
   }
 
@@ -144,11 +145,12 @@ class GramSystem {
   // NOLINTEND(bugprone-implicit-widening-of-multiplication-result)
 
  private:
-  /// The row pitch of a square's partial sums: four per row of the square and eight per column. This pitch has no bank
-  /// conflicts.
+  /// The number of partial sums per index of a 32 x 32 square: four for that row and eight for that column. This stride
+  /// causes no bank conflicts.
   static constexpr unsigned kTerms = 12;
   static_assert(Shape::kSquares * 32 * kTerms <= packed_floats(Width));
-  /// True if it is known at compile time which squares lie on the diagonal, which is the case for a single warp.
+  /// True if it is known at compile time which 32 x 32 squares of the matrix lie on the diagonal, as it is for a single
+  /// warp.
   static constexpr bool kHasStaticSquares = Shape::kWarps == 1;
 
   __device__ static unsigned lane_group() {
@@ -170,8 +172,8 @@ class GramSystem {
     }
   }
 
-  /// Calls visit(r, c, first, second) for each pair of adjacent elements that this thread holds of a square. `first` is
-  /// in row 8 r + `lane_group()` and column 8 c + 2 `lane_in_group()`.
+  /// Calls visit(r, c, first, second) for each pair of adjacent elements that this thread holds of a 32 x 32 square of
+  /// the matrix. `first` is in row 8 * r + `lane_group()` and column 8 * c + 2 * `lane_in_group()`.
   template <class Visit>
   __device__ __forceinline__ void for_each_pair(unsigned slot, Square square, const Visit& visit) const {
 #pragma unroll
@@ -198,7 +200,8 @@ class GramSystem {
     });
   }
 
-  /// Rewrites each diagonal square S so that S + S^T equals the original. `product` can then treat all squares alike.
+  /// Rewrites each 32 x 32 square S on the diagonal so that S + S^T equals the original. `product` can then treat all
+  /// squares alike.
   __device__ void halve_diagonal() const {
     for_each_square([&](unsigned slot, unsigned, Square square) {
       if (square.row != square.column) return;

@@ -89,7 +89,8 @@ void CudaBackend::turn_fixed_side(const SolveStep& step) {
   const RowWindows windows{fixed.shape.rows, rotated_batch_rows(fixed.shape.rows, stride)};
   const std::size_t window_floats = std::max(windows.window_of(0).size() * stride, matrix.size());
   float* const scratch = batches_.at_least(pool_, window_floats, "rows in the eigenbasis");
-  if (step.variant.is_preconditioned()) {  // The longer rows need M^-1 in the model's basis.
+  // Longer rows are not rotated, so they need the inverse preconditioner in the model's basis.
+  if (step.variant.is_preconditioned()) {
     gram.inverse = DeviceArray<float>(pool_, matrix.size(), "the preconditioner");
     upload(matrix, scratch);
     dense_.grams(1, stride, stride, {scratch, Element::kFp32, stride}, gram.inverse.data());

@@ -16,8 +16,8 @@ RowIndex rotated_batch_rows(RowIndex rows, std::size_t stride) noexcept {
 std::uint64_t rotation_bytes(const SweepShape& sweep) noexcept {
   const std::size_t row_bytes = sweep.stride * sizeof(float);
   const std::size_t batch_bytes = rotated_batch_rows(sweep.short_rows.all_rows, sweep.stride) * row_bytes;
-  // The solver uses three batch buffers. A fourth covers the basis and the per-row terms, and a fifth holds fixed rows
-  // converted to fp32.
+  // The three terms are the rotated fixed matrix, four batch buffers, and one batch of fixed rows converted to fp32.
+  // The solver uses three of the four buffers, and the fourth allows for the eigenvectors and the per-row terms.
   return MemoryPool::rounded(sweep.fixed_rows * row_bytes) + MemoryPool::rounded(4 * batch_bytes) +
          MemoryPool::rounded(rotated_batch_rows(sweep.fixed_rows, sweep.stride) * row_bytes);
 }
@@ -31,7 +31,8 @@ bool is_rotation_faster(const DeviceFacts& facts, const SweepShape& sweep) noexc
   constexpr double kBatchSeconds = 12e-6;  // The device idles between the five launches of a batch.
   constexpr double kWaitSeconds = 100e-6;
   constexpr double kHostFlopsPerSecond = 1e10;
-  constexpr double kWorkers = 8.0;  // Assume that this many workers share the gain, while each repeats the preparation.
+  // The assumed number of workers. Each saves time only on its own rows, but rotates the whole fixed matrix.
+  constexpr double kWorkers = 8.0;
   const auto width = static_cast<double>(sweep.stride);
   const double row_bytes = width * sizeof(float);
   const double matrix_bytes = width * row_bytes;
@@ -44,8 +45,8 @@ bool is_rotation_faster(const DeviceFacts& facts, const SweepShape& sweep) noexc
   const double batch_rate = are_batches_near ? kSecondLevelBytes : kMemoryBytes;
 
   const double saved = std::min(sweep.products, SweepShape().products) * matrix_bytes / matrix_rate;
-  // Each row is read from or written to a batch buffer eight times. With bf16, the fixed rows that it reads also double
-  // in size, because the rotated copy is in fp32.
+  // The extra memory traffic per solved row, in rows. The row is read from or written to a batch buffer eight times. On
+  // a GPU with bf16, its fixed rows also take twice the bytes, because their rotated copy is in fp32.
   const double more_rows = 8 + (facts.major < 8 ? 0 : sweep.short_rows.mean_length / 2);
   const double spent = 2 * rotation + more_rows * row_bytes / batch_rate;
   const double cycles_per_second = kCyclesPerSecond * facts.multiprocessors;
