@@ -13,7 +13,7 @@ namespace {
 constexpr Tick kLongestHold{2'000};
 constexpr std::size_t kMaxHeldLines = 64;
 constexpr std::size_t kScreenLines = 24;
-/// This is less than the length to which a `JobFailure` truncates a line.
+/// Only this many bytes of two lines are compared. It is less than the length to which a `JobFailure` truncates a line.
 constexpr std::size_t kComparedBytes = 900;
 
 }  // namespace

@@ -27,9 +27,9 @@ class ErrorLines {
   [[nodiscard]] std::optional<Tick> deadline() const noexcept { return deadline_; }
   /// Returns the held lines, to be printed now. The earliest line comes last, because it is the most likely cause.
   [[nodiscard]] std::vector<HeldLine> release();
-  /// Returns which of the failed worker's last lines to quote under the final message. This is its last error line,
-  /// unless that line is still on the screen. Without an error line, the last line of a local worker (`is_here`) is
-  /// used in the same way, and all lines of a remote worker are returned.
+  /// Returns the lines of the failed worker to quote under the final message. Normally this is its last error line, or
+  /// nothing if that line is still on the screen. If there is no error line, a local worker's (`is_here`) last line
+  /// takes its place. For a remote worker without an error line, all lines are returned.
   [[nodiscard]] std::vector<std::string> lines_to_quote(const JobFailure& failure, bool is_here) const;
 
  private:

@@ -23,7 +23,7 @@ class RankLog {
   void write_line(std::string_view line);
   /// Writes the queued lines.
   void pump() noexcept { sink_.pump(); }
-  /// Returns the errno of the failure since which lines are being dropped, or 0 if there was none.
+  /// Returns the errno of the failure that causes lines to be dropped, or 0 if there was none.
   [[nodiscard]] int error() const noexcept { return error_ != 0 ? error_ : sink_.error(); }
   [[nodiscard]] const std::string& path() const noexcept { return path_; }
 

@@ -23,13 +23,14 @@ class StopWatcher {
     bool is_already_requested = false;
     bool fails_on_sigterm = false;  ///< If true, the exit status after SIGTERM is 143 instead of `status`.
   };
-  /// Exits the process, without running destructors, `ending.delay` after SIGINT, SIGTERM or SIGHUP arrives or `guard`
-  /// hangs up. Does not consume the signal, so other code can still read it. The signals must be blocked, as
-  /// `run_guarded` leaves them.
+  /// Exits the process, without running destructors, `ending.delay` after a stop. A stop is SIGINT, SIGTERM, SIGHUP, or
+  /// a hang-up of `guard`, the pipe from the parent process (see `run_guarded`). The signal is not consumed, so other
+  /// code can still read it. The signals must be blocked, as `run_guarded` leaves them.
   StopWatcher(const Descriptor& guard, ExitOptions ending);
   ~StopWatcher() { dismiss(); }
 
-  /// Waits up to `limit` for one of these signals or a hang-up of the guard, and returns true if one occurred.
+  /// Waits up to `limit` for SIGINT, SIGTERM, SIGHUP or a hang-up of the pipe from the parent process. Returns true if
+  /// one of them occurred.
   [[nodiscard]] bool is_stopped_within(std::chrono::milliseconds limit) const;
   /// Stops watching, so that this object no longer exits the process.
   void dismiss() noexcept;

@@ -25,7 +25,7 @@ namespace concerto {
 /// The keys that a read or a write has returned. They may be newer than what the watch has delivered.
 struct KeysFound {
   std::vector<StoreEntry> entries;
-  /// The ticket of the `ReadRun` that this answers, along with all earlier ones. 0 for a write.
+  /// The ticket of the `ReadRun` that this result answers. It also answers all earlier reads. 0 for a write.
   std::uint64_t ticket = 0;
 };
 /// The result of a `StartIncarnation`: the credentials, or the reason why they were denied.
@@ -34,7 +34,7 @@ struct AdmissionResult {
   Descriptor credentials;
   std::optional<Error> refusal;
 };
-/// A batch that is marked as a reset contains all keys of the run.
+/// An event for the launcher's loop. A watch batch that is marked as a reset contains all keys of the run.
 using RunEvent = std::variant<StoreWatch::Batch, KeysFound, AdmissionResult>;
 
 /// Must be used from one thread. Store calls are performed in order, and are retried until the store answers. Once the

@@ -119,8 +119,8 @@ void AuditWriter::collect(Store& store) {
     collected_ = entry.modified;
     if (const auto event = parse_reported_event(job_, entry)) log_->add(*event);
   }
-  // Publish the head before erasing the events, so that a reporter who sees its event disappear finds a head that
-  // covers it.
+  // Publish the log's head (its newest record) before erasing the events. A reporter that sees its event disappear then
+  // finds a head that includes the event.
   if (const AuditHead head = log_->sync(); head.records != published_) {
     if (!store.put(run_keys::kAuditHead, encode_audit_head(head)) ||
         !store.put(kAuditProgressKey, fmt::format("{} {}", logged_roster_, logged_revision_))) {

@@ -1,6 +1,6 @@
 // Detects that two launchers were both started as launcher 0. On different machines, both can listen on the port, and
-// each would wait for the other forever. The one to which the rendezvous address does not lead finds a different
-// certificate authority at that address.
+// each would wait for the other forever. The rendezvous address leads to only one of them. The other one detects the
+// problem, because it finds a certificate authority other than its own at that address.
 #pragma once
 
 #include <chrono>

@@ -17,7 +17,7 @@
 namespace concerto {
 namespace {
 
-/// Even the last attempt gets enough time to diagnose the problem.
+/// The minimum time limit of a join attempt, so that even the last attempt has enough time to diagnose a problem.
 constexpr std::chrono::milliseconds kMinAttemptTimeout{1'000};
 /// The initial time limit of an attempt, after which a port that drops packets is reported.
 constexpr std::chrono::milliseconds kInitialAttemptTimeout{6'000};
@@ -112,7 +112,8 @@ JoinedJob join_late(const ServiceOptions& options) {
     if (joined) return std::move(joined).value();
     const Failure& failure = joined.failure();
     if (!may_pass(failure)) throw Error(ErrorCode::kBadInput, failure.message, source);
-    // Retry an unreachable launcher only with a token made in advance, because only such a token can predate its job.
+    // Retry an unreachable launcher 0 only if the token was made in advance, because only then may the job not have
+    // started yet.
     if ((!is_advance && failure.kind == FailureKind::kUnreachable) || std::chrono::steady_clock::now() >= end) {
       throw Error(ErrorCode::kIo,
                   "the job has ended, or its launcher 0 cannot be reached from this node: " + failure.message,
@@ -161,8 +162,8 @@ JoinedJob join_job(const ServiceOptions& options) {
     }
     const bool is_other_job = given && is_for_another_job(given.value(), assignment);
     const char* const place = is_other_job ? "--job" : source;
-    // The file may be left over from a dead job, for example after a requeue. The right file is then still to be
-    // written.
+    // The join file may be left over from a dead job, for example after a requeue. This job's file may then still be
+    // written later.
     const bool may_change = is_in_file && (given ? std::holds_alternative<JoinToken>(given.value())
                                                  : !is_given_join_file(options.join_file));
     if (kind == FailureKind::kRefused || (!may_change && !may_pass(joined.failure()))) {

@@ -16,7 +16,7 @@ constexpr Tick kMinSuspension{1'000};
 }  // namespace
 
 Tick LauncherFailureDetector::renewal_interval() const noexcept {
-  // Renewals are also how an etcd outage is detected.
+  // With etcd, renew at least once a second, because an unanswered renewal is how an outage is detected.
   return store_silence_ ? std::min(lost_after_ / 5, Tick{1'000}) : lost_after_ / 5;
 }
 
@@ -42,7 +42,8 @@ std::vector<std::uint32_t> LauncherFailureDetector::suspects(Tick now) const {
   const bool is_unsettled = may_have_expired_leases(now) || now < all_back_at_;
   std::vector<std::uint32_t> nodes;
   for (const auto& [node, since] : vanished_at_) {
-    // The excuse has a time limit, so that a store with repeated outages does not hide a dead launcher forever.
+    // A store outage explains a launcher's absence only for a limited time, so that repeated outages do not hide a dead
+    // launcher forever.
     const bool is_excused =
         store_silence_ && is_unsettled && now - since < *store_silence_ + kBlockedCallTimeout + lost_after_;
     if (!is_excused && !has_just_woken(now)) nodes.push_back(node);

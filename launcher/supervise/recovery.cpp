@@ -15,11 +15,12 @@
 namespace concerto {
 namespace {
 
-/// How long to wait for a read of the store. Afterwards, whatever can be decided without the store is decided.
+/// How long to wait for a read of the store. After this time, the launcher makes those decisions that do not need the
+/// store.
 constexpr Tick kStoreReadTimeout{3'000};
 
-/// Delays the departure of the first launcher. If all launchers are drained at once, its workers then remain to write
-/// the checkpoint.
+/// Delays the departure of the first remaining launcher after SIGTERM. If all launchers get SIGTERM at once, the
+/// workers of the first one then remain to write the checkpoint.
 constexpr Tick kFirstLeavesAfter{500};
 
 /// Returns the signal that ended a process, or 0 if none did. Also recognizes the status 128 + signal of a wrapper
@@ -29,8 +30,8 @@ int ending_signal(const ExitStatus& status) {
   return number > 0 && number < NSIG ? number : 0;
 }
 
-/// Returns true if a signal killed the process and a restart may help. Ctrl-C is deliberate, and after SIGPIPE the
-/// reader would be gone for the next incarnation too.
+/// Returns true if a signal killed the process and a restart may help. A restart does not help after SIGINT, which is
+/// deliberate, or after SIGPIPE, because the pipe would be closed for the next incarnation too.
 bool is_restartable_signal_exit(const ExitStatus& status) {
   const int number = ending_signal(status);
   return number != 0 && number != SIGINT && number != SIGPIPE;
@@ -142,8 +143,8 @@ void JobRecovery::handle_signal(int number, Tick now) {
 }
 
 /// Requests that this launcher's workers leave, one at a time. The request is repeated for each new membership view,
-/// except those that only change levels or block owners. A loss may cancel a departure, and a worker may have been
-/// about to join.
+/// because the loss of another worker may cancel a departure, and a local worker may have joined meanwhile. Views that
+/// only change consistency levels or block owners cause no new request.
 void JobRecovery::leave_run(Tick now) {
   const std::optional<Roster>& roster = view_.roster();
   if (!leave_ || !roster || is_closing() || !is_due(leave_->not_before, now)) return;
@@ -224,7 +225,7 @@ void JobRecovery::tick(Tick now) {
   if (std::ranges::any_of(locals_, [this](const auto& one) { return view_.has_joined(one.second.life); })) {
     supervisor_->settle_in();
   }
-  // A process that is reaped may be replaced, so the supervisor must not finish in between.
+  // A worker that has exited may still be restarted below, so keep the supervisor from finishing until that is decided.
   supervisor_->expect_lives(true, now);
   if (view_.gone_nodes().contains(options_.node)) {
     supervisor_->withdraw(launcher_failure(options_.node, 1,
@@ -273,14 +274,16 @@ bool JobRecovery::can_judge_without_store(const PendingLoss& one, Tick now) {
   if (one.status == ExitStatus{} || is_restartable_signal_exit(one.status)) return true;
   if (options_.serves_store || supervisor_->working_nodes().empty()) return true;
   if (has_local(LocalWorker::State::kRunning)) return false;
-  // A launcher that was suspended considers the store silent until it has tried to reach it again.
+  // Wait for the full timeout, because a launcher that was suspended considers the store unreachable until it has tried
+  // to reach it again.
   if (!is_due(one.reading.since + kStoreReadTimeout, now)) return false;
   supervisor_->notice("the store is not responding; the job may have continued without this launcher");
   supervisor_->withdraw(supervisor_->failure_of(one.rank, one.status), now);
   return true;
 }
 
-/// Returns true if the exit goes to the supervisor unchanged, as in a job that survives no losses.
+/// Returns true if the exit is not recovered from. It is then passed to the supervisor unchanged, as in a job without
+/// fault tolerance.
 bool JobRecovery::is_fatal(const PendingLoss& one, const LocalWorker& local) const {
   if (local.is_killed || view_.has_left(local.life)) return false;
   if (supervisor_->is_failing() || !view_.has_begun()) return true;
@@ -288,10 +291,11 @@ bool JobRecovery::is_fatal(const PendingLoss& one, const LocalWorker& local) con
   const bool is_own_failure = one.status != ExitStatus{} && !is_restartable_signal_exit(one.status);
   if (view_.has_joined(local.life)) {
     if (is_out_of_memory || !options_.policy.survives_losses()) return true;
-    // The other workers may have evicted it before its exit was judged here.
+    // The other workers may have evicted this worker before its exit was judged here.
     if (view_.eviction_evidence(local.life))
       return is_own_failure && !is_disconnection_exit(one.status) && !is_closing();
-    // The process is a script that went on to other work after the run, and its status describes that work.
+    // After the run, the process may be a wrapper script that went on to other work. Its exit status then describes
+    // that work, and is passed on.
     if (view_.is_done() && !one.status.is_signal && ending_signal(one.status) != SIGKILL) return true;
     return !is_restartable_signal_exit(one.status) || ending_signal(one.status) == supervisor_->stop_signal();
   }
@@ -393,7 +397,8 @@ void JobRecovery::kill_stuck_workers(Tick now) {
   }
 }
 
-/// After the run, a process that is not suspended has no time limit, because it can be a script with more work to do.
+/// A process that keeps running after the run has finished never counts as stuck unless it is suspended, because it can
+/// be a wrapper script with more work to do.
 std::string JobRecovery::stuck_reason(const LocalWorker& local, Tick now) {
   const bool has_joined = view_.has_joined(local.life);
   if (local.stopped_at && is_due(*local.stopped_at + options_.suspension_timeout, now)) {
@@ -405,7 +410,8 @@ std::string JobRecovery::stuck_reason(const LocalWorker& local, Tick now) {
     }
   }
   if (has_joined || !open_since_ || !startup_duration_) return {};
-  // A worker on another machine may have to do alone the data preparation that the initial workers shared.
+  // Allow a multiple of the startup time, because a joining worker may have to prepare all the data alone, whereas the
+  // initial workers shared that work.
   const Tick limit = options_.join_limit + std::max<Rank>(2, options_.policy.world_size()) * *startup_duration_;
   if (!is_due(std::max(local.since, *open_since_) + limit, now)) return {};
   return fmt::format("has not joined within {} s (raise --join-limit to wait longer)", limit.count() / 1000);
@@ -429,8 +435,8 @@ void JobRecovery::fail_without_members(Tick now) {
   supervisor_->fail_job(describe_loss(*last), now);
 }
 
-/// Fails the job with the status of a finished run if the first member was lost. Only the first member exits with that
-/// status, but the last membership view also records it.
+/// Fails the job if the run finished with a nonzero status but its first member was lost. Normally that member reports
+/// the status by exiting with it. Here the status is taken from the last membership view.
 void JobRecovery::propagate_final_status(Tick now) {
   const std::optional<Roster>& roster = view_.roster();
   if (!roster || !view_.is_done()) return;

@@ -65,16 +65,16 @@ struct CreateKey {
   std::string key;
   std::string value;
 };
-/// Requests getting credentials for an incarnation and starting it, if `is_awaited` is still true by then. Answer with
-/// `started` or `start_failed`.
+/// Asks the caller to get credentials for an incarnation, and then to start it if `is_awaited` is still true. Answer
+/// with `started` or `start_failed`.
 struct StartIncarnation {
   IncarnationId life;
   /// The index of the worker's share of this machine's GPUs and processors. An index beyond the available shares
   /// denotes an extra worker.
   std::uint32_t slot = 0;
 };
-/// Says that all lower-numbered launchers are gone. This launcher must keep the job's name reserved, and clean up at
-/// the end.
+/// Tells this launcher that all lower-numbered launchers are gone. It must now keep the job's name reserved, and clean
+/// up at the end.
 struct InheritJob {};
 using RecoveryEffect = std::variant<ReadRun, CreateKey, StartIncarnation, InheritJob>;
 
@@ -126,7 +126,8 @@ class JobRecovery {
     bool may_be_cut_off = false;
     /// True if the process exited with status 0 before joining. It is not restarted, because it would do so again.
     bool exited_before_joining = false;
-    Rank relieves = kNoRank;  ///< An adopted worker that is to leave once this incarnation has joined.
+    /// The rank of a worker that another launcher adopted, and that is asked to leave once this incarnation has joined.
+    Rank relieves = kNoRank;
     std::optional<JobFailure> loss;
   };
   struct StoreRead {
@@ -197,10 +198,10 @@ class JobRecovery {
   Supervisor* supervisor_;
   RunView view_;
   Tick began_at_;
-  /// How long it took for training to begin. A new incarnation must load the same data.
+  /// How long the job took to begin training. Used to estimate how long a new incarnation needs to load the same data.
   std::optional<Tick> startup_duration_;
-  std::optional<Tick> open_since_;  ///< Since when the run has continuously accepted joining workers.
-  /// Since when the membership view has contained a dead member that no worker evicts.
+  std::optional<Tick> open_since_;  ///< The time since which the run has continuously accepted joining workers.
+  /// The time since which the membership view has contained a dead member that no worker has evicted.
   std::optional<Tick> dead_member_since_;
   std::vector<RecoveryEffect> effects_;
   std::optional<Tick> deadline_;
@@ -209,7 +210,8 @@ class JobRecovery {
   std::uint64_t last_requested_read_ = 0;
   std::uint64_t last_finished_read_ = 0;
   std::optional<StoreRead> closing_reading_;
-  int held_signal_ = 0;  ///< A signal that is deferred until it is known whether this launcher is still a guest.
+  /// A signal whose handling is deferred until it is known whether any worker of this late launcher has joined.
+  int held_signal_ = 0;
   std::set<IncarnationId> declared_;                 ///< The incarnations that this launcher has declared dead.
   std::map<std::uint32_t, std::string> lost_nodes_;  ///< The launchers that this one considers lost, with the evidence.
   std::map<IncarnationId, Tick> orphaned_at_;

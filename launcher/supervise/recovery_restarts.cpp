@@ -13,8 +13,8 @@
 namespace concerto {
 namespace {
 
-/// Launchers offer to adopt a lost launcher's worker at this interval, starting with the one that has the fewest
-/// workers. The ledger accepts only one offer.
+/// The delay between the offers of successive launchers to adopt a lost launcher's worker. The launcher with the fewest
+/// workers offers first, and only one offer is accepted.
 constexpr Tick kAdoptionTurn{250};
 constexpr int kAdoptionTurns = 8;
 /// If no launcher has adopted a worker after this time, none has room for it.
@@ -40,7 +40,7 @@ void JobRecovery::key_written(const std::string& key, const std::string& value) 
   if (!proposal.notice.empty()) supervisor_->notice(proposal.notice);
 }
 
-/// Returns true if this incarnation is lost, and the ledger does not yet record a restart or a drop.
+/// Returns true if this incarnation is lost, and the launchers have not yet recorded a decision to restart or drop it.
 bool JobRecovery::needs_replacement(const WorkerAssignment& posting) const {
   if (posting.is_dropped || view_.has_left(posting.life)) return false;
   if (posting.node != options_.node) return view_.gone_nodes().contains(posting.node);
@@ -182,7 +182,8 @@ void JobRecovery::claim_late_ranks(Tick now) {
   }
 }
 
-/// For each joined worker of a replacement launcher, asks one worker that a surviving launcher had adopted to leave.
+/// Moves workers back to this launcher if it replaces a lost one. Whenever one of its workers has joined, asks one
+/// worker that a surviving launcher had adopted to leave.
 void JobRecovery::release_adopted_workers() {
   if (is_closing()) return;
   for (auto& [rank, local] : locals_) {

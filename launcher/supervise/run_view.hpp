@@ -94,7 +94,7 @@ class RunView {
   /// Returns true if the job counts on this worker, because it has not been dropped, has not left and is not leaving. A
   /// worker that a late launcher has added counts only once it has joined.
   [[nodiscard]] bool counts_on(const WorkerAssignment& posting) const;
-  /// Returns the number of workers that the job counts on.
+  /// Returns the number of workers for which `counts_on` is true.
   [[nodiscard]] Rank expected_worker_count() const;
   /// Returns up to `count` unused rank numbers. The search starts at `from` and wraps around at the policy's limit.
   [[nodiscard]] std::vector<Rank> free_ranks(std::uint32_t count, Rank from = 0) const;
@@ -108,13 +108,14 @@ class RunView {
   JobPolicy policy_;
   std::optional<Roster> roster_;
   std::set<IncarnationId> joined_;
-  /// The number of the last membership view that said whether the incarnation is leaving, and what it said.
+  /// For each incarnation, the number of the last membership view that stated whether it is leaving, and the stated
+  /// value.
   std::map<IncarnationId, std::pair<std::uint32_t, bool>> leaving_;
   std::set<IncarnationId> left_;
   std::set<IncarnationId> dead_;
   std::map<IncarnationId, std::string> expelled_;
   std::map<Rank, WorkerAssignment> worker_assignments_;
-  /// The first incarnations that late launchers added, with their launchers.
+  /// The first incarnation of each worker that a late launcher added, mapped to that launcher's number.
   std::map<IncarnationId, std::uint32_t> late_additions_;
   std::set<std::uint32_t> gone_;
   std::map<std::uint32_t, std::string> early_records_;  ///< Ledger records that arrived before their predecessors.

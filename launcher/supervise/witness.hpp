@@ -21,7 +21,7 @@ namespace concerto {
 
 class Witness {
  public:
-  /// A change to make to a `run_keys::witness` key.
+  /// A request to confirm a suspicion against a worker, or to withdraw the confirmation (see `run_keys::witness`).
   struct Change {
     IncarnationId suspect;
     std::optional<std::string> evidence;  ///< The value to write, or nullopt to withdraw the confirmation.
@@ -34,8 +34,8 @@ class Witness {
   void forget_suspicions() { suspicions_.clear(); }
   /// Returns true if a member suspects another member.
   [[nodiscard]] bool has_suspects(const Roster& roster) const;
-  /// Returns the changes since the last call. `is_stopped` says whether an incarnation is a local process that a signal
-  /// has suspended.
+  /// Returns the confirmations to write or withdraw since the last call. `is_stopped` says whether an incarnation is a
+  /// local process that a signal has suspended.
   [[nodiscard]] std::vector<Change> review(const Roster& roster,
                                            const std::function<bool(const IncarnationId&)>& is_stopped);
 

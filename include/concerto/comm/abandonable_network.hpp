@@ -18,8 +18,8 @@
 
 namespace concerto {
 
-/// Keeps all its channels alive until it is destroyed. The destructor cuts them if a stop has been requested on
-/// `abandoned`.
+/// A network that keeps all its channels alive until it is destroyed. If a stop has been requested on `abandoned`, the
+/// destructor aborts the channels instead of waiting for the peers.
 class AbandonableNetwork final : public Network {
  public:
   AbandonableNetwork(std::unique_ptr<Network> below, std::stop_token abandoned)

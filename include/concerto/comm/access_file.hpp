@@ -18,8 +18,8 @@ struct JobAccess {
   Credentials credentials;
 };
 
-/// Convert to and from the text of an access file: four header lines followed by the credentials in PEM format. Parsing
-/// throws Error{kBadInput}, naming `where`, if the text is malformed.
+/// Convert to and from the text of an access file: four header lines followed by the credentials in PEM format. If the
+/// text is malformed, parsing throws Error{kBadInput} with `where` as the location of the error.
 [[nodiscard]] std::string format_job_access(const JobAccess& access);
 [[nodiscard]] JobAccess parse_job_access(std::string_view text, const std::string& where);
 

@@ -64,7 +64,8 @@ class AuditLog {
 struct AuditVerdict {
   AuditHead head;
   std::uint64_t writers = 0;
-  /// The number of the last record of each writer that ended without "closed" and was followed by another writer.
+  /// For each writer that ended without a "closed" record and was followed by another writer, the number of its last
+  /// record.
   std::vector<std::uint64_t> unclosed;
   bool is_being_written = false;
 };

@@ -55,10 +55,10 @@ inline constexpr std::array kPermissions = std::to_array<Permission>({
     {Privilege::kReportEvents,     {true,  true,  true,  false}, "report events to the audit log"},
     {Privilege::kWriteAnyKey,      {true,  false, false, false}, "write any key"},
     {Privilege::kHoldLeases,       {true,  true,  false, false}, "hold leases"},
-    // At a worker.
+    // Privileges for connections to a worker.
     {Privilege::kExchangeFactors,  {false, true,  false, false}, "exchange factors and heartbeats"},
     {Privilege::kReadReplicas,     {false, false, true,  true},  "read replicas"},
-    // At `concerto serve`.
+    // Privileges for requests to `concerto serve`.
     {Privilege::kQuery,            {false, false, true,  true},  "request recommendations, scores or factors"},
     {Privilege::kReadMetrics,      {false, false, true,  false}, "read metrics"},
     {Privilege::kWriteEvents,      {false, false, false, false}, "record events or erase users, which needs the role writer"},

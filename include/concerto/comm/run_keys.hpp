@@ -82,28 +82,29 @@ inline constexpr std::string_view kRequests = "run/requests/";
   return std::string(kRequests).append(name);
 }
 
-/// Followed by the `name_in_keys` (roles.hpp) of a revoked identity. Holds the reason. The first launcher also writes
-/// these keys.
+/// The prefix of the keys that revoke an identity, followed by its `name_in_keys` (roles.hpp). The value is the reason.
+/// The first launcher also writes these keys.
 inline constexpr std::string_view kRevoked = "run/revoked/";
 /// Appears in the built-in store's message to a revoked client. Programs should test `Failure::is_revoked` instead.
 inline constexpr std::string_view kIsRevoked = " is revoked: ";
 
 // -- For readers --
-/// Followed by the `name_in_keys` of a reader, this key asks the workers to listen for readers. With etcd, it holds the
-/// fingerprint of the reader's own certificate authority.
+/// The prefix of the keys that ask the workers to listen for readers, followed by the reader's `name_in_keys`. With
+/// etcd, the value is the fingerprint of the reader's own certificate authority.
 inline constexpr std::string_view kReaders = "run/readers/";
-/// "replicas/RANK/INCARNATION" holds the address at which that worker listens for readers. With etcd, a space and the
-/// fingerprint of the certificate authority that it uses there follow.
+/// The key "replicas/RANK/INCARNATION" holds the address at which that worker listens for readers. With etcd, the
+/// address is followed by a space and the fingerprint of the certificate authority that the worker uses for readers.
 inline constexpr std::string_view kReplicas = "replicas/";
-/// Followed by a `name_in_keys`. For an operator or a reader, the first launcher writes the expiry time of its
-/// certificate, in seconds since 1970. A joining launcher writes its own key, with 0 followed by its node and host.
+/// The prefix of the keys that record who was given access, followed by a `name_in_keys`. For an operator or a reader,
+/// the first launcher writes the expiry time of the certificate, in seconds since 1970. A joining launcher writes its
+/// own key, with the value "0 node N on HOST".
 inline constexpr std::string_view kGranted = "granted/";
 
 // -- For the audit log --
 /// Holds the absolute path of the audit log on the machine of rank 0.
 inline constexpr std::string_view kAuditLog = "run/ranks/0/audit-log";
-/// Followed by the reporter's `name_in_keys`, a slash and any name. Holds an event as "KIND WHAT", and is erased once
-/// the event has been logged.
+/// The prefix of the keys that report an audit event, followed by the reporter's `name_in_keys`, a slash and any name.
+/// The value is "KIND WHAT". The key is erased once the event has been logged.
 inline constexpr std::string_view kAuditEvents = "audit/events/";
 /// The first launcher writes the head of the audit log (see `encode_audit_head`) to `kAuditHead`. If it cannot write
 /// the log, it puts the reason in `kAuditFailure`.

@@ -1,6 +1,6 @@
 // Implements the requests and replies of block_snapshots.hpp. A request consists of `Roster::formed`, an epoch and a
-// subject, which is a block id or one of the constants below. The reply repeats these. For a block, it adds the term,
-// serial, clock and state.
+// subject, which is a block id or one of the constants below. The reply repeats these fields. For a block, it adds the
+// block's version (term and serial), clock and state.
 #include "cluster/checkpoint/block_snapshots.hpp"
 
 #include <algorithm>
@@ -16,9 +16,11 @@
 namespace concerto {
 namespace {
 
-/// The subject that asks a worker to write its own blocks, whose ids follow. The worker replies once it has.
+/// A special block id in a request. It asks a worker to write its own blocks, whose ids follow. The worker replies once
+/// it has written them.
 constexpr BlockId kOwnBlocksWritten = std::numeric_limits<BlockId>::max();
-/// The subject that asks whether a worker can access the folder, whose path follows. The reply is one byte.
+/// A special block id in a request. It asks whether a worker can access the checkpoint folder, whose path follows. The
+/// reply is one byte.
 constexpr BlockId kSeesFolder = kOwnBlocksWritten - 1;
 
 constexpr Tick kRepeatShortQuestion{20};
@@ -66,7 +68,8 @@ void BlockSnapshots::tick(Tick now, const AsynchronousNode& node, const Send& se
 }
 
 void BlockSnapshots::begin_if_due(const AsynchronousNode& node) {
-  if (node.is_holding()) return;  // Clocks may include skips that are not known here yet.
+  // Wait during a level change, because block clocks may include skipped sweeps that are not known here yet.
+  if (node.is_holding()) return;
   const auto& blocks = setup_.plan.blocks;
   const Replicator& replicator = node.replicator();
   SweepClock clock = std::numeric_limits<SweepClock>::max();

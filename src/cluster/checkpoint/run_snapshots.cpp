@@ -18,7 +18,7 @@ namespace {
 
 /// The approximate limit on the rows that the first worker buffers when it writes for the others.
 constexpr std::uint64_t kBatchBytes = std::uint64_t{32} << 20U;
-/// Parts that the first worker writes early get writer numbers starting from this one.
+/// If the first worker writes some parts early to free memory, they get writer numbers starting from this one.
 constexpr Rank kFirstSpilledPart = Rank{1} << 20U;
 
 }  // namespace
@@ -78,7 +78,8 @@ RunSnapshots::PendingSnapshot& RunSnapshots::begin_snapshot(std::uint64_t turn, 
 void RunSnapshots::take(const StateView& state) {
   const std::uint32_t epoch = state.course.epoch;
   if (sequence_number(epoch, true) <= last_sequence_) return;
-  if (ranks_ == 1 && is_busy()) wait();  // Waiting avoids holding two copies.
+  // Wait for the previous checkpoint, so that two copies of the state are not in memory at once.
+  if (ranks_ == 1 && is_busy()) wait();
   PendingSnapshot& taken = begin_snapshot(sequence_number(epoch, true), state.course);
   std::vector<StateArray> of_owners;
   for (const StateArray& array : state.arrays) {
@@ -102,8 +103,8 @@ void RunSnapshots::take(const StateView& state) {
   }
   if (!of_owners.empty()) copy_for_gather(of_owners);
   if (!do_all_write_ && place_ != 0) pending_.reset();
-  // The writer is busy here only for the checkpoint of a stopped run. That one is left to `wait`, in which the worker
-  // does not appear stalled.
+  // The writer can still be busy here only if this is the checkpoint of a stopped run. It is then submitted later by
+  // `wait`, which can block without making the worker appear stalled.
   if (gather_.tables.empty() && !is_busy()) submit_to_writer();
 }
 

@@ -44,26 +44,28 @@ class RunSnapshots final : public StateTaker {
   RunSnapshots(const Config& config, const TrainOptions& options, const Dataset& train, bool resumes, ThreadPool& pool,
                const Log& log, Rank rank = 0, const AuditSink& audit = {});
 
-  /// If `spared` has a value, the folder's existing checkpoints are removed when the run takes the folder. The
+  /// If `spared` has a value, the existing checkpoints are removed when the run locks the checkpoint folder. The
   /// checkpoint named `spared` is set aside instead.
   void replace_earlier_run(std::optional<std::string> spared) { spared_of_earlier_run_ = std::move(spared); }
   /// Sets the model that the run started from, which checkpoints then record.
   void set_lineage(std::shared_ptr<const Lineage> lineage) { lineage_ = std::move(lineage); }
 
-  /// If the items are partitioned, what this class says about users applies to them instead.
+  /// Sets which matrix is partitioned among the workers. If it is the item matrix, read "items" for "users" in the
+  /// comments of this class.
   void set_partitioned_side(Side side) noexcept { partitioned_side_ = side; }
   /// The user rows of a state that this worker needs if users are partitioned, or nullopt if it needs all.
   using NeededUsers = std::optional<std::vector<RowRange>>;
 
-  /// Begins a single-process run. Takes the folder, and returns the state to resume from, if any. Throws the errors of
-  /// snapshot_compatibility.hpp, `SnapshotFolder` and `restore_snapshot`. One of the three `begin_` methods must be
-  /// called before checkpoints are read or taken.
+  /// Begins a single-process run. Locks the checkpoint folder, and returns the state to resume from, if any. Throws the
+  /// errors of snapshot_compatibility.hpp, `SnapshotFolder` and `restore_snapshot`. One of the three `begin_` methods
+  /// must be called before checkpoints are read or taken.
   [[nodiscard]] std::optional<TrainingState> begin_alone(const HeldOut* validation);
   /// Begins a distributed run, and must be called by all workers. The first worker reads the checkpoint, and all
   /// workers get its state or its error.
   [[nodiscard]] std::optional<TrainingState> begin_together(const LoadedData& data, const RankShare& share,
                                                             RankSteps& steps, const NeededUsers& needed = {});
-  /// Begins on a joining worker, given the `origin()` of an initial worker. Accesses no files.
+  /// Begins on a worker that joins a running job. `origin` is the result of `origin()` on an initial worker. Accesses
+  /// no files.
   void begin_late(SnapshotOrigin origin) { origin_ = std::move(origin); }
   [[nodiscard]] const SnapshotOrigin& origin() const noexcept { return origin_; }
   /// Returns when this process last finished a checkpoint, in seconds since 1970, or 0 if it has not. Thread-safe.
@@ -203,7 +205,8 @@ class RunSnapshots final : public StateTaker {
   std::uint64_t last_sequence_ = 0;
   std::chrono::steady_clock::time_point last_time_;
   std::uint64_t begun_ = 0;  ///< The number of checkpoints that this worker began as the first member.
-  SnapshotFacts facts_;      ///< The statistics of terms that are no longer in `terms_`, and of early writes.
+  /// The statistics of the writers that were removed from `terms_`, and of the parts that were written early.
+  SnapshotFacts facts_;
   std::optional<PendingSnapshot> pending_;
   Gather gather_;
   std::uint64_t spilled_sequence_ = 0;
@@ -212,8 +215,8 @@ class RunSnapshots final : public StateTaker {
   mutable std::mutex mutex_;  ///< Held to change the members below, and by other threads to read them.
   std::string path_;          ///< The path at which this process last found the folder.
   std::string spared_;        ///< The checkpoint that is protected for a rollback.
-  /// The current term is last. Earlier terms stay until their writers are idle, so that ending a term never waits for
-  /// the disk.
+  /// One element for each set of members, with the current one last. Earlier elements stay until their writers are
+  /// idle, so that a membership change never waits for the disk.
   std::list<Term> terms_{1};
 };
 

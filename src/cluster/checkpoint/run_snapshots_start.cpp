@@ -159,7 +159,8 @@ void RunSnapshots::broadcast_state(Rank root, const std::string& name, const Nee
   restart_interval(sequence_number(state ? state->course.epoch : 0, true));
 }
 
-/// Workers that share the directory read their own users. Otherwise `root` sends all, and each keeps its own.
+/// Gives each worker the user rows that it needs. Workers that share the checkpoint directory read their own rows.
+/// Otherwise `root` sends all rows, and each worker keeps its own.
 void RunSnapshots::distribute_users(Rank root, const std::string& name, std::span<const RowRange> needed,
                                     TrainingState& state, RankSteps& steps) {
   const bool do_all_read = do_all_write_ && root == 0;
@@ -207,7 +208,9 @@ std::string RunSnapshots::prepare_rollback(const std::string& name) {
 TrainingState RunSnapshots::roll_back_together(const Roster& roster, RankSteps& steps, const NeededUsers& needed) {
   {
     const std::scoped_lock lock(mutex_);
-    spared_.clear();  // The new term removes no checkpoints before this one has become the newest.
+    // The rollback's checkpoint needs no more protection, because no checkpoint is removed before it has become the
+    // newest.
+    spared_.clear();
   }
   follow(roster);
   // Try each member in turn. The one that granted the rollback may be lost, and its successor may be on another

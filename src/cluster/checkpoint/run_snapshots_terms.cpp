@@ -71,8 +71,8 @@ void RunSnapshots::forget_past_terms() {
   }
 }
 
-/// Rejects a checkpoint of a different run. On another machine than that of the initial first worker, the same path may
-/// lead to another run's folder.
+/// Rejects a checkpoint of a different run. If this worker is not on the machine where the run began writing
+/// checkpoints, the same path may lead to another run's folder.
 void RunSnapshots::require_same_run(const Snapshot& snapshot) const {
   if (is_same_run(snapshot.run, origin_.run)) return;
   if (origin_.resumed_from.empty()) {
@@ -146,7 +146,8 @@ SnapshotFacts RunSnapshots::finish() {
   all.resumed_from = origin_.resumed_from;
   all.resumed_epoch = origin_.resumed_epoch;
   if (formed_ == kFirstMembership || !terms_.back().folder) return all;
-  try {  // The checkpoint numbers in the folder also count those that earlier holders finished.
+  // Use the checkpoint numbers in the folder, which also count the checkpoints of workers that held the folder earlier.
+  try {
     const std::vector<SnapshotEntry> entries = list_snapshots(path_);
     if (entries.empty() || entries.front().number <= origin_.last_number) return all;
     all.finished = std::max(all.finished, entries.front().number - origin_.last_number);

@@ -39,7 +39,7 @@ std::uint64_t sum_of_row_digests(const CompressedRows& rows, const LocalRows& nu
 }
 
 bool affects_training_state(const std::string& key, const Config& config) {
-  // These two affect how the best score was measured.
+  // These two keys matter only with early stopping, because they affect how the best score was measured.
   if (key == "evaluate.clip" || key == "model.repeats") return config.solver.stop_after > 0;
   if (key == "solver.epochs" || key == "solver.tolerance" || key == "solver.refit" || key == "model.warm_start")
     return false;
@@ -47,7 +47,7 @@ bool affects_training_state(const std::string& key, const Config& config) {
     return false;
   if (key.starts_with("model.repeat_") || key == "model.bestseller_weight") return false;
   if (key == "model.init_stddev") return std::ranges::count(config.unnamed, key) == 0;
-  // The settings that these two decide are compared individually.
+  // Ignore these two keys, because the settings that they determine are compared individually.
   if (key == "model.defaults" || key == "model.auto") return false;
   return key.starts_with("model.") || key.starts_with("solver.");
 }

@@ -98,7 +98,8 @@ Signer::Signer() : key_(EVP_PKEY_Q_keygen(nullptr, nullptr, "ED25519"), EVP_PKEY
 }
 
 std::string Signer::next_line(const AuditEvent& event, AuditHead& head) const {
-  constexpr std::size_t kMaxNameBytes = 256;  // JSON escaping can expand a byte to six.
+  // These limits keep a line within `kMaxLineBytes`, even if JSON escaping expands each byte to six.
+  constexpr std::size_t kMaxNameBytes = 256;
   constexpr std::size_t kMaxDescriptionBytes = 4096;
   Json json = {{"n", head.records + 1},
                {"time", current_timestamp()},

@@ -16,8 +16,8 @@
 
 namespace concerto {
 
-/// Must be used by one thread, which waits for the GPU copies, so the GPU accesses no buffer between two calls. A GPU
-/// error is recorded as the failure of `book`. The caller must check `hosts` for failures itself.
+/// Must be used by one thread. That thread waits for the GPU copies, so the GPU accesses no buffer between two calls. A
+/// GPU error is recorded as the failure of `book`. The caller must check the communicator `hosts` for failures itself.
 class HostTransfers {
  public:
   HostTransfers(NcclDevice& device, Communicator& hosts, OperationBook& book)

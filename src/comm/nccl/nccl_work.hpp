@@ -41,7 +41,8 @@ struct NcclWork {
   Rank partner = kNoRank;  ///< The other worker of a point-to-point transfer, or `kNoRank` if all workers take part.
   /// An event on the stream that produces the inputs. Null if `calls` is empty, or if `order` or `on_hosts` is set.
   OwnedMark ready;
-  /// Replaces `ready` for an in-place transfer, which counts as complete once it is enqueued on NCCL's stream.
+  /// Used instead of `ready` for a transfer that works in place on GPU buffers. Such a transfer counts as complete once
+  /// it is enqueued on NCCL's stream.
   std::optional<StreamOrder> order;
   /// Starts an operation on host memory, which NCCL never sees.
   std::function<OperationHandle(Communicator& hosts)> on_hosts;

@@ -62,7 +62,7 @@ LockFile lock_control_path(const std::filesystem::path& named) {
 }
 
 void require_replaceable_path(const std::filesystem::path& named) {
-  // Read the file first, because its job may remove it meanwhile.
+  // Read the file before checking that it exists, because its job may remove it meanwhile.
   const std::optional<FoundJob> present = try_read_control_file(named);
   struct stat facts {};
   if (::lstat(named.c_str(), &facts) != 0) return;  // The later write reports any problem with the path.

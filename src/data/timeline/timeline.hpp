@@ -52,7 +52,7 @@ struct DayCounting {
   /// Returns what an interaction at `seconds` adds to the count of its user-item pair. `before` is the time of the
   /// pair's previous interaction, or `kUndated` if there is none.
   [[nodiscard]] float increment(double before, double seconds) const;
-  /// Returns the count for each entry of the matrix. `earlier` must be sorted by entry and time.
+  /// Returns the weighted number of days for each entry of `by_user`. `earlier` must be sorted by entry and time.
   [[nodiscard]] std::vector<float> counts(const CompressedRows& by_user, std::span<const double> seconds,
                                           std::span<const EarlierTime> earlier) const;
 };

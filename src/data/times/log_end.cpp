@@ -102,7 +102,7 @@ const Hour& HourlyCounts::last_ordinary(const LateLineLimits& late) const {
     return hours_[hour + 1].seconds - time > std::max(window, 10.0 * span_of_neighbors);
   };
 
-  // `end` advances as long as lines arrive faster than the minimum rate `thin`.
+  // Advance `end`, the candidate for the log's last hour, as long as lines arrive faster than the minimum rate `thin`.
   const double thin = kMinActivityFraction * usual;
   for (std::size_t end = first, next = first + 1; next < hours_.size(); ++next) {
     const double time = hours_[end].seconds;

@@ -39,7 +39,7 @@ class HourlyCounts {
  public:
   struct Hour {
     double seconds = kUndated;  ///< The latest time in the hour.
-    std::int64_t time = 0;      ///< That latest time in the column's original unit.
+    std::int64_t time = 0;      ///< The latest time in the hour, in the column's original unit.
     std::uint64_t lines = 0;
   };
 

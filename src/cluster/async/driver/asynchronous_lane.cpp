@@ -48,8 +48,8 @@ void AsynchronousLoop::feed_lane() {
 }
 
 void AsynchronousLoop::close_lane() {
-  // If a step is running, its results will be discarded. Until then the factor matrices must not be read, so the side
-  // jobs are dropped too.
+  // If a step is running, its results will be discarded. Until then the factor matrices must not be read, so the queued
+  // work of the services is dropped too.
   if (is_lane_busy_ && !is_at_side_job_) side_jobs_.clear();
   for (SideJob& job : side_jobs_) run_on_lane(std::move(job.work));
   lane_->await_idle(std::chrono::milliseconds(100), [this] { members_.report(heartbeat(true), node_.place()); });

@@ -46,8 +46,8 @@ MeshEvents AsynchronousLoop::mesh_events() {
       const bool was_member = outcome_.record.members[peer] == peer_incarnations_[peer];
       connections_.erase(known);
       node_.disconnected(peer);
-      // A disconnection is normal from the settling phase on, because the first worker to learn that all have settled
-      // closes its connections.
+      // Ignore disconnections once training has ended and the replicas are settling, because the first worker to learn
+      // that all have settled closes its connections.
       if (was_member && node_.phase() < RunPhase::kSettling) members_.lost_touch(peer);
     });
   };
@@ -73,7 +73,8 @@ void AsynchronousLoop::receive(Rank peer, ConnectionNumber connection, const Mes
 }
 
 bool AsynchronousLoop::dispatch_message(Rank peer, const Message& message) {
-  // Samples and checkpoints depend on who owns each block, so their messages are ignored while ownership is changing.
+  // Consistency samples and checkpoints depend on who owns each block, so their messages are ignored while ownership is
+  // changing.
   const bool is_timely = message.epoch == membership_epoch() && node_.is_in_place();
   switch (message.type) {
     case mesh_type::kReplica:
@@ -136,7 +137,8 @@ void AsynchronousLoop::send_gram_part(const BlockStep& step) {
   if (part.empty() || !trainer_.take_gram_part(self_, part)) return;
   const BlockId block = step.blocks.front();
   for (const auto& [peer, connection] : connections_) {
-    // Parts must not pile up in the queue of a worker that has stopped reading.
+    // Skip a peer that has not acknowledged the block, so that Gram parts do not pile up in the queue of a worker that
+    // has stopped reading.
     if (node_.replicator().acknowledged(peer, block) < node_.replicator().version(block)) continue;
     if (send(peer, mesh_type::kGramPart, part)) meter_.sent(ReplicaMessageKind::kPut, part.size());
   }

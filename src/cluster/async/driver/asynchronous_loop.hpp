@@ -100,8 +100,8 @@ class AsynchronousLoop final : public ServiceHost {
 
   // Defined in asynchronous_lane.cpp.
   [[nodiscard]] bool may_step() const;
-  /// Allows steps again if possible. Called at the end of each iteration of the loop, this is the only place that does
-  /// so.
+  /// Lets the node start steps again if nothing prevents it. This is the only function that re-enables steps, and it is
+  /// called at the end of each iteration of the loop.
   void resume_steps();
   /// Gives the compute thread its next task if it is idle.
   void feed_lane();
@@ -165,7 +165,7 @@ class AsynchronousLoop final : public ServiceHost {
   /// Events that wait until the current effects have been performed.
   std::deque<std::function<void(AsynchronousNode&, AsynchronousEffects&)>> deferred_;
   bool are_steps_allowed_ = true;  ///< The value last passed to the node's `allow_steps`.
-  /// True while services are being told what they must know before the next step.
+  /// True while services are being notified of a membership change or a finished step. No step may begin meanwhile.
   bool is_notifying_services_ = false;
   bool is_lane_busy_ = false;      ///< True until the result of the compute thread's task has been processed.
   std::deque<SideJob> side_jobs_;  ///< The side jobs that have not started.

@@ -108,7 +108,8 @@ void AsynchronousMeter::step_ended(const BlockStep& step, double seconds) {
   if (meter == nullptr) return;
   meter->record_step(seconds);
   for (const BlockId b : step.blocks) work_of_sweep_ += static_cast<double>(plan_.weights[b]);
-  // A worker that misses deadlines never ends a sweep, but its speed matters most.
+  // Also measure a sweep that a deadline has cut off. A worker that misses deadlines never finishes a sweep, but its
+  // speed is the most important to know.
   const bool was_cut_off = step.has_deadline && step.clock > passed_sweep_ + 1;
   if (!step.ends_sweep && !was_cut_off) return;
   passed_sweep_ = step.ends_sweep ? step.clock : step.clock - 1;

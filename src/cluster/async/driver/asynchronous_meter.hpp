@@ -22,8 +22,8 @@ class AsynchronousMeter {
 
   [[nodiscard]] double seconds() const;
   [[nodiscard]] RunCounters counters() const;
-  /// Call this when the members in `outcome.record` have changed. Discards the samples so far, because samples are
-  /// compared with those of the owners at the end.
+  /// Call this when the members in `outcome.record` have changed. Discards the consistency samples taken so far,
+  /// because at the end of the run each sample is compared with that of the block's owner.
   void members_changed();
   /// Call this whenever `outcome.record` has been replaced.
   void owners_changed();

@@ -36,9 +36,11 @@ struct ServiceSetup {
 /// This worker's totals since it began to train.
 struct RunCounters {
   double compute_seconds = 0.0;  ///< The time spent in steps.
-  double blocked_seconds = 0.0;  ///< The time in which the level blocked the next step, including a current wait.
+  /// The time for which the consistency level has blocked steps, including a current wait.
+  double blocked_seconds = 0.0;
   std::uint64_t bytes_sent = 0;
-  /// The sum of `propagations` delays, each from publishing a version to its acknowledgment by a replica's holder.
+  /// The total time from publishing a version until a replica's holder acknowledged it, over `propagations`
+  /// measurements.
   double propagation_seconds = 0.0;
   std::uint64_t propagations = 0;
 };
@@ -100,9 +102,9 @@ class RunService {
   /// Called when the driver stops.
   virtual void finish(ServiceHost& /*host*/) {}
 
-  /// Collects data for the report after training. Called on all members of `roster`, even those that never had a host,
-  /// and again after a worker is lost. The ranks of `steps` are positions in `roster`. Throws Error{kIo} as `RankSteps`
-  /// does.
+  /// Collects data for the report after training. Called on all members of `roster`, even those on which the service
+  /// never ran, and again after a worker is lost. The ranks of `steps` are positions in `roster`. Throws Error{kIo} as
+  /// `RankSteps` does.
   virtual void gather(RankSteps& /*steps*/, const Roster& /*roster*/, ReplicationFacts& /*facts*/) const {}
 };
 

@@ -24,7 +24,8 @@ std::size_t bytes_of_runs(const EpochFactors::Rows& runs) {
   return bytes;
 }
 
-/// Broadcasts the row runs of the member `root`, and adds those that `to` lacks. Only `root` reads `mine`.
+/// Broadcasts the runs of consecutive rows that the member `root` has in `mine`, and adds those that `to` lacks. Other
+/// members do not read `mine`.
 void broadcast_runs(RankSteps& steps, Rank root, const EpochFactors::Rows& mine, EpochFactors::Rows& to) {
   std::vector<std::byte> bytes;
   for (const auto& [first, run] : mine) {
@@ -37,8 +38,8 @@ void broadcast_runs(RankSteps& steps, Rank root, const EpochFactors::Rows& mine,
   }
 }
 
-/// Broadcasts the row runs of the member `root` one at a time. Copies the rows that are in `missing` to `to`, and
-/// removes them from `missing`.
+/// Broadcasts the runs of consecutive rows that the member `root` has, one run at a time. Copies the rows that are in
+/// `missing` to `to`, and removes them from `missing`.
 void broadcast_own_runs(RankSteps& steps, Rank root, const EpochFactors::Rows& mine, OwnUsers& missing,
                         EpochFactors::Rows& to) {
   std::vector<RowIndex> firsts;
@@ -87,7 +88,8 @@ void BestEpoch::update_best(const EpochRecord& record) {
     epoch_ = record.epoch;
     score_ = score;
     unscored_ = 0;
-    // Choose the copy as `EpochLedger` chooses shares: the first at or after this epoch, or else the newest.
+    // Choose the first copy at or after this epoch, or else the newest. `EpochLedger` chooses measurements in the same
+    // way.
     auto chosen = candidates_.lower_bound(epoch_);
     if (chosen == candidates_.end() && !candidates_.empty()) --chosen;
     if (chosen != candidates_.end()) {

@@ -32,7 +32,7 @@ std::optional<std::vector<MeasuredShare>> parse_shares(std::span<const std::byte
   return kSharesCodec.decode(bytes);
 }
 
-// ---- When to measure a share ----
+// ---- When a worker measures its users ----
 
 ShareSchedule::ShareSchedule(std::span<const BlockId> users, const MeasuredEpochs& epochs) : epochs_(epochs) {
   for (const BlockId block : users) users_.push_back({block, epochs.after});
@@ -58,13 +58,14 @@ void ShareSchedule::published(BlockId block) {
 std::optional<MeasuredShare> ShareSchedule::take_due(const AsynchronousNode& node) {
   if (!has_published_ || epochs_.every == 0) return std::nullopt;
   const Replicator& replicator = node.replicator();
-  // Under strong, each block is solved once per sweep. It is measured by the worker that solved it, even if its owner
-  // has changed since.
+  // At level strong, each block is solved once per sweep. The worker that solved a block measures it, even if the block
+  // has changed owners since.
   const auto is_to_come = [&](const Users& users) {
     return !users.is_published && replicator.owns(users.block) &&
            (!is_in_lockstep_ || replicator.clock(users.block) < clock_);
   };
-  // A worker that has caught up completes its half-sweep first, because the loss is then a by-product of it.
+  // If this worker is in the middle of the job's current half-sweep, it finishes that before measuring, because solving
+  // then yields the loss as a by-product.
   if (has_deadlines_ && (clock_ == node.last_sweep() || (!is_in_lockstep_ && amid_ == node.position().half_sweep)))
     return std::nullopt;
   if (std::ranges::any_of(users_, is_to_come)) return std::nullopt;
@@ -85,7 +86,7 @@ std::optional<MeasuredShare> ShareSchedule::take_due(const AsynchronousNode& nod
   return share;
 }
 
-// ---- Which shares make up an epoch ----
+// ---- Which measurements make up an epoch ----
 
 bool EpochLedger::add(MeasuredShare share) {
   if (share.blocks.empty() || !std::ranges::includes(users_, share.blocks)) return false;
@@ -123,7 +124,8 @@ std::optional<std::vector<MeasuredShare>> EpochLedger::cover(std::uint32_t epoch
     return static_cast<std::size_t>(std::ranges::lower_bound(shares_, from, {}, &MeasuredShare::epoch) -
                                     shares_.begin());
   };
-  // Shares from before and after a change of owners may overlap or leave gaps, so also try those of later epochs.
+  // Measurements from before and after a change of owners may cover a block twice or not at all, so also try the
+  // measurements of later epochs.
   std::size_t first = first_from(epoch);
   for (std::uint32_t tries = 0; tries <= 2 * kEpochsOfPatience && first < shares_.size(); ++tries) {
     if (cover_from(first, is_late)) return cover_;
@@ -131,7 +133,8 @@ std::optional<std::vector<MeasuredShare>> EpochLedger::cover(std::uint32_t epoch
   }
   if (!is_late) return std::nullopt;
   if (cover_from(shares_.size(), true)) return cover_;
-  // A block's new owner is stalled. Repeating the last metrics is better than showing no progress.
+  // Still waiting after this long means that a block's new owner is stalled. Repeat the last metrics rather than show
+  // no progress.
   if (passed - epoch >= 4 * kEpochsOfPatience && !cover_.empty()) return cover_;
   return std::nullopt;
 }

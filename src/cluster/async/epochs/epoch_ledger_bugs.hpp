@@ -8,8 +8,8 @@ namespace concerto {
 enum class EpochBug : std::uint8_t {
   kNone,
   kCountsTwice,          ///< A block that has changed owners is counted in the sums of both.
-  kUsesOldSharesAtOnce,  ///< Older shares are substituted for late ones immediately.
-  kWaitsForAll,          ///< Older shares are never substituted for late ones.
+  kUsesOldSharesAtOnce,  ///< Older measurements replace late ones immediately.
+  kWaitsForAll,          ///< Older measurements never replace late ones.
 };
 
 }  // namespace concerto

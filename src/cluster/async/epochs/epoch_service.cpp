@@ -62,11 +62,12 @@ class MeasuringService final : public EpochService {
     EpochFactors factors;
   };
 
-  /// Under strong, the next epoch waits for this record, which decides whether that epoch is the last.
+  /// An epoch record that training waits for. At level strong, the next epoch does not start before this record exists,
+  /// because the record decides whether that epoch is the last.
   struct AwaitedRecord {
     std::uint32_t epoch = 0;
     std::uint64_t membership = 0;
-    double until = 0.0;  ///< A time limit, because a share may be lost with its worker.
+    double until = 0.0;  ///< When to stop waiting, because a measurement may be lost with its worker.
   };
 
   [[nodiscard]] std::uint32_t record_count() const { return static_cast<std::uint32_t>(history_.records().size()); }
@@ -74,11 +75,13 @@ class MeasuringService final : public EpochService {
   void update(ServiceHost& host);
   void note_progress(const ServiceHost& host);
   void measure_if_due(ServiceHost& host);
-  /// Adds this worker's measurement to the ledger. Returns false if the measurement was not completed.
+  /// Adds this worker's measurement to those from which epoch records are made. Returns false if the measurement was
+  /// not completed.
   bool add_own_measurement(Measurement& measurement);
   [[nodiscard]] bool add_received_shares(std::span<const std::byte> bytes);
   void make_records(std::uint32_t before, std::uint32_t passed);
-  /// Records which shares `epoch` uses. Returns true if they are all new, meaning that none is in `last_fresh_shares_`.
+  /// Notes which per-worker measurements (`shares`) are used for `epoch`. Returns true if they are all new, meaning
+  /// that none is in `last_fresh_shares_`.
   [[nodiscard]] bool note_shares(std::uint32_t epoch, const std::vector<MeasuredShare>& shares);
   [[nodiscard]] bool has_loss_converged() const;
   void close_if_converged(ServiceHost& host);
@@ -111,16 +114,18 @@ class MeasuringService final : public EpochService {
   std::uint32_t last_reported_ = epochs_.after;  ///< The last epoch passed to `on_epoch_`.
   std::uint32_t sent_ = epochs_.after;           ///< The last epoch that this worker broadcast as the coordinator.
   std::uint32_t last_measured_ = epochs_.after;  ///< The last epoch that this worker has measured.
-  std::uint32_t last_disturbed_ = 0;             ///< The last epoch with missed deadlines or reused shares.
-  std::uint32_t last_substituted_ = 0;           ///< The last epoch that took most of its shares from other epochs.
-  std::uint32_t untrained_ = 0;                  ///< The last epoch with a block that was never solved.
-  std::uint32_t last_fresh_ = 0;  ///< The last epoch with only new shares, which are in `last_fresh_shares_`.
+  std::uint32_t last_disturbed_ = 0;             ///< The last epoch with missed deadlines or reused measurements.
+  std::uint32_t last_substituted_ = 0;  ///< The last epoch that took most of its measurements from other epochs.
+  std::uint32_t untrained_ = 0;         ///< The last epoch with a block that was never solved.
+  /// The last epoch that reused no measurement. Its measurements are in `last_fresh_shares_`.
+  std::uint32_t last_fresh_ = 0;
   std::vector<MeasuredShare> last_fresh_shares_;
-  std::set<std::uint32_t> plateau_;  ///< The stopping rule skips these epochs.
+  /// Epochs whose loss is flat because measurements were reused. The convergence test skips them.
+  std::set<std::uint32_t> plateau_;
   std::uint32_t last_processed_ = 0;
   std::uint32_t diverged_in_ = 0;
   std::uint32_t last_epoch_ = 0;             ///< The final epoch, known once training has converged.
-  std::map<std::uint32_t, double> seconds_;  ///< The durations of passed epochs that have no record yet.
+  std::map<std::uint32_t, double> seconds_;  ///< The durations of finished epochs that have no record yet.
   SweepClock missed_epochs_ = 0;
   double passed_at_ = 0.0;
   double updated_at_ = 0.0;
@@ -227,13 +232,13 @@ void MeasuringService::on_peer_reachable(ServiceHost& host, Rank peer) {
   }
 }
 
-// ---- Shares ----
+// ---- Measuring this worker's users ----
 
 void MeasuringService::measure_if_due(ServiceHost& host) {
   std::optional<MeasuredShare> due = schedule_.take_due(host.node());
   if (!due || is_over()) return;
-  // A share that follows a gap also serves for the epochs in the gap. Without lock-step training and without deadlines,
-  // it may serve for any epoch.
+  // Decide whether to compute metrics. A measurement also stands in for the epochs that this worker has skipped since
+  // its last one. With neither lock-step training nor deadlines, it may stand in for any epoch.
   bool evaluates = !schedule_.is_in_lockstep() && !has_deadlines_;
   for (std::uint32_t epoch = std::min(last_measured_ + 1, due->epoch); epoch <= due->epoch; ++epoch)
     evaluates |= measures_.is_evaluated(epoch);
@@ -288,9 +293,10 @@ void MeasuringService::update(ServiceHost& host) {
   const AsynchronousNode& node = host.node();
   if (node.coordinator() == kNoRank) return;
   note_progress(host);
-  if (!node.is_working()) measure_if_due(host);  // The rest of its sweep may have moved to other workers.
+  if (!node.is_working()) measure_if_due(host);  // Other workers may have taken over the rest of this worker's sweep.
   if (const Rank before = std::exchange(coordinator_, node.coordinator()); before != coordinator_) {
-    if (before != kNoRank) last_substituted_ = record_count() + 1;  // Only the former coordinator knew of plateaus.
+    // Postpone the convergence test, because only the former coordinator knew which epochs reused measurements.
+    if (before != kNoRank) last_substituted_ = record_count() + 1;
     sent_ = 0;
     if (coordinator_ != self_) on_peer_reachable(host, coordinator_);
   }
@@ -317,8 +323,9 @@ void MeasuringService::update(ServiceHost& host) {
   });
 }
 
-/// The loss also stops falling while a worker is stalled, because one of its shares is then reused for several epochs.
-/// The stopping rule tolerates a share that is used in two consecutive epochs, and skips any further such epochs.
+/// While a worker is stalled, its last measurement is reused for several epochs, so the loss stops falling without
+/// having converged. The convergence test tolerates a measurement that is used in two consecutive epochs, and skips any
+/// further epochs that reuse it.
 bool MeasuringService::note_shares(std::uint32_t epoch, const std::vector<MeasuredShare>& shares) {
   if (2 * std::ranges::count(shares, epoch, &MeasuredShare::epoch) < std::ssize(shares)) last_substituted_ = epoch;
   if (std::ranges::find_first_of(shares, last_fresh_shares_) == shares.end()) {
@@ -365,7 +372,8 @@ void MeasuringService::make_records(std::uint32_t before, std::uint32_t passed) 
       const bool is_repeated = has_deadlines_ && shares && !note_shares(epoch, *shares);
       // Early stopping must neither keep nor count an epoch in which some blocks took no part.
       if (best_ && (is_repeated || epoch <= untrained_)) record.validation.clear();
-      // A run that resumes this one with more epochs would take a repeated loss at the end for convergence.
+      // Drop a reused loss at the end, because a run that resumes this one with more epochs would mistake it for
+      // convergence.
       if (is_repeated && tolerance_ > 0.0 && epoch == epochs_.last && last_epoch_ == 0) record.loss.reset();
     }
     record.epoch = epoch;
@@ -373,7 +381,7 @@ void MeasuringService::make_records(std::uint32_t before, std::uint32_t passed) 
     history_.merge_record(std::move(record));
     if (passed < epochs_.last && has_loss_converged() && !std::exchange(has_converged_, true)) {
       has_news_ = true;
-      return;  // The record is shown when the last epoch has been chosen.
+      return;  // The record is reported later, once the final epoch has been chosen.
     }
     process_new_records();
   }
@@ -405,7 +413,8 @@ void MeasuringService::send_records(ServiceHost& host, Rank peer, std::size_t fr
 
 // ---- The end of training ----
 
-/// The first member with the most records creates the remaining ones from all workers' shares, and broadcasts them.
+/// Among the members with the most epoch records, the first creates the missing records from all workers' measurements,
+/// and broadcasts the result.
 void MeasuringService::agree_on_records(RankSteps& steps, std::uint32_t last) {
   for (const auto& own : std::exchange(under_way_, {})) add_own_measurement(*own);
   std::vector<std::byte> bytes;

@@ -20,7 +20,7 @@ namespace concerto {
 struct EpochInputs {
   SharedHeldOut test;
   SharedHeldOut validation;
-  std::string data_facts;  ///< The result of `ShardedTrainer::encode_progress`.
+  std::string data_facts;  ///< Information about the training data, as encoded by `ShardedTrainer::encode_progress`.
   /// The factors of the best epoch so far, if a run with early stopping is resumed. The service moves them out.
   std::shared_ptr<EpochFactors> best;
   /// If false, measuring starts at the first level change. Must be equal on all workers.
@@ -38,11 +38,12 @@ class EpochService : public RunService {
   /// Returns the loss of the last epoch that has one, or nullopt if no epoch has.
   [[nodiscard]] virtual std::optional<double> last_loss() const = 0;
 
-  /// Creates the missing records before epoch `last`, and makes all members agree on the records and the best epoch.
-  /// All members must call this after a measured training, and again if a worker is lost. Nothing is exchanged if no
-  /// epoch is evaluated. Throws Error{kIo} as `RankSteps` does.
+  /// Creates the missing records before epoch `last`, and makes all members agree on the records and the best epoch. If
+  /// the run was measured, all members must call this after training, and again if a worker is lost. Nothing is
+  /// exchanged if no epoch is evaluated. Throws Error{kIo} as `RankSteps` does.
   [[nodiscard]] virtual AdoptedCourse conclude(RankSteps& steps, std::uint32_t last, std::optional<OwnUsers> own) = 0;
-  /// Returns what this worker alone has of the records and the best epoch. Replaces `conclude` if the run has failed.
+  /// Returns the epoch records and the best epoch as far as this worker knows them, without communicating. Call this
+  /// instead of `conclude` if the run has failed.
   [[nodiscard]] virtual AdoptedCourse salvage() const = 0;
 };
 

@@ -1,6 +1,6 @@
-// Computes and adds up the sums of measured shares (see sweep_measures.hpp). The encoded sums consist of the loss, the
-// seconds taken, a flag that says whether metrics were evaluated, and the `MetricSums` of the test set and the
-// validation set.
+// Computes each worker's partial sums of the loss and metrics, and adds them up (see sweep_measures.hpp). The encoded
+// sums consist of the loss, the seconds taken, a flag that says whether metrics were evaluated, and the `MetricSums` of
+// the test set and the validation set.
 #include "concerto/train/sweep_measures.hpp"
 
 #include <algorithm>
@@ -39,7 +39,7 @@ HeldOut select_held_out_users(const SharedHeldOut& whole, const std::vector<RowR
 
 struct SweepMeasures::Rules {
   MeasurePlan plan;  ///< What to measure in an evaluated epoch other than the last.
-  Scorer scorer;     ///< A prototype without factor matrices.
+  Scorer scorer;     ///< A template for scorers, with no factor matrices set.
   double highest_loss = 0.0;
   std::size_t test_bytes = 0;
   std::size_t validation_bytes = 0;

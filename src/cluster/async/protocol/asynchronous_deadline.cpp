@@ -14,12 +14,14 @@
 namespace concerto {
 namespace {
 
-/// The grace period as a fraction of the time that the quorum has taken.
+/// How long late workers get after a quorum (half of the workers) has finished a half-sweep, as a fraction of the time
+/// that the quorum has taken.
 constexpr double kGrace = 0.15;
 constexpr double kStartupGrace = 6.0;
-/// A shorter delay says more about the operating system's scheduler than about the worker.
+/// The minimum grace period for late workers. Shorter delays mostly come from the operating system's scheduler.
 constexpr double kLeastGraceSeconds = 0.005;
-/// If no peer has answered for this long beyond the duration of a half-sweep, a slow link is not the reason.
+/// Peers count as silent, and not just as behind a slow link, if none has answered for the duration of a half-sweep
+/// plus this time.
 constexpr double kSilentSeconds = 0.3;
 constexpr SweepClock kMaxNeglectedSweeps = 6;
 constexpr std::uint32_t kLagOfLastItems = 3;
@@ -55,7 +57,8 @@ void AsynchronousNode::follow_position(const JobPosition& heard, AsynchronousEff
   position_.completed = std::max(position_.completed, heard.completed);
   if (heard.half_sweep > position_.half_sweep) enter_half_sweep(heard.half_sweep);
   if (heard.closing <= position_.closing) return;
-  // Users are solved differently in the last sweep, so a sweep whose users have begun can no longer become the last.
+  // The last sweep solves the users differently, so a sweep that has already begun to solve users can no longer be made
+  // the last.
   const SweepClock earliest = planted(DeadlineBug::kClosesInThePast) ? 0 : (begun_before_last_ + 1) / 2;
   position_.closing = std::max(heard.closing, earliest);
   announce_position(kNoRank, out);
@@ -96,7 +99,8 @@ void AsynchronousNode::end_half_sweep_if_due(AsynchronousEffects& out) {
     if (open_.first_late < blocks_.size()) break;
     enter_half_sweep(position_.half_sweep + 1);
   }
-  // Only a worker that has done its own part knows how long the half-sweep should take.
+  // Only a worker that has finished its own blocks knows how long the half-sweep should take, so only such a worker
+  // sets a deadline.
   if (running_ || !open_.began) return;
   for (BlockId b = open_.first_late; !open_.finished && b < blocks_.size(); ++b) {
     if (replicator_.owns(b) && is_late(b)) return;
@@ -113,7 +117,7 @@ void AsynchronousNode::end_half_sweep_if_due(AsynchronousEffects& out) {
   announce_position(kNoRank, out);
 }
 
-/// Returns the fraction of a complete half-sweep that the current one counts as if it ends now.
+/// Returns how much the current half-sweep counts toward progress if it ends now, from 0 to 1 for a complete one.
 double AsynchronousNode::worth_of_half_sweep() const {
   std::vector<bool> delivers(record_.members.size());
   for (BlockId b = 0; b < blocks_.size(); ++b) {
@@ -132,12 +136,14 @@ double AsynchronousNode::worth_of_half_sweep() const {
     if (is_overdue && !planted(DeadlineBug::kCountsStandstill)) return 0.0;
     unchanged += static_cast<double>(options_.weights[b]);
   }
-  // Stale blocks also hold back the rows that read them. The square root fits runs on 2 to 16 workers.
+  // A block that was not updated also slows the convergence of the rows that read it. The square root was fitted to
+  // runs on 2 to 16 workers.
   return 1.0 - std::sqrt(unchanged / all);
 }
 
-/// A block that this worker owns has arrived only once another worker has acknowledged it. Otherwise workers would
-/// outrun a slow network.
+/// Returns true if the block's update for this half-sweep has arrived. For a block that this worker owns, another
+/// worker must have acknowledged the update, unless all others are silent. Otherwise workers would outrun a slow
+/// network.
 bool AsynchronousNode::has_arrived(BlockId block, bool are_others_silent) const noexcept {
   if (is_late(block)) return false;
   if (!replicator_.owns(block) || (are_others_silent && !planted(DeadlineBug::kWaitsForAnswer))) return true;
@@ -154,7 +160,8 @@ std::optional<double> AsynchronousNode::choose_deadline(double began, double fin
   double all = 0.0;
   double arrived = 0.0;
   for (BlockId b = 0; b < blocks_.size(); ++b) {
-    // A change of owner needs an answer from every worker, so the quorum cannot depend on such a block.
+    // Ignore a block that is changing owners. The change needs an answer from every worker, so the deadline must not
+    // wait for it.
     if (blocks_[b].table != position_.table() || replicator_.version(b).term < record_.places[b].term) continue;
     const bool is_there = has_arrived(b, are_others_silent);
     Owner& owner = owners[record_.places[b].owner];
@@ -165,7 +172,8 @@ std::optional<double> AsynchronousNode::choose_deadline(double began, double fin
   const auto done = std::ranges::count(owners, Owner::kDone);
   const auto late = std::ranges::count(owners, Owner::kLate) + (planted(DeadlineBug::kNeedsMajority) ? 1 : 0);
   if (done == 0 || (done < late && !planted(DeadlineBug::kNeedsNoQuorum))) return std::nullopt;
-  // If the quorum has less than half of the work, scale its time up, so that it does not rush the others.
+  // If the workers that have finished did less than half of the work, scale their time up, so that the deadline is not
+  // too early for the others.
   const double taken = (seconds_ - began) * std::max(1.0, 0.5 * all / arrived);
   const double grace = position_.sweep() <= options_.patient_sweeps ? kStartupGrace : kGrace;
   return began + taken + std::max(kLeastGraceSeconds * grace / kGrace, taken * grace);
@@ -173,8 +181,8 @@ std::optional<double> AsynchronousNode::choose_deadline(double began, double fin
 
 // ---- What late blocks may skip ----
 
-/// Tightens `level` for the last sweep, which solves the items from trained, recent users, and then the users from the
-/// final items.
+/// Tightens the staleness bound of `level` in the last sweep. The items are then solved from users that are trained and
+/// recent, and the users are solved from the final items.
 TableLevel AsynchronousNode::with_closing_bound(const BlockStep& step, TableLevel level) const noexcept {
   if (!options_.has_deadlines || level.level == Level::kStrong || planted(DeadlineBug::kClosesWithoutAll)) return level;
   if (options_.epochs <= 2) return {Level::kBounded, 0};  // No epoch is left in which a late block could catch up.
@@ -192,8 +200,8 @@ bool AsynchronousNode::may_skip(BlockId block, SweepClock sweep) const noexcept 
 /// Returns the next sweep of a block. A block skips the half-sweeps that are over, except those that a reader waits
 /// for. The earliest step of the job is therefore never blocked, even if a failure has rolled back some versions.
 SweepClock AsynchronousNode::due_by_deadline(BlockId block) const noexcept {
-  // A worker whose steps last two half-sweeps, or that alternates with another worker, could otherwise always work on
-  // the same matrix.
+  // If this worker has been neglecting one matrix, go back one half-sweep. Otherwise a worker whose steps last two
+  // half-sweeps, or that alternates with another worker, could always work on the same matrix.
   const bool is_neglected =
       last_half_sweep_ < position_.half_sweep && replicator_.clock(block) + kMaxNeglectedSweeps < position_.sweep();
   const bool repeats_matrix =
@@ -218,7 +226,8 @@ void AsynchronousNode::count_overrun(const BlockStep& step) noexcept {
   }
 }
 
-/// The first update of a block has no momentum, so such blocks get a step of their own.
+/// Sorts the blocks so that the most outdated come first. If some have never been updated, keeps only those. They need
+/// a step of their own, because a first update uses no momentum.
 void AsynchronousNode::put_late_blocks_first(std::vector<BlockId>& blocks) const {
   const auto clock = [this](BlockId b) { return replicator_.clock(b); };
   if (!planted(DeadlineBug::kLateGoLast)) std::ranges::stable_sort(blocks, {}, clock);

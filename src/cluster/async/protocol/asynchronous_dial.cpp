@@ -15,8 +15,8 @@ namespace {
 
 /// The fewest sweeps worth skipping. Workers that keep pace with each other may appear to be one sweep apart.
 constexpr SweepClock kShortestSkip = 2;
-/// Skips are rounded to this many parts of a sweep. A power of two keeps their sums exact, which matters because both
-/// the last sweep and the end of the run are derived from them.
+/// The number of skipped sweeps is rounded to a multiple of 1 divided by this value. A power of two keeps sums of such
+/// numbers exact, which matters because both the last sweep and the end of the run are derived from them.
 constexpr double kPartsOfSkippedSweep = 65'536.0;
 
 }  // namespace
@@ -117,8 +117,8 @@ double AsynchronousNode::mean_clock(const DialHistory& history) const noexcept {
 
 double AsynchronousNode::progress() const noexcept {
   if (options_.has_deadlines) return epoch_of(position_.sweep()) - (position_.table() == Side::kItems ? 1.0 : 0.5);
-  // During a hold, progress is frozen. Other workers may already have applied the change, so their clocks may include
-  // skips that are unknown here.
+  // Progress is frozen while this worker waits for a change of the setting. Other workers may already have applied the
+  // change, so their clocks may include skipped sweeps that are unknown here.
   if (held_progress_) return *held_progress_;
   if (planted(LevelChangeBug::kCountSkippedSweeps)) return mean_clock(history_);
   return std::max(0.0, mean_clock(history_) - history_.last().skipped);
@@ -127,7 +127,8 @@ double AsynchronousNode::progress() const noexcept {
 SweepClock AsynchronousNode::epoch_of(SweepClock clock) const noexcept {
   // The first epoch is never repeated, because solvers start from scratch in it.
   if (options_.has_deadlines) return std::max(std::min(clock, 2U), lag_of(clock, position_.missed_epochs()));
-  // Look up `clock + 1`, because workers skip to the last sweep before the change.
+  // Look up the setting of `clock + 1`, because at a change of the setting, lagging workers skip ahead to the sweep
+  // just before the change.
   const auto skipped = static_cast<SweepClock>(std::ceil(history_.at(clock + 1).skipped));
   return clock - std::min(clock, skipped);
 }

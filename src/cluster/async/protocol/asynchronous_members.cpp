@@ -1,4 +1,5 @@
-// How an asynchronous node handles a membership change, from the new record until every block is with its new owner.
+// How an asynchronous node handles a membership change, from reading the new membership record until every block has
+// reached its new owner.
 #include <algorithm>
 #include <cstdint>
 #include <optional>
@@ -32,8 +33,8 @@ void AsynchronousNode::membership(const Membership& record, AsynchronousEffects&
   for (BlockId b = 0; b < blocks_.size(); ++b) {
     if (!blocks_[b].has_many_writers && record.places[b].owner == own.self) is_idle_writer_ = false;
   }
-  // Messages that arrived for this record before it was read here were ignored, so every worker resends its state when
-  // it reads the record.
+  // Workers ignore messages about a membership record that they have not read yet. Every worker therefore resends its
+  // state when it reads a record.
   announce_position(kNoRank, out);
   report(out);
   go_on(out);
@@ -112,13 +113,15 @@ bool AsynchronousNode::is_unbounded() const noexcept {
   if (options_.has_deadlines) return false;
   const auto is_eventual = [&](Side table) { return level_of_reads(setting(), table).level == Level::kEventual; };
   if (!options_.is_adding) return is_eventual(Side::kItems) && is_eventual(Side::kUsers);
-  // A hot block's clock is that of its slowest writer, so its staleness bound keeps the writers together.
+  // A hot block's clock is that of its slowest writer, so the block's staleness bound limits how far its writers can
+  // drift apart.
   const auto binds_writers = [](const ReplicatedBlock& block) { return block.max_lag && block.has_many_writers; };
   return is_eventual(Side::kItems) && !takes_turns(Level::kEventual) && std::ranges::none_of(blocks_, binds_writers);
 }
 
-/// Fits newly acquired blocks into this worker's own sweeps. A block is aligned only once it is past the last level
-/// change, because workers that are still under the previous setting may be waiting for it.
+/// Shifts the schedule of newly acquired blocks, so that they are processed in this worker's current sweep. A block is
+/// shifted only once its clock is past the last level change, because workers that still use the previous setting may
+/// be waiting for it.
 void AsynchronousNode::align_turns() {
   const SweepClock first = history_.last().first;
   if (options_.is_adding || round_ <= first || !is_unbounded()) return;

@@ -39,7 +39,7 @@ bool AsynchronousNode::is_mine_to_do(BlockId block) const noexcept {
 SweepClock AsynchronousNode::due(BlockId block) const noexcept {
   if (options_.has_deadlines) return due_by_deadline(block);
   const SweepClock done = options_.is_adding ? replicator_.written(block) : replicator_.clock(block);
-  // Hot blocks never skip, because steps still wait for them.
+  // A block with its own staleness bound (a hot block) never skips sweeps, because steps still wait for it.
   return blocks_[block].max_lag ? done + 1 : history_.next(done);
 }
 
@@ -83,9 +83,9 @@ std::optional<BlockStep> AsynchronousNode::next_step() const {
   return step;
 }
 
-/// Returns a step for a hot block of this worker that is due before `step`, if there is one. After blocks change owners
-/// under eventual, they are no longer processed in clock order. A step could then wait for a hot block that is itself
-/// scheduled later here.
+/// Returns a step for a hot block of this worker that is due before `step`, if there is one. At level eventual, blocks
+/// that have changed owners are no longer processed in clock order. Without this check, a step could wait for a hot
+/// block that this same worker has scheduled for later.
 std::optional<BlockStep> AsynchronousNode::hot_step_before(const BlockStep& step) const {
   std::optional<BlockStep> earliest;
   std::uint64_t lowest = half_sweep_of(step.clock, step.table);
@@ -117,7 +117,8 @@ TableLevel AsynchronousNode::level(const BlockStep& step, BlockId block) const n
 }
 
 TableLevel AsynchronousNode::permission(const BlockStep& step, BlockId block) const noexcept {
-  // What a strong sweep reads must not change until that sweep is complete.
+  // If the sweep that this step depends on ran at level strong, keep that level, because the rows that such a sweep
+  // reads must not change until it is complete.
   const TableLevel before = level_of_reads(history_.at(need(step)).setting, reads(step));
   if (before.level == Level::kStrong && !planted(LevelChangeBug::kLeaveStrongAtOnce)) return before;
   // Hold back an SGD worker without users. Its sweeps take no time, and would end the run prematurely.

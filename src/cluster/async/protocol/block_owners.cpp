@@ -27,7 +27,8 @@ std::vector<PlacedTable> placed_tables(std::span<const PlacedBlock> placed, std:
   std::vector<PlacedTable> tables;
   for (std::size_t begin = 0, end = 0; begin < blocks.size(); begin = end) {
     while (end < blocks.size() && blocks[end].table == blocks[begin].table) ++end;
-    // Even a fully replicated block needs a designated backup, whose copy is what makes a delta stable.
+    // Even a block that all workers replicate needs one designated backup, because a delta counts as stable only once
+    // that backup has a copy.
     tables.push_back({placed.subspan(begin, end - begin), blocks[begin].is_read_by_all ? 2 : replicas});
   }
   return tables;

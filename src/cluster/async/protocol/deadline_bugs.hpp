@@ -12,11 +12,11 @@ enum class DeadlineBug : std::uint8_t {
   kNeedsNoQuorum,       ///< The fastest worker sets the deadline.
   kSkipsNeededSweep,    ///< An owner skips a sweep that a reader has to wait for.
   kLateGoLast,          ///< The same blocks miss every deadline.
-  kClosesWithoutAll,    ///< The last sweep reads late blocks.
+  kClosesWithoutAll,    ///< The last sweep does not wait for late blocks.
   kClosesInThePast,     ///< A sweep that has begun as an ordinary one becomes the last.
   kEndsWithoutAnswers,  ///< The coordinator ends the job before all agree on the last sweep.
   kForgetsPosition,     ///< A newly connected peer is not told the job's position.
-  kCountsStandstill,    ///< Sweeps without one of the workers use up the epochs.
+  kCountsStandstill,    ///< Sweeps in which a worker is stalled still count as epochs.
 };
 
 }  // namespace concerto

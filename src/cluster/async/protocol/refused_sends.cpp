@@ -23,7 +23,7 @@ bool bring_up_to_date(ReplicaMessage& message, Rank peer, const Replicator& repl
       message.version = replicator.version(block);
       return true;
     }
-    case ReplicaMessageKind::kDelta:  // A sealed delta never changes.
+    case ReplicaMessageKind::kDelta:  // A delta never changes once it is sealed for sending.
       return is_same_term && replicator.owner(block) == peer && replicator.has_sealed(block);
     case ReplicaMessageKind::kStatus:
       // A late status is harmless, but its digest would describe a different version.

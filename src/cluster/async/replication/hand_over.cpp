@@ -1,5 +1,6 @@
-// The parts of an ownership change that concern joining and leaving: incarnations that start without data, fences that
-// wait for a step, backups that a leaving worker waits for, and blocks that have no current copy left.
+// Handles the cases of a block ownership change that arise when workers join and leave: incarnations that start without
+// data, takeover requests (fences) that must wait for a running step, backups that a leaving worker waits for, and
+// blocks that have no current copy left.
 #include <algorithm>
 #include <cstdint>
 #include <optional>
@@ -60,7 +61,8 @@ void Replicator::Impl::publish_writer(BlockId block, Rank writer, ReplicaEffects
 }
 
 void Replicator::Impl::answer_held_fences(BlockId block) {
-  // Include non-members, because a fence may arrive before the membership record that contains its sender.
+  // Include non-members, because a takeover request (fence) may arrive before the membership record that adds its
+  // sender.
   for (Rank r = 0; r < options_.ranks; ++r) {
     if ((at(r, block).answers & kAnswersFence) != 0) mark(r, block, kStatusBit);
   }
@@ -78,8 +80,8 @@ bool Replicator::Impl::is_backed_up() const noexcept {
 }
 
 /// Returns true if this worker's copy of the block is out of date. A member stops receiving a block's versions only
-/// when a new term begins, so a copy from the last established term (`served`) is current. The exception is the initial
-/// values, which any initial worker may hold.
+/// when a new ownership term begins, so a copy from the last established term (`served`) is current. A copy that still
+/// has the initial values does not count as current, because any initial worker may hold one.
 bool Replicator::Impl::is_outdated(const Block& block) const noexcept {
   if (block.version.term == 0) return true;
   if (options_.founders.empty() || block.what.is_read_by_all || planted(Bug::kTakeOutdatedCopy)) return false;

@@ -16,7 +16,8 @@ void Replicator::Impl::lease_changed(bool is_valid, ReplicaEffects& out) {
     if (blocks_[b].role == Role::kTakingOver) go_on_taking_over(b, out);
     if (blocks_[b].role == Role::kOwner) enroll_newcomers(b, out);
   }
-  for_each_other_member([&](Rank r) { greet(r); });  // Makes writers resend the rejected deltas.
+  // Makes writers resend the deltas that were rejected while this worker had no lease.
+  for_each_other_member([&](Rank r) { greet(r); });
   flush(out);
 }
 
@@ -52,7 +53,8 @@ void Replicator::Impl::retire_former_writers(BlockId block, ReplicaEffects& out)
 }
 
 bool Replicator::Impl::can_defer_puts(BlockId block) const noexcept {
-  // Do not defer while a worker is leaving, because it waits for the backups to be current.
+  // Do not postpone sending new versions while a worker is leaving, because that worker waits for the backups to be
+  // current.
   return options_.defers_puts && !turns_.is_between_sweeps(frontier(block)) &&
          std::ranges::none_of(peers_, &Peer::is_leaving);
 }

@@ -99,7 +99,8 @@ class AsynchronousTrainer::Impl {
     std::uint64_t changes = 0;
     std::uint32_t epoch = 0;
     std::unique_ptr<RowSweep> sweep;
-    /// Fixed rows that were subtracted from the sweep, and must be added with their new values.
+    /// Rows of the fixed matrix that were subtracted from the sweep's Gram matrix, and must be added back with their
+    /// new values.
     std::vector<RowRange> taken_out;
     bool is_current = false;
   };
@@ -122,7 +123,8 @@ class AsynchronousTrainer::Impl {
   [[nodiscard]] bool is_to_be_rounded(BlockId block, bool is_exact_wanted) const noexcept;
   /// Decodes a payload. Returns an empty vector if its length is wrong.
   [[nodiscard]] Floats unpack(BlockId block, std::span<const std::byte> payload) const;
-  /// Rounds the lent rows to the values that other workers will decode, and keeps the bytes to send.
+  /// Rounds the rows that a step has computed to the values that other workers will decode, and keeps the bytes to
+  /// send.
   void encode(BlockId block, bool is_of_step);
   /// Makes the result of a step or a recovery the block's state.
   void publish(BlockId block, const Version& version, bool is_in_backend);

@@ -27,7 +27,8 @@ void AsynchronousTrainer::Impl::prepare(const BlockStep& step, const Replicator&
   is_strong_ = level == Level::kStrong;
   update_wanted_blocks(replicator);
   for (const TableSide& side : sides_) {
-    // Only the user blocks of SGD stay lent for longer than one step.
+    // Discard uncommitted changes to rows that were lent to a step. Only SGD's user blocks that are still being trained
+    // keep theirs across steps.
     for (const BlockId b : side.states->lent()) {
       if (!uses_sgd() || !replicator.is_at_work(b)) side.states->discard_lent(b);
     }
@@ -43,9 +44,9 @@ void AsynchronousTrainer::Impl::prepare(const BlockStep& step, const Replicator&
   for (const BlockId b : step.blocks) held_clocks_.push_back(replicator.clock(b));
 }
 
-/// Subtracts the fixed rows that are about to be replaced from the current sweep, because its Gram matrix must match
-/// the rows that a step reads. If few blocks have arrived, only their contribution is recomputed. Otherwise a new sweep
-/// begins.
+/// Subtracts the rows of the fixed matrix that are about to be replaced from the current sweep's Gram matrix, which
+/// must match the rows that a step reads. If few blocks have arrived, only their contribution is recomputed. Otherwise
+/// a new sweep begins.
 void AsynchronousTrainer::Impl::subtract_replaced_rows(const BlockStep& step) {
   const BlockStates& fixed = states(active_sweep_.fixed);
   active_sweep_.is_current &= active_sweep_.fixed != step.table && active_sweep_.epoch == epoch_of(step) &&
@@ -60,8 +61,9 @@ void AsynchronousTrainer::Impl::subtract_replaced_rows(const BlockStep& step) {
 }
 
 /// Decides whether the step contributes to this worker's part of the Gram matrix. A part is sent only if it is small
-/// compared with the rows, and the threshold is higher on a link slow enough to need 8-bit values. No part is sent with
-/// a GPU, which computes the whole matrix quickly, or under strong, which needs the same sum as a single process.
+/// compared with the worker's rows, and must be smaller still on a link slow enough to need 8-bit values. No part is
+/// sent with a GPU, which computes the whole matrix quickly. None is sent at level strong either, which needs the same
+/// sum as a single process.
 void AsynchronousTrainer::Impl::plan_gram_part(const BlockStep& step, const Replicator& replicator) {
   const std::uint32_t rows_per_factor = plan_.precision == Precision::kInt8Changes ? 16 : 3;
   constexpr std::uint32_t kMostFactors = 512;
@@ -104,7 +106,9 @@ void AsynchronousTrainer::Impl::prepare_solving(const BlockStep& step, const Rep
   known_gram_ = active_sweep_.is_current || is_strong_ ? PartialGram()
                                                        : gram_parts_.sum_matching_parts(fixed.blocks(), replicator);
   plan_gram_part(step, replicator);
-  fixed.set_frozen(true);  // Stays frozen until the next step, for `Freshness::kAsLastRead`.
+  // The fixed matrix does not change until the next step, so that `Freshness::kAsLastRead` sees the rows that this step
+  // read.
+  fixed.set_frozen(true);
   fixed.plan_upload(fixed.blocks());
   if (are_priors_stale(step)) states(step.table).plan_upload(states(step.table).blocks());
   for (const BlockId b : step.blocks) {
@@ -114,7 +118,8 @@ void AsynchronousTrainer::Impl::prepare_solving(const BlockStep& step, const Rep
   states(step.table).plan_upload(step.blocks);
 }
 
-/// Nothing is frozen, because an SGD step reads only the rows that it changes.
+/// Prepares an SGD step. No matrix is frozen against incoming updates, because the step reads only the rows that it
+/// changes.
 void AsynchronousTrainer::Impl::prepare_descent(const BlockStep& step, const Replicator& replicator) {
   for (const BlockId b : wanted_) states(Side::kUsers).lend(b);
   states(Side::kUsers).plan_upload(wanted_);
@@ -155,7 +160,7 @@ bool AsynchronousTrainer::Impl::are_priors_stale(const BlockStep& step) const {
   return mine.priors->is_used() && mine.epoch_of_priors != epoch_of(step) && (epoch_of(step) > 1 || starts_warm_);
 }
 
-/// Each worker fits the priors to its own replica once per epoch, so they are never sent.
+/// Fits the priors to this worker's replica. Every worker does so once per epoch, so priors are never sent.
 void AsynchronousTrainer::Impl::fit_priors(const BlockStep& step) {
   TableSide& mine = sides_[index(step.table)];
   mine.epoch_of_priors = epoch_of(step);

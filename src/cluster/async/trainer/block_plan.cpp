@@ -20,7 +20,8 @@ namespace {
 /// A hot block is limited to a worker's share of the work divided by this number, so that the load can still be
 /// balanced.
 constexpr double kHotBlocksPerWorker = 16.0;
-/// Marks a placement key that is a block id. No chunk number has this bit set.
+/// This bit is set in a block's placement key if the key is the block's id instead of its first chunk's number. No
+/// chunk number has this bit set.
 constexpr std::uint64_t kIdKeyBit = std::uint64_t{1} << 31U;
 
 struct CutBlock {
@@ -58,7 +59,7 @@ std::vector<bool> choose_hot_rows(const RowLengths& lengths, double share, std::
 std::vector<CutBlock> cut_hot_blocks(const RowLengths& lengths, const std::vector<bool>& is_hot, const WorkModel& work,
                                      double most_work, RowIndex most_rows) {
   std::vector<CutBlock> blocks;
-  EntryIndex entries = 0;  // `entries` and `rows` count the last block.
+  EntryIndex entries = 0;  // `entries` and `rows` give the size of the last block.
   RowIndex rows = 0;
   for (RowIndex r = 0; r < lengths.rows; ++r) {
     if (!is_hot[r]) continue;
@@ -74,9 +75,9 @@ std::vector<CutBlock> cut_hot_blocks(const RowLengths& lengths, const std::vecto
   return blocks;
 }
 
-/// Divides a matrix into blocks for a job with deadlines, which needs equal shares of several blocks per worker. For a
-/// small matrix, blocks of whole chunks would be either too few, or so short that their messages cost more than their
-/// rows.
+/// Divides a matrix into blocks for a job with deadlines, in which each worker needs an equal amount of work in several
+/// blocks. A small matrix is not split at chunk boundaries, because the blocks would be either too few, or so short
+/// that their messages cost more than their rows.
 std::vector<RowRange> cut_for_deadlines(const RowLengths& lengths, const WorkModel& work, Rank workers) {
   constexpr RowIndex kBlocksOfWorker = 8;
   constexpr RowIndex kLongBlock = 4096;
@@ -106,7 +107,7 @@ std::vector<CutBlock> cut_with_hot_rows(const RowLengths& lengths, const WorkMod
   }
   const std::vector<bool> is_hot = choose_hot_rows(lengths, hot_share, homes);
   const double parts = std::min(kHotBlocksPerWorker * ranks, static_cast<double>(homes.size()));
-  // Hot blocks must not need larger messages.
+  // Limit hot blocks to the length of the longest ordinary block, so that they need no larger messages.
   const RowIndex longest = std::ranges::max(homes, {}, &RowRange::size).size();
   blocks =
       cut_hot_blocks(lengths, is_hot, work, predicted_work(work, lengths.entries(), lengths.rows) / parts, longest);

@@ -95,7 +95,7 @@ void BlockStates::decode_into(BlockId block, std::span<const std::byte> encoded,
   FactorTable& table = store_.factors();
   const std::size_t row_bytes = encoded.size() / plan_.row_count(block);
   for (const RowRange rows : plan_.pieces(block)) {
-    const RowIndex run = table.stride() == table.rank() ? rows.size() : 1;  // Padding separates the rows.
+    const RowIndex run = table.stride() == table.rank() ? rows.size() : 1;  // Decode row by row if the rows are padded.
     for (RowIndex row = rows.begin; row < rows.end; row += run, encoded = encoded.subspan(run * row_bytes))
       decode(encoded.first(run * row_bytes), {table.row(row).data(), run * row_floats_});
   }
@@ -135,7 +135,7 @@ void BlockStates::keep_packed(BlockId block, SharedBytes state, bool is_in_backe
   if (is_in_backend) mine.is_lent = mine.needs_upload = false;
   if (!mine.is_lent && !is_frozen_) apply_pending_packed(mine);
   if (side_ == Side::kUsers) return;
-  decode_locked(block);  // Measuring reads all items on the host.
+  decode_locked(block);  // Item blocks are decoded at once, because evaluation reads all items on the host.
   mine.packed.reset();
 }
 
@@ -198,7 +198,8 @@ void BlockStates::lend(BlockId block) {
   for (const RowRange rows : plan_.pieces(block)) store_.factors().hold(rows);
   if (mine.packed) {
     if (!mine.is_lent || mine.is_superseded) apply_pending_packed(mine);
-    mine.is_pending = true;  // The backend needs the state again unless the step's result is accepted.
+    // Unless the step's result is committed, the packed state must be uploaded to the backend again.
+    mine.is_pending = true;
     mine.is_decoded = false;
   } else if (mine.apart.empty()) {
     mine.apart = gather(block);

@@ -61,7 +61,8 @@ class BlockStates {
                    const std::function<void(std::span<const std::byte>, std::span<float>)>& decode);
   /// Returns the packed state, or null if the state is not packed.
   [[nodiscard]] SharedBytes read_packed(BlockId block) const;
-  /// Fills the host's rows for those of `blocks` that are packed and not lent.
+  /// Decodes into host memory those of `blocks` that are stored in wire format (packed), unless a step is changing
+  /// their rows.
   void decode(std::span<const BlockId> blocks);
 
   /// Lends the block's rows to a step, which may change them. The rows hold the state, or the result of earlier steps
@@ -69,29 +70,32 @@ class BlockStates {
   void lend(BlockId block);
   /// Lends the block's rows to a step, and fills them with `view`.
   void lend(BlockId block, const Floats& view);
-  /// Overwrites the lent rows of a block.
+  /// Overwrites the rows of a block that `lend` has handed to a step.
   void change_lent(BlockId block, const Floats& rows);
-  /// Returns the host's copy of the lent rows of a block.
+  /// Returns the host's copy of the rows of a block that `lend` has handed to a step.
   [[nodiscard]] Floats lent_rows(BlockId block) const;
-  /// Makes the lent rows the block's state, and ends the loan.
+  /// Makes the rows that a step has changed since `lend` the block's state, and ends the loan.
   void commit_lent(BlockId block);
-  /// Makes the lent rows on the GPU the block's state, in packed form, and ends the loan.
+  /// Makes the rows that a step has changed on the GPU the block's state, stored in wire format, and ends the loan that
+  /// `lend` began.
   void commit_lent_from_device(BlockId block);
-  /// Ends the loan, and discards the changes to the lent rows.
+  /// Ends the loan that `lend` began, and discards the step's changes to the rows.
   void discard_lent(BlockId block);
   [[nodiscard]] std::vector<BlockId> lent() const;
 
-  /// Freezes or unfreezes the matrix, and returns the previous setting.
+  /// Freezes or unfreezes the matrix, and returns the previous setting. States that arrive while it is frozen are
+  /// buffered.
   bool set_frozen(bool is_frozen);
-  /// Copies all states that are kept apart into their rows, except those of lent blocks. The matrix must not be read
-  /// meanwhile.
+  /// Copies all separately buffered states into the matrix, except for blocks that are lent to a step. The matrix must
+  /// not be read meanwhile.
   void apply_pending_states();
   /// Returns the blocks whose rows `apply_pending_states` would change.
   [[nodiscard]] std::vector<BlockId> pending_blocks() const;
   /// Uploads those of the blocks whose rows are out of date in the backend.
   void upload(std::span<const BlockId> blocks);
-  /// Split `upload` in two, so that the compute thread does the copying. `plan_upload` chooses the states.
-  /// `finish_upload` holds the lock while it reads rows of the matrix, because they may be neither frozen nor lent.
+  /// These two split `upload`, so that the compute thread does the copying. `plan_upload` chooses the states.
+  /// `finish_upload` holds the lock while it reads rows of the matrix, because they may be neither frozen nor lent to a
+  /// step.
   void plan_upload(std::span<const BlockId> blocks);
   void finish_upload();
   /// Records that a step has changed the rows of these blocks on a GPU without a call of `lend`.
@@ -104,7 +108,7 @@ class BlockStates {
 
  private:
   struct Block {
-    Floats apart;  ///< Empty if the state is in the matrix or packed.
+    Floats apart;  ///< The state while it is buffered outside the matrix. Empty if it is in the matrix or in `packed`.
     SharedBytes packed;
     bool is_decoded = false;  ///< True if the host's rows equal `packed`.
     bool is_pending = false;  ///< True if `packed` takes effect only at the next `apply_pending_states`.

@@ -10,8 +10,8 @@
 namespace concerto {
 namespace {
 
-/// Hot rows occur in nearly all chunks, so chunks are read in portions. A portion holds about the number of all
-/// interactions divided by this number.
+/// Chunks are read in about this many portions of equal size, not all at once, because hot (popular) rows occur in
+/// nearly all chunks.
 constexpr EntryIndex kPortionsOfData = 16;
 
 /// Copies those of `rows` that are nonempty in both matrices. Returns false if `from` lacks a row that `to` needs.

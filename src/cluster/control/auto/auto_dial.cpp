@@ -14,24 +14,28 @@
 namespace concerto {
 namespace {
 
-constexpr double kGainMargin = 0.1;        ///< The fraction of time below which the cost model cannot predict a gain.
-constexpr double kPriceOfLoosening = 0.2;  ///< What a change costs, in sweeps, on top of the message delay.
+/// Predicted gains below this fraction of the time are within the error of the cost model.
+constexpr double kGainMargin = 0.1;
+/// The cost of changing to a weaker level, in sweeps, on top of the message delay.
+constexpr double kPriceOfLoosening = 0.2;
 constexpr double kPriceOfTightening = 0.5;
 constexpr double kMinSweepsBetweenChanges = 2.0;  ///< The minimum number of sweeps between changes.
-constexpr double kFreeChanges = 3.0;              ///< The number of changes before that minimum starts doubling.
+/// The number of changes after which `kMinSweepsBetweenChanges` doubles with each further change.
+constexpr double kFreeChanges = 3.0;
 constexpr double kSecondsToForgetAChange = 1200.0;
 constexpr double kMaxReportAgeSeconds = 5.0;
 constexpr double kSweepsToApplyChange = 2.0;
-/// The time that a strong finish may add, as a fraction of the time so far.
+/// The time that running the last sweeps at level strong may add, as a fraction of the time so far.
 constexpr double kStrongFinishBudget = 0.25;
 constexpr double kNotableDrift = 0.02;
-constexpr double kNotableRise = 0.05;  ///< A relative increase of the loss.
+constexpr double kNotableRise = 0.05;  ///< The relative increase of the loss that indicates divergence.
 constexpr double kNotableFall = 1e-4;
 constexpr double kEpochsWorthATrial = 10.0;
 constexpr double kEpochsOfLargeDeltas = 4.0;
 constexpr double kSweepsOfATrial = 8.0;
 constexpr double kGainOfATrial = 0.03;
-constexpr double kShortStepSeconds = 0.0005;  ///< Below this, a step's messages and thread switches matter.
+/// For steps shorter than this, the overhead of messages and thread switches matters.
+constexpr double kShortStepSeconds = 0.0005;
 constexpr std::uint32_t kFewestSteps = 4;
 
 constexpr TableLevel kStrongLevel{Level::kStrong, 0};
@@ -92,8 +96,9 @@ void AutoDial::set_members(const std::vector<Rank>& ranks) {
   figures_.clear();
   if (!planted(AutoDialBug::kWaitsForLostWorkers)) heard_at_.clear();
   for (const Rank rank : ranks) heard_at_[rank] = std::numeric_limits<double>::lowest();
-  trial_.reset();  // Half-sweeps now cover different blocks.
-  loss_.reset();   // Losing blocks may raise the training loss.
+  // End the trial of fewer steps, because workers now have different blocks, so their times are not comparable.
+  trial_.reset();
+  loss_.reset();  // Losing blocks may raise the training loss.
   rises_ = 0;
 }
 
@@ -128,7 +133,7 @@ std::optional<DialWish> AutoDial::decide(const AutoMoment& now) {
   const double left = options_.epochs - now.progress;
   if (left <= last_sweeps() + kSweepsToApplyChange) return finish_strong(run, now);
   DialWish wish = choose_level(run, now).value_or(DialWish{setting_, DialCause::kAuto, ""});
-  // Changing the steps together with the level costs nothing extra.
+  // The number of steps may change early if the level changes too, because that costs nothing extra.
   if (options_.may_change_steps && (wish.setting != setting_ || has_rested(run, now.seconds))) {
     if (has_tried_steps_) {
       judge_trial(run, wish);
@@ -150,14 +155,16 @@ void AutoDial::watch_loss(const AutoMoment& now) {
   if (rises_ == 0) least_loss_ = loss;
   loss_ = loss;
   const bool diverges = rises_ >= 2 && loss - least_loss_ > kNotableRise * std::abs(least_loss_);
-  // Stay strong until the progress has doubled, so that this happens only a few times.
+  // After a divergence, stay at level strong until the number of epochs done has doubled, so that this happens only a
+  // few times.
   if (diverges) strong_until_ = 2.0 * now.progress + kSweepsToApplyChange;
 }
 
 void AutoDial::weigh(const RunConditions& run, double elapsed) {
   const double cost = observed_cost(run, level(), options_.is_adding);
   const double margin = planted(AutoDialBug::kNoMargin) ? 0.0 : kGainMargin;
-  // The sums are capped, so that old evidence does not decide once the minimum interval has passed.
+  // Cap the accumulated savings, so that old measurements alone do not trigger a change as soon as the minimum interval
+  // between changes has passed.
   const double most = 2.0 * (run.slowest + run.mean.delay);
   const auto add = [&](double& sum, double rate) { sum = std::clamp(sum + rate * elapsed, 0.0, most); };
   add(saved_by_eventual_, 1.0 - predicted_cost(run, kEventualLevel, options_.is_adding) / cost - margin);
@@ -262,8 +269,8 @@ std::optional<DialWish> AutoDial::bound_stale_tables(const RunConditions& run) c
   return wish;
 }
 
-/// Returns a change to eventual if that is faster. If the delay is so long that a matrix would soon have to be bounded
-/// again, only a change from strong to bounded is considered.
+/// Returns a change to level eventual if that is faster. If the message delay is so long that a matrix would soon need
+/// a staleness bound again, only a change from strong to bounded is considered.
 std::optional<DialWish> AutoDial::loosen(const RunConditions& run) const {
   const double cost = observed_cost(run, level(), options_.is_adding);
   const bool is_timely = delay_in_sweeps(run) <= 0.75 * std::min(tolerated_lag(run, 0), tolerated_lag(run, 1));
@@ -279,7 +286,7 @@ std::optional<DialWish> AutoDial::widen_lag(const RunConditions& run) const {
   DialWish wish{setting_, DialCause::kAuto, ""};
   for (std::size_t t = 0; t < 2; ++t) {
     const TableLevel& its = setting_.levels[t];
-    // An update travels to its owner and back, and may just miss a step.
+    // The staleness bound must cover an update's round trip to its owner, plus one sweep in case it just misses a step.
     const double needed = std::ceil(2.0 * delay_in_sweeps(run)) + 1.0;
     const bool waits = run.mean.waiting[t] > 2.0 * kGainMargin * run.mean.sweep_seconds();
     const bool helps = needed > its.max_lag && needed <= tolerated_lag(run, t);
@@ -319,7 +326,8 @@ void AutoDial::judge_trial(const RunConditions& run, DialWish& wish) {
   for (std::size_t t = 0; t < 2; ++t) {
     const bool has_paid = run.fastest[t] < (1.0 - kGainOfATrial) * trial_->seconds_before[t];
     if (has_paid) trial_->steps_before[t] = setting_.steps[t];
-    // Other load can only make steps slower, so one slow sweep proves nothing.
+    // Undo the trial only after several sweeps. Other load on the machine can slow steps down, so one slow sweep proves
+    // nothing.
     if (run.mean.sweeps < kSweepsOfATrial || setting_.steps[t] == trial_->steps_before[t]) continue;
     wish.setting.steps[t] = trial_->steps_before[t];
     add_reason(wish, fmt::format("using {} steps for {} did not help: they take {}, while {} steps took {}",

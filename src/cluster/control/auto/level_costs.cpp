@@ -7,7 +7,8 @@
 namespace concerto {
 namespace {
 
-/// Merging damps only the item half of an update, not the user half.
+/// The fraction of an SGD update that is affected when concurrent deltas are scaled down in a merge: the item half, but
+/// not the user half.
 constexpr double kCostOfDamping = 0.5;
 
 /// Returns the effective cost of a sweep that takes `seconds` if it reads stale replicas.
@@ -69,7 +70,7 @@ double observed_cost(const RunConditions& conditions, const TableLevel& level, b
   const RankFigures& mean = conditions.mean;
   const double seconds = mean.sweep_seconds() + mean.waiting[0] + mean.waiting[1];
   const double predicted = predicted_cost(conditions, level, is_adding);
-  // Ignore waiting under eventual, such as for hot rows, because every level would have it.
+  // At level eventual, ignore the observed waiting, such as for hot rows, because it would occur at every level.
   if (level.level == Level::kEventual) return predicted;
   return std::max(predicted, level.level == Level::kStrong ? seconds : cost_with_staleness(seconds, conditions));
 }

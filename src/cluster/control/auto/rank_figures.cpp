@@ -12,7 +12,7 @@ namespace concerto {
 namespace {
 
 // The number of sweeps after which a measurement's weight has decayed to 1/e. Speed and delay show in every step, so
-// they use the short memory. Waiting comes in bursts.
+// they use `kShortMemory`. Waiting comes in bursts, so it needs `kLongMemory`.
 constexpr double kShortMemory = 0.5;
 constexpr double kLongMemory = 2.0;
 constexpr double kLargestFigure = 1e18;

@@ -17,7 +17,8 @@
 namespace concerto {
 namespace {
 
-/// A move must pay off in this many consecutive rounds of one matrix, or in half as many rounds of both matrices.
+/// Blocks are moved only if that pays off in this many consecutive rounds of speed reports for one matrix, or in half
+/// as many rounds for both matrices.
 constexpr std::size_t kSustainedRounds = 6;
 constexpr double kSustainedGain = 0.1;
 constexpr double kEstimatedGain = 0.3;

@@ -12,8 +12,8 @@ namespace {
 
 /// Shorter times mostly reflect the operating system's scheduler, so passes are accumulated until they take this long.
 constexpr double kShortestTimedSeconds = 0.01;
-/// The initial estimate needs this many steps and `kShareOfEstimate` of a pass, or else a whole pass. With deadlines,
-/// it needs this many steps and `watched_sweeps_` sweeps.
+/// The initial speed estimate needs this many steps and the fraction `kShareOfEstimate` of a pass over the worker's
+/// blocks, or else a whole pass. With deadlines, it needs this many steps and `watched_sweeps_` sweeps.
 constexpr std::size_t kStepsOfEstimate = 3;
 constexpr double kShareOfEstimate = 0.15;
 constexpr int kManyWorkers = 8;
@@ -29,8 +29,8 @@ std::optional<SpeedReport> SpeedMeter::step_done(const Membership& record, Sweep
       tables_[static_cast<std::size_t>(work_.blocks[b].table)].whole += static_cast<double>(work_.weights[b]);
     }
     is_estimating_ = record.epoch == 1;
-    // Deadlines absorb a brief delay, so a worker must be slow for a whole sweep. With many workers, one of them is
-    // often slow for a sweep by chance, so two sweeps are observed.
+    // Deadlines absorb a brief delay, so a worker counts as slow only after a whole slow sweep. With many workers, one
+    // of them is often slow for a sweep by chance, so two sweeps are observed.
     watched_sweeps_ = std::ssize(record.members) - std::ranges::count(record.members, 0U) < kManyWorkers ? 1 : 2;
     if (record.epoch > 1) return std::nullopt;  // The step may have begun under the previous assignment of blocks.
   }
@@ -47,7 +47,8 @@ std::optional<SpeedReport> SpeedMeter::step_done(const Membership& record, Sweep
   const Side owned = first.has_many_writers ? Side::kUsers : first.table;
   first_seconds_ += seconds;
   if (const auto cost = estimate(table, seconds / work)) {
-    // All estimates must be for the same matrix, whichever one the deadlines have made this worker work on.
+    // With deadlines, workers may have been timed on different matrices. Scale every estimate to the item matrix, so
+    // that they are comparable.
     const double items = tables_[static_cast<std::size_t>(Side::kItems)].whole;
     if (has_deadlines_ && items > 0.0) return SpeedReport{record_, Side::kItems, *cost * items, true};
     return SpeedReport{record_, owned, *cost * table.whole, true};
