@@ -248,7 +248,9 @@ class Reader final : public storage::ParquetReader {
   }
 
   std::int64_t set_batch_rows(std::span<const std::size_t> columns, std::int64_t wanted) override {
-    std::int64_t longest = 1;  // The largest mean list length. It scales the batch down to about `wanted` values.
+    // The largest mean list length of any column in any row group. The rows per batch are reduced by this factor, so
+    // that a batch has about `wanted` values.
+    std::int64_t longest = 1;
     for (int group = 0; group < reader_->num_row_groups(); ++group) {
       const auto metadata = reader_->parquet_reader()->metadata()->RowGroup(group);
       for (const std::size_t column : columns) {

@@ -190,7 +190,7 @@ std::shared_ptr<arrow::RecordBatchReader> text_batches(parquet::ParquetFileReade
     return nullptr;
   for (const int group : groups) {
     const auto chunks = file.metadata()->RowGroup(group);
-    // With this encoding, the values of a page lie in several buffers.
+    // DELTA_BYTE_ARRAY is unsupported, because it leaves the values of one page in several buffers.
     if (column >= chunks->num_columns() ||
         std::ranges::count(chunks->ColumnChunk(column)->encodings(), parquet::Encoding::DELTA_BYTE_ARRAY) > 0)
       return nullptr;

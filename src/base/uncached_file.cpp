@@ -52,7 +52,8 @@ UncachedFile::UncachedFile(std::filesystem::path path, Open open)
       ::open(path_.c_str(), O_CLOEXEC | (open == Open::kRead ? O_RDONLY : O_WRONLY | O_CREAT | O_TRUNC), 0666);
   if (descriptor_ < 0) throw io_error(open == Open::kRead ? "open" : "create", path_.string());
   if (open == Open::kRead && std::cmp_less(::lseek(descriptor_, 0, SEEK_END), kTransferBytes)) return;
-  prefer_large_pages(buffer_.get(), kTransferBytes);  // A disk request can span only a limited number of pages.
+  // Huge pages allow larger disk requests, because a request can span only a limited number of pages.
+  prefer_large_pages(buffer_.get(), kTransferBytes);
   prefer_large_pages(other_buffer_.get(), kTransferBytes);
   pass_cache(true);
 }
@@ -128,7 +129,7 @@ void UncachedFile::await_disk() {
 void UncachedFile::finish() {
   if (upload_) return upload_->finish();
   await_disk();
-  pass_cache(false);  // The remainder may not be a whole number of sectors.
+  pass_cache(false);  // Turn off O_DIRECT, because the remaining bytes may not be a whole number of sectors.
   store({buffer_.get(), std::exchange(filled_, 0)});
   const OpaqueWait wait;
   if (::fsync(descriptor_) != 0) throw io_error("fsync", path_.string());

@@ -17,9 +17,9 @@ namespace concerto::data {
 /// that are different ids in `known`, as in models of earlier releases, stay separate.
 void merge_spellings(IdColumn& column, const IdMap& known);
 
-/// Returns a map of string labels with the same rows as `ids`, in which each of `spellings` replaces the id that it
-/// matches. The sorted list `written` supplies spellings for the remaining ids, except for an id that it also contains
-/// as spelled in `ids`.
+/// Returns a map of string labels with the same rows as `ids`, but with the ids respelled. Each of `spellings` replaces
+/// the id that it matches. The remaining ids are replaced by matching labels from the sorted list `written`, unless
+/// `written` also contains the id exactly as `ids` spells it.
 [[nodiscard]] IdMap with_spellings(const IdMap& ids, const std::vector<std::string>& spellings,
                                    const std::vector<std::string>& written = {});
 

@@ -37,7 +37,8 @@ void release_freed_memory() noexcept;
 /// exceed the machine's memory. Throws std::bad_alloc.
 [[nodiscard]] void* reserve_pages(std::size_t bytes);
 void free_pages(void* begin, std::size_t bytes) noexcept;
-/// Sets part of a reservation or of a large allocation to zero, and returns its whole pages to the system.
+/// Sets part of a range from `reserve_pages`, or of a large allocation, to zero. The pages that lie entirely within
+/// that part are returned to the system.
 void clear_pages(void* begin, std::size_t bytes) noexcept;
 
 // The following functions never change the contents of memory. They drop or load pages only if the memory belongs to a

@@ -58,8 +58,8 @@ class StoredInput {
   void read_at(std::uint64_t offset, std::span<std::byte> bytes) const;
   /// Returns raw bytes of the file as they are stored. They must stay valid until the next call.
   using Fetch = std::function<std::span<const std::byte>(std::uint64_t offset, std::size_t count)>;
-  /// Reads from an encrypted file, but gets the raw bytes from `fetch`. Each call of `fetch` requests whole chunks: at
-  /// least one, and otherwise no more than fit in `most` bytes.
+  /// Reads from an encrypted file, but gets the raw bytes from `fetch`. Each call of `fetch` requests as many whole
+  /// chunks as are needed and fit in `most` bytes, but at least one.
   void read_at(std::uint64_t offset, std::span<std::byte> bytes, const Fetch& fetch, std::size_t most) const;
 
   [[nodiscard]] std::string text() const;

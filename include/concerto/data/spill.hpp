@@ -33,7 +33,8 @@ struct SpillOptions {
   SharedKey key{};       ///< The encryption key of the directory. If it is set, spilled interactions are encrypted too.
   /// Whether `read` loads all string ids into memory, which `memory_bytes` does not cover.
   bool returns_labels = true;
-  spill::JobPreparation* job = nullptr;  ///< Only Concerto itself sets this.
+  /// Extra settings for a directory that a training job prepares. For internal use only, so leave it null.
+  spill::JobPreparation* job = nullptr;
 };
 
 /// Thrown if data that cannot be spilled exceeds the memory budget. The message names that data, for example "about
@@ -53,10 +54,11 @@ class MemoryShortage : public Error {
 struct PreparedTestFacts {
   EntryIndex entries = 0;
   EntryIndex known = 0;     ///< Interactions whose user and item both occur in the training data.
-  EntryIndex dislikes = 0;  ///< Known interactions with a value of 0 or less.
-  /// Known pairs that are also in the training set. Not counted if the test set was split from the training input.
+  EntryIndex dislikes = 0;  ///< The interactions counted in `known` whose value is 0 or less.
+  /// The pairs counted in `known` that are also in the training set. Not counted if the test set was split from the
+  /// training input.
   EntryIndex trained = 0;
-  IdMatch user_ids;  ///< This field and the next two have the same meaning as in `HeldOut`.
+  IdMatch user_ids;  ///< `user_ids`, `item_ids` and `not_positive` have the same meaning as in `HeldOut`.
   IdMatch item_ids;
   EntryIndex not_positive = 0;
   EntryIndex merged = 0;  ///< The number of duplicates that were merged in a separate test file.

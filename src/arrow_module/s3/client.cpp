@@ -16,8 +16,8 @@
 namespace concerto::arrow_module {
 namespace {
 
-// Timeouts for an unresponsive server. The first is chosen so that three timeouts in a row still end a command within
-// 30 seconds.
+// Timeouts for an unresponsive server. `kStallTimeoutSeconds` is short enough that a command ends within 30 seconds
+// even after three timeouts in a row.
 constexpr long kStallTimeoutSeconds = 7;
 constexpr long kWriteStallTimeoutSeconds = 60;
 constexpr std::size_t kSchemeLength = std::string_view("s3://").size();
@@ -154,7 +154,8 @@ Response perform(const Request& request, std::string url, const std::string& ser
   curl.prepare(query.empty() ? url : url + '?' + query, lines);
   curl.set(CURLOPT_PATH_AS_IS, 1L);
   curl.set(CURLOPT_CUSTOMREQUEST, request.method.c_str());
-  // libcurl reads the proxy variables, except for HTTP_PROXY in upper case.
+  // libcurl reads the proxy environment variables itself, but ignores the upper-case HTTP_PROXY, so set that proxy
+  // here.
   if (const std::string proxy = first_nonempty_env({"http_proxy", "HTTP_PROXY"}, "");
       !proxy.empty() && url.starts_with("http:"))
     curl.set(CURLOPT_PROXY, proxy.c_str());
@@ -163,7 +164,7 @@ Response perform(const Request& request, std::string url, const std::string& ser
   curl.set(CURLOPT_CONNECTTIMEOUT, kStallTimeoutSeconds);
   curl.set(CURLOPT_LOW_SPEED_LIMIT, 1L);
   curl.set(CURLOPT_LOW_SPEED_TIME, request.body.empty() ? kStallTimeoutSeconds : kWriteStallTimeoutSeconds);
-  // On a reused connection that breaks, libcurl silently sends the request again.
+  // Use a new connection, because libcurl silently resends a request if a reused connection breaks.
   if (request.is_sent_once) curl.set(CURLOPT_FRESH_CONNECT, 1L);
   if (!settings.ca_bundle.empty()) {
     curl.set(CURLOPT_CAINFO, settings.ca_bundle.c_str());
@@ -242,7 +243,8 @@ Response send(const Request& request) {
     if (response.status < 300 || response.status > 403 || detours == kMaxRedirects) return response;
     std::string region = region_from_response(response);
     if (region.empty() && response.is_for_other_region()) {
-      // AWS includes the region in every response to a listing, even in an error.
+      // Ask for the region with an empty listing. AWS includes the region in every response to a listing, even in an
+      // error.
       const Request question{
           .method = "GET", .address = request.address, .query = {{"max-keys", "0"}}, .is_for_bucket = true};
       region = region_from_response(perform(question, url_of(question, bucket, settings), "s3", settings, credentials));
@@ -271,7 +273,8 @@ Response send_to_sts(const Fields& form, const Credentials& caller, const std::s
   try {
     return perform({"POST", place, {}, {{"content-type", "application/x-www-form-urlencoded"}}, body},
                    url_of_service("sts", settings), "sts", settings, caller);
-  } catch (const storage::TemporaryError&) {  // The request to S3 itself has not been sent yet.
+    // Report that the request had no effect, because only STS was contacted and nothing was sent to S3 yet.
+  } catch (const storage::TemporaryError&) {
     throw storage::TemporaryRejection(
         ErrorCode::kIo, "cannot reach STS to assume the role; check the network and AWS_ENDPOINT_URL_STS", place);
   }

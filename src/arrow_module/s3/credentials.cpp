@@ -37,7 +37,8 @@ Credentials credentials_from_sdk(Cache& cache) {
   for (std::string id = cache.sdk->GetAccessKey(); !id.empty();) {
     Credentials found{id, cache.sdk->GetSecretKey(), cache.sdk->GetSessionToken()};
     id = cache.sdk->GetAccessKey();
-    if (id == found.id) return found;  // Otherwise they were renewed between the calls.
+    // If the key id has changed, the SDK renewed the credentials between these calls, so read them again.
+    if (id == found.id) return found;
   }
   return {};
 }

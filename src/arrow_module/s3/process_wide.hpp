@@ -1,4 +1,4 @@
-// State that all requests share.
+// Holds state that all S3 requests of the process share, protected by a lock.
 #pragma once
 
 #include <mutex>

@@ -53,7 +53,8 @@ bool is_missing(const Response& response) {
                 address);
   if (response.has_expired_token()) {
     const std::string expired = "cannot " + action + ": the AWS credentials have expired; renew them";
-    // Another program may soon refresh a credentials file, but cannot change this process's environment.
+    // Retry unless the token came from the environment. Another program may soon refresh a credentials file, but cannot
+    // change this process's environment.
     if (first_nonempty_env({"AWS_SESSION_TOKEN"}, "").empty())
       throw storage::TemporaryRejection(ErrorCode::kBadInput, expired, address);
     throw Error(ErrorCode::kBadInput, expired, address);
@@ -106,7 +107,7 @@ class S3Store final : public storage::ObjectStore {
     const std::string first = std::to_string(offset) + '-';
     Response response = send(
         {"GET", address, {}, {{"range", "bytes=" + first + std::to_string(offset + bytes.size() - 1)}}, {}, bytes});
-    // The object is empty.
+    // Status 416 (range not satisfiable) at offset 0 means that the object is empty, so request it without a range.
     if (response.status == 416 && offset == 0) response = send({"GET", address, {}, {}, {}, bytes});
     if (response.status == 416 || is_missing(response)) return {};
     const std::string& range = response.headers["content-range"];

@@ -35,7 +35,8 @@ namespace concerto {
 enum class RecordFormat : std::uint8_t {
   kBinary64,  ///< Numbers are little-endian, and the length before a string or a list has 64 bits.
   kBinary32,  ///< Numbers are little-endian, and the length before a string or a list has 32 bits.
-  kDecimal,   ///< Numbers are decimal integers followed by a separator, so that a dump of the store is legible.
+  /// Numbers are decimal integers followed by a separator, so that a dump of the key-value store is legible.
+  kDecimal,
 };
 
 template <RecordFormat Format>
@@ -110,8 +111,8 @@ class RecordEncoder {
   std::vector<std::byte> bytes_;
 };
 
-/// Reads what a RecordEncoder wrote, with the same calls. The bytes may come from anywhere: after a field that is
-/// missing or out of range, ok() stays false, and memory is allocated only for elements that are really there.
+/// Reads what a `RecordEncoder` wrote, with the same calls. It is safe for untrusted bytes. After a field that is
+/// missing or out of range, `ok` stays false. Memory is allocated only for elements that the input really contains.
 template <RecordFormat Format = RecordFormat::kBinary64>
 class RecordDecoder {
  public:

@@ -37,7 +37,8 @@ CryptoFunctions load_functions() {
                  "encryption at rest");
   };
   SharedLibrary library("libcrypto.so.3");
-  // A wheel has its own libcrypto under another name, as a dependency of the library that contains this code.
+  // A Python wheel bundles libcrypto under another name, as a dependency of libconcerto_engine.so. Its functions can be
+  // found through that library.
   if (!library.is_loaded()) library = SharedLibrary("libconcerto_engine.so", SharedLibrary::Mode::kAlreadyLoaded);
   if (!library.is_loaded()) throw missing("libcrypto.so.3");
   CryptoFunctions all;

@@ -20,7 +20,7 @@ constexpr std::string_view kCipherMagic{"concerto-encrypted\n\0\0\0\0\0", 24};
 constexpr std::uint32_t kCipherFormat = 1;
 constexpr std::size_t kAuthenticatedHeaderBytes = 40;
 constexpr std::size_t kSealedKeyBytes = AtRestKey::kBytes + crypto::kSealOverheadBytes;
-/// The size of 1,024 rows with the largest allowed number of factors.
+/// The largest allowed chunk. It fits 1,024 rows of a factor matrix with the largest allowed number of factors.
 constexpr std::uint64_t kMaxCipherChunkBytes = std::uint64_t{1} << 28U;
 
 auto chunk_associated_data(std::uint64_t chunk, bool is_last) {

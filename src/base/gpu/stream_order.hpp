@@ -5,8 +5,9 @@ namespace concerto {
 
 /// Two `cudaEvent_t` handles that belong to the owner of the buffer.
 struct StreamOrder {
-  void* ready = nullptr;  ///< Recorded by the owner. The transfer starts once this event has occurred.
-  void* done = nullptr;   ///< Recorded by the communicator after the transfer.
+  /// The CUDA event that the buffer's owner records. The transfer starts once this event has occurred.
+  void* ready = nullptr;
+  void* done = nullptr;  ///< Recorded by the communicator after the transfer.
 };
 
 }  // namespace concerto

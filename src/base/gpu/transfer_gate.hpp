@@ -15,7 +15,8 @@ namespace concerto {
 
 struct TransferGate {
   std::mutex mutex;
-  void* last_transfer = nullptr;  ///< A cudaEvent_t of the communicator, or null if no transfer can be pending.
+  /// The communicator's cudaEvent_t for its last transfer, or null if no transfer can be pending.
+  void* last_transfer = nullptr;
 };
 
 [[nodiscard]] inline TransferGate& transfer_gate() noexcept {

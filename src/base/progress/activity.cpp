@@ -70,7 +70,9 @@ WorkingThread::WorkingThread() {
     const std::scoped_lock lock(working_clocks().mutex);
     working_clocks().last_readings.try_emplace(clock_of_this_thread());
   } catch (const std::bad_alloc&) {
-    return;  // Nothing could catch this at the start of a thread. The work itself will report the lack of memory.
+    // Do not throw, because nothing could catch an exception at the start of a thread. The thread's work will report
+    // the lack of memory.
+    return;
   }
 }
 

@@ -9,7 +9,7 @@
 
 namespace concerto {
 
-/// Returns a counter that never decreases, and that increases whenever a working thread has run.
+/// Returns a counter that never decreases. It increases whenever a thread marked by `WorkingThread` has used CPU time.
 [[nodiscard]] std::uint64_t progress_counter();
 /// Returns whether other workers are waiting for this process, so that `progress_counter` is expected to increase.
 [[nodiscard]] bool is_progress_expected() noexcept;
@@ -47,7 +47,8 @@ class PeerWait {
   PeerWait& operator=(const PeerWait&) = delete;
 };
 
-/// Covers a wait whose progress cannot be observed, such as fsync. On a working thread, it counts as progress.
+/// Marks a wait whose progress cannot be observed, such as fsync, for the lifetime of this object. If the thread is
+/// marked by `WorkingThread`, the wait counts as progress.
 class OpaqueWait {
  public:
   OpaqueWait() noexcept;

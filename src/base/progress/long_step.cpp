@@ -58,7 +58,9 @@ StepLog::StepLog(const Log& log, std::chrono::milliseconds interval) : interval_
     thread_ = std::jthread(show);
     are_steps_shown = true;
   } catch (const std::system_error&) {
-    are_steps_shown = false;  // Continue without progress lines, since the work itself may need no extra thread.
+    // The logging thread could not be started. Continue without progress lines, since the work may need no extra
+    // thread.
+    are_steps_shown = false;
   }
 }
 

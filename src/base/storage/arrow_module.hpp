@@ -17,8 +17,9 @@ namespace concerto::storage {
 
 enum class ParquetTypes : std::uint8_t {
   kFlat,
-  kNested,  ///< Also reads maps, lists of lists and durations. Durations are converted to seconds.
-  kAll,     ///< Like kNested, but durations keep their unit.
+  /// Reads the types of kFlat, and also maps, lists of lists and durations. Durations are converted to seconds.
+  kNested,
+  kAll,  ///< Like kNested, but durations keep their unit.
 };
 
 /// A column that holds one value or one list per row. A field of a struct is named like "user.id".

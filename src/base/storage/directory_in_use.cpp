@@ -1,5 +1,6 @@
-// Locks the directory itself, so that no lock file is left behind. A key change holds a flock. A run holds an fcntl
-// record lock instead, because a flock would prevent the run's old model from being removed as abandoned.
+// Locks the directory itself, so that no lock file is left behind. A change of the encryption key holds a flock. A
+// training run that uses the directory holds an fcntl record lock instead, because a flock would prevent the run's old
+// model from being removed as abandoned.
 #include "base/storage/directory_in_use.hpp"
 
 #include <cerrno>

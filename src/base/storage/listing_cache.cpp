@@ -29,7 +29,7 @@ class OpenObjects {
     return found == objects_.end() ? nullptr : found->second;
   }
 
-  /// An object that is known to be small is fetched whole.
+  /// Opens the object at `address`. If `known_size` shows that it is small, the whole object is fetched at once.
   SharedObject open(const std::string& address, std::uint64_t known_size = 0) {
     constexpr std::size_t kSmallBytes = std::size_t{1} << 20U;
     constexpr std::size_t kMostKeptBytes = 24 * kSmallBytes;
@@ -127,8 +127,9 @@ std::mutex pins_mutex;
 PinnedTables pinned_tables;
 // NOLINTEND(*-non-const-global-variables)
 
-/// Returns the pinned tables that contain `address` and apply to this thread. A thread with a cache sees only its own
-/// pins. A thread without one may be working for any other thread, so it sees all pins.
+/// Returns the file sets pinned by `pin_objects` that contain `address` and apply to this thread. A thread with a
+/// `ListingCache` sees only the sets that it pinned itself. A thread without one may be working for any other thread,
+/// so it sees all sets.
 PinnedTables pinned_tables_containing(const std::string& address) {
   [[maybe_unused]] static const int survives_fork =
       pthread_atfork([] { pins_mutex.lock(); }, [] { pins_mutex.unlock(); },

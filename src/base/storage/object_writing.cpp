@@ -158,7 +158,8 @@ bool put_if_unchanged(const std::string& address, const std::string& content, co
     }
   });
   if (is_stored || !may_be_stored) return is_stored;
-  // An attempt whose response was lost may itself have changed the tag. Writing again could undo a later change.
+  // The ETag has changed, but an earlier attempt whose response was lost may have changed it. Writing again could undo
+  // another writer's later change, so only compare the content.
   if (is_file(address) && read_file(address) == content) return true;
   throw Error(
       ErrorCode::kIo,
@@ -223,7 +224,8 @@ void update_file_atomically(const std::filesystem::path& path,
 void require_writable(const std::filesystem::path& path, Kind kind) {
   const std::string address = address_of(kind == Kind::kDirectory ? path / ".write-test" : path);
   try {
-    PartUpload(address, 0).send(kind == Kind::kDirectory ? "test" : "");  // Parts may need further permissions.
+    // Also upload a part, which may need more permissions than starting an upload.
+    PartUpload(address, 0).send(kind == Kind::kDirectory ? "test" : "");
     if (kind == Kind::kDirectory) const WriteClaim claim(address, "");
   } catch (const Error& error) {
     throw Error(error.code(), error.message(), error.where().starts_with("s3:") ? address_of(path) : error.where());

@@ -1,4 +1,4 @@
-// Writing, changing and removing objects.
+// Writes, updates and removes objects in an object store.
 #pragma once
 
 #include <filesystem>

@@ -1,4 +1,5 @@
-// Reading and switching the pointer of a remote directory, and cleaning up its prefixes.
+// Publishes a remote directory by switching its pointer object to a new key prefix, and removes old prefixes (see
+// remote_directory.hpp).
 #include "base/storage/remote_directory.hpp"
 
 #include <algorithm>
@@ -28,10 +29,11 @@ using Location = std::filesystem::path;
 
 constexpr std::string_view kPointerObject = "concerto.pointer";
 constexpr std::string_view kPrefixStart = "data-";
-/// The file in a local folder that records the address of the folder's reserved prefix.
+/// The file in a local folder that records the remote address that `reserve_prefix` reserved for the folder.
 constexpr std::string_view kReservation = "concerto.reserved";
 constexpr std::size_t kRandomDigits = 16;
-/// The gap between the next two limits is the allowed clock skew between writers.
+/// An upload is discarded if it takes longer than `kLongestUpload`, and other writers remove its files after
+/// `kAbandonedAfter`. The difference is the allowed clock skew between writers.
 constexpr std::chrono::hours kLongestUpload{12};
 constexpr std::chrono::hours kAbandonedAfter{24};
 
@@ -134,7 +136,9 @@ void publish_directory(const Location& source, const Location& directory, const 
   const std::chrono::sys_seconds start = prefix_start_time(prefix).value();
   const std::vector<Entry> uploaded = reserved.empty() ? std::vector<Entry>() : list(reserved);
   Pointer before;
-  bool may_be_current = false;  // A write that fails may have taken effect, and then the prefix must stay.
+  // Whether the pointer object may name the new prefix. A failed write may still have taken effect, and then the
+  // uploaded files must not be removed.
+  bool may_be_current = false;
   try {
     upload_files(source, files, directory / prefix);
     if (!has_prefix) upload_files(reserved, uploaded, directory / prefix);
@@ -159,7 +163,7 @@ void publish_directory(const Location& source, const Location& directory, const 
     for (const Entry& entry : list(directory)) {
       const auto began = prefix_start_time(entry.name);
       const bool is_old = began && (entry.name == before.previous || start - *began > kAbandonedAfter);
-      // Files next to the pointer were uploaded by another program, and are now shadowed by the new files.
+      // Files next to the pointer object were uploaded by another program, and are now shadowed by the new files.
       const bool is_hidden = entry.kind == Kind::kFile && std::ranges::count(files, entry.name, &Entry::name) > 0;
       if ((is_old && entry.name != before.current) || is_hidden) remove_tree(directory / entry.name);
     }

@@ -22,9 +22,10 @@
 
 namespace concerto::storage {
 
-/// Returns the prefix that the directory's pointer names, or the directory itself if it has no pointer. This also works
-/// for a directory that was copied to a local disk. If a local directory is missing during a replacement, returns its
-/// old version (see `find_displaced_directory`). Throws Error{kCorrupt} if the pointer is damaged.
+/// Returns the path that holds the directory's files. This is the prefix named in its concerto.pointer file, or the
+/// directory itself if there is no such file. This also works for a directory that was copied to a local disk. If a
+/// local directory is missing during a replacement, returns its old version (see `find_displaced_directory`). Throws
+/// Error{kCorrupt} if concerto.pointer is damaged.
 [[nodiscard]] std::filesystem::path resolve_contents(const std::filesystem::path& directory);
 
 /// Returns a value that changes whenever the directory's file `name` is replaced, or `FileIdentity{}` if there is no
@@ -38,21 +39,23 @@ namespace concerto::storage {
 
 /// Uploads the files of `source`, which may also be remote, and makes them the contents of the remote `directory`.
 /// `check` is called after the upload, and may throw an Error to cancel. No other writer can publish between the last
-/// call of `check` and the switch of the pointer.
+/// call of `check` and the moment at which the new files become current.
 void publish_directory(const std::filesystem::path& source, const std::filesystem::path& directory,
                        const std::function<void()>& check = {}, const WallClock& now = std::chrono::system_clock::now);
 
-/// Returns a new prefix of `directory`, into which any process may upload files. Publishing the local folder `source`
-/// then includes them.
+/// Returns a new key prefix under `directory`, to which any process may upload files. When the local folder `source` is
+/// published later, these files are included.
 [[nodiscard]] std::filesystem::path reserve_prefix(const std::filesystem::path& source,
                                                    const std::filesystem::path& directory);
-/// Removes the prefix that `reserve_prefix` reserved for `source`, unless it may have been published.
+/// Removes the files under the key prefix that `reserve_prefix` returned for `source`, unless they may have been
+/// published.
 void release_prefix(const std::filesystem::path& source);
 
-/// Whether the directory has a pointer.
+/// Returns whether the directory has a concerto.pointer object, which names its current files.
 [[nodiscard]] bool is_published(const std::filesystem::path& directory);
 /// Removes the published contents and any files listed in `names`, but spares uploads that may still be in progress.
-/// `check` is called after the pointer has been removed. If it throws an Error, the pointer is restored.
+/// `check` is called after the concerto.pointer object has been removed. If `check` throws an Error, that object is
+/// restored.
 void withdraw_directory(const std::filesystem::path& directory, std::span<const std::string_view> names,
                         const std::function<void()>& check);
 
@@ -63,18 +66,20 @@ void withdraw_directory(const std::filesystem::path& directory, std::span<const 
 [[nodiscard]] std::filesystem::path move_to_recovery_folder(const std::filesystem::path& staged,
                                                             const std::filesystem::path& directory);
 
-/// Returns whether `name` is the pointer, a data prefix or the claims folder (see write_claim.hpp).
+/// Returns whether `name` is an entry that publishing creates in a directory: concerto.pointer, a data-SECONDS-RANDOM
+/// folder, or the .claims folder (see write_claim.hpp).
 [[nodiscard]] bool is_publishing_metadata_name(std::string_view name);
 
-/// Removes the pointer, all prefixes that `publish_directory` wrote, and any files in `directory` listed in `names`.
+/// Removes the concerto.pointer object of `directory`, all data folders that `publish_directory` wrote there, and any
+/// files listed in `names`.
 void unpublish_directory(const std::filesystem::path& directory, std::span<const std::string_view> names);
 
-/// Writes a pointer that makes `directory` refer to `contents`, without copying. `contents` must be under the parent of
-/// `directory`.
+/// Makes `directory` refer to `contents` without copying, by writing its concerto.pointer object. `contents` must be
+/// under the parent of `directory`.
 void link_directory(const std::filesystem::path& contents, const std::filesystem::path& directory);
 
-/// Removes a local or remote directory. A remote directory disappears atomically, and the contents that its pointer
-/// refers to are removed too.
+/// Removes a local or remote directory. A remote directory disappears atomically, and the files that its
+/// concerto.pointer object refers to are removed too.
 void remove_directory(const std::filesystem::path& directory);
 
 }  // namespace concerto::storage

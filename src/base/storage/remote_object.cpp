@@ -1,4 +1,4 @@
-// Ranged reads, each of which is checked against the object's tag.
+// Reads byte ranges of a remote object, and checks the ETag of each response to detect that the object was replaced.
 #include "base/storage/remote_object.hpp"
 
 #include <algorithm>

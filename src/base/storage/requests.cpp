@@ -1,4 +1,4 @@
-// Retries with exponential backoff, and the threads of concurrent requests.
+// Retries object store requests with exponential backoff, and runs concurrent requests on threads.
 #include "base/storage/requests.hpp"
 
 #include <algorithm>
@@ -20,7 +20,8 @@ using RetryClock = std::chrono::steady_clock;
 
 constexpr std::chrono::seconds kRetryFor{10};
 constexpr std::chrono::seconds kExtendedRetryFor{600};
-/// After an outage was reported, requests fail at once for this long. Otherwise each clean-up would wait for it again.
+/// For this long after an outage was reported, requests fail at once. Otherwise each clean-up request would spend the
+/// full retry time on the same outage.
 constexpr std::chrono::seconds kFailFastPeriod{2};
 
 // NOLINTBEGIN(*-non-const-global-variables): This state describes the whole process or thread.

@@ -1,4 +1,5 @@
-// Testing a store for conditional writes, and taking, expiring and releasing claims.
+// Tests whether an object store supports conditional writes, and acquires, expires and releases the claim objects that
+// serve as locks if it does not (see write_claim.hpp).
 #include "base/storage/write_claim.hpp"
 
 #include <algorithm>
@@ -13,7 +14,8 @@
 namespace concerto::storage {
 namespace {
 
-/// The gap between the next two limits is the time that a write may take to reach the store.
+/// A write must begin within `kWriteBeginsWithin`, and its claim expires after `kClaimExpiresAfter`. The difference is
+/// the time that the write may take to reach the store.
 constexpr std::chrono::seconds kWriteBeginsWithin{30};
 constexpr std::chrono::seconds kClaimExpiresAfter{120};
 
@@ -71,8 +73,9 @@ void WriteClaim::test_conditions() {
     return is_stored;
   };
   const auto own_tag = [&] { return RemoteObject(claim_address_, 1).entry().tag; };
-  // If a response is lost, the retry is rejected although the first attempt changed the object, so also check the tag.
-  // Try several times, because a single rejection may be a transient conflict.
+  // Tests whether the store accepts a write whose expected ETag matches. A changed ETag also counts as success, because
+  // the retry after a lost response is rejected even though the first attempt succeeded. Tries several times, because a
+  // single rejection may be a transient conflict.
   const auto accepts_matching = [&](const std::string& tag) {
     constexpr int kAttempts = 3;
     for (int attempt = 0; attempt < kAttempts; ++attempt) {
@@ -83,7 +86,8 @@ void WriteClaim::test_conditions() {
   const bool creates = accepts_matching("");
   if (!creates) is_accepted(std::nullopt);
   const std::string tag = own_tag();
-  const bool replaces = tag.empty() || accepts_matching(tag);  // Claims would not help on a store that has no tags.
+  // Skip this test if the store returns no ETags, because claims would not help there.
+  const bool replaces = tag.empty() || accepts_matching(tag);
   sends_condition_ = expected_tag_.empty() ? creates : replaces;
   is_needed_ = !creates || !replaces || is_accepted(std::string(32, '0')) || is_accepted("");
   if (!is_needed_) remove_claim(claim_address_);

@@ -23,7 +23,8 @@ inline constexpr std::string_view kClaimsFolder = ".claims";
 
 using WallClock = std::function<std::chrono::system_clock::time_point()>;
 
-/// Guards one write to `address`, which must only happen while the object has `expected_tag`.
+/// Guards one write to the object at `address`, so that the write happens only while the object's ETag is
+/// `expected_tag`.
 class WriteClaim {
  public:
   /// Tests whether the store enforces conditional writes itself, in which case no claim is needed.
@@ -55,10 +56,12 @@ class WriteClaim {
   WallClock now_;
   std::string folder_;
   std::string claim_address_;
-  std::set<std::string> released_;  ///< Released claims, which listings may still show for a while.
+  /// The claim objects that this writer has removed. Listings may still show them for a while.
+  std::set<std::string> released_;
   bool is_needed_ = false;
   bool sends_condition_ = true;
-  std::optional<ExtendedRetryScope> extended_retry_;  ///< Retries must outlast the claim of a killed writer.
+  /// Extends the retries, so that they continue until the claim of a killed writer has expired.
+  std::optional<ExtendedRetryScope> extended_retry_;
 };
 
 }  // namespace concerto::storage

@@ -82,7 +82,8 @@ std::vector<ControlGroup> visible_groups(const GroupMount& mount, const NamedGro
   for (const std::filesystem::path& step : below) {
     if (step != ".") groups.push_back({groups.back().folder / step, group.is_unified});
   }
-  std::erase_if(groups, [](const ControlGroup& one) {  // Another mount may hide this one.
+  // Drop folders that do not exist, because another mount may cover this mount point.
+  std::erase_if(groups, [](const ControlGroup& one) {
     std::error_code ignored;
     return !std::filesystem::is_directory(one.folder, ignored);
   });

@@ -56,8 +56,8 @@ ThreadChoice choose_threads(const Processors& processors, unsigned ranks) {
   const std::string machine = fmt::format("{} CPU core{}", processors.present, processors.present == 1 ? "" : "s");
   const std::string shared = ranks > 1 ? fmt::format(", shared by {} workers", ranks) : "";
   if (processors.quota && *processors.quota / ranks < most) {
-    // Round up, because one thread would leave a third of a quota of 1.5 unused. Waiting threads sleep, so they use
-    // none of the quota.
+    // Round up to use the whole quota. With a quota of 1.5 processors, a single thread would leave a third unused.
+    // Waiting threads sleep, so they use none of the quota.
     return {static_cast<unsigned>(std::max(1.0, std::ceil(*processors.quota / ranks))),
             fmt::format("a CPU quota of {:.4g} on {}{}", *processors.quota, machine, shared)};
   }

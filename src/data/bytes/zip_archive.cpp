@@ -96,7 +96,8 @@ ZipStream::ZipStream(const ZipArchive& archive, const std::string& member)
   if (facts.comp_size > archive.file().size()) throw_corrupt("the zip entry is truncated");
   if (facts.comp_method == ZIP_CM_STORE && facts.size != facts.comp_size)
     throw_corrupt("the zip entry is uncompressed but has two different sizes");
-  constexpr std::uint64_t kMostInflation = 1040;  // Deflate reaches a ratio of 1032.
+  // Slightly above 1032, the highest compression ratio that Deflate can reach.
+  constexpr std::uint64_t kMostInflation = 1040;
   if (facts.size / kMostInflation > facts.comp_size)
     throw_corrupt("the declared size of the zip entry is too large for its compressed data");
   left_ = facts.size;
@@ -141,7 +142,7 @@ std::string make_zip_archive(std::span<const std::pair<std::string, std::string>
   std::unique_ptr<zip_t, void (*)(zip_t*)> archive(zip_open_from_source(buffer.get(), ZIP_TRUNCATE, nullptr),
                                                    zip_discard);
   require(archive != nullptr);
-  zip_source_keep(buffer.get());  // The archive has taken over the first reference.
+  zip_source_keep(buffer.get());  // Add a reference for `buffer`, because the archive has taken over the original one.
   for (const auto& [name, content] : members) {
     OwnedSource source(zip_source_buffer(archive.get(), content.data(), content.size(), 0), zip_source_free);
     const zip_int64_t index = zip_file_add(archive.get(), name.c_str(), source.get(), 0);

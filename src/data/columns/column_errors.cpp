@@ -65,7 +65,7 @@ std::string format_columns_setting(const TableSample& table, const ColumnAssignm
     if (!table.is_in_memory) {
       parts.push_back(fmt::format("{}={}", role, name));
     } else if (name != column_name(table.names, column) && std::ranges::count(table.names, name) > 0) {
-      // Python would take this number for the label of another column.
+      // Refer to the column by position, because its number is also the name of another column.
       parts.push_back(fmt::format(R"("{}": frame.columns[{}])", role, column));
     } else {
       parts.push_back(fmt::format(R"("{}": "{}")", role, name));

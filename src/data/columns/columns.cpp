@@ -17,7 +17,7 @@ namespace concerto::data {
 namespace {
 
 constexpr std::size_t kMaxPositionalColumns = 4;
-/// Fewer repeated cells than this may be chance.
+/// The number of repeated cells in a column below which the repeats may be due to chance.
 constexpr std::size_t kEnoughRepeats = 10;
 constexpr std::size_t kMinReliableLines = 100;
 
@@ -147,7 +147,7 @@ unsigned ColumnChooser::column_of_setting(const char* role, const std::string& w
                      places_);
 }
 
-/// Clears `setting` and returns true if it says that the role has no column.
+/// If `setting` is "none", which means that the role has no column, clears it and returns true.
 bool ColumnChooser::clear_if_none(std::string& setting) const {
   // The settings for a data frame refer to its columns by position, so "none" is never a name there.
   const bool is_name = !table_.is_in_memory && std::ranges::count(table_.names, kNoValueColumn, name_key) > 0;
@@ -213,8 +213,8 @@ void ColumnChooser::assign_third_column(ColumnAssignment& places) const {
 bool ColumnChooser::has_row_names() const {
   const unsigned first = order_.front();
   const bool counts = is_row_counter(table_, first) && digits_value(table_.lines.front()[first]) <= 1U;
-  // Row numbers shift the other columns, so the third holds ids instead of values, or the fourth holds values instead
-  // of times.
+  // Without a header, look for signs that row numbers have shifted the other columns by one. The third column then
+  // holds ids instead of values, or the fourth holds values instead of times.
   if (table_.names.empty()) {
     return counts && (order_.size() == 3 ? most_cells_match(table_, order_[2], is_long_number)
                                          : order_.size() == 4 && !holds_times(table_, order_[3]));
@@ -227,7 +227,7 @@ bool ColumnChooser::has_row_names() const {
 /// Returns the columns as `user item [value [time]]`, unless the contents or the roles chosen so far contradict that.
 std::optional<ColumnAssignment> ColumnChooser::assign_by_position() const {
   if (order_.size() < 2 || order_.size() > kMaxPositionalColumns) return std::nullopt;
-  if (settings_ != ColumnNames{}) {  // Roles that the settings leave open keep their usual positions.
+  if (settings_ != ColumnNames{}) {  // Roles that the settings do not assign keep their usual positions.
     ColumnAssignment places = places_;
     if (places.user == kNoColumn) places.user = order_[places.has(order_[0]) ? 1 : 0];
     if (places.item == kNoColumn) places.item = order_[places.has(order_[1]) ? 0 : 1];
@@ -244,7 +244,8 @@ std::optional<ColumnAssignment> ColumnChooser::assign_by_position() const {
   } else if (order_.size() == 4) {
     const unsigned third = places.value = order_[2];
     const unsigned fourth = order_[3];
-    // Times may count from the first interaction. Under a header, small numbers are more likely positions in a cart.
+    // Without a header, any integers are accepted as times, because times may count from the first interaction. With a
+    // header, small numbers are more likely positions in a shopping cart.
     if (looks_like_time(fourth) || most_cells_match(table_, fourth, table_.names.empty() ? is_digits : is_long_number))
       places.time = fourth;
     const bool has_values =
@@ -263,14 +264,16 @@ int ColumnChooser::id_score(unsigned column, ColumnRole role) const {
   const int score = name_score(name(column), role);
   if (score == 0 || !may_hold_ids(table_, column)) return 0;
   if (score >= kClearNameScore) return score;
-  // A few distinct values in many lines are categories, unless the name suggests ids or the lines are grouped by them.
+  // A column with few distinct values in many lines holds categories rather than ids, unless its name suggests ids or
+  // the lines are grouped by its values.
   const CellCounts counts = count_cells(table_, column);
   const bool has_kinds = counts.distinct < kEnoughRepeats && counts.filled >= kMinReliableLines &&
                          !has_word_of(name(column), "name title id") && !is_grouped_by(table_, column);
   return has_kinds || most_cells_match(table_, column, is_flag) ? 0 : score;
 }
 
-/// Returns the most likely id column by name, and an equally likely rival (if any) that groups the lines differently.
+/// Returns the column whose name best suggests the ids of `role`, and a second column with an equally good name that
+/// groups the lines differently. Either may be kNoColumn.
 std::pair<unsigned, unsigned> ColumnChooser::find_id_by_name(ColumnRole role) const {
   const unsigned best = best_column([&](unsigned column) { return id_score(column, role); });
   if (best == kNoColumn) return {best, best};
@@ -283,7 +286,8 @@ std::pair<unsigned, unsigned> ColumnChooser::find_id_by_name(ColumnRole role) co
   return {best, best_column([&](unsigned column) { return is_rival(column) ? 1 : 0; })};
 }
 
-/// Returns a column of order ids to use as the users, unless another column might identify the customers.
+/// Returns a column of order or basket ids that can stand in for the user ids. Returns kNoColumn if there is none, or
+/// if another column might identify the customers.
 unsigned ColumnChooser::find_basket_column() const {
   const unsigned basket = best_column([&](unsigned column) {
     const bool may_be = may_hold_ids(table_, column) && count_cells(table_, column).repeats() >= kEnoughRepeats;
@@ -375,18 +379,21 @@ void ColumnChooser::replace_row_key_item() {
   const bool is_generic = name_key(name(chosen)).find("item") != std::string::npos;
   const bool names_products = has_word_of(name(rival), "product productid sku asin isbn article stock stockcode");
   const bool are_synonyms = is_generic && names_products;
-  places_.is_by_contents = are_synonyms;  // Another file with the same header might lead to the other choice.
+  // The names alone do not decide, so another file with the same header might get the other item column.
+  places_.is_by_contents = are_synonyms;
   if (table_.lines.size() < kMinReliableLines) return;
   const bool is_counter = is_row_counter(table_, chosen) ||
                           (is_order_line_counter(table_, chosen) && !is_determined_by(table_, rival, chosen));
-  // The first lines of a sorted log may cover only a few users, so items need not repeat. Require enough users.
+  // Items that never repeat suggest a row key, but only if the sample has enough users. The first lines of a log that
+  // is sorted by user may cover so few users that real items do not repeat either.
   const bool never_repeats =
       count_cells(table_, chosen).repeats() == 0 && count_cells(table_, places_.user).distinct >= kEnoughRepeats;
   const bool may_be_key = is_generic || (names_products && id_score(rival, ColumnRole::kItem) >= kClearNameScore);
   if ((is_counter && may_be_key) || (never_repeats && are_synonyms)) {
     places_.item = rival;
     places_.is_by_contents = true;
-  } else if (never_repeats) {  // The items of a large catalog may repeat only after the sample.
+    // Only warn, because the items of a large catalog may start to repeat after the sampled lines.
+  } else if (never_repeats) {
     warn_unused_column(rival, kRoles[1], "items");
   }
 }
@@ -394,7 +401,8 @@ void ColumnChooser::replace_row_key_item() {
 int ColumnChooser::time_score(unsigned column) const {
   const int score = name_score(name(column), ColumnRole::kTime);
   if (is_partition(column) && score >= kKnownNameScore) return score;
-  // Without a descriptive name, a long number may be an id, and "1.2.10" may be a version.
+  // If the name does not suggest a time, accept only dates written out in at least 8 characters. A long number may be
+  // an id, and "1.2.10" may be a version.
   const auto is_written_date = [](std::string_view cell) { return cell.size() >= 8 && !is_number(cell); };
   if (score < 0 || (score == 0 && !most_cells_match(table_, column, is_written_date)) || !holds_times(table_, column))
     return 0;
@@ -412,10 +420,10 @@ void ColumnChooser::choose_time_column() {
   const auto usable_score = [&](unsigned column) {
     const int score = time_score(column);
     if (score >= kKnownNameScore) return score;
-    if (score <= 1) return 0;  // A name such as "ship_date" refers to another event.
+    if (score <= 1) return 0;  // A name such as "ship_date" does not refer to the time of the interaction.
     const CellCounts counts = count_cells(table_, column);
     const bool is_filled = 10 * counts.filled >= 9 * table_.lines.size();
-    // A single date in all lines may be the export date.
+    // If all lines have the same date, it may be the date of the export, so require a name that clearly means a time.
     return is_filled && (counts.distinct > 1 || score >= kClearNameScore) ? score : 0;
   };
   if (places_.time == kNoColumn) places_.time = best_column(usable_score);
@@ -434,7 +442,8 @@ void ColumnChooser::choose_time_column() {
   if (chosen == kNoColumn) return warn_unused_column(best_column(may_hold_times), kRoles[3], "times");
   const unsigned rival = best_column([&](unsigned column) { return is_partition(column) ? 0 : usable_score(column); });
   if (rival == kNoColumn || time_score(rival) < std::min(kClearNameScore / 2, std::max(time_score(chosen), 1))) {
-    // A session also has only one date, so a date per user is doubted only if its name does not suggest a time.
+    // A date that is constant for each user may be a user attribute. However, the "users" may be sessions, which also
+    // have one date each. Reject such a column only if its name does not suggest a time.
     const int score = table_.names.empty() ? 0 : time_score(chosen);
     const bool is_of_users = score < kClearNameScore / 2 && is_attribute_of(chosen, places_.user);
     if (score > 1 && score < kClearNameScore && (is_of_users || is_attribute_of(chosen, places_.item))) {
@@ -450,7 +459,8 @@ void ColumnChooser::choose_time_column() {
   const bool stands_still = count_cells(table_, chosen).distinct == 1 && time_score(rival) >= kClearNameScore &&
                             count_cells(table_, rival).distinct >= kEnoughRepeats;
   const bool is_doubtful = stands_still || loses_for(places_.user) || loses_for(places_.item);
-  // A basket also has only one time, so a column with a clear name such as "timestamp" is kept.
+  // A time that is constant for each user can still be correct, because the "users" may be baskets. A column with a
+  // clear name such as "timestamp" is therefore kept.
   const bool has_weaker_name = time_score(chosen) < kClearNameScore ||
                                (has_word_of(name(chosen), "created") && time_score(rival) >= kClearNameScore);
   if (is_time_of_day || (is_doubtful && has_weaker_name)) {
@@ -461,7 +471,8 @@ void ColumnChooser::choose_time_column() {
   }
 }
 
-/// Chooses the value column. It changes the default objective, so it is not guessed if the ids have standard names.
+/// Chooses the value column. Having values changes the default training objective, so `may_guess` is false if the user
+/// and item columns were found from the settings or by standard names.
 void ColumnChooser::choose_value_column(bool may_guess) {
   if (settings_ == ColumnNames{} && is_third_column_feedback() && is_free(order_[2])) places_.value = order_[2];
   const unsigned best = best_column([&](unsigned column) {
@@ -469,7 +480,8 @@ void ColumnChooser::choose_value_column(bool may_guess) {
     return score > 0 && !is_partition(column) && most_cells_match(table_, column, is_number, false) ? score : 0;
   });
   if (places_.value != kNoColumn) return;
-  if (best == kNoColumn) {  // In an impression log, only the lines with a feedback flag are interactions.
+  // Warn about an unused flag such as "clicked". In a log of impressions, only the flagged lines are interactions.
+  if (best == kNoColumn) {
     const auto marks_some = [&](unsigned column) {
       const bool is_feedback = is_feedback_name(name(column)) && most_cells_match(table_, column, is_flag, false);
       return is_feedback && count_cells(table_, column).distinct > 1 ? 1 : 0;
@@ -566,7 +578,8 @@ bool contains_configured_names(const Fields& line, const ColumnNames& settings) 
     const std::string& wanted = settings.*role.setting;
     if (wanted.empty() || is_digits(wanted)) continue;
     if (role.role >= ColumnRole::kValue && wanted == kNoValueColumn) {
-      // In other lines, "none" is more likely a missing value than a name.
+      // A cell "none" is more likely a missing value than a column name, so check for the usual user and item names
+      // instead.
       has_name = has_name || has_user_and_item_names(line);
       continue;
     }

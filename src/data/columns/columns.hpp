@@ -23,7 +23,8 @@ struct ColumnAssignment {
   unsigned time = kNoColumn;
   bool is_by_position = false;  ///< Whether the user and item were chosen by position alone.
   bool has_events = false;      ///< Whether the column `value` holds event types.
-  /// Whether the contents of the columns overruled their names, or could do so in another file.
+  /// Whether the choice depended on the cells and not only on the names, so that another file with the same header
+  /// might get different columns.
   bool is_by_contents = false;
   std::vector<std::string> warnings{};  ///< Warnings about guesses, and about columns that are not used.
 
@@ -48,7 +49,9 @@ struct TableSample {
   std::span<const std::string> partitions{};
   /// The weights of event types. If there are any, a column of event types replaces the value column.
   EventWeights events{};
-  bool has_given_values = false;  ///< Whether the last column was passed separately, as the values or the event types.
+  /// Whether the caller passed the values or event types as a separate argument. They form the last column of the
+  /// sample.
+  bool has_given_values = false;
   std::vector<unsigned> strings{};  ///< The columns of a data frame whose type is text.
 };
 
@@ -59,11 +62,11 @@ struct TableSample {
 /// The setting that means "no column for this role", unless a column actually has this name.
 inline constexpr std::string_view kNoValueColumn = "none";
 
-/// True if `settings` choose any column. `kNoValueColumn` does not choose one.
+/// Returns whether `settings` select any column. A setting of "none" (`kNoValueColumn`) does not count.
 [[nodiscard]] bool selects_columns(const ColumnNames& settings);
 
-/// Returns whether `line` is the header according to `settings`. It must contain at least one configured column name,
-/// and all those of the user, item, value and time columns.
+/// Returns whether `line` is the header according to `settings`. The line must contain at least one column name from
+/// `settings`. It must also contain every name that `settings` gives for the user, item, value or time column.
 [[nodiscard]] bool contains_configured_names(const Fields& line, const ColumnNames& settings);
 
 /// Returns the name of a column, or its one-based number if it has no name.

@@ -1,4 +1,4 @@
-// Tests on the sampled lines of a table that reveal what a column contains.
+// Predicates that infer what a column contains from the sampled lines of a table.
 #pragma once
 
 #include <cstddef>
@@ -33,7 +33,8 @@ struct CellCounts {
 };
 [[nodiscard]] CellCounts count_cells(const TableSample& table, unsigned column);
 
-/// Returns whether lines with the same `key` also have the same `column`, as a customer determines a date of birth.
+/// Returns whether lines with the same value in the column `key` also have the same value in `column`. For example, the
+/// customer id determines the date of birth.
 [[nodiscard]] bool is_determined_by(const TableSample& table, unsigned column, unsigned key);
 /// Returns whether the column has more than two distinct values, and the lines of each value are consecutive.
 [[nodiscard]] bool is_grouped_by(const TableSample& table, unsigned column);

@@ -82,7 +82,8 @@ std::string event_hint(const TableSample& table, const ColumnNames& settings, co
     const bool has_codes_as_values = column == places.value && is_event_column_name(column_name(table.names, column));
     if ((places.has(column) && !has_codes_as_values) || event_evidence(table, column, {}) == 0) continue;
     const std::set<std::string_view> types = sampled_types(table, column);
-    // A log often begins with nothing but views. Any other single type suggests that the log was already filtered.
+    // Give no hint if the column has too many types or only one, which suggests that the log was already filtered.
+    // Views ("view" or "pv") are the exception, because a log often begins with nothing else.
     if (types.size() > kMostTypes || (types.size() < 2 && !types.contains("view") && !types.contains("pv"))) continue;
     std::vector<std::string> quoted;
     quoted.reserve(types.size());

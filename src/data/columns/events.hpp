@@ -14,7 +14,8 @@ namespace concerto::data {
 /// Returns the column that most likely holds the types that `events` lists, or kNoColumn.
 [[nodiscard]] unsigned detect_event_column(const TableSample& table, const EventWeights& events);
 
-/// Returns a hint if a column looks like event types but has no weights, and otherwise an empty string.
+/// Returns a hint for the user if a column seems to hold event types for which no weights are configured, and otherwise
+/// an empty string.
 [[nodiscard]] std::string event_hint(const TableSample& table, const ColumnNames& settings,
                                      const ColumnAssignment& places);
 

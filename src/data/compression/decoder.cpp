@@ -124,7 +124,8 @@ class XzDecoder final : public Decoder {
   ~XzDecoder() override { lzma_end(&stream_); }
 
   void begin_member() override {
-    constexpr std::uint64_t kMostMemory = std::uint64_t{1} << 28U;  // Files from xz -9 need a quarter of this.
+    // The decoder's memory limit. Files from xz -9 need a quarter of it.
+    constexpr std::uint64_t kMostMemory = std::uint64_t{1} << 28U;
     if (lzma_stream_decoder(&stream_, kMostMemory, 0) != LZMA_OK) throw std::bad_alloc();
   }
 

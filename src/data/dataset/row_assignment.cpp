@@ -31,7 +31,8 @@ void reject_implausible_row_count(std::uint64_t count, EntryIndex entries, const
   return {IdKind::kIndex, static_cast<RowIndex>(count)};
 }
 
-/// Whether the ids use enough of the numbers below `count`. A sample usually shows that they do.
+/// Returns whether the ids use enough of the numbers below `count` to be treated as indices. Checks a sample of the ids
+/// first, which is usually sufficient.
 [[nodiscard]] bool are_dense(const std::vector<std::uint32_t>& ids, std::uint64_t count, ThreadPool& pool) {
   if (!are_sparse_ids(count, 0)) return true;
   if (are_sparse_ids(count, ids.size())) return false;
@@ -74,7 +75,8 @@ void check_labels_allowed(const IdColumnSettings& role) {
   return result;
 }
 
-/// Converts `lookup` to a direct table for all ids up to `largest`, which saves a bit count for each interaction.
+/// Converts `lookup` to a table indexed directly by the ids up to `largest`. This saves a popcount for each
+/// interaction.
 [[nodiscard]] RowLookup to_direct_lookup(const RowLookup& lookup, std::uint32_t largest) {
   RowLookup table{IdRanks::all_below(largest + 1), std::vector<RowIndex>(std::size_t{largest} + 1)};
   for (std::uint32_t id = 0; id <= largest; ++id) table.rows[id] = lookup.row(id);

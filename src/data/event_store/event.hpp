@@ -17,10 +17,11 @@ namespace concerto {
 /// The position of an event or erasure in commit order. There may be gaps, and 0 precedes all positions.
 using EventPosition = std::uint64_t;
 
-/// How far a reader has read a store. If the database loses commits, it reuses their positions but never their stamps.
+/// How far a reader has read a store. A database that loses commits, as in a failover, reuses their positions but never
+/// their timestamps, so `stamp` reveals the loss.
 struct EventCursor {
   EventPosition position = 0;
-  /// The time of the last commit read, in microseconds since 1970. Models of version 0.4 lack it.
+  /// The time of the last commit that was read, in microseconds since 1970. Unset for models written by Concerto 0.4.
   std::optional<std::int64_t> stamp{};
 
   auto operator<=>(const EventCursor&) const = default;
@@ -34,7 +35,7 @@ using EventCursorsByStore = std::map<std::string, EventCursor>;
 [[nodiscard]] inline bool has_leading_zero(std::string_view id) noexcept {
   return id.size() > 1 && id[0] == '0' && id[1] >= '0' && id[1] <= '9' &&
          id.find_first_not_of("0123456789.eE+-") == std::string_view::npos &&
-         std::ranges::count(id, '-') < 2;  // A UUID may consist only of digits and hyphens.
+         std::ranges::count(id, '-') < 2;  // Exclude UUIDs, which can also consist only of digits and hyphens.
 }
 
 struct StoredEvent {
@@ -64,21 +65,22 @@ struct OlderEvents {
 /// The latest erasure of a user.
 struct Erasure {
   EventPosition position = 0;
-  /// If the user has had events since the erasure, the last position of the batch of events that contained the first of
-  /// them. Otherwise 0.
+  /// 0 if the user has had no events since the erasure. Otherwise, the position at which the user returned. This is the
+  /// end of the batch that contained the user's first new event.
   EventPosition returned = 0;
-  bool is_merge = false;  ///< Whether the id was only merged into another one, and was never erased on request.
+  /// Whether the id was erased only because it was merged into another user, and never by an erasure request.
+  bool is_merge = false;
 
   /// Returns whether a model trained up to the position `model` must ignore everything that it knows about the user.
   [[nodiscard]] bool hides_user_at(EventPosition model) const noexcept { return returned == 0 || model < returned; }
 };
 
-/// A request to erase a visitor and move the visitor's interactions to `user`.
+/// A request to erase the id of an anonymous visitor and move the visitor's interactions to `user`.
 struct Merge {
   std::string user;
   EventCursor model{};
-  /// Receives the visitor's stored events that `model` was trained on. Returns any other interactions that the model
-  /// has for the visitor.
+  /// A callback that returns the visitor's interactions that exist only in the model. Its argument is the visitor's
+  /// events in the store that `model` was trained on.
   std::function<std::vector<StoredEvent>(std::span<const StoredEvent>)> earlier{};
 };
 
@@ -87,8 +89,8 @@ struct EventWrite {
   std::vector<StoredEvent> events{};
   std::string erased_user{};
   std::optional<Merge> merge{};
-  /// Set if this write repeats an erasure that the database lost along with all commits after this position. The user's
-  /// events after this position are kept.
+  /// Set if this write repeats an erasure that the database lost. The database lost all commits after this position.
+  /// Events of the user that were stored after this position are kept.
   std::optional<EventPosition> lost_after{};
   std::uint64_t sequence = 0;  ///< Each writer numbers its writes in ascending order.
   double accepted = 0.0;       ///< When the writer accepted this write, in seconds on the writer's clock.
@@ -124,7 +126,8 @@ struct EventState {
 
 /// The changes that a server receives when it polls a store.
 struct StoreChanges {
-  /// After a loss of commits, this has all erasures and writers. It includes merges only if `events` is set.
+  /// The state of the store. If commits were lost, it lists all erasures and writers instead of only the changed ones.
+  /// The erasures include merged visitors only if `events` is set.
   EventState state;
   /// The new events. Unset if the reader is at position 0, if commits were lost, or if the events are too many or
   /// partly pruned.

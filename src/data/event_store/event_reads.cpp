@@ -112,8 +112,8 @@ EventState EventStore::read_users(std::span<const std::string> users, EventPosit
     values.push_back(cipher().keyed_hash(user));
     keys += fmt::format("{}${}", keys.empty() ? "" : ",", values.size());
   }
-  // A single statement sees one snapshot and needs one round trip. The unary plus signs make the database use the user
-  // index instead of the position index. With them, SQLite needs the casts.
+  // A single statement sees one snapshot and needs one round trip. The unary plus in `+position` makes the database use
+  // the user index instead of the position index. SQLite then needs the explicit casts.
   const std::string sql = fmt::format(
       "{0}user_key IN ({1}) AND +position <= CAST($2 AS BIGINT) "
       "AND (+position > CAST($1 AS BIGINT) OR received > $3) "
@@ -135,7 +135,8 @@ EventState EventStore::read_users(std::span<const std::string> users, EventPosit
         state.common = std::min<EventPosition>(last.position, std::stoull(row[6]));
       }
     });
-    // Throws an error which explains that the database now holds a different store.
+    // The query found no row for this store, or the store is empty. In the first case, `read_bounds` throws an error
+    // which explains that the database now holds a different store.
     if (state.head == 0) (void)read_bounds({});
   });
   return state;

@@ -131,7 +131,8 @@ EventState EventStore::read_bounds(const EventCursor& known) {
                 "the database has another event store now; restore the former one, or restart this process", address());
   const Database::Row& row = rows[0];
   EventState state{std::stoull(row[0]), std::stoull(row[1]), row[2].empty() ? 0 : std::stoll(row[2]), known.position};
-  // The first commit after the reader's stamp starts at the reader's position, unless commits were lost in between.
+  // Find where the reader's history diverges from the store. The first commit later than the reader's timestamp
+  // normally starts at the reader's position. If commits were lost, it starts below that position.
   if (known.stamp)
     state.common = std::min<EventPosition>(state.common, row[3].empty() ? state.head : std::stoull(row[3]));
   return state;

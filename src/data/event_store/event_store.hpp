@@ -24,8 +24,8 @@ namespace concerto {
 class EventStore {
  public:
   static constexpr EventPosition kEnd = std::numeric_limits<std::int64_t>::max();
-  /// The count that `append` returns for a merge that was skipped, because its model was not trained on all pruned
-  /// events.
+  /// The count that `append` returns for a skipped merge. A merge is skipped if events that its model was not trained
+  /// on have been pruned.
   static constexpr std::size_t kNotMerged = std::numeric_limits<std::size_t>::max();
   using Connect = std::function<std::unique_ptr<Database>()>;
   using Clock = std::function<double()>;
@@ -42,7 +42,8 @@ class EventStore {
   [[nodiscard]] const std::string& address() const noexcept { return info_.address; }
   [[nodiscard]] const std::string& name() const noexcept { return info_.name; }
   [[nodiscard]] const IdCipher& cipher() const noexcept { return info_.cipher; }
-  /// Returns how far the model with this `mark` was trained on this store, which is position 0 if it never was.
+  /// Returns how far a model was trained on this store, given the model's cursors `mark`. Returns position 0 if it was
+  /// never trained on this store.
   [[nodiscard]] EventCursor cursor_from(const EventCursorsByStore& mark) const {
     return mark.contains(name()) ? mark.at(name()) : EventCursor();
   }
@@ -51,17 +52,20 @@ class EventStore {
 
   // The following functions are defined in event_reads.cpp.
 
-  /// Returns the state of the store without erasures and writers. Its `common` position is relative to `known`.
+  /// Returns the state of the store, without erasures and writers. `EventState::common` is computed for a reader at the
+  /// cursor `known`.
   [[nodiscard]] EventState bounds(const EventCursor& known = {});
-  /// Visits, in order, the events after the common position with `known` (see `EventState::common`), up to `last`.
-  /// Returns the state with the erasures from the same snapshot. `Merges::kNew` omits the merges before the common
-  /// position, which are numerous and only matter for data files.
+  /// Visits, in order, the events that a reader at `known` has not seen (those after `EventState::common`), up to
+  /// `last`. Returns the state and the erasures from the same snapshot. `Merges::kNew` omits the merges that the reader
+  /// has already seen, which are numerous and matter only when data files are read.
   EventState read(const EventCursor& known, EventPosition last, const EventVisitor& visit,
                   Merges merges = Merges::kAll);
-  /// Returns the changes after `known` and the common positions of `models`, all from one snapshot.
+  /// Returns the changes after `known`. For each cursor in `models`, also returns how far it agrees with the store (see
+  /// `EventState::common`). Everything comes from one snapshot.
   [[nodiscard]] StoreChanges read_changes(const EventCursor& known, std::span<const EventCursor> models);
-  /// Visits, in any order, the events of `users` up to `last` that are after the position `after` or were received
-  /// after the time `since`. Returns the store's bounds and these users' erasures, from the same snapshot.
+  /// Visits the recent events of `users` up to the cursor `last`, in any order. An event is recent if its position is
+  /// above `after` or it was received after the time `since`. Returns the state of the store with these users'
+  /// erasures, from the same snapshot.
   EventState read_users(std::span<const std::string> users, EventPosition after, const EventCursor& last,
                         std::int64_t since, const EventVisitor& visit);
   /// Visits the events of `items` after the position `after`, and returns the erasures after it. This scans all events
@@ -76,16 +80,20 @@ class EventStore {
 
   // The following functions are defined in event_writes.cpp.
 
-  /// Commits `writes` in one transaction. Skips any that an earlier call committed despite reporting a failure. An
-  /// event that was accepted before its user was erased is dropped, or is redirected if the user was merged. Returns a
-  /// count for each write: the events dropped as duplicates of a key, deleted by an erasure, or moved by a merge.
+  /// Commits `writes` in one transaction. Skips writes that an earlier call committed despite reporting a failure.
+  ///
+  /// An event that was accepted before its user was erased is dropped. If the user was merged, the event goes to the
+  /// target of the merge instead.
+  ///
+  /// Returns one count for each write. It is the number of events dropped as duplicates, deleted by an erasure, or
+  /// moved by a merge, depending on the kind of write.
   std::vector<std::size_t> append(const std::string& writer, std::span<const std::shared_ptr<const EventWrite>> writes,
                                   const Clock& clock);
-  /// Makes all future events get positions above `position`. This is needed if a model without a stamp is ahead of a
-  /// store that was restored from a backup.
+  /// Makes all future events get positions above `position`. This is needed if the store was restored from a backup,
+  /// and a model whose cursor has no timestamp was trained beyond the store's last position.
   void skip_to(EventPosition position);
-  /// Deletes the events up to `last` in short transactions. Events of previously erased users are kept, because
-  /// training ignores these users in data files and archives.
+  /// Deletes the events up to `last` in short transactions. Keeps the events of users who returned after an erasure,
+  /// because training ignores such users in data files and archives.
   void prune(EventPosition last);
   void change_key(const AtRestKey& key);
 
@@ -117,7 +125,8 @@ class EventStore {
 
   StoreInfo info_;
   std::unique_ptr<Database> database_;
-  bool is_upgraded_ = false;  // False for a store of version 0.4, which can be read and pruned without an upgrade.
+  // Whether the store has the tables added after Concerto 0.4. An older store can be read and pruned without them.
+  bool is_upgraded_ = false;
   std::uint64_t acknowledged_ = 0;  // The last sequence number that `append` has committed.
 };
 

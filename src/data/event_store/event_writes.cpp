@@ -1,4 +1,4 @@
-// The functions of EventStore that change it.
+// The member functions of `EventStore` that modify the store.
 #include <algorithm>
 #include <cmath>
 #include <ctime>
@@ -26,7 +26,7 @@ std::string merged_key(const std::string& visitor, const std::string& key) {
 
 }  // namespace
 
-/// The work of one call of `append`, within its transaction.
+/// Performs the writes of one `EventStore::append` call inside that call's transaction.
 class EventStore::Commit {
  public:
   Commit(EventStore& store, EventState& state, const Clock& clock, bool has_recent_erasures)
@@ -71,8 +71,8 @@ class EventStore::Commit {
         "SELECT e.user_id, time, m.user_id FROM concerto_erasures e JOIN concerto_erasure_times USING (position) LEFT "
         "JOIN concerto_merges m USING (position) WHERE position > $1",
         {std::to_string(state_.common)});
-    // Estimate the clock offset. The writer's clock is read first, so a delay can only make an erasure seem earlier,
-    // and a write made after the erasure is never dropped.
+    // Estimate the offset between the writer's clock and the database's clock. The writer's clock is read first, so a
+    // delay can only make an erasure seem earlier. A write made after the erasure is therefore never dropped.
     for (int sample = 0; sample < 2; ++sample) {
       const double own_time = clock();
       offset = std::max(offset, own_time - database_.now());
@@ -86,12 +86,15 @@ class EventStore::Commit {
   void add_event(const EventWrite& write, StoredEvent event, std::size_t& dropped) {
     event.key = cipher_.keyed_hash(event.key);
     event.received = now_;
-    // Follow the chain of merges. Each is later than the previous one, so the loop terminates.
+    // If the user was merged into another, follow the chain of merges to the final user. Each merge is later than the
+    // previous one, so the loop terminates.
     for (std::int64_t seen = write.known.stamp.value_or(0) + 1; erasures_.contains(event.user);) {
       const RecentErasure& erasure = erasures_.at(event.user);
       if (erasure.stamp < seen || erasure.time <= write.accepted) break;
       if (erasure.merged_into.empty()) {
-        ++state_.head;  // Advance the head anyway, because followers check write tokens only when it moves.
+        // The event is dropped, but the head position must still advance. Servers that poll the store check for
+        // committed writes (see `WriteToken`) only when the head moves.
+        ++state_.head;
         return;
       }
       event.key = merged_key(cipher_.keyed_hash(event.user), event.key);
@@ -139,8 +142,8 @@ class EventStore::Commit {
     database_.run(sql + ") ON CONFLICT (user_key, key) DO NOTHING", values);
   }
 
-  /// Records that erased users in `rows` have returned. An erased user has no stored events, so the user's first row
-  /// cannot have been dropped as a duplicate.
+  /// Marks each erased user who has a new event in `rows` as having returned at `position`. At least one such event was
+  /// really inserted, because an erased user has no stored events that it could duplicate.
   void mark_returned_users(std::span<const Database::Row> rows, const std::string& position) {
     // The unary plus stops the database from scanning all erased users through the index on `returned`.
     std::string sql = "UPDATE concerto_erasures SET returned = $1 WHERE +returned = 0 AND user_key IN ";
@@ -261,7 +264,8 @@ class EventStore::Commit {
   // The erasures that the writer had not seen when it accepted the first write.
   std::map<std::string, RecentErasure> erasures_;
   std::vector<Database::Row> rows_;  // The rows that are waiting to be inserted.
-  // The drop counter of each waiting row that has a key. Such a row counts as dropped until it is found in the table.
+  // For each pending row with an idempotency key, by position, the counter of dropped duplicates of its write. The row
+  // is counted as dropped until `flush` finds that it was inserted.
   std::map<EventPosition, std::size_t*> drop_counters_;
 };
 

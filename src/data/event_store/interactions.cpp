@@ -87,7 +87,8 @@ std::optional<std::uint32_t> value_in_column(const IdColumn& column, const std::
 }
 
 RowIndex match_id_representation(const IdColumn& known, RowIndex shape, IdColumn& added) {
-  if (known.is_label) {  // Use the data's spelling of each id, because the server stores the model's spelling.
+  // Respell each added id as in `known`. Servers store ids as the model spells them, which may differ from the data.
+  if (known.is_label) {
     std::vector<std::string> names = added.labels;
     for (std::string& id : names) {
       if (const auto value = value_in_column(known, id)) id = known.labels[*value];

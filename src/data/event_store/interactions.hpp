@@ -51,8 +51,8 @@ struct StoredInteractions {
   EventState state;            ///< The state of the store, including its erasures.
   std::uint64_t events = 0;    ///< The number of events read, including those that gave no interaction.
   std::uint64_t unusable = 0;  ///< The number of events read that the model cannot use.
-  /// An optional callback that caps the values of the events. It also receives the value range of the data that they
-  /// are added to.
+  /// An optional callback that limits the magnitude of the event values in place. `lowest` and `highest` are the value
+  /// range of the data that the events are added to.
   std::function<void(std::span<float>, float lowest, float highest)> cap{};
 };
 
@@ -76,7 +76,8 @@ void add_interactions(RawRatings& data, StoredInteractions stored);
 /// Returns the value that encodes `id` in `column`, or nothing if the column cannot represent this id.
 [[nodiscard]] std::optional<std::uint32_t> value_in_column(const IdColumn& column, const std::string& id);
 /// Converts the ids in `added` to the representation of `known`, so that integer ids stay integers if all new ids are
-/// integers. Returns `shape` if it still covers all ids, and otherwise 0.
+/// integers. `shape` is the number of ids that the data file declares. Returns `shape` if it still covers all ids, and
+/// otherwise 0.
 [[nodiscard]] RowIndex match_id_representation(const IdColumn& known, RowIndex shape, IdColumn& added);
 using TimeConversion = std::function<void(std::span<std::int64_t>)>;
 /// Converts the event times in `microseconds` to the unit of a file's `times`. Returns a function that converts the

@@ -47,7 +47,7 @@ class Postgres final : public Database {
  public:
   explicit Postgres(std::string url) : name_(public_address(url)), schema_(take_schema(url)) {
     require_valid(url);
-    // The URL overrides the settings before it.
+    // The URL is passed as "dbname". Its parameters override the settings that precede it in this list.
     const std::array<const char*, 5> keys{"connect_timeout", "application_name", "dbname", "client_encoding"};
     const std::array<const char*, 5> values{"3", "concerto", url.c_str(), "UTF8"};
     connection_.reset(library_.PQconnectdbParams(keys.data(), values.data(), 1));

@@ -86,7 +86,7 @@ class Sqlite final : public Database {
     if (!may_create && !std::filesystem::exists(path))
       throw Error(ErrorCode::kBadInput, "no such event store; `concerto serve --event-store` creates one", path);
     sqlite3* opened = nullptr;
-    // An absolute path cannot have a special meaning, as :memory: does.
+    // Use an absolute path, so that SQLite gives no special meaning to a name such as ":memory:".
     const int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX | (may_create ? SQLITE_OPEN_CREATE : 0);
     const int status = library_.sqlite3_open_v2(std::filesystem::absolute(path).c_str(), &opened, flags, nullptr);
     connection_.reset(opened);
@@ -103,7 +103,8 @@ class Sqlite final : public Database {
   }
 
   void for_each(const std::string& sql, const Row& parameters, const RowVisitor& visit) override {
-    // After its first statement, the connection keeps SQLite from deleting the log, so any change is external.
+    // Once this connection has run a statement, SQLite will not delete the write-ahead log. A changed file must
+    // therefore have been replaced or removed from outside.
     if (!statements_.empty() && library_.sqlite3_get_autocommit(connection_.get()) != 0 &&
         !files_->are_files_unchanged())
       throw Error(ErrorCode::kIo, "the file was replaced or removed", path_);
@@ -147,7 +148,8 @@ class Sqlite final : public Database {
     if (kept) return kept.get();
     std::string numbered = sql;
     std::ranges::replace(numbered, '$', '?');
-    // Only an INTEGER PRIMARY KEY needs no separate index, which would cost every commit another page.
+    // SQLite needs a separate index for a primary key unless its type is spelled INTEGER. That index would make every
+    // commit write another page.
     if (const std::size_t key = numbered.find("BIGINT PRIMARY KEY"); key != std::string::npos)
       numbered.replace(key, std::size("BIGINT") - 1, "INTEGER");
     sqlite3_stmt* statement = nullptr;

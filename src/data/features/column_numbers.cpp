@@ -117,7 +117,8 @@ std::string normalize_unit(std::string_view text) {
 }
 
 bool is_currency(std::string_view unit) {
-  // The last two signs are UTF-8 prefixes, of the currency symbols from U+20A0 on and of the full-width symbols.
+  // The last two entries are incomplete UTF-8 sequences. They match the currency symbols from U+20A0 on and the
+  // full-width symbols.
   constexpr auto kSigns = std::to_array<std::string_view>({"$", "\u00a3", "\u00a5", "\u0e3f", "\xe2\x82", "\xef\xbf"});
   return std::ranges::any_of(kSigns,
                              [unit](std::string_view sign) { return unit.find(sign) != std::string_view::npos; }) ||

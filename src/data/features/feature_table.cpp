@@ -69,8 +69,9 @@ class FeatureTextReader {
     return split_fields(line, delimiter_, fields);
   }
 
-  /// Sets up JSON input for a version 1 encoding. Such models were trained on the tab-separated table that the
-  /// interaction reader produces from JSON.
+  /// Sets up JSON input for a model with the first version of the feature encoding (see
+  /// `FeatureEncoding::is_first_version`). Such models were trained on the tab-separated table that the interaction
+  /// reader produces from JSON.
   void detect_json_layout(const TextSample& sample) {
     const std::vector<JsonField> fields = json_fields(sample.text);
     if (fields.empty()) throw_bad_input("the file has no JSON object with fields; write one object per line");

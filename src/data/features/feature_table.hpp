@@ -32,11 +32,11 @@ struct FeatureColumn {
   bool is_typed = false;  ///< Whether the file stores the cells as numbers, so that a point is always a decimal mark.
   /// The numeric value of each element of `texts`. Empty until the column has been parsed as numbers.
   std::vector<std::optional<double>> numbers{};
-  /// The numbers of a typed table, which are kept without converting them to text. If this is not empty, `cells`
-  /// indexes it instead of `texts`.
+  /// The numbers of a Parquet or data frame column, kept without converting them to text. If this is not empty, the
+  /// elements of `cells` are indices into `raw_numbers` instead of `texts`.
   std::vector<double> raw_numbers{};
   bool has_floats = false;  ///< Whether the file stored `raw_numbers` as 32-bit floats.
-  /// The original numbers of the first elements of `texts`, which `convert_to_text` created.
+  /// The numbers that `convert_to_text` turned into text. Element k is the original value of `texts[k]`.
   std::vector<double> converted_numbers{};
 
   /// Converts `raw_numbers` to texts and makes `cells` index `texts`. Call this before using the column as anything
@@ -70,7 +70,8 @@ struct FeatureTable {
   std::uint64_t lines_without_id = 0;
   Side side = Side::kItems;
   std::vector<std::string> warnings{};  ///< The warnings for `log_warnings` to log.
-  /// By row, the original spelling of each id in a data frame that differs from its normalized form.
+  /// The original spellings of a data frame's ids, keyed by row. Contains only those that differ from the normalized
+  /// id.
   std::map<RowIndex, std::string> spellings{};
 
   [[nodiscard]] std::string_view spelled_id(RowIndex row) const {
@@ -88,8 +89,9 @@ struct FeatureFileOptions {
   /// Whether the feature file that the model was trained with had a header. If this is set, `id_names[0]` is the name
   /// of that file's id column.
   std::optional<bool> had_header{};
-  bool is_first_version = false;  ///< See `FeatureEncoding::is_first_version`.
-  bool takes_roles = true;        ///< Whether the user can set `roles`, so that a warning may suggest doing so.
+  /// Whether the model uses the first version of the feature encoding (see `FeatureEncoding::is_first_version`).
+  bool is_first_version = false;
+  bool takes_roles = true;  ///< Whether the user can set `roles`, so that a warning may suggest doing so.
   /// A callback that throws if the given number of additional bytes does not fit in memory. It is called before and
   /// while the file is read.
   std::function<void(std::uint64_t)> require_memory = [](std::uint64_t) {};

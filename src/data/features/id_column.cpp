@@ -16,7 +16,9 @@ struct IdCandidate {
   const FeatureColumn* column;
   std::size_t name_priority;
   bool is_unique;
-  double prior_weight = 1.0;  // The weight of `matches`, based on the column's name and position.
+  // The factor by which `matches`, the number of known ids in the column, is multiplied. It depends on the column's
+  // name and position.
+  double prior_weight = 1.0;
   double matches = 0.0;
 
   [[nodiscard]] bool is_named() const { return name_priority != std::string::npos; }
@@ -34,8 +36,10 @@ constexpr double kIdLikeNameWeight = 1.45;
 double id_prior_weight(const IdCandidate& one, bool is_first, const FeatureFileOptions& options) {
   if (one.is_index()) return 0.9;
   if (one.name_priority < options.id_names.size()) return 10.0;
-  if (data::name_key(one.column->name) == "id") return 1.5;  // It may hold just row numbers.
-  if (one.is_named()) return one.is_unique ? 3.0 : 1.6;      // A table of tracks may have an "artist" column.
+  // A column named just "id" gets a low weight, because it may hold only row numbers.
+  if (data::name_key(one.column->name) == "id") return 1.5;
+  // Repeated values lower the weight. For example, the "artist" column of a table of tracks is not its id column.
+  if (one.is_named()) return one.is_unique ? 3.0 : 1.6;
   if (one.is_unique && data::name_score(one.column->name, role_of_ids(options)) >= data::kClearNameScore)
     return kIdLikeNameWeight;
   return is_first && one.is_unique ? 1.4 : 1.0;
@@ -68,8 +72,8 @@ std::vector<IdCandidate> id_candidates(const FeatureTable& table, const FeatureF
     one.matches = count_known_ids(column.texts, *options.known);
     all.push_back(one);
   }
-  // A frame index, which may be just row numbers, must not beat a real id column whose ids are new or are spelled
-  // differently.
+  // The index of a data frame may hold only row numbers. It must not be preferred to a real id column whose ids match
+  // poorly because they are new or spelled differently.
   const bool was_column =
       options.had_header && options.id_names.front() != kFrameIndex && options.id_names.front() != "id";
   const auto outranks_index = [&](const IdCandidate& one) {

@@ -22,8 +22,9 @@
 namespace concerto {
 namespace {
 
-/// Adds each line that has a cell in `references` to `variants[parent]`. The parent is the first line whose cell in
-/// `keys` equals the reference without `prefix`.
+/// Links each product variant to its parent line, by adding the variant's line number to `variants[parent]`. A variant
+/// is a line with a cell in `references`. Its parent is the first line whose cell in `keys` equals that cell without
+/// `prefix`.
 void link_variants(const FeatureColumn& references, const FeatureColumn& keys, std::string_view prefix,
                    std::vector<std::vector<RowIndex>>& variants) {
   std::vector<RowIndex> first(keys.texts.size(), kNoRow);
@@ -174,7 +175,8 @@ void FeatureTableBuilder::add_rows(const data::Table& table) {
     std::vector<bool> are_vectors(places.size());
     for (const std::size_t k : others) are_vectors[k] = holds_vectors(batch.columns[k], batch.rows);
     for (std::size_t row = 0; row < batch.rows; ++row) {
-      begin_line(table_.lines_without_id);  // No ids are assigned yet, so this field counts all lines so far.
+      // No ids are assigned yet, so `lines_without_id` is the number of all lines so far.
+      begin_line(table_.lines_without_id);
       if (range) add_cell(range_column, std::to_string(range->start + steps++ * range->step));
       for (const std::size_t k : others) {
         const data::Cells& cells = batch.columns[k];

@@ -33,7 +33,7 @@ class FeatureTableBuilder {
   /// is a whole line. Returns false if `text` is malformed.
   [[nodiscard]] bool add_nested(const std::string& name, std::string_view text);
 
-  /// Adds the rows of a typed table as the next lines.
+  /// Adds the rows of a table with typed columns, such as a Parquet file or a data frame, as the next lines.
   void add_rows(const data::Table& table);
 
   /// Finds the id column, assigns the cells to ids and returns the table. `place_of` formats the location of a line for

@@ -141,7 +141,8 @@ class JsonFieldFinder {
 
  private:
   void add(const std::string& path, std::size_t element) {
-    // Objects that map ids to values can have any number of keys. Fields beyond a table's column limit are useless.
+    // Limit the number of fields, because an object that maps ids to values can have any number of keys. Fields beyond
+    // a table's column limit could not be used anyway.
     constexpr std::size_t kMostFields = 10'001;
     constexpr std::size_t kMostWithLists = 1000;
     const bool is_list = element != kNoElement;
@@ -362,7 +363,9 @@ bool JsonLinesSource::fill() {
 
 void JsonLinesSource::convert(std::string& text) {
   if (!fill()) return;
-  input_[filled_] = '\n';  // If brackets are unbalanced, simdjson takes the byte after a line for the next token.
+  // End the buffer with a newline. If a line has unbalanced brackets, simdjson reads the byte after it as the next
+  // token.
+  input_[filled_] = '\n';
   std::size_t used = 0;
   while (used < filled_) {
     const std::string_view rest(input_.data() + used, filled_ - used);

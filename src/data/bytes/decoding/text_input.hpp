@@ -98,9 +98,9 @@ class TextInput {
   std::vector<PartFile> parts_;
   Share share_;
   std::vector<std::filesystem::path> own_files_;
-  // The byte ranges of files that are only partly in the share.
+  // The byte ranges to read from files that are only partly in this worker's share of the text (see `set_share`).
   std::map<std::filesystem::path, ByteRange> own_ranges_;
-  std::uint64_t first_byte_ = 0;  // The offset at which the share starts in its first file.
+  std::uint64_t first_byte_ = 0;  // The offset in the first file at which this worker's share of the text starts.
   std::map<std::filesystem::path, std::vector<Partition>> partitions_;
   ReadOptions options_;
   std::optional<PartStyle> style_;

@@ -17,7 +17,8 @@ struct ByteRange {
   [[nodiscard]] bool empty() const noexcept { return begin >= end; }
 };
 
-/// Treats the files as one concatenated byte sequence, and returns the range of each file that belongs to `share`.
+/// Treats the files as one concatenated byte sequence that is divided among the workers. Returns the range of each file
+/// that belongs to one worker's `share`.
 [[nodiscard]] std::vector<ByteRange> bytes_of_share(std::span<const PartFile> files, Share share);
 
 /// Returns the offset just after the first newline at or after `offset`, or the file size if there is none.

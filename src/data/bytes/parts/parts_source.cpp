@@ -11,7 +11,8 @@ namespace concerto::data {
 namespace {
 
 std::uint64_t count_newline_bytes(std::string_view text) {
-  constexpr std::size_t kBlock = 240;  // With 8-bit counters, the loop needs an eighth of the vector instructions.
+  // A block is short enough for an 8-bit counter, which needs an eighth of the vector instructions of a 64-bit one.
+  constexpr std::size_t kBlock = 240;
   std::uint64_t lines = 0;
   for (std::size_t first = 0; first < text.size(); first += kBlock) {
     std::uint8_t count = 0;

@@ -24,13 +24,13 @@ inline constexpr std::uint32_t kMagic = 0x4d444943;  // "CIDM"
 inline constexpr std::uint32_t kPlainVersion = 1;
 inline constexpr std::uint32_t kVersion = 2;
 
-/// The bytes before and after the arrays of an image.
+/// The header and the trailer that surround the arrays of a serialized `IdMap`.
 struct Frame {
   std::vector<std::byte> head;
   std::vector<std::byte> tail;
 };
 
-/// Returns the header and trailer of an image. `unused` has a bit for each row, or is empty.
+/// Returns the header and trailer of a serialized `IdMap`. `unused` has a bit for each row, or is empty.
 [[nodiscard]] inline Frame frame(IdKind kind, RowIndex rows, std::uint32_t base,
                                  const std::vector<std::uint64_t>& unused = {}) {
   const bool is_plain = base == 0 && unused.empty();

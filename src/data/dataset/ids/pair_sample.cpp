@@ -55,7 +55,7 @@ PairSample sample_pairs(const CompressedRows& by_user, const LocalRows& numbers,
                         ThreadPool& pool) {
   const std::uint64_t limit = estimate_hash_threshold(by_user.entries());
   PairSample sample{hashes_up_to(limit, by_user, numbers, users, items, pool)};
-  // This happens if most interactions are duplicates.
+  // If most interactions are duplicates, too few hashes are below the estimated limit, so repeat without a limit.
   if (sample.lowest.size() < PairSample::kMost && limit != kNoLimit) {
     sample.lowest = hashes_up_to(kNoLimit, by_user, numbers, users, items, pool);
   }
