@@ -48,9 +48,10 @@ IdType id_type_of(const Recommender& model, bool of_users) {
 }
 
 /// Returns the rows that the Python model exposes in its learned attributes (ids, factors and biases), in the order of
-/// those attributes. An empty result means all rows in their stored order. A model that was trained on a sparse matrix
-/// keeps the order of that matrix. String ids that consist of digits are trained as numbers, and the rows of the unused
-/// numbers between them are omitted.
+/// those attributes. An empty result means all rows in their stored order.
+///
+/// For a model that was trained on a sparse matrix, the rows follow the order of that matrix. If the ids are strings of
+/// digits, training treats them as numbers and also creates rows for unused numbers, which are omitted here.
 std::vector<RowIndex> exposed_rows(const IdMap& ids, IdType type) {
   if (type != IdType::kPosition)
     return type == IdType::kString && ids.used() < ids.size() ? ids.used_rows() : std::vector<RowIndex>();
@@ -107,7 +108,8 @@ Recommender open_recommender(const std::string& path, const concerto::Settings& 
     const SharedKey key = AtRestKey::held_or_read(config.security.at_rest_key);
     Model model = open_model(path, "Recommender::open", 2, SeenPart::kPairsAndValues);
     if (trained_on) {
-      if (model.given_keys) std::erase(*model.given_keys, "output.keep_seen");  // The package set it, not the user.
+      // The Python package set this key, not the user.
+      if (model.given_keys) std::erase(*model.given_keys, "output.keep_seen");
       restore_ids(model, **trained_on);
     }
     return Recommender::from_model(std::move(model), config.compute);

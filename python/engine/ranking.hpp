@@ -15,9 +15,11 @@ struct TopKArrays {
 };
 
 /// Returns, for each row of `queries`, the `k` rows of `candidates` with the highest dot product, or cosine similarity
-/// if `cosine` is set. Ties are won by the lower rows. With `reverses_ties`, tied rows are listed in descending order,
-/// as in the `implicit` library. `exclude` has one row of excluded candidates for each query. `is_listed` is 0 for the
-/// candidates that are excluded for all queries.
+/// if `cosine` is set. Among tied candidates, those with lower row numbers are selected. With `reverses_ties`, tied
+/// rows are listed in descending order, as in the `implicit` library.
+///
+/// `exclude` has one row of excluded candidates for each query. `is_listed` is 0 for the candidates that are excluded
+/// for all queries.
 [[nodiscard]] TopKArrays rank(const FactorArray& queries, const FactorArray& candidates, std::uint32_t k,
                               const std::optional<SparseRows>& exclude,
                               const std::optional<Input<std::uint8_t, 1>>& is_listed, bool cosine, bool reverses_ties,

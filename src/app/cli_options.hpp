@@ -43,8 +43,8 @@ void add_catalog(CLI::App& command, CatalogArguments& catalog);
 /// Adds the options for all of `ListOptions` except --overlap, which does not apply to similar items.
 void add_list_options(CLI::App& command, ListOptions& options);
 void add_overlap(CLI::App& command, double& overlap);
-/// Rewrites --events to --event-store if its value looks like an event store. --events accepts either that or event
-/// weights.
+/// Rewrites --events to --event-store if its value looks like the address of an event store. Other values of --events
+/// are event weights.
 [[nodiscard]] std::vector<std::string> rewrite_events_option(std::vector<std::string> words);
 void add_strict(CLI::App& command, bool& is_strict);
 

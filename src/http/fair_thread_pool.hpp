@@ -16,8 +16,9 @@
 
 namespace concerto::serve {
 
-/// Runs each client's jobs in FIFO order. When jobs start to be dropped as late, the oldest ones would all be answered
-/// too late, so the order switches to newest first for a while. Thread-safe. The destructor finishes the queued jobs.
+/// Runs each client's jobs in FIFO order, except under overload. After a job is dropped as late, the newest jobs run
+/// first for one second, because the oldest ones would finish too late as well. Thread-safe. The destructor finishes
+/// the queued jobs.
 template <class Job>
 class FairThreadPool {
  public:

@@ -163,7 +163,7 @@ HttpParser::Step HttpParser::next() {
     }
     auto& parser = *state.parser;
     const bool had_header = parser.is_header_done();
-    // At least the last chunk is still to come, and Beast 1.74 fails an assertion if it gets only a part of it.
+    // Wait for more input if this may be an incomplete final chunk, on which Beast 1.74 fails an assertion.
     if (had_header && parser.chunked() && state.unread.starts_with('0') && state.unread.size() < kLastChunk.size())
       break;
     boost::beast::error_code error;

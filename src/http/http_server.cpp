@@ -99,8 +99,8 @@ class Session : public std::enable_shared_from_this<Session> {
  private:
   void move_to(Sessions& list) { list.splice(list.end(), *std::exchange(list_, &list), place_); }
 
-  /// Sets the deadline to `time` from now. Setting the timer takes a system call, so it is not reset if the deadline
-  /// only moves later.
+  /// Sets the deadline to `time` from now. Changing the timer takes a system call, so a pending timer is left alone if
+  /// the deadline only moves later.
   void set_deadline(std::chrono::milliseconds time) {
     const auto now = std::chrono::steady_clock::now();
     deadline_ = now + time;
@@ -249,7 +249,8 @@ class Session : public std::enable_shared_from_this<Session> {
   std::optional<asio::ssl::stream<tcp::socket&>> tls_;
   asio::steady_timer timer_;
   std::optional<std::chrono::steady_clock::time_point> deadline_;  ///< Unset while a request is being handled.
-  /// Counts timer settings to recognize stale ones, because an expired timer cannot be cancelled.
+  /// Incremented whenever the timer is set. This lets an outdated handler recognize itself, because the handler of an
+  /// expired timer cannot be cancelled.
   std::uint64_t timer_generation_ = 0;
   HttpParser parser_;
   std::string client_;
@@ -418,7 +419,8 @@ class HttpServer::Impl {
   bool free_connection_slot() {
     if (shared_.new_sessions.size() + shared_.waiting.size() + shared_.busy.size() < shared_.options.max_connections)
       return true;
-    // Spare such clients if there are only a few, because their first request may be in transit.
+    // Spare the connections that have not sent a request yet if there are only a few, because their first request may
+    // be in transit.
     const bool has_strangers =
         shared_.new_sessions.size() > shared_.options.max_connections / 8 || shared_.waiting.empty();
     const Sessions& list = has_strangers ? shared_.new_sessions : shared_.waiting;

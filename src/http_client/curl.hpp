@@ -77,7 +77,7 @@ class CurlHandle {
     for (const std::string& line : headers) {
       curl_slist* const list = curl_->curl_slist_append(headers_.get(), line.c_str());
       if (list == nullptr) throw std::bad_alloc();
-      if (!headers_) headers_.reset(list);  // Later lines leave the head of the list unchanged.
+      if (!headers_) headers_.reset(list);  // Appending further header lines does not change the head of the list.
     }
     set(CURLOPT_URL, url.c_str());
     set(CURLOPT_HTTPHEADER, headers_.get());
@@ -91,8 +91,8 @@ class CurlHandle {
     headers_.reset();
     error_.front() = '\0';
   }
-  /// Sets an option. Ignores failures, which mean a lack of memory or of a feature. The request itself then reports an
-  /// error.
+  /// Sets an option. Ignores a failure, which means that memory ran out or libcurl lacks a feature. The request itself
+  /// then reports an error.
   void set(CURLoption option, auto value) { (void)curl_->curl_easy_setopt(easy_.get(), option, value); }
   template <class Value = long>
   [[nodiscard]] Value info(CURLINFO what) const {
@@ -134,7 +134,7 @@ class CurlHandle {
   std::vector<char> error_ = std::vector<char>(CURL_ERROR_SIZE);
   std::unique_ptr<curl_slist, void (*)(curl_slist*)> headers_{nullptr, curl_->curl_slist_free_all};
   std::unique_ptr<CURLM, CURLMcode (*)(CURLM*)> multi_{nullptr, curl_->curl_multi_cleanup};
-  /// It comes last, because it points to the members above and must be destroyed first.
+  /// Declared last and so destroyed first, because this handle points to the members above.
   std::unique_ptr<CURL, void (*)(CURL*)> easy_{curl_->curl_easy_init(), curl_->curl_easy_cleanup};
 };
 

@@ -116,7 +116,7 @@ void JobHistory::record_run(RunProgress run, double time) {
 
 void JobHistory::record_sketch(const WorkerIncarnation& life, const ReplicaSketch& sketch) {
   if (!roster_) return;
-  // Sample numbers restart after a rollback, so drop this worker's samples with higher numbers.
+  // The numbers of the consistency samples restart after a rollback, so drop this worker's samples with higher numbers.
   std::erase_if(sketches_, [&](const auto& one) { return one.first > sketch.sample && one.second.contains(life); });
   std::map<WorkerIncarnation, ReplicaSketch>& of_sample = sketches_[sketch.sample];
   of_sample[life] = sketch;

@@ -17,8 +17,9 @@
 namespace concerto::monitor {
 
 struct WorkerState {
-  WorkerProgress progress;         ///< The latest report, without `run` and `sketch`.
-  std::optional<double> slowdown;  ///< The worker's pace divided by the median pace of the other workers.
+  WorkerProgress progress;  ///< The latest report, without `run` and `sketch`.
+  /// The worker's compute time per unit of work, divided by the median of the other workers.
+  std::optional<double> slowdown;
   std::uint32_t restarts = 0;
 };
 
@@ -91,7 +92,7 @@ class JobHistory {
   std::map<Rank, std::pair<std::uint32_t, bool>> restarts_;
   std::map<RosterChange, std::uint32_t> changes_;
   std::optional<RunProgress> run_;
-  /// The sketches of the last few samples, by sample number.
+  /// The workers' sketches for estimating replica consistency, by sample number. Only the last few samples are kept.
   std::map<std::uint64_t, std::map<WorkerIncarnation, ReplicaSketch>> sketches_;
   std::optional<double> consistency_;
   std::map<std::uint32_t, EpochPoint> curve_;

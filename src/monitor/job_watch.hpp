@@ -27,8 +27,8 @@ class JobWatch {
   /// Starts two threads that watch `store` for membership views and progress reports. `store` must outlive this object.
   /// Call it only once.
   void follow(Store& store);
-  /// Reads the current views and reports directly, in case the watches lag behind. Gives up if the store does not
-  /// respond.
+  /// Reads the current membership views and progress reports directly from `store`, in case the threads that watch it
+  /// lag behind. Gives up if the store does not respond.
   void catch_up(Store& store);
 
  private:

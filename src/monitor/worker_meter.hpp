@@ -34,8 +34,9 @@ class WorkerMeter {
   /// Returns the current report, in which `run` is always set. Each evaluated epoch appears in at most one report,
   /// except that the latest one is repeated.
   [[nodiscard]] WorkerProgress take_report();
-  /// Until `stop` is requested, calls `report` after each pass, epoch or sample, and otherwise every few seconds. The
-  /// calls are at least `shortest_pause` apart. That minimum grows with the age of the run, up to two seconds.
+  /// Until `stop` is requested, calls `report` after each recorded pass, epoch or sketch, and otherwise every few
+  /// seconds. The calls are at least `shortest_pause` apart. That minimum grows with the age of the run, up to two
+  /// seconds.
   void report_until(const std::stop_token& stop, std::chrono::milliseconds shortest_pause,
                     const std::function<void()>& report);
 

@@ -56,7 +56,7 @@ namespace {
 }
 
 /// Returns whether the query satisfies `is_simple_query` and is for a trained user of an in-memory model. Such a list
-/// needs no I/O, fold-in or preparation, so the durations of recent ones predict its duration.
+/// needs no I/O, fold-in or preparation, so its computation time can be predicted from recent lists of this kind.
 [[nodiscard]] inline bool is_fast_list(const Query& query, const Reading& reading) {
   if (!is_simple_query(query)) return false;
   const Subquery& ask = query.subqueries.front();
@@ -374,7 +374,7 @@ class Service final : public HttpHandler {
       options_.audit({"read", call->audited_as,
                       fmt::format("{} from {}: {}", call->route->path, call->request.client, describe_query(query))});
     if (std::optional<Reading> reading = source_.try_read(query)) return add_events(call, *std::move(reading));
-    // Separate queues keep a consistency level that is blocked from delaying the others.
+    // The consistency levels use separate queues, so that requests blocked at one level do not delay those at another.
     const ReadLevel::Kind kind = query.level.kind;
     (kind == ReadLevel::Kind::kEventual ? fetching_
      : kind == ReadLevel::Kind::kAt     ? loading_

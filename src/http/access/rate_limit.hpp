@@ -32,7 +32,7 @@ class RateLimit {
   static constexpr std::chrono::seconds kBurst{1};
   Time::duration interval_;
   Time forget_at_;
-  /// For each client, when its past requests would be finished at the allowed rate.
+  /// For each client, the time at which its accepted requests would end if they were spaced evenly at the allowed rate.
   std::unordered_map<std::string, Time> due_;
 };
 

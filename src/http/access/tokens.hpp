@@ -32,7 +32,8 @@ struct Token {
 [[nodiscard]] std::string digest_of_token(std::string_view secret);
 
 [[nodiscard]] std::string format_tokens(const std::vector<Token>& tokens);
-/// Parses the contents of a token file. Throws Error{kBadInput}, naming `where` and the line, if a line is invalid.
+/// Parses the contents of a token file. Throws Error{kBadInput} if a line is invalid, with `where` and the line number
+/// as the location of the error.
 [[nodiscard]] std::vector<Token> parse_tokens(std::string_view text, const std::string& where);
 /// Reads a token file. Throws Error{kBadInput} if it is missing, writable by all users, or invalid.
 [[nodiscard]] std::vector<Token> read_tokens(const std::filesystem::path& file);

@@ -17,8 +17,8 @@ namespace concerto::events {
 
 inline constexpr const char* kFormatVariable = "CONCERTO_LOG_FORMAT";
 inline constexpr const char* kFormatHelp = "Format of the log: text, or json for one JSON object per line";
-/// A launcher sets this environment variable to signal that it filters `kSavingEvent` out of a worker's output, in
-/// either log format.
+/// A launcher sets this environment variable for its workers. It tells a worker that it may print `kSavingEvent`,
+/// because the launcher removes that line from the output in either log format.
 inline constexpr const char* kLauncherVariable = "CONCERTO_LAUNCHER_EVENTS";
 inline constexpr std::string_view kSavingEvent = R"({"program":"concerto","event":"saving"})";
 
@@ -48,7 +48,8 @@ void choose_format(const char* program, std::span<const std::string> words);
 void print(std::ostream& err, const auto&... arguments) {
   err << format_notice(arguments...) + '\n' << std::flush;
 }
-/// Asks the launcher, if there is one, for more time to save the last epoch.
+/// Prints `kSavingEvent` if a launcher started this process. This asks the launcher for more time to save the last
+/// epoch.
 void announce_saving(std::ostream& err);
 
 }  // namespace concerto::events

@@ -8,7 +8,7 @@
 
 namespace concerto::serve {
 
-/// Returns the size of the model, some example ids, and the categories of the catalog.
+/// Returns JSON members with the size of the model, some example ids, and the categories of the catalog.
 [[nodiscard]] std::string model_members(const Reading& reading);
 /// Returns up to `top` items: first the one whose id is `search`, then the most popular ones whose titles contain all
 /// words of `search`. An item without a title is matched by its id.
@@ -24,8 +24,8 @@ class ScoreExplainer {
   ScoreExplainer(const View& view, RowIndex user, const CompressedMatrix& history, const RecentUser& recent,
                  Backend& backend);
 
-  /// Returns the member "because", preceded by a comma. It lists the `top` interactions that contribute most to the
-  /// score of `item`.
+  /// Returns the JSON member "because", preceded by a comma. It lists the `top` interactions that contribute most to
+  /// the score of `item`.
   [[nodiscard]] std::string explanation_member(RowIndex item, std::uint32_t top, Deadline deadline) const;
 
  private:

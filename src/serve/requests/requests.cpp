@@ -230,7 +230,7 @@ class QueryReader {
       table->columns.emplace_back().add(0, json.dump(-1, ' ', false, Json::error_handler_t::replace));
       return table;
     }
-    // The parentheses avoid a clash, because a model may have a column named "value".
+    // The parentheses keep these names from clashing with a model's feature column named "value".
     table->columns = {{"(feature)"}, {"(value)"}};
     for (const auto& [name, value] : json.items()) {
       if (value.is_object())

@@ -10,9 +10,10 @@
 
 namespace concerto::serve {
 
-/// The total length of all lists in a request is limited to this multiple of the `most_list` of `parse_query`.
+/// The total length of all lists in a request is limited to this factor times the `most_list` argument of
+/// `parse_query`.
 inline constexpr std::size_t kRequestSizeFactor = 100;
-/// The total number of results in a response is limited to this multiple of the `most_list` of `parse_query`.
+/// The total number of results in a response is limited to this factor times the `most_list` argument of `parse_query`.
 inline constexpr std::size_t kResponseSizeFactor = 20;
 
 /// Parses a query. `parameters` is the part of the URL after the "?", and `body` is JSON or empty. Both accept the same

@@ -116,7 +116,8 @@ WriteRequest parse_interactions(std::string_view parameters, std::string_view bo
                               : "";
   for (const Json& json : *batch) {
     try {
-      // Events without a time are set a microsecond apart, so that they keep their order, as in the parameter `recent`.
+      // Events without a time get timestamps one microsecond apart, so that they keep the order in which they were
+      // sent.
       StoredEvent& event = events.emplace_back(checked_event(json, catalog, values, now + std::ssize(events)));
       if (event.key.empty() && !key.empty()) event.key = fmt::format("{}\x1f{}", key, events.size());
     } catch (const Refusal& refusal) {
@@ -147,7 +148,7 @@ WriteRequest parse_merge(std::string_view parameters, std::string_view body, con
   if (!view->with_histories().seen && row_of_event_id(view->catalog(), Side::kUsers, visitor) != kNoRow)
     throw invalid_request(
         "the model does not store the visitor's interactions, so they would be lost; train with output.keep_seen");
-  // Read the model's files now, rather than later while the store is locked.
+  // `with_histories` may read the model's files, so call it now rather than later, while the event store is locked.
   return {{{}, visitor, Merge{user, {}, interactions_beyond_events(view->with_histories(), visitor)}}};
 }
 

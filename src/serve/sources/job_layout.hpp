@@ -54,8 +54,8 @@ struct JobLayout {
   [[nodiscard]] std::uint32_t find_block_or_unit(Side side, RowIndex row) const noexcept;
   void add_units(std::uint32_t block, const BlockRows& rows);
 
-  /// For each `Side`, the sorted ranges of rows as pairs of the first row and the block (users) or unit (items) that
-  /// holds the range.
+  /// For each `Side`, a sorted list of row ranges. Each pair holds the first row of a range and where the range is
+  /// stored: a block number for users, or an index into `units` for items.
   std::array<std::vector<std::pair<RowIndex, std::uint32_t>>, 2> runs_;
 };
 

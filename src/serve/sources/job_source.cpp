@@ -380,7 +380,7 @@ class JobSource final : public Source {
           options_.replica.log.info("loaded the job's item factors at " + replica_.status().version);
         fine = JobClock::now();
         has_told = false;
-      } catch (const Error& error) {  // The cause is local, so a retry would only burden the workers.
+      } catch (const Error& error) {  // The error arose in this process, so a retry would only burden the workers.
         return options_.on_end(error);
       } catch (const std::exception& error) {
         trouble = links_.connection_error().empty() ? error.what() : links_.connection_error();
@@ -418,7 +418,8 @@ class JobSource final : public Source {
 
   JobSourceOptions options_;
   std::unique_ptr<JobClient> client_;
-  std::string fingerprint_;  ///< The fingerprint of this reader's own authority. Empty unless the store is etcd.
+  /// The fingerprint of the certificate authority that this reader created. Empty unless the store is etcd.
+  std::string fingerprint_;
   std::shared_ptr<Keyring> keyring_;
   Identity self_;
   ChannelLinks links_;

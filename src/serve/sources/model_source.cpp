@@ -69,7 +69,7 @@ struct LoadedModel {
   ModelLocation place;
   std::string version;
   std::shared_ptr<const View> view;
-  std::uint64_t rules = 0;  ///< The number of rule reloads that `view` reflects.
+  std::uint64_t rules = 0;  ///< How many reloads of the `ListRules` files had been requested when `view` was made.
   std::optional<std::int64_t> trained_at{};
   std::shared_ptr<const View> without_rules{};
 };
@@ -207,7 +207,7 @@ class ModelSource final : public Source {
     std::swap(current_, changed);
   }
 
-  /// Applies the reloaded rules to the served model when the latest model cannot be loaded. `trouble` is the load
+  /// Applies the reloaded `ListRules` to the served model when the latest model cannot be loaded. `trouble` is the load
   /// error.
   void apply_rules_to_current(const std::string& trouble) {
     try {

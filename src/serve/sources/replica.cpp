@@ -1,5 +1,5 @@
-// Implements `Replica`. A published `Copy` is immutable. Each survey or fetch creates a new one, which shares the
-// unchanged factors with its predecessor.
+// Implements `Replica`. A published `Copy` is immutable. Each poll of the workers or fetch of item factors creates a
+// new one, which shares the unchanged factors with its predecessor.
 #include "serve/sources/replica.hpp"
 
 #include <algorithm>
@@ -79,7 +79,7 @@ struct Replica::Copy {
   struct Claim {
     Rank rank = kNoRank;
     BlockStamp stamp{};
-    std::uint64_t survey = 0;  ///< The number of the last survey that confirmed this claim.
+    std::uint64_t survey = 0;  ///< The number of the last poll of the workers in which this owner reported the block.
   };
   struct CachedUnit {
     std::shared_ptr<const Segment> segment;
@@ -87,15 +87,16 @@ struct Replica::Copy {
   };
   std::shared_ptr<const JobLayout> layout;
   std::vector<Claim> claims{};      ///< One for each block.
-  std::vector<CachedUnit> items{};  ///< One for each unit of the layout.
+  std::vector<CachedUnit> items{};  ///< The item factors, with one element for each of `JobLayout::units`.
   std::uint64_t survey = 0;
-  ReadClock::time_point last_full_survey{};  ///< The start of the last survey in which every block had an owner.
+  /// The start of the last poll of the workers in which every block had an owner.
+  ReadClock::time_point last_full_survey{};
 
   [[nodiscard]] const Claim& claim_of_unit(std::size_t unit) const { return claims[layout->units[unit].block]; }
   [[nodiscard]] bool has_owner(std::uint32_t block) const { return claims[block].survey == survey; }
 };
 
-/// The users and the item units that a query reads.
+/// The user rows that a query reads, and the indices in `JobLayout::units` of the items that it reads.
 struct Replica::RequiredRows {
   RequiredRows(const Query& query, const JobLayout& layout) {
     const auto add_user = [&](const std::string& id) {
@@ -305,7 +306,7 @@ void Replica::fetch_users(const Copy& copy, UserRows& users, Deadline deadline) 
   for (const RowIndex user : users.wanted) by_block[layout.block_of_user(user)].push_back(user);
   std::vector<RankQuestion> all;
   for (const auto& [block, rows] : by_block) {
-    if (!copy.has_owner(block)) continue;  // Do not wait for an owner that missed the last survey.
+    if (!copy.has_owner(block)) continue;  // Do not wait for an owner that did not report the block in the last poll.
     for (std::size_t k = 0; k < rows.size(); ++k) {
       if (k % layout.max_rows_per_fetch() == 0)
         all.push_back({copy.claims[block].rank, {ReadRequest::Kind::kRows, layout.digest, block}});

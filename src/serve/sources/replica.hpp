@@ -46,7 +46,7 @@ class ReaderLinks {
 
 struct ReplicaOptions {
   std::uint64_t cache_bytes = 0;  ///< The size of the cache of user factors.
-  /// For this long after a user was fetched, `eventual` reads use it even if a newer version is known.
+  /// For this long after a user's factors were fetched, `eventual` reads use them even if a newer version is known.
   std::chrono::milliseconds user_ttl{1'000};
   ListRules rules{};
   Log log{};
@@ -62,17 +62,18 @@ class Replica {
   /// `links` must outlive this object.
   Replica(ReaderLinks& links, ReplicaOptions options);
 
-  /// Returns a reading if the level is `eventual` and no worker needs to be contacted, and nullopt otherwise.
+  /// Returns the factors for the query if its level is `eventual` and no worker needs to be contacted, and nullopt
+  /// otherwise.
   [[nodiscard]] std::optional<Reading> try_read(const Query& query);
-  /// Makes one attempt to get a reading at the query's level, which must not be `kAt`.
+  /// Makes one attempt to get the factors for the query at its consistency level, which must not be `kAt`.
   [[nodiscard]] Reading read(const Query& query, Deadline deadline);
   /// Fetches the item factors that have changed. If some owner does not respond, keeps what has arrived and throws.
   void refresh(Deadline deadline);
-  /// Runs a survey without fetching factors, which updates the known owners and the staleness that `eventual` reads
-  /// report.
+  /// Asks the workers which blocks they own and at which versions, without fetching factors. This updates the known
+  /// owners and the staleness that `eventual` reads report.
   void poll_owners(Deadline deadline);
 
-  /// Makes the next survey reload the files of the list rules. All item factors are then fetched again.
+  /// Reloads the files of the `ListRules` when the workers are next polled. All item factors are then fetched again.
   void reload_rules() noexcept { are_rules_stale_ = true; }
 
   struct JobInfo {
@@ -91,11 +92,13 @@ class Replica {
   class CopyView;
 
   [[nodiscard]] std::shared_ptr<const Copy> complete_copy() const;
-  /// Returns a copy that is based on a survey started after this call, and whose items satisfy the level of `query`.
+  /// Returns a copy whose item factors satisfy the consistency level of `query`. They are checked against block
+  /// versions that were requested from the workers after this call began.
   [[nodiscard]] std::shared_ptr<const Copy> catch_up(const Query& query, Deadline deadline);
   void survey(Deadline deadline);
   [[nodiscard]] std::shared_ptr<const JobLayout> fetch_layout(Rank rank, std::uint64_t layout);
-  /// Fetches these units of item factors into `copy`. Returns false if some could not be fetched.
+  /// Fetches the item factors of these elements of `JobLayout::units` into `copy`. Returns false if some could not be
+  /// fetched.
   [[nodiscard]] bool fetch_units(Copy& copy, std::span<const std::size_t> units, Deadline deadline);
   [[nodiscard]] UserRows cached_users(const Copy& copy, const RequiredRows& needs, const ReadLevel& level) const;
   void fetch_users(const Copy& copy, UserRows& users, Deadline deadline);
@@ -104,10 +107,12 @@ class Replica {
   ReaderLinks& links_;
   ReplicaOptions options_;
   CacheCounts counts_;
-  std::atomic<std::uint64_t> surveys_{0};  ///< The number of surveys started.
+  /// The number of calls of `survey`, which polls the workers for their block versions.
+  std::atomic<std::uint64_t> surveys_{0};
   std::atomic<std::uint64_t> loads_{0};
   std::atomic<bool> are_rules_stale_{false};
-  std::timed_mutex update_mutex_;       // Held during a survey and while items are fetched.
+  // Held while the workers are polled for their block versions and while items are fetched.
+  std::timed_mutex update_mutex_;
   std::shared_ptr<const Copy> newest_;  ///< The latest copy, which may still lack some items.
   std::optional<Deadline> retry_rules_at_;
   mutable std::mutex mutex_;

@@ -20,7 +20,7 @@ namespace concerto::serve {
 struct SourceStatus {
   std::string version;      ///< The version that `eventual` reads get, or empty if there is none yet.
   std::string error;        ///< Why newer versions cannot be loaded, or empty if all is well.
-  std::uint64_t loads = 0;  ///< The number of models loaded, or of item units fetched from a job.
+  std::uint64_t loads = 0;  ///< The number of models loaded or, for a job, of batches of item factors fetched.
   std::uint64_t failed_loads = 0;
   std::uint64_t cache_hits = 0;
   std::uint64_t cache_misses = 0;
@@ -39,7 +39,8 @@ struct SourceStatus {
 class Source {
  public:
   virtual ~Source() = default;
-  /// Returns a reading for the query, or nullopt if that would require waiting for storage or another process.
+  /// Returns the data from which to answer the query, or nullopt if that would require waiting for storage or another
+  /// process.
   [[nodiscard]] virtual std::optional<Reading> try_read(const Query& query) = 0;
   [[nodiscard]] virtual Reading read_blocking(const Query& query, Deadline deadline) = 0;
   [[nodiscard]] virtual SourceStatus status() const = 0;

@@ -90,7 +90,7 @@ class PagedView final : public FileView {
         reader_(*files_),
         counts_(counts),
         row_cache_(cache_bytes / 4, FactorTable::bytes(catalog_->shape(1)) + 2 * kAlignmentBytes) {
-    // Small enough to stay in the CPU cache after the checksum pass.
+    // A segment of item factors is small enough to still be in the CPU cache after its checksum is verified.
     constexpr std::uint64_t kSegmentBytes = std::uint64_t{2} << 20U;
     const RowIndex piece = reader_.piece_rows(Side::kItems);
     const std::uint64_t pieces = std::min(kSegmentBytes, cache_bytes / 16) / FactorTable::bytes(catalog_->shape(piece));
@@ -101,7 +101,7 @@ class PagedView final : public FileView {
       auto segment = read_segment(s);
       if (s < room) resident_segments_.push_back(std::move(segment));
     }
-    // The row cache is still empty, so its memory is free for this check.
+    // Verify the user factors too, in chunks. A chunk may use the memory budget of the row cache, which is still empty.
     constexpr std::uint64_t kMostCheckedBytes = std::uint64_t{128} << 20U;
     const RowIndex users = reader_.piece_rows(Side::kUsers);
     const std::uint64_t step_bytes = std::min(kMostCheckedBytes, cache_bytes / 4);
@@ -113,7 +113,8 @@ class PagedView final : public FileView {
 
   [[nodiscard]] FactorTable factors(Side side, std::span<const RowIndex> rows) const override {
     FactorTable table(catalog_->shape(rows.size()));
-    std::map<RowIndex, std::vector<RowIndex>> missing;  // The indices into `rows` that must be read, by file piece.
+    // The indices into `rows` that must be read, grouped by the checksummed piece of the file that holds them.
+    std::map<RowIndex, std::vector<RowIndex>> missing;
     for (RowIndex place = 0; place < table.rows(); ++place) {
       const RowIndex row = rows[place];
       if (side == Side::kItems && row / segment_rows_ < resident_segments_.size()) {

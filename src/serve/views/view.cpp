@@ -38,7 +38,7 @@ const FoldIn& View::fold_in(Backend& backend) const {
   return fold_in_ = [solve, cache](Backend& own, const CompressedRows& row, const FactorTable* center) {
     History history{{row.columns.begin(), row.columns.end()}, {row.values.begin(), row.values.end()}};
     CONCERTO_CHECK(row.rows == 1, "a view folds in one user at a time");
-    if (center != nullptr) {  // The prior, such as a stored user's factors, is part of the cache key.
+    if (center != nullptr) {  // The result depends on the prior mean `center`, so add it to the cache key.
       history.first.push_back(kNoRow);
       std::ranges::copy(center->row(0), std::back_inserter(history.second));
       history.second.push_back(center->bias(0));

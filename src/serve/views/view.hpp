@@ -34,8 +34,8 @@ class View : public FactorSource {
                                                             FactorTable table) const final {
     return std::make_unique<const Segment>(std::move(items), std::move(table), catalog());
   }
-  /// Returns the number of lists to rank together. A request's time limit is checked between batches. Approximate lists
-  /// share fewer memory reads, so they need larger batches.
+  /// Returns the number of lists to rank together. A request's time limit is checked between batches. With approximate
+  /// search, the lists in a batch have fewer memory reads in common, so the batches must be larger.
   [[nodiscard]] std::size_t batch_size() const noexcept final { return overlap < 1.0 ? 1024 : 256; }
 
   [[nodiscard]] bool copies_subset_factors(std::size_t /*items*/) const noexcept override { return false; }
@@ -49,11 +49,13 @@ class View : public FactorSource {
   [[nodiscard]] virtual const FoldIn& fold_in(Backend& backend) const;
   /// Returns the Gram matrix of the trained item factors, excluding cold items.
   [[nodiscard]] virtual const std::vector<double>& gram(Backend& backend) const;
-  /// Returns `hidden_items_of(events)` for this model, which has learned the event store up to `position`.
+  /// Returns the items that a user's `events` exclude from the user's lists. Only the events after `position` count,
+  /// because the model has learned the earlier ones.
   [[nodiscard]] SharedItems cached_hidden_items(const std::shared_ptr<const OlderEvents>& events,
                                                 EventPosition position) const;
 
-  double overlap = 1.0;  ///< The fraction of the exact lists that the search finds, measured on sampled users.
+  /// The fraction of the exact top items that the approximate search finds, measured on sampled users.
+  double overlap = 1.0;
   EventCursorsByStore mark;
   std::optional<EventValues> event_values;  ///< Converts stored events to interaction values. Unset for a running job.
 

@@ -159,7 +159,8 @@ void EventCache::update_size(Entry& entry) {
 }
 
 void EventCache::evict() {
-  // A pinned entry counts as recently used, so that the entries of a large batch are not examined repeatedly.
+  // A pinned entry cannot be evicted, so move it to the front as if it had just been used. Otherwise every call would
+  // examine the same pinned entries of a large batch again.
   for (std::size_t held = 0; bytes_ > most_bytes_ && held < std::min<std::size_t>(entries_.size(), 8);) {
     if (entries_.back().use_count() > 1) {
       entries_.splice(entries_.begin(), entries_, std::prev(entries_.end()));

@@ -1,7 +1,9 @@
-// An LRU cache of the latest events of recently requested users, with a memory limit. It is a part of the `Ledger`.
+// An LRU cache of the latest events of recently requested users, with a memory limit. It belongs to `Ledger`, which
+// tracks the changes of the event store.
 //
-// An entry is fetched as of the ledger's position in the event store. From the start of that fetch, the ledger applies
-// all later changes to it. A complete entry is therefore exactly as fresh as the ledger.
+// A user's events are fetched up to the last store position that `Ledger` has seen. From the start of that fetch,
+// `Ledger` applies all later changes to the user's entry. A complete entry is therefore exactly as fresh as `Ledger`
+// itself.
 #pragma once
 
 #include <deque>
@@ -42,7 +44,8 @@ class EventCache {
     std::string user;
     UserEvents events{};
     std::optional<Erasure> erasure{};
-    /// The entry has all events after this position, so it is complete for models at or past it.
+    /// The entry has all events after this store position, so it is complete for any model that has learned the store
+    /// at least this far.
     EventPosition after = kNoModel;
     EventPosition pruned = 0;  ///< The store had pruned the events up to this position, so the entry may lack them.
     EventPosition wanted = kNoModel;
@@ -65,7 +68,7 @@ class EventCache {
 
   /// Returns the entry of a user, creating an empty one if necessary.
   [[nodiscard]] Pin pin(const std::string& user);
-  /// Schedules a fetch of the events that a model at the position `model` lacks for this entry.
+  /// Schedules a fetch of this user's events after the store position `model`, up to which a model has learned them.
   void request_fetch(const Pin& entry, EventPosition model);
   [[nodiscard]] bool wants_fetch() const noexcept { return !wanted_.empty(); }
   /// Starts a fetch of scheduled entries, up to the position `head`. Only one fetch may run at a time.

@@ -1,4 +1,4 @@
-// Implements the collection of stored events for a query.
+// Implements `EventCollector`, and decides which of a user's events belong to the current visit (session).
 #include "serve/writes/event_collector.hpp"
 
 #include <algorithm>
@@ -8,8 +8,8 @@
 namespace concerto::serve {
 namespace {
 
-/// Returns when an event happened, in seconds, for the detection of visits. A timestamp from over a year before the
-/// event was received comes from an unset clock or a replayed log, so the time of receipt is used instead.
+/// Returns when an event happened, in seconds, for grouping events into visits (sessions). A timestamp from over a year
+/// before the event was received comes from an unset clock or a replayed log, so the time of receipt is used instead.
 std::int64_t time_of_activity(const StoredEvent& event) {
   constexpr std::int64_t kYear = std::int64_t{365} * 86'400;
   const std::int64_t time = event.time / 1'000'000;
@@ -52,7 +52,8 @@ EventCollector::EventCollector(const Query& query, Reading& reading) : query_(qu
 }
 
 void EventCollector::pin_users(Ledger& ledger, Ledger::ReadRequirement& need) {
-  // Users are pinned even if their events are not wanted, because merges always apply.
+  // The users' cache entries are pinned even if their events are not wanted. An entry also records whether its user was
+  // merged into another id, which affects every read.
   wants_events_ = need.is_strict() || query_.level.kind != ReadLevel::Kind::kAt;
   for (User& user : users_) need.users.push_back(user.entry = ledger.pin(user.stored));
 }
@@ -65,7 +66,8 @@ bool EventCollector::collect_from(const Ledger& ledger, const EventCursor& model
   live.hidden_by = [view = reading_.view.get(), position = position_](const auto& events) {
     return view->cached_hidden_items(events, position);
   };
-  // A model update gives explicit ratings their full weight, so they need no extra weight during a visit.
+  // With implicit feedback, the events of the current visit (session) count as recent even after the model has learned
+  // them. Explicit ratings do not need this, because a model update gives them their full weight.
   const bool has_visits = reading_.view->catalog().model().objective.is_implicit();
   bool is_complete = true;
   for (User& user : users_) {
@@ -74,7 +76,8 @@ bool EventCollector::collect_from(const Ledger& ledger, const EventCursor& model
     if (erasure && erasure->hides_user_at(position_)) live.erased.insert(user.given);
     is_complete = is_complete && entry->after <= position_;
     if (!wants_events_ || entry->after > position_ || entry->events.latest().empty()) continue;
-    // If the store has lost the erasure, it still has the events from before it, which must be skipped.
+    // If the database has lost the commit that erased the user, it still has the user's earlier events, which must be
+    // skipped.
     const bool is_erased_again = erasure && entry->events.latest().front().position <= erasure->position;
     live.users[user.given] =
         live_user(entry->events, is_erased_again ? std::max(position_, erasure->position) : position_,
@@ -99,7 +102,7 @@ Ledger::Verdict EventCollector::scan(EventStore& store) {
   for (const User& user : users_) {
     if (reading_.live.user(user.given).older && state.common == head_.position) state = scan_history(store, user);
   }
-  // The database had a failover that the ledger has not noticed yet.
+  // The database has lost commits, as in a failover, and this server's cached state does not reflect that yet.
   if (state.common < head_.position) return Ledger::Verdict::kUnavailable;
   return position_ > 0 && position_ < state.pruned ? Ledger::Verdict::kPruned : Ledger::Verdict::kDone;
 }

@@ -1,4 +1,4 @@
-// Collects the stored events that a query needs, from the ledger's cache or directly from the database.
+// Collects the stored events that a query needs, from the in-memory event cache or directly from the database.
 #pragma once
 
 #include "data/event_store/event_store.hpp"
@@ -16,17 +16,18 @@ inline constexpr std::int64_t kLongestVisitSeconds = 86'400;
 /// already learned events of the user's current visit.
 [[nodiscard]] LiveUser live_user(const UserEvents& events, EventPosition position, std::optional<std::int64_t> now);
 
-/// Collects the events and erasures of the users in one query. Of the reading, it modifies only `live`.
+/// Collects the events and erasures of the users in one query into `Reading::live`, and modifies no other field.
 class EventCollector {
  public:
   EventCollector(const Query& query, Reading& reading);
 
-  /// Pins the cache entries of the query's users and adds them to `need`, so that the ledger fetches their events.
+  /// Pins the cache entries of the query's users and adds them to `need`, so that `ledger` fetches their events.
   void pin_users(Ledger& ledger, Ledger::ReadRequirement& need);
-  /// Copies the users' events and erasures from the ledger. Returns false if the ledger lacks the events of some user.
+  /// Copies the users' cached events and erasures from `ledger`. Returns false if the events of some user are not
+  /// cached.
   bool collect_from(const Ledger& ledger, const EventCursor& model, std::int64_t now);
-  /// Returns whether the query needs events that the cache does not hold. This applies to audiences, and to the
-  /// histories of very active users.
+  /// Returns whether the query needs events that the cache does not hold. This applies to /audience, and to /history
+  /// for very active users.
   [[nodiscard]] bool needs_scan() const;
   /// Reads from the database what `collect_from` could not provide. Throws the errors of the store.
   [[nodiscard]] Ledger::Verdict scan(EventStore& store);

@@ -122,7 +122,8 @@ void Ledger::handle_lost_commits(const EventState& state, double now) {
   const EventState before = std::exchange(state_, state);
   for (const auto& [user, erasure] : before.erasures) {
     const auto kept = state.erasures.find(user);
-    // An erasure that is queued for repetition holds the position after which it was lost.
+    // Skip the erasures that the store still has. For an erasure that an earlier loss queued again, `position` is that
+    // of the last commit that survived the loss.
     if (kept != state.erasures.end() && kept->second.position >= std::min(erasure.position, state.common + 1)) continue;
     const EventPosition lost_after = std::min(erasure.position, state.common);
     state_.erasures[user] = {lost_after};
@@ -164,8 +165,8 @@ std::vector<Ledger::Outcome> Ledger::finish_round(Round round) {
   for (std::size_t k = 0; round.counts && k < round.writes.size(); ++k, queue_.pop_front()) {
     const EventWrite& write = *round.writes[k];
     queued_events_ -= size_of_write(write);
-    // An erasure succeeds only if the round also read it back. Only then does the ledger hide the user, and repeat the
-    // erasure if it is lost.
+    // An erasure succeeds only if this round also read the store's changes, which include it. Without that read, this
+    // server would neither hide the user nor repeat the erasure if the database lost it.
     const Verdict verdict = write.erased_user.empty() || round.news ? Verdict::kDone : Verdict::kUnavailable;
     if (waiting_.erase(write.sequence) > 0) outcomes.push_back({write.sequence, verdict, (*round.counts)[k]});
   }

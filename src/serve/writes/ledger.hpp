@@ -39,14 +39,16 @@ class Ledger {
   struct Outcome {
     Ticket ticket = 0;
     Verdict verdict = Verdict::kDone;
-    std::size_t count = 0;  ///< For a write, the count that `EventStore::append` returned.
+    /// For a write, the number of events dropped as duplicates, deleted by an erasure, or moved by a merge.
+    std::size_t count = 0;
   };
   struct Round {
     double began = 0.0;
     std::vector<std::shared_ptr<const EventWrite>> writes{};
-    EventCursor known{};  ///< This and `models` are the arguments of `EventStore::follow`.
+    EventCursor known{};  ///< This and `models` are the arguments of `EventStore::read_changes`.
     std::vector<EventCursor> models{};
-    // The results of the commit and of the read. The driver sets each one if that operation succeeds.
+    // The results of committing `writes` and of reading the store's changes. The caller sets each one if that operation
+    // succeeds.
     std::optional<std::vector<std::size_t>> counts{};
     std::optional<StoreChanges> news{};
   };
@@ -62,31 +64,35 @@ class Ledger {
   [[nodiscard]] std::optional<Verdict> check_read(const ReadRequirement& need);
   [[nodiscard]] Ticket enqueue_read(ReadRequirement need, double deadline);
 
-  /// Returns the time at which the next round is due.
+  /// Returns the time at which to start the next round, which commits queued writes and reads the store's changes.
   [[nodiscard]] double next_round_time() const;
   [[nodiscard]] Round begin_round(double now);
   [[nodiscard]] std::vector<Outcome> finish_round(Round round);
-  /// Returns whether a fetch should start. A fetch may start and finish while a round is running.
+  /// Returns whether a fetch of uncached users' events should start. A fetch may start and finish while a round is
+  /// running.
   [[nodiscard]] bool wants_fetch() const noexcept { return cache_.wants_fetch() && fetch_round_ == 0; }
   [[nodiscard]] Fetch begin_fetch(double now);
   [[nodiscard]] std::vector<Outcome> finish_fetch(Fetch fetch);
   [[nodiscard]] std::vector<Outcome> expire(double now);
 
-  /// Returns the position up to which a model has learned the store's current history. It is lower than the model's own
-  /// position if the database has lost commits.
+  /// Returns the position in the event store up to which the model has learned the events. It is lower than
+  /// `model.position` if the database has since lost some of those commits.
   [[nodiscard]] EventPosition position_of(const EventCursor& model) const;
-  /// Returns the latest erasure of a user. Merges are considered only if the user's cache `entry` is given.
+  /// Returns the latest erasure of a user. Merging the user into another id also counts as an erasure, but only if the
+  /// user's cache `entry` is given.
   [[nodiscard]] std::optional<Erasure> erasure_of(const std::string& user, const EventCache::Entry* entry) const;
-  /// Returns whether a read may proceed if the store does not deliver events, because it has no freshness requirement
-  /// or its model is known to lack none.
+  /// Returns whether a read may be answered without events if the store does not deliver them. This holds if the read
+  /// has no freshness requirement, or if the model is known to have learned all the events that the read requires.
   [[nodiscard]] bool may_lack_events(const ReadRequirement& need) const;
-  /// Returns the last known state of the store. It includes all erasures except merges.
+  /// Returns the last known state of the store. It includes all erasures of users, except those that record a merge
+  /// into another id.
   [[nodiscard]] const EventState& state() const noexcept { return state_; }
   [[nodiscard]] std::size_t cached_bytes() const noexcept { return cache_.bytes(); }
   [[nodiscard]] std::size_t queued_events() const noexcept { return queued_events_; }
   [[nodiscard]] double fresh_at() const noexcept { return fresh_at_; }
   [[nodiscard]] bool can_read() const noexcept { return can_read_ && !is_stalled_; }
-  /// Returns whether the last round failed, or the last write failed recently although the store can be read.
+  /// Returns whether the last round of writing to and reading from the store failed. Also returns true if the store can
+  /// be read but the last write failed within the past minute.
   [[nodiscard]] bool is_down() const noexcept;
   /// Returns the number of times that the database was found to have lost commits.
   [[nodiscard]] std::uint64_t losses() const noexcept { return losses_; }
@@ -105,7 +111,8 @@ class Ledger {
   [[nodiscard]] std::optional<Verdict> check_token(const WriteToken& token) const;
   void handle_lost_commits(const EventState& state, double now);
   void apply_store_changes(Round& round);
-  /// Appends an outcome for each waiting read that can be decided. With `has_failed`, it also ends all other reads.
+  /// Appends an outcome for each waiting read that can be decided. `has_failed` means that reading the store has
+  /// failed, in which case all other waiting reads end too.
   void resolve_waiting_reads(bool has_failed, std::vector<Outcome>& outcomes);
 
   Ticket last_ticket_ = 0;
@@ -116,22 +123,24 @@ class Ledger {
   EventState state_;
   EventCache cache_;
   std::map<EventCursor, EventPosition> models_;
-  std::set<EventCursor> new_models_;  // The models whose positions the next round looks up.
-  EventPosition newest_model_ = 1;    // The highest position of any model. A new store starts at 1.
-  // The store's head at `quiet_at_`, the last time at which the newest model lacked no events.
+  // The models whose positions must be looked up when the store's changes are next read.
+  std::set<EventCursor> new_models_;
+  EventPosition newest_model_ = 1;  // The highest position of any model. A new store starts at 1.
+  // The store's latest position at `quiet_at_`, which is the last time at which the newest model had learned all
+  // events.
   EventPosition quiet_head_ = 0;
   double quiet_at_ = kAnyTime;
   double fresh_at_ = kAnyTime;
   double last_round_ = kAnyTime;
-  std::uint64_t rounds_ = 0;  // The number of rounds started.
-  // If nonzero, fetches wait until the round with this number has ended, because a fetch saw an erasure or a loss that
-  // the ledger had not seen yet.
+  std::uint64_t rounds_ = 0;  // The number of calls of `begin_round`.
+  // If nonzero, no user's events are fetched until the round with this number has read the store's changes. It is set
+  // when a fetch finds an erasure or lost commits that no round has seen yet.
   std::uint64_t fetch_round_ = 0;
   std::optional<double> fetch_began_;
   double write_failed_at_ = kAnyTime;
   bool can_read_ = true;
-  bool has_failed_ = false;  // Whether the last round failed.
-  bool is_stalled_ = false;  // Whether the running fetch has taken longer than `kFetchWait`.
+  bool has_failed_ = false;  // Whether the last round failed to commit its writes or to read the store's changes.
+  bool is_stalled_ = false;  // Whether the running fetch of users' events has taken longer than `kFetchWait`.
   std::uint64_t losses_ = 0;
 };
 

@@ -1,5 +1,6 @@
-// Implements `LiveEvents`. Rounds, fetches and scans each have their own thread and connection, so that no read delays
-// a write. A fourth thread enforces the deadlines, because the others may hang in a database call.
+// Implements `LiveEvents`. Three threads each have their own connection, so that no request's read delays a write. One
+// commits writes and reads the store's changes, one fetches the events of uncached users, and one scans for events that
+// the cache cannot hold. A fourth thread enforces the deadlines, because the others may hang in a database call.
 #include "serve/writes/live_events.hpp"
 
 #include <algorithm>

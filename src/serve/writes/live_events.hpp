@@ -1,4 +1,5 @@
-// Connects a server to its event store. It runs the rounds and fetches of a `Ledger` on background threads.
+// Connects a server to its event store. Background threads perform the database reads and writes that a `Ledger`
+// schedules.
 #pragma once
 
 #include <condition_variable>
@@ -11,8 +12,8 @@
 
 namespace concerto::serve {
 
-/// These perform the database calls of a round and of a fetch. They return an error message, or an empty string on
-/// success.
+/// These perform the database calls of a round (committing writes and reading the store's changes) and of a fetch
+/// (loading users' events). They return an error message, or an empty string on success.
 [[nodiscard]] std::string perform_round(EventStore& store, const std::string& writer, Ledger::Round& round,
                                         const EventStore::Clock& clock);
 [[nodiscard]] std::string perform_fetch(EventStore& store, Ledger::Fetch& fetch);
@@ -30,8 +31,7 @@ class LiveEvents {
   /// Reads the erasures and starts the background threads. `first` is the initial model. Call it before all other
   /// methods.
   void start(const View& first);
-  /// Makes the next round look up the served model's position in the store, which the metrics need even if there are no
-  /// reads.
+  /// Schedules a lookup of the served model's position in the store, which the metrics need even if there are no reads.
   void track_model(const View& served);
   /// Waits until all queued writes are committed, and stops the threads. Throws Error{kIo} if the queue makes no
   /// progress for `patience`.
@@ -40,9 +40,9 @@ class LiveEvents {
   /// Queues a write, and calls `done` with the response. `model` identifies the model for which the request was parsed.
   /// Throws Refusal if the queue is full.
   void write(WriteRequest request, const EventCursorsByStore& model, Deadline deadline, Done done);
-  /// Fills `reading.live` for a query that arrived at `began`. Returns true if that is done. Returns false if it
-  /// requires waiting, and then calls `done` later. Throws Refusal if it is already known that the query cannot be
-  /// served.
+  /// Fills `reading.live` with the users' recent events, for a query that arrived at `began`. Returns true if this
+  /// finishes at once. Otherwise returns false and calls `done` later. Throws Refusal if it is already known that the
+  /// query cannot be served.
   [[nodiscard]] bool attach_events(const Query& query, Reading& reading, Deadline began, Deadline deadline, Done done);
 
   [[nodiscard]] bool is_stale() const;
@@ -50,8 +50,8 @@ class LiveEvents {
   void add_metrics(PrometheusText& text, const View* served) const;
 
  private:
-  /// Handles the outcome of a ticket. It is called with the lock held, and the function it returns is called without
-  /// it.
+  /// Handles the outcome of a waiting read or write. It is called with the lock held, and returns a function to call
+  /// after unlocking.
   using Waiter = std::function<std::function<void()>(const Ledger::Outcome&)>;
   struct Read {
     EventCollector gathering;
@@ -67,7 +67,7 @@ class LiveEvents {
   void run_fetches(const std::stop_token& stop);
   void deliver(const std::vector<Ledger::Outcome>& outcomes, std::unique_lock<std::mutex>& lock);
   void wake_threads();
-  /// Copies the events of a read from the ledger. Returns whether the read also needs a database scan.
+  /// Copies the cached events that `read` needs. Returns whether it also needs a database scan.
   [[nodiscard]] bool gather(Read& read);
   void scan(const std::vector<SharedRead>& reads, unsigned worker);
 
@@ -82,7 +82,8 @@ class LiveEvents {
   double round_due_ = Ledger::kAnyTime;  // The time until which the thread `rounds_` sleeps.
   Ledger ledger_;
   std::map<Ledger::Ticket, Waiter> waiters_;
-  double fetch_failed_at_ = Ledger::kAnyTime;  // When the last fetch failed, or `kAnyTime` if it succeeded.
+  // When the last fetch of users' events failed, or `kAnyTime` if it succeeded.
+  double fetch_failed_at_ = Ledger::kAnyTime;
   struct {
     std::uint64_t events = 0;
     std::uint64_t duplicates = 0;

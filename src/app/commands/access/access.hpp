@@ -53,7 +53,7 @@ struct TokenArguments {
   std::string name;
   std::string role = "reader";
   std::string expires = "90 days";
-  std::string out;  ///< For the action new, the file to write the token to, or empty to print it.
+  std::string out;  ///< For `token new`, the file to write the token to, or empty to print it.
 };
 void run_token(const TokenArguments& arguments, Console& console);
 
@@ -67,7 +67,7 @@ void run_audit(const AuditArguments& arguments, Console& console);
 struct KeyArguments {
   std::string action;
   std::vector<std::string> paths;
-  std::string to;  ///< For the action change, where to read the new key from.
+  std::string to;  ///< For `key change`, where to read the new key from.
 };
 void run_key(const KeyArguments& arguments, Console& console);
 /// Logs a warning if a model, prepared or checkpoint directory contains unencrypted files.

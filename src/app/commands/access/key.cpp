@@ -102,7 +102,8 @@ class DirectoryLocks {
   }
 
  private:
-  /// Locks a tree from the top down, because a run adds and removes entries inside its directories.
+  /// Locks a directory before its subdirectories, because a training run adds and removes entries in a directory that
+  /// it holds.
   void add_tree(const std::filesystem::path& directory) {
     const bool has_checkpoints = !list_snapshots(directory).empty();
     lock_directory(directory, has_checkpoints);

@@ -71,7 +71,8 @@ bool is_job_source(const ServeArguments& arguments) {
               arguments.source);
 }
 
-/// Connects to the job. With a control file, the job's owner connects with only the reader role.
+/// Connects to the job. With a control file, this process acts as the job's owner and grants itself only the reader
+/// role.
 std::unique_ptr<JobClient> connect_as_reader(const ServeArguments& arguments) {
   const JobLocation& place = arguments.job;
   if (!place.rendezvous.empty() || !place.access_file.empty())

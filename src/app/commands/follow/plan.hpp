@@ -8,7 +8,7 @@
 
 namespace concerto {
 
-/// The schedule and the retention limits of a follower. Durations are in seconds.
+/// The schedule of `train --follow`, and its limits on what to keep. Durations are in seconds.
 struct FollowPlan {
   /// Throws Error{kBadInput} for invalid or conflicting options.
   explicit FollowPlan(const TrainArguments& arguments);

@@ -34,7 +34,8 @@ bool data_has_times(const DataConfig& data) {
   return !recognize(data.train, read_options(data, {.use_values = false, .need_values = false})).columns.time.empty();
 }
 
-/// Returns overrides with a default test split and default publishing conditions, for those that the user has not set.
+/// Returns configuration overrides that supply a default test split and default publishing conditions, unless the user
+/// has set them.
 std::vector<std::string> default_test_overrides(const TrainArguments& arguments, const FollowPlan& plan) {
   SharedKey key;
   const Config config =
@@ -81,8 +82,8 @@ int run_training(TrainArguments arguments, const FollowPlan& plan, Console& cons
       if (tested != fingerprint_files(data.train))
         throw Error(ErrorCode::kIo, "the data has changed since its test began, so it must be tested again",
                     data.train);
-      // Unlike the test, this check also works without an earlier candidate, and if the data is rewritten while it is
-      // read.
+      // Do not publish a model that has lost over 10% of the interactions. The test step misses such a loss if it has
+      // no earlier candidate to compare with, or if the data is rewritten while this training reads it.
       settings.emplace_back(R"(output.publish_if=["entries >= 0.9 * previous"])");
     }
   }
@@ -158,8 +159,8 @@ int run_follow_step(const TrainArguments& arguments, const FollowPlan& plan, Con
     update.skips_if_unchanged = true;
     run_update(update, console);
   } else {
-    // Expire visitors only if the data has passed its test. With incomplete data, real customers would be mistaken for
-    // visitors.
+    // Remove idle visitors (users who are not in the data files) only if a candidate model trained on these files has
+    // passed its test. With incomplete files, real customers would be mistaken for visitors.
     const bool trusts_data = !plan.retrains() || arguments.follow.tested_data == fingerprint_files(data.train);
     if (plan.kept_visitors && trusts_data) expire_visitors(plan, tag, console.log);
     std::vector<std::string> models{plan.model()};
@@ -176,13 +177,15 @@ void remove_old_versions(const FollowPlan& plan, const Log& log) {
   model::History kept;
   std::uint32_t trained = 0;
   for (const std::string& name : model::read_history(plan.model())) {
-    // Trained versions are kept only with retraining. Otherwise one would stay forever and block the pruning of events.
+    // Fully trained versions get their own quota only if retraining is scheduled. Without retraining, the first one
+    // would stay forever and block the pruning of events.
     const bool is_trained = plan.retrains() && (name.starts_with("train-") || name == "untagged");
     if ((is_trained && ++trained <= plan.kept_versions) || kept.size() < plan.kept_versions) kept.push_back(name);
   }
   const auto newest =
       std::find_if(names.rbegin(), names.rend(), [](const std::string& name) { return name.starts_with("train-"); });
-  if (plan.retrains() && newest != names.rend()) kept.push_back(*newest);  // It may be about to become current.
+  // The newest trained version may be about to become current.
+  if (plan.retrains() && newest != names.rend()) kept.push_back(*newest);
   std::erase_if(names, [&kept](const std::string& name) {
     const auto has_written = [&name](std::string_view step) {
       return name.starts_with(fmt::format("{}-", step)) && name.find('T') == step.size() + 9;

@@ -33,8 +33,8 @@ namespace {
 }
 
 /// Returns the job's name from the command line, or an empty string if it is omitted because a control file or access
-/// file was passed. `operand` is the name, for error messages, of the argument that must follow. It is empty if there
-/// is none.
+/// file was passed. If the action takes another argument after the name, `operand` is what error messages call that
+/// argument.
 std::string job_name_argument(const JobArguments& arguments, const std::string& operand = {}) {
   const std::size_t operands = operand.empty() ? 0 : 1;
   if (arguments.positionals.size() == operands &&

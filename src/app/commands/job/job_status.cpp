@@ -18,8 +18,8 @@
 namespace concerto {
 namespace {
 
-/// A job can have hundreds of level changes and lease changes. The text output shows only this many of each kind, the
-/// newest ones.
+/// A job can change its consistency level, or move blocks between workers, hundreds of times. The text output shows
+/// only this many changes of each kind, the newest ones.
 constexpr std::ptrdiff_t kMaxChangesShown = 10;
 
 /// Returns the job's current consistency settings and their history, or nothing if training has not begun.

@@ -14,7 +14,7 @@ namespace concerto {
 struct JobStatus {
   std::string job;
   std::vector<Roster> rosters;          ///< All membership views, oldest first. Empty until the rendezvous is complete.
-  std::vector<MemberStatus> members{};  ///< The members of the newest view.
+  std::vector<MemberStatus> members{};  ///< The workers in the newest membership view.
   std::optional<AuditHead> audit{};
   std::vector<monitor::WorkerProgress> progress{};
 };

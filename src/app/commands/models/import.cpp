@@ -92,7 +92,7 @@ ImportedMatrix read_text_matrix(const std::filesystem::path& file) {
     data::unescape_quotes(line, fields, scratch);
     while (!fields.empty() && fields.back().empty()) fields.pop_back();
     if (fields.empty()) return;
-    // An exported id keeps its spaces, because a model from Python may have them.
+    // Do not trim the id, because the ids of a model from Python may begin or end with spaces.
     const std::string_view id = line.starts_with('"') ? fields.front() : line.substr(0, line.find('\t'));
     add_imported_row(matrix, id, std::span(fields).subspan(1), data::place(file.string(), number, 0));
   };
@@ -146,7 +146,7 @@ struct ImportedFactors {
   ImportedSide users;
   ImportedSide items;
   std::optional<double> mean;
-  // Set if another program wrote the Parquet file, which may have dropped the metadata with the mean.
+  // Set if another program wrote the Parquet file. That program may have dropped the metadata that holds the mean.
   bool may_have_lost_mean = false;
 };
 

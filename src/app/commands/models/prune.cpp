@@ -24,7 +24,7 @@ namespace {
 /// How far the versions of the models have learned the event store, and how they interpret events.
 struct LearningProgress {
   EventPosition position = EventStore::kEnd;  ///< The position up to which all versions have learned the store.
-  std::string oldest;                         ///< The version that has learned the least.
+  std::string oldest;                         ///< The model version that has learned the fewest events.
   /// The distinct rules by which the versions convert events to values. The first is that of the first MODEL argument.
   std::vector<EventValues> values;
 };

@@ -89,7 +89,8 @@ std::string snapshot_members(const InspectedSnapshot& seen) {
   return text;
 }
 
-/// Returns the checkpoint that --resume would use, which is the first that is neither corrupt nor set aside, or null.
+/// Returns the checkpoint that --resume would use, or null. It is the first one that is not corrupt and was not set
+/// aside, as by a rollback.
 const InspectedSnapshot* find_resume_snapshot(const std::vector<InspectedSnapshot>& all) {
   const auto found = std::ranges::find_if(
       all, [](const InspectedSnapshot& one) { return one.damage.empty() && !one.entry.is_set_aside; });

@@ -93,7 +93,7 @@ void show_difference(const VersionsArguments& arguments, Console& console) {
   }
 }
 
-/// Performs the action use, back or remove, and returns a message that describes the result.
+/// Performs the action `use`, `back` or `remove`, and returns a message that describes the result.
 std::string change_versions(const VersionsArguments& arguments) {
   if (arguments.action == "back") return use_earlier_version(arguments.model) + " is the current version again";
   if (arguments.action == "use") {
