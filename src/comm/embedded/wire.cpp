@@ -63,7 +63,6 @@ void body_fields(auto& fields, Body& body) {
   } else if constexpr (Is<Body, Failed>) {
     fields(body.kind), limited_text(fields, body.message, 0, kMaxFailureMessage);
     fields.require(body.kind <= FailureKind::kAborted);
-    fields.last_flag(body.is_revoked);
   } else if constexpr (Is<Body, Welcome>) {
     fields(body.version), token(body.store);
   } else if constexpr (Is<Body, Written>) {
@@ -115,7 +114,9 @@ Message encode(const Request& request) {
   return encode_any(kFirstRequest, request);
 }
 Message encode(const Answer& answer) {
-  return encode_any(kFirstAnswer, answer);
+  Message message = encode_any(kFirstAnswer, answer);
+  if (const auto* failed = std::get_if<Failed>(&answer.body)) message.epoch = failed->is_revoked ? 1 : 0;
+  return message;
 }
 
 std::optional<Request> parse_request(const Message& message) {
@@ -123,7 +124,9 @@ std::optional<Request> parse_request(const Message& message) {
 }
 
 std::optional<Answer> parse_answer(const Message& message) {
-  return parse_any<Answer>(kFirstAnswer, message);
+  std::optional<Answer> answer = parse_any<Answer>(kFirstAnswer, message);
+  if (auto* failed = answer ? std::get_if<Failed>(&answer->body) : nullptr) failed->is_revoked = message.epoch == 1;
+  return answer;
 }
 
 }  // namespace concerto::embedded

@@ -135,7 +135,8 @@ struct Request {
 struct Failed {
   FailureKind kind = FailureKind::kRefused;
   std::string message;
-  bool is_revoked = false;  ///< It is sent as a last byte, and only if it is true.
+  /// This flag travels in `Message::epoch`, which the store does not otherwise use, so earlier releases ignore it.
+  bool is_revoked = false;
   friend bool operator==(const Failed&, const Failed&) = default;
 };
 struct Done {

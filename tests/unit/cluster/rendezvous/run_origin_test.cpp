@@ -1,4 +1,4 @@
-// The note by which a rank that joins learns of the start, and with it the fields of record_bytes.hpp.
+// The note by which a rank that joins learns of the start.
 #include "cluster/rendezvous/run_origin.hpp"
 
 #include <cstdint>

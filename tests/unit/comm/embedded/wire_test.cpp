@@ -36,6 +36,7 @@ std::vector<Request> requests() {
 std::vector<Answer> answers() {
   const StoreEntry one = entry("a", "value");
   return {{1, Failed{FailureKind::kAborted, "no"}},
+          {1, Failed{FailureKind::kRefused, "revoked", true}},
           {2, Done{}},
           {3, Welcome{kProtocolVersion, "name"}},
           {4, Written{5}},
