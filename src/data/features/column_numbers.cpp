@@ -106,16 +106,6 @@ std::string normalize_punctuation(std::string_view text) {
   return plain.starts_with('(') && plain.ends_with(')') ? '-' + plain.substr(1, plain.size() - 2) : plain;
 }
 
-std::string normalize_unit(std::string_view text) {
-  std::string key;
-  for (const char letter : text) {
-    if (std::string_view(" .+-").find(letter) != std::string_view::npos) continue;
-    key += letter >= 'A' && letter <= 'Z' ? static_cast<char>(letter - 'A' + 'a') : letter;
-  }
-  if (key.size() > 2 && key.ends_with('s') && !is_currency(key)) key.pop_back();
-  return key;
-}
-
 bool is_currency(std::string_view unit) {
   // The last two entries are incomplete UTF-8 sequences. They match the currency symbols from U+20A0 on and the
   // full-width symbols.
@@ -126,6 +116,16 @@ bool is_currency(std::string_view unit) {
              unit,
              "usd eur gbp chf jpy cny rmb inr cad aud nzd sek nok dkk isk pln czk huf ron rub uah try brl mxn ars clp "
              "cop zar ngn kes egp aed sar ils pkr krw hkd twd sgd myr thb idr php vnd kr fr rs rp rm z\u0142 k\u010d");
+}
+
+std::string normalize_unit(std::string_view text) {
+  std::string key;
+  for (const char letter : text) {
+    if (std::string_view(" .+-").find(letter) != std::string_view::npos) continue;
+    key += letter >= 'A' && letter <= 'Z' ? static_cast<char>(letter - 'A' + 'a') : letter;
+  }
+  if (key.size() > 2 && key.ends_with('s') && !is_currency(key)) key.pop_back();
+  return key;
 }
 
 /// Parses an amount, or returns nullopt if `text` is not one. Any short text after the number is taken as a unit. Text
