@@ -233,7 +233,7 @@ class Loop {
       const auto found = processes_.find(life.first);
       return found != processes_.end() && recovery_.is_running(life) && is_stopped(found->second.id);
     };
-    for (const auto& [suspect, evidence] : witness_.review(*roster, is_stopped_here)) {
+    for (const auto& [suspect, evidence] : witness_.review_suspicions(*roster, is_stopped_here)) {
       const std::string key = run_keys::witness(suspect.first, suspect.second);
       evidence ? run_.create({key, *evidence}) : run_.erase(key);
     }
@@ -248,7 +248,7 @@ class Loop {
   }
 
   void show_errors() {
-    for (ErrorLines::HeldLine& held : errors_.release()) {
+    for (ErrorLines::HeldLine& held : errors_.take_held_lines()) {
       std::ranges::sort(held.ranks);
       show({held.ranks.front(), OutputStream::kErr, held.text});
       if (held.ranks.size() == 1) continue;
@@ -366,7 +366,7 @@ class Loop {
     if (found.ticket != 0) recovery_.read_done(found.ticket);
   }
   void take(AdmissionResult& event) {
-    if (!recovery_.is_awaited(event.start.life)) return;
+    if (!recovery_.is_start_pending(event.start.life)) return;
     const Rank rank = event.start.life.first;
     const RankGrant grant{event.start.life.second, std::move(event.credentials)};
     const auto refusal = start_rank(rank, [&] {
@@ -441,7 +441,7 @@ class Loop {
     out_.pump();
     err_.pump();
     for (auto& [rank, log] : logs_) {
-      log.file.pump();
+      log.file.write_queued();
       if (log.file.error() != 0 && !log.is_reported) {
         log.is_reported = true;
         say(fmt::format("{}: cannot write: {}; the log is incomplete", log.file.path(),

@@ -136,7 +136,7 @@ std::unique_ptr<JobServices> find_job(const LaunchPlan& plan, const Machine& mac
     const Tick pause(std::clamp(plan.assignment.nodes, 100U, 2'000U));
     if (watcher.is_stopped_within(pause)) throw Error(ErrorCode::kCancelled, kStopped, "signal");
   };
-  serving.done_waiting = [&] { watcher.dismiss(); };
+  serving.done_waiting = [&] { watcher.stop_watching(); };
   return make_job_services(serving);
 }
 
@@ -209,7 +209,7 @@ int run_job(LaunchPlan plan, const Machine& machine, const Descriptor& guard) {
   options.joining_process_of = [&](const StartIncarnation& start, const RankGrant& grant) {
     return process_of(plan, plan_joining(plan, start.life.first, start.slot), machine, *services, grant);
   };
-  options.on_inheritance = [&] { metrics.take_over(*services); };
+  options.on_inheritance = [&] { metrics.take_over_serving(*services); };
   options.process_of = [&](Rank rank, const RankGrant& grant) {
     return process_of(plan, plan.ranks[rank - plan.assignment.first_rank()], machine, *services, grant);
   };

@@ -31,12 +31,12 @@ LauncherMetrics::LauncherMetrics(const LaunchPlan& plan)
 
 void LauncherMetrics::begin(JobServices& services) {
   if (port_taken_ && services.seat().node == 0) throw Error(*port_taken_);
-  if (is_first_) take_over(services);
+  if (is_first_) take_over_serving(services);
 }
 
-void LauncherMetrics::take_over(JobServices& services) {
+void LauncherMetrics::take_over_serving(JobServices& services) {
   if (options_.listen.empty() || watch_ || services.store_client() == nullptr) return;
-  watch_.emplace(services.job(), "launched").follow(*services.store_client());
+  watch_.emplace(services.job(), "launched").start_watching(*services.store_client());
   if (server_) return server_->serve(*watch_);
   starting_ = std::jthread([this](const std::stop_token& stop) {
     constexpr int kWarnAtAttempt = 25;

@@ -24,7 +24,7 @@ class LauncherMetrics {
   /// Call this once the launcher has joined the job. `services` must stay alive until `stop` is called.
   void begin(JobServices& services);
   /// Starts serving the metrics, either now or as soon as the port is free.
-  void take_over(JobServices& services);
+  void take_over_serving(JobServices& services);
   void stop() noexcept;
 
  private:

@@ -37,8 +37,9 @@ void pass_of_width(const float* table, const std::uint32_t* indices, std::size_t
   for (std::size_t k = 0; k < rows; k += block_entries(width)) {
     const std::size_t most = block_entries(width);
     const EntryBlock<kWidth> block{table, width, indices + k, std::min(most, rows - k), indices + k + most};
-    for (std::size_t group = 0; group < block.count; group += kGroup) group_products<2>(block, group, x, dots + group);
-    add_block<2>(block, dots, out);
+    for (std::size_t group = 0; group < block.count; group += kGroup)
+      group_dot_products<2>(block, group, x, dots + group);
+    add_weighted_rows<2>(block, dots, out);
   }
 }
 

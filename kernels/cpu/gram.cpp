@@ -28,7 +28,7 @@ HWY_INLINE std::size_t pack(const GramSource& source, std::size_t begin, std::si
       copy_row(source.rows + (begin + k) * source.width + first, width, panel + k * width);
     }
   }
-  return source.multiplies_pairs ? pair_rows(panel, rows, width, panel) : rows;
+  return source.multiplies_pairs ? pack_row_pairs(panel, rows, width, panel) : rows;
 }
 
 template <class Multiply>

@@ -85,7 +85,7 @@ class BlockSweepInverter {
     for (std::size_t block = 0; block < blocks_; ++block) {
       if (!invert_diagonal(block)) return false;
       read_columns(block);
-      update_others(block);
+      update_other_blocks(block);
       write_columns(block);
     }
     finish();
@@ -133,7 +133,7 @@ class BlockSweepInverter {
     });
   }
 
-  void update_others(std::size_t block) {
+  void update_other_blocks(std::size_t block) {
     pool_.parallel_for(blocks_ * blocks_, 1, [&](std::size_t begin, std::size_t end, unsigned worker) {
       for (std::size_t pair = begin; pair < end; ++pair) {
         const std::size_t i = pair / blocks_;

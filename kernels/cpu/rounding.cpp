@@ -33,7 +33,7 @@ HWY_NOINLINE bool are_pair_products_correct() {
 }
 
 /// Returns true if `PairProducts` is available and passes its self-test. Otherwise, products are computed in fp32.
-bool can_multiply_pairs([[maybe_unused]] bool may_imitate) {
+bool has_bf16_dot([[maybe_unused]] bool may_imitate) {
 #if HWY_ARCH_X86 && HWY_TARGET <= HWY_AVX3
   if (!__builtin_cpu_supports("avx512bf16")) return false;
 #else
@@ -53,10 +53,10 @@ HWY_AFTER_NAMESPACE();
 namespace concerto::cpu {
 
 HWY_EXPORT(round_rows);
-HWY_EXPORT(can_multiply_pairs);
+HWY_EXPORT(has_bf16_dot);
 
 bool CpuBackend::multiplies_pairs() const {
-  return gather_ == Gather::kBf16 && HWY_DYNAMIC_DISPATCH(can_multiply_pairs)(imitates_pairs_);
+  return gather_ == Gather::kBf16 && HWY_DYNAMIC_DISPATCH(has_bf16_dot)(imitates_pairs_);
 }
 
 void CpuBackend::round_range(const FactorTable& table, RowRange rows, RoundedTable& rounded) {

@@ -9,8 +9,8 @@ namespace {
 
 /// Returns the minimizer if all factors outside `free` are fixed at zero. The result has one element for each index in
 /// `free`.
-std::vector<double> solve_free(std::span<const double> a, std::span<const double> b,
-                               const std::vector<std::size_t>& free) {
+std::vector<double> solve_free_factors(std::span<const double> a, std::span<const double> b,
+                                       const std::vector<std::size_t>& free) {
   std::vector<double> reduced;
   std::vector<double> solution;
   for (const std::size_t i : free) {
@@ -22,10 +22,10 @@ std::vector<double> solve_free(std::span<const double> a, std::span<const double
 }
 
 /// Moves x toward the minimizer over `free`, and drops each factor that reaches zero on the way.
-void minimize_free(std::span<const double> a, std::span<const double> b, std::vector<std::size_t>& free,
-                   std::vector<double>& x) {
+void minimize_free_factors(std::span<const double> a, std::span<const double> b, std::vector<std::size_t>& free,
+                           std::vector<double>& x) {
   for (bool is_blocked = true; is_blocked;) {
-    const std::vector<double> goal = solve_free(a, b, free);
+    const std::vector<double> goal = solve_free_factors(a, b, free);
     double length = 1.0;
     std::size_t blocking = free.size();
     for (std::size_t k = 0; k < free.size(); ++k) {
@@ -61,7 +61,7 @@ std::vector<double> solve_nonnegative(std::span<const double> a, std::span<const
     }
     if (steepest == size) break;
     free.push_back(steepest);
-    minimize_free(a, b, free, x);
+    minimize_free_factors(a, b, free, x);
   }
   return x;
 }

@@ -8,14 +8,14 @@
 namespace concerto::reference {
 namespace {
 
-std::span<const float> direction_of(const FactorTable& table, RowIndex row) {
+std::span<const float> row_direction(const FactorTable& table, RowIndex row) {
   return table.row(row).first(table.rank() - 1);
 }
 
 RowIndex nearest_anchor(const FactorTable& anchors, std::span<const float> direction) {
   RowIndex nearest = 0;
   for (RowIndex a = 1; a < anchors.rows(); ++a) {
-    if (dot(direction_of(anchors, a), direction) > dot(direction_of(anchors, nearest), direction)) nearest = a;
+    if (dot(row_direction(anchors, a), direction) > dot(row_direction(anchors, nearest), direction)) nearest = a;
   }
   return nearest;
 }
@@ -23,12 +23,12 @@ RowIndex nearest_anchor(const FactorTable& anchors, std::span<const float> direc
 FactorTable place_anchors(const FactorTable& fixed, const NegativeDraw& draw) {
   FactorTable anchors({static_cast<RowIndex>(draw.offsets.size()), fixed.rank(), false});
   for (RowIndex a = 0; a < anchors.rows(); ++a)
-    std::ranges::copy(direction_of(fixed, draw.clustered[a]), anchors.row(a).begin());
+    std::ranges::copy(row_direction(fixed, draw.clustered[a]), anchors.row(a).begin());
   const std::size_t part = (draw.clustered.size() - anchors.rows()) / kAnchorRounds;
   for (std::size_t round = 0; round < kAnchorRounds; ++round) {
     const FactorTable before = anchors;
     for (const RowIndex row : draw.clustered.subspan(anchors.rows() + round * part, part)) {
-      const std::span<const float> direction = direction_of(fixed, row);
+      const std::span<const float> direction = row_direction(fixed, row);
       const std::span<float> anchor = anchors.row(nearest_anchor(before, direction));
       for (std::size_t c = 0; c < direction.size(); ++c) anchor[c] += direction[c];
     }
@@ -51,7 +51,7 @@ void append_sample(const FactorTable& fixed, const NegativeDraw& draw, std::span
   for (std::size_t j = 0; j < draw.pool.size(); ++j) {
     const double prior =
         std::log(draw.pool_weights[j]) + log_prior(draw.fixed_side, fixed.row(draw.pool[j]).back(), draw.temperature);
-    const double cosine = dot(anchor, direction_of(fixed, draw.pool[j]));
+    const double cosine = dot(anchor, row_direction(fixed, draw.pool[j]));
     masses.push_back(bounded_exp(prior));
     affinities.push_back(bounded_exp(prior + kProposalSharpness * cosine / draw.temperature));
   }
@@ -70,13 +70,13 @@ void append_sample(const FactorTable& fixed, const NegativeDraw& draw, std::span
   lists.offsets.push_back(lists.columns.size());
 }
 
-std::vector<float> sums_of_row(const SoftmaxStep& step, RowIndex row) {
+std::vector<float> softmax_row_sums(const SoftmaxStep& step, RowIndex row) {
   const CompressedRows& ratings = as<Ratings>(step.ratings).view;
   const FactorTable& fixed = as<Table>(step.fixed).values;
   const FactorTable& target = as<Table>(step.target).values;
   const NegativeSamples& samples = as<HostNegatives>(step.negatives).samples;
   const SoftmaxTerms& terms = step.terms;
-  const std::span<const float> direction = direction_of(target, row);
+  const std::span<const float> direction = row_direction(target, row);
   std::vector<double> pull(direction.size());
   std::vector<double> push(direction.size());
   const auto add = [&](double weight, RowIndex other, std::vector<double>& to) {
@@ -113,13 +113,13 @@ std::unique_ptr<Buffer> ReferenceBackend::draw_negatives(const NegativeDraw& dra
   NegativeSamples samples{place_anchors(fixed, draw), {}};
   samples.lists = {samples.anchors.rows(), fixed.rows(), {0}, {}, {}};
   for (RowIndex a = 0; a < samples.anchors.rows(); ++a)
-    append_sample(fixed, draw, direction_of(samples.anchors, a), draw.offsets[a], samples.lists);
+    append_sample(fixed, draw, row_direction(samples.anchors, a), draw.offsets[a], samples.lists);
   return load_negatives(std::move(samples));
 }
 
 void ReferenceBackend::softmax_step(const SoftmaxStep& step) {
   for (RowIndex row = step.rows.begin; row < step.rows.end; ++row) {
-    const std::vector<float> sums = sums_of_row(step, row);
+    const std::vector<float> sums = softmax_row_sums(step, row);
     if (step.sums.empty()) {
       move_row(step.terms, sums, as<Table>(step.target).values.row(row));
     } else {

@@ -36,7 +36,7 @@ bool ErrorLines::hold_if_error(const PrintLine& line, Tick now) {
   return true;
 }
 
-std::vector<ErrorLines::HeldLine> ErrorLines::release() {
+std::vector<ErrorLines::HeldLine> ErrorLines::take_held_lines() {
   deadline_.reset();
   std::ranges::reverse(held_);
   for (const HeldLine& held : held_) note_shown(held.text);

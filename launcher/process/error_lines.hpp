@@ -23,10 +23,10 @@ class ErrorLines {
   /// Call this for every line of every worker. Returns true if the line is held back. Otherwise the caller must print
   /// it now.
   [[nodiscard]] bool hold_if_error(const PrintLine& line, Tick now);
-  /// Returns when `release` must be called even if workers are still running, or nullopt if no line is held.
+  /// Returns when `take_held_lines` must be called even if workers are still running, or nullopt if no line is held.
   [[nodiscard]] std::optional<Tick> deadline() const noexcept { return deadline_; }
   /// Returns the held lines, to be printed now. The earliest line comes last, because it is the most likely cause.
-  [[nodiscard]] std::vector<HeldLine> release();
+  [[nodiscard]] std::vector<HeldLine> take_held_lines();
   /// Returns the lines of the failed worker to quote under the final message. Normally this is its last error line, or
   /// nothing if that line is still on the screen. If there is no error line, a local worker's (`is_here`) last line
   /// takes its place. For a remote worker without an error line, all lines are returned.

@@ -38,7 +38,7 @@ bool RankLog::rotate() {
 
 void RankLog::write_line(std::string_view line) {
   if (max_bytes_ > 0 && bytes_ > 0 && bytes_ + line.size() + 1 > max_bytes_) {
-    pump();
+    write_queued();
     if (error() == 0 && !rotate()) error_ = errno;
   }
   if (error() != 0) return;

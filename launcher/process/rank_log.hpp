@@ -22,7 +22,7 @@ class RankLog {
   /// Queues a line. A line is never split between two files.
   void write_line(std::string_view line);
   /// Writes the queued lines.
-  void pump() noexcept { sink_.pump(); }
+  void write_queued() noexcept { sink_.pump(); }
   /// Returns the errno of the failure that causes lines to be dropped, or 0 if there was none.
   [[nodiscard]] int error() const noexcept { return error_ != 0 ? error_ : sink_.error(); }
   [[nodiscard]] const std::string& path() const noexcept { return path_; }

@@ -34,7 +34,7 @@ bool StopWatcher::is_stopped_within(std::chrono::milliseconds limit) const {
   return poll(waits.data(), waits.size(), static_cast<int>(limit.count())) > 0;
 }
 
-void StopWatcher::dismiss() noexcept {
+void StopWatcher::stop_watching() noexcept {
   if (!thread_.joinable()) return;
   eventfd_write(dismissed_.get(), 1);
   thread_.join();

@@ -27,13 +27,13 @@ class StopWatcher {
   /// a hang-up of `guard`, the pipe from the parent process (see `run_guarded`). The signal is not consumed, so other
   /// code can still read it. The signals must be blocked, as `run_guarded` leaves them.
   StopWatcher(const Descriptor& guard, ExitOptions ending);
-  ~StopWatcher() { dismiss(); }
+  ~StopWatcher() { stop_watching(); }
 
   /// Waits up to `limit` for SIGINT, SIGTERM, SIGHUP or a hang-up of the pipe from the parent process. Returns true if
   /// one of them occurred.
   [[nodiscard]] bool is_stopped_within(std::chrono::milliseconds limit) const;
   /// Stops watching, so that this object no longer exits the process.
-  void dismiss() noexcept;
+  void stop_watching() noexcept;
 
  private:
   void watch(const ExitOptions& ending) const;

@@ -51,7 +51,7 @@ void AccessMonitor::run(Store& store, Revision after, const std::stop_token& sto
     }
     handle_events(store, std::move(batch).value().events);
     perform_due_writes(store);
-    audit_writer_.collect(store);
+    audit_writer_.collect_events(store);
   }
   if (!audit_writer_.is_open()) return;
   const auto last = store.list(run_keys::kAll);
@@ -59,7 +59,7 @@ void AccessMonitor::run(Store& store, Revision after, const std::stop_token& sto
   std::vector<StoreEvent> events;
   for (const StoreEntry& entry : last.value().entries) events.push_back({.entry = entry});
   handle_events(store, std::move(events));
-  audit_writer_.collect(store);
+  audit_writer_.collect_events(store);
 }
 
 void AccessMonitor::handle_events(Store& store, std::vector<StoreEvent> events) {

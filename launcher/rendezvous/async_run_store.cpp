@@ -20,7 +20,7 @@ Failure job_ended_failure() {
 
 }  // namespace
 
-AsyncRunStore::AsyncRunStore(Store& store, Revision job_revision, Admission admit)
+AsyncRunStore::AsyncRunStore(Store& store, Revision job_revision, IssueCredentials admit)
     : store_(&store),
       job_revision_(job_revision),
       admit_(std::move(admit)),
@@ -85,7 +85,7 @@ void AsyncRunStore::flush(Tick limit) {
   changed_.wait_for(lock, limit, [this] { return calls_.empty(); });
 }
 
-Result<void> AsyncRunStore::confirm_job() {
+Result<void> AsyncRunStore::check_same_job() {
   const auto found = store_->get(kPolicyKey);
   if (!found) return found.failure();
   const std::optional<StoreEntry>& policy = found.value();
@@ -118,7 +118,7 @@ void AsyncRunStore::read(const ReadRun& what) {
 void AsyncRunStore::create(const CreateKey& what) {
   // If an attempt timed out but succeeded, the retry finds the value that it wrote.
   enqueue(calls_, [this, what]() -> Result<void> {
-    if (auto same = confirm_job(); !same) return same;
+    if (auto same = check_same_job(); !same) return same;
     const auto outcome = store_->compare_and_swap(what.key, 0, what.value);
     if (!outcome) return outcome.failure();
     push_event(
@@ -129,7 +129,7 @@ void AsyncRunStore::create(const CreateKey& what) {
 
 void AsyncRunStore::erase(const std::string& key) {
   enqueue(calls_, [this, key]() -> Result<void> {
-    if (auto same = confirm_job(); !same) return same;
+    if (auto same = check_same_job(); !same) return same;
     const auto erased = store_->erase(key);
     return erased ? Result<void>() : erased.failure();
   });

@@ -41,11 +41,11 @@ using RunEvent = std::variant<StoreWatch::Batch, KeysFound, AdmissionResult>;
 /// store holds a different job than at the start, nothing more is read or written.
 class AsyncRunStore {
  public:
-  using Admission = std::function<Descriptor(Rank, Incarnation)>;
+  using IssueCredentials = std::function<Descriptor(Rank, Incarnation)>;
 
   /// `store` must outlive this object. `job_revision` is the revision at which `kPolicyKey` was created. `admit` may
   /// block and may throw `Error`.
-  AsyncRunStore(Store& store, Revision job_revision, Admission admit);
+  AsyncRunStore(Store& store, Revision job_revision, IssueCredentials admit);
   /// Drops pending requests, and waits for the calls that are in progress.
   ~AsyncRunStore();
 
@@ -73,14 +73,14 @@ class AsyncRunStore {
   void enqueue(std::deque<Task>& tasks, Task task);
   void run_tasks(std::deque<Task>& tasks, const std::stop_token& stop);
   [[nodiscard]] bool should_retry(const Result<void>& outcome, const std::stop_token& stop);
-  [[nodiscard]] Result<void> confirm_job();
+  [[nodiscard]] Result<void> check_same_job();
   [[nodiscard]] Result<Store::Listing> list_run();
   void keep_watching(bool is_heartbeats, const std::stop_token& stop);
   [[nodiscard]] Result<void> watch(bool is_heartbeats, const std::stop_token& stop);
 
   Store* store_;
   Revision job_revision_;
-  Admission admit_;
+  IssueCredentials admit_;
   Descriptor wake_;
 
   std::mutex mutex_;

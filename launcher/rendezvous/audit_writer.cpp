@@ -107,7 +107,7 @@ void AuditWriter::log_roster(const Roster& roster) {
        fmt::format("membership view {}: {}", roster.epoch, describe(roster))});
 }
 
-void AuditWriter::collect(Store& store) {
+void AuditWriter::collect_events(Store& store) {
   if (!log_ && retry_at_ && std::chrono::steady_clock::now() >= *retry_at_) try_to_open(store);
   report_failure(store);
   if (!log_) return;

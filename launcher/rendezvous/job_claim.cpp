@@ -187,7 +187,7 @@ void JobClaim::keep(const std::stop_token& stop) {
   }
 }
 
-void await_claim(Store& store, const Assignment& assignment, std::chrono::milliseconds limit, const Pause& pause) {
+void await_claim(Store& store, const Assignment& assignment, std::chrono::milliseconds limit, const RetryPause& pause) {
   const Clock::time_point end = Clock::now() + limit;
   std::optional<Revision> first_seen;
   for (;;) {

@@ -24,7 +24,7 @@ struct ClaimLimits {
   std::chrono::milliseconds patience{20'000};      ///< with another holder, who may be dead
   std::chrono::milliseconds announce_every{500};
   std::chrono::milliseconds store_silence{60'000};  ///< with a store that does not answer
-  Pause pause;
+  RetryPause pause;
 };
 
 /// The first launcher's, or that of the first that remains.
@@ -69,6 +69,6 @@ class JobClaim {
 
 /// Another launcher's: returns when the first one is seen to live. Error{kIo} after `limit`, Error{kBadInput} where it
 /// was told of another number of launchers or ranks, which ends the job for the others too.
-void await_claim(Store& store, const Assignment& assignment, std::chrono::milliseconds limit, const Pause& pause);
+void await_claim(Store& store, const Assignment& assignment, std::chrono::milliseconds limit, const RetryPause& pause);
 
 }  // namespace concerto

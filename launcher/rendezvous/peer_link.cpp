@@ -269,7 +269,7 @@ class PeerLink::Impl {
   [[nodiscard]] bool has_just_woken() {
     const std::lock_guard lock(mutex_);
     judge_.note_running(link_time());
-    return judge_.has_just_woken(link_time());
+    return judge_.has_just_resumed(link_time());
   }
 
   Result<void> renew() {

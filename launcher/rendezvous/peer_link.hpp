@@ -29,7 +29,7 @@ struct PeerLinkOptions {
   /// How long a store that does not answer is waited for; nothing: it is in launcher 0.
   std::optional<std::chrono::milliseconds> store_silence;
   std::string host;
-  Pause pause;           ///< during the construction
+  RetryPause pause;      ///< during the construction
   bool is_late = false;  ///< it takes the first free number from `nodes` on, in the place of `node`
 };
 

@@ -15,12 +15,12 @@ namespace concerto {
 
 /// Waits briefly between two attempts, and throws to give up. `awaited` completes the message "waiting for ", which is
 /// printed occasionally.
-using Pause = std::function<void(const std::string& awaited)>;
+using RetryPause = std::function<void(const std::string& awaited)>;
 
 /// Retries an idempotent store call and returns its value. Throws Error{kIo} if the call fails permanently, or keeps
 /// failing for `limit`.
 template <class Call>
-auto retry_store_call(const char* doing, std::chrono::milliseconds limit, const Pause& pause, const Call& call) {
+auto retry_store_call(const char* doing, std::chrono::milliseconds limit, const RetryPause& pause, const Call& call) {
   const auto end = std::chrono::steady_clock::now() + limit;
   for (;;) {
     auto result = call();

@@ -28,7 +28,7 @@ struct ServiceOptions {
   std::chrono::milliseconds store_silence{60'000};  ///< how long an etcd that does not answer is waited for
   std::chrono::milliseconds look_every{2'000};      ///< a launcher 0 that waits looks who answers at the rendezvous
   std::string host;                                 ///< the name of this machine
-  Pause pause;
+  RetryPause pause;
   /// Called before something is made that must be cleared away; nobody is waited for after it.
   std::function<void()> done_waiting = [] {};
   std::filesystem::path control_file{};  ///< empty: the default for the job's name

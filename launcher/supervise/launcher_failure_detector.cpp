@@ -46,7 +46,7 @@ std::vector<std::uint32_t> LauncherFailureDetector::suspects(Tick now) const {
     // launcher forever.
     const bool is_excused =
         store_silence_ && is_unsettled && now - since < *store_silence_ + kBlockedCallTimeout + lost_after_;
-    if (!is_excused && !has_just_woken(now)) nodes.push_back(node);
+    if (!is_excused && !has_just_resumed(now)) nodes.push_back(node);
   }
   return nodes;
 }

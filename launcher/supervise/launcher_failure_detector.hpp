@@ -32,7 +32,7 @@ class LauncherFailureDetector {
   void note_running(Tick now);
   /// Returns true shortly after this launcher was suspended. Leases of the built-in store may then have expired only
   /// because the whole job was suspended.
-  [[nodiscard]] bool has_just_woken(Tick now) const noexcept { return now < awake_at_; }
+  [[nodiscard]] bool has_just_resumed(Tick now) const noexcept { return now < awake_at_; }
   /// Records that the store has renewed this launcher's lease.
   void note_store_answer(Tick now);
   void note_vanished(std::uint32_t node, Tick now) { vanished_at_.emplace(node, now); }

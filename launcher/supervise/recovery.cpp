@@ -65,11 +65,11 @@ bool JobRecovery::is_running(const IncarnationId& life) const {
   return found != locals_.end() && found->second.life == life && found->second.state == LocalWorker::State::kRunning;
 }
 
-bool JobRecovery::has_local(LocalWorker::State state) const {
+bool JobRecovery::has_worker_in_state(LocalWorker::State state) const {
   return std::ranges::any_of(locals_, [state](const auto& one) { return one.second.state == state; });
 }
 
-bool JobRecovery::is_closing() const {
+bool JobRecovery::is_job_ending() const {
   return view_.is_past_training() || has_member_finished_ || supervisor_->is_stopping() ||
          (!view_.has_begun() && has_start_failed_);
 }
@@ -78,7 +78,7 @@ bool JobRecovery::is_closing() const {
 /// learn of their end before it learns that their replacements are training.
 void JobRecovery::detect_failed_start(Tick now) {
   if (has_start_failed_ || view_.has_begun() || !supervisor_->have_founders_ended()) return;
-  has_start_failed_ = options_.node < options_.policy.nodes || has_read(failed_start_read_, now);
+  has_start_failed_ = options_.node < options_.policy.nodes || poll_store_read(failed_start_read_, now);
 }
 
 bool JobRecovery::is_due(Tick when, Tick now) {
@@ -112,7 +112,7 @@ void JobRecovery::signalled(int number, Tick now) {
 
 void JobRecovery::handle_signal(int number, Tick now) {
   const bool is_joiner = options_.node >= options_.policy.nodes && !options_.is_successor;
-  const bool takes_part = view_.has_started_training() && !is_closing() && !supervisor_->is_guest();
+  const bool takes_part = view_.has_started_training() && !is_job_ending() && !supervisor_->is_guest();
   const bool do_others_train = std::ranges::any_of(view_.worker_assignments(), [this](const auto& one) {
     return one.second.node != options_.node && view_.is_member(one.second.life);
   });
@@ -147,8 +147,8 @@ void JobRecovery::handle_signal(int number, Tick now) {
 /// only change consistency levels or block owners cause no new request.
 void JobRecovery::leave_run(Tick now) {
   const std::optional<Roster>& roster = view_.roster();
-  if (!leave_ || !roster || is_closing() || !is_due(leave_->not_before, now)) return;
-  Leave& leave = *leave_;
+  if (!leave_ || !roster || is_job_ending() || !is_due(leave_->not_before, now)) return;
+  LeaveRequest& leave = *leave_;
   const auto next = std::ranges::find_if(roster->members, [this](const RosterMember& one) {
     return !one.is_leaving && is_running({one.rank, one.incarnation});
   });
@@ -198,13 +198,13 @@ bool JobRecovery::is_read_finished(const StoreRead& reading, Tick now) {
          is_due(reading.since + kStoreReadTimeout, now);
 }
 
-bool JobRecovery::has_read(std::optional<StoreRead>& reading, Tick now) {
+bool JobRecovery::poll_store_read(std::optional<StoreRead>& reading, Tick now) {
   if (!reading) reading = begin_store_read(now);
   return is_read_finished(*reading, now);
 }
 
-bool JobRecovery::knows_last_members(Tick now) {
-  return view_.is_past_training() || has_read(closing_reading_, now);
+bool JobRecovery::knows_final_members(Tick now) {
+  return view_.is_past_training() || poll_store_read(closing_reading_, now);
 }
 
 void JobRecovery::add_pending_loss(PendingLoss one, Tick now) {
@@ -227,14 +227,14 @@ void JobRecovery::tick(Tick now) {
   }
   // A worker that has exited may still be restarted below, so keep the supervisor from finishing until that is decided.
   supervisor_->expect_lives(true, now);
-  if (view_.gone_nodes().contains(options_.node)) {
+  if (view_.lost_launchers().contains(options_.node)) {
     supervisor_->withdraw(launcher_failure(options_.node, 1,
                                            "this launcher was disconnected or suspended for longer than --lost-after, "
                                            "and the job has continued without it; use --join to rejoin"),
                           now);
   }
   detect_failed_start(now);
-  if (held_signal_ != 0 && knows_last_members(now)) handle_signal(std::exchange(held_signal_, 0), now);
+  if (held_signal_ != 0 && knows_final_members(now)) handle_signal(std::exchange(held_signal_, 0), now);
   judge_pending_losses(now);
   handle_lost_launchers(now);
   if (!supervisor_->is_failing()) fail_without_members(now);
@@ -252,7 +252,7 @@ void JobRecovery::tick(Tick now) {
       (leave_ || !locals_.empty()) && std::ranges::all_of(locals_, [this](const auto& one) {
         return one.second.state == LocalWorker::State::kOver && (leave_ || view_.has_left(one.second.life));
       });
-  if (have_all_left && !options_.serves_store && !is_closing() && !expects_incarnations())
+  if (have_all_left && !options_.serves_store && !is_job_ending() && !expects_incarnations())
     supervisor_->depart(leave_ ? leave_->status : 0);
   supervisor_->expect_lives(expects_incarnations(), now);
 }
@@ -273,7 +273,7 @@ bool JobRecovery::can_judge_without_store(const PendingLoss& one, Tick now) {
   if (one.rank == kNoRank) return false;
   if (one.status == ExitStatus{} || is_restartable_signal_exit(one.status)) return true;
   if (options_.serves_store || supervisor_->working_nodes().empty()) return true;
-  if (has_local(LocalWorker::State::kRunning)) return false;
+  if (has_worker_in_state(LocalWorker::State::kRunning)) return false;
   // Wait for the full timeout, because a launcher that was suspended considers the store unreachable until it has tried
   // to reach it again.
   if (!is_due(one.reading.since + kStoreReadTimeout, now)) return false;
@@ -293,7 +293,7 @@ bool JobRecovery::is_fatal(const PendingLoss& one, const LocalWorker& local) con
     if (is_out_of_memory || !options_.policy.survives_losses()) return true;
     // The other workers may have evicted this worker before its exit was judged here.
     if (view_.eviction_evidence(local.life))
-      return is_own_failure && !is_disconnection_exit(one.status) && !is_closing();
+      return is_own_failure && !is_disconnection_exit(one.status) && !is_job_ending();
     // After the run, the process may be a wrapper script that went on to other work. Its exit status then describes
     // that work, and is passed on.
     if (view_.is_done() && !one.status.is_signal && ending_signal(one.status) != SIGKILL) return true;
@@ -301,7 +301,7 @@ bool JobRecovery::is_fatal(const PendingLoss& one, const LocalWorker& local) con
   }
   // The exit is harmless if the job no longer needs the worker, never counted on it, or has already survived the same
   // network partition.
-  if (is_closing() || view_.worker_assignments().at(one.rank).is_late_addition) return false;
+  if (is_job_ending() || view_.worker_assignments().at(one.rank).is_late_addition) return false;
   if (local.may_be_cut_off && is_disconnection_exit(one.status)) return false;
   return is_out_of_memory || is_own_failure;
 }
@@ -342,15 +342,15 @@ void JobRecovery::judge_launcher_loss(const PendingLoss& one, Tick now) {
 }
 
 void JobRecovery::handle_lost_launchers(Tick now) {
-  for (const std::uint32_t node : view_.gone_nodes()) {
+  for (const std::uint32_t node : view_.lost_launchers()) {
     if (node != options_.node) supervisor_->node_given_up(node, view_.has_taken_part(node), now);
   }
   for (const auto& [node, evidence] : lost_nodes_) {
-    if (view_.gone_nodes().contains(node)) continue;
+    if (view_.lost_launchers().contains(node)) continue;
     if (view_.is_done() || supervisor_->is_failing()) {
       supervisor_->node_given_up(node, view_.has_taken_part(node), now);
     } else if (!supervisor_->is_guest()) {
-      propose({.kind = LedgerRecord::Kind::kGone, .node = node});
+      propose_record({.kind = LedgerRecord::Kind::kGone, .node = node});
     }
   }
   const bool is_heir = options_.node > 0 && supervisor_->is_first_remaining() && !supervisor_->is_guest() &&
@@ -364,7 +364,7 @@ void JobRecovery::kill_non_members(Tick now) {
     if (local.state != LocalWorker::State::kRunning || local.is_killed || !view_.has_begun()) continue;
     if (view_.is_member(local.life)) continue;
     if (!view_.has_joined(local.life)) {
-      if (!is_closing() || !knows_last_members(now)) continue;
+      if (!is_job_ending() || !knows_final_members(now)) continue;
     } else {
       const Tick kill_at = local.kill_at.value_or(now + options_.fencing_grace);
       local.kill_at = kill_at;

@@ -65,8 +65,8 @@ struct CreateKey {
   std::string key;
   std::string value;
 };
-/// Asks the caller to get credentials for an incarnation, and then to start it if `is_awaited` is still true. Answer
-/// with `started` or `start_failed`.
+/// Asks the caller to get credentials for an incarnation, and then to start it if `is_start_pending` is still true.
+/// Answer with `started` or `start_failed`.
 struct StartIncarnation {
   IncarnationId life;
   /// The index of the worker's share of this machine's GPUs and processors. An index beyond the available shares
@@ -105,7 +105,7 @@ class JobRecovery {
   /// `next_deadline`.
   void tick(Tick now);
 
-  [[nodiscard]] bool is_awaited(const IncarnationId& life) const;
+  [[nodiscard]] bool is_start_pending(const IncarnationId& life) const;
   [[nodiscard]] bool is_running(const IncarnationId& life) const;
   [[nodiscard]] const RunView& view() const noexcept { return view_; }
   [[nodiscard]] std::optional<Tick> next_deadline() const noexcept { return deadline_; }
@@ -150,10 +150,10 @@ class JobRecovery {
   [[nodiscard]] bool is_read_finished(const StoreRead& reading, Tick now);
   /// Starts a read of the store on the first call with this `reading`. Returns true once that read is over (see
   /// `is_read_finished`).
-  [[nodiscard]] bool has_read(std::optional<StoreRead>& reading, Tick now);
+  [[nodiscard]] bool poll_store_read(std::optional<StoreRead>& reading, Tick now);
   /// Returns true once the store has been read since the job began to shut down. A worker may have joined just before
   /// that.
-  [[nodiscard]] bool knows_last_members(Tick now);
+  [[nodiscard]] bool knows_final_members(Tick now);
   void add_pending_loss(PendingLoss one, Tick now);
   void judge_pending_losses(Tick now);
   [[nodiscard]] bool needs_store_read(const PendingLoss& one) const;
@@ -174,9 +174,9 @@ class JobRecovery {
   void fail_without_members(Tick now);
   void propagate_final_status(Tick now);
   void declare_dead(const IncarnationId& life, const std::string& evidence);
-  [[nodiscard]] bool is_closing() const;
+  [[nodiscard]] bool is_job_ending() const;
   [[nodiscard]] bool is_due(Tick when, Tick now);
-  [[nodiscard]] bool has_local(LocalWorker::State state) const;
+  [[nodiscard]] bool has_worker_in_state(LocalWorker::State state) const;
 
   // Defined in recovery_restarts.cpp: starting new incarnations.
   [[nodiscard]] bool needs_replacement(const WorkerAssignment& posting) const;
@@ -184,14 +184,14 @@ class JobRecovery {
   [[nodiscard]] Remedy remedy_for(const WorkerAssignment& posting) const;
   void handle_lost_workers(Tick now);
   void restart_or_drop(const WorkerAssignment& posting, Tick now);
-  void adopt(const WorkerAssignment& posting, Tick now);
+  void offer_to_adopt(const WorkerAssignment& posting, Tick now);
   void fail_at_limit(const WorkerAssignment& posting, const std::string& limit, Tick now);
   void claim_late_ranks(Tick now);
   void release_adopted_workers();
-  void propose(const LedgerRecord& record, std::string notice = {});
+  void propose_record(const LedgerRecord& record, std::string notice = {});
   void start_incarnations(Tick now);
   void prepare_incarnation(const WorkerAssignment& posting, Tick now);
-  [[nodiscard]] std::uint32_t free_slot(Rank rank) const;
+  [[nodiscard]] std::uint32_t find_free_slot(Rank rank) const;
   [[nodiscard]] bool expects_incarnations() const;
 
   RecoveryOptions options_;
@@ -216,20 +216,20 @@ class JobRecovery {
   std::map<std::uint32_t, std::string> lost_nodes_;  ///< The launchers that this one considers lost, with the evidence.
   std::map<IncarnationId, Tick> orphaned_at_;
   std::set<Rank> relieved_;
-  struct Proposal {
+  struct LedgerProposal {
     std::uint32_t index = 0;
     LedgerRecord record;
     std::string notice;  ///< The message to print if the proposal is accepted.
   };
-  std::optional<Proposal> proposal_;
-  struct Leave {
+  std::optional<LedgerProposal> proposal_;
+  struct LeaveRequest {
     int signal = 0;
     std::string request;  ///< The name of the latest request to leave.
     std::string refusal;  ///< The reason why that request was rejected, if it was.
     int status = 0;       ///< This launcher's exit status once its workers have left.
     Tick not_before{0};
   };
-  std::optional<Leave> leave_;
+  std::optional<LeaveRequest> leave_;
   bool has_member_finished_ = false;
   bool has_start_failed_ = false;  ///< True if all initial workers ended before a run had begun.
   std::optional<StoreRead> failed_start_read_;

@@ -22,7 +22,7 @@ constexpr Tick kAdoptionLimit{15'000};
 
 }  // namespace
 
-void JobRecovery::propose(const LedgerRecord& record, std::string notice) {
+void JobRecovery::propose_record(const LedgerRecord& record, std::string notice) {
   if (proposal_) return;  // If still needed, the record is proposed again later.
   proposal_ = {.index = view_.record_count(), .record = record, .notice = std::move(notice)};
   effects_.emplace_back(CreateKey{.key = ledger_key(view_.record_count()), .value = encode_record(record)});
@@ -32,7 +32,7 @@ void JobRecovery::key_written(const std::string& key, const std::string& value) 
   view_.ingest(key, value);
   if (leave_ && key == run_keys::answer(leave_->request)) leave_->refusal = value;
   if (!proposal_ || key != ledger_key(proposal_->index)) return;
-  const Proposal proposal = std::move(*proposal_);
+  const LedgerProposal proposal = std::move(*proposal_);
   proposal_.reset();
   if (value != encode_record(proposal.record)) return;
   if (proposal.record.kind == LedgerRecord::Kind::kLateAddition && options_.joining_workers > 0)
@@ -43,7 +43,7 @@ void JobRecovery::key_written(const std::string& key, const std::string& value) 
 /// Returns true if this incarnation is lost, and the launchers have not yet recorded a decision to restart or drop it.
 bool JobRecovery::needs_replacement(const WorkerAssignment& posting) const {
   if (posting.is_dropped || view_.has_left(posting.life)) return false;
-  if (posting.node != options_.node) return view_.gone_nodes().contains(posting.node);
+  if (posting.node != options_.node) return view_.lost_launchers().contains(posting.node);
   const auto local = locals_.find(posting.life.first);
   if (local == locals_.end() || local->second.life != posting.life) return false;
   return local->second.loss || (is_running(posting.life) && view_.eviction_evidence(posting.life));
@@ -55,7 +55,7 @@ JobFailure JobRecovery::describe_loss(const WorkerAssignment& posting) const {
     if (const std::optional<JobFailure>& loss = local->second.loss) return *loss;
   }
   std::string message = fmt::format("rank {} is lost", rank);
-  if (view_.gone_nodes().contains(posting.node) || lost_nodes_.contains(posting.node)) {
+  if (view_.lost_launchers().contains(posting.node) || lost_nodes_.contains(posting.node)) {
     message = fmt::format("the launcher of rank {} is lost", rank);
   } else if (const auto evidence = view_.eviction_evidence(posting.life)) {
     message = fmt::format("rank {} was expelled ({})", rank, *evidence);
@@ -64,7 +64,7 @@ JobFailure JobRecovery::describe_loss(const WorkerAssignment& posting) const {
 }
 
 JobRecovery::Remedy JobRecovery::remedy_for(const WorkerAssignment& posting) const {
-  if (!view_.counts_on(posting)) return Remedy::kDrop;
+  if (!view_.is_expected_worker(posting)) return Remedy::kDrop;
   const JobPolicy& policy = options_.policy;
   const bool is_here = posting.node == options_.node;
   const bool has_enough = view_.expected_worker_count() > policy.min_ranks;
@@ -89,29 +89,29 @@ void JobRecovery::restart_or_drop(const WorkerAssignment& posting, Tick now) {
   const std::string loss = describe_loss(posting).message;
   const std::uint32_t most = options_.policy.max_restarts;
   const Remedy remedy = remedy_for(posting);
-  if (remedy == Remedy::kNone && !is_closing()) {
+  if (remedy == Remedy::kNone && !is_job_ending()) {
     const std::string used_up = fmt::format("no restarts are left (--max-restarts {})", most);
     fail_at_limit(posting, view_.restarts() < most ? "the worker cannot be restarted" : used_up, now);
     return;
   }
   declare_dead(posting.life, loss);
-  if (is_closing()) return;
+  if (is_job_ending()) return;
   if (remedy == Remedy::kDrop) {
-    propose({.kind = LedgerRecord::Kind::kDrop, .node = options_.node, .rank = rank},
-            loss + "; the job continues without it");
+    propose_record({.kind = LedgerRecord::Kind::kDrop, .node = options_.node, .rank = rank},
+                   loss + "; the job continues without it");
   } else if (posting.node == options_.node) {
     std::string words = fmt::format("{}; restarting it (restart {} of {})", loss, view_.restarts() + 1, most);
     if (is_running(posting.life)) {
       words += fmt::format(" after the old process exits; that process will be killed in {} s",
                            options_.fencing_grace.count() / 1000);
     }
-    propose({.kind = LedgerRecord::Kind::kRestart, .node = options_.node, .rank = rank}, std::move(words));
+    propose_record({.kind = LedgerRecord::Kind::kRestart, .node = options_.node, .rank = rank}, std::move(words));
   } else {
-    adopt(posting, now);
+    offer_to_adopt(posting, now);
   }
 }
 
-void JobRecovery::adopt(const WorkerAssignment& posting, Tick now) {
+void JobRecovery::offer_to_adopt(const WorkerAssignment& posting, Tick now) {
   const Rank rank = posting.life.first;
   const Tick since = orphaned_at_.emplace(posting.life, now).first->second;
   std::map<std::uint32_t, std::uint32_t> loads;
@@ -123,17 +123,18 @@ void JobRecovery::adopt(const WorkerAssignment& posting, Tick now) {
     const auto before = std::ranges::count_if(supervisor_->working_nodes(),
                                               [&](std::uint32_t node) { return std::pair(loads[node], node) < own; });
     if (!is_due(since + kAdoptionTurn * std::min(static_cast<int>(before), kAdoptionTurns), now)) return;
-    propose({.kind = LedgerRecord::Kind::kRestart, .node = options_.node, .rank = rank},
-            fmt::format("starting rank {} on this node because its launcher is lost (restart {} of {})", rank,
-                        view_.restarts() + 1, options_.policy.max_restarts));
+    propose_record({.kind = LedgerRecord::Kind::kRestart, .node = options_.node, .rank = rank},
+                   fmt::format("starting rank {} on this node because its launcher is lost (restart {} of {})", rank,
+                               view_.restarts() + 1, options_.policy.max_restarts));
   } else if (is_due(since + kAdoptionLimit, now)) {
     if (view_.expected_worker_count() <= options_.policy.min_ranks) {
       fail_at_limit(posting, "no node has a free GPU for the worker", now);
       return;
     }
-    propose({.kind = LedgerRecord::Kind::kDrop, .node = options_.node, .rank = rank},
-            fmt::format("no node has a free GPU for rank {}, so the job continues without it; use --join to add a node",
-                        rank));
+    propose_record(
+        {.kind = LedgerRecord::Kind::kDrop, .node = options_.node, .rank = rank},
+        fmt::format("no node has a free GPU for rank {}, so the job continues without it; use --join to add a node",
+                    rank));
   }
 }
 
@@ -152,12 +153,12 @@ void JobRecovery::claim_late_ranks(Tick now) {
   const auto refuse = [&](ErrorCode code, std::string why) {
     supervisor_->fail_job(launcher_failure(options_.node, exit_status(code), std::move(why)), now);
   };
-  if (is_closing()) {
+  if (is_job_ending()) {
     if (std::exchange(options_.joining_workers, 0) > 0)
       supervisor_->notice("the job is ending and no longer accepts workers");
   } else if (options_.joining_workers == 0) {
     if (!supervisor_->is_guest() || expects_incarnations() || locals_.empty()) return;
-    if (has_local(LocalWorker::State::kRunning) || has_local(LocalWorker::State::kExited)) return;
+    if (has_worker_in_state(LocalWorker::State::kRunning) || has_worker_in_state(LocalWorker::State::kExited)) return;
     if (const std::optional<JobFailure>& loss = locals_.begin()->second.loss) supervisor_->fail_job(*loss, now);
   } else if (!view_.has_begun()) {
     if (is_due(began_at_ + options_.join_limit, now)) {
@@ -169,11 +170,11 @@ void JobRecovery::claim_late_ranks(Tick now) {
     const Rank from = options_.is_successor ? 0 : options_.policy.world_size();
     const std::vector<Rank> free = view_.free_ranks(options_.joining_workers, from);
     if (free.size() == options_.joining_workers) {
-      propose({.kind = LedgerRecord::Kind::kLateAddition, .node = options_.node, .rank = free.front()},
-              fmt::format("joining the job as rank {}", free.front()));
+      propose_record({.kind = LedgerRecord::Kind::kLateAddition, .node = options_.node, .rank = free.front()},
+                     fmt::format("joining the job as rank {}", free.front()));
       return;
     }
-    if (!has_read(room_reading_, now)) return;  // Workers may have left without this launcher knowing yet.
+    if (!poll_store_read(room_reading_, now)) return;  // Workers may have left without this launcher knowing yet.
     const std::string why =
         fmt::format("the job has room for {} more worker{}, not {}, because it was started with --max-ranks {}",
                     free.size(), free.size() == 1 ? "" : "s", options_.joining_workers, options_.policy.max_ranks);
@@ -185,7 +186,7 @@ void JobRecovery::claim_late_ranks(Tick now) {
 /// Moves workers back to this launcher if it replaces a lost one. Whenever one of its workers has joined, asks one
 /// worker that a surviving launcher had adopted to leave.
 void JobRecovery::release_adopted_workers() {
-  if (is_closing()) return;
+  if (is_job_ending()) return;
   for (auto& [rank, local] : locals_) {
     if (local.relieves == kNoRank || !view_.is_member(local.life)) continue;
     const WorkerAssignment& posting = view_.worker_assignments().at(local.relieves);
@@ -197,7 +198,7 @@ void JobRecovery::release_adopted_workers() {
   }
 }
 
-std::uint32_t JobRecovery::free_slot(Rank rank) const {
+std::uint32_t JobRecovery::find_free_slot(Rank rank) const {
   std::set<std::uint32_t> taken;
   for (const auto& [other, local] : locals_) {
     const WorkerAssignment& posting = view_.worker_assignments().at(other);
@@ -217,14 +218,14 @@ void JobRecovery::prepare_incarnation(const WorkerAssignment& posting, Tick now)
   LocalWorker next;
   next.life = posting.life;
   next.state = LocalWorker::State::kBackingOff;
-  next.slot = free_slot(rank);
+  next.slot = find_free_slot(rank);
   next.since = now;
   if (const auto last = locals_.find(rank); last != locals_.end()) {
     next.backoff = std::clamp(2 * last->second.backoff, options_.first_backoff, options_.longest_backoff);
     next.may_be_cut_off = last->second.may_be_cut_off;
   } else if (posting.is_late_addition && options_.is_successor) {
     for (const auto& [other, one] : view_.worker_assignments()) {
-      if (!one.is_adopted || !view_.counts_on(one) || !relieved_.insert(other).second) continue;
+      if (!one.is_adopted || !view_.is_expected_worker(one) || !relieved_.insert(other).second) continue;
       next.relieves = other;
       break;
     }
@@ -233,7 +234,7 @@ void JobRecovery::prepare_incarnation(const WorkerAssignment& posting, Tick now)
 }
 
 void JobRecovery::start_incarnations(Tick now) {
-  if (is_closing()) return;
+  if (is_job_ending()) return;
   for (const auto& [rank, posting] : view_.worker_assignments()) {
     if (posting.node != options_.node) continue;
     // Wait for the previous incarnation to end, because it holds the ports and the GPU.
@@ -249,9 +250,9 @@ void JobRecovery::start_incarnations(Tick now) {
   }
 }
 
-bool JobRecovery::is_awaited(const IncarnationId& life) const {
+bool JobRecovery::is_start_pending(const IncarnationId& life) const {
   const LocalWorker& local = locals_.at(life.first);
-  return local.life == life && local.state == LocalWorker::State::kStarting && !is_closing() && !view_.is_dead(life);
+  return local.life == life && local.state == LocalWorker::State::kStarting && !is_job_ending() && !view_.is_dead(life);
 }
 
 void JobRecovery::started(Rank rank, std::int64_t process, Tick now) {
@@ -268,7 +269,7 @@ void JobRecovery::start_failed(Rank rank, int status, const std::string& message
 }
 
 bool JobRecovery::expects_incarnations() const {
-  if (is_closing()) return false;
+  if (is_job_ending()) return false;
   if (options_.joining_workers > 0 || proposal_) return true;
   return std::ranges::any_of(view_.worker_assignments(), [this](const auto& entry) {
     const WorkerAssignment& posting = entry.second;

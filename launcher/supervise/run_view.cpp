@@ -121,7 +121,7 @@ bool RunView::is_dead(const IncarnationId& life) const {
   return life < found->second.life || found->second.is_dropped || gone_.contains(found->second.node);
 }
 
-bool RunView::counts_on(const WorkerAssignment& posting) const {
+bool RunView::is_expected_worker(const WorkerAssignment& posting) const {
   if (posting.is_dropped || has_left(posting.life)) return false;
   if (const auto found = leaving_.find(posting.life); found != leaving_.end() && found->second.second) return false;
   return !posting.is_late_addition || has_joined(posting.life);
@@ -129,7 +129,7 @@ bool RunView::counts_on(const WorkerAssignment& posting) const {
 
 Rank RunView::expected_worker_count() const {
   return static_cast<Rank>(
-      std::ranges::count_if(worker_assignments_, [this](const auto& one) { return counts_on(one.second); }));
+      std::ranges::count_if(worker_assignments_, [this](const auto& one) { return is_expected_worker(one.second); }));
 }
 
 bool RunView::has_taken_part(std::uint32_t node) const {

@@ -87,14 +87,14 @@ class RunView {
   [[nodiscard]] const std::map<Rank, WorkerAssignment>& worker_assignments() const noexcept {
     return worker_assignments_;
   }
-  [[nodiscard]] const std::set<std::uint32_t>& gone_nodes() const noexcept { return gone_; }
+  [[nodiscard]] const std::set<std::uint32_t>& lost_launchers() const noexcept { return gone_; }
   /// Returns the number of ledger records, which is the index of the next one.
   [[nodiscard]] std::uint32_t record_count() const noexcept { return records_; }
   [[nodiscard]] std::uint32_t restarts() const noexcept { return restarts_; }
   /// Returns true if the job counts on this worker, because it has not been dropped, has not left and is not leaving. A
   /// worker that a late launcher has added counts only once it has joined.
-  [[nodiscard]] bool counts_on(const WorkerAssignment& posting) const;
-  /// Returns the number of workers for which `counts_on` is true.
+  [[nodiscard]] bool is_expected_worker(const WorkerAssignment& posting) const;
+  /// Returns the number of workers for which `is_expected_worker` is true.
   [[nodiscard]] Rank expected_worker_count() const;
   /// Returns up to `count` unused rank numbers. The search starts at `from` and wraps around at the policy's limit.
   [[nodiscard]] std::vector<Rank> free_ranks(std::uint32_t count, Rank from = 0) const;

@@ -47,8 +47,8 @@ bool Witness::is_silent(Rank suspect, Rank observer) const {
   return heard == recent_.end() || heard->second.back() < clock->second.front();
 }
 
-std::vector<Witness::Change> Witness::review(const Roster& roster,
-                                             const std::function<bool(const IncarnationId&)>& is_stopped) {
+std::vector<Witness::SuspicionUpdate> Witness::review_suspicions(
+    const Roster& roster, const std::function<bool(const IncarnationId&)>& is_stopped) {
   std::map<IncarnationId, std::string> shared;
   for (const Suspicion& suspicion : suspicions_) {
     if (!is_between_members(suspicion, roster)) continue;
@@ -60,11 +60,11 @@ std::vector<Witness::Change> Witness::review(const Roster& roster,
                                     kMissedHeartbeats, observer);
     }
   }
-  std::vector<Change> changes;
+  std::vector<SuspicionUpdate> changes;
   for (const IncarnationId& suspect : witnessed_) {
     if (!shared.contains(suspect)) changes.push_back({.suspect = suspect, .evidence = std::nullopt});
   }
-  for (const Change& change : changes) witnessed_.erase(change.suspect);
+  for (const SuspicionUpdate& change : changes) witnessed_.erase(change.suspect);
   for (const auto& [suspect, evidence] : shared) {
     if (witnessed_.insert(suspect).second) changes.push_back({.suspect = suspect, .evidence = evidence});
   }

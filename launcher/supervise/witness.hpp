@@ -22,7 +22,7 @@ namespace concerto {
 class Witness {
  public:
   /// A request to confirm a suspicion against a worker, or to withdraw the confirmation (see `run_keys::witness`).
-  struct Change {
+  struct SuspicionUpdate {
     IncarnationId suspect;
     std::optional<std::string> evidence;  ///< The value to write, or nullopt to withdraw the confirmation.
   };
@@ -36,8 +36,8 @@ class Witness {
   [[nodiscard]] bool has_suspects(const Roster& roster) const;
   /// Returns the confirmations to write or withdraw since the last call. `is_stopped` says whether an incarnation is a
   /// local process that a signal has suspended.
-  [[nodiscard]] std::vector<Change> review(const Roster& roster,
-                                           const std::function<bool(const IncarnationId&)>& is_stopped);
+  [[nodiscard]] std::vector<SuspicionUpdate> review_suspicions(
+      const Roster& roster, const std::function<bool(const IncarnationId&)>& is_stopped);
 
  private:
   using Suspicion = std::pair<Rank, IncarnationId>;  ///< The observer and the suspect.

@@ -25,7 +25,7 @@ namespace nb = nanobind;
 template <class T, std::size_t kDimensions>
 using Input = nb::ndarray<const T, nb::numpy, nb::ndim<kDimensions>, nb::c_contig, nb::device::cpu>;
 using FactorArray = Input<float, 2>;
-using Numbers = Input<std::int64_t, 1>;
+using Int64Array = Input<std::int64_t, 1>;
 
 /// An array that the engine fills and then hands to NumPy with `release`. It owns its memory until then.
 template <class T, std::size_t kDimensions>

@@ -39,11 +39,11 @@ nb::object ids_by_row(const IdMap& ids) {
   return nb::cast(numbers.release());
 }
 
-const IdMap& ids_of(const Recommender& model, bool of_users) {
+const IdMap& side_ids(const Recommender& model, bool of_users) {
   return of_users ? model.model().user_ids : model.model().item_ids;
 }
 
-IdType id_type_of(const Recommender& model, bool of_users) {
+IdType side_id_type(const Recommender& model, bool of_users) {
   return of_users ? model.model().user_id_type : model.model().item_id_type;
 }
 
@@ -95,7 +95,7 @@ nb::tuple lists_to_arrays(const RowLists& lists, std::size_t queries) {
   return nb::make_tuple(items.release(), scores.release());
 }
 
-Side side_of(bool of_users) {
+Side side_from_flag(bool of_users) {
   return of_users ? Side::kUsers : Side::kItems;
 }
 
@@ -171,10 +171,10 @@ auto run_with_options(nb::handle given, const Work& work) {
   });
 }
 
-using Pairs = std::vector<std::pair<std::string, double>>;
+using ScoredIds = std::vector<std::pair<std::string, double>>;
 
-Pairs to_score_pairs(const std::vector<ScoredItem>& list) {
-  Pairs pairs;
+ScoredIds to_score_pairs(const std::vector<ScoredItem>& list) {
+  ScoredIds pairs;
   for (const ScoredItem& one : list) pairs.emplace_back(one.item, one.score);
   return pairs;
 }
@@ -247,7 +247,7 @@ void bind_lists(nb::class_<Recommender>& model) {
   });
   model.def("recommend_from", [](const Recommender& self, const Ratings& histories, nb::handle given) {
     const auto work = [&](const RecommendOptions& options) { return self.recommend_from_with(histories, options); };
-    std::vector<std::pair<std::string, Pairs>> lists;
+    std::vector<std::pair<std::string, ScoredIds>> lists;
     for (const auto& [user, list] : run_with_options(given, work)) lists.emplace_back(user, to_score_pairs(list));
     return lists;
   });
@@ -335,12 +335,12 @@ void bind_model_operations(nb::class_<Recommender>& model) {
 
 void bind_model_accessors(nb::class_<Recommender>& type) {
   type.def(
-          "ids", [](const Recommender& self, bool of_users) { return ids_by_row(ids_of(self, of_users)); },
+          "ids", [](const Recommender& self, bool of_users) { return ids_by_row(side_ids(self, of_users)); },
           "of_users"_a)
       .def(
           "rows_of_numbers",
-          [](const Recommender& self, bool of_users, const Numbers& numbers) {
-            const IdMap& known = ids_of(self, of_users);
+          [](const Recommender& self, bool of_users, const Int64Array& numbers) {
+            const IdMap& known = side_ids(self, of_users);
             return rows_of_ids(numbers.shape(0), [&](std::size_t k) {
               const std::int64_t number = numbers.data()[k];
               return number < 0 ? known.find(std::to_string(number)) : known.find(static_cast<std::uint64_t>(number));
@@ -350,8 +350,8 @@ void bind_model_accessors(nb::class_<Recommender>& type) {
       .def(
           "rows_of_texts",
           [](const Recommender& self, bool of_users, const std::vector<std::string>& texts) {
-            const IdMap& known = ids_of(self, of_users);
-            const bool has_strings = id_type_of(self, of_users) == IdType::kString;
+            const IdMap& known = side_ids(self, of_users);
+            const bool has_strings = side_id_type(self, of_users) == IdType::kString;
             return rows_of_ids(texts.size(), [&](std::size_t k) {
               const std::optional<RowIndex> row = known.find(texts[k]);
               return row && has_strings && !known.is_used(*row) ? std::nullopt : row;
@@ -378,7 +378,7 @@ void bind_model_accessors(nb::class_<Recommender>& type) {
       .def(
           "unused",
           [](const Recommender& self, bool of_users) {
-            const IdMap& ids = ids_of(self, of_users);
+            const IdMap& ids = side_ids(self, of_users);
             Output<std::uint32_t, 1> rows(ids.size() - ids.used());
             std::uint32_t* next = rows.data();
             for (RowIndex row = 0; row < ids.size(); ++row) {
@@ -389,7 +389,7 @@ void bind_model_accessors(nb::class_<Recommender>& type) {
           "of_users"_a)
       .def("shown_rows",
            [](const Recommender& self, bool of_users) {
-             const std::vector<RowIndex> rows = exposed_rows(ids_of(self, of_users), id_type_of(self, of_users));
+             const std::vector<RowIndex> rows = exposed_rows(side_ids(self, of_users), side_id_type(self, of_users));
              return rows_of_ids(rows.size(), [&rows](std::size_t place) { return std::optional(rows[place]); });
            })
       .def("has_seen", [](const Recommender& self) { return self.model().seen != nullptr; })
@@ -397,7 +397,7 @@ void bind_model_accessors(nb::class_<Recommender>& type) {
       .def(
           "has_integer_ids",
           [](const Recommender& self, bool of_users) {
-            const IdType id_type = id_type_of(self, of_users);
+            const IdType id_type = side_id_type(self, of_users);
             return id_type == IdType::kUnknown ? std::nullopt : std::optional(is_integer(id_type));
           },
           "of_users"_a)
@@ -430,7 +430,7 @@ void bind_model_accessors(nb::class_<Recommender>& type) {
       .def(
           "index_vectors",
           [](const Recommender& self, bool of_users) {
-            return without_gil([&] { return to_output_array(self.index_vectors(side_of(of_users))); }).release();
+            return without_gil([&] { return to_output_array(self.index_vectors(side_from_flag(of_users))); }).release();
           },
           "of_users"_a)
       .def("history",

@@ -21,7 +21,7 @@
 namespace concerto::python {
 namespace {
 
-Objective objective_of(const Settings& settings) {
+Objective make_als_objective(const Settings& settings) {
   Objective objective;
   objective.kind = ObjectiveKind::kImplicitAlpha;
   objective.confidence = Confidence::kProduct;
@@ -42,7 +42,7 @@ void throw_if_interrupted() {
 TrainOptions make_train_options(const Settings& settings, std::uint32_t rank, std::uint32_t iterations,
                                 bool with_loss) {
   TrainOptions options;
-  options.objective = objective_of(settings);
+  options.objective = make_als_objective(settings);
   options.rank = rank;
   options.inner = settings.cg_steps == 0 ? InnerSolver::kCholesky : InnerSolver::kCg;
   options.cg_steps = settings.cg_steps;
@@ -124,7 +124,7 @@ double mean_loss(const SparseRows& by_user, const FactorArray& users, const Fact
                  const Settings& settings) {
   ThreadPool pool(settings.threads);
   const auto backend = make_cpu_backend(pool);
-  const Objective objective = objective_of(settings);
+  const Objective objective = make_als_objective(settings);
   const CompressedRows entries = by_user.view();
   const auto user_table = upload(users, *backend);
   const auto item_table = upload(items, *backend);
@@ -141,7 +141,7 @@ double mean_loss(const SparseRows& by_user, const FactorArray& users, const Fact
 Output<float, 2> solve_rows(const SparseRows& rows, const FactorArray& fixed, const Settings& settings) {
   ThreadPool pool(rows.view().rows == 1 ? 1 : settings.threads);
   const auto backend = make_cpu_backend(pool);
-  return to_output_array(fold_in_users(*backend, to_factor_table(fixed), rows.view(), objective_of(settings)));
+  return to_output_array(fold_in_users(*backend, to_factor_table(fixed), rows.view(), make_als_objective(settings)));
 }
 
 }  // namespace concerto::python

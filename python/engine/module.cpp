@@ -27,7 +27,8 @@ NB_MODULE(_engine, module) {
       const nb::handle other = error.code() == ErrorCode::kOutOfMemory ? PyExc_MemoryError : PyExc_RuntimeError;
       const nb::bytes text(names_function ? error.message().c_str() : error.what());
       const nb::object make = nb::module_::import_("concerto_mf._messages").attr("exception");
-      const nb::object raised = make(is_value ? PyExc_ValueError : other, text, events::name_of(error.reason()));
+      const nb::object raised =
+          make(is_value ? PyExc_ValueError : other, text, events::error_reason_name(error.reason()));
       raised.attr("_where") = nb::bytes(error.where().c_str());
       PyErr_SetObject(raised.type().ptr(), raised.ptr());
     }
@@ -67,8 +68,9 @@ NB_MODULE(_engine, module) {
       [](const FactorArray& queries, const FactorArray& candidates, std::uint32_t k,
          const std::optional<SparseRows>& exclude, const std::optional<Input<std::uint8_t, 1>>& is_listed, bool cosine,
          bool reverses_ties, unsigned threads) {
-        TopKArrays ranked = without_gil(
-            [&] { return rank(queries, candidates, k, exclude, is_listed, cosine, reverses_ties, threads); });
+        TopKArrays ranked = without_gil([&] {
+          return rank_candidates(queries, candidates, k, exclude, is_listed, cosine, reverses_ties, threads);
+        });
         return nb::make_tuple(ranked.candidates.release(), ranked.scores.release());
       },
       "queries"_a, "candidates"_a, "k"_a, "exclude"_a.none(), "is_listed"_a.none(), "cosine"_a, "reverses_ties"_a,

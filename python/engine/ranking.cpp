@@ -32,9 +32,10 @@ TopKResult rank_on_cached_pool(const FactorTable& queries, const ArrayRanking& a
 
 }  // namespace
 
-TopKArrays rank(const FactorArray& queries, const FactorArray& candidates, std::uint32_t k,
-                const std::optional<SparseRows>& exclude, const std::optional<Input<std::uint8_t, 1>>& is_listed,
-                bool cosine, bool reverses_ties, unsigned threads) {
+TopKArrays rank_candidates(const FactorArray& queries, const FactorArray& candidates, std::uint32_t k,
+                           const std::optional<SparseRows>& exclude,
+                           const std::optional<Input<std::uint8_t, 1>>& is_listed, bool cosine, bool reverses_ties,
+                           unsigned threads) {
   const CompressedRows excluded = exclude ? exclude->view() : CompressedRows();
   ArrayRanking array{{candidates.data(), candidates.size()}, {}, exclude ? &excluded : nullptr, k, cosine};
   if (is_listed) array.is_listed = {is_listed->data(), is_listed->size()};

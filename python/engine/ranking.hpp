@@ -20,9 +20,9 @@ struct TopKArrays {
 ///
 /// `exclude` has one row of excluded candidates for each query. `is_listed` is 0 for the candidates that are excluded
 /// for all queries.
-[[nodiscard]] TopKArrays rank(const FactorArray& queries, const FactorArray& candidates, std::uint32_t k,
-                              const std::optional<SparseRows>& exclude,
-                              const std::optional<Input<std::uint8_t, 1>>& is_listed, bool cosine, bool reverses_ties,
-                              unsigned threads);
+[[nodiscard]] TopKArrays rank_candidates(const FactorArray& queries, const FactorArray& candidates, std::uint32_t k,
+                                         const std::optional<SparseRows>& exclude,
+                                         const std::optional<Input<std::uint8_t, 1>>& is_listed, bool cosine,
+                                         bool reverses_ties, unsigned threads);
 
 }  // namespace concerto::python

@@ -60,7 +60,7 @@ ColumnNames column_names_from_roles(const Names& roles) {
 std::unique_ptr<data::Table> open_parquet_path(const std::string& path, const ColumnNames& columns) {
   const storage::ListingCache listings;
   if (Dataset::is_prepared(path)) return nullptr;
-  std::vector<data::PartFile> files = data::list_part_files(path, data::PartNames::kAny);
+  std::vector<data::PartFile> files = data::list_part_files(path, data::PartCheck::kAny);
   if (!data::are_parquet(files)) return nullptr;
   auto table = std::make_unique<data::ParquetTable>(std::move(files), storage::ParquetTypes::kNested);
   table->frame = {columns, false, [] {
@@ -95,7 +95,7 @@ void bind_tables(nb::module_& module) {
                                           std::as_bytes(std::span(validity.data(), validity.size())));
                   })
       .def_static("of_lists",
-                  [](const Cells& elements, const Numbers& offsets, const Bytes& validity) {
+                  [](const Cells& elements, const Int64Array& offsets, const Bytes& validity) {
                     return Cells::from_lists(elements, {offsets.data(), offsets.size()},
                                              std::as_bytes(std::span(validity.data(), validity.size())));
                   })
@@ -136,7 +136,7 @@ void bind_tables(nb::module_& module) {
   module.def("parquet_columns", &parquet_columns, nb::call_guard<GilRelease>());
   module.def("needs_glob", [](const std::string& path) {
     return without_gil([&] {
-      return !why_no_parts(path).empty() && data::list_part_files(path, data::PartNames::kAny).at(0).path != path;
+      return !why_no_parts(path).empty() && data::list_part_files(path, data::PartCheck::kAny).at(0).path != path;
     });
   });
 }

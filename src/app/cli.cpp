@@ -170,13 +170,13 @@ void add_commands(CLI::App& program, AllArguments& arguments) {
   add_synth(program, arguments.synth);
   add_prune(program, arguments.prune);
   close_group("Data commands");
-  add_job(program, arguments.job);
+  add_job_command(program, arguments.job);
   add_doctor(program, arguments.doctor);
   add_bench(program, arguments.bench);
   add_bench_page(program, arguments.bench_page);
   close_group("Cluster commands");
-  add_token(program, arguments.token);
-  add_key(program, arguments.key);
+  add_token_command(program, arguments.token);
+  add_key_command(program, arguments.key);
   add_audit(program, arguments.audit);
   close_group("Security commands");
   add_at_rest_key(program, arguments.at_rest_key);

@@ -28,7 +28,7 @@ void add_job_location_options(CLI::App& command, JobLocation& place) {
 
 }  // namespace
 
-void add_job(CLI::App& program, JobArguments& arguments) {
+void add_job_command(CLI::App& program, JobArguments& arguments) {
   CLI::App& command = *program.add_subcommand("job", "Inspect and control a running distributed job");
   command.add_option("ACTION", arguments.action, "One of the actions below")->required();
   command.add_option("NAME", arguments.positionals, "Name of the job, followed by the arguments of the action");
@@ -97,9 +97,9 @@ void add_serve(CLI::App& program, ServeArguments& arguments) {
   add("--items-file", arguments.items_file,
       "Recommend only the items in this file, which has one id per line or an item column");
   add("--exclude-items-file", arguments.exclude_items_file, "Never recommend the items in this file");
-  add_min_count(command, arguments.min_count);
-  add_catalog(command, arguments.catalog);
-  add_overlap(command, arguments.overlap);
+  add_min_count_option(command, arguments.min_count);
+  add_catalog_options(command, arguments.catalog);
+  add_overlap_option(command, arguments.overlap);
   add("--event-store", arguments.event_store,
       "Accept writes, and record them in this SQLite file or at this postgresql:// URL")
       ->type_name("STORE");
@@ -121,8 +121,8 @@ void add_serve(CLI::App& program, ServeArguments& arguments) {
   add("--checkpoints,--snapshots", arguments.snapshots,
       "For a running job: the path of its checkpoint directory on this machine, for requests with at=");
   add_job_location_options(command, arguments.job);
-  add_layout(command, "--input-format", arguments.files);
-  add_threads(command, arguments.compute);
+  add_layout_options(command, "--input-format", arguments.files);
+  add_threads_option(command, arguments.compute);
   command.footer(
       "Example:\n"
       "  concerto serve my.model &\n"
@@ -132,7 +132,7 @@ void add_serve(CLI::App& program, ServeArguments& arguments) {
       "SIGHUP reloads the certificate, the tokens, the catalog and the files with exclusions.");
 }
 
-void add_token(CLI::App& program, TokenArguments& arguments) {
+void add_token_command(CLI::App& program, TokenArguments& arguments) {
   CLI::App& command = *program.add_subcommand("token", "Create, list and revoke access tokens for serve");
   command.add_option("ACTION", arguments.action, "One of the actions below")->required();
   command
@@ -173,7 +173,7 @@ void add_audit(CLI::App& program, AuditArguments& arguments) {
       "The exit status is 2 if the log was altered.");
 }
 
-void add_key(CLI::App& program, KeyArguments& arguments) {
+void add_key_command(CLI::App& program, KeyArguments& arguments) {
   CLI::App& command = *program.add_subcommand("key", "Create and rotate keys for encryption at rest");
   command.add_option("ACTION", arguments.action, "One of the actions below")->required();
   command

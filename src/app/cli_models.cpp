@@ -8,13 +8,13 @@ namespace {
 
 /// Adds an option for a list of ids. Values are split at commas only after the model is loaded, because an id may
 /// itself contain a comma.
-CLI::Option* add_ids(CLI::App& command, const char* name, std::vector<std::string>& ids, const char* side) {
+CLI::Option* add_id_list_option(CLI::App& command, const char* name, std::vector<std::string>& ids, const char* side) {
   const std::string help =
       fmt::format("{} ids separated by commas, or all. Repeat the option for ids that contain commas", side);
   return command.add_option(name, ids, help)->allow_extra_args(false);
 }
 
-void add_top(CLI::App& command, std::uint32_t& top, const char* help) {
+void add_top_option(CLI::App& command, std::uint32_t& top, const char* help) {
   command.add_option("--top", top, help)->check(integer_validator(1, kMaxUint32))->capture_default_str();
 }
 
@@ -34,7 +34,7 @@ void add_list_output(CLI::App& command, ListArguments& list) {
 }
 
 /// Adds the options that `recommend` and `similar` share. `ids` is "users" or "items", for the help of --fallback.
-void add_item_lists(CLI::App& command, ItemListArguments& arguments, const char* ids) {
+void add_item_list_options(CLI::App& command, ItemListArguments& arguments, const char* ids) {
   add_list_options(command, arguments);
   add_file_option(command, "--exclude", arguments.exclude,
                   "Leave out the items that the user has interacted with in this file, in addition to those that the "
@@ -45,9 +45,9 @@ void add_item_lists(CLI::App& command, ItemListArguments& arguments, const char*
       "--fallback", arguments.fallback,
       fmt::format("Set to popular to list the most popular items for {} that the model does not know", ids));
   add_list_output(command, arguments.list);
-  add_strict(command, arguments.is_strict);
-  add_backend(command, arguments.compute);
-  add_layout(command, "--input-format", arguments.files);
+  add_strict_flag(command, arguments.is_strict);
+  add_backend_option(command, arguments.compute);
+  add_layout_options(command, "--input-format", arguments.files);
 }
 
 }  // namespace
@@ -55,7 +55,7 @@ void add_item_lists(CLI::App& command, ItemListArguments& arguments, const char*
 void add_recommend(CLI::App& program, RecommendArguments& arguments) {
   CLI::App& command = *program.add_subcommand("recommend", "Print the top-N recommendations for users");
   command.add_option("MODEL", arguments.model, kModelHelp)->required();
-  add_ids(command, "--users", arguments.users, "User");
+  add_id_list_option(command, "--users", arguments.users, "User");
   add_file_option(
       command, "--users-file", arguments.users_file,
       "Recommend to the users in this file, which has one id per line or a user column. Unknown users are skipped "
@@ -63,8 +63,8 @@ void add_recommend(CLI::App& program, RecommendArguments& arguments) {
   add_file_option(
       command, "--history", arguments.history,
       "Recommend to the users in this file from the interactions in it (fold-in). They need not be in the model");
-  add_top(command, arguments.top, "Number of items for each user");
-  add_overlap(command, arguments.overlap);
+  add_top_option(command, arguments.top, "Number of items for each user");
+  add_overlap_option(command, arguments.overlap);
   command
       .add_option(
           "--part", arguments.part,
@@ -78,7 +78,7 @@ void add_recommend(CLI::App& program, RecommendArguments& arguments) {
       .add_option("--min-value", arguments.min_value,
                   "Fold in only interactions with at least this value. The default is the one used in training")
       ->check(finite_number_validator());
-  add_item_lists(command, arguments, "users");
+  add_item_list_options(command, arguments, "users");
   command.footer(
       "Each line of the output has a user, an item and a score. If no users are given, they are those of\n"
       "--recent.\n\n"
@@ -91,12 +91,12 @@ void add_recommend(CLI::App& program, RecommendArguments& arguments) {
 void add_similar(CLI::App& program, SimilarArguments& arguments) {
   CLI::App& command = *program.add_subcommand("similar", "Print the most similar items, by cosine similarity");
   command.add_option("MODEL", arguments.model, kModelHelp)->required();
-  add_ids(command, "--items", arguments.items, "Item")->required();
-  add_top(command, arguments.top, "Number of similar items for each item");
+  add_id_list_option(command, "--items", arguments.items, "Item")->required();
+  add_top_option(command, arguments.top, "Number of similar items for each item");
   auto* const user = command.add_option("--user", arguments.user, "Leave out the items that this user has seen");
   add_file_option(command, "--history", arguments.history,
                   "Take the user's seen items from this file instead of the model");
-  add_item_lists(command, arguments, "items");
+  add_item_list_options(command, arguments, "items");
   for (const char* name : {"--history", "--recent", "--exclude", "--include-seen"})
     command.get_option(name)->needs(user);
   command.footer(
@@ -108,14 +108,14 @@ void add_similar(CLI::App& program, SimilarArguments& arguments) {
 void add_audience(CLI::App& program, AudienceArguments& arguments) {
   CLI::App& command = *program.add_subcommand("audience", "Print the users who score highest for items");
   command.add_option("MODEL", arguments.model, kModelHelp)->required();
-  add_ids(command, "--items", arguments.items, "Item")->required();
-  add_top(command, arguments.top, "Number of users for each item");
+  add_id_list_option(command, "--items", arguments.items, "Item")->required();
+  add_top_option(command, arguments.top, "Number of users for each item");
   add_file_option(command, "--exclude", arguments.exclude,
                   "Also leave out the users who have interacted with the item in this file");
   command.add_flag("--include-seen", arguments.include_seen,
                    "Allow the users for whom the model stores the item as seen");
   add_list_output(command, arguments.list);
-  add_threads(command, arguments.compute);
+  add_threads_option(command, arguments.compute);
   arguments.compute.backend = "cpu";
   command.footer(
       "Each line of the output has an item, a user and a score.\n\n"
@@ -151,11 +151,11 @@ void add_explain(CLI::App& program, ExplainArguments& arguments) {
   command.add_option("--user", arguments.user, "User id")->required();
   command.add_option("--item", arguments.item, "Id of the item whose score is explained")->required();
   add_file_option(command, "--history", arguments.history, "The user's interactions. The default is the training data");
-  add_top(command, arguments.top, "Number of interactions to show");
-  add_catalog(command, arguments.catalog);
+  add_top_option(command, arguments.top, "Number of interactions to show");
+  add_catalog_options(command, arguments.catalog);
   add_list_output(command, arguments.list);
-  add_backend(command, arguments.compute);
-  add_layout(command, "--input-format", arguments.files);
+  add_backend_option(command, arguments.compute);
+  add_layout_options(command, "--input-format", arguments.files);
   command.footer(
       "Each line of the output has an item that the user interacted with, and its contribution to the score.\n"
       "A softmax model gives the cosine similarity of each of the user's items instead. Otherwise,\n"
@@ -187,7 +187,7 @@ void add_import(CLI::App& program, ImportArguments& arguments) {
   command.add_option("--tag", arguments.tag, "Write the model as a version with this name")->type_name("NAME");
   command.add_option("--objective", arguments.objective,
                      "explicit or implicit. The default is explicit if FACTORS contains mean.txt or biases");
-  add_overrides(command, arguments.overrides);
+  add_set_option(command, arguments.overrides);
   command.footer(
       "FACTORS contains users.npy and items.npy, with their ids in user_ids.txt and item_ids.txt. Without\n"
       "these, the rows are numbered from 0. It may instead contain users.txt and items.txt, in which each\n"
@@ -225,8 +225,8 @@ void add_update(CLI::App& program, UpdateArguments& arguments) {
   add_removal("items", arguments.remove_items);
   command.add_option("--backend", arguments.compute.backend,
                      "Where to compute: cpu, cuda or cuda:N. The default, auto, uses a GPU for a large update");
-  add_threads(command, arguments.compute);
-  add_layout(command, "--input-format", arguments.files);
+  add_threads_option(command, arguments.compute);
+  add_layout_options(command, "--input-format", arguments.files);
   command.footer(
       "Only the users and items in DATA are computed again, which is much faster than training. The\n"
       "result stores all interactions, so it can be updated again without --history. If another process\n"

@@ -47,7 +47,7 @@ std::string format_help() {
   return fmt::format("Format of the data files: {}", fmt::join(file_format_names(), ", "));
 }
 
-void add_columns(CLI::App& command, const std::function<void(const ColumnsConfig&)>& take) {
+void add_column_options(CLI::App& command, const std::function<void(const ColumnsConfig&)>& take) {
   const auto parse = [take](const std::vector<std::string>& parts) {
     take(parse_columns(fmt::format("{}", fmt::join(parts, ",")), "--columns"));
   };
@@ -81,17 +81,17 @@ CLI::Validator finite_number_validator() {
   return real_validator([](double) { return true; }, "");
 }
 
-void add_layout(CLI::App& command, const char* format_option, DataConfig& files) {
+void add_layout_options(CLI::App& command, const char* format_option, DataConfig& files) {
   command.add_option(format_option, files.format, format_help())->group(kLayoutGroup);
-  add_columns(command, [&files](const ColumnsConfig& columns) { files.columns = columns; });
+  add_column_options(command, [&files](const ColumnsConfig& columns) { files.columns = columns; });
   for (const LayoutOption& option : kLayoutOptions) {
     command.add_option(option.flag, files.*option.member, option.help)->group(kLayoutGroup);
   }
 }
 
-void add_layout(CLI::App& command, std::vector<config::KeyFlag>& flags) {
+void add_layout_options(CLI::App& command, std::vector<config::KeyFlag>& flags) {
   add_key_flag(command, "--input-format,--format", "data.format", format_help(), flags)->group(kLayoutGroup);
-  add_columns(command, [&flags](const ColumnsConfig& columns) {
+  add_column_options(command, [&flags](const ColumnsConfig& columns) {
     const auto set = [&flags](const char* key, const std::string& column) {
       if (!column.empty()) flags.push_back({"--columns", key, column});
     };
@@ -117,7 +117,7 @@ CLI::Option* add_file_option(CLI::App& command, const std::string& name, std::st
   return command.add_option(name, file, help)->type_name("FILE");
 }
 
-void add_overrides(CLI::App& command, std::vector<std::string>& overrides) {
+void add_set_option(CLI::App& command, std::vector<std::string>& overrides) {
   command
       .add_option("--set", overrides,
                   "Set a configuration key, such as model.seed=2. Can be repeated. "
@@ -126,29 +126,29 @@ void add_overrides(CLI::App& command, std::vector<std::string>& overrides) {
       ->allow_extra_args(false);
 }
 
-void add_threads(CLI::App& command, ComputeConfig& compute) {
+void add_threads_option(CLI::App& command, ComputeConfig& compute) {
   command.add_option("--threads", compute.threads, "Number of threads. The default, 0, uses all available cores")
       ->check(integer_validator(0, kMaxUint32));
 }
 
-void add_backend(CLI::App& command, ComputeConfig& compute) {
-  add_threads(command, compute);
+void add_backend_option(CLI::App& command, ComputeConfig& compute) {
+  add_threads_option(command, compute);
   command.add_option("--backend", compute.backend, "Where to compute: auto, cpu, cuda, cuda:N or reference");
   command.add_option("--gather", compute.gather, "Precision in which a GPU reads factors: auto, bf16 or fp32")
       ->capture_default_str();
 }
 
-void add_min_count(CLI::App& command, std::uint32_t& count) {
+void add_min_count_option(CLI::App& command, std::uint32_t& count) {
   command.add_option("--min-count", count, "List only items with at least this many training interactions")
       ->check(integer_validator(1, kMaxUint32));
 }
 
-void add_strict(CLI::App& command, bool& is_strict) {
+void add_strict_flag(CLI::App& command, bool& is_strict) {
   command.add_flag("--strict", is_strict,
                    "Exit with status 2, instead of warning, if a file clearly belongs to another data set");
 }
 
-void add_catalog(CLI::App& command, CatalogArguments& catalog) {
+void add_catalog_options(CLI::App& command, CatalogArguments& catalog) {
   auto* const file =
       add_file_option(command, "--catalog", catalog.file, "Table of the items, for titles, filters and caps");
   command
@@ -176,11 +176,11 @@ void add_list_options(CLI::App& command, ListOptions& options) {
                   "List only the items in this file, which has one id per line or an item column");
   add_file_option(command, "--exclude-items-file", options.choice.exclude_items_file,
                   "Never list the items in this file");
-  add_min_count(command, options.choice.min_count);
-  add_catalog(command, options.catalog);
+  add_min_count_option(command, options.choice.min_count);
+  add_catalog_options(command, options.catalog);
 }
 
-void add_overlap(CLI::App& command, double& overlap) {
+void add_overlap_option(CLI::App& command, double& overlap) {
   command
       .add_option(
           "--overlap", overlap,

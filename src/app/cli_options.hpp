@@ -27,26 +27,26 @@ inline constexpr const char* kMinValueHelp = "Drop interactions with a value bel
 [[nodiscard]] CLI::Validator finite_number_validator();
 
 /// Adds the options that describe the layout of input files, for cases in which it is not detected automatically.
-void add_layout(CLI::App& command, const char* format_option, DataConfig& files);
+void add_layout_options(CLI::App& command, const char* format_option, DataConfig& files);
 /// Adds the options for the layout of input files as flags that set configuration keys in the section [data].
-void add_layout(CLI::App& command, std::vector<config::KeyFlag>& flags);
+void add_layout_options(CLI::App& command, std::vector<config::KeyFlag>& flags);
 /// Adds an option that sets a configuration key.
 CLI::Option* add_key_flag(CLI::App& command, const char* flag, const char* key, const std::string& help,
                           std::vector<config::KeyFlag>& flags);
 /// Adds an option whose value the help shows as FILE.
 CLI::Option* add_file_option(CLI::App& command, const std::string& name, std::string& file, const std::string& help);
-void add_overrides(CLI::App& command, std::vector<std::string>& overrides);
-void add_threads(CLI::App& command, ComputeConfig& compute);
-void add_backend(CLI::App& command, ComputeConfig& compute);
-void add_min_count(CLI::App& command, std::uint32_t& count);
-void add_catalog(CLI::App& command, CatalogArguments& catalog);
+void add_set_option(CLI::App& command, std::vector<std::string>& overrides);
+void add_threads_option(CLI::App& command, ComputeConfig& compute);
+void add_backend_option(CLI::App& command, ComputeConfig& compute);
+void add_min_count_option(CLI::App& command, std::uint32_t& count);
+void add_catalog_options(CLI::App& command, CatalogArguments& catalog);
 /// Adds the options for all of `ListOptions` except --overlap, which does not apply to similar items.
 void add_list_options(CLI::App& command, ListOptions& options);
-void add_overlap(CLI::App& command, double& overlap);
+void add_overlap_option(CLI::App& command, double& overlap);
 /// Rewrites --events to --event-store if its value looks like the address of an event store. Other values of --events
 /// are event weights.
 [[nodiscard]] std::vector<std::string> rewrite_events_option(std::vector<std::string> words);
-void add_strict(CLI::App& command, bool& is_strict);
+void add_strict_flag(CLI::App& command, bool& is_strict);
 
 // These are defined in cli_training.cpp.
 void add_inspect(CLI::App& program, InspectArguments& arguments);
@@ -73,10 +73,10 @@ void add_update(CLI::App& program, UpdateArguments& arguments);
 void add_versions(CLI::App& program, VersionsArguments& arguments);
 
 // These are defined in cli_access.cpp.
-void add_job(CLI::App& program, JobArguments& arguments);
+void add_job_command(CLI::App& program, JobArguments& arguments);
 void add_serve(CLI::App& program, ServeArguments& arguments);
-void add_token(CLI::App& program, TokenArguments& arguments);
+void add_token_command(CLI::App& program, TokenArguments& arguments);
 void add_audit(CLI::App& program, AuditArguments& arguments);
-void add_key(CLI::App& program, KeyArguments& arguments);
+void add_key_command(CLI::App& program, KeyArguments& arguments);
 
 }  // namespace concerto::cli

@@ -67,8 +67,8 @@ void add_run_settings(CLI::App& command, config::RunSettings& settings) {
   add("--max-value", "FLOAT", "data.max_value", kMaxValueHelp);
   add("--threads", "UINT", "compute.threads", "Number of threads; the default is all available cores");
   add("--backend", "TEXT", "compute.backend", "Where to compute: auto, cpu, cuda, cuda:N or reference");
-  add_overrides(command, settings.overrides);
-  add_layout(command, settings.flags);
+  add_set_option(command, settings.overrides);
+  add_layout_options(command, settings.flags);
   command.add_option("INPUT", settings.input,
                      "The training data (DATA), or a TOML configuration file (CONFIG). Options override the "
                      "configuration, and --set overrides both");
@@ -81,8 +81,8 @@ void add_inspect(CLI::App& program, InspectArguments& arguments) {
   command.add_option("PATH", arguments.path, "Data file, prepared directory, model directory or MODEL@VERSION")
       ->required();
   command.add_flag("--json", arguments.is_json, "Print one line of JSON");
-  add_threads(command, arguments.compute);
-  add_layout(command, "--input-format,--format", arguments.files);
+  add_threads_option(command, arguments.compute);
+  add_layout_options(command, "--input-format,--format", arguments.files);
   command.footer(
       "For a data file, this shows how it was parsed and how many users, items and interactions it has.\n"
       "For a model, it shows the configuration, the metrics, and when the model was trained.\n\n"
@@ -167,8 +167,8 @@ void add_prepare(CLI::App& program, PrepareArguments& arguments) {
                   "Memory limit, such as 4GiB; larger data is sorted on disk. The default is the available memory")
       ->type_name("SIZE")
       ->transform(CLI::Validator(size_to_bytes, ""));
-  add_threads(command, arguments.compute);
-  add_layout(command, "--input-format,--format", arguments.data);
+  add_threads_option(command, arguments.compute);
+  add_layout_options(command, "--input-format,--format", arguments.data);
   command.footer(
       "Example:\n"
       "  concerto prepare ratings.csv --split 0.1 --out ratings.prepared\n"
@@ -196,7 +196,7 @@ void add_synth(CLI::App& program, SynthArguments& arguments) {
       real_validator([](double number) { return number >= 0.0 && number < 1.0; }, " of at least 0 and below 1"));
   command.add_flag("--implicit", options.is_implicit, "Generate implicit feedback, without values");
   add("--seed", options.seed, "Random seed", integer_validator(0, kMaxUint64));
-  add_threads(command, arguments.compute);
+  add_threads_option(command, arguments.compute);
   command.footer(
       "Example:\n"
       "  concerto synth --users 2000 --items 800 --entries 100000 --rank 8 --out generated\n"
@@ -205,7 +205,7 @@ void add_synth(CLI::App& program, SynthArguments& arguments) {
 
 namespace {
 
-void add_follow(CLI::App& command, FollowArguments& follow) {
+void add_follow_options(CLI::App& command, FollowArguments& follow) {
   CLI::Option* const follows =
       command
           .add_option(
@@ -257,7 +257,7 @@ void add_train(CLI::App& program, TrainArguments& arguments) {
           "Resume if output.checkpoints has an unfinished run with the same data and settings, and otherwise start "
           "anew. Use this where a scheduler retries the command")
       ->envname("CONCERTO_AUTO_RESUME");
-  add_follow(command, arguments.follow);
+  add_follow_options(command, arguments.follow);
   command.add_flag("--list-keys", arguments.lists_keys, "Describe all configuration keys and exit");
   command.footer(
       "Hyperparameters that you do not set are chosen from the data.\n\n"
@@ -330,10 +330,10 @@ void add_evaluate(CLI::App& program, EvaluateArguments& arguments) {
                   "The features of all items, to compare cold items with a content-only baseline");
   add_file_option(command, "--report", arguments.report, "Write a JSON report to this file");
   add_list_options(command, arguments);
-  add_overlap(command, arguments.overlap);
-  add_strict(command, arguments.is_strict);
-  add_backend(command, arguments.compute);
-  add_layout(command, "--input-format,--format", arguments.files);
+  add_overlap_option(command, arguments.overlap);
+  add_strict_flag(command, arguments.is_strict);
+  add_backend_option(command, arguments.compute);
+  add_layout_options(command, "--input-format,--format", arguments.files);
   command.footer(
       "A popularity baseline is shown too if --exclude or the model has the training set. With options of\n"
       "recommend, such as --where or --cap, the model and the popularity baselines are scored on the lists\n"
@@ -367,7 +367,7 @@ void add_doctor(CLI::App& program, DoctorArguments& arguments) {
   command.add_option(
       "INPUT", arguments.config,
       "Data file or TOML configuration, whose data, memory needs, store and output paths are checked too");
-  add_overrides(command, arguments.overrides);
+  add_set_option(command, arguments.overrides);
   command.add_option_function<std::string>(
       "--objective",
       [&arguments](const std::string& name) { arguments.overrides.push_back("model.objective=" + name); },
@@ -394,7 +394,7 @@ void add_bench(CLI::App& program, BenchArguments& arguments) {
       ->allow_extra_args(false);
   command.add_option("--repeats", arguments.repeats, "Number of runs of each level. The default comes from the file")
       ->check(integer_validator(1, kMostRepeats));
-  add_overrides(command, arguments.overrides);
+  add_set_option(command, arguments.overrides);
   command.footer(
       "Runs are started with concerto-launch, one at a time. The result of a run is the time it needs to\n"
       "reach the final quality of the baseline, divided by the baseline's own time in the same repeat.\n"

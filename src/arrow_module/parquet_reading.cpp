@@ -32,7 +32,7 @@ namespace concerto::arrow_module {
 namespace {
 
 /// Rounds `size` up to three significant bits, which adds at most 25%.
-std::int64_t capacity_for(std::int64_t size) {
+std::int64_t rounded_capacity(std::int64_t size) {
   constexpr std::int64_t kLargest = std::int64_t{1} << 60U;
   if (size < 8 || size > kLargest) return size;
   const auto step = static_cast<std::int64_t>(std::bit_floor(static_cast<std::uint64_t>(size)) / 4);
@@ -45,14 +45,14 @@ class GrowingPool final : public arrow::ProxyMemoryPool {
   GrowingPool() : ProxyMemoryPool(arrow::system_memory_pool()) {}
 
   arrow::Status Allocate(std::int64_t size, std::int64_t alignment, std::uint8_t** memory) override {
-    return ProxyMemoryPool::Allocate(capacity_for(size), alignment, memory);
+    return ProxyMemoryPool::Allocate(rounded_capacity(size), alignment, memory);
   }
   arrow::Status Reallocate(std::int64_t from, std::int64_t to, std::int64_t alignment, std::uint8_t** memory) override {
-    if (capacity_for(from) == capacity_for(to)) return arrow::Status::OK();
-    return ProxyMemoryPool::Reallocate(capacity_for(from), capacity_for(to), alignment, memory);
+    if (rounded_capacity(from) == rounded_capacity(to)) return arrow::Status::OK();
+    return ProxyMemoryPool::Reallocate(rounded_capacity(from), rounded_capacity(to), alignment, memory);
   }
   void Free(std::uint8_t* memory, std::int64_t size, std::int64_t alignment) override {
-    ProxyMemoryPool::Free(memory, capacity_for(size), alignment);
+    ProxyMemoryPool::Free(memory, rounded_capacity(size), alignment);
   }
 };
 
@@ -195,7 +195,7 @@ class PlainBatches final : public arrow::RecordBatchReader {
   std::shared_ptr<arrow::Array> waiting_;
 };
 
-Content content_of(const arrow::DataType& type) {
+Content column_content_type(const arrow::DataType& type) {
   const arrow::Type::type plain = plain_type(type)->id();
   if (plain == arrow::Type::TIMESTAMP) return Content::kTime;
   const bool is_number = plain != arrow::Type::STRING || type.id() == arrow::Type::UINT64 ||
@@ -219,8 +219,8 @@ class Reader final : public storage::ParquetReader {
     converting.set_pre_buffer(false);
     converting.set_coerce_int96_timestamp_unit(arrow::TimeUnit::MICRO);
     parquet::arrow::FileReaderBuilder builder;
-    check(builder.Open(file_, reading));
-    check(builder.memory_pool(arrow::system_memory_pool())->properties(converting)->Build(&reader_));
+    throw_if_failed(builder.Open(file_, reading));
+    throw_if_failed(builder.memory_pool(arrow::system_memory_pool())->properties(converting)->Build(&reader_));
     for (const parquet::arrow::SchemaField& field : reader_->manifest().schema_fields) {
       const std::size_t first = columns_.size();
       add_columns(field, field.field->name(), 0, {});
@@ -269,13 +269,13 @@ class Reader final : public storage::ParquetReader {
     auto* stream = static_cast<ArrowArrayStream*>(streams);
     for (const std::size_t column : columns) {
       if (auto texts = text_batches(*reader_->parquet_reader(), leaves_[column].indices.back(), groups, batch_rows_)) {
-        check(arrow::ExportRecordBatchReader(std::move(texts), stream++));
+        throw_if_failed(arrow::ExportRecordBatchReader(std::move(texts), stream++));
         continue;
       }
       auto schema = arrow::schema({arrow::field(columns_[column].name, leaves_[column].type)});
       auto batches = reader_->GetRecordBatchReader(groups, leaves_[column].indices);
-      check(batches.status());
-      check(arrow::ExportRecordBatchReader(
+      throw_if_failed(batches.status());
+      throw_if_failed(arrow::ExportRecordBatchReader(
           std::make_shared<PlainBatches>(std::move(schema), std::move(batches).MoveValueUnsafe(), batch_rows_),
           stream++));
     }
@@ -296,7 +296,7 @@ class Reader final : public storage::ParquetReader {
     std::shared_ptr<arrow::DataType> type;
   };
 
-  void check(const arrow::Status& status) const {
+  void throw_if_failed(const arrow::Status& status) const {
     if (!status.ok()) fail(status.message());
   }
 
@@ -323,7 +323,7 @@ class Reader final : public storage::ParquetReader {
       const bool is_flat_list = depth == 1 && indices.empty();
       indices.push_back(field.column_index);
       columns_.push_back(
-          {name, depth > 0 ? Content::kList : content_of(type), is_flat_list ? count_float_values(field) : 0});
+          {name, depth > 0 ? Content::kList : column_content_type(type), is_flat_list ? count_float_values(field) : 0});
       columns_.back().stored_type = type.ToString();
       const bool has_seconds = type.id() == arrow::Type::DURATION && types_ == storage::ParquetTypes::kNested;
       const auto single = has_seconds ? arrow::float64() : plain_type(type);

@@ -46,17 +46,17 @@ class SinkAdapter final : public arrow::io::OutputStream {
 };
 
 template <class Builder, class Values>
-arrow::Result<std::shared_ptr<arrow::Array>> array_from(const Values& values) {
+arrow::Result<std::shared_ptr<arrow::Array>> build_arrow_array(const Values& values) {
   Builder builder;
   ARROW_RETURN_NOT_OK(builder.AppendValues(values));
   return builder.Finish();
 }
 
-arrow::Result<std::shared_ptr<arrow::Array>> array_of(const storage::ColumnValues& column) {
+arrow::Result<std::shared_ptr<arrow::Array>> to_arrow_array(const storage::ColumnValues& column) {
   using Type = storage::ColumnValues::Type;
-  if (column.type == Type::kInteger) return array_from<arrow::Int64Builder>(column.integers);
-  if (column.type == Type::kText) return array_from<arrow::StringBuilder>(column.texts);
-  if (column.type == Type::kFloat) return array_from<arrow::FloatBuilder>(column.floats);
+  if (column.type == Type::kInteger) return build_arrow_array<arrow::Int64Builder>(column.integers);
+  if (column.type == Type::kText) return build_arrow_array<arrow::StringBuilder>(column.texts);
+  if (column.type == Type::kFloat) return build_arrow_array<arrow::FloatBuilder>(column.floats);
   const auto values = std::make_shared<arrow::FloatBuilder>();
   arrow::ListBuilder lists(arrow::default_memory_pool(), values);
   for (std::size_t first = 0; first < column.floats.size(); first += column.list_length) {
@@ -77,15 +77,15 @@ class Writer final : public storage::ParquetWriter {
   Writer(const Writer&) = delete;
   Writer& operator=(const Writer&) = delete;
 
-  void write(std::span<const storage::ColumnValues> columns) override { check(write_group(columns)); }
-  void finish() override { check(writer_->Close()); }
+  void write(std::span<const storage::ColumnValues> columns) override { throw_if_failed(write_group(columns)); }
+  void finish() override { throw_if_failed(writer_->Close()); }
 
  private:
   arrow::Status write_group(std::span<const storage::ColumnValues> columns) {
     arrow::FieldVector fields;
     arrow::ArrayVector arrays;
     for (const storage::ColumnValues& column : columns) {
-      ARROW_ASSIGN_OR_RAISE(arrays.emplace_back(), array_of(column));
+      ARROW_ASSIGN_OR_RAISE(arrays.emplace_back(), to_arrow_array(column));
       fields.push_back(arrow::field(column.name, arrays.back()->type()));
     }
     const auto table = arrow::Table::Make(arrow::schema(fields, metadata_), arrays);
@@ -98,7 +98,7 @@ class Writer final : public storage::ParquetWriter {
     return table->num_rows() == 0 ? arrow::Status::OK() : writer_->WriteTable(*table, table->num_rows());
   }
 
-  void check(const arrow::Status& status) const {
+  void throw_if_failed(const arrow::Status& status) const {
     if (sink_->failure()) std::rethrow_exception(sink_->failure());
     if (!status.ok()) throw Error(ErrorCode::kIo, "cannot write Parquet: " + status.message());
   }

@@ -29,7 +29,7 @@ arrow::Result<ArrayPointer> cast_array(const ArrayPointer& array, const std::sha
 
 /// Converts times to microseconds. A time that would overflow, such as the largest integer used for "never", becomes
 /// null.
-arrow::Result<ArrayPointer> microseconds_of(const ArrayPointer& array) {
+arrow::Result<ArrayPointer> to_microseconds(const ArrayPointer& array) {
   const std::shared_ptr<arrow::DataType> type = arrow::timestamp(arrow::TimeUnit::MICRO);
   if (auto all = cast_array(array, type); all.ok()) return all;
   arrow::TimestampBuilder times(type, arrow::system_memory_pool());
@@ -40,7 +40,7 @@ arrow::Result<ArrayPointer> microseconds_of(const ArrayPointer& array) {
   return times.Finish();
 }
 
-arrow::Result<ArrayPointer> seconds_of(const arrow::DurationArray& durations) {
+arrow::Result<ArrayPointer> durations_to_seconds(const arrow::DurationArray& durations) {
   const double per_second =
       std::array{1.0, 1e3, 1e6, 1e9}[checked_cast<const arrow::DurationType&>(*durations.type()).unit()];
   arrow::DoubleBuilder seconds(arrow::system_memory_pool());
@@ -74,7 +74,7 @@ arrow::Result<ArrayPointer> build_string_column(const arrow::Array& array, const
 
 /// Converts binary values to hexadecimal strings. If `may_be_text` is set, values that look like text are kept as they
 /// are, because Hive and Impala store strings without marking them as such.
-arrow::Result<ArrayPointer> strings_of_bytes(const ArrayPointer& array, bool may_be_text) {
+arrow::Result<ArrayPointer> binary_to_strings(const ArrayPointer& array, bool may_be_text) {
   ARROW_ASSIGN_OR_RAISE(const ArrayPointer binary, cast_array(array, arrow::binary()));
   arrow::util::InitializeUTF8();
   return build_string_column(*binary, [&](std::int64_t row, std::string& text) {
@@ -92,7 +92,7 @@ bool has_inner_lists(const arrow::DataType& type) {
   return type.id() == arrow::Type::STRUCT ? has_inner_lists(*type.field(0)->type()) : type.num_fields() > 0;
 }
 
-arrow::Result<ArrayPointer> strings_of(const ArrayPointer& array) {
+arrow::Result<ArrayPointer> to_string_column(const ArrayPointer& array) {
   ARROW_ASSIGN_OR_RAISE(const ArrayPointer plain, plain_column(array));
   return cast_array(plain, arrow::utf8());
 }
@@ -115,11 +115,11 @@ void append_element(const arrow::Array& strings, std::int64_t place, bool is_nes
 /// Formats each list as a JSON array. If the string array `keys` is given, formats each list as a JSON object that maps
 /// `keys` to `items`.
 template <class List>
-arrow::Result<ArrayPointer> strings_of_lists(const List& lists, const ArrayPointer& keys = {},
+arrow::Result<ArrayPointer> lists_to_strings(const List& lists, const ArrayPointer& keys = {},
                                              const ArrayPointer& items = {}) {
   const ArrayPointer values = keys ? items : lists.values();
   const bool is_nested = has_inner_lists(*values->type());
-  ARROW_ASSIGN_OR_RAISE(const ArrayPointer elements, strings_of(values));
+  ARROW_ASSIGN_OR_RAISE(const ArrayPointer elements, to_string_column(values));
   return build_string_column(lists, [&](std::int64_t row, std::string& text) {
     text += keys ? '{' : '[';
     for (std::int64_t k = 0; k < lists.value_length(row); ++k) {
@@ -176,27 +176,27 @@ arrow::Result<ArrayPointer> plain_column(const ArrayPointer& array, bool in_seco
       return plain_column(checked_cast<const arrow::ExtensionArray&>(*array).storage());
     case arrow::Type::MAP: {
       const auto& maps = checked_cast<const arrow::MapArray&>(*array);
-      ARROW_ASSIGN_OR_RAISE(const ArrayPointer keys, strings_of(maps.keys()));
-      return strings_of_lists(maps, keys, maps.items());
+      ARROW_ASSIGN_OR_RAISE(const ArrayPointer keys, to_string_column(maps.keys()));
+      return lists_to_strings(maps, keys, maps.items());
     }
     case arrow::Type::LIST:
-      return strings_of_lists(checked_cast<const arrow::ListArray&>(*array));
+      return lists_to_strings(checked_cast<const arrow::ListArray&>(*array));
     case arrow::Type::LARGE_LIST:
-      return strings_of_lists(checked_cast<const arrow::LargeListArray&>(*array));
+      return lists_to_strings(checked_cast<const arrow::LargeListArray&>(*array));
     case arrow::Type::FIXED_SIZE_LIST:
-      return strings_of_lists(checked_cast<const arrow::FixedSizeListArray&>(*array));
+      return lists_to_strings(checked_cast<const arrow::FixedSizeListArray&>(*array));
     case arrow::Type::BINARY:
     case arrow::Type::LARGE_BINARY:
     case arrow::Type::BINARY_VIEW:
-      return strings_of_bytes(array, true);
+      return binary_to_strings(array, true);
     case arrow::Type::FIXED_SIZE_BINARY:
-      return strings_of_bytes(array, false);
+      return binary_to_strings(array, false);
     case arrow::Type::TIMESTAMP:
     case arrow::Type::DATE32:
     case arrow::Type::DATE64:
-      return microseconds_of(array);
+      return to_microseconds(array);
     case arrow::Type::DURATION:
-      return in_seconds ? seconds_of(checked_cast<const arrow::DurationArray&>(*array))
+      return in_seconds ? durations_to_seconds(checked_cast<const arrow::DurationArray&>(*array))
                         : cast_array(array, arrow::int64());
     default:
       return cast_array(array, plain_type(*array->type()));

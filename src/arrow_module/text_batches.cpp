@@ -47,12 +47,12 @@ class TextBuffer final : public arrow::Buffer {
   std::deque<std::string> copies_;
 };
 
-std::shared_ptr<arrow::DataType> view_type() {
+std::shared_ptr<arrow::DataType> string_view_type() {
   return arrow::fixed_size_binary(sizeof(std::string_view));
 }
 
-std::shared_ptr<arrow::ArrayData> array_of(const std::shared_ptr<TextBuffer>& buffer, std::int64_t rows) {
-  return arrow::ArrayData::Make(view_type(), rows, {nullptr, buffer}, 0);
+std::shared_ptr<arrow::ArrayData> make_text_array(const std::shared_ptr<TextBuffer>& buffer, std::int64_t rows) {
+  return arrow::ArrayData::Make(string_view_type(), rows, {nullptr, buffer}, 0);
 }
 
 class TextBatches final : public arrow::RecordBatchReader {
@@ -60,7 +60,7 @@ class TextBatches final : public arrow::RecordBatchReader {
   TextBatches(parquet::ParquetFileReader& file, int column, std::vector<int> groups, std::int64_t batch_rows)
       : file_(file), column_(column), groups_(std::move(groups)), levels_(batch_rows), values_(batch_rows) {
     if (std::ranges::all_of(groups_, [this](int group) { return is_dictionary_encoded(group); }))
-      type_ = arrow::dictionary(arrow::int32(), view_type());
+      type_ = arrow::dictionary(arrow::int32(), string_view_type());
   }
 
   [[nodiscard]] std::shared_ptr<arrow::Schema> schema() const override {
@@ -127,7 +127,7 @@ class TextBatches final : public arrow::RecordBatchReader {
       insert_null_gaps(std::span(buffer->texts).subspan(first, rows), filled);
       first += rows;
     }
-    return array_of(buffer, first);
+    return make_text_array(buffer, first);
   }
 
   /// Reads dictionary codes from at most one page, and returns the number of rows read.
@@ -142,7 +142,7 @@ class TextBatches final : public arrow::RecordBatchReader {
     if (!dictionary_) {
       const auto buffer = std::make_shared<TextBuffer>(count);
       buffer->copy_page_values(std::span(texts, count), 0);
-      dictionary_ = array_of(buffer, count);
+      dictionary_ = make_text_array(buffer, count);
     }
     insert_null_gaps(codes.first(rows), filled);
     return rows;
@@ -167,7 +167,7 @@ class TextBatches final : public arrow::RecordBatchReader {
     return array;
   }
 
-  std::shared_ptr<arrow::DataType> type_ = view_type();
+  std::shared_ptr<arrow::DataType> type_ = string_view_type();
   parquet::ParquetFileReader& file_;
   int column_;
   std::vector<int> groups_;

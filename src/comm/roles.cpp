@@ -11,7 +11,7 @@ namespace {
 constexpr auto kRoleNamesByValue =
     std::to_array<std::string_view>({"launcher", "rank", "operator", "reader", "monitor", "writer"});
 
-bool matches_key_share(const Identity& who, KeySpace::Share share, std::string_view rest) {
+bool matches_key_suffix(const Identity& who, KeySpace::Share share, std::string_view rest) {
   const auto is_under = [rest](const std::string& folder) {
     return rest.size() > folder.size() + 1 && rest.starts_with(folder) && rest[folder.size()] == '/';
   };
@@ -52,7 +52,7 @@ Privilege privilege_to_read(std::string_view key) noexcept {
 
 Privilege privilege_to_write(const Identity& who, std::string_view key) {
   for (const KeySpace& space : kKeySpaces) {
-    if (key.starts_with(space.prefix) && matches_key_share(who, space.share, key.substr(space.prefix.size()))) {
+    if (key.starts_with(space.prefix) && matches_key_suffix(who, space.share, key.substr(space.prefix.size()))) {
       return space.privilege;
     }
   }

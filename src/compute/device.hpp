@@ -28,7 +28,7 @@ struct RowRun {
 };
 
 /// The parameters for random initial factors. Each factor is `scale` times `normal_at`, or, if `is_positive`, `scale`
-/// times a 16-bit number from `rng::positive_block`.
+/// times a 16-bit number from `rng::positive_init_bits`.
 struct RandomInit {
   std::uint64_t seed = 0;
   Side side = Side::kUsers;

@@ -15,7 +15,7 @@
 namespace concerto {
 namespace {
 
-float widen_step(std::uint16_t step) {
+float bf16_step_to_float(std::uint16_t step) {
   return std::bit_cast<float>(std::uint32_t{step} << 16U);
 }
 
@@ -46,7 +46,7 @@ void RowDeltaCodec::encode(std::span<const float> before, std::span<const float>
     std::memcpy(&changes[row * row_bytes()], &step, sizeof step);
     std::byte* const multiples = &changes[row * row_bytes() + sizeof step];
     std::memcpy(multiples + count, to + count, (floats_ - count) * sizeof(float));
-    const float inverse = 1.0F / widen_step(step);
+    const float inverse = 1.0F / bf16_step_to_float(step);
     if (std::isnan(inverse)) {
       std::fill_n(multiples, count, std::byte{0});
       continue;
@@ -66,7 +66,7 @@ void RowDeltaCodec::apply(std::span<const std::byte> changes, std::span<float> r
     float* const values = &rows[row * floats_];
     std::uint16_t bits = 0;
     std::memcpy(&bits, &changes[row * row_bytes()], sizeof bits);
-    const float step = widen_step(bits);
+    const float step = bf16_step_to_float(bits);
     const std::byte* const multiples = &changes[row * row_bytes() + sizeof bits];
     for (std::size_t k = 0; k < count; ++k) {
       const float value = values[k] + step * static_cast<float>(static_cast<std::int8_t>(multiples[k]));

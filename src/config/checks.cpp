@@ -318,7 +318,7 @@ class Checker {
       fail("emulation.pace",
            "emulation.pace needs compute.threads = 1, because a step is paced by the CPU time of its thread");
     }
-    if (emulation.pace > 0.0 && named_gpu(config_.compute.backend)) {
+    if (emulation.pace > 0.0 && parse_gpu_index(config_.compute.backend)) {
       fail("emulation.pace",
            "emulation.pace needs compute.backend = \"cpu\", because a step on a GPU takes no CPU time");
     }

@@ -62,7 +62,7 @@ void choose_initial_level(Config& config, bool is_named) {
   std::erase(config.named, "replication.level");  // The user did not choose this level.
 }
 
-void apply_periods_and_auto(Config& config, const Places& places) {
+void set_implied_keys(Config& config, const Places& places) {
   if (config.model.trend == "none") config.model.trend.clear();
   const bool may_count = config.model.repeat_weight > 0.0 || (config.model.automatic && config.model.repeats);
   if (may_count && !places.contains("output.keep_seen")) config.output.keep_seen = true;
@@ -123,7 +123,7 @@ Config ConfigBuilder::build(ConfigUse use, std::string_view name) const {
   }
   choose_initial_level(result, places_.contains("replication.level"));
   apply_events(result, places_);
-  apply_periods_and_auto(result, places_);
+  set_implied_keys(result, places_);
   record_unset_keys(result, places_);
   check_consistent(result, places_);
   if (use == ConfigUse::kTraining) check_complete(result, name);

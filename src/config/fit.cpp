@@ -102,7 +102,7 @@ class HyperparameterChooser {
     // SGD stops short of the minimum, which regularizes implicitly, so it needs a smaller penalty.
     const double share = is_sgd ? 0.36 : 0.5;
     set_if_unset("model.regularization", config_.model.regularization,
-                 spread * share * noise_edge() / penalty_multiplier(typical_row_length()));
+                 spread * share * noise_spectral_norm() / penalty_multiplier(typical_row_length()));
     if (config_.model.biases) {
       // Biases scale with the values, but factors scale with their square root.
       set_if_unset("model.bias_regularization", config_.model.bias_regularization,
@@ -110,7 +110,7 @@ class HyperparameterChooser {
     }
     set_if_unset("model.init_stddev", config_.model.init_stddev, 0.1 * std::sqrt(spread));
     set_if_unset("solver.epochs", config_.solver.epochs, is_sgd ? 20U : 10U);
-    if (!is_sgd || (!is_unnamed("solver.learning_rate") && config_.model.defaults == "fixed")) return;
+    if (!is_sgd || (!is_unset("solver.learning_rate") && config_.model.defaults == "fixed")) return;
     set_if_unset("solver.value_scale", config_.solver.value_scale, spread);
     // Without a mean or biases, the first gradients are large, which lowers SGD's adaptive learning rates for the rest
     // of the training.
@@ -129,7 +129,7 @@ class HyperparameterChooser {
       // tuned for weights from 1 to 300.
       const double confidence = std::pow(std::max(1.0, *config_.model.alpha * weight), 0.8);
       set_if_unset("model.regularization", config_.model.regularization,
-                   0.6 * confidence * noise_edge() / penalty_multiplier(typical_row_length()));
+                   0.6 * confidence * noise_spectral_norm() / penalty_multiplier(typical_row_length()));
       return;
     }
     // Measures how long the rows effectively are. Long rows dominate the noise, so data with a few very popular items
@@ -148,7 +148,7 @@ class HyperparameterChooser {
     set_if_unset("model.unobserved_weight", config_.model.unobserved_weight,
                  weight * std::min(1.0, std::max(per_user_ * per_user_ / (8.0 * items_),
                                                  outweighing * typical_row_length() / side)));
-    const double of_noise = implicit_penalty_fraction() * noise_edge();
+    const double of_noise = implicit_penalty_fraction() * noise_spectral_norm();
     const double share = std::min(1.0, std::max(std::pow(length, 1.1), 2.0 * length - 0.6));
     const double penalty = std::min(stronger * std::max(1.1, share * of_noise), of_noise);
     set_if_unset("model.regularization", config_.model.regularization,
@@ -162,9 +162,9 @@ class HyperparameterChooser {
     constexpr std::uint32_t kMostFactors = 512;  // Inverting the preconditioner takes rank^3 operations.
     SolverConfig& solver = config_.solver;
     if (!can_use_preconditioned_cg()) return;
-    if (is_unnamed("solver.inner") && config_.model.objective == "implicit" && config_.model.rank <= kMostFactors)
+    if (is_unset("solver.inner") && config_.model.objective == "implicit" && config_.model.rank <= kMostFactors)
       solver.inner = "pcg";
-    if (solver.inner == "pcg" && is_unnamed("solver.epochs")) set_if_unset("solver.tolerance", solver.tolerance, 1e-3);
+    if (solver.inner == "pcg" && is_unset("solver.epochs")) set_if_unset("solver.tolerance", solver.tolerance, 1e-3);
   }
 
   void choose_init_stddev() {
@@ -206,22 +206,22 @@ class HyperparameterChooser {
     return has_weights && shape_.value_size > 0.0 ? shape_.value_size : 1.0;
   }
 
-  /// Returns the penalty for implicit feedback as a fraction of `noise_edge`, the largest singular value expected from
-  /// noise. The fraction grows slightly with the ratio of interactions per item to interactions per user.
+  /// Returns the penalty for implicit feedback as a fraction of `noise_spectral_norm`, the largest singular value
+  /// expected from noise. The fraction grows slightly with the ratio of interactions per item to interactions per user.
   [[nodiscard]] double implicit_penalty_fraction() const { return 0.42 * std::pow(per_item_ / per_user_, 0.05); }
 
-  [[nodiscard]] bool is_unnamed(std::string_view key) const {
+  [[nodiscard]] bool is_unset(std::string_view key) const {
     return std::ranges::find(config_.unnamed, key) != config_.unnamed.end();
   }
   template <typename Value>
   void set_if_unset(std::string_view key, Value& place, double value) const {
-    if (is_unnamed(key)) place = round_to_three_digits(value);
+    if (is_unset(key)) place = round_to_three_digits(value);
   }
   void set_if_unset(std::string_view key, std::uint32_t& place, std::uint32_t value) const {
-    if (is_unnamed(key)) place = value;
+    if (is_unset(key)) place = value;
   }
 
-  [[nodiscard]] double noise_edge() const { return std::sqrt(per_user_) + std::sqrt(per_item_); }
+  [[nodiscard]] double noise_spectral_norm() const { return std::sqrt(per_user_) + std::sqrt(per_item_); }
   /// Returns the geometric mean of the interactions per user and per item.
   [[nodiscard]] double typical_row_length() const { return std::sqrt(per_user_ * per_item_); }
   /// Returns the multiplier of `model.regularization` for a row with `entries` interactions.

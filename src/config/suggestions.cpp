@@ -145,7 +145,7 @@ const KeySynonyms* find_synonyms(std::string_view name) {
   return found;
 }
 
-std::string valid_names(std::string_view what, std::span<const std::string_view> names) {
+std::string valid_names_hint(std::string_view what, std::span<const std::string_view> names) {
   return names.empty() ? std::string() : fmt::format("; the {} are {}", what, fmt::join(names, ", "));
 }
 
@@ -169,7 +169,7 @@ std::string key_hint(std::string_view name) {
   for (const std::string_view key : key_names()) {
     if (table_of(key) == table) siblings.push_back(last_part(key));
   }
-  return valid_names(fmt::format("keys of [{}]", table), siblings);
+  return valid_names_hint(fmt::format("keys of [{}]", table), siblings);
 }
 
 std::string table_hint(std::string_view name) {
@@ -179,7 +179,7 @@ std::string table_hint(std::string_view name) {
   std::vector<std::string_view> siblings;
   std::ranges::copy_if(table_names(), std::back_inserter(siblings),
                        [&](std::string_view table) { return table_of(table) == parent; });
-  return siblings.empty() ? fmt::format("; [{}] contains no tables", parent) : valid_names("tables", siblings);
+  return siblings.empty() ? fmt::format("; [{}] contains no tables", parent) : valid_names_hint("tables", siblings);
 }
 
 std::string value_hint(std::string_view key, std::string_view value, std::span<const std::string_view> known) {

@@ -13,7 +13,7 @@ constexpr std::size_t kMaxShownBytes = 80;  // Longer strings are truncated to t
 }  // namespace
 
 std::string type_name(const Value& value) {
-  struct Namer {
+  struct TypeNameVisitor {
     std::string operator()(bool) const { return "a boolean"; }
     std::string operator()(std::int64_t) const { return "an integer"; }
     std::string operator()(double) const { return "a number"; }
@@ -22,7 +22,7 @@ std::string type_name(const Value& value) {
     std::string operator()(const List&) const { return "a list"; }
     std::string operator()(const TableMark&) const { return "a table"; }
   };
-  return std::visit(Namer{}, value);
+  return std::visit(TypeNameVisitor{}, value);
 }
 
 std::string format_config_value(const Value& value) {

@@ -55,7 +55,7 @@ class Reader {
   void operator()(const WordKey& key) const {
     const std::string& word = text("a string");
     for (const std::string_view known : key.words) {
-      if (word == known || (known == "cuda" && named_gpu(word))) {
+      if (word == known || (known == "cuda" && parse_gpu_index(word))) {
         key.at(config_) = word;
         return;
       }

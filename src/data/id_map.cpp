@@ -285,8 +285,8 @@ void IdMap::stream(const std::function<void(RowRange ranks)>& visit) const {
 }
 
 void IdMap::write_image(bool with_use, const std::function<void(std::span<const std::byte>)>& write) const {
-  const id_image::Frame frame =
-      with_use ? id_image::frame(kind_, size(), base_, unused_) : id_image::frame(kind_, size(), base_);
+  const id_image::ImageEnvelope frame = with_use ? id_image::make_image_envelope(kind_, size(), base_, unused_)
+                                                 : id_image::make_image_envelope(kind_, size(), base_);
   write(frame.head);
   stream_pages(std::as_bytes(row_of_rank_), write);
   stream_pages(words_, write);

@@ -10,12 +10,12 @@
 namespace concerto::data {
 namespace {
 
-struct Spellings {
+struct SpellingGroups {
   IdColumn keys;                             // The normalized id of each label.
   std::vector<std::uint32_t> most_frequent;  // The most frequent label of each key.
 };
 
-Spellings group_spellings(const IdColumn& column) {
+SpellingGroups group_spellings(const IdColumn& column) {
   IdColumn keys;
   keys.values.resize(column.labels.size());
   std::iota(keys.values.begin(), keys.values.end(), 0U);

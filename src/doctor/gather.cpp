@@ -97,7 +97,7 @@ std::optional<int> version_of(const char* library, const char* function, const c
 }
 
 bool would_use_gpu(const Config& config, const Facts& facts) {
-  return facts.cuda_obstacle.empty() && (config.compute.backend == "auto" || named_gpu(config.compute.backend));
+  return facts.cuda_obstacle.empty() && (config.compute.backend == "auto" || parse_gpu_index(config.compute.backend));
 }
 
 void look_for_gpu(const Config& config, Facts& facts) {
@@ -112,7 +112,7 @@ void look_for_gpu(const Config& config, Facts& facts) {
     facts.nccl = fmt::format("{}.{}.{}", *nccl / 10'000, *nccl % 10'000 / 100, *nccl % 100);
   }
   try {
-    facts.cuda_obstacle = cuda_obstacle(named_gpu(config.compute.backend).value_or(0));
+    facts.cuda_obstacle = cuda_obstacle(parse_gpu_index(config.compute.backend).value_or(0));
   } catch (const Error& error) {
     facts.cuda_obstacle = error.what();
   }
@@ -197,7 +197,7 @@ void predict_needs(const Config& config, Rank ranks, Facts& facts, std::optional
                 : (is_prepared && !streams ? loading + side_data : held) +
                       predict_host_bytes(fitted, job.shape, "cpu", data.features.fitting_bytes(job.options));
   const bool fits = facts.memory_needed <= held + room;
-  if (streams && !fits) facts.memory_needed = need_without_streaming(config.data.train, facts.memory_needed);
+  if (streams && !fits) facts.memory_needed = memory_to_request(config.data.train, facts.memory_needed);
   facts.memory_of = fmt::format("training with {} factors", fitted.model.rank);
   if (facts.rank == 0) facts.model_size = predict_model_size(data.train, job.options, fitted);
   // A job prepares text once, so its workers do not hold the whole data set.

@@ -313,13 +313,13 @@ class Judge {
                                           facts.cuda_driver.empty() ? "" : ", for CUDA up to " + facts.cuda_driver,
                                           facts.cuda_runtime.empty() ? "" : ", CUDA runtime " + facts.cuda_runtime);
     const std::string failure = fmt::format("{}; {}", found, facts.gpu_failure);
-    if (!facts.gpu_failure.empty() && named_gpu(backend)) {
+    if (!facts.gpu_failure.empty() && parse_gpu_index(backend)) {
       found_.problem("gpu", facts.rank, failure, "report this as a bug, and set compute.backend = \"cpu\" for now");
     } else if (!facts.gpu_failure.empty()) {
       found_.warn("gpu", facts.rank, failure, "report this as a bug; backend auto uses the CPU instead");
     } else if (facts.cuda_obstacle.empty()) {
       found_.ok("gpu", facts.rank, found + (facts.is_gpu_checked ? "; the self-check passed" : ""));
-    } else if (named_gpu(backend)) {
+    } else if (parse_gpu_index(backend)) {
       found_.problem("gpu", facts.rank, fmt::format("{}; {}", found, facts.cuda_obstacle),
                      "set compute.backend = \"cpu\", or select a usable GPU");
     } else {
@@ -330,7 +330,7 @@ class Judge {
 
   void gpu_memory(const Facts& facts) {
     if (facts.gpu_remedy.empty()) return found_.ok("gpu memory", facts.rank, facts.gpu_memory);
-    if (named_gpu(expected_.config.compute.backend))
+    if (parse_gpu_index(expected_.config.compute.backend))
       return found_.problem("gpu memory", facts.rank, facts.gpu_memory, facts.gpu_remedy);
     found_.warn("gpu memory", facts.rank, facts.gpu_memory, facts.gpu_remedy + "; otherwise backend auto uses the CPU");
   }

@@ -97,7 +97,7 @@ class Session : public std::enable_shared_from_this<Session> {
   }
 
  private:
-  void move_to(Sessions& list) { list.splice(list.end(), *std::exchange(list_, &list), place_); }
+  void move_to_list(Sessions& list) { list.splice(list.end(), *std::exchange(list_, &list), place_); }
 
   /// Sets the deadline to `time` from now. Changing the timer takes a system call, so a pending timer is left alone if
   /// the deadline only moves later.
@@ -119,8 +119,9 @@ class Session : public std::enable_shared_from_this<Session> {
   void on_timeout() {
     if (list_ == nullptr || !std::exchange(is_reading_, false)) return close();
     if (!parser_.has_partial_request()) return end_tls([](Session& session) { session.close(); });
-    refuse({408, "request_too_slow",
-            fmt::format("the complete request did not arrive within {} ms", shared_.options.transfer_limit.count())});
+    send_problem(
+        {408, "request_too_slow",
+         fmt::format("the complete request did not arrive within {} ms", shared_.options.transfer_limit.count())});
   }
 
   void read() {
@@ -131,23 +132,23 @@ class Session : public std::enable_shared_from_this<Session> {
       if (error) return self->close();
       if (!self->parser_.has_partial_request()) self->set_deadline(self->shared_.options.transfer_limit);
       self->parser_.feed({self->buffer_.data(), count});
-      self->advance();
+      self->parse_next();
     };
     if (tls_) return tls_->async_read_some(asio::buffer(buffer_), std::move(done));
     socket_.async_read_some(asio::buffer(buffer_), std::move(done));
   }
 
-  void advance() {
+  void parse_next() {
     HttpParser::Step step = parser_.next();
     if (auto* const request = std::get_if<HttpRequest>(&step)) return dispatch_request(std::move(*request));
-    if (const auto* const problem = std::get_if<HttpProblem>(&step)) return refuse(*problem);
+    if (const auto* const problem = std::get_if<HttpProblem>(&step)) return send_problem(*problem);
     if (std::holds_alternative<HttpParser::NeedsMore>(step)) return read();
-    write("HTTP/1.1 100 Continue\r\n\r\n", &Session::advance);
+    write("HTTP/1.1 100 Continue\r\n\r\n", &Session::parse_next);
   }
 
   void dispatch_request(HttpRequest request) {
     deadline_.reset();
-    move_to(shared_.busy);
+    move_to_list(shared_.busy);
     request.client = client_;
     request.is_abandoned = [this] { return has_client_left(); };  // `respond` keeps the session and its socket alive.
     request.defer = [&io = shared_.io](std::function<void()> step) { asio::post(io, std::move(step)); };
@@ -173,11 +174,11 @@ class Session : public std::enable_shared_from_this<Session> {
     return ::poll(&state, 1, 0) > 0;
   }
 
-  void refuse(const HttpProblem& problem) { send(shared_.handler->handle_problem(problem), false, true); }
+  void send_problem(const HttpProblem& problem) { send(shared_.handler->handle_problem(problem), false, true); }
 
   void send(const HttpResponse& response, bool keeps_alive, bool has_body) {
     if (list_ == nullptr) return;
-    if (list_ == &shared_.busy) move_to(shared_.waiting);
+    if (list_ == &shared_.busy) move_to_list(shared_.waiting);
     set_deadline(shared_.options.transfer_limit);
     const bool goes_on = keeps_alive && !shared_.is_ending;
     write(format_response(response, goes_on, has_body), goes_on ? &Session::await_request : &Session::close_gracefully);
@@ -186,7 +187,7 @@ class Session : public std::enable_shared_from_this<Session> {
   void await_request() {
     const auto idle = shared_.is_ending ? kShutdownGrace : shared_.options.idle_limit;
     set_deadline(parser_.has_partial_request() ? shared_.options.transfer_limit : idle);
-    advance();
+    parse_next();
   }
 
   void write(std::string bytes, void (Session::*then)()) {

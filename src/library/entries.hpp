@@ -58,9 +58,9 @@ struct Ratings::Entries {
   /// Returns whether the interactions are the training set of a prepared directory that also has a test set.
   [[nodiscard]] bool has_test_set(ThreadPool& pool) const;
   /// Returns a copy of all interactions.
-  [[nodiscard]] RawRatings all() const;
+  [[nodiscard]] RawRatings copy_all() const;
   /// Moves all interactions out of this object.
-  [[nodiscard]] RawRatings take();
+  [[nodiscard]] RawRatings release_all();
 };
 
 /// Restores the original types and spellings of the ids in a model that was trained on `ratings`.

@@ -80,7 +80,7 @@ class SuppliedFactors {
  private:
   [[nodiscard]] std::size_t rows() const { return given_.factors.size() / given_.rank; }
   /// Returns the random stream for the row order. Training uses the same streams, so the same ids get the same rows.
-  [[nodiscard]] std::uint64_t stream() const { return side_ == Side::kUsers ? 0 : 1; }
+  [[nodiscard]] std::uint64_t random_stream() const { return side_ == Side::kUsers ? 0 : 1; }
 
   [[noreturn]] void reject(const char* array, std::string problem) const {
     throw Error(ErrorCode::kBadInput, std::move(problem),
@@ -110,11 +110,11 @@ class SuppliedFactors {
     const std::vector<std::uint32_t>& numbers = given_.ids.values;
     if (!numbers.empty()) sort_distinct(order, [&](RowIndex row) { return numbers[row]; });
     if (numbers.empty() || numbers[order.back()] == rows() - 1) {
-      return IdMap::indices(static_cast<RowIndex>(rows()), kRowOrderSeed, stream());
+      return IdMap::indices(static_cast<RowIndex>(rows()), kRowOrderSeed, random_stream());
     }
     std::vector<std::uint64_t> ascending(rows());
     std::ranges::transform(order, ascending.begin(), [&](RowIndex row) { return numbers[row]; });
-    return IdMap::integers(std::move(ascending), kRowOrderSeed, stream());
+    return IdMap::integers(std::move(ascending), kRowOrderSeed, random_stream());
   }
 
   [[nodiscard]] IdMap sort_names(std::vector<RowIndex>& order) const {
@@ -126,7 +126,7 @@ class SuppliedFactors {
     sort_distinct(order, name_of);
     if (name_of(order.front()).empty()) reject("ids", fmt::format("the id of row {} is empty", order.front()));
     return IdMap::labels(
-        rows(), [&](std::size_t place) { return name_of(order[place]); }, kRowOrderSeed, stream());
+        rows(), [&](std::size_t place) { return name_of(order[place]); }, kRowOrderSeed, random_stream());
   }
 
   const GivenFactors& given_;
@@ -134,7 +134,7 @@ class SuppliedFactors {
 };
 
 /// Returns the caller's configuration, validated and completed with the settings that the arrays imply.
-Config config_of_factors(const Config& given, std::uint32_t rank, bool has_biases, double mean) {
+Config make_import_config(const Config& given, std::uint32_t rank, bool has_biases, double mean) {
   const auto refuse = [](std::string problem, const char* where) {
     throw Error(ErrorCode::kBadInput, std::move(problem), where);
   };
@@ -177,7 +177,7 @@ Recommender Recommender::from_factors(const GivenFactors& users, const GivenFact
                 fmt::format("the items have {} factors, but the users have {}", items.rank, users.rank),
                 "item_factors");
   }
-  const Config settled = config_of_factors(config, users.rank, !users.biases.empty() || !items.biases.empty(), mean);
+  const Config settled = make_import_config(config, users.rank, !users.biases.empty() || !items.biases.empty(), mean);
   given_users.require_unit_directions(loss_named(settled.model.loss));
   given_items.require_unit_directions(loss_named(settled.model.loss));
   if (settled.model.nonnegative) {

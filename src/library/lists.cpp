@@ -41,7 +41,7 @@ void append_list(RowLists& lists, std::size_t longest, const ItemList& list) {
 }
 
 /// Converts `rules` to a filter. Returns null if they let all items pass.
-std::shared_ptr<const ItemFilter> filter_of(const CatalogRules& rules) {
+std::shared_ptr<const ItemFilter> make_item_filter(const CatalogRules& rules) {
   ItemFilter filter = parse_filter(rules.where);
   for (const auto& [column, comparison, values] : rules.conditions) filter.add(column, comparison, values);
   filter.only_in_catalog = rules.only_in_catalog;
@@ -79,8 +79,8 @@ const UserItems& Recommender::State::excluded_pairs(const RecommendOptions& opti
   excluded = {};
   excluded_version = 0;
   if (exclude.size() > 0) {
-    const RawRatings raw = exclude.entries_->all();
-    HeldOut pairs = pairs_in_rows(raw, model().user_ids, model().item_ids, engine.pool());
+    const RawRatings raw = exclude.entries_->copy_all();
+    HeldOut pairs = map_pairs_to_rows(raw, model().user_ids, model().item_ids, engine.pool());
     check_excluded(exclude.entries_->name_or("exclude"), pairs, model(), options.include_seen, engine.pool(),
                    MismatchReporter(options.log));
     excluded = with_unknown_users(std::move(pairs), raw, model().user_ids, model().item_ids, engine.pool());
@@ -91,7 +91,7 @@ const UserItems& Recommender::State::excluded_pairs(const RecommendOptions& opti
 
 FoldedUsers Recommender::State::fold_in_histories(const Ratings& histories, bool only_unknown, const Log& warnings) {
   if (histories.size() == 0) return {};
-  const RawRatings raw = histories.entries_->all();
+  const RawRatings raw = histories.entries_->copy_all();
   if (!model().objective.is_implicit() && raw.values.empty())
     throw Error(ErrorCode::kBadInput,
                 "a model of ratings folds in users from their ratings, but the data has no values",
@@ -119,7 +119,7 @@ void Recommender::State::translate_options(const RecommendOptions& options, cons
   query.falls_back = options.popular_fallback;
   if (!options.exclude_items.empty())
     query.exclude = std::make_shared<const std::vector<std::string>>(options.exclude_items);
-  query.where = filter_of(options.catalog);
+  query.where = make_item_filter(options.catalog);
   query.caps = parse_caps(options.catalog.cap);
   if (catalog->table() && !options.catalog.only_in_catalog && !std::exchange(has_checked_catalog, true))
     catalog->warn_of_missing_items(model().item_ids.used_rows(), warnings);
@@ -127,13 +127,13 @@ void Recommender::State::translate_options(const RecommendOptions& options, cons
   const Ratings::Entries& entries = *options.recent->entries_;
   if (entries.origin.time_error) throw Error(*entries.origin.time_error);
   inputs.backend = &engine.fold_in_backend(model().items.shape(), model().objective);
-  if (!fold_in) fold_in = fold_in_of_model(*factors, *inputs.backend);
+  if (!fold_in) fold_in = prepare_model_fold_in(*factors, *inputs.backend);
   inputs.solve = std::cref(fold_in);
-  inputs.recent = &recent.emplace(*catalog, entries.all(), entries.name_or("recent"), warnings);
+  inputs.recent = &recent.emplace(*catalog, entries.copy_all(), entries.name_or("recent"), warnings);
 }
 
-void Recommender::State::answer(Side side, ListSubjects subjects, const RecommendOptions& options,
-                                QueryWithInputs question, const VisitList& visit) {
+void Recommender::State::visit_lists(Side side, ListSubjects subjects, const RecommendOptions& options,
+                                     QueryWithInputs question, const VisitList& visit) {
   ListQuery& query = question.query;
   const bool has_user = side == Side::kUsers || query.viewer;
   if (!has_user && (options.exclude != nullptr || options.recent != nullptr || options.history != nullptr)) {
@@ -147,7 +147,8 @@ void Recommender::State::answer(Side side, ListSubjects subjects, const Recommen
           ErrorCode::kBadInput,
           "this option is for similar items and evaluation; recommend_from_with takes histories as its first argument",
           "history");
-    if (options.history->size() > 0) viewers = histories_of(model(), options.history->entries_->all(), engine.pool());
+    if (options.history->size() > 0)
+      viewers = histories_of(model(), options.history->entries_->copy_all(), engine.pool());
     log_histories(viewers, options.history->entries_->name_or("history"), options.log);
     question.inputs.histories = &viewers;
   }
@@ -171,13 +172,14 @@ void Recommender::State::answer(Side side, ListSubjects subjects, const Recommen
       visit(query.top, requests[k], lists[k]);
     }
   };
-  log_users_without_factors(answer_for_each(*factors, side, query, question.inputs, subjects, options.log, visit_batch),
-                            query.falls_back, options.log);
+  log_users_without_factors(
+      run_query_for_each(*factors, side, query, question.inputs, subjects, options.log, visit_batch), query.falls_back,
+      options.log);
 }
 
-std::vector<std::vector<ScoredItem>> Recommender::State::answer_ids(Side side, const std::vector<std::string>& ids,
-                                                                    const RecommendOptions& options,
-                                                                    QueryWithInputs question) {
+std::vector<std::vector<ScoredItem>> Recommender::State::make_id_lists(Side side, const std::vector<std::string>& ids,
+                                                                       const RecommendOptions& options,
+                                                                       QueryWithInputs question) {
   std::vector<RowIndex> rows;
   std::vector<std::string> other_ids;
   for (const std::string& id : ids) {
@@ -186,28 +188,29 @@ std::vector<std::vector<ScoredItem>> Recommender::State::answer_ids(Side side, c
     if (rows.back() == kNoRow) other_ids.push_back(id);
   }
   std::vector<std::vector<ScoredItem>> lists;
-  answer(side, {rows, other_ids}, options, std::move(question),
-         [&](std::size_t, const ListRequest&, const ItemList& list) {
-           lists.push_back(scored_items(list, model().item_ids));
-         });
+  visit_lists(side, {rows, other_ids}, options, std::move(question),
+              [&](std::size_t, const ListRequest&, const ItemList& list) {
+                lists.push_back(scored_items(list, model().item_ids));
+              });
   return lists;
 }
 
-RowLists Recommender::State::answer_rows(Side side, ListSubjects subjects, const RecommendOptions& options,
-                                         QueryWithInputs question) {
+RowLists Recommender::State::make_row_lists(Side side, ListSubjects subjects, const RecommendOptions& options,
+                                            QueryWithInputs question) {
   require_rows(subjects.rows, catalog->ids(side).size(), options.popular_fallback || options.recent != nullptr,
                side == Side::kUsers ? "users" : "items");
   RowLists lists;
   lists.count = list_length(options.count, options.among.empty() ? model().item_ids.used() : options.among.size());
-  answer(side, subjects, options, std::move(question),
-         [&](std::size_t longest, const ListRequest&, const ItemList& list) { append_list(lists, longest, list); });
+  visit_lists(
+      side, subjects, options, std::move(question),
+      [&](std::size_t longest, const ListRequest&, const ItemList& list) { append_list(lists, longest, list); });
   return lists;
 }
 
 std::vector<std::vector<ScoredItem>> Recommender::recommend_with(const std::vector<std::string>& users,
                                                                  const RecommendOptions& options) const {
   const std::scoped_lock lock(state_->lock);
-  return state_->answer_ids(Side::kUsers, users, options, {});
+  return state_->make_id_lists(Side::kUsers, users, options, {});
 }
 
 std::vector<ScoredItem> Recommender::recommend(std::string_view user, std::size_t count, const Ratings* seen) const {
@@ -222,20 +225,21 @@ std::vector<std::vector<ScoredItem>> Recommender::recommend(const std::vector<st
 RowLists Recommender::recommend_rows_with(std::span<const RowIndex> users, const RecommendOptions& options,
                                           std::span<const std::string> other_ids) const {
   const std::scoped_lock lock(state_->lock);
-  return state_->answer_rows(Side::kUsers, {users, other_ids}, options, {});
+  return state_->make_row_lists(Side::kUsers, {users, other_ids}, options, {});
 }
 
 RowLists Recommender::recommend_rows(std::span<const RowIndex> users, std::size_t count, const CompressedRows* seen,
                                      std::span<const RowIndex> among) const {
   const std::scoped_lock lock(state_->lock);
-  return state_->answer_rows(Side::kUsers, {users}, {.count = count, .include_seen = true, .among = among},
-                             {.inputs = {.seen = seen}});
+  return state_->make_row_lists(Side::kUsers, {users}, {.count = count, .include_seen = true, .among = among},
+                                {.inputs = {.seen = seen}});
 }
 
 CompressedMatrix Recommender::rows_of(const Ratings& entries) const {
   const std::scoped_lock lock(state_->lock);
   if (entries.size() == 0) return empty_seen_matrix(model());
-  return pairs_in_rows(entries.entries_->all(), model().user_ids, model().item_ids, state_->engine.pool()).known;
+  return map_pairs_to_rows(entries.entries_->copy_all(), model().user_ids, model().item_ids, state_->engine.pool())
+      .known;
 }
 
 std::vector<std::pair<std::string, std::vector<ScoredItem>>> Recommender::recommend_from_with(
@@ -244,10 +248,10 @@ std::vector<std::pair<std::string, std::vector<ScoredItem>>> Recommender::recomm
   if (histories.size() == 0) throw Error(ErrorCode::kBadInput, "there are no interactions", "histories");
   const FoldedUsers folded = state_->fold_in_histories(histories, false, options.log);
   std::vector<std::pair<std::string, std::vector<ScoredItem>>> named;
-  state_->answer(Side::kUsers, {folded.ids.used_rows()}, options, {.inputs = {.histories = &folded}},
-                 [&](std::size_t, const ListRequest& request, const ItemList& list) {
-                   named.emplace_back(request.id, scored_items(list, model().item_ids));
-                 });
+  state_->visit_lists(Side::kUsers, {folded.ids.used_rows()}, options, {.inputs = {.histories = &folded}},
+                      [&](std::size_t, const ListRequest& request, const ItemList& list) {
+                        named.emplace_back(request.id, scored_items(list, model().item_ids));
+                      });
   return named;
 }
 
@@ -264,7 +268,7 @@ std::vector<std::pair<std::string, std::vector<ScoredItem>>> Recommender::recomm
 
 std::vector<ScoredItem> Recommender::own_counts(std::string_view user) const {
   std::vector<WeightedItem> own;
-  own_counts_of(model(), {.row = state_->known_row(Side::kUsers, user)}, own);
+  gather_own_counts(model(), {.row = state_->known_row(Side::kUsers, user)}, own);
   std::vector<ScoredItem> scored;
   const double weight = adjustments_of(model()).repeats.weight;
   for (std::size_t k = 0; k < own.size() && weight > 0.0; ++k) {
@@ -288,7 +292,7 @@ std::vector<std::vector<ScoredItem>> Recommender::similar_items(const std::vecto
                                                                 const RecommendOptions& options,
                                                                 const std::optional<std::string>& user) const {
   const std::scoped_lock lock(state_->lock);
-  return state_->answer_ids(Side::kItems, items, options, {.query = {.viewer = user}});
+  return state_->make_id_lists(Side::kItems, items, options, {.query = {.viewer = user}});
 }
 
 RowLists Recommender::similar_rows_with(std::span<const RowIndex> items, const RecommendOptions& options,
@@ -297,7 +301,7 @@ RowLists Recommender::similar_rows_with(std::span<const RowIndex> items, const R
   RecommendOptions bounded = options;  // An item is not in its own list, so at most all other items are listed.
   if (!options.popular_fallback)
     bounded.count = list_length(options.count, std::max<RowIndex>(model().item_ids.used(), 1) - 1);
-  return state_->answer_rows(Side::kItems, {items}, bounded, {.query = {.viewer = user}});
+  return state_->make_row_lists(Side::kItems, {items}, bounded, {.query = {.viewer = user}});
 }
 
 std::vector<ScoredItem> Recommender::audience(std::string_view item, std::size_t count, bool include_seen) const {
@@ -350,10 +354,10 @@ RowLists Recommender::similar_rows(Side side, std::span<const RowIndex> rows, st
   const std::uint32_t top = list_length(count, std::max<RowIndex>(ids.used(), 1) - 1);
   RowLists lists;
   lists.count = top;
-  answer_for_each(side == Side::kUsers ? *state_->user_factors : *state_->factors, Side::kItems, {.top = top}, {},
-                  {rows}, {}, [&](std::span<const ListRequest>, std::span<ItemList> batch) {
-                    for (const ItemList& list : batch) append_list(lists, top, list);
-                  });
+  run_query_for_each(side == Side::kUsers ? *state_->user_factors : *state_->factors, Side::kItems, {.top = top}, {},
+                     {rows}, {}, [&](std::span<const ListRequest>, std::span<ItemList> batch) {
+                       for (const ItemList& list : batch) append_list(lists, top, list);
+                     });
   return lists;
 }
 
@@ -375,7 +379,7 @@ std::vector<ScoredItem> Recommender::explain(std::string_view user, std::string_
   const std::scoped_lock lock(state_->lock);
   const RowIndex of = state_->known_row(Side::kItems, item);
   if (entries.size() == 0) throw Error(ErrorCode::kBadInput, "there are no interactions", "entries");
-  const FoldedUsers folded = histories_of(model(), entries.entries_->all(), state_->engine.pool());
+  const FoldedUsers folded = histories_of(model(), entries.entries_->copy_all(), state_->engine.pool());
   const auto row = folded.ids.find(user);
   const CompressedRows met = folded.seen.view();
   if (!row || met.count(*row) == 0) {

@@ -22,7 +22,7 @@
 namespace concerto {
 namespace {
 
-IdColumn column_of(IdArray ids, const char* what) {
+IdColumn to_id_column(IdArray ids, const char* what) {
   const std::size_t limit = ids.names.empty() ? (ids.count > 0 ? ids.count : kNoRow) : ids.names.size();
   if (!std::ranges::all_of(ids.values, [&](std::uint32_t value) { return value < limit; })) {
     throw Error(ErrorCode::kBadInput, fmt::format("an id is out of range; ids must be less than {}", limit), what);
@@ -48,7 +48,7 @@ void IdCollector::add(std::string_view id) {
 IdColumn IdCollector::column() const {
   std::vector<std::string> names(numbers_.size());
   for (const auto& [id, number] : numbers_) names[number] = id;
-  return column_of({values_, std::move(names), 0}, "ids");
+  return to_id_column({values_, std::move(names), 0}, "ids");
 }
 
 std::uint64_t Ratings::Entries::next_version() noexcept {
@@ -56,11 +56,11 @@ std::uint64_t Ratings::Entries::next_version() noexcept {
   return ++last;
 }
 
-RawRatings Ratings::Entries::all() const {
-  return Entries(*this).take();
+RawRatings Ratings::Entries::copy_all() const {
+  return Entries(*this).release_all();
 }
 
-RawRatings Ratings::Entries::take() {
+RawRatings Ratings::Entries::release_all() {
   if (values.empty()) return std::move(read);
   RawRatings added;
   added.users = users.column();
@@ -185,8 +185,8 @@ Ratings Ratings::from(IdArray users, IdArray items, std::vector<float> values, s
   ratings.entries_->origin.item_id_type = items.type;
   read.shape_users = users.count;
   read.shape_items = items.count;
-  read.users = column_of(std::move(users), "users");
-  read.items = column_of(std::move(items), "items");
+  read.users = to_id_column(std::move(users), "users");
+  read.items = to_id_column(std::move(items), "items");
   read.values = std::move(values);
   read.times = std::move(times);
   read.lines = entries;
@@ -209,7 +209,7 @@ void Ratings::add(std::string_view user, std::string_view item, float value) {
 std::vector<bool> Ratings::held_out(const SplitConfig& split) const {
   DataConfig config;
   config.split = split;
-  const RawRatings raw = entries_->all();
+  const RawRatings raw = entries_->copy_all();
   if (!config.splits_test()) throw Error(ErrorCode::kBadInput, "the fraction must be greater than 0", "data.split");
   if (splits_by_time(config)) {
     if (entries_->origin.time_error) throw Error(*entries_->origin.time_error);

@@ -39,7 +39,7 @@ HeldOut to_model_rows(const Model& model, const RawRatings& raw, ThreadPool& poo
   return build_held_out(raw, model.user_ids, model.item_ids, rules, pool);
 }
 
-bool had_conditions(const Model& model) {
+bool has_publish_conditions(const Model& model) {
   return json_string_at(model.config_json, "/output/publish_if/0").has_value();
 }
 
@@ -96,8 +96,8 @@ Recommender Recommender::updated(const Ratings& added, const UpdateOptions& opti
     if (has_ages && ratings != nullptr && ratings->entries_->origin.time_error)
       throw Error(*ratings->entries_->origin.time_error);
   }
-  const RawRatings raw = added.entries_->all();
-  const RawRatings history = options.history != nullptr ? options.history->entries_->all() : RawRatings{};
+  const RawRatings raw = added.entries_->copy_all();
+  const RawRatings history = options.history != nullptr ? options.history->entries_->copy_all() : RawRatings{};
   const UpdateData data{raw, added.entries_->name_or("the new interactions"), history.size() > 0 ? &history : nullptr,
                         options.again, options.backend.empty() ? state_->compute.backend : options.backend};
   ThreadPool& pool = state_->engine.pool();
@@ -165,7 +165,7 @@ Ratings Recommender::read(const std::filesystem::path& file, const DataConfig& l
     if (!only_pairs)
       require_same_merging(source, PreparedPart::kTraining, name, rules.building.duplicates, rules.building.use_values);
     rules.reading.keep_times = !only_pairs;
-    read = source.lines_for_model(name, rules, pool);
+    read = source.load_interactions(name, rules, pool);
   } else {
     ratings.entries_->read_file(file, rules.layouts.options_for(rules.reading, file), !only_pairs, pool);
   }
@@ -181,14 +181,15 @@ Ratings Recommender::read_lists(const std::filesystem::path& file) const {
   require_data(file, "lists");
   const std::scoped_lock lock(state_->lock);
   Ratings lists;
-  lists.entries_->read = read_other_lists(file, file_rules(model(), {}, {}, std::nullopt, {}), state_->engine.pool());
+  lists.entries_->read =
+      read_external_lists(file, file_rules(model(), {}, {}, std::nullopt, {}), state_->engine.pool());
   return lists;
 }
 
 std::vector<std::string> Recommender::choices() const {
   std::vector<std::string> lines;
   if (!state_->run) return lines;
-  for (const tune::Choice& choice : state_->run->setup.choices.choices) lines.push_back(describe(choice));
+  for (const tune::TriedChange& choice : state_->run->setup.choices.choices) lines.push_back(describe(choice));
   return lines;
 }
 
@@ -213,7 +214,7 @@ void Recommender::publish(const std::filesystem::path& model, const PublishOptio
   target.keeps_seen = keeps_seen;
   if (!options.tag.empty()) check_model_target(target);
   if (!run) {
-    if (options.publish_if ? !options.publish_if->empty() : had_conditions(own)) {
+    if (options.publish_if ? !options.publish_if->empty() : has_publish_conditions(own)) {
       if (options.publish_if && is_model(model) && !is_update_of(own, model)) {
         throw Error(ErrorCode::kBadInput,
                     "the conditions cannot be checked, because an opened, unpickled or updated model has no test set; "
@@ -276,7 +277,7 @@ Evaluation Recommender::evaluate_with(const Ratings& held_out, const EvaluateOpt
                 "training interactions",
                 "exclude");
   } else if (has_pairs && !options.include_seen) {
-    given = to_model_rows(model(), options.trained->entries_->all(), pool);
+    given = to_model_rows(model(), options.trained->entries_->copy_all(), pool);
     check_training_set(options.trained->entries_->name_or("the training set"), given, model(), metrics, pool, fit);
     training_set = given.known.view();
   }
@@ -311,7 +312,7 @@ Evaluation Recommender::State::evaluate(const Ratings& held_out, const EvaluateO
                                         const Model* stored) {
   ThreadPool& pool = engine.pool();
   const std::string name = held_out.entries_->name_or("the test set");
-  const RawRatings raw = held_out.entries_->all();
+  const RawRatings raw = held_out.entries_->copy_all();
   if (raw.values.empty() && has_rating_metric(metrics) && !model().objective.is_implicit()) {
     throw Error(ErrorCode::kBadInput, "rmse and mae need ratings, but the data has no values", name);
   }
@@ -327,12 +328,13 @@ Evaluation Recommender::State::evaluate(const Ratings& held_out, const EvaluateO
   task.stored = stored;
   std::optional<CompressedMatrix> given;
   if (options.trained != nullptr && options.include_seen) {
-    given = options.trained->size() == 0
-                ? empty_seen_matrix(model())
-                : pairs_in_rows(options.trained->entries_->all(), model().user_ids, model().item_ids, pool).known;
+    given =
+        options.trained->size() == 0
+            ? empty_seen_matrix(model())
+            : map_pairs_to_rows(options.trained->entries_->copy_all(), model().user_ids, model().item_ids, pool).known;
   }
   set_exclusions(task, model(), options.include_seen, given ? &*given : nullptr);
-  const RawRatings lists = options.other_lists != nullptr ? options.other_lists->entries_->all() : RawRatings();
+  const RawRatings lists = options.other_lists != nullptr ? options.other_lists->entries_->copy_all() : RawRatings();
   if (options.other_lists != nullptr) task.other_lists = &lists;
   QueryWithInputs question;
   translate_options(options.recommend, options.log, question);

@@ -55,13 +55,13 @@ struct Recommender::State {
   void translate_options(const RecommendOptions& options, const Log& warnings, QueryWithInputs& question);
   /// Calls `visit` with the list of each subject, in order. `question` supplies the inputs that `options` cannot
   /// express.
-  void answer(Side side, ListSubjects subjects, const RecommendOptions& options, QueryWithInputs question,
-              const VisitList& visit);
-  [[nodiscard]] std::vector<std::vector<ScoredItem>> answer_ids(Side side, const std::vector<std::string>& ids,
-                                                                const RecommendOptions& options,
-                                                                QueryWithInputs question);
-  [[nodiscard]] RowLists answer_rows(Side side, ListSubjects subjects, const RecommendOptions& options,
-                                     QueryWithInputs question);
+  void visit_lists(Side side, ListSubjects subjects, const RecommendOptions& options, QueryWithInputs question,
+                   const VisitList& visit);
+  [[nodiscard]] std::vector<std::vector<ScoredItem>> make_id_lists(Side side, const std::vector<std::string>& ids,
+                                                                   const RecommendOptions& options,
+                                                                   QueryWithInputs question);
+  [[nodiscard]] RowLists make_row_lists(Side side, ListSubjects subjects, const RecommendOptions& options,
+                                        QueryWithInputs question);
 
   /// Evaluates the model on `held_out`. `trained` uses this model's row numbers. `stored` is the model from before
   /// users were folded in, or null.

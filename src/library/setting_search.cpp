@@ -31,7 +31,7 @@ using Clock = std::chrono::steady_clock;
 
 /// Reduces `part` to its first `enough` users, because evaluating all users of large data takes longer than training.
 /// Rows are in random order, so these are a random sample.
-void keep_some_users(HeldOut& part, RowIndex enough) {
+void keep_first_users(HeldOut& part, RowIndex enough) {
   const CompressedRows all = part.known.view();
   RowIndex end = 0;
   for (RowIndex users = 0; end < all.rows && users < enough; ++end) users += all.count(end) > 0 ? 1 : 0;
@@ -69,13 +69,14 @@ class SettingSearch::TrialTrainer {
   /// Returns the score of these settings without features, or nothing after a stop request.
   std::optional<double> score_without_features(const Config& config, std::uint32_t epochs) {
     if (!is_measured_in_training(&validation_, data_, config.data)) return cold_baseline_score_;
-    const TrainResult result = train(engine_.backend(), data_, nullptr, &validation_, options_of(config, epochs),
+    const TrainResult result = train(engine_.backend(), data_, nullptr, &validation_, make_options(config, epochs),
                                      std::nullopt, TrainObserver{}, stop_);
-    return result.was_stopped ? std::nullopt : std::optional(score_of(result, config, options_of(config, epochs), {}));
+    return result.was_stopped ? std::nullopt
+                              : std::optional(validation_score(result, config, make_options(config, epochs), {}));
   }
 
   std::optional<tune::Trial> run(const tune::Point& point, const Config& config, std::uint32_t epochs) {
-    TrainOptions options = options_of(config, epochs);
+    TrainOptions options = make_options(config, epochs);
     set_feature_priors(features_, options);
     const SavedFactors* const before = find_saved_factors(point);
     std::optional<WarmStart> warm;
@@ -90,10 +91,10 @@ class SettingSearch::TrialTrainer {
       require_training_memory(config, memory_shape(options, data_, engine_.pool().size()), engine_, false,
                               features_.fitting_bytes(options), options);
       TrainResult result =
-          train(engine_.backend(), data_, nullptr, rewrites_rows(config, features_) ? nullptr : &validation_, options,
-                warm, TrainObserver{}, stop_);
+          train(engine_.backend(), data_, nullptr, finishing_alters_rows(config, features_) ? nullptr : &validation_,
+                options, warm, TrainObserver{}, stop_);
       if (result.was_stopped) return std::nullopt;
-      const double score = score_of(result, config, options, features_);
+      const double score = validation_score(result, config, options, features_);
       const double seconds = std::chrono::duration<double>(Clock::now() - begin).count();
       epochs_ += options.epochs;
       seconds_per_epoch_ = seconds / static_cast<double>(result.epochs.size());
@@ -110,7 +111,7 @@ class SettingSearch::TrialTrainer {
   }
 
  private:
-  [[nodiscard]] TrainOptions options_of(const Config& config, std::uint32_t epochs) const {
+  [[nodiscard]] TrainOptions make_options(const Config& config, std::uint32_t epochs) const {
     TrainOptions options = trial_options(config);
     options.metrics = {metric_};
     options.epochs = epochs;
@@ -119,14 +120,14 @@ class SettingSearch::TrialTrainer {
 
   /// Returns the validation score of a trained model. If every validation pair has a cold user or item, the score is
   /// that of the largest part from `evaluate_parts`. Otherwise warm and cold items are ranked together.
-  double score_of(const TrainResult& trained, const Config& config, const TrainOptions& options,
-                  const TrainingFeatures& features) {
-    if (!rewrites_rows(config, features)) return trained.final_validation.value().values.front().second;
+  double validation_score(const TrainResult& trained, const Config& config, const TrainOptions& options,
+                          const TrainingFeatures& features) {
+    if (!finishing_alters_rows(config, features)) return trained.final_validation.value().values.front().second;
     TrainResult result = trained;
     Model model = trained_model(result, options, data_, config);
     add_training_facts({}, data_, options.epochs, model);
     DatedRows dated = training_times(config, data_);
-    complete_rows(model, config, data_, features, dated, engine_, Log());
+    finalize_factors(model, config, data_, features, dated, engine_, Log());
     const SharedRows& seen = dated.by_user;
     const HeldOut held_out = with_cold_entries(validation_, model);
     require_measurable(held_out.facts(), options.metrics, "the validation set");
@@ -215,7 +216,7 @@ SettingSearch::SettingSearch(const Config& given, Engine& engine, const SearchDa
       has_cold_items(data.validation, data.train.items(), features_);
   // With an annealed loss (softmax), every trial is a full run and the scores differ little, so it takes a larger
   // sample of users to tell them apart.
-  if (features_.empty()) keep_some_users(data.validation, loss_named(config.model.loss).is_annealed ? 40'000 : 10'000);
+  if (features_.empty()) keep_first_users(data.validation, loss_named(config.model.loss).is_annealed ? 40'000 : 10'000);
   trainer_ =
       std::make_unique<TrialTrainer>(engine, data.train, data.validation, features_, metric_, budget, std::move(stop));
 }

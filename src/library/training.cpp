@@ -92,7 +92,7 @@ void warn_of_odd_ids(const IdColumn& ids, const char* noun, bool keeps_words, co
       name, noun, data::quote(*found), count_entries()[found - ids.labels.begin()]));
 }
 
-std::string name_of(const RatingsOrigin& origin) {
+std::string data_source_name(const RatingsOrigin& origin) {
   return origin.name.empty() ? "the data" : origin.name;
 }
 
@@ -121,7 +121,7 @@ void check_in_memory_data(const RawRatings& entries, const RatingsOrigin& origin
   if (entries.times.empty() && data.split && data.split->by.starts_with("last")) {
     log.warn(R"(the data has no timestamps, so data.split.by = "last" goes by the order of the interactions)");
   }
-  const std::string name = name_of(origin);
+  const std::string name = data_source_name(origin);
   if (needs_times) check_missing_times(entries.times, data, name, log);
   if (origin.file.empty() || entries.read_as.is_frame) {
     warn_of_odd_ids(entries.users, "user", data.missing == "keep", name, log);
@@ -134,7 +134,7 @@ LoadedData load_in_memory_data(RawRatings entries, const RatingsOrigin& origin, 
                                const ReadingRules& rules, ThreadPool& pool, const Log& log) {
   check_in_memory_data(entries, origin, data, rules, log);
   Loader loader{data, rules, {}, &pool, log};
-  loader.data.train = name_of(origin);
+  loader.data.train = data_source_name(origin);
   LoadedData loaded = loader.load(std::move(entries));
   const bool keeps_newest =
       loaded.merging.duplicates == Duplicates::kLast && data.duplicates != "last_line" && rules.use_values;
@@ -180,7 +180,7 @@ class Training {
     const auto load = [&](const ReadingRules& rules, bool is_last, const Log& messages) {
       const DataConfig& data = config.data;
       if (ratings.entries_->is_prepared()) return load_data(data, rules, setup.budget(), engine.pool(), messages);
-      RawRatings entries = is_last && owned != nullptr ? owned->entries_->take() : ratings.entries_->all();
+      RawRatings entries = is_last && owned != nullptr ? owned->entries_->release_all() : ratings.entries_->copy_all();
       return load_in_memory_data(std::move(entries), origin, data, rules, engine.pool(), messages);
     };
     std::stop_source stops;
@@ -206,21 +206,21 @@ class Training {
     auto& [model, outcome] = trained;
     warn_of_model_problems(model, outcome, log);
     for (const std::string& doubt :
-         find_training_problems(TrainedFacts::from_outcome(outcome, model.trained_json), setup.options))
+         find_training_problems(PublicationInputs::from_outcome(outcome, model.trained_json), setup.options))
       log.warn(doubt);
     std::optional<MetricValues> item_to_item;
     if (config.evaluate.item_to_item && outcome.test && has_ranking(setup.options.metrics)) {
       const EvaluationTask task{*outcome.test, {}, model.seen->trained.rows, {}, setup.options.metrics, false, true};
       item_to_item = evaluate_baselines(model, task, setup.budget(), engine.pool(), log, stop).item_to_item;
     }
-    restore(model, ratings);
+    restore_id_types(model, ratings);
     state->set_model(std::move(model));
     state->run = {std::move(setup), std::move(outcome), std::move(item_to_item)};
     state->log = {};  // The caller's log need not outlive this call.
     return Recommender(std::move(state));
   }
 
-  static void restore(Model& model, const Ratings& ratings) {
+  static void restore_id_types(Model& model, const Ratings& ratings) {
     const RatingsOrigin& origin = ratings.entries_->origin;
     model.user_id_type = origin.user_id_type;
     model.item_id_type = origin.item_id_type;
@@ -230,7 +230,7 @@ class Training {
       model.item_ids = data::with_spellings(model.item_ids, origin.item_spellings, origin.item_labels);
   }
 
-  static void attach(Recommender& model, const Config& config) {
+  static void attach_test_data(Recommender& model, const Config& config) {
     Recommender::State& state = *model.state_;
     Recommender::State::Run run{TrainingSetup(with_data_defaults(config)), {}, {}};
     TrainingSetup& setup = run.setup;
@@ -249,7 +249,7 @@ class Training {
   static void write_worker_file(Ratings& ratings, const Config& config, const std::filesystem::path& file,
                                 const Log& log) {
     require_test_set_for_conditions(config.output, config.data.splits_test() || !config.data.test.empty());
-    const RawRatings entries = ratings.entries_->take();
+    const RawRatings entries = ratings.entries_->release_all();
     check_in_memory_data(entries, ratings.entries_->origin, config.data, reading_rules(config), log);
     if (!entries.read_as.event_hint.empty()) log.warn(entries.read_as.event_hint);
     data::write_handoff_file(entries, file);
@@ -258,7 +258,7 @@ class Training {
   static Config search(const Ratings& ratings, const Config& given, const SearchBudget& budget,
                        const std::string& metric, const std::function<void(const SearchTrial&)>& on_trial,
                        const std::stop_token& stop, const Log& log) {
-    const Config config = with_warm_shape(resolve_config(given, ratings));
+    const Config config = with_warm_start_shape(resolve_config(given, ratings));
     const bool is_prepared = ratings.entries_->is_prepared();
     const DataConfig with_validation =
         is_prepared ? search_data_config(config)
@@ -266,7 +266,7 @@ class Training {
     const bool is_borrowed = !config.data.has_validation();
     Engine engine(config.compute, log);
     LoadedData data = is_prepared ? load_data(with_validation, reading_rules(config), {}, engine.pool(), log)
-                                  : load_in_memory_data(ratings.entries_->all(), ratings.entries_->origin,
+                                  : load_in_memory_data(ratings.entries_->copy_all(), ratings.entries_->origin,
                                                         with_validation, reading_rules(config), engine.pool(), log);
     const Metric judge = metric.empty() ? train_options(config).metrics.front() : parse_metric(metric);
     SettingSearch search(config, engine, {data.train, *data.validation.whole, is_borrowed, data.read_as.columns}, judge,
@@ -332,11 +332,11 @@ Recommender train_with(Ratings&& ratings, const Config& config, const TrainingCo
 }
 
 void restore_ids(Model& model, const Ratings& ratings) {
-  Training::restore(model, ratings);
+  Training::restore_id_types(model, ratings);
 }
 
 void attach_test_set(Recommender& model, const Config& config) {
-  Training::attach(model, config);
+  Training::attach_test_data(model, config);
 }
 
 void write_for_workers(Ratings&& ratings, const Config& config, const std::filesystem::path& file, const Log& log) {

@@ -20,7 +20,7 @@ constexpr std::uint32_t kAdjustmentsVersion = 2;
 
 }  // namespace
 
-void Adjustments::set_own_counts(const SharedRows& pairs, std::vector<float> counts) {
+void Adjustments::set_repeat_counts(const SharedRows& pairs, std::vector<float> counts) {
   const auto both = std::make_shared<const std::pair<SharedRows, std::vector<float>>>(pairs, std::move(counts));
   own_counts = {pairs.rows, both};
   own_counts.rows.values = both->second;
@@ -51,7 +51,7 @@ FactorTable trained_users(const Model& model, RowRange rows) {
   return read ? read(rows) : user_rows(model, rows);
 }
 
-RowReader reader_of(FactorTable table) {
+RowReader make_row_reader(FactorTable table) {
   return [all = std::make_shared<const FactorTable>(std::move(table))](RowRange rows) {
     FactorTable some({rows.size(), all->rank(), all->shape().biases});
     some.copy_rows(*all, rows, 0);

@@ -17,13 +17,13 @@
 namespace concerto {
 
 /// An optional array of timestamps in seconds, in memory or in a mapped file. It is used like a shared pointer.
-class SharedSeconds {
+class SharedTimestamps {
  public:
-  SharedSeconds() = default;
-  SharedSeconds(std::span<const double> view, std::shared_ptr<const void> owner)
+  SharedTimestamps() = default;
+  SharedTimestamps(std::span<const double> view, std::shared_ptr<const void> owner)
       : view_(view), owner_(std::move(owner)) {}
-  SharedSeconds(const std::shared_ptr<const std::vector<double>>& all)  // NOLINT: implicit by design
-      : SharedSeconds(all ? *all : std::span<const double>(), all) {}
+  SharedTimestamps(const std::shared_ptr<const std::vector<double>>& all)  // NOLINT: implicit by design
+      : SharedTimestamps(all ? *all : std::span<const double>(), all) {}
 
   [[nodiscard]] explicit operator bool() const noexcept { return owner_ != nullptr; }
   [[nodiscard]] std::span<const double> operator*() const noexcept { return view_; }
@@ -56,13 +56,13 @@ struct Adjustments {
   /// The item factors before adjustment, or null if they were not adjusted.
   std::shared_ptr<const FactorTable> trained_items{};
   // `trained_users` and `seconds` are loaded only with `SeenPart::kPairsAndValues`.
-  RowReader trained_users{};  ///< Reads the user factors before adjustment. Empty if they were not adjusted.
-  SharedSeconds seconds{};    ///< The time of each interaction in `SeenItems::trained`, or null.
+  RowReader trained_users{};   ///< Reads the user factors before adjustment. Empty if they were not adjusted.
+  SharedTimestamps seconds{};  ///< The time of each interaction in `SeenItems::trained`, or null.
 
   RepeatSettings repeats{};
   /// For each pair of `SeenItems::trained`, the number of days on which the user interacted with the item (see
-  /// `data::DayCounting`). Present only with `model.repeats` and timestamps, and may lack the rows of the last users.
-  /// If `repeats.weight` is positive, it is loaded with any `SeenPart`.
+  /// `data::RepeatCountRule`). Present only with `model.repeats` and timestamps, and may lack the rows of the last
+  /// users. If `repeats.weight` is positive, it is loaded with any `SeenPart`.
   SharedRows own_counts{};
 
   [[nodiscard]] bool uses_times() const noexcept {
@@ -71,7 +71,7 @@ struct Adjustments {
   /// Returns true if a user's scores include their repeat counts, as described in recommend/own_counts.hpp.
   [[nodiscard]] bool scores_repeats() const noexcept { return repeats.weight > 0.0 && own_counts.owner != nullptr; }
   /// Sets `own_counts`. `counts` has one value for each interaction in `pairs`.
-  void set_own_counts(const SharedRows& pairs, std::vector<float> counts);
+  void set_repeat_counts(const SharedRows& pairs, std::vector<float> counts);
 };
 
 /// Returns the model's adjustments, or empty ones if it has none.
@@ -86,7 +86,7 @@ struct Adjustments {
 /// Returns the factors of the users in `rows` as they were before any adjustment. `rows` must consist of whole chunks.
 [[nodiscard]] FactorTable trained_users(const Model& model, RowRange rows);
 
-[[nodiscard]] RowReader reader_of(FactorTable table);
+[[nodiscard]] RowReader make_row_reader(FactorTable table);
 
 namespace model {
 

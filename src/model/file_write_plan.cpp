@@ -81,7 +81,7 @@ class FileWritePlanner {
 
  private:
   FileWritePlan& add(std::string_view name, std::uint64_t bytes) {
-    return files.emplace_back(FileWritePlan{{std::string(name), bytes, piece_bytes_of(bytes), {}}, {}});
+    return files.emplace_back(FileWritePlan{{std::string(name), bytes, checksum_piece_bytes(bytes), {}}, {}});
   }
 
   data::Team team_;

@@ -32,7 +32,7 @@ struct FileWritePlan {
 
 /// Returns the size of the checksummed pieces of a file that is not divided into chunks of rows, or 0 if it is a single
 /// piece.
-[[nodiscard]] constexpr std::uint64_t piece_bytes_of(std::uint64_t file_bytes) noexcept {
+[[nodiscard]] constexpr std::uint64_t checksum_piece_bytes(std::uint64_t file_bytes) noexcept {
   constexpr std::uint64_t kPieceBytes = std::uint64_t{1} << 20U;
   return file_bytes > kPieceBytes ? kPieceBytes : 0;
 }

@@ -57,11 +57,11 @@ class ModelReader::Impl {
     digest_ = checksum(std::as_bytes(std::span(text)));
     manifest_ = model::parse_manifest(text, (folder_ / model::kManifestName).string());
     check_file_list();
-    open_ahead();
+    prefetch_files();
     for (const Side side : {Side::kUsers, Side::kItems}) open_side(side);
-    open_numbers(model::kItemCounts, sizeof(std::uint32_t), manifest_.items, manifest_.items);
-    open_numbers(model::kTrainedPairs, sizeof(std::uint64_t), 0, PairSample::kMost);
-    open_numbers(model::kTrainedUsers, row_bytes(), manifest_.users, manifest_.users);
+    open_array_file(model::kItemCounts, sizeof(std::uint32_t), manifest_.items, manifest_.items);
+    open_array_file(model::kTrainedPairs, sizeof(std::uint64_t), 0, PairSample::kMost);
+    open_array_file(model::kTrainedUsers, row_bytes(), manifest_.users, manifest_.users);
     for (const std::string_view name : {model::kAdjustments, model::kSeenTimes, model::kOwnCounts}) {
       if (const model::FileRecord* const listed = find_record(name)) open(name, listed->bytes, 1);
     }
@@ -146,7 +146,7 @@ class ModelReader::Impl {
     if (files_.contains(model::kTrainedUsers)) adjustments.trained_users = trained_users();
     if (seen == nullptr || !files_.contains(model::kSeenTimes)) return;
     const auto contents = std::make_shared<std::vector<MappedFile>>();
-    const std::span<const double> seconds = numbers_in<double>(model::kSeenTimes, *contents);
+    const std::span<const double> seconds = load_array_view<double>(model::kSeenTimes, *contents);
     if (seconds.size() != seen->trained.rows.entries() ||
         !std::ranges::all_of(seconds, [](double time) { return std::isfinite(time); }))
       throw_corrupt(model::kSeenTimes, "file does not have a finite time for each interaction");
@@ -154,12 +154,12 @@ class ModelReader::Impl {
     adjustments.seconds = {seconds, contents};
   }
 
-  void read_own_counts(Model& model) const {
+  void read_repeat_counts(Model& model) const {
     if (!files_.contains(model::kOwnCounts) || (!model.seen && adjustments_of(model).repeats.weight == 0.0)) return;
     const auto both = std::make_shared<std::pair<SharedRows, std::vector<MappedFile>>>();
     both->first = model.seen ? model.seen->trained : read_seen_trained(false);
     CompressedRows counts = both->first.rows;
-    counts.values = numbers_in<float>(model::kOwnCounts, both->second);
+    counts.values = load_array_view<float>(model::kOwnCounts, both->second);
     if (counts.values.size() != counts.columns.size() || !model::all_finite(counts.values))
       throw_corrupt(model::kOwnCounts, "file does not have a finite count for each interaction");
     drop_file_pages(std::as_bytes(counts.values));
@@ -283,7 +283,8 @@ class ModelReader::Impl {
   }
 
   template <class Number>
-  [[nodiscard]] std::span<const Number> numbers_in(std::string_view name, std::vector<MappedFile>& contents) const {
+  [[nodiscard]] std::span<const Number> load_array_view(std::string_view name,
+                                                        std::vector<MappedFile>& contents) const {
     const std::span<const std::byte> bytes = contents.emplace_back(read_content(name)).bytes();
     if (bytes.size() % sizeof(Number) != 0) throw_corrupt(name, "file ends within a number");
     return {reinterpret_cast<const Number*>(bytes.data()), bytes.size() / sizeof(Number)};
@@ -293,11 +294,11 @@ class ModelReader::Impl {
     const auto contents = std::make_shared<std::vector<MappedFile>>();
     CompressedRows rows{manifest_.users,
                         manifest_.items,
-                        numbers_in<EntryIndex>(model::kSeenTrained.offsets, *contents),
-                        numbers_in<RowIndex>(model::kSeenTrained.items, *contents),
+                        load_array_view<EntryIndex>(model::kSeenTrained.offsets, *contents),
+                        load_array_view<RowIndex>(model::kSeenTrained.items, *contents),
                         {}};
     check_seen(rows, model::kSeenTrained, manifest_.users);
-    if (with_values) rows.values = numbers_in<float>(model::kSeenValues, *contents);
+    if (with_values) rows.values = load_array_view<float>(model::kSeenValues, *contents);
     if (!rows.values.empty() && (rows.values.size() != rows.columns.size() || !model::all_finite(rows.values))) {
       throw_corrupt(model::kSeenValues, "file does not have a finite value for each interaction");
     }
@@ -337,7 +338,7 @@ class ModelReader::Impl {
       throw_corrupt(model::kManifestName, fmt::format("the manifest does not list {}", expected.front()));
   }
 
-  void open_ahead() const {
+  void prefetch_files() const {
     std::vector<std::filesystem::path> paths;
     for (const std::string_view name : model::kModelFiles) {
       if (find_record(name) != nullptr) paths.push_back(folder_ / name);
@@ -365,7 +366,7 @@ class ModelReader::Impl {
 
   /// Opens a file that must hold `least` to `most` numbers of `size` bytes each. Does nothing if the manifest does not
   /// list it.
-  void open_numbers(std::string_view name, std::uint64_t size, std::uint64_t least, std::uint64_t most) {
+  void open_array_file(std::string_view name, std::uint64_t size, std::uint64_t least, std::uint64_t most) {
     const model::FileRecord* const listed = find_record(name);
     if (listed == nullptr) return;
     if (listed->bytes / size < least || listed->bytes / size > most || listed->bytes % size != 0) {
@@ -500,7 +501,7 @@ std::shared_ptr<const SeenItems> ModelReader::seen(SeenPart part) const {
 }
 void ModelReader::read_training_data(SeenPart part, Model& model) const {
   model.seen = seen(part);
-  impl_->read_own_counts(model);
+  impl_->read_repeat_counts(model);
   if (part != SeenPart::kPairsAndValues) return;
   if (model.adjustments) impl_->read_users_and_times(model.seen.get(), mutable_adjustments(model));
   for (const Side side : {Side::kUsers, Side::kItems})

@@ -89,7 +89,7 @@ class RemainingFiles {
   void add_numbers(std::vector<FileRecord>& files, std::string_view name, auto numbers) const {
     if (list(files, name) || numbers.empty()) return;
     add(files, name, std::bind_front(stream_pages, std::as_bytes(numbers)),
-        model::piece_bytes_of(numbers.size_bytes()));
+        model::checksum_piece_bytes(numbers.size_bytes()));
   }
 
   void add_ids(std::vector<FileRecord>& files, std::string_view name, const IdMap& ids) const {
@@ -128,7 +128,7 @@ std::vector<FileRecord> write_adjustment_files(const RemainingFiles& out, const 
       for (const RowRange rows : user_batches(model)) model::write_packed_rows(adjustments.trained_users(rows), write);
     };
     out.add(files, model::kTrainedUsers, produce,
-            model::piece_bytes_of(model.users.rows() * row_bytes(model.users.shape())));
+            model::checksum_piece_bytes(model.users.rows() * row_bytes(model.users.shape())));
   }
   if (keeps_seen) out.add_numbers(files, model::kSeenTimes, *adjustments.seconds);
   if (keeps_seen) out.add_numbers(files, model::kOwnCounts, adjustments.own_counts.rows.values);

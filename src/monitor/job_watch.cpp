@@ -10,10 +10,10 @@
 
 namespace concerto::monitor {
 
-void JobWatch::follow(Store& store) {
+void JobWatch::start_watching(Store& store) {
   for (const std::string_view prefix : {run_keys::kRosters, kProgressFolder}) {
     threads_.emplace_back([this, &store, prefix](const std::stop_token& stop) {
-      while (!follow_keys(store, prefix, stop) && serve::sleep_unless_stopped(std::chrono::seconds(1), stop)) {
+      while (!watch_keys(store, prefix, stop) && serve::sleep_unless_stopped(std::chrono::seconds(1), stop)) {
       }
     });
   }
@@ -40,7 +40,7 @@ void JobWatch::apply_entry(const StoreEntry& entry, bool is_news) {
 }
 
 /// Lists and then watches the keys with this prefix. Returns true when a stop is requested, and false after a failure.
-bool JobWatch::follow_keys(Store& store, std::string_view prefix, const std::stop_token& stop) {
+bool JobWatch::watch_keys(Store& store, std::string_view prefix, const std::stop_token& stop) {
   const Result<Store::Listing> listing = store.list(prefix);
   if (!listing) return false;
   for (const StoreEntry& entry : listing.value().entries) apply_entry(entry, false);

@@ -26,14 +26,14 @@ class JobWatch {
 
   /// Starts two threads that watch `store` for membership views and progress reports. `store` must outlive this object.
   /// Call it only once.
-  void follow(Store& store);
+  void start_watching(Store& store);
   /// Reads the current membership views and progress reports directly from `store`, in case the threads that watch it
   /// lag behind. Gives up if the store does not respond.
   void catch_up(Store& store);
 
  private:
   void apply_entry(const StoreEntry& entry, bool is_news);
-  [[nodiscard]] bool follow_keys(Store& store, std::string_view prefix, const std::stop_token& stop);
+  [[nodiscard]] bool watch_keys(Store& store, std::string_view prefix, const std::stop_token& stop);
 
   std::mutex mutex_;
   JobHistory history_;

@@ -12,7 +12,7 @@ constexpr std::size_t kMostPointsInReport = 16;
 constexpr std::chrono::milliseconds kLongestPause{2'000};
 constexpr std::chrono::milliseconds kIdleReportInterval{3'000};
 
-double seconds_of(std::chrono::steady_clock::duration time) {
+double to_seconds(std::chrono::steady_clock::duration time) {
   return std::chrono::duration<double>(time).count();
 }
 
@@ -30,7 +30,7 @@ void WorkerMeter::record_step(double seconds) {
   const Clock::time_point now = Clock::now();
   progress_.compute_seconds += seconds;
   if (const auto last = std::exchange(last_step_, now)) {
-    progress_.waiting_seconds += std::max(seconds_of(now - *last) - seconds, 0.0);
+    progress_.waiting_seconds += std::max(to_seconds(now - *last) - seconds, 0.0);
   } else {
     began_ = now - std::chrono::duration_cast<Clock::duration>(std::chrono::duration<double>(seconds));
   }
@@ -73,7 +73,7 @@ void WorkerMeter::record_epoch(EpochPoint point, std::uint32_t last_epoch) {
   epoch_ends_.emplace_back(point.epoch, now);
   if (epoch_ends_.size() > kEpochsInWindow + 1) epoch_ends_.pop_front();
   if (const auto [first, then] = epoch_ends_.front(); point.epoch > first)
-    run_.epoch_seconds = seconds_of(now - then) / (point.epoch - first);
+    run_.epoch_seconds = to_seconds(now - then) / (point.epoch - first);
   run_.epoch = point.epoch;
   if (last_epoch > 0) run_.epochs = last_epoch;
   run_.epoch_time = seconds_since_1970();

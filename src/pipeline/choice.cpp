@@ -66,8 +66,8 @@ std::vector<std::string> usable_losses(const Config& config, const Dataset& samp
   return losses;
 }
 
-double days_of_log(std::span<const double> seconds) {
-  return (data::HourlyCounts(seconds).end().seconds - data::start_of_latest(seconds, 0.99)) / data::kDayInSeconds;
+double time_span_in_days(std::span<const double> seconds) {
+  return (data::HourlyCounts(seconds).end().seconds - data::latest_fraction_start(seconds, 0.99)) / data::kDayInSeconds;
 }
 
 /// Returns a trend half-life that suits an interaction log of this many `days`, followed by a longer and a shorter one.
@@ -82,7 +82,7 @@ std::vector<std::string> trends_to_try(double days, const Log& log) {
 }
 
 /// If the model recommends repeats, adds to `plan` the settings that weight how often a user had each item.
-void plan_own_counts(const Config& config, const ChoiceData& data, tune::Plan& plan, const Log& log) {
+void plan_own_counts(const Config& config, const ModelSelectionData& data, tune::Plan& plan, const Log& log) {
   if (!config.model.automatic || !config.model.repeats || config.model.objective != "implicit") return;
   plan.tries_repeat_weight = is_chosen_by_auto(config, "model.repeat_weight");
   if (plan.tries_repeat_weight && (!data.seconds || !config.output.keep_seen)) {
@@ -94,12 +94,12 @@ void plan_own_counts(const Config& config, const ChoiceData& data, tune::Plan& p
   plan.tries_bestsellers = is_chosen_by_auto(config, "model.bestseller_weight");
   if (!data.seconds || !is_chosen_by_auto(config, "model.repeat_half_life")) return;
   plan.repeat_half_lives = {"120d", "480d", "30d", "7d"};
-  if (days_of_log(*data.seconds) <= 28.0) plan.repeat_half_lives = {"7d", "30d", "1d"};
+  if (time_span_in_days(*data.seconds) <= 28.0) plan.repeat_half_lives = {"7d", "30d", "1d"};
 }
 
 /// Returns the metric by which candidates are compared. For implicit feedback, model.auto uses NDCG unless the user
 /// sets a metric, because NDCG is less noisy than recall.
-Metric metric_of_choice(const Config& config) {
+Metric selection_metric(const Config& config) {
   std::vector<Metric> metrics = train_options(config).metrics;
   if (config.model.objective == "implicit") {
     if (is_chosen_by_auto(config, "evaluate.metrics")) metrics = {parse_metric("ndcg@20")};
@@ -121,7 +121,7 @@ data::OwnUsers round_robin_users(const data::Team& team, RowIndex users) {
   return data::OwnUsers::from_rows(team, std::move(rows), users);
 }
 
-DatedRows own_training_rows(const ChoiceData& data, const data::OwnUsers& own, bool counts_days) {
+DatedRows own_training_rows(const ModelSelectionData& data, const data::OwnUsers& own, bool counts_days) {
   DatedRows part{own_rows(data.train, own), data.seconds, own};
   if (!data.seconds) return part;
   part.end = data::HourlyCounts(*data.seconds).end();
@@ -134,24 +134,24 @@ DatedRows own_training_rows(const ChoiceData& data, const data::OwnUsers& own, b
     for (auto one = std::ranges::lower_bound(data.earlier, begin, {}, &data::EarlierTime::entry);
          one != data.earlier.end() && one->entry < end; ++one)
       earlier.push_back({seconds.size() + one->entry - begin, one->seconds});
-    if (!own.has_all()) seconds.insert(seconds.end(), data.seconds->data() + begin, data.seconds->data() + end);
+    if (!own.owns_all_users()) seconds.insert(seconds.end(), data.seconds->data() + begin, data.seconds->data() + end);
   }
-  if (!own.has_all()) part.seconds = std::make_shared<const std::vector<double>>(std::move(seconds));
+  if (!own.owns_all_users()) part.seconds = std::make_shared<const std::vector<double>>(std::move(seconds));
   if (counts_days) part.earlier = std::make_shared<const std::vector<data::EarlierTime>>(std::move(earlier));
   return part;
 }
 
 class CandidateScorer {
  public:
-  CandidateScorer(const Config& config, const ChoiceData& data, TrainingFeatures features, Engine& engine,
-                  const Log& log, std::stop_token stop, const ChoiceTeam& workers)
+  CandidateScorer(const Config& config, const ModelSelectionData& data, TrainingFeatures features, Engine& engine,
+                  const Log& log, std::stop_token stop, const SelectionWorkers& workers)
       : data_(data),
         workers_(workers),
         trained_(own_training_rows(data, round_robin_users(workers.team, data.train.lengths(Side::kUsers).rows),
                                    config.model.repeats)),
         validation_{local_rows(data.validation.known.view(), trained_.own.rows(data.validation.known.rows)), {}},
         features_(std::move(features)),
-        metric_(metric_of_choice(config)),
+        metric_(selection_metric(config)),
         shape_(measure_data_shape(data.train, config.model, data.train.by_user().values)),
         engine_(engine),
         log_(log),
@@ -223,12 +223,12 @@ class CandidateScorer {
     add_training_facts({}, data_.train, options.epochs, *model);
     // Only the first users are evaluated, so each candidate reads them on demand instead of copying all users.
     if (!model->read_users)
-      model->read_users = reader_of(std::exchange(model->users, FactorTable::partial(model->users.shape())));
+      model->read_users = make_row_reader(std::exchange(model->users, FactorTable::partial(model->users.shape())));
     return model;
   }
 
-  const ChoiceData& data_;
-  const ChoiceTeam& workers_;
+  const ModelSelectionData& data_;
+  const SelectionWorkers& workers_;
   DatedRows trained_;
   HeldOut validation_;
   TrainingFeatures features_;
@@ -239,11 +239,12 @@ class CandidateScorer {
   std::stop_token stop_;
 };
 
-tune::Plan plan_for(const Config& config, const ChoiceData& data, const TrainingFeatures& features, const Log& log) {
+tune::Plan make_selection_plan(const Config& config, const ModelSelectionData& data, const TrainingFeatures& features,
+                               const Log& log) {
   tune::Plan plan{usable_losses(config, data.train, log)};
   const bool is_ordered = data.seconds && config.model.objective == "implicit";
   if (is_ordered && is_chosen_by_auto(config, "model.trend"))
-    plan.trends = trends_to_try(days_of_log(*data.seconds), log);
+    plan.trends = trends_to_try(time_span_in_days(*data.seconds), log);
   plan.tries_recency = is_ordered && is_chosen_by_auto(config, "model.recency");
   plan.tries_features = !features.empty() && is_chosen_by_auto(config, "model.feature_strength") &&
                         takes_priors(solver_named(plan.losses.front(), config.solver.kind).kind);
@@ -251,7 +252,7 @@ tune::Plan plan_for(const Config& config, const ChoiceData& data, const Training
   plan.tries_cold_items = is_ordered && features.for_side(Side::kItems) && config.model.calibrate &&
                           is_chosen_by_auto(config, "model.cold_share") && !config.data.has_validation();
   plan_own_counts(config, data, plan, log);
-  plan.higher_is_better = metric_of_choice(config).higher_is_better();
+  plan.higher_is_better = selection_metric(config).higher_is_better();
   // Without model.auto, only the loss is chosen, and the better one wins even by a tiny margin.
   if (!config.model.automatic) plan.min_standard_errors = 0.0;
   return plan;
@@ -259,27 +260,27 @@ tune::Plan plan_for(const Config& config, const ChoiceData& data, const Training
 
 }  // namespace
 
-std::string describe(const tune::Choice& choice) {
+std::string describe(const tune::TriedChange& choice) {
   std::string line = fmt::format("{}: {:.4f}", choice.name, choice.score);
   if (choice.is_chosen && choice.gain == 0.0) return line;
   return fmt::format("{} (gain {:+.4f}, standard error {:.4f}), {}", line, choice.gain, choice.standard_error,
                      choice.is_chosen ? "chosen" : "not chosen");
 }
 
-ChoiceReport choose_settings(Config& config, const Dataset& train, const SharedHeldOut& validation,
-                             const TrainingFeatures& features, Engine& engine, const Log& log,
-                             const std::stop_token& stop, const ChoiceTeam& workers) {
+SelectionReport choose_settings(Config& config, const Dataset& train, const SharedHeldOut& validation,
+                                const TrainingFeatures& features, Engine& engine, const Log& log,
+                                const std::stop_token& stop, const SelectionWorkers& workers) {
   constexpr EntryIndex kFewestForErrors = 30;
   const bool is_automatic = config.model.automatic;
   // Use half of a configured limit, regardless of the memory already in use, so that one process and a job take the
   // same sample.
   const std::uint64_t limit = config.compute.memory_limit_bytes;
   const std::uint64_t room = workers.team.min(limit > 0 ? limit / 2 : memory_left({.ranks = workers.local_workers}));
-  const ChoiceData data =
-      choice_data(config, train, workers.stored, validation, workers.validation_visits, room, engine.pool(), log);
+  const ModelSelectionData data = make_selection_data(config, train, workers.stored, validation,
+                                                      workers.validation_visits, room, engine.pool(), log);
   const EntryIndex held_out = data.validation.entries() + static_cast<EntryIndex>(std::ranges::count(
                                                               data.visits, VisitEntry::kHeldOut, &VisitEntry::place));
-  const tune::Plan plan = plan_for(config, data, features, log);
+  const tune::Plan plan = make_selection_plan(config, data, features, log);
   if (const bool is_small = held_out < (is_automatic ? kFewestForErrors : 1);
       is_small || (!is_automatic && plan.losses.size() == 1)) {
     if (is_small)
@@ -287,14 +288,14 @@ ChoiceReport choose_settings(Config& config, const Dataset& train, const SharedH
     config = with_loss(config, plan.losses.front());
     return {};
   }
-  ChoiceReport report{
-      fmt::format("{} on {} interactions {}", metric_of_choice(config).name, held_out, data.description), {}};
+  SelectionReport report{
+      fmt::format("{} on {} interactions {}", selection_metric(config).name, held_out, data.description), {}};
   log.info(fmt::format("comparing {} by {}", is_automatic ? "settings" : "the two losses", report.basis));
   const CandidateScorer scorer(
       config, data, is_automatic ? features_of_sample(features, train, data.train, engine.pool()) : TrainingFeatures(),
       engine, log, stop, workers);
-  const auto tell = [&](const tune::Choice& choice) { log.info(describe(report.choices.emplace_back(choice))); };
-  config = tune::follow_plan(with_warm_shape(config), plan, std::cref(scorer), tell)
+  const auto tell = [&](const tune::TriedChange& choice) { log.info(describe(report.choices.emplace_back(choice))); };
+  config = tune::select_greedily(with_warm_start_shape(config), plan, std::cref(scorer), tell)
                .for_data(measure_data_shape(train, config.model));
   if (!is_automatic) log.info(fmt::format("the other loss is no better, so the {} loss is used", config.model.loss));
   return report;

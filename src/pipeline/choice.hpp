@@ -15,13 +15,13 @@
 
 namespace concerto {
 
-struct ChoiceReport {
+struct SelectionReport {
   std::string basis;  ///< A description of the metric and the validation set.
-  std::vector<tune::Choice> choices;
+  std::vector<tune::TriedChange> choices;
 };
 
 /// The workers of a job that compare the candidates together. Each holds the whole sample and all of its factors.
-struct ChoiceTeam {
+struct SelectionWorkers {
   data::Team team{};
   /// Trains on all workers together, and gives each the result that a single process would get. If it is empty, each
   /// worker trains alone.
@@ -33,13 +33,13 @@ struct ChoiceTeam {
 };
 
 /// Returns a line such as "trend of 7d: 0.1200 (gain +0.0359, standard error 0.0041), chosen".
-[[nodiscard]] std::string describe(const tune::Choice& choice);
+[[nodiscard]] std::string describe(const tune::TriedChange& choice);
 
 /// Compares the candidates, and writes the chosen settings into `config`. A warm start keeps the loss of its model. On
 /// large data, only a sample of the users is used. Throws Error{kCancelled} after a stop request. All `workers` call
 /// this together.
-ChoiceReport choose_settings(Config& config, const Dataset& train, const SharedHeldOut& validation,
-                             const TrainingFeatures& features, Engine& engine, const Log& log,
-                             const std::stop_token& stop, const ChoiceTeam& workers = {});
+SelectionReport choose_settings(Config& config, const Dataset& train, const SharedHeldOut& validation,
+                                const TrainingFeatures& features, Engine& engine, const Log& log,
+                                const std::stop_token& stop, const SelectionWorkers& workers = {});
 
 }  // namespace concerto

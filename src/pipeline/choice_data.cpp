@@ -59,19 +59,19 @@ struct DatedSample {
   /// Returns whether a pair may be used for validation. A dislike cannot be a hit.
   [[nodiscard]] bool can_hold_out(EntryIndex entry) const { return has_ratings || pairs.value(entry) > 0.0F; }
   /// Returns the interactions of a pair before its latest one.
-  [[nodiscard]] std::span<const MergedEntry> earlier(EntryIndex entry) const {
+  [[nodiscard]] std::span<const MergedEntry> earlier_repeats(EntryIndex entry) const {
     if (!is_merged[entry]) return {};
     return std::ranges::equal_range(merged, entry, {}, &MergedEntry::entry);
   }
 };
 
 /// For each user-item pair of a sample, the number of its latest interactions that are held out.
-using HeldCounts = std::vector<std::uint32_t>;
+using HeldOutCounts = std::vector<std::uint32_t>;
 
 /// Holds out random interactions until `users` users have some. Every user keeps at least one interaction for training.
-HeldCounts hold_out_at_random(const DatedSample& sample, RowIndex users, std::uint64_t seed) {
+HeldOutCounts hold_out_at_random(const DatedSample& sample, RowIndex users, std::uint64_t seed) {
   const CompressedRows& all = sample.pairs;
-  HeldCounts cut(all.entries());
+  HeldOutCounts cut(all.entries());
   Random random(seed, 0x6c6f7373);
   for (RowIndex user = 0; user < all.rows && users > 0; ++user) {
     EntryIndex held = 0;
@@ -88,16 +88,16 @@ HeldCounts hold_out_at_random(const DatedSample& sample, RowIndex users, std::ui
 constexpr RowIndex kFewestScoredUsers = 30;
 
 /// Returns a sample of the users whose interactions are all held out, as visits of new users.
-std::vector<VisitEntry> visits_after_cut(const DatedSample& sample, const HeldCounts& cut) {
+std::vector<VisitEntry> visits_after_cut(const DatedSample& sample, const HeldOutCounts& cut) {
   const CompressedRows& pairs = sample.pairs;
   std::vector<VisitEntry> visits;
   std::vector<data::VisitEvent> events;
   for (RowIndex user = 0; user < pairs.rows && !sample.has_ratings && !cut.empty(); ++user) {
     events.clear();
     EntryIndex e = pairs.offsets[user];
-    for (; e < pairs.offsets[user + 1] && cut[e] > sample.earlier(e).size(); ++e) {
+    for (; e < pairs.offsets[user + 1] && cut[e] > sample.earlier_repeats(e).size(); ++e) {
       const RowIndex item = pairs.columns[e];
-      for (const MergedEntry& one : sample.earlier(e)) events.push_back({one.time, item, item, one.value});
+      for (const MergedEntry& one : sample.earlier_repeats(e)) events.push_back({one.time, item, item, one.value});
       events.push_back({sample.times[e], item, item, pairs.value(e)});
     }
     if (e == pairs.offsets[user + 1]) data::add_visit(user, events, visits);
@@ -136,12 +136,12 @@ void cut_without_bots(const RawRatings& events, RowIndex users, double share, st
 
 /// Holds out the latest interactions. The result is empty if that leaves neither enough users with interactions on both
 /// sides of the cutoff, nor enough new users after it.
-HeldCounts hold_out_latest(const DatedSample& sample, const SplitOptions& split, ThreadPool& pool) {
+HeldOutCounts hold_out_latest(const DatedSample& sample, const SplitOptions& split, ThreadPool& pool) {
   const CompressedRows& pairs = sample.pairs;
   RawRatings events;
   for (RowIndex user = 0; user < pairs.rows; ++user) {
     for (EntryIndex e = pairs.offsets[user]; e < pairs.offsets[user + 1]; ++e) {
-      for (const MergedEntry& one : sample.earlier(e)) events.times.push_back(one.time);
+      for (const MergedEntry& one : sample.earlier_repeats(e)) events.times.push_back(one.time);
       events.times.push_back(sample.times[e]);
       events.users.values.resize(events.times.size(), user);
       events.items.values.resize(events.times.size(), pairs.columns[e]);
@@ -151,14 +151,14 @@ HeldCounts hold_out_latest(const DatedSample& sample, const SplitOptions& split,
   BuildCounts counts;
   std::vector<Part> parts = assign_parts(events, {}, counts, std::nullopt, split, pool);
   if (split.by == SplitBy::kTime) cut_without_bots(events, pairs.rows, split.share, parts);
-  HeldCounts cut;
+  HeldOutCounts cut;
   auto part = parts.begin();
   RowIndex users = 0;
   for (RowIndex user = 0; user < pairs.rows; ++user) {
     bool is_known = false;
     bool is_tested = false;
     for (EntryIndex e = pairs.offsets[user]; e < pairs.offsets[user + 1]; ++e) {
-      const auto all = std::ssize(sample.earlier(e)) + 1;
+      const auto all = std::ssize(sample.earlier_repeats(e)) + 1;
       const auto trained = std::count(part, part + all, Part::kTrain);
       part += all;
       cut.push_back(static_cast<std::uint32_t>(all - trained));
@@ -169,11 +169,11 @@ HeldCounts hold_out_latest(const DatedSample& sample, const SplitOptions& split,
   }
   return users >= kFewestScoredUsers || data::count_visits(visits_after_cut(sample, cut)) >= kFewestScoredUsers
              ? cut
-             : HeldCounts();
+             : HeldOutCounts();
 }
 
-ChoiceData split_sample(const DatedSample& sample, const HeldCounts& cut, const IdMap& items, bool counts_days,
-                        ThreadPool& pool) {
+ModelSelectionData split_sample(const DatedSample& sample, const HeldOutCounts& cut, const IdMap& items,
+                                bool counts_days, ThreadPool& pool) {
   const CompressedRows& all = sample.pairs;
   CompressedMatrix kept{all.rows, all.column_count, {0}, {}, {}};
   CompressedMatrix held = kept;
@@ -188,7 +188,7 @@ ChoiceData split_sample(const DatedSample& sample, const HeldCounts& cut, const 
   };
   for (RowIndex user = 0; user < all.rows; ++user) {
     for (EntryIndex e = all.offsets[user]; e < all.offsets[user + 1]; ++e) {
-      const std::span<const MergedEntry> earlier = sample.earlier(e);
+      const std::span<const MergedEntry> earlier = sample.earlier_repeats(e);
       if (cut[e] > 0 && sample.can_hold_out(e)) copy(e, held);
       if (cut[e] > earlier.size()) continue;
       for (const MergedEntry& one : earlier.first(counts_days ? earlier.size() - cut[e] : 0)) {
@@ -216,7 +216,7 @@ ChoiceData split_sample(const DatedSample& sample, const HeldCounts& cut, const 
 }
 
 /// Restricts the validation set to the first `users` users that have both held-out and training interactions.
-void keep_measured_users(ChoiceData& data, RowIndex users) {
+void keep_measured_users(ModelSelectionData& data, RowIndex users) {
   const CompressedRows held = data.validation.known.view();
   const CompressedRows trained = data.train.by_user();
   std::vector<RowIndex> rows(trained.rows, kNoRow);
@@ -230,9 +230,9 @@ void keep_measured_users(ChoiceData& data, RowIndex users) {
 
 }  // namespace
 
-ChoiceData choice_data(const Config& config, const Dataset& data, const PreparedDirectory* stored,
-                       const SharedHeldOut& validation, std::span<const VisitEntry> visits, std::uint64_t room,
-                       ThreadPool& pool, const Log& log) {
+ModelSelectionData make_selection_data(const Config& config, const Dataset& data, const PreparedDirectory* stored,
+                                       const SharedHeldOut& validation, std::span<const VisitEntry> visits,
+                                       std::uint64_t room, ThreadPool& pool, const Log& log) {
   constexpr RowIndex kMeasuredUsers = 10'000;
   const bool is_automatic = config.model.automatic;
   const std::vector users{sample_of_users(config, data, room, log)};
@@ -251,7 +251,7 @@ ChoiceData choice_data(const Config& config, const Dataset& data, const Prepared
     }
   }
 
-  HeldCounts cut;
+  HeldOutCounts cut;
   std::string description = "of the validation set";
   const bool is_given = is_automatic && validation.is_there();
   if (is_given) {
@@ -271,7 +271,7 @@ ChoiceData choice_data(const Config& config, const Dataset& data, const Prepared
     cut = hold_out_at_random(sample, kMeasuredUsers, config.model.seed);
     description = "held out at random from the training data";
   }
-  ChoiceData result = split_sample(sample, cut, data.items(), config.model.repeats, pool);
+  ModelSelectionData result = split_sample(sample, cut, data.items(), config.model.repeats, pool);
   if (is_given) result.validation = validation.of_users(users, false, LocalRows(users));
   keep_measured_users(result, kMeasuredUsers);
   if (!sample.times.empty() && !sample.has_ratings)

@@ -15,7 +15,7 @@ namespace concerto {
 
 /// The training sample and the validation set on which candidate settings are compared. The users are the first rows of
 /// the full training data, and the items keep their row numbers.
-struct ChoiceData {
+struct ModelSelectionData {
   Dataset train;
   HeldOut validation;
   std::string description;  ///< A human-readable description of the validation set.
@@ -31,8 +31,9 @@ struct ChoiceData {
 /// and otherwise holds out interactions in the manner of data.split, by default by time. Without model.auto or usable
 /// timestamps, it holds them out at random. The result does not depend on the number of threads. The sample and its
 /// models take at most about `room` bytes. For `stored`, see `LoadedData::stored`.
-[[nodiscard]] ChoiceData choice_data(const Config& config, const Dataset& data, const PreparedDirectory* stored,
-                                     const SharedHeldOut& validation, std::span<const VisitEntry> visits,
-                                     std::uint64_t room, ThreadPool& pool, const Log& log);
+[[nodiscard]] ModelSelectionData make_selection_data(const Config& config, const Dataset& data,
+                                                     const PreparedDirectory* stored, const SharedHeldOut& validation,
+                                                     std::span<const VisitEntry> visits, std::uint64_t room,
+                                                     ThreadPool& pool, const Log& log);
 
 }  // namespace concerto

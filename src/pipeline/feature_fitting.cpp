@@ -38,20 +38,21 @@ void drop_cold_ids(EncodedRows& cold, const std::vector<std::string>& filtered, 
   log.info(fmt::format("{} of the cold items are left out, because a filter removed their interactions", dropped));
 }
 
-SideFeatures fit_side(const Model& model, Side side, const LoadedFeatures& loaded, const Dataset& train,
-                      const TrainOptions& options, ThreadPool& pool, const data::OwnUsers& own) {
+SideFeatures fit_side_features(const Model& model, Side side, const LoadedFeatures& loaded, const Dataset& train,
+                               const TrainOptions& options, ThreadPool& pool, const data::OwnUsers& own) {
   const FactorTable& table = side == Side::kUsers ? model.users : model.items;
   Ridge ridge(loaded.trained, regression_weights(train, side, *loaded.trained, options), table.shape(),
               options.feature_regularization, pool.size());
   if (side == Side::kUsers && model.read_users) {
     std::vector<float> sums(ridge.right_side_floats());
-    for (const RowRange rows : own_batches(model, own)) ridge.add_right_side(model.read_users(rows), 0, rows, sums);
+    for (const RowRange rows : own_user_batches(model, own))
+      ridge.add_right_side(model.read_users(rows), 0, rows, sums);
     own.team.reduce(std::span(sums));
     ridge.fit(sums, kFinalRidgeSteps);
   } else {
     ridge.fit(table, kFinalRidgeSteps);
   }
-  FeatureMap map{loaded.encoding, std::move(ridge).take_map()};
+  FeatureMap map{loaded.encoding, std::move(ridge).take_coefficients()};
   map.strength = takes_priors(options.solver) ? static_cast<float>(options.feature_strength) : 1.0F;
   SideFeatures features{std::make_shared<const FeatureMap>(std::move(map)), {}, table.rows()};
   // The features of users may be personal, so they are kept only if updates need them.
@@ -106,7 +107,7 @@ void add_features(Model& model, const TrainingFeatures& features, const Dataset&
   for (const Side side : {Side::kUsers, Side::kItems}) {
     const std::optional<LoadedFeatures>& loaded = features.for_side(side);
     if (!loaded) continue;
-    model.features[static_cast<std::size_t>(side)] = fit_side(model, side, *loaded, train, options, pool, own);
+    model.features[static_cast<std::size_t>(side)] = fit_side_features(model, side, *loaded, train, options, pool, own);
     add_cold_rows(model, side, loaded->cold, loaded->source);
   }
 }
@@ -159,7 +160,7 @@ void load_run_features(const Config& config, LoadedData& data, ThreadPool& pool,
                           fmt::format("{} values of {} features, {} cold ids", loaded->trained->by_row.columns.size(),
                                       loaded->encoding.features(), loaded->cold.ids.size())});
   }
-  const auto is_measured_later = [&](const LoadedSet& set, const std::vector<VisitEntry>& visits) {
+  const auto is_measured_later = [&](const LoadedHeldOut& set, const std::vector<VisitEntry>& visits) {
     const bool has_only_visits = config.model.objective == "implicit" && !visits.empty() && !set.facts().has_known_user;
     return set.is_there() && (has_only_visits || !is_measured_in_training(set, data.train, config.data));
   };

@@ -22,12 +22,12 @@
 
 namespace concerto {
 
-bool rewrites_rows(const Config& config, const TrainingFeatures& features) {
+bool finishing_alters_rows(const Config& config, const TrainingFeatures& features) {
   return !features.empty() || config.model.uses_times();
 }
 
-bool rewrites_rows(const Config& config, const LoadedData& data) {
-  return rewrites_rows(config, data.features);
+bool finishing_alters_rows(const Config& config, const LoadedData& data) {
+  return finishing_alters_rows(config, data.features);
 }
 
 DatedRows training_times(const Config& config, const Dataset& train, const PreparedDirectory* stored,
@@ -41,7 +41,7 @@ DatedRows training_times(const Config& config, const Dataset& train, const Prepa
   DatedRows dated{{}, nullptr, own};
   if (!rules.keep_times && team.any(!are_wanted)) return dated;
   const std::vector<RowRange> users = own.rows(train.lengths(Side::kUsers).rows);
-  const bool are_at_hand = own.has_all() && stored == nullptr;
+  const bool are_at_hand = own.owns_all_users() && stored == nullptr;
   const std::vector<std::int64_t> read =
       are_at_hand ? std::vector<std::int64_t>() : times_of_users(train, stored, users);
   const std::vector<std::int64_t>& times = are_at_hand ? train.times().times : read;
@@ -78,7 +78,7 @@ DatedRows training_times(const Config& config, const Dataset& train, const Prepa
 
 namespace {
 
-SharedRows trained_rows(const Model& model, const Dataset& train, const data::OwnUsers& own) {
+SharedRows own_training_matrix(const Model& model, const Dataset& train, const data::OwnUsers& own) {
   return with_more_rows(own_rows(train, own), own.numbers.count(model.users.rows()), model.items.rows());
 }
 
@@ -87,8 +87,8 @@ void evaluate_finished_model(Model& model, const TrainingSetup& setup, const Loa
   const TrainOptions& options = setup.options;
   const data::OwnUsers& own = trained.own;
   const CompressedRows& seen = trained.by_user.rows;
-  const auto in_model = [&](const LoadedSet& warm, const LoadedSet& cold) -> std::optional<HeldOut> {
-    const LoadedSet& set = warm.is_there() ? warm : cold;
+  const auto in_model = [&](const LoadedHeldOut& warm, const LoadedHeldOut& cold) -> std::optional<HeldOut> {
+    const LoadedHeldOut& set = warm.is_there() ? warm : cold;
     if (!set.is_there()) return std::nullopt;
     HeldOut part = set.read(own);
     if (data.features.empty()) return part;
@@ -109,7 +109,7 @@ void evaluate_finished_model(Model& model, const TrainingSetup& setup, const Loa
     outcome.own_most_frequent = evaluate_own_most_frequent(model, *outcome.test, seen, options.metrics, own);
   }
   // After a stop request, do not make the user wait for metrics.
-  if (!rewrites_rows(setup.config, data) || own.team.any(result.was_stopped)) return;
+  if (!finishing_alters_rows(setup.config, data) || own.team.any(result.was_stopped)) return;
   const auto measure = [&](const HeldOut& part) -> std::optional<MetricValues> {
     if (has_ranking(options.metrics) && !own.team.any(part.facts().has_known_user)) return std::nullopt;
     return measure_model(model, part, seen, options.metrics, options.clip_to_range, engine.backend(), own);
@@ -147,10 +147,10 @@ void complete_metrics(Model& model, const TrainingSetup& setup, const LoadedData
 
 }  // namespace
 
-void complete_rows(Model& model, const Config& config, const Dataset& train, const TrainingFeatures& features,
-                   DatedRows& data, Engine& engine, const Log& log) {
+void finalize_factors(Model& model, const Config& config, const Dataset& train, const TrainingFeatures& features,
+                      DatedRows& data, Engine& engine, const Log& log) {
   add_features(model, features, train, train_options(config), engine.pool(), data.own);
-  data.by_user = trained_rows(model, train, data.own);
+  data.by_user = own_training_matrix(model, train, data.own);
   adjust_model(model, config, data, engine, log);
   // Cache the users only in a team of several workers. A single worker that saves a failed job lacks the memory for all
   // users, and reads them only once.
@@ -160,17 +160,17 @@ void complete_rows(Model& model, const Config& config, const Dataset& train, con
 void finish_model(Model& model, const TrainingSetup& setup, const LoadedData& data, bool keeps_seen,
                   TrainingOutcome* outcome, Engine& engine, const Log& log, const data::OwnUsers& own) {
   model.seen = nullptr;
-  const bool is_rewritten = rewrites_rows(setup.config, data);
+  const bool is_rewritten = finishing_alters_rows(setup.config, data);
   DatedRows trained{{}, nullptr, own};
   if (outcome != nullptr || is_rewritten) trained = training_times(setup.config, data.train, data.stored.get(), own);
   if (trained.seconds || is_rewritten) {
-    complete_rows(model, setup.config, data.train, data.features, trained, engine, log);
+    finalize_factors(model, setup.config, data.train, data.features, trained, engine, log);
     trained.seconds = nullptr;
     trained.earlier = nullptr;
     if (!data.counts.filtered_items.empty()) mutable_adjustments(model).filtered_items = data.counts.filtered_items;
     if (outcome != nullptr) evaluate_finished_model(model, setup, data, trained, *outcome, engine, log);
   } else if (keeps_seen) {
-    trained.by_user = trained_rows(model, data.train, own);
+    trained.by_user = own_training_matrix(model, data.train, own);
   }
   if (outcome != nullptr) complete_metrics(model, setup, data, *outcome, engine, log, own.team);
   if (keeps_seen) {

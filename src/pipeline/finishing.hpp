@@ -10,8 +10,8 @@
 namespace concerto {
 
 /// Returns whether `finish_model` changes or adds factors.
-[[nodiscard]] bool rewrites_rows(const Config& config, const TrainingFeatures& features);
-[[nodiscard]] bool rewrites_rows(const Config& config, const LoadedData& data);
+[[nodiscard]] bool finishing_alters_rows(const Config& config, const TrainingFeatures& features);
+[[nodiscard]] bool finishing_alters_rows(const Config& config, const LoadedData& data);
 
 /// Returns the timestamps of the training interactions, and leaves `by_user` empty. `seconds` is null if there are no
 /// timestamps or they are not needed. Throws Error{kBadInput} if the settings need timestamps and these are missing or
@@ -21,10 +21,10 @@ namespace concerto {
 
 /// Adds the cold rows to a model that was trained on `train`, and applies `adjust_model()`. Sets `data.by_user` to the
 /// training set, with the model's row numbers.
-void complete_rows(Model& model, const Config& config, const Dataset& train, const TrainingFeatures& features,
-                   DatedRows& data, Engine& engine, const Log& log);
+void finalize_factors(Model& model, const Config& config, const Dataset& train, const TrainingFeatures& features,
+                      DatedRows& data, Engine& engine, const Log& log);
 
-/// Calls `complete_rows`, evaluates the held-out sets again if that changed any factors, and evaluates the
+/// Calls `finalize_factors`, evaluates the held-out sets again if that changed any factors, and evaluates the
 /// recent-popularity baseline. With `keeps_seen`, it sets `Model::seen`, which may refer to `data`. The seen items and
 /// `outcome->test` cover only the users of `own`. If `outcome` is null, it evaluates nothing and reads only the data
 /// that the model needs.

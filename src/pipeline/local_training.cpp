@@ -74,7 +74,7 @@ TrainedRun train_once(TrainingSetup& setup, LoadedData data, const TrainingHooks
   }
   if (const std::span<const float> counts = adjustments_of(model).own_counts.rows.values; !counts.empty()) {
     Adjustments& adjustments = mutable_adjustments(model);  // The own counts also point into `data`.
-    if (needs_seen) adjustments.set_own_counts(model.seen->trained, {counts.begin(), counts.end()});
+    if (needs_seen) adjustments.set_repeat_counts(model.seen->trained, {counts.begin(), counts.end()});
     if (!needs_seen) adjustments.own_counts = {};
   }
   return trained;
@@ -112,7 +112,7 @@ Publication publish_locally(const TrainingSetup& setup, const Model& model, Trai
   const OutputConfig& output = setup.config.output;
   const ModelWriteHooks writing{[&model](const ModelTarget& target) { save_model(model, target); }};
   Publication publication = judge_model(setup, model, outcome, was_terminated, writing, engine, log);
-  if (!is_written(publication.status, output)) return publication;
+  if (!should_write_model(publication.status, output)) return publication;
   keeps_on_failure ? publish_with_fallback(model, publication.target, writing, log) : writing.write(publication.target);
   return publication;
 }

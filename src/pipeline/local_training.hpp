@@ -51,7 +51,7 @@ struct TrainedRun {
 [[nodiscard]] TrainedRun train_locally(TrainingSetup& setup, LoadedData data, const TrainingHooks& hooks,
                                        Engine& engine, const Log& log, const std::stop_token& stop);
 
-/// Checks the model against the setup's output settings, and writes it unless `is_written` says otherwise. With
+/// Checks the model against the setup's output settings, and writes it unless `should_write_model` says otherwise. With
 /// `keeps_on_failure`, it uses `publish_with_fallback`, which saves the model elsewhere if writing fails.
 [[nodiscard]] Publication publish_locally(const TrainingSetup& setup, const Model& model, TrainingOutcome& outcome,
                                           bool was_terminated, Engine& engine, const Log& log,

@@ -41,7 +41,8 @@ struct PreviousModel {
 };
 
 PreviousModel inspect_previous_model(const fs::path& path, const std::vector<Condition>& conditions,
-                                     const TrainedFacts& facts, const CompareWithPrevious& compare, const Log& log) {
+                                     const PublicationInputs& facts, const CompareWithPrevious& compare,
+                                     const Log& log) {
   const auto asks_for = [&](bool size) {
     return std::ranges::any_of(conditions, [size](const Condition& one) {
       return one.reference == Condition::Reference::kPrevious && one.is_of_size() == size;
@@ -72,7 +73,7 @@ PreviousModel inspect_previous_model(const fs::path& path, const std::vector<Con
   return previous;
 }
 
-JudgedCondition evaluate_size_condition(const Condition& condition, const TrainedFacts& facts,
+JudgedCondition evaluate_size_condition(const Condition& condition, const PublicationInputs& facts,
                                         const PreviousModel& previous) {
   JudgedCondition judged{condition.text, json_number(facts.trained_json, "/" + condition.metric).value_or(0.0),
                          std::nullopt, true};
@@ -87,7 +88,7 @@ JudgedCondition evaluate_size_condition(const Condition& condition, const Traine
   return judged;
 }
 
-JudgedCondition evaluate_publish_condition(const Condition& condition, const TrainedFacts& facts,
+JudgedCondition evaluate_publish_condition(const Condition& condition, const PublicationInputs& facts,
                                            const PreviousModel& previous) {
   if (condition.is_of_size()) return evaluate_size_condition(condition, facts, previous);
   const auto value_of = [&](const std::optional<MetricValues>& values) {
@@ -129,10 +130,11 @@ std::string rejection_reason(const JudgedCondition& judged, const Condition& con
 
 }  // namespace
 
-TrainedFacts TrainedFacts::from_outcome(const TrainingOutcome& outcome, const std::string& trained_json) {
+PublicationInputs PublicationInputs::from_outcome(const TrainingOutcome& outcome, const std::string& trained_json) {
   const TrainResult& result = outcome.result;
-  TrainedFacts facts{outcome.last_epochs(), result.kept_epoch, result.final_loss,         result.final_test,
-                     outcome.popularity,    trained_json,      outcome.recent_popularity, outcome.own_most_frequent};
+  PublicationInputs facts{outcome.last_epochs(),     result.kept_epoch,        result.final_loss,
+                          result.final_test,         outcome.popularity,       trained_json,
+                          outcome.recent_popularity, outcome.own_most_frequent};
   const auto visits = std::ranges::find(outcome.parts, kNewUsersPart, &PartMetrics::name);
   if (visits == outcome.parts.end()) return facts;
   // In a log of anonymous visits, the few known users are those whose visit happened to span the time cutoff.
@@ -146,7 +148,8 @@ TrainedFacts TrainedFacts::from_outcome(const TrainingOutcome& outcome, const st
   return facts;
 }
 
-std::vector<std::string> find_training_problems(const TrainedFacts& facts, const TrainOptions& options, double errors) {
+std::vector<std::string> find_training_problems(const PublicationInputs& facts, const TrainOptions& options,
+                                                double errors) {
   constexpr double kMoreThanNoise = 0.01;
   std::vector<std::string> doubts;
   const auto first = std::ranges::find_if(facts.epochs, [](const EpochRecord& one) { return one.loss.has_value(); });
@@ -173,7 +176,7 @@ std::vector<std::string> find_training_problems(const TrainedFacts& facts, const
   return doubts;
 }
 
-bool is_written(PublicationStatus fate, const OutputConfig& output) {
+bool should_write_model(PublicationStatus fate, const OutputConfig& output) {
   return fate != PublicationStatus::kRefused || !output.tag.empty();
 }
 
@@ -182,7 +185,7 @@ ModelTarget unfinished_target(const OutputConfig& output) {
   return {output.model, output.tag.empty() ? "" : free_version_name(output.model, output.tag + ".partial"), true};
 }
 
-Publication decide_publication(const OutputConfig& output, const TrainedFacts& facts, const TrainOptions& options,
+Publication decide_publication(const OutputConfig& output, const PublicationInputs& facts, const TrainOptions& options,
                                bool was_terminated, const CompareWithPrevious& compare, const Log& log) {
   Publication publication;
   publication.target = was_terminated ? unfinished_target(output) : ModelTarget(output.model, output.tag, true);
@@ -216,7 +219,7 @@ Publication decide_publication(const OutputConfig& output, const TrainedFacts& f
   if (publication.reasons.empty()) return publication;
   publication.status = PublicationStatus::kRefused;
   publication.target.becomes_current = false;
-  if (!is_written(publication.status, output)) publication.model.clear();
+  if (!should_write_model(publication.status, output)) publication.model.clear();
   return publication;
 }
 
@@ -278,7 +281,7 @@ Publication judge_model_in_team(const TrainingSetup& setup, const Model& model, 
   }
   warn_of_model_problems(model, outcome, log);
   const auto facts =
-      TrainedFacts::from_outcome(outcome, is_before_refit ? outcome.refit_sizes_json : model.trained_json);
+      PublicationInputs::from_outcome(outcome, is_before_refit ? outcome.refit_sizes_json : model.trained_json);
   const auto ask_to_compare = [&](const Log& noting) {
     (void)team.any(true);
     return compare(noting);

@@ -45,14 +45,14 @@ struct Publication {
 };
 
 /// Returns whether the model is saved. A tagged version is saved even if it is rejected.
-[[nodiscard]] bool is_written(PublicationStatus fate, const OutputConfig& output);
+[[nodiscard]] bool should_write_model(PublicationStatus fate, const OutputConfig& output);
 
 /// Returns where to save the model of an unfinished run: MODEL.partial if a model already exists, and MODEL otherwise.
 /// In the second case, a version is named TAG.partial, which leaves the tag free for the run that finishes.
 [[nodiscard]] ModelTarget unfinished_target(const OutputConfig& output);
 
 /// The results of a run on which the decision to publish is based.
-struct TrainedFacts {
+struct PublicationInputs {
   const std::vector<EpochRecord>& epochs;
   std::uint32_t kept_epoch = 0;
   std::optional<double> loss;
@@ -65,7 +65,7 @@ struct TrainedFacts {
 
   /// Collects the results from `outcome`. If the test set has hardly any known users, the metrics of its new users are
   /// used instead.
-  [[nodiscard]] static TrainedFacts from_outcome(const TrainingOutcome& outcome, const std::string& trained_json);
+  [[nodiscard]] static PublicationInputs from_outcome(const TrainingOutcome& outcome, const std::string& trained_json);
 };
 
 /// Compares the new model with the previous one. Warnings sent to `log` are caveats of the comparison.
@@ -73,8 +73,8 @@ using CompareWithPrevious = std::function<Comparison(const Log& log)>;
 
 /// Returns the signs that training went wrong, each as a sentence that names a setting to change. They are a loss that
 /// rose, and a popularity baseline that wins on the first metric by more than `errors` standard errors.
-[[nodiscard]] std::vector<std::string> find_training_problems(const TrainedFacts& facts, const TrainOptions& options,
-                                                              double errors = 0.0);
+[[nodiscard]] std::vector<std::string> find_training_problems(const PublicationInputs& facts,
+                                                              const TrainOptions& options, double errors = 0.0);
 
 /// Decides whether to publish a model. `was_terminated` says that SIGTERM ended the run.
 ///
@@ -84,7 +84,7 @@ using CompareWithPrevious = std::function<Comparison(const Log& log)>;
 /// A condition that refers to the previous model holds if there is no previous model. If that model is damaged or
 /// cannot be evaluated fairly, the better popularity baseline takes its place. `compare` is called only if a condition
 /// needs it.
-[[nodiscard]] Publication decide_publication(const OutputConfig& output, const TrainedFacts& facts,
+[[nodiscard]] Publication decide_publication(const OutputConfig& output, const PublicationInputs& facts,
                                              const TrainOptions& options, bool was_terminated,
                                              const CompareWithPrevious& compare, const Log& log);
 

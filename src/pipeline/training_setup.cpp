@@ -159,7 +159,7 @@ TrainingSetup TrainingSetup::for_refit(std::uint32_t epochs) const {
 }
 
 void TrainingSetup::choose_auto_settings(const LoadedData& data, Engine& engine, const Log& log,
-                                         const std::stop_token& stop, ChoiceTeam workers) {
+                                         const std::stop_token& stop, SelectionWorkers workers) {
   workers.stored = data.stored.get();
   workers.validation_visits = data.validation_visits;
   if (!std::exchange(is_choice_open, false)) return;
@@ -170,7 +170,7 @@ void TrainingSetup::choose_auto_settings(const LoadedData& data, Engine& engine,
 void TrainingSetup::resolve_defaults_from_data(const Dataset& train, const Log& log, std::span<const float> values) {
   const DataShape shape = measure_data_shape(train, config.model, values);
   const std::optional<Config> other = with_other_defaults(config);
-  config = fit_to_data(with_warm_shape(std::move(config)), shape);
+  config = fit_to_data(with_warm_start_shape(std::move(config)), shape);
   sample_large_evaluation(config, train, log);
   recorded_config.evaluate.final_users = config.evaluate.final_users;
   recorded_config.model = config.model;
@@ -180,7 +180,7 @@ void TrainingSetup::resolve_defaults_from_data(const Dataset& train, const Log& 
   options.is_warm = began_warm.value_or(options.is_warm);
   const std::string chosen = describe_unnamed(config);
   if (!chosen.empty()) log.info("hyperparameters chosen from the data: " + chosen);
-  if (other) effect_of_defaults = describe_differences(config, fit_to_data(with_warm_shape(*other), shape));
+  if (other) effect_of_defaults = describe_differences(config, fit_to_data(with_warm_start_shape(*other), shape));
   if (!effect_of_defaults.empty() && config.model.defaults == "fixed") {
     log.info(fmt::format(R"(fixed defaults give {}; set model.defaults = "auto" to choose these from the data)",
                          effect_of_defaults));

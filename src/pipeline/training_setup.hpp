@@ -44,7 +44,7 @@ struct TrainingSetup {
   /// Makes the choices of model.auto and model.loss = "auto", unless they are already made. Call this before
   /// `resolve_defaults_from_data()`. Throws the errors of `choose_settings`.
   void choose_auto_settings(const LoadedData& data, Engine& engine, const Log& log, const std::stop_token& stop,
-                            ChoiceTeam workers = {});
+                            SelectionWorkers workers = {});
 
   /// Resolves the data-dependent settings, logs them, and warns of settings without effect. `values` is passed to
   /// `measure_data_shape`.
@@ -75,7 +75,7 @@ struct TrainingSetup {
   std::pair<IdType, IdType> id_types{};  ///< The types of the user ids and of the item ids.
   std::shared_ptr<Lineage> lineage;      ///< Set by load_warm_start_tables().
   bool is_choice_open = config.model.needs_trials();
-  ChoiceReport choices;
+  SelectionReport choices;
 };
 
 /// Throws Error{kBadInput} if a condition of output.publish_if needs a test set and there is none.

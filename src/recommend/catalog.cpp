@@ -158,7 +158,7 @@ void Catalog::read_excluded(const ListRules& rules, IdFiles& files, const Log& l
     excluded = load_large_pairs(rules.exclude, users, items, reading, pool, check_pairs);
   } else {
     const RawRatings raw = read_entries(rules.exclude, reading, pool);
-    HeldOut pairs = pairs_in_rows(raw, users, items, pool);
+    HeldOut pairs = map_pairs_to_rows(raw, users, items, pool);
     check_pairs(pairs);
     excluded = with_unknown_users(std::move(pairs), raw, users, items, pool);
   }

@@ -95,7 +95,7 @@ class Catalog {
   [[nodiscard]] const DatasetOptions& entry_rules() const noexcept { return entry_rules_; }
   /// Returns how a request's interactions add to the user's own item counts, or nothing if the lists do not use such
   /// counts.
-  [[nodiscard]] const std::optional<data::DayCounting>& day_counting() const noexcept { return days_; }
+  [[nodiscard]] const std::optional<data::RepeatCountRule>& repeat_count_rule() const noexcept { return days_; }
   /// Returns the listed items ranked by popularity. The first call sorts them.
   [[nodiscard]] const PopularItems& popular() const;
 
@@ -123,7 +123,7 @@ class Catalog {
   std::uint32_t rank_;
   DatasetOptions entry_rules_;
   bool hides_trained_ = !entry_rules_.keeps_repeats && !entry_rules_.shows_events();
-  std::optional<data::DayCounting> days_;
+  std::optional<data::RepeatCountRule> days_;
   std::vector<std::uint8_t> is_listed_;
   RowIndex listed_count_ = model_.item_ids.used();
   std::shared_ptr<const UserItems> excluded_ = std::make_shared<UserItems>();

@@ -27,7 +27,7 @@
 namespace concerto {
 namespace {
 
-const char* noun_of(Side side) {
+const char* user_or_item_noun(Side side) {
   return side == Side::kUsers ? "user" : "item";
 }
 
@@ -91,7 +91,7 @@ void add_cold_rows(Model& model, Side side, const EncodedRows& rows, const std::
   const IdMap before = ids;
   const IdType type = of_users ? model.user_id_type : model.item_id_type;
   const std::vector<RowIndex> places = add_ids(ids, rows.ids, is_integer(type));
-  require_integer_ids(type, before, ids, noun_of(side), source);
+  require_integer_ids(type, before, ids, user_or_item_noun(side), source);
 
   SideFeatures& features = model.features[static_cast<std::size_t>(side)];
   store_features(features, ids.size(), places, rows.features.view());
@@ -124,8 +124,8 @@ FeatureTable read_model_features(const Model& model, Side side, const std::files
         ErrorCode::kBadInput,
         fmt::format(
             "the model was trained without {0} features; train it again with --{0}-features, or {0}_features in Python",
-            noun_of(side)),
-        fmt::format("{} features", noun_of(side)));
+            user_or_item_noun(side)),
+        fmt::format("{} features", user_or_item_noun(side)));
   }
   FeatureFileOptions options{side, side == Side::kUsers ? &model.user_ids : &model.item_ids};
   options.had_header = map->encoding.has_header;
@@ -178,14 +178,14 @@ void add_feature_file(Model& model, Side side, const std::filesystem::path& path
   restore_cold_id_spellings(model, side, cold.ids);
   const std::size_t added = ids.used() - used;
   log.info(fmt::format("added {0} {1}s and recomputed {2}; {3} {1}s have interactions and keep their factors", added,
-                       noun_of(side), rows.size() - added, warm_rows.size()));
+                       user_or_item_noun(side), rows.size() - added, warm_rows.size()));
   if (const std::size_t filtered = table.ids.size() - rows.size() - warm_rows.size(); filtered > 0)
     log.info(fmt::format("{} items were not added, because a filter removed them from the training data", filtered));
   std::size_t featureless = 0;
   for (RowIndex k = 0; k < cold.features.rows; ++k)
     featureless += cold.features.view().count(k) == (encoding.has_intercept ? 1 : 0) ? 1 : 0;
   if (featureless > 0)
-    log.warn(fmt::format("{} of these {}s have no feature that the model knows", featureless, noun_of(side)));
+    log.warn(fmt::format("{} of these {}s have no feature that the model knows", featureless, user_or_item_noun(side)));
 }
 
 }  // namespace
@@ -237,10 +237,10 @@ std::vector<std::pair<std::string, std::string>> describe_features(const Model& 
   for (const Side side : {Side::kUsers, Side::kItems}) {
     const SideFeatures& features = model.features_of(side);
     if (!features.map) continue;
-    std::string label = fmt::format("{} features", noun_of(side));
+    std::string label = fmt::format("{} features", user_or_item_noun(side));
     for (const std::string& line : describe_columns(features.map->encoding))
       lines.emplace_back(std::exchange(label, ""), line);
-    lines.emplace_back(fmt::format("cold {}s", noun_of(side)), std::to_string(features.cold_rows.size()));
+    lines.emplace_back(fmt::format("cold {}s", user_or_item_noun(side)), std::to_string(features.cold_rows.size()));
   }
   return lines;
 }

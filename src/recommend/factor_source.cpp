@@ -45,7 +45,7 @@ TopKResult Candidates::best(CandidateQuery task) const {
   return lists;
 }
 
-const Candidates& FactorSource::trained_part() const {
+const Candidates& FactorSource::unadjusted_part() const {
   std::call_once(trained_part_once_, [this] {
     const std::vector<RowIndex> items = catalog().listed();
     trained_part_ = make_part(items, gather_factors(trained_items(catalog().model()), items));

@@ -69,7 +69,7 @@ class FactorSource {
   [[nodiscard]] virtual const Catalog& catalog() const noexcept = 0;
   /// Returns the model including the values and timestamps of its seen items and the features of its rows, if it has
   /// them.
-  [[nodiscard]] virtual const Model& with_histories() const { return catalog().model(); }
+  [[nodiscard]] virtual const Model& model_with_histories() const { return catalog().model(); }
   /// Returns the factors of `rows`, in the same order.
   [[nodiscard]] virtual FactorTable factors(Side side, std::span<const RowIndex> rows) const = 0;
   /// Visits disjoint `Candidates` objects that together cover all listed items.
@@ -80,7 +80,7 @@ class FactorSource {
                                                                     FactorTable factors) const = 0;
   /// Returns all listed items with their unadjusted factors. Only for a model whose item factors were adjusted after
   /// training.
-  [[nodiscard]] virtual const Candidates& trained_part() const;
+  [[nodiscard]] virtual const Candidates& unadjusted_part() const;
   /// Returns the listed items that pass `filter`, restricted to `allow` unless that is null. `side` is as in
   /// `make_lists`. The most recently used subsets are cached with their ranking indexes. Throws Error{kBadInput} for an
   /// unknown column.

@@ -54,7 +54,7 @@ std::vector<std::string> outliers_among(const RawRatings& raw, const DatasetOpti
 
 /// Counts the days of the pairs that `seen` has with a positive weight.
 CompressedMatrix counts_of_histories(std::vector<data::DatedPair> dated, const CompressedRows& seen,
-                                     const data::DayCounting& days) {
+                                     const data::RepeatCountRule& days) {
   std::ranges::sort(dated, {}, &data::DatedPair::user);
   CompressedMatrix counts{seen.rows, seen.column_count, {0}, {}, {}};
   auto next = dated.begin();
@@ -84,12 +84,12 @@ FoldedUsers users_with(IdMap ids, const RawRatings& raw, const DatasetOptions& r
   const bool shows_events = !rules.keeps_repeats && !raw.values.empty() && rules.shows_events();
   if (rules.keeps_repeats || shows_events) {
     users.hidden = rejected_pairs(raw, rules, users.ids, model.item_ids, pool);
-  } else if (rules.filters_values() || has_returns(raw.values, rules)) {
-    users.hidden = pairs_in_rows(raw, users.ids, model.item_ids, pool).known;
+  } else if (rules.filters_values() || has_negative_returns(raw.values, rules)) {
+    users.hidden = map_pairs_to_rows(raw, users.ids, model.item_ids, pool).known;
   }
   const double recency = raw.times.empty() ? 0.0 : adjustments_of(model).recency;
   std::vector<data::DatedPair> dated;  // `build` may consume `raw`.
-  const std::optional<data::DayCounting> days = day_counting_of(model);
+  const std::optional<data::RepeatCountRule> days = day_counting_of(model);
   if (recency > 0.0 || days) dated = data::dated_pairs(raw, users.ids, model.item_ids, rules, data::kUndated, pool);
   HeldOut entries = build(users.ids);
   require_weights(entries.known.view(), model.objective, where);
@@ -159,10 +159,10 @@ bool recommends_repeats(const Model& model) {
   return json_flag(model.config_json, "/model/repeats").value_or(false);
 }
 
-std::optional<data::DayCounting> day_counting_of(const Model& model) {
+std::optional<data::RepeatCountRule> day_counting_of(const Model& model) {
   const Adjustments& adjustments = adjustments_of(model);
   if (!adjustments.scores_repeats()) return std::nullopt;
-  return data::DayCounting{end_of_log(model).seconds, adjustments.repeats.half_life};
+  return data::RepeatCountRule{history_end_time(model).seconds, adjustments.repeats.half_life};
 }
 
 bool weighs_times(const Model& model) {
@@ -198,7 +198,7 @@ FileRules file_rules(const Model& model, const DataConfig& layout, const std::ve
   if (layout.missing.empty()) {
     rules.reading.missing = parse_missing(json_string_at(model.config_json, "/data/missing").value_or("error"));
   }
-  if (const double end = end_of_log(model).seconds; end > data::kUndated) rules.reading.end_of_log = end;
+  if (const double end = history_end_time(model).seconds; end > data::kUndated) rules.reading.end_of_log = end;
   rules.reading.expects_adjacency = json_string_at(model.config_json, "/data/format") == "adjacency";
   rules.reading.need_values = !model.objective.is_implicit() || min_value.has_value();
   rules.building = entry_rules(model, min_value);

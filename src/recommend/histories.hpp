@@ -56,7 +56,7 @@ void log_histories(const FoldedUsers& users, const std::string& name, const Log&
 [[nodiscard]] bool recommends_repeats(const Model& model);
 
 /// Returns nothing unless the model's lists have own counts.
-[[nodiscard]] std::optional<data::DayCounting> day_counting_of(const Model& model);
+[[nodiscard]] std::optional<data::RepeatCountRule> day_counting_of(const Model& model);
 
 /// Whether the times of a user's interactions affect their factors or their own counts.
 [[nodiscard]] bool weighs_times(const Model& model);

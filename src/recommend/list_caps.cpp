@@ -23,7 +23,7 @@ class ListFiller {
   ListFiller(const Catalog& catalog, std::span<const ListRequest> requests)
       : catalog_(catalog), requests_(requests), deeper_(requests.begin(), requests.end()), lists_(requests.size()) {
     for (std::size_t k = 0; k < requests.size(); ++k) {
-      if (is_capped(k)) deepen(k);
+      if (is_capped(k)) request_more_items(k);
     }
   }
 
@@ -31,7 +31,7 @@ class ListFiller {
     std::vector<ItemList> first = rank(deeper_);
     for (std::size_t k = 0; k < first.size(); ++k) {
       lists_[k] = is_capped(k) ? ItemList{first[k].missing_factors, {}, {}, first[k].offset} : std::move(first[k]);
-      if (is_capped(k)) extend(k, std::exchange(first[k], {}));
+      if (is_capped(k)) extend_list(k, std::exchange(first[k], {}));
     }
     while (!unfinished_.empty()) rank_again(rank);
     for (std::size_t k = 0; k < lists_.size(); ++k) {
@@ -42,20 +42,20 @@ class ListFiller {
 
  private:
   [[nodiscard]] bool is_capped(std::size_t k) const { return !catalog_.caps().empty() || !requests_[k].caps.empty(); }
-  [[nodiscard]] RowIndex items() const { return catalog_.ids(Side::kItems).size(); }
-  void deepen(std::size_t k) {
+  [[nodiscard]] RowIndex item_count() const { return catalog_.ids(Side::kItems).size(); }
+  void request_more_items(std::size_t k) {
     constexpr std::uint64_t kDepth = 6;
-    deeper_[k].top = static_cast<std::uint32_t>(std::min<std::uint64_t>(kDepth * deeper_[k].top, items()));
+    deeper_[k].top = static_cast<std::uint32_t>(std::min<std::uint64_t>(kDepth * deeper_[k].top, item_count()));
   }
 
-  [[nodiscard]] CapCounter counter_of(std::size_t k) const {
+  [[nodiscard]] CapCounter make_cap_counter(std::size_t k) const {
     CapCounter counter(catalog_, requests_[k]);
     for (const RowIndex item : lists_[k].items) (void)counter.try_add(item);
     return counter;
   }
 
-  void extend(std::size_t k, const ItemList& ranked) {
-    CapCounter counter = counter_of(k);
+  void extend_list(std::size_t k, const ItemList& ranked) {
+    CapCounter counter = make_cap_counter(k);
     ItemList& list = lists_[k];
     for (std::size_t next = 0; next < ranked.items.size() && list.items.size() < requests_[k].top; ++next) {
       if (!counter.try_add(ranked.items[next])) continue;
@@ -67,10 +67,10 @@ class ListFiller {
 
   /// Returns, in ascending order, the items that list `k` already has or may not take.
   [[nodiscard]] std::vector<RowIndex> unavailable_items(std::size_t k) const {
-    std::vector<bool> is_excluded(items());
+    std::vector<bool> is_excluded(item_count());
     for (const RowIndex item : requests_[k].exclude) is_excluded[item] = true;
     for (const RowIndex item : lists_[k].items) is_excluded[item] = true;
-    const std::vector<std::uint8_t> is_full = counter_of(k).full_rows();
+    const std::vector<std::uint8_t> is_full = make_cap_counter(k).full_rows();
     std::vector<RowIndex> closed;
     for (RowIndex item = 0; item < is_excluded.size(); ++item) {
       const RowIndex row = catalog_.table_row(item);
@@ -88,11 +88,11 @@ class ListFiller {
     for (std::size_t places = 0; !unfinished_.empty() && places < kMostPlaces; unfinished_.pop_front()) {
       const std::size_t k = unfinished_.front();
       std::vector<RowIndex> closed = unavailable_items(k);
-      if (closed.size() == items() || (catalog_.day_counting() && deeper_[k].top >= items())) continue;
-      if (catalog_.day_counting()) {
+      if (closed.size() == item_count() || (catalog_.repeat_count_rule() && deeper_[k].top >= item_count())) continue;
+      if (catalog_.repeat_count_rule()) {
         // If the user's own item counts are merged in, the scores depend on which items are excluded. So instead of
         // excluding more items, start again with a longer ranking.
-        deepen(k);
+        request_more_items(k);
         lists_[k] = {lists_[k].missing_factors, {}, {}, lists_[k].offset};
       } else {
         deeper_[k].top = std::max(deeper_[k].top, kSecondDepth);
@@ -104,7 +104,7 @@ class ListFiller {
     }
     if (batch.empty()) return;
     const std::vector<ItemList> ranked = rank(again);
-    for (std::size_t place = 0; place < batch.size(); ++place) extend(batch[place], ranked[place]);
+    for (std::size_t place = 0; place < batch.size(); ++place) extend_list(batch[place], ranked[place]);
   }
 
   const Catalog& catalog_;

@@ -57,7 +57,7 @@ class ListMaker {
           lists_[place].offset = catalog_.model().objective.mean + subjects_.factors.bias(place);
         if (request.top > 0) groups[{request.allow, filter_of(request), request.top}].push_back(place);
       } else if (request.falls_back) {
-        fall_back(place);
+        use_popular_items(place);
       }
     }
     for (const auto& [key, places] : groups) rank_together(places);
@@ -106,7 +106,7 @@ class ListMaker {
     return {static_cast<RowIndex>(places.size()), catalog_.ids(Side::kItems).size(), hidden_offsets_, hidden_, {}};
   }
 
-  void fall_back(RowIndex place) {
+  void use_popular_items(RowIndex place) {
     if (before_step_) before_step_();
     const ListRequest& request = requests_[place];
     std::pair among(request.allow, filter_of(request));
@@ -126,7 +126,7 @@ class ListMaker {
     const std::size_t listed = subset ? subset->rows.size() : catalog_.listed_count();
     if (listed == 0) return;
     const Candidates* const only = subset && subset->part ? subset->part.get()
-                                   : trained_ != nullptr  ? &source_.trained_part()
+                                   : trained_ != nullptr  ? &source_.unadjusted_part()
                                                           : nullptr;
     std::span<const std::uint8_t> is_listed = subset ? subset->is_listed : catalog_.is_listed();
     if (listed == is_listed.size()) is_listed = {};
@@ -138,7 +138,7 @@ class ListMaker {
         copy_factors(subjects_.factors, batch[k], queries, k);
         if (trained_ != nullptr) copy_factors(*trained_, requests_[batch[k]].row, queries, k);
       });
-      const bool merges_counts = side_ == Side::kUsers && catalog_.day_counting();
+      const bool merges_counts = side_ == Side::kUsers && catalog_.repeat_count_rule();
       const std::uint32_t top = std::max(requests_[batch.front()].top, merges_counts ? kMergedPlaces : 0);
       const auto rank = [&](const Candidates& part) {
         if (before_step_) before_step_();
@@ -163,7 +163,7 @@ class ListMaker {
       return (subset != nullptr ? !std::ranges::binary_search(subset->rows, item) : catalog_.is_listed()[item] == 0) ||
              std::ranges::binary_search(hidden, item);
     };
-    own_counts_of(catalog_.model(), requests_[place], own);
+    gather_own_counts(catalog_.model(), requests_[place], own);
     std::erase_if(own, [&](const WeightedItem& one) { return is_left_out(one.item); });
     std::array<RowIndex, kMergedPlaces> bestsellers{};
     std::size_t found = 0;
@@ -216,7 +216,7 @@ void ItemList::merge(const TopKResult& best, std::size_t next, std::size_t end, 
   }
 }
 
-void own_counts_of(const Model& model, const ListRequest& request, std::vector<WeightedItem>& own) {
+void gather_own_counts(const Model& model, const ListRequest& request, std::vector<WeightedItem>& own) {
   own.assign(request.counts.begin(), request.counts.end());
   if (request.has_stored_counts) append_counts(adjustments_of(model).own_counts.rows, request.row, own);
   if (!request.counts.empty()) std::ranges::stable_sort(own, {}, &WeightedItem::item);

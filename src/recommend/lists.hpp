@@ -38,7 +38,7 @@ struct ListRequest {
 
 /// Replaces `own` with all of the user's own item counts for a request, sorted by item. An item may occur several
 /// times.
-void own_counts_of(const Model& model, const ListRequest& request, std::vector<WeightedItem>& own);
+void gather_own_counts(const Model& model, const ListRequest& request, std::vector<WeightedItem>& own);
 
 /// Returns the id of the user or item of a request.
 [[nodiscard]] inline std::string subject_id(const ListRequest& request, const IdMap& ids) {

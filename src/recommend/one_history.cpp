@@ -135,7 +135,7 @@ FoldedUser fold_in_one(const Catalog& catalog, std::span<const HistoryEntry> his
     for (const auto& [item, time] : dated) data::update_latest_time(row.view(), 0, item, time, latest);
     data::weigh_by_recency(row, latest, recency);
   }
-  if (const auto& days = catalog.day_counting()) user.counts = count_days_of_history(std::move(dated), *days);
+  if (const auto& days = catalog.repeat_count_rule()) user.counts = count_days_of_history(std::move(dated), *days);
   user.factors = solve(backend, row.view(), nullptr);
   return user;
 }

@@ -7,11 +7,11 @@
 namespace concerto {
 namespace {
 
-constexpr float score_of_place(std::size_t place) {
+constexpr float position_score(std::size_t place) {
   return 10.0F / (10.0F + static_cast<float>(place));
 }
 
-constexpr float kUnranked = score_of_place(kMergedPlaces);
+constexpr float kUnranked = position_score(kMergedPlaces);
 
 /// A hash index of the items in a list. Binary searches would take most of the time of a merge.
 class ItemIndex {
@@ -45,7 +45,7 @@ void append_counts(const CompressedRows& counts, RowIndex row, std::vector<Weigh
 }
 
 std::vector<WeightedItem> count_days(std::vector<std::pair<RowIndex, double>> interactions,
-                                     const data::DayCounting& days) {
+                                     const data::RepeatCountRule& days) {
   std::ranges::sort(interactions);
   std::vector<WeightedItem> counts;
   double before = data::kUndated;
@@ -60,7 +60,7 @@ std::vector<WeightedItem> count_days(std::vector<std::pair<RowIndex, double>> in
 }
 
 std::vector<WeightedItem> count_days_of_history(std::vector<std::pair<RowIndex, double>> interactions,
-                                                data::DayCounting days) {
+                                                data::RepeatCountRule days) {
   for (const auto& [item, seconds] : interactions) days.end = std::max(days.end, seconds);
   return count_days(std::move(interactions), days);
 }
@@ -87,21 +87,21 @@ void merge_own_counts(const RepeatSettings& settings, std::span<const RowIndex> 
   for (std::size_t k = 0; k < counts; ++k) add(own[k].item, static_cast<float>(settings.weight) * own[k].weight);
   for (std::size_t place = 0; place < std::min<std::size_t>(bestsellers.size(), kMergedPlaces); ++place) {
     if (bestsellers[place] == kNoRow) break;
-    add(bestsellers[place], static_cast<float>(settings.bestseller_weight) * score_of_place(place));
+    add(bestsellers[place], static_cast<float>(settings.bestseller_weight) * position_score(place));
   }
   own.resize(scored);
   for (std::size_t place = 0; place < ranked.size() && ranked[place] != kNoRow; ++place) {
     if (const std::uint32_t slot = index.slot_of(ranked[place], own); slot != ItemIndex::kEmpty) {
-      own[slot].weight += std::max(score_of_place(place) - kUnranked, 0.0F);
+      own[slot].weight += std::max(position_score(place) - kUnranked, 0.0F);
     } else if (place < top) {
-      own.push_back({ranked[place], score_of_place(place)});
+      own.push_back({ranked[place], position_score(place)});
     }
   }
 
   // The first `top` items of `ranked` all score at least `least`. Items that score lower cannot make the list, so drop
   // them before sorting.
   if (top > 0 && top <= std::min<std::size_t>(ranked.size(), kMergedPlaces) && ranked[top - 1] != kNoRow)
-    std::erase_if(own, [least = score_of_place(top)](const WeightedItem& one) { return one.weight < least; });
+    std::erase_if(own, [least = position_score(top)](const WeightedItem& one) { return one.weight < least; });
   const auto end = own.begin() + static_cast<std::ptrdiff_t>(std::min<std::size_t>(top, own.size()));
   std::ranges::partial_sort(own, end, [order](const WeightedItem& one, const WeightedItem& other) {
     return one.weight != other.weight ? one.weight > other.weight : order[one.item] < order[other.item];

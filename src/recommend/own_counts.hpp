@@ -31,12 +31,12 @@ void append_counts(const CompressedRows& counts, RowIndex row, std::vector<Weigh
 /// Returns the own counts for one user's interactions, sorted by item. Each interaction is an item and its time in
 /// seconds. An interaction without a time counts as 1.
 [[nodiscard]] std::vector<WeightedItem> count_days(std::vector<std::pair<RowIndex, double>> interactions,
-                                                   const data::DayCounting& days);
+                                                   const data::RepeatCountRule& days);
 
 /// Returns the own counts like `count_days`, for a history that replaces the stored user. The history may extend beyond
 /// the end of the model's training data.
 [[nodiscard]] std::vector<WeightedItem> count_days_of_history(std::vector<std::pair<RowIndex, double>> interactions,
-                                                              data::DayCounting days);
+                                                              data::RepeatCountRule days);
 
 /// Returns the sum of the counts of one item.
 [[nodiscard]] float count_of(std::span<const WeightedItem> own, RowIndex item);

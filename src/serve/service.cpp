@@ -165,7 +165,7 @@ class Service final : public HttpHandler {
         return finish(*call, builtin_response(call->route->path));
       reserve_client_slot(*call);
       const bool is_small = call->request.target.size() + call->request.body.size() <= kMaxSmallRequestBytes;
-      if (is_small && !call->route->kind) return write(call);  // Queuing a write does not block this thread.
+      if (is_small && !call->route->kind) return submit_write(call);  // Queuing a write does not block this thread.
       if (is_small && in_flight_ == 1 && fast_list_latency_.is_short() && !is_audited(*call))
         return call->request.defer([this, call] { answer_inline_if_idle(call); });
       (is_small ? small_ : large_).workers.push(call->client, call);
@@ -296,7 +296,7 @@ class Service final : public HttpHandler {
   [[nodiscard]] std::optional<Refusal> why_not_ready(const SourceStatus& status) const {
     if (options_.is_draining != nullptr && *options_.is_draining)
       return Refusal(503, "draining", "the server is shutting down");
-    if (status.version.empty()) return still_starting();
+    if (status.version.empty()) return starting_refusal();
     if (status.is_unreadable)
       return Refusal(503, "failing", "the files of the model can no longer be read; see the server's log");
     const std::string closed = options_.gate.why_unavailable(Privilege::kQuery);
@@ -320,7 +320,8 @@ class Service final : public HttpHandler {
     run_or_reject(*call, [&] {
       if (in_flight_ > 1 || !is_simple_query(parsed_query(*call))) return small_.workers.push(call->client, call);
       if (acquire_reading(call))
-        is_fast_list(call->query, *call->reading) ? compute({call.get()}, inline_backend_) : queue(call);
+        is_fast_list(call->query, *call->reading) ? compute_answers({call.get()}, inline_backend_)
+                                                  : queue_for_compute(call);
     });
   }
 
@@ -328,16 +329,16 @@ class Service final : public HttpHandler {
     std::vector<Call*> ready;
     for (const SharedCall& call : calls) {
       run_or_reject(*call, [&] {
-        if (!call->route->kind) return write(call);
+        if (!call->route->kind) return submit_write(call);
         if (!call->reading && !acquire_reading(call)) return;
-        if (lane == &small_ && is_large_query(call->query)) return queue(call);
+        if (lane == &small_ && is_large_query(call->query)) return queue_for_compute(call);
         ready.push_back(call.get());
       });
     }
-    compute(ready, lane->engines[worker]);
+    compute_answers(ready, lane->engines[worker]);
   }
 
-  void compute(const std::vector<Call*>& ready, ThreadBackend& engine) {
+  void compute_answers(const std::vector<Call*>& ready, ThreadBackend& engine) {
     std::vector<Question> questions;
     questions.reserve(ready.size());
     for (const Call* call : ready) questions.push_back({call->query, *call->reading, call->deadline});
@@ -387,7 +388,7 @@ class Service final : public HttpHandler {
     call->reading = std::move(reading);
     if (options_.events == nullptr) return true;
     auto done = [this, call](const Refusal* refusal, const std::string&) {
-      refusal != nullptr ? finish(*call, refusal_response(*refusal)) : queue(call);
+      refusal != nullptr ? finish(*call, refusal_response(*refusal)) : queue_for_compute(call);
     };
     return options_.events->attach_events(call->query, *call->reading, call->began, call->deadline, std::move(done));
   }
@@ -395,16 +396,16 @@ class Service final : public HttpHandler {
   void await_source(const std::vector<SharedCall>& calls, unsigned /*worker*/) {
     for (const SharedCall& call : calls) {
       run_or_reject(*call, [&] {
-        if (add_events(call, source_.read_blocking(call->query, call->deadline))) queue(call);
+        if (add_events(call, source_.read_blocking(call->query, call->deadline))) queue_for_compute(call);
       });
     }
   }
 
-  void queue(const SharedCall& call) {
+  void queue_for_compute(const SharedCall& call) {
     (is_large_query(call->query) ? large_ : small_).workers.push(call->client, call);
   }
 
-  void write(const SharedCall& call) {
+  void submit_write(const SharedCall& call) {
     const std::shared_ptr<const View> view = source_.try_read({}).value().view;
     const std::int64_t now = std::chrono::system_clock::now().time_since_epoch() / std::chrono::microseconds(1);
     const std::string& sent = call->request.body;

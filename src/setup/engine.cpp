@@ -33,7 +33,7 @@ CudaOptions cuda_options(const ComputeConfig& compute) {
   CudaOptions options;
   options.gather = parse_gather(compute.gather);
   options.deterministic = compute.deterministic;
-  options.device = named_gpu(compute.backend).value_or(0);
+  options.device = parse_gpu_index(compute.backend).value_or(0);
   return options;
 }
 
@@ -55,13 +55,13 @@ ChosenBackend choose_backend(const ComputeConfig& compute, ThreadPool& pool) {
   if (compute.backend == "auto") return choose_automatically(compute, options, pool);
   if (compute.backend == "cpu") return {make_cpu(compute, pool), ""};
   if (compute.backend == "reference") return {make_reference_backend(), ""};
-  if (named_gpu(compute.backend)) return {make_cuda_backend(options), ""};
+  if (parse_gpu_index(compute.backend)) return {make_cuda_backend(options), ""};
   throw Error(ErrorCode::kBadInput, "must be one of auto, reference, cpu, cuda",
               fmt::format(R"(compute.backend = "{}")", compute.backend));
 }
 
 void require_update_backend(const std::string& name, const std::string& where) {
-  const std::optional<int> gpu = named_gpu(name);
+  const std::optional<int> gpu = parse_gpu_index(name);
   if (!gpu && name != "auto" && name != "cpu")
     throw Error(ErrorCode::kBadInput, fmt::format(R"(must be auto, cpu, cuda or cuda:N, not "{:.100}")", name), where);
   if (const std::string obstacle = gpu ? cuda_obstacle(*gpu) : ""; !obstacle.empty())

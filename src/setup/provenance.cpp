@@ -117,17 +117,17 @@ std::string time_of_training(const std::string& provenance) {
   return json_string_at(provenance, "/trained_at").value_or(json_string_at(provenance, "/at").value_or(""));
 }
 
-data::LogEnd end_of_log(const Model& model) {
+data::LogEnd history_end_time(const Model& model) {
   if (const std::optional<double> seconds = json_number(model.trained_json, "/log_end/seconds"))
     return {*seconds, static_cast<std::uint64_t>(json_number(model.trained_json, "/log_end/last_week").value_or(0.0))};
-  const SharedSeconds& seconds = adjustments_of(model).seconds;
+  const SharedTimestamps& seconds = adjustments_of(model).seconds;
   if (!seconds) return {model.reference_time.value_or(data::kUndated)};
   const data::LogEnd end = data::HourlyCounts(*seconds).end();
   drop_file_pages(std::as_bytes(*seconds));
   return end;
 }
 
-std::string with_end_of_log(const std::string& provenance, const data::LogEnd& end, unsigned doubts) {
+std::string with_history_end(const std::string& provenance, const data::LogEnd& end, unsigned doubts) {
   if (end.seconds <= data::kUndated) return provenance;
   auto json = Json::parse(json_object(provenance, ""));
   json["log_end"] = {{"seconds", end.seconds}, {"last_week", end.last_week}};
@@ -158,7 +158,7 @@ EventCursorsByStore event_cursors_of(const std::string& provenance) {
 }
 
 std::string with_event_cursors(const std::string& provenance, const EventCursorsByStore& mark,
-                               const EventNotes& notes) {
+                               const EventUpdateStats& notes) {
   if (mark.empty()) return provenance;
   auto json = Json::parse(json_object(provenance, ""));
   for (const auto& [store, place] : mark) {
@@ -170,7 +170,7 @@ std::string with_event_cursors(const std::string& provenance, const EventCursors
   return json.dump();
 }
 
-EventNotes event_notes_of(const std::string& provenance) {
+EventUpdateStats event_notes_of(const std::string& provenance) {
   return {static_cast<std::uint64_t>(json_number(provenance, "/skipped_events").value_or(0.0)),
           json_number(provenance, "/event_value_limit")};
 }

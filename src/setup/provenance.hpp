@@ -55,24 +55,24 @@ struct Model;
 
 /// Returns the time at which the model's interaction history ends. Its `seconds` are `data::kUndated` if the model has
 /// no recorded end, no timestamps and no reference time.
-[[nodiscard]] data::LogEnd end_of_log(const Model& model);
+[[nodiscard]] data::LogEnd history_end_time(const Model& model);
 /// Returns `provenance` with `end`, the time at which the interaction history ends, recorded in it. `doubts` counts the
 /// consecutive updates whose timestamps were too far in the future to be accepted as the new end.
-[[nodiscard]] std::string with_end_of_log(const std::string& provenance, const data::LogEnd& end, unsigned doubts = 0);
+[[nodiscard]] std::string with_history_end(const std::string& provenance, const data::LogEnd& end, unsigned doubts = 0);
 
 /// Returns the digests of the inputs of the most recent updates. Only inputs with timestamps have a digest.
 [[nodiscard]] std::vector<std::string> update_input_digests(const std::string& provenance);
 
 /// State that updates from an event store have accumulated since the last training.
-struct EventNotes {
+struct EventUpdateStats {
   std::uint64_t skipped = 0;  ///< The number of events that could not be used.
   /// The cap on event values. It is stored, so that extreme values cannot raise it from one update to the next.
   std::optional<double> value_limit{};
 };
 
 [[nodiscard]] EventCursorsByStore event_cursors_of(const std::string& provenance);
-[[nodiscard]] EventNotes event_notes_of(const std::string& provenance);
+[[nodiscard]] EventUpdateStats event_notes_of(const std::string& provenance);
 [[nodiscard]] std::string with_event_cursors(const std::string& provenance, const EventCursorsByStore& mark,
-                                             const EventNotes& notes = {});
+                                             const EventUpdateStats& notes = {});
 
 }  // namespace concerto

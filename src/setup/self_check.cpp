@@ -223,7 +223,7 @@ class SolverProblem {
     if (!kind_.uses.is_job) return;
     TileProblem problem;
     if (kind_.solver == Solver::kCg) problem.variant.gram_weight = objective_.base_weight();
-    check_tiles(backend, sweep, kind_.solver == Solver::kCg, problem, recorder);
+    check_partition_kernels(backend, sweep, kind_.solver == Solver::kCg, problem, recorder);
   }
 
   void check_als(Backend& backend, Buffer& users, const Buffer& items, Recorder& recorder) const {
@@ -415,7 +415,7 @@ class SoftmaxProblem {
       TileProblem problem;
       problem.negatives = negatives.get();
       problem.terms = terms;
-      if (is_job_) check_tiles(backend, sweep, false, problem, recorder);
+      if (is_job_) check_partition_kernels(backend, sweep, false, problem, recorder);
       return;
     }
     recorder.begin("entry_loss");

@@ -23,7 +23,7 @@ bool needs_previous_metrics(const std::string& text) {
   return condition.reference == Condition::Reference::kPrevious && !condition.is_of_size();
 }
 
-std::uint64_t bytes_without_comparison(const Config& config, MemoryShape shape, std::string_view backend) {
+std::uint64_t base_training_bytes(const Config& config, MemoryShape shape, std::string_view backend) {
   shape.gathers_bf16 = gathers_bf16_on_cpu(config.compute);
   // Early stopping also keeps the best epoch. A checkpoint copies all kept factors while it is written.
   const unsigned kept = config.solver.stop_after > 0 ? 2 : 1;
@@ -51,7 +51,8 @@ bool benefits_from_partitioning(const Config& config, const MemoryShape& shape) 
 
 }  // namespace
 
-ComparisonSizes::ComparisonSizes(const TableShape& previous, RowIndex users, EntryIndex entries, std::size_t workers)
+PreviousModelSizes::PreviousModelSizes(const TableShape& previous, RowIndex users, EntryIndex entries,
+                                       std::size_t workers)
     // Besides its factors, each user needs offsets and row numbers. Each interaction is held twice, in the row
     // numbering of the new model and in that of the previous one.
     : user_bytes(FactorTable::bytes({1, previous.rank, previous.biases}) + 64 + 16 * entries / std::max(users, 1U)),
@@ -69,21 +70,21 @@ std::uint64_t predict_comparison_bytes(const Config& config, const MemoryShape& 
   }
   const auto count = [&](const char* name) { return static_cast<RowIndex>(json_number(manifest, name).value_or(1.0)); };
   const TableShape users{count("/users"), count("/rank"), true};
-  const ComparisonSizes sizes(users, shape.users, shape.entries);
+  const PreviousModelSizes sizes(users, shape.users, shape.entries);
   constexpr std::uint64_t kIdBytes = 64;  // The bytes for one id in both models.
   return std::min(sizes.group_bytes, shape.users * sizes.user_bytes) + shape.users * sizeof(RowIndex) +
          std::min(kBatchBytes, FactorTable::bytes(users)) + std::min(kBatchBytes, shape.users * kIdBytes) +
          3 * FactorTable::bytes({count("/items"), users.rank, true});
 }
 
-std::uint64_t need_without_streaming(const std::filesystem::path& prepared, std::uint64_t need_bytes) {
+std::uint64_t memory_to_request(const std::filesystem::path& prepared, std::uint64_t need_bytes) {
   const std::uint64_t data = predict_loading_bytes(prepared, true, 0);
   return data <= limit_that_fits(resident_bytes(), need_bytes) / 2 ? need_bytes + data : need_bytes;
 }
 
 std::uint64_t predict_host_bytes(const Config& config, const MemoryShape& shape, std::string_view backend,
                                  std::uint64_t feature_bytes) {
-  return bytes_without_comparison(config, shape, backend) + predict_comparison_bytes(config, shape) + feature_bytes;
+  return base_training_bytes(config, shape, backend) + predict_comparison_bytes(config, shape) + feature_bytes;
 }
 
 void require_training_memory(const Config& config, const MemoryShape& shape, Engine& engine, bool streams,
@@ -99,7 +100,7 @@ void require_training_memory(const Config& config, const MemoryShape& shape, Eng
   if (need <= left) return;
   const std::uint64_t comparison = predict_comparison_bytes(config, shape);
   const auto need_of = [&](const MemoryShape& one) {
-    return bytes_without_comparison(config, one, engine.backend().name()) + comparison +
+    return base_training_bytes(config, one, engine.backend().name()) + comparison +
            feature_bytes * one.rank / shape.rank;
   };
   const auto need_at = [&](std::uint32_t rank) {
@@ -120,7 +121,7 @@ void require_training_memory(const Config& config, const MemoryShape& shape, Eng
     by_als.solver = MemoryShape::Solver::kCg;
     if (need_of(by_als) <= left - left / 50) remedy = "set solver.kind = \"als\", or " + remedy;
   }
-  throw memory_error(streams ? need_without_streaming(config.data.train, need) : need, left, budget,
+  throw memory_error(streams ? memory_to_request(config.data.train, need) : need, left, budget,
                      fmt::format("training {} users and {} items at rank {}", shape.users, shape.items, shape.rank),
                      remedy);
 }

@@ -16,10 +16,10 @@ namespace concerto {
 
 /// Memory sizes for evaluating the previous model, as `output.publish_if` may require. The users are evaluated in
 /// groups.
-struct ComparisonSizes {
+struct PreviousModelSizes {
   /// `previous` is the shape of the previous model's user matrix. `users` and `entries` are the counts on one of the
   /// `workers`.
-  ComparisonSizes(const TableShape& previous, RowIndex users, EntryIndex entries, std::size_t workers = 1);
+  PreviousModelSizes(const TableShape& previous, RowIndex users, EntryIndex entries, std::size_t workers = 1);
 
   std::uint64_t user_bytes;   ///< The bytes for one user's previous factors and interactions.
   std::uint64_t group_bytes;  ///< The bytes for one group of users.
@@ -31,7 +31,7 @@ struct ComparisonSizes {
 /// Returns the memory requirement to report when a run that streams the directory `prepared` cannot get `need_bytes`.
 /// If raising the limit by that much would make the run load the data instead of streaming it, the size of the data is
 /// added.
-[[nodiscard]] std::uint64_t need_without_streaming(const std::filesystem::path& prepared, std::uint64_t need_bytes);
+[[nodiscard]] std::uint64_t memory_to_request(const std::filesystem::path& prepared, std::uint64_t need_bytes);
 
 /// Returns the peak host memory of single-process training, in bytes.
 [[nodiscard]] std::uint64_t predict_host_bytes(const Config& config, const MemoryShape& shape, std::string_view backend,

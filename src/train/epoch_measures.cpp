@@ -124,7 +124,7 @@ bool EpochMeasures::can_use_swept_loss() {
   double sum = 0.0;
   for (const RowRange rows : run_.users.own) sum += run_.swept_loss.total(rows);
   if (std::isnan(sum)) return false;
-  if (!run_.loss_of_zeros) run_.loss_of_zeros = loss_of_zeros(run_.users.entries, run_.objective);
+  if (!run_.loss_of_zeros) run_.loss_of_zeros = zero_factor_loss(run_.users.entries, run_.objective);
   return is_swept_loss_accurate(sum, *run_.loss_of_zeros);
 }
 

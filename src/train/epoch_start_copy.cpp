@@ -13,7 +13,7 @@ EpochStartCopy::EpochStartCopy(TrainingRun& run) : run_(&run), copied_(run.devic
     Table& saved = tables_[static_cast<std::size_t>(side)];
     saved.clocks = mine.clocks;
     saved.kept_clocks = mine.kept_clocks;
-    saved.restore_map = run.priors(side).save_map();
+    saved.restore_map = run.priors(side).save_coefficients();
     if (run.is_partitioned(side)) continue;
     const bool are_apart = side == Side::kUsers && run.are_users_apart;
     const std::size_t floats = mine.store.add_runs(are_apart ? mine.own : std::vector{mine.all_rows()}, 0, saved.runs);

@@ -82,7 +82,7 @@ RowStore copy_item_batch(TrainingRun& run, RowRange batch) {
   }
   RowStore copy(run.backend, shape, false);
   const auto packed = run.device->allocate(batch.size() * copy.row_floats(), "a batch of items");
-  run.device->pack_rows(items.buffer(), std::array{RowRun{items.numbers().local(batch)}}, false,
+  run.device->pack_rows(items.buffer(), std::array{RowRun{items.local_indices().local(batch)}}, false,
                         packed->floats().data());
   copy.unpack(packed->floats().data(), std::array{RowRun{{0, batch.size()}}});
   return copy;

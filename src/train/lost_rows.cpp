@@ -44,7 +44,7 @@ RowIndex LostRowSolver::solve_batch(RowRange batch, std::span<const RowRange> ro
   RowStore store(*backend_, FactorTable({batch.size(), into.rank(), into.shape().biases}));
   FactorTable& table = store.factors();
   MovedSide moved{&store.buffer(), ratings.get(), entries, priors_->priors_for({batch}, LocalRows(std::vector{batch}))};
-  moved.effort = Effort::kFromScratch;
+  moved.effort = SolveMode::kFromScratch;
   RowIndex solved = 0;
   for (const RowRange range : rows) {
     const RowRange local{range.begin - batch.begin, range.end - batch.begin};
@@ -75,14 +75,14 @@ void LostRowSolver::estimate_rates(std::span<const RowRange> rows, std::span<flo
 
 RowReader make_completing_reader(Backend& backend, const Dataset& data, const TrainOptions& options, Side side,
                                  FactorTable held, FactorTable fixed) {
-  struct Sources {
+  struct ReaderState {
     FactorTable held;
     FactorTable other;  ///< The fixed matrix. It moves to `fixed` when the first missing row is requested.
     RowStore fixed{};
     std::optional<RowPriors> priors{};
     std::optional<LostRowSolver> solver{};
   };
-  const auto sources = std::make_shared<Sources>(Sources{std::move(held), std::move(fixed)});
+  const auto sources = std::make_shared<ReaderState>(ReaderState{std::move(held), std::move(fixed)});
   return [&backend, &data, options, side, sources](RowRange rows) {
     const FactorTable& own = sources->held;
     FactorTable batch({rows.size(), own.rank(), own.shape().biases});

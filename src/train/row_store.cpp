@@ -40,13 +40,13 @@ LocalRows local_row_mapping(Backend& backend, std::vector<RowRange> own, RowInde
   return has_rates ? LocalRows() : LocalRows(std::vector{RowRange{own.front().begin, own.back().end}});
 }
 
-RowStore::RowStore(Backend& backend, const TableShape& shape, bool has_rates, HostRows host, LocalRows numbers)
+RowStore::RowStore(Backend& backend, const TableShape& shape, bool has_rates, HostCopyMode host, LocalRows numbers)
     : backend_(&backend),
       device_(device_of(backend)),
       shape_(shape),
       numbers_(std::move(numbers)),
       local_rows_(numbers_.count(shape.rows)) {
-  if (host == HostRows::kShared) {
+  if (host == HostCopyMode::kShared) {
     // A one-row matrix reveals whether the backend uses host memory.
     buffer_ = backend.create_table({1, shape.rank, shape.biases});
     shared_ = dynamic_cast<HostTable*>(buffer_.get());
@@ -76,14 +76,14 @@ void RowStore::renumber(LocalRows numbers) {
   upload();
 }
 
-FactorTable RowStore::window_at(RowIndex row) const {
+FactorTable RowStore::local_view_at(RowIndex row) const {
   const RowIndex first = row - numbers_.local(row);
   return factors_.window({first, first + local_rows_});
 }
 
 void RowStore::update_shared_view() {
-  if (!is_shared() || is_in_buffer()) return;
-  shared_->factors = factors_.rows() == 0 ? FactorTable() : window_at(numbers_.ranges().front().begin);
+  if (!is_shared() || buffer_owns_rows()) return;
+  shared_->factors = factors_.rows() == 0 ? FactorTable() : local_view_at(numbers_.ranges().front().begin);
 }
 
 RowStore::RowStore(Backend& backend, FactorTable factors) : RowStore(backend, factors.shape(), false) {
@@ -239,7 +239,7 @@ void RowStore::upload(RowRange rows) {
   fetch();
   for (const RowRange range : rows_within(numbers_.ranges(), rows)) {
     for_each_part(range, [this](RowRange part) {
-      backend_->write_rows(*buffer_, numbers_.local(part), window_at(part.begin));
+      backend_->write_rows(*buffer_, numbers_.local(part), local_view_at(part.begin));
       if (!rates_.empty()) backend_->write_state(*buffer_, numbers_.local(part), rates_of(part));
     });
   }
@@ -253,7 +253,7 @@ void RowStore::upload() {
 void RowStore::download(RowRange rows) {
   if (is_shared()) return;
   for (const RowRange part : rows_within(numbers_.ranges(), rows)) {
-    FactorTable window = window_at(part.begin);
+    FactorTable window = local_view_at(part.begin);
     backend_->read_rows(*buffer_, numbers_.local(part), window);
     if (!rates_.empty()) backend_->read_state(*buffer_, numbers_.local(part), rates_of(part));
   }
@@ -262,7 +262,7 @@ void RowStore::download(RowRange rows) {
 void RowStore::begin_download(RowRange rows) const {
   if (is_shared()) return;
   for (const RowRange part : rows_within(numbers_.ranges(), rows)) {
-    FactorTable window = window_at(part.begin);
+    FactorTable window = local_view_at(part.begin);
     backend_->begin_read(*buffer_, numbers_.local(part), window, rates_of(part));
   }
 }

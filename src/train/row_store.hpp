@@ -48,7 +48,7 @@ const float* unpack_rows(const float* from, RowRange rows, FactorTable& table, s
 /// On a GPU, rows passed to `note_changed` or `unpack` are downloaded on the next call to `factors` or `rates`.
 class RowStore {
  public:
-  enum class HostRows : std::uint8_t {
+  enum class HostCopyMode : std::uint8_t {
     kShared,    ///< If the backend computes in host memory, there is only one copy, and transfers do nothing.
     kSeparate,  ///< The host has its own copy, which training steps never change.
   };
@@ -56,7 +56,7 @@ class RowStore {
   RowStore() = default;
   /// Creates a store that has no rows on the host until `assign` is called. The SGD learning rate accumulators
   /// ("rates") start at 1. `backend` must outlive the store.
-  RowStore(Backend& backend, const TableShape& shape, bool has_rates, HostRows host = HostRows::kShared,
+  RowStore(Backend& backend, const TableShape& shape, bool has_rates, HostCopyMode host = HostCopyMode::kShared,
            LocalRows numbers = {});
   /// Creates a store with `factors` both on the host and in the backend, and without learning rate accumulators.
   RowStore(Backend& backend, FactorTable factors);
@@ -72,7 +72,7 @@ class RowStore {
   [[nodiscard]] bool is_shared() const noexcept { return shared_ != nullptr; }
   [[nodiscard]] const TableShape& shape() const noexcept { return shape_; }
   [[nodiscard]] Buffer& buffer() const noexcept { return *buffer_; }
-  [[nodiscard]] const LocalRows& numbers() const noexcept { return numbers_; }
+  [[nodiscard]] const LocalRows& local_indices() const noexcept { return numbers_; }
   [[nodiscard]] FactorTable& factors() {
     fetch();
     return host_table();
@@ -138,17 +138,17 @@ class RowStore {
   void for_each_part(RowRange rows, const std::function<void(RowRange)>& visit) const;
 
  private:
-  [[nodiscard]] FactorTable& host_table() const noexcept { return is_in_buffer() ? shared_->factors : factors_; }
+  [[nodiscard]] FactorTable& host_table() const noexcept { return buffer_owns_rows() ? shared_->factors : factors_; }
   [[nodiscard]] std::span<float> host_rates() const noexcept { return is_shared() ? shared_->accumulators : rates_; }
   [[nodiscard]] std::span<float> rates_of(RowRange rows) const noexcept;
   void fetch() const {
     if (!stale_.empty()) fetch_stale();
   }
   void fetch_stale() const;
-  [[nodiscard]] bool is_in_buffer() const noexcept { return is_shared() && local_rows_ == shape_.rows; }
+  [[nodiscard]] bool buffer_owns_rows() const noexcept { return is_shared() && local_rows_ == shape_.rows; }
   void create_buffer();
   /// Returns a view of the host's matrix that uses the backend's row indices around the global index `row`.
-  [[nodiscard]] FactorTable window_at(RowIndex row) const;
+  [[nodiscard]] FactorTable local_view_at(RowIndex row) const;
   /// If the backend computes directly on the host's memory, points its buffer at the host's current rows.
   void update_shared_view();
 
@@ -160,7 +160,7 @@ class RowStore {
   std::unique_ptr<Buffer> buffer_;
   /// Equals `buffer_` if the host and the backend share their rows, and is null otherwise.
   HostTable* shared_ = nullptr;
-  mutable FactorTable factors_;          ///< The host's matrix, unless `is_in_buffer()`.
+  mutable FactorTable factors_;          ///< The host's matrix, unless `buffer_owns_rows()`.
   mutable AlignedVector<float> rates_;   ///< The host's learning rate accumulators. Unused if `is_shared()`.
   mutable std::vector<RowRange> stale_;  ///< The rows for which the device has newer values than the host.
 };

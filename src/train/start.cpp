@@ -104,7 +104,7 @@ void draw_positive(const TrainOptions& options, RowIndex row, std::span<float> v
   const std::uint64_t seed = options.seed;
   std::uint64_t bits = 0;
   for (std::size_t c = 0; c < values.size(); ++c, bits >>= 16U) {
-    if (c % 4 == 0) bits = rng::positive_block(seed, row, c);
+    if (c % 4 == 0) bits = rng::positive_init_bits(seed, row, c);
     values[c] = unit * static_cast<float>(static_cast<std::uint16_t>(bits));
   }
 }
@@ -171,10 +171,11 @@ void start_on_device(Backend& backend, const TrainOptions& options, Side side, c
   std::vector<RowRun> runs;
   for (const RowRange rows : held) {
     if (store.has_rates())
-      backend.write_state(store.buffer(), store.numbers().local(rows), store.rates().subspan(rows.begin, rows.size()));
+      backend.write_state(store.buffer(), store.local_indices().local(rows),
+                          store.rates().subspan(rows.begin, rows.size()));
     for (RowIndex row = rows.begin; row < rows.end; ++row) {
       if (lengths.count(row) == 0 && !options.keeps_empty_rows) continue;
-      if (runs.empty() || runs.back().rows.end != row) runs.push_back({{row, row}, store.numbers().local(row)});
+      if (runs.empty() || runs.back().rows.end != row) runs.push_back({{row, row}, store.local_indices().local(row)});
       ++runs.back().rows.end;
     }
   }

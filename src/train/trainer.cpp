@@ -61,14 +61,14 @@ TrainResult train(Backend& backend, const Dataset& data, const HeldOut* test, co
   run.test.own = test;
   run.validation.own = validation;
   const std::unique_ptr<LocalStrategy> way = make_local_strategy(run);
-  std::array host{RowStore::HostRows::kSeparate, RowStore::HostRows::kSeparate};
+  std::array host{RowStore::HostCopyMode::kSeparate, RowStore::HostCopyMode::kSeparate};
   if (const auto side = side_without_copy(run.plan.users.rows, run.plan.items.rows, options.rank))
-    host.at(static_cast<std::size_t>(*side)) = RowStore::HostRows::kShared;
+    host.at(static_cast<std::size_t>(*side)) = RowStore::HostCopyMode::kShared;
   run.create_tables(warm_start, host);
   Training training(run, *way);
-  (void)training.prepare_data_facts();
-  training.apply_data_facts();
-  training.set_continuity(std::move(continuity));
+  (void)training.prepare_data_stats();
+  training.apply_data_stats();
+  training.set_checkpointing(std::move(continuity));
 
   for (bool goes_on = true; goes_on && training.next_epoch() <= options.epochs;) {
     const std::uint32_t epoch = training.next_epoch();
@@ -77,10 +77,10 @@ TrainResult train(Backend& backend, const Dataset& data, const HeldOut* test, co
       break;
     }
     training.measure(epoch, false);
-    goes_on = training.decide(epoch);
+    goes_on = training.conclude_epoch(epoch);
     if (observer.on_epoch) observer.on_epoch(training.last_epoch());
   }
-  (void)training.restore_kept();
+  (void)training.restore_best_epoch();
   training.evaluate_result();
   training.apply_result_metrics();
   return training.finish();

@@ -46,7 +46,7 @@ Training::Training(TrainingRun& run, TrainingStrategy& way)
 
 /// The buffer holds doubles. It starts with the sum of the values in each chunk of users, from which explicit
 /// objectives get their mean. Each worker's minimum and maximum value follow.
-Exchange Training::prepare_data_facts() {
+Exchange Training::prepare_data_stats() {
   const TableShards& users = run_.plan.users;
   const CompressedRows& entries = run_.users.entries;
   const std::size_t chunks = chunk_count(users.rows);
@@ -74,17 +74,17 @@ Exchange Training::prepare_data_facts() {
   return exchange;
 }
 
-void Training::apply_data_facts() {
+void Training::apply_data_stats() {
   const std::size_t chunks = chunk_count(run_.plan.users.rows);
   double mean = run_.objective.mean;
   if (!run_.objective.is_implicit() && run_.data.entries() > 0) {
     const double sum = run_.options.center ? tree_sum(doubles_at(facts_, 0, chunks)) : 0.0;
     mean = sum / static_cast<double>(run_.data.entries());
   }
-  apply_data_facts(mean, run_.data.has_values() ? exchanged_value_range(chunks) : ValueRange{});
+  apply_data_stats(mean, run_.data.has_values() ? exchanged_value_range(chunks) : ValueRange{});
 }
 
-void Training::apply_data_facts(double mean, ValueRange values) {
+void Training::apply_data_stats(double mean, ValueRange values) {
   run_.objective.mean = mean;
   values_ = values;
   if (run_.data.has_values() && run_.options.clip_to_range) {
@@ -159,7 +159,7 @@ void Training::measure(std::uint32_t epoch, bool stop, bool adjourn) {
   measures_.measure(std::move(plan), stop, taker_ != nullptr ? taker_->wish(epoch) : StateWish{}, adjourn);
 }
 
-bool Training::decide(std::uint32_t epoch) {
+bool Training::conclude_epoch(std::uint32_t epoch) {
   const TrainOptions& options = run_.options;
   measures_.compare_digests(epoch);
   if (adopted_ && !apply_adopted_history(epoch)) return false;
@@ -182,7 +182,7 @@ bool Training::decide(std::uint32_t epoch) {
   if (validation) record_.validation = validation->values;
 
   const double score = stops_early() ? validation->at(stop_metrics_.front().name) : 0.0;
-  if (is_best(score)) keep(epoch, score, std::move(test), std::move(validation));
+  if (is_best(score)) keep_as_best(epoch, score, std::move(test), std::move(validation));
   start_.reset();
   const bool is_last = epoch == options.epochs;
   was_stopped_ = !is_last && measures_.does_anyone_stop();
@@ -197,14 +197,14 @@ bool Training::decide(std::uint32_t epoch) {
     record_.eval_seconds -= measures_.loss_seconds();
   }
   course_.epochs.push_back(record_);
-  find_last_epoch();
+  update_epoch_limit();
   if (options.epochs < max_epochs_) record_.last_epoch = options.epochs;
-  is_state_deferred_ = measures_.is_state_wanted() && can_defer_state();
+  is_state_deferred_ = measures_.is_state_wanted() && can_defer_checkpoint();
   if (!is_state_deferred_ && (was_stopped_ || measures_.is_state_wanted())) publish_state();
   return !was_stopped_ && !stopped_early_ && !has_converged();
 }
 
-void Training::find_last_epoch() {
+void Training::update_epoch_limit() {
   if (is_closed_) return;
   const std::optional<std::uint32_t> converged = converged_epoch(course_.epochs, run_.options.tolerance);
   run_.options.epochs = converged ? std::min(max_epochs_, std::max(*converged + 1, course_.epoch)) : max_epochs_;
@@ -228,11 +228,11 @@ void Training::publish_state() {
   if (taker_ != nullptr) publish_tables({view(Side::kUsers), view(Side::kItems)});
 }
 
-bool Training::can_defer_state() const {
+bool Training::can_defer_checkpoint() const {
   // Deferring is not possible if only their owners have the current users, because those are gathered right after
-  // `decide`. It is not needed with early stopping, which has already copied the matrices.
+  // `conclude_epoch`. It is not needed with early stopping, which has already copied the matrices.
   if (run_.device == nullptr || taker_ == nullptr || run_.are_users_apart || stops_early()) return false;
-  return next_epoch() <= max_epochs_ && !is_adjourned() && (is_distributed() || EpochStartCopy::fits(run_));
+  return next_epoch() <= max_epochs_ && !is_pause_requested() && (is_distributed() || EpochStartCopy::fits(run_));
 }
 
 void Training::publish_deferred_state() {
@@ -258,7 +258,7 @@ void Training::publish_tables(std::array<TableView, 2> tables) {
   taker_->take(view);
 }
 
-void Training::set_continuity(Continuity continuity) {
+void Training::set_checkpointing(Continuity continuity) {
   taker_ = continuity.taker;
   if (continuity.from) resume(*std::move(continuity.from));
 }
@@ -274,9 +274,9 @@ void Training::resume(TrainingState state) {
     mine.kept_clocks = mine.clocks_of(state.of(side).best, state.course.best_epoch);
   }
   course_ = std::move(state.course);
-  find_last_epoch();
+  update_epoch_limit();
   if (course_.best_epoch == course_.epoch) {
-    keep(course_.epoch, course_.best_score, std::nullopt, std::nullopt);
+    keep_as_best(course_.epoch, course_.best_score, std::nullopt, std::nullopt);
   } else {
     kept_.epoch = course_.best_epoch;
     kept_.score = course_.best_score;
@@ -297,8 +297,8 @@ bool Training::is_best(double score) const {
   return stop_metrics_.front().higher_is_better() ? score > kept_.score : score < kept_.score;
 }
 
-void Training::keep(std::uint32_t epoch, double score, std::optional<MetricValues> test,
-                    std::optional<MetricValues> validation) {
+void Training::keep_as_best(std::uint32_t epoch, double score, std::optional<MetricValues> test,
+                            std::optional<MetricValues> validation) {
   kept_.epoch = epoch;
   kept_.score = score;
   kept_.is_mixed = false;
@@ -368,7 +368,7 @@ bool Training::needs_final_user_sweep() const {
          run_.solver()->scheduled_momentum(kept_.epoch, Side::kUsers) > 0.0;
 }
 
-bool Training::restore_kept(const std::function<void()>& before_solving) {
+bool Training::restore_best_epoch(const std::function<void()>& before_solving) {
   restore_kept_factors();
   const bool is_unsettled = needs_final_user_sweep();
   for (TrainedTable* table : {&run_.users, &run_.items}) table->stamp(table->all_rows(), kNoClock);

@@ -40,23 +40,24 @@ class Training {
   Training(TrainingRun& run, TrainingStrategy& way);
 
   /// Returns the buffer that workers exchange before the first epoch, to learn the mean and the range of the data's
-  /// values. Call `apply_data_facts` after the exchange.
-  [[nodiscard]] Exchange prepare_data_facts();
-  void apply_data_facts();
+  /// values. Call `apply_data_stats` after the exchange.
+  [[nodiscard]] Exchange prepare_data_stats();
+  void apply_data_stats();
   /// Sets the mean and the range directly, with values from a worker that already has them.
-  void apply_data_facts(double mean, ValueRange values);
-  [[nodiscard]] bool has_facts() const noexcept { return has_facts_; }
+  void apply_data_stats(double mean, ValueRange values);
+  [[nodiscard]] bool has_data_stats() const noexcept { return has_facts_; }
 
   /// Sets the receiver of checkpoints, and resumes from a saved state if there is one. Call this before the first
   /// epoch.
-  void set_continuity(Continuity continuity);
+  void set_checkpointing(Continuity continuity);
   /// Returns the next epoch to train, or the maximum number of epochs plus one if training is over.
   [[nodiscard]] std::uint32_t next_epoch() const noexcept {
     return (stopped_early_ || has_converged() || phase_ == Phase::kOver ? max_epochs_ : course_.epoch) + 1;
   }
   /// Replaces the history with the records of epochs that were trained elsewhere.
   void adopt_records(std::vector<EpochRecord> epochs) { course_.epochs = std::move(epochs); }
-  /// Provides the history and the best epoch of an asynchronous run. The next call to `decide` or `salvage` uses them.
+  /// Provides the history and the best epoch of an asynchronous run. The next call to `conclude_epoch` or `salvage`
+  /// uses them.
   void adopt_async_history(AdoptedCourse course) { adopted_ = std::move(course); }
 
   /// Starts a sweep over `side`. Each epoch begins with the items.
@@ -73,10 +74,10 @@ class Training {
   [[nodiscard]] Exchange sums() { return measures_.exchange(); }
   /// Processes the exchanged sums, and returns true if training continues after this epoch. Throws Error if training
   /// has diverged or if replicas differ.
-  [[nodiscard]] bool decide(std::uint32_t epoch);
-  [[nodiscard]] bool is_adjourned() const { return measures_.does_anyone_adjourn(); }
+  [[nodiscard]] bool conclude_epoch(std::uint32_t epoch);
+  [[nodiscard]] bool is_pause_requested() const { return measures_.does_anyone_adjourn(); }
   [[nodiscard]] std::span<const EpochRecord> epochs() const noexcept { return course_.epochs; }
-  /// Returns the record of the last epoch that `decide` has processed.
+  /// Returns the record of the last epoch that `conclude_epoch` has processed.
   [[nodiscard]] const EpochRecord& last_epoch() const noexcept { return record_; }
   /// Handles a stop in the middle of an epoch, whose work is discarded. Throws Error{kCancelled} if no epoch has been
   /// completed.
@@ -85,7 +86,7 @@ class Training {
   /// Moves the factors of the kept epoch (the one that becomes the result) into the host's matrices. Returns true if
   /// the users had to be solved once more, which each worker does for its own users. In that case, `before_solving` is
   /// called first.
-  [[nodiscard]] bool restore_kept(const std::function<void()>& before_solving = [] {});
+  [[nodiscard]] bool restore_best_epoch(const std::function<void()>& before_solving = [] {});
   /// Computes the metrics that are still missing for the epoch that becomes the result. The caller must then exchange
   /// `sums` and call `apply_result_metrics`.
   void evaluate_result();
@@ -97,7 +98,7 @@ class Training {
   /// has completed at least `epoch`. They can still be evaluated later.
   void keep_unmeasured(std::uint32_t epoch);
   /// Declares that all blocks kept by `keep_unmeasured` have completed that epoch, and that it was the last one.
-  void close_unmeasured() {
+  void mark_last_epoch() {
     kept_.is_mixed = false;
     run_.options.epochs = kept_.epoch;
     is_closed_ = true;
@@ -121,11 +122,11 @@ class Training {
   [[nodiscard]] std::string encode_progress() const;
   /// Parses the output of `encode_progress`. Throws Error{kCorrupt} if it is malformed.
   [[nodiscard]] static Progress parse_progress(std::string_view bytes);
-  [[nodiscard]] Standing standing() const;
+  [[nodiscard]] Standing recovery_status() const;
   /// Copies one side's blocks of the kept epoch (see `KeptEpoch`) into the run's store of block versions, `Holdings`.
-  void save_kept(Side side);
+  void save_best_blocks(Side side);
   void suspend();
-  void recompute(std::span<const EpochBlock> users);
+  void recompute_users(std::span<const EpochBlock> users);
   void restore(const RecoveryPlan& plan, Rank place, Progress progress);
   /// Makes the user matrix hold only the blocks that this worker has of the kept epoch (see `KeptEpoch`). Call this
   /// before `finish` if users are partitioned.
@@ -175,12 +176,12 @@ class Training {
   void publish_state();
   /// Returns true if the checkpoint can be read during the next epoch from `start_`, the GPU's copy of the factors. The
   /// GPU then need not wait for the download.
-  [[nodiscard]] bool can_defer_state() const;
+  [[nodiscard]] bool can_defer_checkpoint() const;
   void publish_deferred_state();
   void publish_tables(std::array<TableView, 2> tables);
   [[nodiscard]] bool should_stop_early() const;
   /// Sets `run_.options.epochs` so that, once the loss has converged, the next epoch is the last.
-  void find_last_epoch();
+  void update_epoch_limit();
   [[nodiscard]] bool has_converged() const noexcept {
     return course_.epoch == run_.options.epochs && course_.epoch < max_epochs_;
   }
@@ -192,26 +193,26 @@ class Training {
   void copy_kept_factors();
   void restore_kept_factors();
   [[nodiscard]] bool needs_final_user_sweep() const;
-  void keep(std::uint32_t epoch, double score, std::optional<MetricValues> test,
-            std::optional<MetricValues> validation);
+  void keep_as_best(std::uint32_t epoch, double score, std::optional<MetricValues> test,
+                    std::optional<MetricValues> validation);
 
   // Defined in training_recovery.cpp.
-  /// Abandons an epoch on a GPU before `decide` has processed it. Leaves the matrices and `kept_` in the state that a
-  /// CPU worker would have.
+  /// Abandons an epoch on a GPU before `conclude_epoch` has processed it. Leaves the matrices and `kept_` in the state
+  /// that a CPU worker would have.
   void abandon_epoch();
   void suspend(Side side);
   void restore(Side side, std::span<const std::uint32_t> clocks);
   /// Completes the host's matrix with the missing blocks of the kept epoch (see `KeptEpoch`), which it moves out of the
   /// run's `Holdings`.
-  void load_kept(Side side);
+  void load_best_blocks(Side side);
   /// Solves the users of `owner` once more, without momentum.
   void solve_final_users(Rank owner);
 
   void require_no_collapse() const;
 
   // Defined in adopted_course.cpp.
-  /// Takes over the asynchronous run's history from `adopted_`. Returns true if `decide` must still process `epoch`,
-  /// which has just been evaluated, and false if that history already ends training.
+  /// Takes over the asynchronous run's history from `adopted_`. Returns true if `conclude_epoch` must still process
+  /// `epoch`, which has just been evaluated, and false if that history already ends training.
   [[nodiscard]] bool apply_adopted_history(std::uint32_t epoch);
   void keep_adopted_best(AdoptedCourse& adopted);
 
@@ -233,8 +234,8 @@ class Training {
   /// the last one. The limit does not apply with early stopping.
   double highest_loss_ = 0.0;
   KeptEpoch kept_;
-  /// The GPU's copy of the factors from the start of the epoch, for a rollback or a deferred checkpoint. `decide` frees
-  /// it.
+  /// The GPU's copy of the factors from the start of the epoch, for a rollback or a deferred checkpoint.
+  /// `conclude_epoch` frees it.
   std::optional<EpochStartCopy> start_;
   bool is_epoch_complete_ = false;  ///< True once the GPU has finished the epoch's steps, including all exchanges.
   bool is_state_deferred_ = false;

@@ -28,7 +28,7 @@ TrainingRun::TrainingRun(Backend& its_backend, const Dataset& its_data, const Sh
     table(side).priors = std::make_shared<RowPriors>(data, model_side(side), options, rows, std::span<const RowRange>(),
                                                      [this] { advance(1); });
     priors(side).use_backend(backend, [&store = table(side).store] {
-      return RowPriors::BackendRows{store.buffer(), store.numbers()};
+      return RowPriors::BackendRows{store.buffer(), store.local_indices()};
     });
   }
   if (!supports(options.solver, "solver.momentum")) options.momentum = 0.0;
@@ -49,17 +49,18 @@ void TrainingRun::take_plan(ShardPlan its_plan) {
   }
 }
 
-void TrainingRun::create_store(Side side, RowStore::HostRows host) {
+void TrainingRun::create_store(Side side, RowStore::HostCopyMode host) {
   table(side).store = RowStore(backend, shape(side), options.traits().has_row_rates, host, table(side).numbers);
 }
 
-void TrainingRun::create_tables(const std::optional<WarmStart>& warm_start, std::array<RowStore::HostRows, 2> host) {
+void TrainingRun::create_tables(const std::optional<WarmStart>& warm_start,
+                                std::array<RowStore::HostCopyMode, 2> host) {
   starts_warm = warm_start.has_value();
   for (const Side side : {Side::kUsers, Side::kItems}) {
     TrainedTable& mine = table(side);
     // Items are always initialized on the host, because the CPUs and GPUs of a job must start with bit-identical items.
     if (device != nullptr && side == Side::kUsers && !starts_warm && can_start_on_device(options)) {
-      create_store(side, RowStore::HostRows::kSeparate);
+      create_store(side, RowStore::HostCopyMode::kSeparate);
       mine.store.assign(is_partitioned(side) ? FactorTable::partial(shape(side)) : FactorTable(shape(side)));
       for (const RowRange rows : mine.own) mine.store.factors().hold(rows);
       start_on_device(backend, options, model_side(side), lengths(side), mine.store);
@@ -98,7 +99,7 @@ TrainOptions TrainingRun::settled_options() const {
 void TrainingRun::fit_priors(Side side) {
   if (epoch <= 1 && !starts_warm && !options.is_warm) return;  // The rows are still random.
   RowPriors& mine = priors(side);
-  if (side == Side::kUsers && are_users_apart) return mine.fit_shared(users.own, sharding.ranks, epoch);
+  if (side == Side::kUsers && are_users_apart) return mine.fit_distributed(users.own, sharding.ranks, epoch);
   mine.fit(epoch);
 }
 

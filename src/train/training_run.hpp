@@ -88,9 +88,9 @@ struct TrainingRun {
   void take_plan(ShardPlan its_plan);
 
   /// Makes both tables, with their start values. `host` is by side.
-  void create_tables(const std::optional<WarmStart>& warm_start, std::array<RowStore::HostRows, 2> host);
+  void create_tables(const std::optional<WarmStart>& warm_start, std::array<RowStore::HostCopyMode, 2> host);
   /// Makes the store of one side, which has no rows yet.
-  void create_store(Side side, RowStore::HostRows host);
+  void create_store(Side side, RowStore::HostCopyMode host);
   /// A table of zeros that takes memory only where it is written. It is partial if the side is partitioned.
   [[nodiscard]] FactorTable blank_table(Side side) const;
 
@@ -162,7 +162,7 @@ struct TrainingRun {
   std::vector<float> measured_gram;     ///< of own users, from the last loss until the next sweep takes it
   SweptLoss swept_loss;                 ///< of own users, from their sweep until the epoch is measured
   std::optional<double> loss_of_zeros;  ///< of own users if their factors were zero, once it is needed
-  /// Where users are partitioned: counted_entries() of own items, whose entries are not kept.
+  /// Where users are partitioned: penalty_entry_count() of own items, whose entries are not kept.
   std::vector<EntryIndex> item_counts;
   std::unique_ptr<Buffer> item_counts_on_device;
   std::atomic<std::uint64_t> progress{0};

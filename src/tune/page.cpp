@@ -16,7 +16,7 @@ Json trial_json(const Space& space, const Trial& trial) {
   for (const auto& [name, value] : space.settings(trial.point)) settings[name] = value;
   return {{"epochs", trial.epochs}, {"of_epochs", space.bases[trial.point.solver].solver.epochs},
           {"score", trial.score},   {"seconds", trial.seconds},
-          {"settings", settings},   {"steps", space.steps(trial.point)}};
+          {"settings", settings},   {"steps", space.point_coordinates(trial.point)}};
 }
 
 }  // namespace

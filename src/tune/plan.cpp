@@ -14,10 +14,10 @@
 namespace concerto::tune {
 namespace {
 
-class Chooser {
+class GreedySelector {
  public:
-  Chooser(const Config& given, const Plan& plan, const ScoreCandidate& score,
-          const std::function<void(const Choice&)>& tell)
+  GreedySelector(const Config& given, const Plan& plan, const ScoreCandidate& score,
+                 const std::function<void(const TriedChange&)>& tell)
       : user_config_(given), plan_(plan), score_(score), on_choice_(tell) {}
 
   Candidate run() {
@@ -42,7 +42,7 @@ class Chooser {
   }
 
  private:
-  [[nodiscard]] Choice compare(const std::string& name, const EvaluatedCandidate& next, double margin) const {
+  [[nodiscard]] TriedChange compare(const std::string& name, const EvaluatedCandidate& next, double margin) const {
     constexpr double kNoiseOfErrors = 0.0005;  // Rating errors differ by about this fraction between two seeds.
     const bool is_paired = !next.by_user.empty() && !best_.by_user.empty();
     const double error =
@@ -56,7 +56,7 @@ class Chooser {
     Candidate candidate = best_.candidate;
     change(candidate);
     EvaluatedCandidate next = score_(candidate, &best_);
-    const Choice choice = compare(name, next, margin);
+    const TriedChange choice = compare(name, next, margin);
     on_choice_(choice);
     if (choice.is_chosen) best_ = std::move(next);
     return choice.is_chosen;
@@ -152,7 +152,7 @@ class Chooser {
   const Config& user_config_;
   const Plan& plan_;
   const ScoreCandidate& score_;
-  const std::function<void(const Choice&)>& on_choice_;
+  const std::function<void(const TriedChange&)>& on_choice_;
   EvaluatedCandidate best_;
 };
 
@@ -168,9 +168,9 @@ Config Candidate::for_data(const DataShape& shape) const {
   return result;
 }
 
-Candidate follow_plan(const Config& config, const Plan& plan, const ScoreCandidate& score,
-                      const std::function<void(const Choice&)>& tell) {
-  return Chooser(config, plan, score, tell).run();
+Candidate select_greedily(const Config& config, const Plan& plan, const ScoreCandidate& score,
+                          const std::function<void(const TriedChange&)>& tell) {
+  return GreedySelector(config, plan, score, tell).run();
 }
 
 }  // namespace concerto::tune

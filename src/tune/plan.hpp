@@ -54,7 +54,7 @@ struct Plan {
 };
 
 /// One change that was tried.
-struct Choice {
+struct TriedChange {
   std::string name;
   double score = 0.0;
   double gain = 0.0;  ///< The improvement over the previous best model. Positive means better for every metric.
@@ -64,8 +64,8 @@ struct Choice {
 
 /// Tries the changes in `plan`, and returns the best candidate. Calls `tell` for the first model and then for each
 /// change.
-[[nodiscard]] Candidate follow_plan(const Config& config, const Plan& plan, const ScoreCandidate& score,
-                                    const std::function<void(const Choice&)>& tell);
+[[nodiscard]] Candidate select_greedily(const Config& config, const Plan& plan, const ScoreCandidate& score,
+                                        const std::function<void(const TriedChange&)>& tell);
 
 }  // namespace tune
 }  // namespace concerto

@@ -25,7 +25,7 @@ bool has_priors(const Space& space, const Config& config) {
 }
 
 /// The step sizes of a round. `exponent` is additive, and the others are logarithms of multipliers.
-struct Steps {
+struct SearchStepSizes {
   double regularization;  // Smaller for rating errors, which have a narrower optimum than ranking metrics.
   double weight = std::log(2.5);
   double exponent = 0.2;
@@ -54,7 +54,7 @@ double typical_row_penalty(const Config& config, const DataShape& shape) {
 }
 
 /// Returns the points of a round: first the center, and then steps up and down along the searched settings.
-std::vector<Point> points_around(const Point& centre, const Space& space, const Steps& steps, bool is_first) {
+std::vector<Point> points_around(const Point& centre, const Space& space, const SearchStepSizes& steps, bool is_first) {
   const Config& base = space.bases[centre.solver];
   std::vector<Point> points = {centre};
   const auto add = [&](auto change) {
@@ -102,7 +102,7 @@ class Search {
 
   Outcome run() {
     Point centre;
-    Steps steps{std::log(is_explicit(space_.bases.front()) ? 1.3 : 1.5)};
+    SearchStepSizes steps{std::log(is_explicit(space_.bases.front()) ? 1.3 : 1.5)};
     for (bool is_first = true; steps.are_significant(); is_first = false) {
       const std::optional<Point> winner = run_successive_halving(points_around(centre, space_, steps, is_first));
       if (!winner) break;
@@ -285,7 +285,7 @@ std::vector<std::pair<std::string, std::string>> Space::settings(const Point& po
   return settings;
 }
 
-std::vector<double> Space::steps(const Point& point) const {
+std::vector<double> Space::point_coordinates(const Point& point) const {
   std::vector<double> steps;
   if (bases.size() > 1) steps.push_back(static_cast<double>(point.solver));
   if (with_rank) steps.push_back(point.rank_doublings);

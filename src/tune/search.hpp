@@ -52,7 +52,7 @@ struct Space {
   [[nodiscard]] std::vector<std::pair<std::string, std::string>> settings(const Point& point) const;
   /// Returns the point's coordinate for each searched setting, in the order of `settings()`. The coordinates show which
   /// settings the search changed. The values from `settings()` cannot show that, because they depend on each other.
-  [[nodiscard]] std::vector<double> steps(const Point& point) const;
+  [[nodiscard]] std::vector<double> point_coordinates(const Point& point) const;
 };
 
 /// Returns the search space for the user's `config`. The solver and the number of factors are searched only if the user

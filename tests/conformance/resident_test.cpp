@@ -96,7 +96,7 @@ TEST_P(Resident, FeaturesAndTilesAgree) {
       sweep.options.cg_steps = 2;
       compare([&](Backend& on, self_check::Recorder& recorder) {
         self_check::check_features(on, sweep, recorder);
-        self_check::check_tiles(on, sweep, sweep.options.inner == InnerSolver::kCg, {}, recorder);
+        self_check::check_partition_kernels(on, sweep, sweep.options.inner == InnerSolver::kCg, {}, recorder);
       });
     }
   }

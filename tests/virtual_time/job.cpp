@@ -183,13 +183,13 @@ class Worker final : public ServiceHost {
     return true;
   }
 
-  void between_steps(Event work, Event done) override {
+  void run_between_steps(Event work, Event done) override {
     work();
     occupy([done](double /*seconds*/) { done(); });
   }
 
   /// The store needs a round trip to take an order, and another to tell the workers.
-  void propose(std::uint32_t after, RosterChange change, std::string evidence, std::string order) override {
+  void propose_roster(std::uint32_t after, RosterChange change, std::string evidence, std::string order) override {
     if (after != job_.roster.epoch) return;
     ++job_.roster.epoch;
     job_.roster.change = change;

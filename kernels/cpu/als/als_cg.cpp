@@ -24,7 +24,7 @@ constexpr std::size_t kSharedCacheFloats = 2'097'152;
 
 /// The rows that take the same number of conjugate gradient steps. The last step uses different arithmetic, so only
 /// rows of the same class can advance together.
-struct RowClass {
+struct StepCountClass {
   RowStep step;
   std::uint32_t most_steps = 0;
 
@@ -34,17 +34,17 @@ struct RowClass {
   }
 };
 
-std::vector<RowClass> make_row_classes(const RowStep& step) {
-  std::vector<RowClass> classes{{step, step.cg_steps}};
+std::vector<StepCountClass> make_row_classes(const RowStep& step) {
+  std::vector<StepCountClass> classes{{step, step.cg_steps}};
   if (step.cg_steps > 1 && step.variant.single_step_entries != CgVariant().single_step_entries)
-    classes.emplace_back(RowClass{step, step.cg_steps}).step.cg_steps = 1;
+    classes.emplace_back(StepCountClass{step, step.cg_steps}).step.cg_steps = 1;
   return classes;
 }
 
-/// Solves the rows of one `RowClass` within a range of rows, on a single thread.
+/// Solves the rows of one `StepCountClass` within a range of rows, on a single thread.
 class RowRangeSolver {
  public:
-  RowRangeSolver(const RowClass& rows, const RotatedFactors* turned)
+  RowRangeSolver(const StepCountClass& rows, const RotatedFactors* turned)
       : class_(rows),
         step_(rows.step),
         turned_(turned),
@@ -95,13 +95,13 @@ class RowRangeSolver {
   }
 
   void solve_group() {
-    for (group_->begin(group_rows_); !group_->pieces().empty(); group_->advance())
-      pass_over_entries(step_, group_->form(), group_->pieces());
+    for (group_->begin(group_rows_); !group_->pass_ranges().empty(); group_->advance())
+      pass_over_entries(step_, group_->pass_form(), group_->pass_ranges());
     group_rows_.clear();
     group_entries_ = 0;
   }
 
-  const RowClass& class_;
+  const StepCountClass& class_;
   const RowStep& step_;
   const RotatedFactors* turned_;
   std::vector<RowIndex> short_rows_;
@@ -141,8 +141,8 @@ void solve_rows_by_cg(ThreadPool& pool, RowStep step, RowRange rows, const Rotat
   // The cost of a row is expressed as a multiple of the cost of one interaction.
   const WorkModel work{1.0, step.gram == nullptr ? 8.0 : 8.0 + static_cast<double>(step.width) / 4.0};
   const EntryIndex most = max_single_thread_entries(step, rows, work, pool.size());
-  const std::vector<RowClass> classes = make_row_classes(step);
-  for (const RowClass& one : classes) {
+  const std::vector<StepCountClass> classes = make_row_classes(step);
+  for (const StepCountClass& one : classes) {
     std::vector<RowIndex> longest = rows_longer_than(step.ratings, rows, most);
     std::erase_if(longest, [&](RowIndex row) { return !one.contains(row); });
     LongRowSolver(one.step, turned, &pool).solve(longest);

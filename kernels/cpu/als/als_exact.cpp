@@ -89,7 +89,7 @@ class ExactSolver {
       short_rows_.build_system(u, rows[u], size, systems + u * system_floats(size));
     solve(systems, size, short_rows_.right_side_count());
     float biases[kGroup] = {};
-    const float* x = short_rows_.finish(rows, size, systems, system_floats(size), biases);
+    const float* x = short_rows_.recover_factors(rows, size, systems, system_floats(size), biases);
     for (std::size_t u = 0; u < rows.size(); ++u, x += step_.width) {
       is_finite(x) ? store_row(step_, rows[u], x, biases[u]) : queue_full_system(rows[u]);
     }
@@ -166,8 +166,8 @@ class ExactSolver {
 };
 
 /// Solves the rows of all `runs`. Each thread keeps its solver from one run to the next, so that its batches stay full.
-void solve_exact_runs(ThreadPool& pool, const RowStep& step, const RotatedFactors* turned,
-                      std::span<const RowRange> runs) {
+void solve_ranges_exactly(ThreadPool& pool, const RowStep& step, const RotatedFactors* turned,
+                          std::span<const RowRange> runs) {
   std::vector<std::unique_ptr<ExactSolver>> solvers(pool.size());
   pool.parallel_for(runs.size(), 1, [&](std::size_t run, std::size_t, unsigned worker) HWY_ATTR {
     if (!solvers[worker]) solvers[worker] = std::make_unique<ExactSolver>(step, turned);
@@ -186,12 +186,12 @@ HWY_AFTER_NAMESPACE();
 
 namespace concerto::cpu {
 
-HWY_EXPORT(solve_exact_runs);
+HWY_EXPORT(solve_ranges_exactly);
 
 void solve_rows_exactly(ThreadPool& pool, const RowStep& step, RowRange rows, const RotatedFactors* turned) {
   const double per_row = 8.0 + static_cast<double>(step.width) / 4.0;  // The cost is in units of one interaction.
   const std::vector<RowRange> runs = schedule_rows(step.ratings, rows, {1.0, per_row}, pool.size());
-  HWY_DYNAMIC_DISPATCH(solve_exact_runs)(pool, step, turned, runs);
+  HWY_DYNAMIC_DISPATCH(solve_ranges_exactly)(pool, step, turned, runs);
 }
 
 }  // namespace concerto::cpu

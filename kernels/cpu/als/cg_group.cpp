@@ -43,8 +43,8 @@ class CgGroupImpl final : public CgGroup {
   [[nodiscard]] std::size_t tile_rows() const override {
     return step_.gram == nullptr ? 2 : width() <= 128 ? kTileRows : kMostRows;
   }
-  [[nodiscard]] std::span<EntryPiece> pieces() override { return std::span(pieces_).first(size_); }
-  [[nodiscard]] ProductForm form() const override { return form_; }
+  [[nodiscard]] std::span<EntryPiece> pass_ranges() override { return std::span(pieces_).first(size_); }
+  [[nodiscard]] ProductForm pass_form() const override { return form_; }
 
   void begin(std::span<const RowIndex> rows) override {
     for (const RowIndex row : rows) add(row);
@@ -84,16 +84,16 @@ class CgGroupImpl final : public CgGroup {
   float* p(std::size_t u) { return x(2 * kMostRows + u); }
   float* product(std::size_t u) { return x(3 * kMostRows + u); }
   /// Returns the sum of the fixed rows that row `u` interacts with, which is needed to eliminate its bias.
-  float* sum(std::size_t u) { return x(4 * kMostRows + u); }
+  float* fixed_row_sum(std::size_t u) { return x(4 * kMostRows + u); }
   /// Returns M p for the preconditioner M = I + weight Y^T Y, from which Y^T Y p follows without a dense product. It
   /// shares the storage of `sum`, because preconditioned rows have no biases.
-  float* weighted_p(std::size_t u) { return sum(u); }
+  float* m_times_p(std::size_t u) { return fixed_row_sum(u); }
   [[nodiscard]] bool tracks_weighted_p() const { return step_.preconditioner != nullptr && turned_ == nullptr; }
   [[nodiscard]] bool has_biases() const { return step_.target_biases != nullptr; }
 
   /// Returns the optimal bias of row `u` for its current x.
   float bias(std::size_t u) {
-    return static_cast<float>((rows_[u].bias.residuals - dot(sum(u), x(u), width())) / rows_[u].bias.weight);
+    return static_cast<float>((rows_[u].bias.residuals - dot(fixed_row_sum(u), x(u), width())) / rows_[u].bias.weight);
   }
 
   HWY_INLINE void add(RowIndex row) {
@@ -103,7 +103,7 @@ class CgGroupImpl final : public CgGroup {
     copy_row(step_.target + row * width(), width(), turned_ != nullptr ? p(u) : x(u));
     rows_[u] = {.row = row, .penalty = static_cast<float>(step_.objective.penalty(counted, step_.fixed_rows)), .bias{}};
     if (!has_biases()) return;
-    fill(sum(u), width(), 0.0F);
+    fill(fixed_row_sum(u), width(), 0.0F);
     const double bias_penalty = step_.objective.bias_penalty(counted);
     rows_[u].bias.weight = counted + bias_penalty;
     if (step_.prior != nullptr) rows_[u].bias.residuals = bias_penalty * step_.prior->bias(row);
@@ -148,9 +148,9 @@ class CgGroupImpl final : public CgGroup {
     return product(0);
   }
 
-  /// Computes out_u = sign * (base Y^T Y + penalty I) in_u for each row u, and sets up `pieces()` for the pass that
-  /// adds the interactions' terms. A curvature pass needs only the dot product of out_u with in_u, so out_u may then be
-  /// any vector that gives the same one.
+  /// Computes out_u = sign * (base Y^T Y + penalty I) in_u for each row u, and sets up `pass_ranges()` for the pass
+  /// that adds the interactions' terms. A curvature pass needs only the dot product of out_u with in_u, so out_u may
+  /// then be any vector that gives the same one.
   HWY_NOINLINE void prepare_pass(const float* in, float sign, float* out) {
     const Tag d;
     const bool is_known = tracks_weighted_p() && form_ != ProductForm::kResidual;
@@ -164,7 +164,7 @@ class CgGroupImpl final : public CgGroup {
         scale_add(penalty, in, base, out, width());
       } else if (is_known) {
         const float scale = base / step_.preconditioner->weight;
-        copy_row(weighted_p(u), width(), out);
+        copy_row(m_times_p(u), width(), out);
         scale_add(penalty - scale, in, scale, out, width());
       } else if (turned_ != nullptr) {
         multiply_diagonal(in, turned_->eigenvalues(), base, penalty, out);
@@ -173,7 +173,7 @@ class CgGroupImpl final : public CgGroup {
           hn::Store(hn::Mul(hn::Set(d, penalty), hn::Load(d, in + j)), d, out + j);
       }
       const EntryIndex end = step_.ratings.offsets[row.row + 1];
-      pieces_[u] = {row.is_active ? step_.ratings.offsets[row.row] : end, end, in, out, sum(u)};
+      pieces_[u] = {row.is_active ? step_.ratings.offsets[row.row] : end, end, in, out, fixed_row_sum(u)};
     }
   }
 
@@ -186,14 +186,14 @@ class CgGroupImpl final : public CgGroup {
       if (step_.prior != nullptr) scale_add(row.penalty, step_.prior->row(row.row).data(), 1.0F, r(u), width());
       if (has_biases()) {
         row.bias.residuals += pieces_[u].number;
-        scale_add(-bias(u), sum(u), 1.0F, r(u), width());
+        scale_add(-bias(u), fixed_row_sum(u), 1.0F, r(u), width());
       }
     }
     const float* z = precondition();
     for (std::size_t u = 0; u < size_; ++u, z += vector_stride()) {
       Row& row = rows_[u];
       copy_row(z, width(), p(u));
-      if (tracks_weighted_p()) copy_row(r(u), width(), weighted_p(u));
+      if (tracks_weighted_p()) copy_row(r(u), width(), m_times_p(u));
       row.squared_residual = dot(r(u), z, width());
       row.convergence_threshold = tolerance * row.squared_residual;
       row.is_active = row.squared_residual > row.convergence_threshold;
@@ -207,7 +207,8 @@ class CgGroupImpl final : public CgGroup {
       Row& row = rows_[u];
       if (!row.is_active) continue;
       if (has_biases()) {
-        scale_add(static_cast<float>(-dot(sum(u), p(u), width()) / row.bias.weight), sum(u), 1.0F, product(u), width());
+        scale_add(static_cast<float>(-dot(fixed_row_sum(u), p(u), width()) / row.bias.weight), fixed_row_sum(u), 1.0F,
+                  product(u), width());
       }
       const double curvature = pieces_[u].number + dot(p(u), product(u), width());
       row.is_active = curvature > 0.0;
@@ -232,7 +233,7 @@ class CgGroupImpl final : public CgGroup {
     for (std::size_t u = 0; u < size_; ++u) {
       if (!rows_[u].is_active) continue;
       scale_add(1.0F, z + u * vector_stride(), factors[u], p(u), width());
-      if (tracks_weighted_p()) scale_add(1.0F, r(u), factors[u], weighted_p(u), width());
+      if (tracks_weighted_p()) scale_add(1.0F, r(u), factors[u], m_times_p(u), width());
     }
   }
 
@@ -255,7 +256,7 @@ class CgGroupImpl final : public CgGroup {
   std::uint32_t steps_left_ = 0;
 };
 
-std::unique_ptr<CgGroup> make_group(const RowStep& step, const RotatedFactors* turned) {
+std::unique_ptr<CgGroup> make_cg_group(const RowStep& step, const RotatedFactors* turned) {
   if constexpr (kLanes >= 8) {
     if (step.width == 64) return std::make_unique<CgGroupImpl<64>>(step, turned);
   }
@@ -269,10 +270,10 @@ HWY_AFTER_NAMESPACE();
 
 namespace concerto::cpu {
 
-HWY_EXPORT(make_group);
+HWY_EXPORT(make_cg_group);
 
 std::unique_ptr<CgGroup> CgGroup::make(const RowStep& step, const RotatedFactors* turned) {
-  return HWY_DYNAMIC_DISPATCH(make_group)(step, turned);
+  return HWY_DYNAMIC_DISPATCH(make_cg_group)(step, turned);
 }
 
 }  // namespace concerto::cpu

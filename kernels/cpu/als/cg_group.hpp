@@ -2,8 +2,8 @@
 //
 // A group does everything except the passes over the interactions, which the caller runs between the group's calls:
 //
-//   for (group.begin(rows); !group.pieces().empty(); group.advance())
-//     pass_over_entries(step, group.form(), group.pieces());
+//   for (group.begin(rows); !group.pass_ranges().empty(); group.advance())
+//     pass_over_entries(step, group.pass_form(), group.pass_ranges());
 //
 // The rows share each pass over Y^T Y and hide each other's latencies. A row's result does not depend on the others.
 #pragma once
@@ -36,8 +36,8 @@ class CgGroup {
   virtual void begin(std::span<const RowIndex> rows) = 0;
   /// Returns the interactions to process in the next pass, one range per row. The range of a converged row is empty.
   /// The span itself is empty once the results have been stored.
-  [[nodiscard]] virtual std::span<EntryPiece> pieces() = 0;
-  [[nodiscard]] virtual ProductForm form() const = 0;
+  [[nodiscard]] virtual std::span<EntryPiece> pass_ranges() = 0;
+  [[nodiscard]] virtual ProductForm pass_form() const = 0;
   /// Consumes the result of a pass, and then either prepares the next pass or stores the solved rows.
   virtual void advance() = 0;
 };

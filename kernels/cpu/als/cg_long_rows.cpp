@@ -22,7 +22,7 @@ void add_to(float* sum, const float* term, std::size_t width) {
 
 /// Processes all interactions of `pieces`, one cache-sized range of fixed rows at a time. The work is split only
 /// between blocks of interactions, so the result is the same as with `pass_over_entries`.
-void pass_by_windows(const RowStep& step, ProductForm form, std::span<EntryPiece> pieces) {
+void pass_by_column_ranges(const RowStep& step, ProductForm form, std::span<EntryPiece> pieces) {
   const std::span<const RowIndex> columns = step.ratings.columns;
   const std::size_t window = std::max<std::size_t>(1, kWindowFloats / step.gathered_stride());
   const std::size_t block = block_entries(step.width);
@@ -85,13 +85,13 @@ void LongRowSolver::solve_batch(std::span<const RowIndex> rows) {
   split_into_tasks();
   const std::span used(groups_.data(), groups);
   for (;;) {
-    const auto unfinished = std::ranges::find_if(used, [](const auto& group) { return !group->pieces().empty(); });
+    const auto unfinished = std::ranges::find_if(used, [](const auto& group) { return !group->pass_ranges().empty(); });
     if (unfinished == used.end()) return;
-    const ProductForm form = (*unfinished)->form();
+    const ProductForm form = (*unfinished)->pass_form();
     for_each(tasks_.size(), [&](std::size_t task) { sum_segments(form, tasks_[task]); });
     for_each(groups, [&](std::size_t group) {
-      if (groups_[group]->pieces().empty()) return;
-      add_segments(group);
+      if (groups_[group]->pass_ranges().empty()) return;
+      merge_segment_sums(group);
       groups_[group]->advance();
     });
   }
@@ -102,7 +102,7 @@ void LongRowSolver::split_into_segments(std::size_t groups) {
   first_places_.assign(wholes.size() + 1, 0);
   for (std::size_t group = 0; group < groups; ++group) {
     std::size_t row = group * group_rows_;
-    for (const EntryPiece& piece : groups_[group]->pieces()) {
+    for (const EntryPiece& piece : groups_[group]->pass_ranges()) {
       wholes[row] = {row, piece.begin, piece.end};
       first_places_[++row] = count_row_segments(piece.end - piece.begin);
     }
@@ -149,7 +149,7 @@ void LongRowSolver::sum_segments(ProductForm form, std::span<const Segment> segm
   pieces.reserve(segments.size());
   places.reserve(segments.size());
   for (const auto& [row, begin, end, place] : segments) {
-    const std::span<const EntryPiece> of_group = groups_[row / group_rows_]->pieces();
+    const std::span<const EntryPiece> of_group = groups_[row / group_rows_]->pass_ranges();
     if (of_group.empty()) continue;
     const EntryPiece& whole = of_group[row % group_rows_];
     if (whole.begin == whole.end) continue;
@@ -158,14 +158,14 @@ void LongRowSolver::sum_segments(ProductForm form, std::span<const Segment> segm
     pieces.push_back({begin, end, whole.vector, sum, sum + step_.width});
     places.push_back(place);
   }
-  pool_ == nullptr ? pass_over_entries(step_, form, pieces) : pass_by_windows(step_, form, pieces);
+  pool_ == nullptr ? pass_over_entries(step_, form, pieces) : pass_by_column_ranges(step_, form, pieces);
   for (std::size_t k = 0; k < pieces.size(); ++k) numbers_[places[k]] = pieces[k].number;
 }
 
-void LongRowSolver::add_segments(std::size_t group) {
-  const ProductForm form = groups_[group]->form();
+void LongRowSolver::merge_segment_sums(std::size_t group) {
+  const ProductForm form = groups_[group]->pass_form();
   std::size_t row = group * group_rows_;
-  for (EntryPiece& piece : groups_[group]->pieces()) {
+  for (EntryPiece& piece : groups_[group]->pass_ranges()) {
     for (std::size_t place = first_places_[row]; place < first_places_[row + 1] && piece.begin != piece.end; ++place) {
       piece.number += numbers_[place];
       const float* const sum = &sums_[place * sum_floats()];

@@ -52,7 +52,7 @@ class LongRowSolver {
   void split_into_segments(std::size_t groups);
   void split_into_tasks();
   void sum_segments(ProductForm form, std::span<const Segment> segments);
-  void add_segments(std::size_t group);
+  void merge_segment_sums(std::size_t group);
   template <class Body>
   void for_each(std::size_t count, const Body& body);
   [[nodiscard]] std::size_t threads() const { return pool_ != nullptr ? pool_->size() : 1; }

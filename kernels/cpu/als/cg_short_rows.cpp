@@ -29,7 +29,7 @@ class LaneSolver {
     const std::size_t most = max_lane_entries(width_);
     memory.resize((kVectors + most) * vector_stride_ + 2 * most * kLanes);
     vectors_ = memory.data();
-    weights_ = panel(most);
+    weights_ = fixed_row_lanes(most);
     rights_ = weights_ + most * kLanes;
     const Objective::EntryWeights uniform = step.objective.entry_weights(1.0F, 0.0F);
     fill(weights_, most * kLanes, uniform.gram);
@@ -81,12 +81,12 @@ class LaneSolver {
   float* p() { return vectors_ + 2 * vector_stride_; }
   float* product() { return vectors_ + 3 * vector_stride_; }
   /// Returns the sum of each row's fixed rows, which is needed to eliminate the bias.
-  float* sum() { return vectors_ + 4 * vector_stride_; }
+  float* fixed_row_sum() { return vectors_ + 4 * vector_stride_; }
   /// Returns the fixed row of each row's k-th interaction. It is zero in the lanes of shorter rows.
-  float* panel(std::size_t k) { return vectors_ + (kVectors + k) * vector_stride_; }
+  float* fixed_row_lanes(std::size_t k) { return vectors_ + (kVectors + k) * vector_stride_; }
   [[nodiscard]] bool has_biases() const { return step_.target_biases != nullptr; }
 
-  HWY_INLINE void load_table(const float* table, std::span<const RowIndex> rows, float* to) {
+  HWY_INLINE void gather_to_lanes(const float* table, std::span<const RowIndex> rows, float* to) {
     const float* from[kLanes];
     for (std::size_t u = 0; u < kLanes; ++u) from[u] = u < rows.size() ? table + rows[u] * width_ : zero_row_.data();
     rows_to_lanes(from, width_, to);
@@ -112,14 +112,15 @@ class LaneSolver {
       const float* from[kLanes];
       for (std::size_t u = 0; u < kLanes; ++u)
         from[u] = k < columns[u].size() ? table + columns[u][k] * stride : zero_row_.data();
-      step_.rounded != nullptr ? rounded_rows_to_lanes(from, width_, panel(k)) : rows_to_lanes(from, width_, panel(k));
+      step_.rounded != nullptr ? rounded_rows_to_lanes(from, width_, fixed_row_lanes(k))
+                               : rows_to_lanes(from, width_, fixed_row_lanes(k));
     }
   }
 
   /// Loads the current factors into x. The prior, if any, is kept in p until the residual has been computed.
   HWY_NOINLINE void load_rows(std::span<const RowIndex> rows) {
-    if (step_.prior != nullptr) load_table(step_.prior->data(), rows, p());
-    if (turned_ == nullptr) return load_table(step_.target, rows, x());
+    if (step_.prior != nullptr) gather_to_lanes(step_.prior->data(), rows, p());
+    if (turned_ == nullptr) return gather_to_lanes(step_.target, rows, x());
     const float* from[kLanes];
     for (std::size_t u = 0; u < kLanes; ++u) {
       copy_row(u < rows.size() ? step_.target + rows[u] * width_ : zero_row_.data(), width_, product() + u * width_);
@@ -177,7 +178,7 @@ class LaneSolver {
   }
 
   /// Computes out = sign * (base Y^T Y + penalty I) in.
-  HWY_NOINLINE void multiply_base(const float* HWY_RESTRICT in, float sign, float* HWY_RESTRICT out) {
+  HWY_NOINLINE void multiply_dense(const float* HWY_RESTRICT in, float sign, float* HWY_RESTRICT out) {
     const Tag d;
     const std::size_t width = width_;
     const Vec penalty = hn::Mul(hn::Set(d, sign), hn::Load(d, penalties_));
@@ -214,7 +215,7 @@ class LaneSolver {
   HWY_NOINLINE Vec pass_over_tile(ProductForm form, std::size_t first, const float* in, float* out, Vec total) {
     const Tag d;
     Vec scores[kCount];
-    lane_dots(panel(first), vector_stride_, in, width_, scores);
+    lane_dots(fixed_row_lanes(first), vector_stride_, in, width_, scores);
     Vec factors[kCount];
 #pragma GCC unroll 8
     for (std::size_t k = 0; k < kCount; ++k) {
@@ -228,7 +229,7 @@ class LaneSolver {
         total = hn::MulAdd(factors[k], scores[k], total);
       }
     }
-    if (form != ProductForm::kCurvature) add_lane_rows(panel(first), vector_stride_, factors, width_, out);
+    if (form != ProductForm::kCurvature) add_lane_rows(fixed_row_lanes(first), vector_stride_, factors, width_, out);
     return total;
   }
 
@@ -245,31 +246,33 @@ class LaneSolver {
   /// Returns the optimal biases for the current x.
   HWY_INLINE Vec biases() {
     const Tag d;
-    return hn::Div(hn::Sub(hn::Load(d, bias_residuals_), lane_dot(sum(), x(), width_)), hn::Load(d, bias_weights_));
+    return hn::Div(hn::Sub(hn::Load(d, bias_residuals_), lane_dot(fixed_row_sum(), x(), width_)),
+                   hn::Load(d, bias_weights_));
   }
 
   /// Computes the initial residual r = b - A x.
   HWY_NOINLINE void compute_residuals() {
     const Tag d;
-    multiply_base(x(), -1.0F, r());
+    multiply_dense(x(), -1.0F, r());
     const Vec scores = pass_over_entries(ProductForm::kResidual, 0, x(), r(), hn::Zero(d));
     if (!step_.losses.empty())
       hn::Store(hn::Sub(hn::Sub(hn::Load(d, right_sums_), scores), lane_dot(x(), r(), width_)), d, first_losses_);
     if (step_.prior != nullptr) add_lanes(hn::Load(d, penalties_), p(), r(), width_);
     if (!has_biases()) return;
-    fill(sum(), width_ * kLanes, 0.0F);
-    for (std::size_t k = 0; k < entries_; ++k) add_lanes(hn::Set(d, 1.0F), panel(k), sum(), width_);
-    add_lanes(hn::Neg(biases()), sum(), r(), width_);
+    fill(fixed_row_sum(), width_ * kLanes, 0.0F);
+    for (std::size_t k = 0; k < entries_; ++k) add_lanes(hn::Set(d, 1.0F), fixed_row_lanes(k), fixed_row_sum(), width_);
+    add_lanes(hn::Neg(biases()), fixed_row_sum(), r(), width_);
   }
 
   /// Returns p . A p, and unless this is the last step also computes A p.
   HWY_NOINLINE Vec multiply_directions(bool is_last) {
     const Tag d;
-    multiply_base(p(), 1.0F, product());
+    multiply_dense(p(), 1.0F, product());
     const ProductForm form = is_last ? ProductForm::kCurvature : ProductForm::kProduct;
     const Vec squares = pass_over_entries(form, 0, p(), product(), hn::Zero(d));
     if (has_biases()) {
-      add_lanes(hn::Neg(hn::Div(lane_dot(sum(), p(), width_), hn::Load(d, bias_weights_))), sum(), product(), width_);
+      add_lanes(hn::Neg(hn::Div(lane_dot(fixed_row_sum(), p(), width_), hn::Load(d, bias_weights_))), fixed_row_sum(),
+                product(), width_);
     }
     const Vec curvature = lane_dot(p(), product(), width_);
     return is_last ? hn::Add(curvature, squares) : curvature;

@@ -25,7 +25,7 @@ template <std::size_t kWidth, bool kIsRounded = false>
 struct EntryBlock {
   const float* table;
   std::size_t runtime_width;
-  /// The indices of the rows. `group_products` reads them in whole groups of `kGroup`, even beyond `count`.
+  /// The indices of the rows. `group_dot_products` reads them in whole groups of `kGroup`, even beyond `count`.
   const RowIndex* columns;
   std::size_t count;
   /// The indices of the next block's rows, for prefetching. Must be as long as `columns`.
@@ -45,7 +45,7 @@ struct EntryBlock {
 /// Computes dots[r] = row(k + r) . x for a group of `kGroup` rows. Prefetches one in every `kEvery` cache lines of the
 /// next block, or nothing if `kEvery` is 0.
 template <std::size_t kEvery, std::size_t kWidth, bool kIsRounded>
-HWY_INLINE void group_products(const EntryBlock<kWidth, kIsRounded>& block, std::size_t k, const float* HWY_RESTRICT x,
+HWY_INLINE void group_dot_products(const EntryBlock<kWidth, kIsRounded>& block, std::size_t k, const float* HWY_RESTRICT x,
                                float* HWY_RESTRICT dots) {
   const Tag d;
   const float* rows[kGroup];
@@ -93,10 +93,10 @@ HWY_INLINE void group_products(const EntryBlock<kWidth, kIsRounded>& block, std:
   sum_each(sums, dots);
 }
 
-/// Computes `kVectors` SIMD vectors of the result of `add_block`, starting at column `first`. The sums stay in
+/// Computes `kVectors` SIMD vectors of the result of `add_weighted_rows`, starting at column `first`. The sums stay in
 /// registers.
 template <std::size_t kVectors, std::size_t kEvery, std::size_t kWidth, bool kIsRounded>
-HWY_INLINE void add_block_columns(const EntryBlock<kWidth, kIsRounded>& block, const float* HWY_RESTRICT coefficients,
+HWY_INLINE void add_weighted_columns(const EntryBlock<kWidth, kIsRounded>& block, const float* HWY_RESTRICT coefficients,
                                   std::size_t first, float* HWY_RESTRICT out) {
   const Tag d;
   Vec sums[kVectors];
@@ -124,12 +124,12 @@ HWY_INLINE void add_block_columns(const EntryBlock<kWidth, kIsRounded>& block, c
 /// Adds the sum of coefficients[k] * row k to `out`. Prefetches the last of every `kEvery` cache lines of the next
 /// block, or nothing if `kEvery` is 0.
 template <std::size_t kEvery, std::size_t kWidth, bool kIsRounded>
-HWY_INLINE void add_block(const EntryBlock<kWidth, kIsRounded>& block, const float* coefficients, float* out) {
+HWY_INLINE void add_weighted_rows(const EntryBlock<kWidth, kIsRounded>& block, const float* coefficients, float* out) {
   const std::size_t vectors = block.width() / kLanes;
-  for (std::size_t v = 0; v + 8 <= vectors; v += 8) add_block_columns<8, kEvery>(block, coefficients, v * kLanes, out);
-  if ((vectors & 4U) != 0) add_block_columns<4, kEvery>(block, coefficients, vectors / 8 * 8 * kLanes, out);
-  if ((vectors & 2U) != 0) add_block_columns<2, kEvery>(block, coefficients, vectors / 4 * 4 * kLanes, out);
-  if ((vectors & 1U) != 0) add_block_columns<1, kEvery>(block, coefficients, (vectors - 1) * kLanes, out);
+  for (std::size_t v = 0; v + 8 <= vectors; v += 8) add_weighted_columns<8, kEvery>(block, coefficients, v * kLanes, out);
+  if ((vectors & 4U) != 0) add_weighted_columns<4, kEvery>(block, coefficients, vectors / 8 * 8 * kLanes, out);
+  if ((vectors & 2U) != 0) add_weighted_columns<2, kEvery>(block, coefficients, vectors / 4 * 4 * kLanes, out);
+  if ((vectors & 1U) != 0) add_weighted_columns<1, kEvery>(block, coefficients, (vectors - 1) * kLanes, out);
 }
 
 }  // namespace concerto::cpu::HWY_NAMESPACE

@@ -31,8 +31,8 @@ HWY_INLINE void pass_over_block(const Block& block, ProductForm form, const floa
   const Tag8 d;
   HWY_ALIGN float dots[kMostBlockEntries];
   for (std::size_t k = 0; k < block.count; k += kGroup) {
-    form == ProductForm::kCurvature ? group_products<1>(block, k, piece.vector, dots + k)
-                                    : group_products<2>(block, k, piece.vector, dots + k);
+    form == ProductForm::kCurvature ? group_dot_products<1>(block, k, piece.vector, dots + k)
+                                    : group_dot_products<2>(block, k, piece.vector, dots + k);
   }
   if (form == ProductForm::kCurvature) {
     Vec8 squares = hn::Zero(d);
@@ -60,7 +60,7 @@ HWY_INLINE void pass_over_block(const Block& block, ProductForm form, const floa
     hn::Store(is_residual ? hn::NegMulAdd(weight, score, hn::Load(d, rights + k)) : hn::Mul(weight, score), d,
               dots + k);
   }
-  add_block<2>(block, dots, piece.sum);
+  add_weighted_rows<2>(block, dots, piece.sum);
 }
 
 template <std::size_t kWidth, bool kIsRounded>
@@ -103,7 +103,7 @@ HWY_NOINLINE void pass_with_width(const RowStep& step, ProductForm form, std::sp
       pass_over_block(block, form, weights, rights, sums_errors, piece);
       if (!has_biases) continue;
       // This gives the unweighted sum, because biases imply an explicit objective, whose weights are all 1.
-      add_block<0>(block, weights, piece.plain_sum);
+      add_weighted_rows<0>(block, weights, piece.plain_sum);
       piece.number += std::accumulate(rights, rights + block.count, 0.0);
     }
   }
@@ -119,7 +119,7 @@ void dispatch_pass_by_width(const RowStep& step, ProductForm form, std::span<Ent
   pass_with_width<0, kIsRounded>(step, form, pieces);
 }
 
-void pass_over_pieces(const RowStep& step, ProductForm form, std::span<EntryPiece> pieces) {
+void dispatch_entry_pass(const RowStep& step, ProductForm form, std::span<EntryPiece> pieces) {
   step.rounded != nullptr ? dispatch_pass_by_width<true>(step, form, pieces)
                           : dispatch_pass_by_width<false>(step, form, pieces);
 }
@@ -131,7 +131,7 @@ HWY_INLINE void multiply_with_width(const float* x, const FactorTable& table, st
   for (std::size_t first = 0; first < count; first += kGroup) {
     const RowIndex* const group = block_columns(columns, first, copy);
     const EntryBlock<kWidth> block{table.data(), table.stride(), group, kGroup, group + kMostBlockEntries - kGroup};
-    group_products<1>(block, 0, x, products + first);
+    group_dot_products<1>(block, 0, x, products + first);
   }
 }
 
@@ -150,7 +150,7 @@ HWY_AFTER_NAMESPACE();
 
 namespace concerto::cpu {
 
-HWY_EXPORT(pass_over_pieces);
+HWY_EXPORT(dispatch_entry_pass);
 HWY_EXPORT(multiply_gathered);
 
 void multiply_entries(const float* x, const FactorTable& table, std::span<const RowIndex> columns, std::size_t count,
@@ -159,7 +159,7 @@ void multiply_entries(const float* x, const FactorTable& table, std::span<const 
 }
 
 void pass_over_entries(const RowStep& step, ProductForm form, std::span<EntryPiece> pieces) {
-  HWY_DYNAMIC_DISPATCH(pass_over_pieces)(step, form, pieces);
+  HWY_DYNAMIC_DISPATCH(dispatch_entry_pass)(step, form, pieces);
 }
 
 }  // namespace concerto::cpu

@@ -98,7 +98,7 @@ class NonnegativeSolver {
   }
 
   /// Solves for the free factors, with the others at zero. Returns false if their system is singular.
-  HWY_NOINLINE bool solve_free() {
+  HWY_NOINLINE bool solve_free_factors() {
     free_.clear();
     for (std::uint32_t c = 0; c < rank_; ++c) {
       if (is_free_[c] != 0) free_.push_back(c);
@@ -127,7 +127,7 @@ class NonnegativeSolver {
     for (std::size_t c = 0; c < rank_; ++c) is_free_[c] = x_[c] > 0.0F ? 1 : 0;
     std::size_t fewest = rank_ + 1;
     int patience = kMaxFailedExchanges;
-    for (int exchange = 0; exchange < kMostExchanges && solve_free(); ++exchange) {
+    for (int exchange = 0; exchange < kMostExchanges && solve_free_factors(); ++exchange) {
       compute_residual();
       violating_.clear();
       for (std::uint32_t c = 0; c < rank_; ++c) {

@@ -143,7 +143,7 @@ HWY_INLINE double add_entries(const RowStep& step, RowIndex row, RowScratch& scr
     };
     const float scale = weighted ? 1.0F : scratch.weights[0];
     if (step.multiplies_pairs && !weighted) {  // A weighted row is not exact in bf16.
-      add_outer_products<PairProducts>(pair_rows(panel, count, width, panel), panel, panel, width, width, scale, system,
+      add_outer_products<PairProducts>(pack_row_pairs(panel, count, width, panel), panel, panel, width, width, scale, system,
                                        apart, between);
     } else {
       add_outer_products(count, left, panel, width, width, scale, system, apart, between);

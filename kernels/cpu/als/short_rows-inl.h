@@ -58,7 +58,7 @@ class WoodburySolver {
   }
 
   /// Writes the upper triangle of a row's matrix to `system`, followed by its right sides, with a row stride of
-  /// `system_step(size)`. `place` is the row's position in the batch that is later passed to `finish`.
+  /// `system_step(size)`. `place` is the row's position in the batch that is later passed to `recover_factors`.
   HWY_NOINLINE void build_system(std::size_t place, RowIndex row, std::size_t size, float* system) {
     constexpr float kLeastWeight = 1e-12F;  // Replaces a weight of zero. The solution is the same in single precision.
     constexpr std::size_t kDepth = 128;
@@ -91,7 +91,7 @@ class WoodburySolver {
   /// Computes the factors and `biases` of up to `kGroup` rows from their solved systems, which are `apart` floats
   /// apart. Returns the factors as consecutive rows. A row gets NaN if this method is too inaccurate for it in single
   /// precision.
-  HWY_NOINLINE const float* finish(std::span<const RowIndex> rows, std::size_t size, float* systems, std::size_t apart,
+  HWY_NOINLINE const float* recover_factors(std::span<const RowIndex> rows, std::size_t size, float* systems, std::size_t apart,
                                    float* biases) {
     const std::size_t width = step_.width;
     float* sums = vectors_.data();
@@ -105,11 +105,11 @@ class WoodburySolver {
         const float scale = inverse_penalty(rows[u]);
         for (float& value : z) value *= scale;
       }
-      add_block<0>(EntryBlock<0>{table_, width, columns.data(), columns.size()}, z.data(), sums + u * width);
+      add_weighted_rows<0>(EntryBlock<0>{table_, width, columns.data(), columns.size()}, z.data(), sums + u * width);
     }
     if (turned_ == nullptr) return sums;
     for (std::size_t u = 0; u < rows.size(); ++u) {
-      const float* scales = turned_->scales(counted(rows[u]));
+      const float* scales = turned_->scales(penalty_count(rows[u]));
       for (std::size_t j = 0; j < width; ++j) sums[u * width + j] *= scales[j] * scales[j];
     }
     multiply_rows(rows.size(), sums, width, step_.rank, turned_->inverse_rotation(), width, width, sums + kGroup * width, width);
@@ -122,7 +122,7 @@ class WoodburySolver {
   /// amplifies the rounding error.
   static constexpr float kMostCancellation = 512.0F;
 
-  [[nodiscard]] std::size_t counted(RowIndex row) const { return static_cast<std::size_t>(step_.counted(row)); }
+  [[nodiscard]] std::size_t penalty_count(RowIndex row) const { return static_cast<std::size_t>(step_.counted(row)); }
   [[nodiscard]] float inverse_penalty(RowIndex row) const {
     return static_cast<float>(1.0 / step_.objective.penalty(step_.counted(row), step_.fixed_rows));
   }
@@ -147,7 +147,7 @@ class WoodburySolver {
     }
     if (turned_ == nullptr) return;
     const Tag d;
-    const float* scales = turned_->scales(counted(row));
+    const float* scales = turned_->scales(penalty_count(row));
     for (std::size_t j = 0; j < width; ++j, panel += apart) {
       for (std::size_t k = 0; k < size; k += kLanes)
         hn::Store(hn::Mul(hn::Set(d, scales[j]), hn::Load(d, panel + k)), d, panel + k);

@@ -67,7 +67,7 @@ HWY_INLINE void widen_row(const float* HWY_RESTRICT rounded, std::size_t width, 
 
 /// Packs rows 2k and 2k + 1 of `from` as bf16 pairs into row k of `to`, and returns the number of rows written. `to`
 /// may equal `from`.
-HWY_INLINE std::size_t pair_rows(const float* from, std::size_t count, std::size_t width, float* to) {
+HWY_INLINE std::size_t pack_row_pairs(const float* from, std::size_t count, std::size_t width, float* to) {
   const Tag d;
   for (std::size_t k = 0; k < count; k += 2, from += 2 * width, to += width) {
     for (std::size_t j = 0; j < width; j += kLanes) {

@@ -19,8 +19,8 @@
 HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {
 
-void assign_rows(const FactorTable& table, std::span<const RowIndex> rows, const FactorTable& anchors, float* scratch,
-                 RowIndex* nearest) {
+void assign_to_anchors(const FactorTable& table, std::span<const RowIndex> rows, const FactorTable& anchors,
+                       float* scratch, RowIndex* nearest) {
   find_anchors(table, rows, anchors, scratch, nearest);
 }
 
@@ -100,7 +100,7 @@ HWY_AFTER_NAMESPACE();
 namespace concerto::cpu {
 namespace {
 
-HWY_EXPORT(assign_rows);
+HWY_EXPORT(assign_to_anchors);
 HWY_EXPORT(panel_lanes);
 HWY_EXPORT(sample_pool);
 
@@ -155,7 +155,7 @@ std::vector<RowIndex> nearest_anchors(const FactorTable& table, std::span<const 
   std::vector<AlignedVector<float>> scratch(pool.size());
   pool.parallel_for(rows.size(), 256, [&](std::size_t begin, std::size_t end, unsigned worker) {
     scratch[worker].resize((table.rank() + kMostStripRows) * kMostPanelLanes);
-    HWY_DYNAMIC_DISPATCH(assign_rows)
+    HWY_DYNAMIC_DISPATCH(assign_to_anchors)
     (table, rows.subspan(begin, end - begin), anchors, scratch[worker].data(), &nearest[begin]);
   });
   return nearest;

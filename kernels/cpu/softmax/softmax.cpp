@@ -63,7 +63,7 @@ HWY_INLINE void gather_negatives(const SoftmaxView& view, RowIndex anchor, Softm
   scratch.rounded.resize(rows.size() * words + (rows.size() + 1) / 2 * width);
   for (std::size_t j = 0; j < rows.size(); ++j)
     round_row(&scratch.negatives[j * width], width, &scratch.rounded[j * words]);
-  pair_rows(scratch.negatives.data(), rows.size(), width, scratch.rounded.data() + rows.size() * words);
+  pack_row_pairs(scratch.negatives.data(), rows.size(), width, scratch.rounded.data() + rows.size() * words);
 }
 
 /// Computes `kVectors` SIMD vectors of the weighted sum of a row's positives, starting at column `first`. The sums stay
@@ -111,7 +111,7 @@ HWY_INLINE float sum_positives(const SoftmaxView& view, RowIndex row, std::size_
 
 /// Packs the columns of a panel into bf16 pairs, in the layout of a bf16 row, and returns the number of pairs. The last
 /// factor is left out, because its low bits hold a user's normalizer.
-HWY_INLINE std::size_t pair_columns(const float* panel, std::size_t rank, float* pairs) {
+HWY_INLINE std::size_t pack_column_pairs(const float* panel, std::size_t rank, float* pairs) {
   const Tag d;
   const std::size_t words = (rank - 1 + 2 * kLanes - 1) / (2 * kLanes) * kLanes;
   for (std::size_t k = 0; k < words * kPanel; k += kLanes) {
@@ -136,7 +136,7 @@ HWY_NOINLINE void sum_negatives(const float* panel, float* HWY_RESTRICT pairs, s
   const std::size_t tiles = scratch.exponents.size() / 6 + scratch.exponents.size() / kStrip * (rank / 6);
   RowPrefetcher ahead{scratch.ahead, width, scratch.ahead.size() / (tiles + 1) + 1};
   Vec sums[2] = {hn::Zero(d), hn::Zero(d)};
-  const std::size_t depth = kPairs ? pair_columns(panel, rank, pairs) : rank;
+  const std::size_t depth = kPairs ? pack_column_pairs(panel, rank, pairs) : rank;
   const std::size_t words = rounded_stride(width);
   for (std::size_t begin = 0; begin < scratch.exponents.size(); begin += kStrip) {
     const std::size_t count = std::min(kStrip, scratch.exponents.size() - begin);
@@ -166,7 +166,7 @@ HWY_NOINLINE void sum_negatives(const float* panel, float* HWY_RESTRICT pairs, s
     }
     if constexpr (kPairs) {
       const float* const paired = &scratch.rounded[scratch.exponents.size() * words + begin / 2 * width];
-      add_rows_to_panel<PairProducts>(scores, paired, pair_rows(scores, count, kPanel, scores), rank, width, push,
+      add_rows_to_panel<PairProducts>(scores, paired, pack_row_pairs(scores, count, kPanel, scores), rank, width, push,
                                       ahead);
     } else {
       add_rows_to_panel(scores, negatives, count, rank, width, push, ahead);
@@ -198,7 +198,8 @@ HWY_INLINE void plan_panel_prefetches(const SoftmaxView& view, std::span<const R
   }
 }
 
-void step_rows(const SoftmaxView& view, RowIndex anchor, std::span<const RowIndex> rows, SoftmaxScratch& scratch) {
+void update_anchor_rows(const SoftmaxView& view, RowIndex anchor, std::span<const RowIndex> rows,
+                        SoftmaxScratch& scratch) {
   const SoftmaxStep& step = *view.step;
   const std::size_t rank = view.fixed->rank();
   const std::size_t width = view.fixed->stride();
@@ -249,7 +250,7 @@ HWY_AFTER_NAMESPACE();
 namespace concerto::cpu {
 namespace {
 
-HWY_EXPORT(step_rows);
+HWY_EXPORT(update_anchor_rows);
 
 /// The number of rows that are grouped by anchor at a time, which bounds the scratch memory.
 constexpr RowIndex kSoftmaxBatchRows = 1U << 18U;
@@ -304,7 +305,7 @@ void CpuBackend::softmax_step(const SoftmaxStep& step) {
     const std::vector<SoftmaxTask> tasks =
         group_rows(rows, nearest_anchors(*view.target, rows, samples.anchors, pool_), samples.anchors.rows());
     pool_.parallel_for(tasks.size(), 1, [&](std::size_t task, std::size_t, unsigned worker) {
-      HWY_DYNAMIC_DISPATCH(step_rows)(view, tasks[task].anchor, tasks[task].rows, scratch[worker]);
+      HWY_DYNAMIC_DISPATCH(update_anchor_rows)(view, tasks[task].anchor, tasks[task].rows, scratch[worker]);
     });
   }
 }

@@ -36,7 +36,7 @@ struct SoftmaxView {
 struct SoftmaxScratch {
   RowIndex anchor = kNoRow;        ///< The anchor whose negatives the next five members describe.
   AlignedVector<float> negatives;  ///< A contiguous copy of the negatives' factors.
-  /// For `PairProducts`: the negatives in bf16, followed by the same rows packed two by two (see `pair_rows`).
+  /// For `PairProducts`: the negatives in bf16, followed by the same rows packed two by two (see `pack_row_pairs`).
   AlignedVector<float> rounded;
   std::vector<float> exponents;  ///< The offset that is added to each negative's scores before taking 2^score.
   /// A hash table with open addressing that maps a row of the fixed matrix to its position in the sample.

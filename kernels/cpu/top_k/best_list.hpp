@@ -82,7 +82,7 @@ class HighestScores {
 class BestList {
  public:
   BestList(std::uint32_t k, std::span<const RowIndex> tie_order)
-      : k_(k), is_better_{tie_order}, highest_(is_short() ? k : 0) {
+      : k_(k), is_better_{tie_order}, highest_(has_small_k() ? k : 0) {
     kept_.reserve(2 * k_);
   }
 
@@ -97,20 +97,20 @@ class BestList {
   [[nodiscard]] float threshold() const noexcept { return threshold_; }
   void offer(float score, RowIndex row) {
     kept_.push_back({score, row});
-    if (is_short()) threshold_ = next_below(highest_.add(score));
+    if (has_small_k()) threshold_ = next_below(highest_.add(score));
     if (kept_.size() == 2 * k_) drop_surplus();
   }
   /// Returns the best k candidates in order, or all of them if fewer were offered.
   [[nodiscard]] std::span<const ScoredCandidate> finish() {
     drop_surplus();
-    is_short() ? sort_short() : std::sort(kept_.begin(), kept_.end(), is_better_);
+    has_small_k() ? sort_short() : std::sort(kept_.begin(), kept_.end(), is_better_);
     return kept_;
   }
 
  private:
   static constexpr std::size_t kShort = 64;
 
-  [[nodiscard]] bool is_short() const noexcept { return k_ <= kShort; }
+  [[nodiscard]] bool has_small_k() const noexcept { return k_ <= kShort; }
 
   /// Returns std::nextafter(score, kLowest), without the cost of a library call.
   static float next_below(float score) {

@@ -49,8 +49,8 @@ HWY_INLINE void multiply_group(const float* const* rows, std::size_t rank, const
 /// Computes the dot products of four rows with `first` and with `second`, loading each row only once. If `kSquares` is
 /// true, the second results are the rows' squared norms instead.
 template <bool kSquares>
-HWY_INLINE void multiply_twice(const float* const* rows, std::size_t rank, const float* first, const float* second,
-                               float* first_products, float* second_products) {
+HWY_INLINE void dot_with_two_vectors(const float* const* rows, std::size_t rank, const float* first,
+                                     const float* second, float* first_products, float* second_products) {
   constexpr std::size_t kHalf = kGroup / 2;
   const Tag d;
   Vec sums[kGroup];
@@ -117,7 +117,7 @@ void scan_rows(const CandidateRows& candidates, RowRange rows, const CandidateSc
   if (scan.cosine) {
     for (std::size_t k = 0; k < kScoredTogether; k += kHalf) {
       prefetch(k, kHalf);
-      multiply_twice<true>(from + k, rank, scan.queries, nullptr, scores(0) + k, terms + k);
+      dot_with_two_vectors<true>(from + k, rank, scan.queries, nullptr, scores(0) + k, terms + k);
     }
     to_inverse_norms(terms);
     if (scan.inverse_norms != nullptr) std::copy_n(terms, rows.size(), scan.inverse_norms);
@@ -129,7 +129,7 @@ void scan_rows(const CandidateRows& candidates, RowRange rows, const CandidateSc
     const float* const first = scan.queries + query * width;
     for (std::size_t k = 0; k < kScoredTogether; k += kHalf) {
       if (query == 0) prefetch(k, kHalf);
-      multiply_twice<false>(from + k, rank, first, first + width, scores(query) + k, scores(query + 1) + k);
+      dot_with_two_vectors<false>(from + k, rank, first, first + width, scores(query) + k, scores(query + 1) + k);
     }
   }
   for (std::size_t k = 0; query < count && k < kScoredTogether; k += kGroup) {
@@ -184,7 +184,7 @@ CandidateRows::CandidateRows(std::span<const float> values, std::uint32_t rank)
   copied_.resize(copied_.size() + width());
 }
 
-const float* CandidateRows::scaled_row(RowIndex r, const CandidateTerms& terms, AlignedVector<float>& room) const {
+const float* CandidateRows::scaled_row(RowIndex r, const ScoreAdjustments& terms, AlignedVector<float>& room) const {
   if (is_table_ && terms.scales.empty()) return row(r);
   room.resize(width());
   const float scale = terms.scales.empty() ? 1.0F : terms.scales[r];

@@ -17,7 +17,7 @@
 namespace concerto::cpu {
 
 /// Per-candidate adjustments: score = dot product * scale + shift. Empty arrays mean a scale of 1 and a shift of 0.
-struct CandidateTerms {
+struct ScoreAdjustments {
   std::vector<float> scales;
   std::span<const float> shifts;
 };
@@ -60,7 +60,7 @@ class CandidateRows {
   }
   /// Returns row `r` multiplied by its scale, aligned and padded as in a `FactorTable`. The result is stored in `room`
   /// unless the original row can be used.
-  [[nodiscard]] const float* scaled_row(RowIndex r, const CandidateTerms& terms, AlignedVector<float>& room) const;
+  [[nodiscard]] const float* scaled_row(RowIndex r, const ScoreAdjustments& terms, AlignedVector<float>& room) const;
 
   /// Sets inverse_norms[r] to 1 / |row r| for each r in [begin, end), or to 0 for a zero row.
   void find_inverse_norms(std::size_t begin, std::size_t end, std::span<float> inverse_norms) const;

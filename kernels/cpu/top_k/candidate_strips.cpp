@@ -12,15 +12,15 @@ namespace {
 
 constexpr std::size_t kRowsAtATime = 1024;
 
-struct MeasuredCandidate {
+struct CandidateWithNorm {
   Quantization range;
   RowIndex row;
   RowIndex cluster;
 };
 
-std::vector<MeasuredCandidate> sort_candidates_by_norm(const CandidateRows& candidates, const CandidateTerms& terms,
+std::vector<CandidateWithNorm> sort_candidates_by_norm(const CandidateRows& candidates, const ScoreAdjustments& terms,
                                                        ThreadPool& pool, std::span<const RowIndex> clusters) {
-  std::vector<MeasuredCandidate> measured(candidates.rows());
+  std::vector<CandidateWithNorm> measured(candidates.rows());
   pool.parallel_for(measured.size(), kRowsAtATime, [&](std::size_t begin, std::size_t end, unsigned) {
     AlignedVector<float> scaled;
     for (std::size_t place = begin; place < end; ++place) {
@@ -30,7 +30,7 @@ std::vector<MeasuredCandidate> sort_candidates_by_norm(const CandidateRows& cand
                          clusters.empty() ? 0 : clusters[row]};
     }
   });
-  std::ranges::sort(measured, [](const MeasuredCandidate& a, const MeasuredCandidate& b) {
+  std::ranges::sort(measured, [](const CandidateWithNorm& a, const CandidateWithNorm& b) {
     if (a.cluster != b.cluster) return a.cluster < b.cluster;
     return a.range.length != b.range.length ? a.range.length > b.range.length : a.row < b.row;
   });
@@ -39,11 +39,11 @@ std::vector<MeasuredCandidate> sort_candidates_by_norm(const CandidateRows& cand
 
 }  // namespace
 
-CandidateStrips::CandidateStrips(const CandidateRows& candidates, const CandidateTerms& terms, ThreadPool& pool,
+CandidateStrips::CandidateStrips(const CandidateRows& candidates, const ScoreAdjustments& terms, ThreadPool& pool,
                                  std::span<const RowIndex> clusters)
     : rows_(candidates.rows()) {
-  const std::vector<MeasuredCandidate> measured = sort_candidates_by_norm(candidates, terms, pool, clusters);
-  std::ranges::transform(measured, rows_.begin(), &MeasuredCandidate::row);
+  const std::vector<CandidateWithNorm> measured = sort_candidates_by_norm(candidates, terms, pool, clusters);
+  std::ranges::transform(measured, rows_.begin(), &CandidateWithNorm::row);
   const std::size_t width = screen_width();
   for (RowIndex place = 0; place < rows_.size(); ++place) {
     const bool begins_cluster = measured[place].cluster == first_strips_.size();

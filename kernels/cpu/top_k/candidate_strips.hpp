@@ -21,7 +21,7 @@ class CandidateStrips {
  public:
   /// If `clusters` is not empty, it gives the cluster of each candidate. Each cluster is then sorted separately and
   /// gets its own strips.
-  CandidateStrips(const CandidateRows& candidates, const CandidateTerms& terms, ThreadPool& pool,
+  CandidateStrips(const CandidateRows& candidates, const ScoreAdjustments& terms, ThreadPool& pool,
                   std::span<const RowIndex> clusters = {});
 
   [[nodiscard]] RowRange cluster_strips(RowIndex cluster) const noexcept {
@@ -49,8 +49,8 @@ class CandidateStrips {
   AlignedVector<std::int8_t> bytes_;
   AlignedVector<float> shifts_;
   std::vector<ScreenStrip> strips_;
-  /// For each strip, the highest score offset (see `CandidateTerms`) of the candidates in it and in the later strips of
-  /// its cluster, plus a rounding margin.
+  /// For each strip, the highest score offset (see `ScoreAdjustments`) of the candidates in it and in the later strips
+  /// of its cluster, plus a rounding margin.
   std::vector<float> highest_shifts_;
 };
 

@@ -83,7 +83,7 @@ ClusterCenters::ClusterCenters(const FactorTable& means, const FactorTable& cand
   }
 }
 
-RowIndex ClusterCenters::estimate(const float* query, float slack, std::vector<float>& scores) const {
+RowIndex ClusterCenters::estimate_scores(const float* query, float slack, std::vector<float>& scores) const {
   scores.resize(lengths.size());
   const float highest = HWY_DYNAMIC_DISPATCH(score_centers)(*this, query, slack, scores.data());
   scores.resize(count);

@@ -22,7 +22,7 @@ struct ClusterCenters {
   /// Estimates the best score in each cluster, assuming that the cosine between the query and a member exceeds the
   /// cosine to the center by at most some margin. `slack` is that margin times the norm of the query. Returns the
   /// cluster with the highest estimate.
-  [[nodiscard]] RowIndex estimate(const float* query, float slack, std::vector<float>& scores) const;
+  [[nodiscard]] RowIndex estimate_scores(const float* query, float slack, std::vector<float>& scores) const;
 
   RowIndex count;
   std::size_t rank;

@@ -56,9 +56,9 @@ float inverse_norm(const FactorTable& table, RowIndex row) {
 }
 
 /// The terms that a screen and its rescoring need. A scan finds its own.
-CandidateTerms candidate_terms(const CandidateRows& candidates, bool cosine, ThreadPool& pool) {
+ScoreAdjustments candidate_terms(const CandidateRows& candidates, bool cosine, ThreadPool& pool) {
   if (!cosine) return {{}, candidates.biases()};
-  CandidateTerms terms{std::vector<float>(candidates.rows()), {}};
+  ScoreAdjustments terms{std::vector<float>(candidates.rows()), {}};
   pool.parallel_for(candidates.rows(), kRowsOfTask, [&](std::size_t begin, std::size_t end, unsigned) {
     candidates.find_inverse_norms(begin, end, terms.scales);
   });
@@ -73,7 +73,7 @@ struct Screen {
         clusters(std::move(its_clusters)),
         strips(candidates, terms, pool, clusters ? clusters->by_candidate : std::span<const RowIndex>()) {}
 
-  CandidateTerms terms;
+  ScoreAdjustments terms;
   std::optional<CandidateClusters> clusters;
   CandidateStrips strips;
 };
@@ -233,7 +233,7 @@ class BatchRanker {
     std::vector<ScoredCandidate> promising(centers.count);
     for (const std::size_t place : places) {
       const RowIndex best =
-          centers.estimate(&values_[place * queries_.stride()], margin_ * ranges_[place].length, estimates);
+          centers.estimate_scores(&values_[place * queries_.stride()], margin_ * ranges_[place].length, estimates);
       take_slot(place);
       screen_cluster(best);
       score_waiting(place);

@@ -77,7 +77,7 @@ class NonnegativeRow {
   [[nodiscard]] __device__ float* right_side() const { return x_ + rank_; }
   [[nodiscard]] __device__ float* residual() const { return right_side() + rank_; }
   [[nodiscard]] __device__ float* direction() const { return residual() + rank_; }
-  [[nodiscard]] __device__ float* image() const { return direction() + rank_; }
+  [[nodiscard]] __device__ float* matrix_product() const { return direction() + rank_; }
 
   __device__ static float sum_over_threads(float value) { return block_sum(value, nullptr); }
   __device__ static float min_over_threads(float value) {
@@ -92,7 +92,7 @@ class NonnegativeRow {
     return r == c ? value + penalty_ : value;
   }
 
-  /// Computes `image()` = A p.
+  /// Computes `matrix_product()` = A p.
   __device__ void multiply(const float* p) const {
     __syncthreads();
     for (unsigned c = threadIdx.x; c < rank_; c += kNonnegativeBlock) {
@@ -100,7 +100,7 @@ class NonnegativeRow {
       for (unsigned r = 0; r < rank_; ++r) {
         if (p[r] != 0.0F) sum += element(r, c) * p[r];
       }
-      image()[c] = sum;
+      matrix_product()[c] = sum;
     }
     __syncthreads();
   }
@@ -110,7 +110,7 @@ class NonnegativeRow {
     multiply(x_);
     float violation = 0.0F;
     for (unsigned c = threadIdx.x; c < rank_; c += kNonnegativeBlock) {
-      const float value = right_side()[c] - image()[c];
+      const float value = right_side()[c] - matrix_product()[c];
       residual()[c] = value;
       if (x_[c] > 0.0F || value > 0.0F) violation += value * value;
     }
@@ -153,7 +153,8 @@ class NonnegativeRow {
       }
       multiply(direction());
       float curvature = 0.0F;
-      for (unsigned c = threadIdx.x; c < rank_; c += kNonnegativeBlock) curvature += direction()[c] * image()[c];
+      for (unsigned c = threadIdx.x; c < rank_; c += kNonnegativeBlock)
+        curvature += direction()[c] * matrix_product()[c];
       curvature = sum_over_threads(curvature);
       if (!(curvature > 0.0F)) break;
       const bool is_blocked = advance(norm / curvature);
@@ -174,7 +175,7 @@ class NonnegativeRow {
     for (unsigned c = threadIdx.x; c < rank_; c += kNonnegativeBlock) {
       const bool reaches_zero = direction()[c] < 0.0F && -x_[c] / direction()[c] <= length;
       x_[c] = reaches_zero ? 0.0F : fmaxf(x_[c] + length * direction()[c], 0.0F);
-      residual()[c] -= length * image()[c];
+      residual()[c] -= length * matrix_product()[c];
     }
     return length < wanted;
   }

@@ -122,7 +122,8 @@ __device__ double next_direction(const ItemVectors& item, const ItemCgState& sta
   return goes_on ? next : 0.0;
 }
 
-__device__ void last_step(const ItemVectors& item, const ItemCgState& state, const float* solution, bool has_biases) {
+__device__ void take_last_cg_step(const ItemVectors& item, const ItemCgState& state, const float* solution,
+                                  bool has_biases) {
   const double curvature = item.total[0] + item.dot(item.vector, item.image);
   const double length = state.norm > 0.0 && curvature > 0.0 ? state.norm / curvature : 0.0;
   double bias = 0.0;
@@ -170,7 +171,7 @@ __global__ void __launch_bounds__(kTileBlock, 4) advance_items(SliceArguments a)
     state.norm =
         next_direction(item, state, a.inverse, a.offsets[row + 1] - a.offsets[row] >= a.variant.single_step_entries);
   } else {
-    last_step(item, state, a.solutions + at, has_biases);
+    take_last_cg_step(item, state, a.solutions + at, has_biases);
   }
   if (ItemVectors::lane() == 0) a.recurrences[k] = state;
 }
@@ -226,9 +227,9 @@ class GradientTile final : public DeviceTile {
       rank_ = items.shape.rank;
       pack_factors(backend_->stream(), items, tile, vector_buffer(solutions_, tile));
     }
-    const std::span<const float> vectors(vector_buffer(pass == 0 ? solutions_ : directions_, tile), floats_of(tile));
+    const std::span<const float> vectors(vector_buffer(pass == 0 ? solutions_ : directions_, tile), float_count(tile));
     backend_->sum_products_into(
-        {problem.ratings, problem.users, tile, problem.objective, form_of(problem, pass), vectors}, sums);
+        {problem.ratings, problem.users, tile, problem.objective, pass_form(problem, pass), vectors}, sums);
   }
 
   void solve(const TileProblem& problem, std::uint32_t pass, RowRange slice, std::span<const float> totals,
@@ -237,7 +238,7 @@ class GradientTile final : public DeviceTile {
     const Stream& stream = backend_->stream();
     const auto& counts = buffer_as<RatingsBuffer>(problem.counts);
     const RowTerms& terms = row_terms(pool, stream, counts, problem.objective);
-    const std::size_t first = floats_of({tile_.begin, slice.begin});
+    const std::size_t first = float_count({tile_.begin, slice.begin});
     SliceArguments a;
     a.offsets = counts.offsets.data();
     a.penalties = terms.penalties.data();
@@ -254,7 +255,7 @@ class GradientTile final : public DeviceTile {
     a.variant = problem.variant;
     a.slice = slice;
     a.rank = rank_;
-    a.form = form_of(problem, pass);
+    a.form = pass_form(problem, pass);
     a.base = static_cast<float>(problem.objective.base_weight());
     a.tolerance = std::max(kCgNegligible, problem.cg_tolerance * problem.cg_tolerance);
     a.totals = totals.data();
@@ -272,11 +273,11 @@ class GradientTile final : public DeviceTile {
   std::span<const float> apply(const TileProblem& problem, std::uint32_t pass,
                                std::span<const float> results) override {
     const auto& items = buffer_as<TableBuffer>(problem.items);
-    const std::size_t finished = floats_of(tile_) + (items.shape.biases ? tile_.size() : 0);
+    const std::size_t finished = float_count(tile_) + (items.shape.biases ? tile_.size() : 0);
     TileArguments a;
-    a.values = floats_of(tile_);
+    a.values = float_count(tile_);
     a.rank = rank_;
-    a.form = form_of(problem, pass);
+    a.form = pass_form(problem, pass);
     a.momentum = static_cast<float>(problem.momentum);
     a.results = results.data();
     a.before = items.master.data() + tile_.begin * items.stride;
@@ -291,15 +292,15 @@ class GradientTile final : public DeviceTile {
   }
 
  private:
-  [[nodiscard]] static ProductForm form_of(const TileProblem& problem, std::uint32_t pass) {
+  [[nodiscard]] static ProductForm pass_form(const TileProblem& problem, std::uint32_t pass) {
     if (pass == 0) return ProductForm::kResidual;
     return pass < problem.cg_steps ? ProductForm::kProduct : ProductForm::kCurvature;
   }
-  [[nodiscard]] std::size_t floats_of(RowRange rows) const { return std::size_t{rows.size()} * rank_; }
+  [[nodiscard]] std::size_t float_count(RowRange rows) const { return std::size_t{rows.size()} * rank_; }
   /// Returns a buffer with one vector for each of `rows`. The size is the same in all passes over a tile, so the
   /// contents are preserved between them.
   [[nodiscard]] float* vector_buffer(Scratch<float>& vectors, RowRange rows) {
-    return vectors.at_least(backend_->pool(), floats_of(rows), kTileVectors);
+    return vectors.at_least(backend_->pool(), float_count(rows), kTileVectors);
   }
 
   CudaBackend* backend_;

@@ -9,11 +9,12 @@ namespace {
 
 __device__ float unscaled_value(const RandomInit& first, RowIndex row, std::uint32_t column) {
   if (first.is_positive)
-    return static_cast<std::uint16_t>(rng::positive_block(first.seed, row, column - column % 4) >> 16 * (column % 4));
-  const auto words = rng::normal_block(first.seed, static_cast<std::uint32_t>(first.side), row, column / 2);
+    return static_cast<std::uint16_t>(rng::positive_init_bits(first.seed, row, column - column % 4) >>
+                                      16 * (column % 4));
+  const auto words = rng::normal_pair_words(first.seed, static_cast<std::uint32_t>(first.side), row, column / 2);
   const bool is_odd = column % 2 == 1;
-  return static_cast<float>(sqrt(rng::squared_radius_of(is_odd ? words[2] : words[0])) *
-                            rng::cosine_of(is_odd ? words[3] : words[1]));
+  return static_cast<float>(sqrt(rng::box_muller_radius_sq(is_odd ? words[2] : words[0])) *
+                            rng::box_muller_cosine(is_odd ? words[3] : words[1]));
 }
 
 __global__ void draw_runs(RunList list, RandomInit first, std::uint32_t rank, std::uint64_t stride, float* master,

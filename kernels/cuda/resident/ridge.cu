@@ -43,7 +43,7 @@ struct FeatureMatrix {
 /// A view of 16 columns of a factor matrix, with the bias as the column after the factors. A default-constructed view
 /// has no columns.
 template <class Float>
-struct SliceOfRows {
+struct ColumnSliceView {
   /// Calls visit(k, value, scale) for each of this lane's four columns that exists in row `place`.
   template <class Visit>
   __device__ __forceinline__ void for_each(std::uint64_t place, const Visit& visit) const {
@@ -80,7 +80,7 @@ __device__ __forceinline__ void multiply_row(const RowRun& run, const FeatureMat
 
 /// Computes out = W (G vectors + table), where G holds the features and the diagonal W the rows' weights.
 __global__ void weigh_feature_rows(RunList list, FeatureMatrix features, const float* weights, const float* vectors,
-                                   SliceOfRows<const float> table, float* out) {
+                                   ColumnSliceView<const float> table, float* out) {
   multiply_row(list.runs[blockIdx.y], features, vectors, [&](std::uint64_t row, std::uint64_t place, float(&sums)[4]) {
     if (table.rank > 0) table.for_each(place, [&](unsigned k, float value, float scale) { sums[k] += scale * value; });
     const float w = weights[row];
@@ -92,7 +92,7 @@ __global__ void weigh_feature_rows(RunList list, FeatureMatrix features, const f
 /// Sets `table` to the prediction `features` * `map`, times the table's scale. If `weights` is not null, each row's
 /// prediction is also multiplied by its weight, and is added to `table` instead.
 __global__ void predict_feature_rows(RunList list, FeatureMatrix features, const float* weights, const float* map,
-                                     SliceOfRows<float> table) {
+                                     ColumnSliceView<float> table) {
   multiply_row(list.runs[blockIdx.y], features, map, [&](std::uint64_t row, std::uint64_t place, float(&sums)[4]) {
     table.for_each(place, [&](unsigned k, float& value, float scale) {
       value = weights != nullptr ? value + weights[row] * scale * sums[k] : scale * sums[k];
@@ -199,7 +199,7 @@ class CudaRidge final : public DeviceRidge {
   void sum_right_side(const Buffer& table, std::span<const RowRun> runs, float scale,
                       std::span<float> right_side) override {
     for (unsigned slice = 0; slice < slices_; ++slice) {
-      multiply(runs, nullptr, slice_of<const float>(buffer_as<TableBuffer>(&table), slice, scale),
+      multiply(runs, nullptr, column_slice<const float>(buffer_as<TableBuffer>(&table), slice, scale),
                right_side.data() + slice * floats_);
     }
   }
@@ -208,7 +208,7 @@ class CudaRidge final : public DeviceRidge {
     const RowRun all{{0, shape_.rows}, 0};
     DeviceArray<float> norms(pool_, (steps + std::size_t{1}) * kSlice, kRegression);
     for (unsigned slice = 0; slice < slices_; ++slice) {
-      const SliceVectors v = vectors_of(slice, ridge_);
+      const SliceVectors v = cg_vectors(slice, ridge_);
       fill_zero(stream_, norms.data(), norms.bytes());
       for (std::uint32_t step = 0; step <= steps; ++step) {
         multiply({&all, 1}, step == 0 ? v.map : v.direction, {}, vectors_.data());
@@ -224,7 +224,7 @@ class CudaRidge final : public DeviceRidge {
       priors_.reset();
       priors_ = backend_.plain_table(shape, "priors");
     }
-    write_predictions(runs, nullptr, slice_of<float>(*priors_, 0, strength_));
+    write_predictions(runs, nullptr, column_slice<float>(*priors_, 0, strength_));
     return *priors_;
   }
 
@@ -245,18 +245,18 @@ class CudaRidge final : public DeviceRidge {
             change += static_cast<double>(all[c]) * (c < shape_.rank ? penalty_ : bias_penalty_);
         });
     for (unsigned slice = 0; slice < slices_; ++slice) {
-      const SliceVectors v = vectors_of(slice, !runs.empty() && runs.front().rows.begin == 0 ? ridge_ : 0.0F);
-      multiply(runs, v.map, slice_of<const float>(buffer_as<TableBuffer>(&table), slice, -2.0F), vectors_.data());
+      const SliceVectors v = cg_vectors(slice, !runs.empty() && runs.front().rows.begin == 0 ? ridge_ : 0.0F);
+      multiply(runs, v.map, column_slice<const float>(buffer_as<TableBuffer>(&table), slice, -2.0F), vectors_.data());
       launch(stream_, "measure_map", measure_map, block_per_column(), v, sums + std::size_t{slice} * kSlice);
     }
   }
 
  private:
   template <class Float, class Table>
-  [[nodiscard]] SliceOfRows<Float> slice_of(Table& table, unsigned slice, float scale) const {
+  [[nodiscard]] ColumnSliceView<Float> column_slice(Table& table, unsigned slice, float scale) const {
     return {table.master.data(), table.biases.data(), table.stride, 1, shape_.rank, slice * kSlice, scale, scale};
   }
-  [[nodiscard]] SliceVectors vectors_of(unsigned slice, float ridge) {
+  [[nodiscard]] SliceVectors cg_vectors(unsigned slice, float ridge) {
     return {features_,
             ridge,
             inverse_diagonal_.data(),
@@ -272,7 +272,8 @@ class CudaRidge final : public DeviceRidge {
   }
 
   /// Computes out = G^T W (G vectors + table) for the features G and the weights W, using only the rows in `runs`.
-  void multiply(std::span<const RowRun> runs, const float* vectors, const SliceOfRows<const float>& table, float* out) {
+  void multiply(std::span<const RowRun> runs, const float* vectors, const ColumnSliceView<const float>& table,
+                float* out) {
     if (features_ == 0) return;
     const auto& by_feature = buffer_as<RatingsBuffer>(by_feature_.get());
     const RowRange all{0, features_};
@@ -288,7 +289,7 @@ class CudaRidge final : public DeviceRidge {
     add_segments(stream_, plan, partials.data(), {out, floats_});
   }
 
-  void write_predictions(std::span<const RowRun> runs, const float* weights, SliceOfRows<float> table) {
+  void write_predictions(std::span<const RowRun> runs, const float* weights, ColumnSliceView<float> table) {
     for (unsigned slice = 0; slice < slices_; ++slice, table.first_column += kSlice) {
       launch_over_runs(stream_, "predict_feature_rows", predict_feature_rows, shape_, runs, rows_, weights,
                        map_.data() + slice * floats_, table);

@@ -113,7 +113,7 @@ class CudaRanking final : public DeviceRanking {
     const LaunchShape shape = warp_grid_for(positions.size());
     std::vector<std::pair<double*, std::uint32_t*>> outputs;
     for (ListTotals* total : totals)
-      outputs.emplace_back(reserve_warp_sums(backend_.results(), shape, total->sums), reserve_bits(total->seen));
+      outputs.emplace_back(reserve_warp_sums(backend_.results(), shape, total->sums), reserve_seen_bits(total->seen));
     ResidentQuery resident{users_.data() + positions.begin, places_.data(), rows_by_place_.data()};
     if (exclude != nullptr) {
       resident.exclude_offsets = buffer_as<RatingsBuffer>(exclude).offsets.data();
@@ -124,7 +124,7 @@ class CudaRanking final : public DeviceRanking {
     backend_.rank_resident(query, resident, [&](RowRange piece, const RowIndex* lists) {
       const RowIndex first = positions.begin + piece.begin;
       for (std::size_t m = 0; m < metrics_.size(); ++m) {
-        const Divisors& metric = metrics_[m];
+        const MetricDivisors& metric = metrics_[m];
         launch(backend_.stream(), "measure_lists", measure_lists, shape,
                ListArguments{known_.offsets.data(), known_.columns.data(), users_.data() + first, piece.size(), lists,
                              length_, static_cast<std::uint32_t>(metric.place_divisors.size()), metric.count,
@@ -135,7 +135,7 @@ class CudaRanking final : public DeviceRanking {
   }
 
  private:
-  struct Divisors {
+  struct MetricDivisors {
     ListMetric::Count count;
     DeviceArray<double> place_divisors;
     DeviceArray<double> user_divisors;
@@ -146,7 +146,7 @@ class CudaRanking final : public DeviceRanking {
     return {backend_.pool(), backend_.stream(), values, kTestSet};
   }
 
-  [[nodiscard]] std::uint32_t* reserve_bits(std::vector<bool>& seen) const {
+  [[nodiscard]] std::uint32_t* reserve_seen_bits(std::vector<bool>& seen) const {
     if (seen.empty()) return nullptr;
     return backend_.results().reserve<std::uint32_t>(
         blocks_for(seen.size(), 32), [&seen](std::span<const std::uint32_t> words) {
@@ -162,7 +162,7 @@ class CudaRanking final : public DeviceRanking {
   DeviceArray<RowIndex> users_;
   DeviceArray<RowIndex> places_;
   DeviceArray<RowIndex> rows_by_place_;
-  std::vector<Divisors> metrics_;
+  std::vector<MetricDivisors> metrics_;
 };
 
 }  // namespace

@@ -17,15 +17,15 @@ __global__ void __launch_bounds__(kScoreTileBlock)
   auto& tile = *reinterpret_cast<ScoreTile*>(dynamic_shared());
   const std::uint32_t first = blockIdx.x * kSoftmaxTile;
   const float* row =
-      first + loaded_row() < count ? table + std::uint64_t{rows[first + loaded_row()]} * stride : nullptr;
+      first + row_to_load() < count ? table + std::uint64_t{rows[first + row_to_load()]} * stride : nullptr;
   float best = -INFINITY;
   std::uint32_t found = 0;
   for (std::uint32_t begin = 0; begin < anchor_count; begin += kSoftmaxTile) {
-    const std::uint32_t loaded = begin + loaded_row();
+    const std::uint32_t loaded = begin + row_to_load();
     float sums[4][4] = {};
     score_tile(tile, row, loaded < anchor_count ? anchors + std::uint64_t{loaded} * stride : nullptr, stride, sums);
 #pragma unroll
-    for (unsigned i = 0; i < 4; ++i) store_four(sums[i], &tile.scores[first_right() + i][first_left()]);
+    for (unsigned i = 0; i < 4; ++i) store_four(sums[i], &tile.scores[first_right_row() + i][first_left_row()]);
     __syncthreads();
     if (threadIdx.x >= kSoftmaxTile) continue;
     for (std::uint32_t a = 0; a < kSoftmaxTile && begin + a < anchor_count; ++a) {

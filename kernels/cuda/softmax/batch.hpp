@@ -92,7 +92,7 @@ void prepare_exponents(const Stream& stream, const SoftmaxBatch& batch);
 /// Sums each row's negatives into `batch.pushes`.
 void sum_batch_negatives(const Stream& stream, const SoftmaxBatch& batch);
 /// Applies the gradient step to the rows, or only writes `batch.sums` if that is not null.
-void apply_forces(const Stream& stream, const SoftmaxBatch& batch);
+void apply_gradients(const Stream& stream, const SoftmaxBatch& batch);
 
 /// Computes the updated `rows` of `table` from `sums`, and writes them to `results` without padding. `table` is not
 /// changed.

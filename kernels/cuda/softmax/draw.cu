@@ -44,20 +44,20 @@ __global__ void __launch_bounds__(kScoreTileBlock) weigh_candidates(DrawArgument
   const std::uint32_t first = blockIdx.x * kSoftmaxTile;
   const std::uint32_t first_anchor = blockIdx.y * kSoftmaxTile;
   const auto candidate = [&](std::uint32_t j) { return a.fixed + std::uint64_t{a.pool[j]} * a.stride; };
-  const std::uint32_t loaded = first_anchor + loaded_row();
+  const std::uint32_t loaded = first_anchor + row_to_load();
   float cosines[4][4] = {};
-  score_tile(tile, first + loaded_row() < a.pool_size ? candidate(first + loaded_row()) : nullptr,
+  score_tile(tile, first + row_to_load() < a.pool_size ? candidate(first + row_to_load()) : nullptr,
              loaded < a.anchor_count ? a.anchors + std::uint64_t{loaded} * a.stride : nullptr, a.stride, cosines);
   const float sharpness = kProposalSharpness / a.temperature;
 #pragma unroll
   for (unsigned k = 0; k < 4; ++k) {
-    const std::uint32_t j = first + first_left() + k;
+    const std::uint32_t j = first + first_left_row() + k;
     if (j >= a.pool_size) continue;
     const float prior = logf(a.pool_weights[j]) + log_prior(a.fixed_side, candidate(j)[a.rank - 1], a.temperature);
-    if (first_anchor + first_right() == 0) a.masses[j] = expf(fminf(prior, kLargestExponent));
+    if (first_anchor + first_right_row() == 0) a.masses[j] = expf(fminf(prior, kLargestExponent));
 #pragma unroll
     for (unsigned i = 0; i < 4; ++i) {
-      const std::uint64_t anchor = first_anchor + first_right() + i;
+      const std::uint64_t anchor = first_anchor + first_right_row() + i;
       if (anchor >= a.anchor_count) continue;
       a.affinities[anchor * a.pool_size + j] = expf(fminf(prior + sharpness * cosines[i][k], kLargestExponent));
     }

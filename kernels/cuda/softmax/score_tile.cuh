@@ -24,14 +24,14 @@ struct alignas(16) ScoreTile {
 };
 
 /// Returns the index of the row that this thread loads from each tile.
-__device__ __forceinline__ unsigned loaded_row() {
+__device__ __forceinline__ unsigned row_to_load() {
   return threadIdx.x / 4;
 }
 /// These two return the first of the four left rows, and of the four right rows, whose products this thread computes.
-__device__ __forceinline__ unsigned first_left() {
+__device__ __forceinline__ unsigned first_left_row() {
   return threadIdx.x % 16 * 4;
 }
-__device__ __forceinline__ unsigned first_right() {
+__device__ __forceinline__ unsigned first_right_row() {
   return threadIdx.x / 16 * 4;
 }
 
@@ -57,9 +57,9 @@ __device__ __forceinline__ void add_outer_product(const float* outer, const floa
   }
 }
 
-/// Adds the dot product of right row first_right() + i and left row first_left() + j to sums[i][j]. `left` and `right`
-/// point to row loaded_row() of each tile, or are null for a row of zeros. All threads pass a barrier before any
-/// returns.
+/// Adds the dot product of right row first_right_row() + i and left row first_left_row() + j to sums[i][j]. `left` and
+/// `right` point to row row_to_load() of each tile, or are null for a row of zeros. All threads pass a barrier before
+/// any returns.
 __device__ __forceinline__ void score_tile(ScoreTile& tile, const float* left, const float* right, std::uint32_t stride,
                                            float (&sums)[4][4]) {
   const unsigned part = threadIdx.x % 4 * 4;
@@ -71,14 +71,14 @@ __device__ __forceinline__ void score_tile(ScoreTile& tile, const float* left, c
     __syncthreads();
 #pragma unroll
     for (unsigned c = 0; c < 4; ++c) {
-      tile.left[part + c][loaded_row()] = of_left[c];
-      tile.right[part + c][loaded_row()] = of_right[c];
+      tile.left[part + c][row_to_load()] = of_left[c];
+      tile.right[part + c][row_to_load()] = of_right[c];
     }
     __syncthreads();
 #pragma unroll
     for (unsigned c = 0; c < ScoreTile::kDepth; ++c) {
-      load_four(&tile.left[c][first_left()], of_left);
-      add_outer_product(&tile.right[c][first_right()], of_left, sums);
+      load_four(&tile.left[c][first_left_row()], of_left);
+      add_outer_product(&tile.right[c][first_right_row()], of_left, sums);
     }
   }
 }

@@ -63,7 +63,7 @@ void reserve_batch(MemoryPool& pool, SoftmaxScratch& scratch, const DeviceRowPla
 }
 
 /// Assigns to `batch` as many of the plan's rows, starting at `first`, as fit in `most` segments.
-void choose_rows(const DeviceRowPlan& plan, std::size_t first, std::uint32_t most, SoftmaxBatch& batch) {
+void choose_batch_rows(const DeviceRowPlan& plan, std::size_t first, std::uint32_t most, SoftmaxBatch& batch) {
   const std::span<const GiantRow> rest = std::span(plan.host_giants).subspan(first);
   batch.first_segment = rest.front().first_segment;
   const auto segments_through = [&](const GiantRow& row) {
@@ -87,12 +87,12 @@ void CudaBackend::queue_softmax(const SoftmaxStep& step, std::span<const RowRang
   reserve_batch(pool_, softmax_, plan, most, batch);
   prepare_exponents(stream_, batch);
   for (std::size_t first = 0; first < plan.giants.size(); first += batch.row_count) {
-    choose_rows(plan, first, most, batch);
+    choose_batch_rows(plan, first, most, batch);
     if (sums != nullptr) batch.sums = sums + first * softmax_sum_floats(batch.rank);
     group_by_anchor(stream_, batch, buffer_as<NegativesBuffer>(step.negatives), buffer_as<TableBuffer>(step.target));
     sum_batch_positives(stream_, batch);
     sum_batch_negatives(stream_, batch);
-    apply_forces(stream_, batch);
+    apply_gradients(stream_, batch);
   }
 }
 

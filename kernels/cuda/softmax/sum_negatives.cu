@@ -28,7 +28,7 @@ __global__ void weigh_negatives(SoftmaxBatch b) {
 }
 
 /// The rows that a thread block handles, and their sample of negatives.
-struct PushTile {
+struct AnchorRowTile {
   const std::uint32_t* rows = nullptr;
   std::uint32_t size = 0;  ///< The number of rows. It is 0 for surplus thread blocks that have no tile.
   const RowIndex* sample = nullptr;
@@ -39,7 +39,7 @@ struct PushTile {
   [[nodiscard]] __device__ std::uint32_t row(unsigned place) const { return rows[place < size ? place : size - 1]; }
 };
 
-__device__ __forceinline__ PushTile tile_of_block(const SoftmaxBatch& b) {
+__device__ __forceinline__ AnchorRowTile tile_of_block(const SoftmaxBatch& b) {
   const std::uint32_t* rows = b.grouped;
   std::uint32_t first = blockIdx.x * kSoftmaxTile;
   for (std::uint32_t anchor = 0; anchor < b.anchor_count; ++anchor) {
@@ -63,31 +63,31 @@ __device__ __forceinline__ float masked_exp2(float exponent, std::uint32_t mask,
 // The fp32 kernel.
 
 /// Writes the terms e_j (see `SoftmaxStep`) to shared memory, for the tile of negatives that starts at `first`.
-__device__ __forceinline__ void compute_tile_exponentials(const SoftmaxBatch& b, const PushTile& tile,
+__device__ __forceinline__ void compute_tile_exponentials(const SoftmaxBatch& b, const AnchorRowTile& tile,
                                                           std::uint32_t first, ScoreTile& shared) {
-  const float* row = b.target + std::uint64_t{b.table_rows[tile.row(loaded_row())]} * b.stride;
-  const std::uint32_t loaded = first + loaded_row();
+  const float* row = b.target + std::uint64_t{b.table_rows[tile.row(row_to_load())]} * b.stride;
+  const std::uint32_t loaded = first + row_to_load();
   float scores[4][4] = {};
   score_tile(shared, row, loaded < tile.length ? b.fixed + std::uint64_t{tile.sample[loaded]} * b.stride : nullptr,
              b.stride, scores);
   const float scale = kLog2E / b.terms.temperature;
-  const std::uint32_t place = first + first_right();
+  const std::uint32_t place = first + first_right_row();
 #pragma unroll
   for (unsigned r = 0; r < 4; ++r) {
-    const std::uint32_t mask = b.masks[std::uint64_t{tile.row(first_left() + r)} * (b.capacity / 32) + place / 32];
+    const std::uint32_t mask = b.masks[std::uint64_t{tile.row(first_left_row() + r)} * (b.capacity / 32) + place / 32];
 #pragma unroll
     for (unsigned j = 0; j < 4; ++j)
       scores[j][r] = masked_exp2(fmaf(scale, scores[j][r], tile.exponents[2 * (place + j) + 1]), mask, place % 32 + j);
   }
 #pragma unroll
-  for (unsigned j = 0; j < 4; ++j) store_four(scores[j], &shared.scores[first_right() + j][first_left()]);
+  for (unsigned j = 0; j < 4; ++j) store_four(scores[j], &shared.scores[first_right_row() + j][first_left_row()]);
   __syncthreads();
 }
 
 /// Adds the tile of negatives that starts at `first`, weighted by their softmax terms in `shared`, to `b.pushes`. These
 /// sums stay in global memory, so any number of factors is supported. Each thread handles four columns of four rows at
 /// a time.
-__device__ __forceinline__ void add_negative_tile(const SoftmaxBatch& b, const PushTile& tile, std::uint32_t first,
+__device__ __forceinline__ void add_negative_tile(const SoftmaxBatch& b, const AnchorRowTile& tile, std::uint32_t first,
                                                   const ScoreTile& shared) {
   const unsigned first_row = threadIdx.x / 16 * 4;
   if (first_row >= tile.size) return;
@@ -117,7 +117,7 @@ __device__ __forceinline__ void add_negative_tile(const SoftmaxBatch& b, const P
 
 __global__ void __launch_bounds__(kScoreTileBlock, 2) push_in_fp32(SoftmaxBatch b) {
   auto& shared = *reinterpret_cast<ScoreTile*>(dynamic_shared());
-  const PushTile tile = tile_of_block(b);
+  const AnchorRowTile tile = tile_of_block(b);
   if (tile.size == 0) return;
   // An empty sample still needs one iteration, which writes zeros.
   for (std::uint32_t first = 0; first == 0 || first < tile.length; first += kSoftmaxTile) {
@@ -140,7 +140,7 @@ struct NegativeStage {
 
   /// Starts an asynchronous copy of the negatives from position `first` on. Elements beyond the end of a row or of the
   /// sample are set to zero.
-  __device__ __forceinline__ void fill(const SoftmaxBatch& b, const PushTile& tile, std::uint32_t first) {
+  __device__ __forceinline__ void fill(const SoftmaxBatch& b, const AnchorRowTile& tile, std::uint32_t first) {
     const unsigned j = threadIdx.x / 4;
     const bool exists = first + j < tile.length;
     const std::uint16_t* row = b.fixed_shadow + (exists ? std::uint64_t{tile.sample[first + j]} * b.stride : 0);
@@ -165,15 +165,15 @@ struct WarpRows {
   std::uint32_t numbers[2];
   float scale;
 
-  __device__ __forceinline__ static unsigned place(unsigned half) {
+  __device__ __forceinline__ static unsigned row_in_tile(unsigned half) {
     return threadIdx.x / 32 * 16 + threadIdx.x % 32 / 4 + 8 * half;
   }
 
-  __device__ __forceinline__ WarpRows(const SoftmaxBatch& b, const PushTile& tile)
+  __device__ __forceinline__ WarpRows(const SoftmaxBatch& b, const AnchorRowTile& tile)
       : scale(kLog2E / b.terms.temperature) {
 #pragma unroll
     for (unsigned half = 0; half < 2; ++half) {
-      numbers[half] = tile.row(place(half));
+      numbers[half] = tile.row(row_in_tile(half));
       const float* row = b.target + std::uint64_t{b.table_rows[numbers[half]]} * b.stride;
       last_factors[half] = scale * row[b.rank - 1];
 #pragma unroll
@@ -223,7 +223,7 @@ struct WarpRows {
     }
   }
 
-  __device__ __forceinline__ void store(const SoftmaxBatch& b, const PushTile& tile) const {
+  __device__ __forceinline__ void store(const SoftmaxBatch& b, const AnchorRowTile& tile) const {
 #pragma unroll
     for (unsigned half = 0; half < 2; ++half) {
       const float mass = lane_sum(masses[half], 1, 4);
@@ -231,7 +231,7 @@ struct WarpRows {
 #pragma unroll
       for (unsigned eight = 0; eight < kWidth / 8; ++eight) {
         const unsigned column = 8 * eight + threadIdx.x % 4 * 2;
-        if (place(half) >= tile.size || column >= b.rank) continue;
+        if (row_in_tile(half) >= tile.size || column >= b.rank) continue;
         *reinterpret_cast<float2*>(push + column) = float2{column + 1 == b.rank ? mass : pushes[eight][2 * half],
                                                            column + 2 == b.rank ? mass : pushes[eight][2 * half + 1]};
       }
@@ -246,7 +246,7 @@ __global__ void __launch_bounds__(kPushBlock, 2) push_in_bf16(SoftmaxBatch b) {
   require_bf16_products();
   using Stage = NegativeStage<kWidth>;
   auto* stages = reinterpret_cast<Stage*>(dynamic_shared());
-  const PushTile tile = tile_of_block(b);
+  const AnchorRowTile tile = tile_of_block(b);
   if (tile.size == 0) return;
   if (tile.length > 0) stages[0].fill(b, tile, 0);
   WarpRows<kWidth> rows(b, tile);

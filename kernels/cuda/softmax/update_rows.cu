@@ -12,7 +12,7 @@ namespace {
 
 constexpr unsigned kMoveBlock = 128;
 
-struct RowForce {
+struct RowGradientSums {
   const float* force = nullptr;  ///< The force defined at `SoftmaxStep`. Its last factor is not used.
   float weight = 0.0F;
   float mass = 0.0F;
@@ -25,14 +25,14 @@ __device__ __forceinline__ float direction_product(const float* a, const float* 
 }
 
 /// A device version of `last_factor`, which kernels cannot call.
-__device__ __forceinline__ float new_last_factor(const SoftmaxTerms& terms, const RowForce& f) {
+__device__ __forceinline__ float new_last_factor(const SoftmaxTerms& terms, const RowGradientSums& f) {
   if (terms.side == Side::kItems) return terms.popularity * terms.temperature * logf(f.weight);
   return factor_of_normalizer(f.mass > 0.0F ? logf(f.mass) - logf(f.weight) : kLargestNormalizer);
 }
 
 /// Writes the updated row to `moved`, which may equal `row`, and its bf16 copy to `shadow` unless that is null.
-__device__ __forceinline__ void apply_force_to_row(const SoftmaxTerms& terms, const RowForce& f, const float* row,
-                                                   bool is_zero, std::uint32_t rank, float* moved,
+__device__ __forceinline__ void apply_force_to_row(const SoftmaxTerms& terms, const RowGradientSums& f,
+                                                   const float* row, bool is_zero, std::uint32_t rank, float* moved,
                                                    std::uint16_t* shadow) {
   const bool has_weight = f.weight > kLeastRowWeight;
   const float step = is_zero ? 1.0F / f.weight : terms.rate * force_scale(terms, f.weight, f.mass);
@@ -64,7 +64,7 @@ __global__ void __launch_bounds__(kMoveBlock) apply_row_forces(SoftmaxBatch b) {
   const std::uint64_t at = std::uint64_t{row.row} * b.stride;
   float* push = b.pushes + k * b.stride;
   float* force = b.sums != nullptr ? b.sums + k * softmax_sum_floats(b.rank) : push;
-  const RowForce f{force, pull(b.rank - 1), push[b.rank - 1]};
+  const RowGradientSums f{force, pull(b.rank - 1), push[b.rank - 1]};
   const bool is_zero = direction_product(b.target + at, b.target + at, b.rank) == 0.0F;
   const float scale = push_scale(b.terms, is_zero, f.weight, f.mass);
   for (std::uint32_t c = threadIdx.x % 32; c + 1 < b.rank; c += 32) force[c] = pull(c) - scale * push[c];
@@ -90,7 +90,7 @@ __global__ void __launch_bounds__(kMoveBlock)
 
 }  // namespace
 
-void apply_forces(const Stream& stream, const SoftmaxBatch& batch) {
+void apply_gradients(const Stream& stream, const SoftmaxBatch& batch) {
   launch(stream, "apply_row_forces", apply_row_forces,
          {.grid_x = blocks_for(batch.row_count, kMoveBlock / 32), .block = kMoveBlock}, batch);
 }

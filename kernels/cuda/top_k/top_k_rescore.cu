@@ -43,7 +43,7 @@ struct RowNorms {
   double error;
 };
 
-__device__ __forceinline__ RowNorms norms_of(const RoundedRows& table, std::uint64_t row) {
+__device__ __forceinline__ RowNorms compute_row_norms(const RoundedRows& table, std::uint64_t row) {
   const auto* exact = reinterpret_cast<const float2*>(table.exact + row * table.stride);
   const auto* rounded = reinterpret_cast<const std::uint32_t*>(table.rounded + row * table.stride);
   double squares = 0.0;
@@ -72,7 +72,7 @@ __device__ __forceinline__ void atomic_max_float(std::uint32_t* largest, double 
 __global__ void find_largest_norms(RoundedRows candidates, RowIndex count, const float* scales, LargestNorms* largest) {
   const std::uint64_t row = std::uint64_t{blockIdx.x} * blockDim.x + threadIdx.x;
   if (row >= count) return;
-  const RowNorms norms = norms_of(candidates, row);
+  const RowNorms norms = compute_row_norms(candidates, row);
   const double scale = scales == nullptr ? 1.0 : scales[row];
   atomic_max_float(&largest->length, norms.length);
   atomic_max_float(&largest->scaled_length, norms.length * scale);
@@ -134,7 +134,7 @@ __global__ void mark_unproven_lists(RankBatch a, ScreenedLists screened) {
   if (query >= a.queries) return;
   const std::uint64_t last = (query + 1) * screened.length - 1;
   if (screened.lists[last] == kNoRow) return;  // Nothing was screened out.
-  const RowNorms x = norms_of(screened.queries, screened.query_rows[query]);
+  const RowNorms x = compute_row_norms(screened.queries, screened.query_rows[query]);
   const double length = __uint_as_float(screened.largest->scaled_length);
   const double error = __uint_as_float(screened.largest->scaled_error);
   const double rounded_length = x.length + x.error;

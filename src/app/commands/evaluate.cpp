@@ -103,7 +103,7 @@ EvaluationResult evaluate_with_options(const EvaluateArguments& arguments, Catal
     inputs.recent =
         &recent.emplace(catalog, read_recent(arguments.recent, reading, engine.pool()), arguments.recent, fit.log());
     inputs.backend = &engine.fold_in_backend(model.items.shape(), model.objective);
-    inputs.solve = fold_in_of_model(source, *inputs.backend);
+    inputs.solve = prepare_model_fold_in(source, *inputs.backend);
   }
   apply_list_options(task, source, {.offset = arguments.offset}, inputs, arguments.overlap, engine.pool(), fit.log());
   return evaluate_model(model, task, engine, fit);
@@ -189,7 +189,7 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
       !is_large_text(arguments.data, model.user_ids, measured))
     task.lines = &lines.emplace(read_entries(arguments.data, measured, pool));
   std::optional<RawRatings> lists;
-  if (!arguments.lists.empty()) task.other_lists = &lists.emplace(read_other_lists(arguments.lists, rules, pool));
+  if (!arguments.lists.empty()) task.other_lists = &lists.emplace(read_external_lists(arguments.lists, rules, pool));
   const std::uint32_t rank = model.items.rank();
   Catalog catalog(std::move(model), rank);
   const auto [values, baselines, parts] = evaluate_with_options(arguments, catalog, task, rules, engine, fit);

@@ -23,12 +23,12 @@
 namespace concerto {
 namespace {
 
-struct NamedFormat {
+struct ExtensionFormat {
   std::string_view extension;
   std::string_view format;  ///< The matching value of --output-format, or empty if the format is unsupported.
 };
 
-constexpr auto kNamedFormats = std::to_array<NamedFormat>(
+constexpr auto kNamedFormats = std::to_array<ExtensionFormat>(
     {{".csv", "csv"},     {".tsv", "tsv"},    {".tab", "tsv"}, {".json", "json"}, {".jsonl", "json"},
      {".ndjson", "json"}, {".xlsx", "excel"}, {".xls", ""},    {".ods", ""},      {".parquet", "parquet"},
      {".feather", ""},    {".npy", ""},       {".npz", ""},    {".pkl", ""},      {".html", ""},
@@ -48,7 +48,7 @@ bool is_parquet_by_name(const ListArguments& arguments) {
 void warn_of_misleading_name(const ListArguments& arguments, const Log& log) {
   if (is_parquet_by_name(arguments)) return;
   const std::string extension = lower_extension(arguments.out);
-  const auto* const named = std::ranges::find(kNamedFormats, extension, &NamedFormat::extension);
+  const auto* const named = std::ranges::find(kNamedFormats, extension, &ExtensionFormat::extension);
   const std::string_view format = named == kNamedFormats.end() ? std::string_view() : named->format;
   if (format == arguments.format) return;
   const std::string remedy = fmt::format("pass --output-format {} to match the name", format);
@@ -90,7 +90,7 @@ struct ListText {
     return delimited_field(id, separator());
   }
 
-  void add_rows(const NamedList& named, const IdMap& items) {
+  void add_rows(const QueryItemList& named, const IdMap& items) {
     const ItemList& list = named.list;
     if (list.items.empty()) return;
     const std::span<const RowIndex> ranks = items.rank_order();
@@ -109,7 +109,7 @@ struct ListText {
     }
   }
 
-  void add_object(const NamedList& named, const IdMap& items) {
+  void add_json_object(const QueryItemList& named, const IdMap& items) {
     const ItemList& list = named.list;
     text += R"({"id": )" + json_quote(named.query) + (lists_users ? R"(, "users": [)" : R"(, "items": [)");
     for (std::size_t k = 0; k < list.items.size(); ++k) {
@@ -244,7 +244,7 @@ void ListOutput::write_row(std::initializer_list<std::string_view> ids, double n
   stream() << line << '\n';
 }
 
-void ListOutput::write_lists(std::span<const NamedList> lists, const IdMap& items, ThreadPool& pool,
+void ListOutput::write_lists(std::span<const QueryItemList> lists, const IdMap& items, ThreadPool& pool,
                              const Catalog* titles) {
   if (titles != nullptr && !titles->table()) titles = nullptr;
   if (parquet_ || format_ == ListFormat::kExcel) {
@@ -262,7 +262,7 @@ void ListOutput::write_lists(std::span<const NamedList> lists, const IdMap& item
   pool.parallel_for(parts.size(), 1, [&](std::size_t part, std::size_t, unsigned) {
     ListText own{format_, titles, lists_users_};  // A local object avoids false sharing between elements of `parts`.
     for (std::size_t k = part * lists.size() / parts.size(); k < (part + 1) * lists.size() / parts.size(); ++k)
-      format_ == ListFormat::kJson ? own.add_object(lists[k], items) : own.add_rows(lists[k], items);
+      format_ == ListFormat::kJson ? own.add_json_object(lists[k], items) : own.add_rows(lists[k], items);
     parts[part] = std::move(own);
   });
   for (const ListText& part : parts) {

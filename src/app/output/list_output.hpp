@@ -35,7 +35,7 @@ struct ListArguments {
 /// Returns `columns` with a "title" column inserted before the last one, or unchanged if `catalog` is empty.
 [[nodiscard]] std::vector<std::string> with_title_column(std::vector<std::string> columns, const std::string& catalog);
 
-struct NamedList {
+struct QueryItemList {
   std::string query;
   ItemList list;
 };
@@ -61,7 +61,7 @@ class ListOutput {
   void write_row(std::initializer_list<std::string_view> ids, double number);
   /// Writes each list as rows `query item score`, or as one JSON object. The text is formatted in parallel on `pool`.
   /// If `titles` has a catalog table, each item is followed by its title.
-  void write_lists(std::span<const NamedList> lists, const IdMap& items, ThreadPool& pool,
+  void write_lists(std::span<const QueryItemList> lists, const IdMap& items, ThreadPool& pool,
                    const Catalog* titles = nullptr);
   /// Flushes the output, and atomically moves the file to its destination.
   void finish();

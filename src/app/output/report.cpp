@@ -391,7 +391,7 @@ std::string to_json(const TrainReport& report) {
     for (const EpochRecord& record : report.refit->epochs) json["refit"]["epochs"].push_back(epoch_json(record));
   }
   json["final"] = final_json(report);
-  for (const tune::Choice& choice : report.choices.choices) {
+  for (const tune::TriedChange& choice : report.choices.choices) {
     json["choices"].push_back({{"name", choice.name},
                                {"score", choice.score},
                                {"gain", choice.gain},

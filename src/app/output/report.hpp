@@ -61,7 +61,7 @@ struct TrainReport {
   std::optional<MetricValues> popularity;
   std::optional<MetricValues> recent_popularity;
   std::optional<MetricValues> own_most_frequent;
-  ChoiceReport choices;
+  SelectionReport choices;
   std::optional<MetricValues> item_to_item;  ///< rankings alone
   std::vector<PartMetrics> parts;            ///< of the test set, if it has cold users or items
   std::optional<RefitFacts> refit;

@@ -58,11 +58,11 @@ std::string level_changes_line(const LevelControlFacts& facts) {
                      facts.changes.size(), facts.changes.size() == 1 ? "" : "s", duration_text(cost));
 }
 
-void print_choices(std::ostream& out, const ChoiceReport& report) {
+void print_model_selection(std::ostream& out, const SelectionReport& report) {
   if (report.choices.empty()) return;
   out << fmt::format("\nchosen by {}:\n", report.basis);
   std::vector<std::string> others;
-  for (const tune::Choice& choice : report.choices) {
+  for (const tune::TriedChange& choice : report.choices) {
     std::erase(others, choice.name);
     if (!choice.is_chosen) {
       others.push_back(choice.name);
@@ -135,7 +135,7 @@ void print_summary(const Config& config, const TrainReport& report, Console& con
     out << fmt::format("trained again for {} epochs, on {} training and validation interactions\n",
                        report.refit->epochs.size(), report.refit->train_entries);
   }
-  print_choices(out, report.choices);
+  print_model_selection(out, report.choices);
   if (report.test) {
     const std::uint64_t sample = config.evaluate.sampled_users;
     const bool may_be_sampled =

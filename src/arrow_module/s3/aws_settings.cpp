@@ -38,7 +38,7 @@ Fields read_section(const std::string& file, const std::string& wanted) {
   return values;
 }
 
-std::string aws_file(const char* variable, const char* name) {
+std::string aws_file_path(const char* variable, const char* name) {
   return first_nonempty_env({variable}, first_nonempty_env({"HOME"}, "") + "/.aws/" + name);
 }
 
@@ -64,14 +64,14 @@ std::string name_of_profile() {
 }
 
 Fields read_profile(const std::string& name) {
-  Fields profile = read_section(aws_file("AWS_SHARED_CREDENTIALS_FILE", "credentials"), name);
-  profile.merge(read_section(aws_file("AWS_CONFIG_FILE", "config"), "profile " + name));
-  if (name == "default") profile.merge(read_section(aws_file("AWS_CONFIG_FILE", "config"), name));
+  Fields profile = read_section(aws_file_path("AWS_SHARED_CREDENTIALS_FILE", "credentials"), name);
+  profile.merge(read_section(aws_file_path("AWS_CONFIG_FILE", "config"), "profile " + name));
+  if (name == "default") profile.merge(read_section(aws_file_path("AWS_CONFIG_FILE", "config"), name));
   return profile;
 }
 
 std::string unreadable_credentials_file() {
-  const std::string path = aws_file("AWS_SHARED_CREDENTIALS_FILE", "credentials");
+  const std::string path = aws_file_path("AWS_SHARED_CREDENTIALS_FILE", "credentials");
   std::ifstream file(path);
   (void)file.peek();  // Mounting a missing file into a container creates a directory, which opens but cannot be read.
   std::error_code unknown;
@@ -80,8 +80,8 @@ std::string unreadable_credentials_file() {
 
 AwsSettings read_aws_settings(const std::string& service) {
   Fields profile = read_profile(name_of_profile());
-  std::string endpoint =
-      read_section(aws_file("AWS_CONFIG_FILE", "config"), "services " + profile["services"])[service + ".endpoint_url"];
+  std::string endpoint = read_section(aws_file_path("AWS_CONFIG_FILE", "config"),
+                                      "services " + profile["services"])[service + ".endpoint_url"];
   if (endpoint.empty()) endpoint = profile["endpoint_url"];
   std::string authorities = first_nonempty_env({"AWS_CA_BUNDLE"}, profile["ca_bundle"]);
   if (authorities.empty()) authorities = first_nonempty_env({"SSL_CERT_FILE"}, system_ca_bundle());

@@ -37,7 +37,7 @@ struct ClientState {
   std::map<pid_t, std::vector<CurlHandle>> idle;
 };
 
-CurlHandle take_handle() {
+CurlHandle acquire_curl_handle() {
   const ProcessWide<ClientState> shared;
   std::vector<CurlHandle>& idle = shared->idle[getpid()];
   if (idle.empty()) return CurlHandle(linked_curl());
@@ -46,7 +46,7 @@ CurlHandle take_handle() {
   return curl;
 }
 
-AwsSettings settings_of(const std::string& bucket) {
+AwsSettings bucket_settings(const std::string& bucket) {
   const ProcessWide<ClientState> shared;
   return shared->buckets.contains(bucket) ? shared->buckets[bucket] : read_aws_settings("s3");
 }
@@ -58,7 +58,7 @@ std::string url_encoded(const std::string& text, bool keeps_slashes) {
   return encoded;
 }
 
-std::string query_of(const Fields& fields) {
+std::string format_query(const Fields& fields) {
   std::string query;
   for (const auto& [name, value] : fields)
     query.append(query.empty() ? "" : "&").append(name).append("=").append(url_encoded(value, false));
@@ -77,14 +77,14 @@ std::string url_of_service(const std::string& service, const AwsSettings& settin
   return (url.find("://") == std::string::npos ? "https://" : "") + url;
 }
 
-std::string url_of(const Request& request, const std::string& bucket, const AwsSettings& settings) {
+std::string request_url(const Request& request, const std::string& bucket, const AwsSettings& settings) {
   std::string url = url_of_service("s3", settings);
   if (settings.endpoint.empty() && is_host_label(bucket)) {
     url.insert(url.find("://") + 3, bucket + '.');
   } else {
     url += '/' + url_encoded(bucket, false);
   }
-  return request.is_for_bucket ? url : url + '/' + url_encoded(key_of(request.address), true);
+  return request.is_for_bucket ? url : url + '/' + url_encoded(object_key(request.address), true);
 }
 
 struct Transfer {
@@ -134,12 +134,12 @@ struct Transfer {
 }
 
 /// Signs and sends a single request. `url` must not include the query string.
-Response perform(const Request& request, std::string url, const std::string& service, const AwsSettings& settings,
-                 const Credentials& credentials) {
+Response perform_request(const Request& request, std::string url, const std::string& service,
+                         const AwsSettings& settings, const Credentials& credentials) {
   const std::size_t host = url.find("://") + 3;
   const std::size_t path = std::min(url.find('/', host), url.size());
   if (path == url.size()) url += '/';
-  const std::string query = query_of(request.query);
+  const std::string query = format_query(request.query);
 
   const bool has_body = request.method == "PUT" || request.method == "POST";
   Fields headers = request.headers;
@@ -149,7 +149,7 @@ Response perform(const Request& request, std::string url, const std::string& ser
   std::vector<std::string> lines{"User-Agent: concerto"};
   for (const auto& [name, value] : headers) lines.push_back((name + ": ").append(value));
 
-  CurlHandle curl = take_handle();
+  CurlHandle curl = acquire_curl_handle();
   Transfer transfer{curl, request.into};
   curl.prepare(query.empty() ? url : url + '?' + query, lines);
   curl.set(CURLOPT_PATH_AS_IS, 1L);
@@ -192,7 +192,7 @@ Response perform(const Request& request, std::string url, const std::string& ser
 
 std::string region_from_response(Response response) {
   const std::string& header = response.headers["x-amz-bucket-region"];
-  const std::string region = header.empty() ? response.element("Region") : header;
+  const std::string region = header.empty() ? response.xml_element("Region") : header;
   return is_host_label(region) ? region : "";
 }
 
@@ -208,14 +208,14 @@ bool is_safe_redirect(const std::string& url, const std::string& location) {
 
 }  // namespace
 
-std::string Response::element(const std::string& name) const {
+std::string Response::xml_element(const std::string& name) const {
   const std::size_t tag = body.find('<' + name + '>');
   const std::size_t begin = tag + name.size() + 2;
   return tag == std::string::npos ? "" : body.substr(begin, body.find('<', begin) - begin);
 }
 
 std::string Response::reason() const {
-  return element("Code").empty() ? "with HTTP status " + std::to_string(status) : element("Code").substr(0, 40);
+  return xml_element("Code").empty() ? "with HTTP status " + std::to_string(status) : xml_element("Code").substr(0, 40);
 }
 
 bool Response::is_for_other_region() const {
@@ -231,13 +231,13 @@ Response send(const Request& request) {
   constexpr int kMaxRedirects = 5;
   const std::string bucket =
       request.address.substr(kSchemeLength, request.address.find('/', kSchemeLength) - kSchemeLength);
-  AwsSettings settings = settings_of(bucket);
+  AwsSettings settings = bucket_settings(bucket);
   Credentials credentials = current_credentials();
-  std::string url = url_of(request, bucket, settings);
+  std::string url = request_url(request, bucket, settings);
   bool has_moved = false;
   bool is_renewed = false;
   for (int detours = 0;; ++detours) {
-    Response response = perform(request, url, "s3", settings, credentials);
+    Response response = perform_request(request, url, "s3", settings, credentials);
     if (response.status < 300 || (response.status == 404 && has_moved))
       ProcessWide<ClientState>()->buckets[bucket] = settings;
     if (response.status < 300 || response.status > 403 || detours == kMaxRedirects) return response;
@@ -247,7 +247,8 @@ Response send(const Request& request) {
       // error.
       const Request question{
           .method = "GET", .address = request.address, .query = {{"max-keys", "0"}}, .is_for_bucket = true};
-      region = region_from_response(perform(question, url_of(question, bucket, settings), "s3", settings, credentials));
+      region = region_from_response(
+          perform_request(question, request_url(question, bucket, settings), "s3", settings, credentials));
     }
     const std::string& location = response.headers["location"];
     if (response.has_expired_token() || response.reason().starts_with("InvalidToken") ||
@@ -257,7 +258,7 @@ Response send(const Request& request) {
       if (credentials == rejected) return response;
     } else if (!region.empty() && region != settings.region && response.status <= 400) {
       settings.region = region;
-      url = url_of(request, bucket, settings);
+      url = request_url(request, bucket, settings);
       has_moved = true;
     } else if ((response.status == 307 || response.status == 308) && is_safe_redirect(url, location)) {
       url = location.substr(0, location.find('?'));
@@ -269,10 +270,10 @@ Response send(const Request& request) {
 
 Response send_to_sts(const Fields& form, const Credentials& caller, const std::string& place) {
   const AwsSettings settings = read_aws_settings("sts");
-  const std::string body = query_of(form);
+  const std::string body = format_query(form);
   try {
-    return perform({"POST", place, {}, {{"content-type", "application/x-www-form-urlencoded"}}, body},
-                   url_of_service("sts", settings), "sts", settings, caller);
+    return perform_request({"POST", place, {}, {{"content-type", "application/x-www-form-urlencoded"}}, body},
+                           url_of_service("sts", settings), "sts", settings, caller);
     // Report that the request had no effect, because only STS was contacted and nothing was sent to S3 yet.
   } catch (const storage::TemporaryError&) {
     throw storage::TemporaryRejection(
@@ -280,7 +281,7 @@ Response send_to_sts(const Fields& form, const Credentials& caller, const std::s
   }
 }
 
-std::string key_of(const std::string& address) {
+std::string object_key(const std::string& address) {
   const std::size_t slash = address.find('/', kSchemeLength);
   return slash == std::string::npos ? "" : address.substr(slash + 1);
 }

@@ -29,7 +29,7 @@ struct Response {
   std::size_t received = 0;  ///< The number of bytes written to `Request::into`.
 
   /// Returns the text of the first XML element with this name, or an empty string.
-  [[nodiscard]] std::string element(const std::string& name) const;
+  [[nodiscard]] std::string xml_element(const std::string& name) const;
   /// Returns the S3 error code, or else the HTTP status, for use in messages.
   [[nodiscard]] std::string reason() const;
   [[nodiscard]] bool is_for_other_region() const;
@@ -43,7 +43,7 @@ struct Response {
 /// Posts `form` to STS, signed with the credentials of `caller`. `place` is the location reported in errors.
 [[nodiscard]] Response send_to_sts(const Fields& form, const Credentials& caller, const std::string& place);
 
-[[nodiscard]] std::string key_of(const std::string& address);
+[[nodiscard]] std::string object_key(const std::string& address);
 [[nodiscard]] std::string url_decoded(std::string text);
 
 }  // namespace concerto::arrow_module

@@ -18,7 +18,7 @@ namespace {
 
 constexpr std::time_t kRenewalMarginSeconds = 300;
 
-struct Cache {
+struct CredentialsCache {
   std::string name;
   Fields profile{};
   std::shared_ptr<const arrow::fs::S3Options> sdk{};
@@ -27,7 +27,7 @@ struct Cache {
 };
 
 /// Gets credentials from the AWS SDK, which caches and renews them itself.
-Credentials credentials_from_sdk(Cache& cache) {
+Credentials credentials_from_sdk(CredentialsCache& cache) {
   if (!cache.sdk) {
     if (!arrow::fs::EnsureS3Initialized().ok()) throw Error(ErrorCode::kIo, "cannot start the AWS SDK", "S3");
     cache.sdk = std::make_shared<arrow::fs::S3Options>(arrow::fs::S3Options::Defaults());
@@ -44,7 +44,7 @@ Credentials credentials_from_sdk(Cache& cache) {
 }
 
 /// Returns the variable or profile key that shows that the user expects signed requests, or an empty string.
-std::string configured_source(const Cache& cache) {
+std::string configured_source(const CredentialsCache& cache) {
   if (!first_nonempty_env({"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"}, "").empty())
     return "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
   for (const char* variable : {"AWS_ROLE_ARN", "AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
@@ -58,7 +58,7 @@ std::string configured_source(const Cache& cache) {
   return cache.profile.empty() && cache.name != "default" ? "AWS_PROFILE" : "";
 }
 
-Credentials assume_role(const std::string& name, Cache& cache, int depth) {
+Credentials assume_role(const std::string& name, CredentialsCache& cache, int depth) {
   constexpr int kLongestChain = 8;
   Fields profile = read_profile(name);
   Fields form{{"Action", "AssumeRole"},
@@ -89,16 +89,16 @@ Credentials assume_role(const std::string& name, Cache& cache, int depth) {
   cache.valid_until =
       std::time(nullptr) + std::strtol(form["DurationSeconds"].c_str(), nullptr, 10) - kRenewalMarginSeconds;
   const Response response = send_to_sts(form, caller, place);
-  Credentials role{response.element("AccessKeyId"), response.element("SecretAccessKey"),
-                   response.element("SessionToken")};
+  Credentials role{response.xml_element("AccessKeyId"), response.xml_element("SecretAccessKey"),
+                   response.xml_element("SessionToken")};
   if (response.status == 200 && !role.id.empty()) return role;
   const std::string answer = "cannot assume the role: STS answered " + response.reason();
-  if (response.status >= 500 || response.status == 429 || response.element("Code") == "Throttling")
+  if (response.status >= 500 || response.status == 429 || response.xml_element("Code") == "Throttling")
     throw storage::TemporaryRejection(ErrorCode::kIo, answer, place);
   throw Error(ErrorCode::kBadInput, answer + "; check the profile and the role's trust policy", place);
 }
 
-void renew(Cache& cache, bool had_credentials) {
+void renew(CredentialsCache& cache, bool had_credentials) {
   const bool has_source = cache.profile.contains("source_profile") || cache.profile.contains("credential_source") ||
                           cache.profile.contains("web_identity_token_file");
   cache.credentials = has_source && cache.profile.contains("role_arn") ? assume_role(cache.name, cache, 0)
@@ -113,7 +113,7 @@ void renew(Cache& cache, bool had_credentials) {
 }
 
 /// Renews the credentials. If that fails temporarily, as when STS is unavailable, keeps the old ones until they expire.
-void renew_or_keep(Cache& cache, bool had_credentials) {
+void renew_or_keep(CredentialsCache& cache, bool had_credentials) {
   const std::time_t due = cache.valid_until;
   try {
     renew(cache, had_credentials);
@@ -126,7 +126,7 @@ void renew_or_keep(Cache& cache, bool had_credentials) {
 }  // namespace
 
 Credentials current_credentials(const Credentials* rejected) {
-  Cache cache = *ProcessWide<Cache>();
+  CredentialsCache cache = *ProcessWide<CredentialsCache>();
   const bool had_credentials = !cache.credentials.id.empty();
   if (const std::string name = name_of_profile();
       name != cache.name || (rejected != nullptr && *rejected == cache.credentials))
@@ -138,7 +138,7 @@ Credentials current_credentials(const Credentials* rejected) {
     if (std::time(nullptr) >= cache.valid_until) renew_or_keep(cache, had_credentials);
     found = cache.credentials;
   }
-  *ProcessWide<Cache>() = cache;
+  *ProcessWide<CredentialsCache>() = cache;
   return found;
 }
 

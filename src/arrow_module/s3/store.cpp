@@ -32,13 +32,13 @@ Xml parse_xml_body(const Response& response) {
 }
 
 bool is_missing(const Response& response) {
-  return response.status == 404 && response.element("Code") != "NoSuchBucket";
+  return response.status == 404 && response.xml_element("Code") != "NoSuchBucket";
 }
 
 /// Throws the error for a failed request. It omits the store's own message, which may contain the endpoint or a key id.
 [[noreturn]] void fail_request(const Response& response, const std::string& action, const std::string& address,
                                ErrorCode otherwise = ErrorCode::kIo) {
-  const std::string code = response.element("Code");
+  const std::string code = response.xml_element("Code");
   const long status = response.status;
   const std::string answer = "cannot " + action + ": the object store answered " + response.reason();
   if (code.starts_with("SlowDown") || status == 429) throw storage::TemporaryRejection(ErrorCode::kIo, answer, address);
@@ -103,7 +103,7 @@ storage::Entry make_object_entry(std::string name, std::uint64_t size, const std
 class S3Store final : public storage::ObjectStore {
  public:
   storage::Entry get(const std::string& address, std::uint64_t offset, std::span<std::byte> bytes) override {
-    if (key_of(address).empty()) return {};
+    if (object_key(address).empty()) return {};
     const std::string first = std::to_string(offset) + '-';
     Response response = send(
         {"GET", address, {}, {{"range", "bytes=" + first + std::to_string(offset + bytes.size() - 1)}}, {}, bytes});
@@ -122,7 +122,7 @@ class S3Store final : public storage::ObjectStore {
   }
 
   storage::ListingPage list(const std::string& prefix, bool is_recursive, const std::string& page) override {
-    const std::string start = key_of(prefix);
+    const std::string start = object_key(prefix);
     Request request{.method = "GET",
                     .address = prefix,
                     .query = {{"list-type", "2"}, {"encoding-type", "url"}, {"prefix", start}},

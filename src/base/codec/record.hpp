@@ -48,16 +48,16 @@ class RecordEncoder {
   /// Creates an encoder that appends to `bytes`.
   explicit RecordEncoder(std::vector<std::byte> bytes = {}) : bytes_(std::move(bytes)) {}
 
-  void operator()(const auto&... fields) { (put(fields), ...); }
+  void operator()(const auto&... fields) { (write_field(fields), ...); }
   /// Writes the length of a list, and calls `fields` with each element.
   void each(const auto& list, const auto& fields) {
-    put(static_cast<RecordLength<Format>>(list.size()));
+    write_field(static_cast<RecordLength<Format>>(list.size()));
     each_to_end(list, fields);
   }
   /// Writes whether there is a value, and calls `fields` with it.
   template <class Element>
   void each(const std::optional<Element>& element, const auto& fields) {
-    put(element.has_value());
+    write_field(element.has_value());
     if (element) fields(*element);
   }
   /// Calls `fields` with each element of a list that ends the record, and therefore needs no length.
@@ -69,14 +69,14 @@ class RecordEncoder {
   /// Writes a flag that ends the record, but only if it is set. If it is not set, the record is encoded as if it had no
   /// such field.
   void last_flag(bool flag) {
-    if (flag) put(true);
+    if (flag) write_field(true);
   }
   /// Writes up to eight flags as the bits of one byte, beginning with the lowest bit.
   void bits(const auto&... flags) {
     unsigned byte = 0;
     unsigned bit = 0;
     ((byte |= unsigned{flags} << bit++), ...);
-    put(static_cast<std::uint8_t>(byte));
+    write_field(static_cast<std::uint8_t>(byte));
   }
   /// Calls `fields` with the value of a variant. The caller must transmit the index.
   void alternative(const auto& variant, std::size_t /*index*/, const auto& fields) { std::visit(fields, variant); }
@@ -88,25 +88,25 @@ class RecordEncoder {
 
  private:
   template <class T>
-  void put(const T& field) {
+  void write_field(const T& field) {
     if constexpr (std::ranges::contiguous_range<T> && !requires { sizeof(std::tuple_size<T>); }) {
-      put(static_cast<RecordLength<Format>>(field.size()));
+      write_field(static_cast<RecordLength<Format>>(field.size()));
       to_end(field);
     } else if constexpr (Format != RecordFormat::kDecimal) {
       static_assert(std::is_trivially_copyable_v<T>);
       to_end(std::span(&field, 1));
     } else if constexpr (std::is_enum_v<T>) {
-      put(static_cast<std::underlying_type_t<T>>(field));
+      write_field(static_cast<std::underlying_type_t<T>>(field));
     } else {
       to_end(std::to_string(field) + ' ');
     }
   }
   template <class T>
-  void put(const std::optional<T>& field) {
-    each(field, [this](const T& value) { put(value); });
+  void write_field(const std::optional<T>& field) {
+    each(field, [this](const T& value) { write_field(value); });
   }
-  void put(std::chrono::milliseconds duration) { put(duration.count()); }
-  void put(const std::filesystem::path& path) { put(path.string()); }
+  void write_field(std::chrono::milliseconds duration) { write_field(duration.count()); }
+  void write_field(const std::filesystem::path& path) { write_field(path.string()); }
 
   std::vector<std::byte> bytes_;
 };
@@ -121,16 +121,16 @@ class RecordDecoder {
   explicit RecordDecoder(std::string_view bytes, char separator = ' ')
       : in_(std::as_bytes(std::span(bytes))), separator_(separator) {}
 
-  void operator()(auto&... fields) { (take(fields), ...); }
+  void operator()(auto&... fields) { (read_field(fields), ...); }
   /// Reads fields that this program wrote itself, so a missing field is a bug and aborts the process.
   void read_trusted(auto&... fields) {
-    (take(fields), ...);
+    (read_field(fields), ...);
     CONCERTO_CHECK(ok(), "a message has all of its values");
   }
   template <class T>
   [[nodiscard]] T next() {
     T field{};
-    take(field);
+    read_field(field);
     return field;
   }
   void each(auto& list, const auto& fields) {
@@ -149,7 +149,7 @@ class RecordDecoder {
   void array(auto& values, std::uint64_t count) {
     require(count <= rest().size() / sizeof(values[0]));
     values.resize(ok() ? count : 0);
-    fill(std::as_writable_bytes(std::span(values)));
+    read_bytes(std::as_writable_bytes(std::span(values)));
   }
   void last_flag(bool& flag) {
     flag = !is_at_end();
@@ -190,12 +190,12 @@ class RecordDecoder {
 
  private:
   template <class T>
-  void take(T& field) {
+  void read_field(T& field) {
     if constexpr (requires { field.resize(0); }) {
       array(field, next<RecordLength<Format>>());
     } else if constexpr (Format != RecordFormat::kDecimal) {
       static_assert(std::is_trivially_copyable_v<T>);
-      fill(std::as_writable_bytes(std::span(&field, 1)));
+      read_bytes(std::as_writable_bytes(std::span(&field, 1)));
     } else if constexpr (std::is_enum_v<T>) {
       field = static_cast<T>(next<std::underlying_type_t<T>>());
     } else {
@@ -207,18 +207,18 @@ class RecordDecoder {
     }
   }
   template <class T>
-  void take(std::optional<T>& field) {
-    each(field, [this](T& value) { take(value); });
+  void read_field(std::optional<T>& field) {
+    each(field, [this](T& value) { read_field(value); });
   }
-  void take(bool& flag) {
+  void read_field(bool& flag) {
     const auto number = next<std::uint8_t>();
     require(number <= 1);
     flag = number == 1;
   }
-  void take(std::chrono::milliseconds& duration) { duration = std::chrono::milliseconds(next<std::int64_t>()); }
-  void take(std::span<const std::byte>& view) { view = in_.bytes(next<RecordLength<Format>>()); }
-  void take(std::filesystem::path& path) { path = next<std::string>(); }
-  void fill(std::span<std::byte> bytes) {
+  void read_field(std::chrono::milliseconds& duration) { duration = std::chrono::milliseconds(next<std::int64_t>()); }
+  void read_field(std::span<const std::byte>& view) { view = in_.bytes(next<RecordLength<Format>>()); }
+  void read_field(std::filesystem::path& path) { path = next<std::string>(); }
+  void read_bytes(std::span<std::byte> bytes) {
     const std::span<const std::byte> from = in_.bytes(bytes.size());
     std::copy_n(from.data(), from.size(), bytes.data());
   }

@@ -57,7 +57,7 @@ CryptoFunctions load_functions() {
   return all;
 }
 
-const CryptoFunctions& functions() {
+const CryptoFunctions& crypto_functions() {
   static const CryptoFunctions loaded = load_functions();
   return loaded;
 }
@@ -70,27 +70,27 @@ void require_success(bool has_succeeded) {
 class CipherOperation {
  public:
   CipherOperation(const void* cipher, KeyBytes key, const void* nonce, bool encrypts)
-      : context_(functions().new_context(), functions().free_context) {
-    require_success(context_ &&
-                    functions().begin(context_.get(), cipher, nullptr, key.data(), nonce, encrypts ? 1 : 0) == 1);
+      : context_(crypto_functions().new_context(), crypto_functions().free_context) {
+    require_success(context_ && crypto_functions().begin(context_.get(), cipher, nullptr, key.data(), nonce,
+                                                         encrypts ? 1 : 0) == 1);
   }
   /// Encrypts or decrypts `from` into `to`. If `to` is null, the bytes are only authenticated.
   void update(std::span<const std::byte> from, std::byte* to) {
     constexpr std::size_t kMostAtOnce = std::size_t{1} << 30U;
     for (std::size_t done = 0; done < from.size(); done += kMostAtOnce) {
       int count = 0;
-      require_success(functions().update(context_.get(), to != nullptr ? to + done : nullptr, &count,
-                                         from.data() + done,
-                                         static_cast<int>(std::min(from.size() - done, kMostAtOnce))) == 1);
+      require_success(crypto_functions().update(context_.get(), to != nullptr ? to + done : nullptr, &count,
+                                                from.data() + done,
+                                                static_cast<int>(std::min(from.size() - done, kMostAtOnce))) == 1);
     }
   }
-  [[nodiscard]] bool end() {
+  [[nodiscard]] bool finalize() {
     std::array<std::byte, kTagBytes> none{};
     int count = 0;
-    return functions().end(context_.get(), none.data(), &count) == 1;
+    return crypto_functions().end(context_.get(), none.data(), &count) == 1;
   }
-  void tag(int action, std::byte* bytes) {
-    require_success(functions().control(context_.get(), action, kTagBytes, bytes) == 1);
+  void get_or_set_tag(int action, std::byte* bytes) {
+    require_success(crypto_functions().control(context_.get(), action, kTagBytes, bytes) == 1);
   }
 
  private:
@@ -100,12 +100,12 @@ class CipherOperation {
 }  // namespace
 
 void fill_random(std::span<std::byte> bytes) {
-  require_success(functions().random_bytes(bytes.data(), static_cast<int>(bytes.size())) == 1);
+  require_success(crypto_functions().random_bytes(bytes.data(), static_cast<int>(bytes.size())) == 1);
 }
 
 std::array<std::byte, 32> sha256(std::span<const std::byte> bytes) {
   std::array<std::byte, 32> digest{};
-  require_success(functions().digest(bytes.data(), bytes.size(), digest.data()) != nullptr);
+  require_success(crypto_functions().digest(bytes.data(), bytes.size(), digest.data()) != nullptr);
   return digest;
 }
 
@@ -113,30 +113,30 @@ void seal(KeyBytes key, std::span<const std::byte> bound, std::span<const std::b
           std::span<std::byte> sealed) {
   CONCERTO_CHECK(sealed.size() == plain.size() + kSealOverheadBytes, "room for what is sealed");
   fill_random(sealed.first(kNonceBytes));
-  CipherOperation pass(functions().gcm, key, sealed.data(), true);
+  CipherOperation pass(crypto_functions().gcm, key, sealed.data(), true);
   pass.update(bound, nullptr);
   pass.update(plain, sealed.data() + kNonceBytes);
-  require_success(pass.end());
-  pass.tag(kGetTag, sealed.last(kTagBytes).data());
+  require_success(pass.finalize());
+  pass.get_or_set_tag(kGetTag, sealed.last(kTagBytes).data());
 }
 
 bool unseal(KeyBytes key, std::span<const std::byte> bound, std::span<const std::byte> sealed,
             std::span<std::byte> plain) {
   CONCERTO_CHECK(sealed.size() == plain.size() + kSealOverheadBytes, "room for what was sealed");
-  CipherOperation pass(functions().gcm, key, sealed.data(), false);
+  CipherOperation pass(crypto_functions().gcm, key, sealed.data(), false);
   pass.update(bound, nullptr);
   pass.update(sealed.subspan(kNonceBytes, plain.size()), plain.data());
   std::array<std::byte, kTagBytes> tag{};
   std::ranges::copy(sealed.last(kTagBytes), tag.begin());
-  pass.tag(kSetTag, tag.data());
-  return pass.end();
+  pass.get_or_set_tag(kSetTag, tag.data());
+  return pass.finalize();
 }
 
 void xor_key_stream(KeyBytes key, std::uint64_t offset, std::span<std::byte> bytes) {
   constexpr std::size_t kBlockBytes = 16;
   auto counter = little_endian(std::uint64_t{offset / kBlockBytes}, std::uint64_t{0});
   std::ranges::reverse(counter);
-  CipherOperation pass(functions().ctr, key, counter.data(), true);
+  CipherOperation pass(crypto_functions().ctr, key, counter.data(), true);
   std::array<std::byte, kBlockBytes> before{};
   pass.update(std::span(before).first(offset % kBlockBytes), before.data());
   pass.update(bytes, bytes.data());

@@ -61,7 +61,7 @@ FileCipher::FileCipher(SharedKey key, std::uint64_t chunk_bytes) : key_(std::mov
   crypto::fill_random(file_key_);
   std::memcpy(header_.bytes.data(), kCipherMagic.data(), kCipherMagic.size());
   std::ranges::copy(little_endian(kCipherFormat, std::uint32_t{0}, chunk_bytes), &header_.bytes[kCipherMagic.size()]);
-  std::ranges::copy(slot_for(*key_), &header_.bytes[CipherHeader::slot_offset(0)]);
+  std::ranges::copy(make_key_slot(*key_), &header_.bytes[CipherHeader::slot_offset(0)]);
 }
 
 FileCipher::FileCipher(const CipherHeader& header, std::string path) : path_(std::move(path)), header_(header) {
@@ -91,7 +91,7 @@ FileCipher::~FileCipher() {
   ::explicit_bzero(file_key_.data(), file_key_.size());
 }
 
-std::array<std::byte, CipherHeader::kSectorBytes> FileCipher::slot_for(const AtRestKey& key) const {
+std::array<std::byte, CipherHeader::kSectorBytes> FileCipher::make_key_slot(const AtRestKey& key) const {
   std::array<std::byte, CipherHeader::kSectorBytes> slot{};
   std::ranges::copy(little_endian(key.id()), slot.begin());
   crypto::seal(key.bytes(), std::span(header_.bytes).first(kAuthenticatedHeaderBytes), file_key_,

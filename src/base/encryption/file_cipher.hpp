@@ -60,7 +60,7 @@ class FileCipher {
   [[nodiscard]] const SharedKey& key() const noexcept { return key_; }
   [[nodiscard]] const CipherHeader& header() const noexcept { return header_; }
   /// Returns the contents of a key slot that lets `key` open this file.
-  [[nodiscard]] std::array<std::byte, CipherHeader::kSectorBytes> slot_for(const AtRestKey& key) const;
+  [[nodiscard]] std::array<std::byte, CipherHeader::kSectorBytes> make_key_slot(const AtRestKey& key) const;
 
   [[nodiscard]] std::uint64_t chunk_bytes() const noexcept { return chunk_bytes_; }
   [[nodiscard]] std::uint64_t chunk_count(std::uint64_t size) const noexcept {

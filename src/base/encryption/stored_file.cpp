@@ -250,7 +250,7 @@ void change_key(std::span<const std::filesystem::path> files, const AtRestKey& k
   for (const auto& path : files) {
     const auto cipher = open(path);
     if (cipher->key()->id() == key.id()) continue;
-    write_slot(path, 1 - slot_of(*cipher, cipher->key()->id()), cipher->slot_for(key));
+    write_slot(path, 1 - slot_of(*cipher, cipher->key()->id()), cipher->make_key_slot(key));
   }
   constexpr std::array<std::byte, CipherHeader::kSectorBytes> kEmptySlot{};
   for (const auto& path : files) write_slot(path, 1 - slot_of(*open(path), key.id()), kEmptySlot);

@@ -33,7 +33,7 @@ struct ColumnWords {
 void draw_words(std::uint64_t seed, std::uint32_t table, std::uint32_t row, std::uint32_t first,
                 ColumnWords& words) noexcept {
   for (std::uint32_t pair = 0; pair < kColumns / 2; ++pair) {
-    const auto block = rng::normal_block(seed, table, row, first / 2 + pair);
+    const auto block = rng::normal_pair_words(seed, table, row, first / 2 + pair);
     const std::size_t column = std::size_t{2} * pair;
     words.radii[column] = block[0];
     words.angles[column] = block[1];
@@ -98,10 +98,10 @@ template <auto kDrawWords>
     kDrawWords(seed, table, row, first, words);
     const std::size_t count = std::min(kColumns, values.size() - first);
     for (std::size_t k = 0; k < count; ++k)
-      radii[k] = std::sqrt(rng::squared_radius_of(words.radii[k]));  // A separate short loop pipelines better.
+      radii[k] = std::sqrt(rng::box_muller_radius_sq(words.radii[k]));  // A separate short loop pipelines better.
     std::uint32_t doubts = 0;
     for (std::size_t k = 0; k < count; ++k) {
-      const double value = radii[k] * rng::cosine_of(words.angles[k]);
+      const double value = radii[k] * rng::box_muller_cosine(words.angles[k]);
       low[k] = static_cast<float>(value - kErrorBound);
       high[k] = static_cast<float>(value + kErrorBound);
       doubts += low[k] != high[k] ? 1 : 0;

@@ -45,7 +45,7 @@ constexpr Series sine_series() {
 
 /// Returns -2 log u for the uniform value u = (word + 0.5) / 2^32. It splits u into 2^e m, with m within a factor of
 /// sqrt(2) of 1, and uses log m = 2 atanh((m - 1) / (m + 1)).
-[[gnu::always_inline]] constexpr double squared_radius_of(std::uint32_t word) noexcept {
+[[gnu::always_inline]] constexpr double box_muller_radius_sq(std::uint32_t word) noexcept {
   constexpr auto kOne = std::bit_cast<std::uint64_t>(1.0);
   constexpr auto kLowest = std::bit_cast<std::uint64_t>(std::numbers::sqrt2 / 2);
   const auto u = std::bit_cast<std::uint64_t>((to_double_exact(word) + 0.5) * 0x1p-32);
@@ -57,7 +57,7 @@ constexpr Series sine_series() {
 }
 
 /// Returns cos(2 pi v) for v = word / 2^32, computed as sin(2 pi (|v - 1/2| - 1/4)).
-[[gnu::always_inline]] constexpr double cosine_of(std::uint32_t word) noexcept {
+[[gnu::always_inline]] constexpr double box_muller_cosine(std::uint32_t word) noexcept {
   constexpr Series kSineSeries = sine_series();
   return evaluate_odd_series(kSineSeries,
                              2.0 * std::numbers::pi * (__builtin_fabs(to_double_exact(word) * 0x1p-32 - 0.5) - 0.25));

@@ -35,9 +35,9 @@ inline constexpr int kRounds = 10;
 inline constexpr std::uint32_t kNormalTag = 0x6e6f726dU;
 
 /// Returns the four random words that `normal_at` uses for a pair of columns, two for each column.
-[[gnu::always_inline]] constexpr std::array<std::uint32_t, 4> normal_block(std::uint64_t seed, std::uint32_t table,
-                                                                           std::uint32_t row,
-                                                                           std::uint32_t pair) noexcept {
+[[gnu::always_inline]] constexpr std::array<std::uint32_t, 4> normal_pair_words(std::uint64_t seed, std::uint32_t table,
+                                                                                std::uint32_t row,
+                                                                                std::uint32_t pair) noexcept {
   return philox_rounds({pair, row, table, kNormalTag}, seed);
 }
 
@@ -52,8 +52,8 @@ inline constexpr std::uint32_t kNormalTag = 0x6e6f726dU;
 
 /// Returns 16 random bits for each of the four columns starting at `first`. They are used to generate positive initial
 /// factors.
-[[nodiscard]] constexpr std::uint64_t positive_block(std::uint64_t seed, std::uint32_t row,
-                                                     std::uint64_t first) noexcept {
+[[nodiscard]] constexpr std::uint64_t positive_init_bits(std::uint64_t seed, std::uint32_t row,
+                                                         std::uint64_t first) noexcept {
   constexpr std::uint64_t kIncrement = 0x9e3779b97f4a7c15U;
   return mix_bits(mix_bits(mix_bits(seed) + kIncrement * row) + kIncrement * (first + 1));
 }

@@ -63,7 +63,7 @@ double Random::normal() noexcept {
 }
 
 float normal_at(std::uint64_t seed, std::uint32_t table, std::uint32_t row, std::uint32_t column) noexcept {
-  const auto block = rng::normal_block(seed, table, row, column / 2);
+  const auto block = rng::normal_pair_words(seed, table, row, column / 2);
   const bool second = column % 2 != 0;
   return static_cast<float>(box_muller(block[second ? 2 : 0], block[second ? 3 : 1]));
 }

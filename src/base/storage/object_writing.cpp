@@ -45,7 +45,9 @@ class PartBufferFile {
            std::cmp_equal(::pwrite(descriptor_.get(), bytes.data(), bytes.size(), static_cast<off_t>(offset)),
                           bytes.size());
   }
-  [[nodiscard]] std::string_view first(std::size_t count) const { return {static_cast<const char*>(mapping_), count}; }
+  [[nodiscard]] std::string_view first_bytes(std::size_t count) const {
+    return {static_cast<const char*>(mapping_), count};
+  }
 
  private:
   std::size_t capacity_;
@@ -110,12 +112,12 @@ class PartUpload final : public Upload {
       send(waiting_);
     } else if (!ends_in_first_part && file_->write_at(in_file_, waiting_)) {
       in_file_ += waiting_.size();
-      if (is_last || in_file_ == part_bytes_) send(file_->first(std::exchange(in_file_, 0)));
+      if (is_last || in_file_ == part_bytes_) send(file_->first_bytes(std::exchange(in_file_, 0)));
     } else {
       if (!tags_.empty()) throw_too_large();
       uses_file_ = false;
       part_bytes_ = limits_.min_part_bytes;
-      if (file_) send(std::exchange(file_, nullptr)->first(in_file_));
+      if (file_) send(std::exchange(file_, nullptr)->first_bytes(in_file_));
       send(waiting_);
     }
     waiting_.clear();

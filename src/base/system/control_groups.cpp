@@ -23,21 +23,21 @@ bool lists_controller(const std::string& list, std::string_view controller) {
   return ("," + list + ",").find("," + std::string(controller) + ",") != std::string::npos;
 }
 
-struct NamedGroup {
+struct GroupMembership {
   std::filesystem::path name;
   bool is_unified = false;
 };
 
 /// Finds this process's group for `controller` in /proc/self/cgroup, whose lines have the form "ID:CONTROLLERS:NAME".
 /// If both cgroup versions are mounted, v2 has only the controllers that v1 does not have.
-std::optional<NamedGroup> find_own_group(std::string_view controller, const std::filesystem::path& root) {
-  std::optional<NamedGroup> unified;
+std::optional<GroupMembership> find_own_group(std::string_view controller, const std::filesystem::path& root) {
+  std::optional<GroupMembership> unified;
   std::ifstream lines(root / "proc/self/cgroup");
   for (std::string line; std::getline(lines, line);) {
     const std::size_t first = line.find(':');
     const std::size_t second = line.find(':', first + 1);
     if (second == std::string::npos) continue;
-    NamedGroup group{line.substr(second + 1), line.starts_with("0::")};
+    GroupMembership group{line.substr(second + 1), line.starts_with("0::")};
     if (lists_controller(line.substr(first + 1, second - first - 1), controller)) return group;
     if (group.is_unified) unified = std::move(group);
   }
@@ -74,7 +74,7 @@ std::optional<GroupMount> parse_group_mount(const std::string& line, std::string
 }
 
 /// Returns the directories of `group` and its ancestors that are visible through `mount`, innermost first.
-std::vector<ControlGroup> visible_groups(const GroupMount& mount, const NamedGroup& group,
+std::vector<ControlGroup> visible_groups(const GroupMount& mount, const GroupMembership& group,
                                          const std::filesystem::path& root) {
   const std::filesystem::path below = group.name.lexically_relative(mount.top);
   if (below.empty() || *below.begin() == "..") return {};
@@ -94,7 +94,7 @@ std::vector<ControlGroup> visible_groups(const GroupMount& mount, const NamedGro
 }  // namespace
 
 std::vector<ControlGroup> control_groups(std::string_view controller, const std::filesystem::path& root) {
-  const std::optional<NamedGroup> group = find_own_group(controller, root);
+  const std::optional<GroupMembership> group = find_own_group(controller, root);
   if (!group) return {};
   std::vector<ControlGroup> most;
   std::ifstream lines(root / "proc/self/mountinfo");

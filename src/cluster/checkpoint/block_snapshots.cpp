@@ -30,14 +30,14 @@ constexpr Tick kRepeatQuestionForBlock{5'000};
 
 BlockSnapshots::BlockSnapshots(const Setup& setup) : setup_(setup), round_(kRepeatShortQuestion) {}
 
-void BlockSnapshots::follow(const Roster& roster) {
+void BlockSnapshots::apply_roster(const Roster& roster) {
   if (std::exchange(formed_, roster.formed) == roster.formed) return;
   members_ = roster.ranks();
   epoch_ = members_without_folder_ = 0;
   part_ = {};
   round_ = SnapshotRound(kRepeatShortQuestion);
-  setup_.snapshots.follow(roster);
-  if (!is_first()) return;
+  setup_.snapshots.apply_roster(roster);
+  if (!is_first_member()) return;
   if (!setup_.snapshots.are_writers_known()) ask_all(kSeesFolder);
   if (round_.is_over()) finish_choosing_writers();
 }
@@ -50,11 +50,11 @@ void BlockSnapshots::ask_all(std::uint32_t subject) {
 
 void BlockSnapshots::finish_choosing_writers() {
   if (!setup_.snapshots.are_writers_known()) setup_.snapshots.choose_writers(members_without_folder_);
-  if (!setup_.snapshots.do_all_write()) round_ = SnapshotRound(kRepeatQuestionForBlock);
+  if (!setup_.snapshots.all_workers_write()) round_ = SnapshotRound(kRepeatQuestionForBlock);
 }
 
 void BlockSnapshots::tick(Tick now, const AsynchronousNode& node, const Send& send) {
-  if (!is_first()) return;
+  if (!is_first_member()) return;
   if (round_.is_over() && std::exchange(checked_at_, now) != now) begin_if_due(node);
   for (const auto& [peer, epoch, subject] : round_.due(now)) {
     std::vector<std::byte> message;
@@ -83,7 +83,7 @@ void BlockSnapshots::begin_if_due(const AsynchronousNode& node) {
   if (reached >= setup_.options.epochs || !setup_.snapshots.is_due(epoch) || setup_.snapshots.is_busy()) return;
   epoch_ = epoch;
   owners_.clear();
-  const bool is_alone = !setup_.snapshots.do_all_write();
+  const bool is_alone = !setup_.snapshots.all_workers_write();
   for (BlockId b = 0; b < blocks.size(); ++b) {
     owners_.push_back(replicator.owner(b));
     if (replicator.owns(b) || (is_alone && blocks[b].is_read_by_all)) {
@@ -104,7 +104,7 @@ bool BlockSnapshots::receive(Rank peer, std::span<const std::byte> message, cons
   const auto subject = in.number<BlockId>();
   if (!in.ok() || (subject < kSeesFolder && subject >= setup_.plan.blocks.size())) return false;
   if (formed != formed_) return true;
-  if (is_first()) return handle_answer({peer, epoch, subject}, in);
+  if (is_first_member()) return handle_answer({peer, epoch, subject}, in);
   if (peer != members_.front()) return false;
   if (subject == kSeesFolder) {
     const bool sees = setup_.snapshots.try_access_folder(std::string(in.text(in.rest().size())));
@@ -116,7 +116,7 @@ bool BlockSnapshots::receive(Rank peer, std::span<const std::byte> message, cons
   const auto own = in.array<BlockId>(subject == kOwnBlocksWritten ? in.rest().size() / sizeof(BlockId) : 0);
   const auto is_unknown = [this](BlockId b) { return b >= setup_.plan.blocks.size(); };
   if (!in.rest().empty() || std::ranges::any_of(own, is_unknown)) return false;
-  answer(epoch, subject, own, node, send);
+  answer_request(epoch, subject, own, node, send);
   return true;
 }
 
@@ -144,8 +144,8 @@ bool BlockSnapshots::handle_answer(const SnapshotRound::Question& question, Litt
   return true;
 }
 
-void BlockSnapshots::answer(std::uint32_t epoch, BlockId subject, std::span<const BlockId> own,
-                            const AsynchronousNode& node, const Send& send) {
+void BlockSnapshots::answer_request(std::uint32_t epoch, BlockId subject, std::span<const BlockId> own,
+                                    const AsynchronousNode& node, const Send& send) {
   if (setup_.snapshots.is_busy()) return;
   if (subject == kOwnBlocksWritten && epoch > epoch_) {
     epoch_ = epoch;
@@ -190,7 +190,7 @@ void BlockSnapshots::copy_local_block(BlockId block, const AsynchronousNode& nod
 }
 
 void BlockSnapshots::write() {
-  TrainingCourse course = setup_.history.course_at(epoch_);
+  TrainingCourse course = setup_.history.history_until(epoch_);
   drop_false_convergence(course.epochs, setup_.options.tolerance);
   course.is_unsettled = setup_.options.traits().solves_rows;
   std::vector<SnapshotTable> tables;

@@ -48,7 +48,7 @@ class BlockSnapshots {
 
   /// Call this before the first `tick`, and for every later membership view. If the members have changed, an unfinished
   /// checkpoint is dropped.
-  void follow(const Roster& roster);
+  void apply_roster(const Roster& roster);
   /// Starts a checkpoint if one is due, and sends pending requests. Call this frequently while the run trains.
   void tick(Tick now, const AsynchronousNode& node, const Send& send);
   /// Handles a message from another worker. Returns false if the message is invalid.
@@ -56,13 +56,13 @@ class BlockSnapshots {
                              const Send& send);
 
  private:
-  [[nodiscard]] bool is_first() const { return setup_.rank == members_.front(); }
+  [[nodiscard]] bool is_first_member() const { return setup_.rank == members_.front(); }
   void ask_all(std::uint32_t subject);
   void finish_choosing_writers();
   [[nodiscard]] bool handle_answer(const SnapshotRound::Question& question, LittleEndianReader& in);
   void begin_if_due(const AsynchronousNode& node);
-  void answer(std::uint32_t epoch, BlockId subject, std::span<const BlockId> own, const AsynchronousNode& node,
-              const Send& send);
+  void answer_request(std::uint32_t epoch, BlockId subject, std::span<const BlockId> own, const AsynchronousNode& node,
+                      const Send& send);
   /// Returns the checkpoint tables that the values of a state's row belong to, in their order within the row.
   [[nodiscard]] std::vector<SnapshotTable> snapshot_tables(Side side, RowIndex rows) const;
   void add_to_part(BlockId block, const Version& version, SweepClock clock, std::span<const float> state);

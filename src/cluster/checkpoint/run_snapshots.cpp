@@ -41,7 +41,7 @@ RunSnapshots::RunSnapshots(const Config& config, const TrainOptions& options, co
       path_(config.output.snapshots) {}
 
 bool RunSnapshots::is_busy() const {
-  return std::ranges::any_of(terms_, [](const Term& term) { return term.writer && term.writer->is_busy(); });
+  return std::ranges::any_of(terms_, [](const FolderTerm& term) { return term.writer && term.writer->is_busy(); });
 }
 
 void RunSnapshots::restart_interval(std::uint64_t turn) {
@@ -116,7 +116,7 @@ void RunSnapshots::copy_for_gather(std::span<const StateArray> users) {
   }
   const std::vector<RowRange> own = owned_rows(plan_.of(partitioned_side_), place_);
   for (const RowRange batch : cut_batches(users.front().rows, width * sizeof(float), kBatchBytes)) {
-    std::vector<float>& mine = gather_.batches.emplace_back(Gather::Batch{batch, {}}).mine;
+    std::vector<float>& mine = gather_.batches.emplace_back(GatherState::Batch{batch, {}}).mine;
     for (const StateArray& array : users) {
       for (const RowRange rows : rows_within(own, batch)) {
         for (RowIndex r = rows.begin; r < rows.end; ++r) {
@@ -130,7 +130,7 @@ void RunSnapshots::copy_for_gather(std::span<const StateArray> users) {
 
 std::optional<PartialGather> RunSnapshots::next_gather_batch() {
   if (gather_.batches.empty()) return std::nullopt;
-  const Gather::Batch& batch = gather_.batches.front();
+  const GatherState::Batch& batch = gather_.batches.front();
   std::size_t width = 0;
   for (const SnapshotTable& table : gather_.tables) width += table.width;
   std::vector<std::size_t> sizes(ranks_);
@@ -203,7 +203,7 @@ void RunSnapshots::submit_to_writer() {
 void RunSnapshots::wait() {
   const OpaqueWait waiting;
   submit_to_writer();
-  for (Term& term : terms_) {
+  for (FolderTerm& term : terms_) {
     if (term.writer) term.writer->wait();
   }
 }

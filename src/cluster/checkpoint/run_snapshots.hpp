@@ -66,10 +66,10 @@ class RunSnapshots final : public StateTaker {
                                                             RankSteps& steps, const NeededUsers& needed = {});
   /// Begins on a worker that joins a running job. `origin` is the result of `origin()` on an initial worker. Accesses
   /// no files.
-  void begin_late(SnapshotOrigin origin) { origin_ = std::move(origin); }
+  void begin_as_joiner(SnapshotOrigin origin) { origin_ = std::move(origin); }
   [[nodiscard]] const SnapshotOrigin& origin() const noexcept { return origin_; }
   /// Returns when this process last finished a checkpoint, in seconds since 1970, or 0 if it has not. Thread-safe.
-  [[nodiscard]] std::int64_t last_finished() const noexcept { return last_finished_; }
+  [[nodiscard]] std::int64_t last_finish_time() const noexcept { return last_finished_; }
 
   /// Returns why the run cannot roll back to this checkpoint. Returns an empty string if it can, and then protects the
   /// checkpoint from removal until the rollback. Reads the whole checkpoint. May be called from any thread once the run
@@ -83,11 +83,11 @@ class RunSnapshots final : public StateTaker {
 
   /// Applies a membership view without waiting for other workers. If the folder cannot be taken over, logs a warning
   /// and takes no checkpoints until the members change again.
-  void follow(const Roster& roster);
+  void apply_roster(const Roster& roster);
   /// Applies a membership view. All its members must call this before they use collectives to train or finish under it.
   /// The owners in `plan` are positions in the view. Unfinished checkpoints of earlier members are dropped. Throws the
   /// errors of `steps`.
-  void follow_together(const Roster& roster, const ShardPlan& plan, RankSteps& steps);
+  void apply_roster_together(const Roster& roster, const ShardPlan& plan, RankSteps& steps);
   /// Implements `ReadState` with the newest complete checkpoint of this run that this process can access. Reads the
   /// whole checkpoint. Thread-safe.
   [[nodiscard]] std::optional<TrainingState> last_state(std::span<const RowRange> users) const;
@@ -106,7 +106,7 @@ class RunSnapshots final : public StateTaker {
   [[nodiscard]] bool is_due(std::uint32_t epoch) const;
   [[nodiscard]] bool is_busy() const;
   [[nodiscard]] bool are_writers_known() const noexcept { return are_writers_known_; }
-  [[nodiscard]] bool do_all_write() const noexcept { return do_all_write_; }
+  [[nodiscard]] bool all_workers_write() const noexcept { return do_all_write_; }
   /// Returns the absolute path of the folder, which the first member sends to the others.
   [[nodiscard]] std::string folder() const;
   /// Returns true if this worker can access the first member's `folder`, and then prepares to write its own rows there.
@@ -137,12 +137,12 @@ class RunSnapshots final : public StateTaker {
     SnapshotPart part;
   };
   /// The folder and the writer for one set of members.
-  struct Term {
+  struct FolderTerm {
     std::optional<SnapshotFolder> folder;  ///< Set only on the first member.
     std::optional<SnapshotWriter> writer;
   };
   /// User rows that are being gathered on the first worker. The rows of a batch are ordered by worker, then by table.
-  struct Gather {
+  struct GatherState {
     struct Batch {
       RowRange rows;
       std::vector<float> mine;
@@ -156,14 +156,14 @@ class RunSnapshots final : public StateTaker {
   [[nodiscard]] static std::uint64_t sequence_number(std::uint32_t epoch, bool is_at_its_end) {
     return 2 * std::uint64_t{epoch} + (is_at_its_end ? 1 : 0);
   }
-  [[nodiscard]] std::optional<TrainingState> take_folder(bool is_partitioned);
+  [[nodiscard]] std::optional<TrainingState> acquire_folder(bool is_partitioned);
   void take_folder_over();
   void restart_interval_from_disk();
   void forget_past_terms();
   void require_same_run(const Snapshot& snapshot) const;
   /// Returns the epoch history of a checkpoint. Throws the errors of `require_compatible_snapshot`, and
   /// Error{kUnsupported} if the history cannot be parsed.
-  [[nodiscard]] TrainingCourse read_course(const Snapshot& snapshot) const;
+  [[nodiscard]] TrainingCourse read_history(const Snapshot& snapshot) const;
   /// Allocates `state` for a checkpoint, and returns the targets to load it into. These are all tables, or with
   /// `is_partitioned` only those of the items.
   [[nodiscard]] std::vector<SnapshotTarget> allocate_state(const Snapshot& snapshot, bool is_partitioned,
@@ -208,7 +208,7 @@ class RunSnapshots final : public StateTaker {
   /// The statistics of the writers that were removed from `terms_`, and of the parts that were written early.
   SnapshotFacts facts_;
   std::optional<PendingSnapshot> pending_;
-  Gather gather_;
+  GatherState gather_;
   std::uint64_t spilled_sequence_ = 0;
   Rank spilled_parts_ = 0;  ///< The number of parts written early for `spilled_sequence_`.
 
@@ -217,7 +217,7 @@ class RunSnapshots final : public StateTaker {
   std::string spared_;        ///< The checkpoint that is protected for a rollback.
   /// One element for each set of members, with the current one last. Earlier elements stay until their writers are
   /// idle, so that a membership change never waits for the disk.
-  std::list<Term> terms_{1};
+  std::list<FolderTerm> terms_{1};
 };
 
 }  // namespace concerto

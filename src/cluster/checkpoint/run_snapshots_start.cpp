@@ -50,13 +50,13 @@ void broadcast_state_rows(RankSteps& steps, Rank root, TrainingState& state, Sid
   }
 }
 
-void add_targets(TrainingState& state, Side side, std::vector<SnapshotTarget>& targets) {
+void add_load_targets(TrainingState& state, Side side, std::vector<SnapshotTarget>& targets) {
   for (const StateArray& array : state.arrays()) {
     if (array.side == side) targets.push_back({{array.name, array.rows, array.width}, array.data, array.stride});
   }
 }
 
-void hold_state_rows(TableState& table, std::span<const RowRange> ranges) {
+void allocate_state_rows(TableState& table, std::span<const RowRange> ranges) {
   for (const RowRange rows : ranges) {
     table.factors.hold(rows);
     table.best.hold(rows);
@@ -65,15 +65,15 @@ void hold_state_rows(TableState& table, std::span<const RowRange> ranges) {
 
 void load_state_rows(const Snapshot& snapshot, Side side, std::span<const RowRange> rows, TrainingState& state,
                      ThreadPool& pool) {
-  hold_state_rows(state.of(side), rows);
+  allocate_state_rows(state.of(side), rows);
   std::vector<SnapshotTarget> targets;
-  add_targets(state, side, targets);
+  add_load_targets(state, side, targets);
   load_snapshot_rows(snapshot, targets, rows, pool);
 }
 
 }  // namespace
 
-TrainingCourse RunSnapshots::read_course(const Snapshot& snapshot) const {
+TrainingCourse RunSnapshots::read_history(const Snapshot& snapshot) const {
   require_compatible_snapshot(snapshot, origin_.data, config_);
   std::optional<TrainingCourse> course = parse_course(snapshot.head.record);
   if (!course || course->epoch != snapshot.head.epoch) {
@@ -87,16 +87,16 @@ TrainingCourse RunSnapshots::read_course(const Snapshot& snapshot) const {
 
 std::vector<SnapshotTarget> RunSnapshots::allocate_state(const Snapshot& snapshot, bool is_partitioned,
                                                          std::optional<TrainingState>& state) const {
-  TrainingState& made = state.emplace(read_course(snapshot), train_, options_, is_partitioned, partitioned_side_);
+  TrainingState& made = state.emplace(read_history(snapshot), train_, options_, is_partitioned, partitioned_side_);
   std::vector<SnapshotTarget> targets;
-  if (!is_partitioned) add_targets(made, partitioned_side_, targets);
-  add_targets(made, other_side(partitioned_side_), targets);
+  if (!is_partitioned) add_load_targets(made, partitioned_side_, targets);
+  add_load_targets(made, other_side(partitioned_side_), targets);
   return targets;
 }
 
-std::optional<TrainingState> RunSnapshots::take_folder(bool is_partitioned) {
+std::optional<TrainingState> RunSnapshots::acquire_folder(bool is_partitioned) {
   const OutputConfig& output = config_.output;
-  Term& term = terms_.back();
+  FolderTerm& term = terms_.back();
   SnapshotFolder& held = term.folder.emplace(output.snapshots, output.snapshot_keep, log_, finishing_);
   term.writer.emplace(held, rank_, log_);
   if (const auto spared = std::exchange(spared_of_earlier_run_, std::nullopt)) clear_snapshots(held, *spared);
@@ -123,7 +123,7 @@ std::optional<TrainingState> RunSnapshots::take_folder(bool is_partitioned) {
 std::optional<TrainingState> RunSnapshots::begin_alone(const HeldOut* validation) {
   origin_.data = describe_training_data(train_, validation != nullptr ? validation->entries() : 0,
                                         digest_of_users(train_.by_user(), validation, {}, pool_));
-  std::optional<TrainingState> state = take_folder(false);
+  std::optional<TrainingState> state = acquire_folder(false);
   restart_interval(sequence_number(origin_.resumed_epoch, true));
   return state;
 }
@@ -136,7 +136,7 @@ std::optional<TrainingState> RunSnapshots::begin_together(const LoadedData& data
       train_, data.validation.facts().entries(),
       sum_over_ranks(steps, digest_of_users(share.by_user, share.validation, share.user_numbers, pool_)));
   std::optional<TrainingState> state;
-  run_on_first_worker(steps, [&] { state = take_folder(needed.has_value()); });
+  run_on_first_worker(steps, [&] { state = acquire_folder(needed.has_value()); });
   origin_ = parse_origin(steps.text_of_first(encode_origin({.snapshots = origin_}))).snapshots;
   broadcast_state(0, origin_.resumed_from, needed, state, steps);
   return state;
@@ -174,7 +174,7 @@ void RunSnapshots::distribute_users(Rank root, const std::string& name, std::spa
     const auto all = std::span(&batch, 1);
     steps.work_together([&] {
       steps.rank() == root ? load_state_rows(snapshot, partitioned_side_, all, state, pool_)
-                           : hold_state_rows(state.of(partitioned_side_), all);
+                           : allocate_state_rows(state.of(partitioned_side_), all);
     });
     broadcast_state_rows(steps, root, state, partitioned_side_, batch);
     for (const RowRange rows : rows_without(all, needed)) {
@@ -194,7 +194,7 @@ std::string RunSnapshots::prepare_rollback(const std::string& name) {
     const SnapshotEntry entry = find_snapshot(folder(), name);
     spare(entry.name);
     const Snapshot snapshot = read_snapshot(entry.path);
-    (void)read_course(snapshot);
+    (void)read_history(snapshot);
     require_same_run(snapshot);
     ThreadPool alone(1);  // The run's threads are busy training.
     load_snapshot(snapshot, {}, alone);
@@ -212,7 +212,7 @@ TrainingState RunSnapshots::roll_back_together(const Roster& roster, RankSteps& 
     // newest.
     spared_.clear();
   }
-  follow(roster);
+  apply_roster(roster);
   // Try each member in turn. The one that granted the rollback may be lost, and its successor may be on another
   // machine.
   for (Rank reader = 0; reader < steps.ranks(); ++reader) {

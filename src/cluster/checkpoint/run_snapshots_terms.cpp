@@ -41,7 +41,7 @@ std::optional<Snapshot> newest_manifest(const std::string& folder) {
 
 }  // namespace
 
-void RunSnapshots::follow(const Roster& roster) {
+void RunSnapshots::apply_roster(const Roster& roster) {
   if (roster.formed <= formed_) return;
   formed_ = roster.formed;
   place_ = roster.index_of(rank_).value_or(kNoRank);
@@ -84,7 +84,7 @@ void RunSnapshots::require_same_run(const Snapshot& snapshot) const {
 
 void RunSnapshots::take_folder_over() {
   if (const std::optional<Snapshot> newest = newest_manifest(path_)) require_same_run(*newest);
-  Term& term = terms_.back();
+  FolderTerm& term = terms_.back();
   SnapshotFolder& held =
       term.folder.emplace(path_, config_.output.snapshot_keep, log_, run_in_term(origin_.run, formed_), finishing_);
   held.spare(spared_);
@@ -101,8 +101,8 @@ void RunSnapshots::restart_interval_from_disk() {
   last_time_ -= std::chrono::seconds(std::max<std::int64_t>(0, std::time(nullptr) - since));
 }
 
-void RunSnapshots::follow_together(const Roster& roster, const ShardPlan& plan, RankSteps& steps) {
-  follow(roster);
+void RunSnapshots::apply_roster_together(const Roster& roster, const ShardPlan& plan, RankSteps& steps) {
+  apply_roster(roster);
   plan_ = plan;
   find_writers(steps);
   steps.broadcast(0, std::as_writable_bytes(std::span(&last_sequence_, 1)));
@@ -140,7 +140,7 @@ void RunSnapshots::choose_writers(std::uint64_t blind) {
 SnapshotFacts RunSnapshots::finish() {
   wait();
   SnapshotFacts all = facts_;
-  for (const Term& term : terms_) add_writers_counts(term.writer, all);
+  for (const FolderTerm& term : terms_) add_writers_counts(term.writer, all);
   // Failures are inferred, because a worker may not even be able to record its failure on a full disk.
   all.failed = begun_ - all.finished;
   all.resumed_from = origin_.resumed_from;

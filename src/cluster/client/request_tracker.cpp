@@ -9,7 +9,7 @@
 namespace concerto {
 namespace {
 
-std::optional<RequestOutcome> outcome_of_grant(const Roster& grant, const Roster& later) {
+std::optional<RequestOutcome> granted_request_outcome(const Roster& grant, const Roster& later) {
   using enum RequestOutcome::Kind;
   if (grant.change == RosterChange::kDialed) return RequestOutcome{kDone, describe(grant)};
   if (grant.change == RosterChange::kRolledBack) {
@@ -41,7 +41,7 @@ std::optional<RequestOutcome> RequestTracker::process_entry(const StoreEntry& en
   if (!roster) return std::nullopt;
   if (!grant_ && granted_request(*roster) == name_) grant_ = roster;
   if (grant_ && roster->epoch >= grant_->epoch) {
-    if (auto outcome = outcome_of_grant(*grant_, *roster)) return outcome;
+    if (auto outcome = granted_request_outcome(*grant_, *roster)) return outcome;
   }
   if (roster->stage == RunStage::kDone)
     return RequestOutcome{kInterrupted, "the run ended before the request was completed"};

@@ -54,7 +54,7 @@ class HotRowsService final : public RunService {
     }
   }
 
-  void gather(RankSteps& steps, const Roster&, ReplicationFacts& facts) const override {
+  void gather_report(RankSteps& steps, const Roster&, ReplicationFacts& facts) const override {
     facts.hot_rows = observed_;
     if (std::ranges::none_of(plan_.blocks, &ReplicatedBlock::is_hot)) return;
     std::vector<HotRowsFacts> all = all_gather_values(steps, observed_);

@@ -139,7 +139,7 @@ DetectorLimits detector_limits(const ClusterConfig& cluster) {
   return {Tick(cluster.heartbeat_ms), Tick(cluster.dead_after_ms), Tick(cluster.stalled_after_ms)};
 }
 
-std::string level_refusal(const Config& config, std::size_t founders) {
+std::string fixed_level_reason(const Config& config, std::size_t founders) {
   if (founders == 1)
     return "cannot change the level: a run that starts with one worker is always strong; start the job with two or "
            "more workers";
@@ -159,7 +159,7 @@ MemberOptions member_options(const GroupSetup& setup, const MemberLocations& pla
   options.least_workers = setup.least_workers;
   options.replaces_founder = setup.replaces_founder;
   options.limits = detector_limits(cluster);
-  options.level_refusal = level_refusal(setup.config, founders);
+  options.level_refusal = fixed_level_reason(setup.config, founders);
   options.connect_remedy = firewall_remedy(cluster, links);
   options.host = [&places](Rank rank) { return places.host(rank); };
   options.store = setup.meeting_place.store().description();
@@ -207,7 +207,7 @@ class Group::Impl {
 
  private:
   [[nodiscard]] MemberHooks make_hooks(const RankLinks& first, const RankLinks& now);
-  [[nodiscard]] bool can_have_channels(const RankLinks& first, const RankLinks& now) const;
+  [[nodiscard]] bool has_heartbeat_ports(const RankLinks& first, const RankLinks& now) const;
   [[nodiscard]] std::unique_ptr<Mesh> make_heartbeat_mesh(const std::string& address, MeshEvents events);
   void join() const;
 
@@ -229,7 +229,7 @@ Group::Impl::Impl(GroupSetup given, GroupOrigin origin)
                 fmt::format("rank {} cannot join: the maximum number of workers in this run is {}", job.rank, capacity),
                 "--max-ranks");
   }
-  places.follow(origin.records);
+  places.update_locations(origin.records);
   const std::vector<Roster>& rosters = origin.records.rosters();
   const RankLinks first = places.links(rosters.front());
   const RankLinks now = job.joins ? places.links_after_join(rosters.back(), job.rank, setup.facts.place) : first;
@@ -242,14 +242,14 @@ Group::Impl::Impl(GroupSetup given, GroupOrigin origin)
 
 MemberHooks Group::Impl::make_hooks(const RankLinks& first, const RankLinks& now) {
   MemberHooks hooks;
-  has_spare_ports = can_have_channels(first, now);
+  has_spare_ports = has_heartbeat_ports(first, now);
   if (has_spare_ports) {
     hooks.make_mesh = [this, address = now.addresses.at(setup.job.rank)](MeshEvents events) {
       return make_heartbeat_mesh(address, std::move(events));
     };
   }
   hooks.on_records = [this](const RunRecords& records) {
-    const std::vector<std::string> authorities = places.follow(records);
+    const std::vector<std::string> authorities = places.update_locations(records);
     if (std::exchange(trusted_, authorities) != authorities) setup.meeting_place.trust(authorities);
     reader_list->update(records);
   };
@@ -261,7 +261,7 @@ MemberHooks Group::Impl::make_hooks(const RankLinks& first, const RankLinks& now
   return hooks;
 }
 
-bool Group::Impl::can_have_channels(const RankLinks& first, const RankLinks& now) const {
+bool Group::Impl::has_heartbeat_ports(const RankLinks& first, const RankLinks& now) const {
   const ClusterConfig& cluster = setup.config.cluster;
   const bool spans_machines = !now.hosts.empty();
   if (capacity == 1 || !cluster.channel_reached_at.empty()) return false;
@@ -436,7 +436,7 @@ void Group::propose_order(std::uint32_t after, RosterChange change, std::string 
 }
 
 void Group::apply_final_config() {
-  std::string refusal = level_refusal(setup().config, rosters_after(0).front().members.size());
+  std::string refusal = fixed_level_reason(setup().config, rosters_after(0).front().members.size());
   impl_->driver().update([&](Member& member) { member.refuse_levels(std::move(refusal)); });
 }
 

@@ -23,7 +23,7 @@ constexpr std::size_t kMaxWorkersForFullMonitoring = 16;
 constexpr std::size_t kObservers = 2;
 
 /// Returns all members except `rank` in ring order, starting with the one after `rank`.
-std::vector<RankLife> ring_after(const Roster& roster, Rank rank) {
+std::vector<RankLife> members_in_ring_order(const Roster& roster, Rank rank) {
   std::vector<RankLife> ring;
   ring.reserve(roster.members.size());
   for (const RosterMember& member : roster.members) {
@@ -35,7 +35,7 @@ std::vector<RankLife> ring_after(const Roster& roster, Rank rank) {
 
 /// Returns the members that `rank` monitors or is monitored by, assuming that it is a member.
 std::vector<RankLife> neighbours_of(const Roster& roster, Rank rank) {
-  std::vector<RankLife> ring = ring_after(roster, rank);
+  std::vector<RankLife> ring = members_in_ring_order(roster, rank);
   if (ring.size() >= kMaxWorkersForFullMonitoring) ring.erase(ring.begin() + kObservers, ring.end() - kObservers);
   return ring;
 }
@@ -145,7 +145,7 @@ void Member::announce(const Roster& next) {
 }
 
 void Member::choose_peers() {
-  std::vector<RankLife> followed = ring_after(roster(), options_.self.rank);
+  std::vector<RankLife> followed = members_in_ring_order(roster(), options_.self.rank);
   if (followed.size() >= kMaxWorkersForFullMonitoring) {
     // If a neighbor is suspected, the workers that it monitors need another observer. Suspected neighbors therefore do
     // not count toward `kObservers`.

@@ -180,7 +180,7 @@ void MemberDriver::run_store_call_loop() {
 
     Result<void> outcome;
     if (call->kind != StoreCall::Kind::kRead) {
-      outcome = write(*call);
+      outcome = write_to_store(*call);
     } else if (auto listing = store_.list(run_keys::kAll)) {
       update_records([&](Member& member) { member.listed(std::move(listing).value()); });
       continue;
@@ -192,7 +192,7 @@ void MemberDriver::run_store_call_loop() {
   }
 }
 
-Result<void> MemberDriver::write(const StoreCall& call) {
+Result<void> MemberDriver::write_to_store(const StoreCall& call) {
   if (call.kind == StoreCall::Kind::kCreate)
     return discard_result_value(store_.compare_and_swap(call.key, 0, call.value));
   if (call.kind == StoreCall::Kind::kPut) return discard_result_value(store_.put(call.key, call.value, lease_));
@@ -202,14 +202,14 @@ Result<void> MemberDriver::write(const StoreCall& call) {
 void MemberDriver::run_lease_loop() {
   for (Tick next{0}; sleep_until(next);) {
     next = now() + times_.renew_every;
-    if (const Result<void> renewed = renew(); !renewed) {
+    if (const Result<void> renewed = renew_lease(); !renewed) {
       handle_store_failure(renewed.failure());
       next = now() + kStoreRetryAfter;
     }
   }
 }
 
-Result<void> MemberDriver::renew() {
+Result<void> MemberDriver::renew_lease() {
   const Tick began = now();
   Result<void> kept = lease_ == 0 ? Failure{FailureKind::kLost, {}} : discard_result_value(store_.keep_alive(lease_));
   if (!kept) {
@@ -229,11 +229,11 @@ Result<void> MemberDriver::renew() {
 
 void MemberDriver::run_watch_loop() {
   for (Tick next{0}; sleep_until(next); next = now() + kStoreRetryAfter) {
-    if (const Result<void> ended = watch(); !ended) handle_store_failure(ended.failure());
+    if (const Result<void> ended = watch_store(); !ended) handle_store_failure(ended.failure());
   }
 }
 
-Result<void> MemberDriver::watch() {
+Result<void> MemberDriver::watch_store() {
   const auto listing = store_.list(run_keys::kAll);
   if (!listing) return listing.failure();
   update_records([&](Member& member) { member.watched(listing.value()); });

@@ -86,11 +86,11 @@ class MemberDriver {
   void run_clock_loop();
   void flush_log_lines();
   void run_store_call_loop();
-  [[nodiscard]] Result<void> write(const StoreCall& call);
+  [[nodiscard]] Result<void> write_to_store(const StoreCall& call);
   void run_lease_loop();
-  [[nodiscard]] Result<void> renew();
+  [[nodiscard]] Result<void> renew_lease();
   void run_watch_loop();
-  [[nodiscard]] Result<void> watch();
+  [[nodiscard]] Result<void> watch_store();
   void run_heartbeat_poll_loop();
   [[nodiscard]] MeshEvents mesh_events();
   void check_rollbacks();

@@ -26,7 +26,7 @@ MemberLocations::MemberLocations(const Config& config, const std::vector<RankFac
   }
 }
 
-const RankPlace& MemberLocations::place_of(RankLife life, const RunRecords& records) {
+const RankPlace& MemberLocations::find_location(RankLife life, const RunRecords& records) {
   const auto [known, is_new] = places_.try_emplace({life.rank, life.incarnation});
   const std::string* facts = is_new ? records.value(run_keys::application(life.rank, life.incarnation)) : nullptr;
   try {
@@ -37,26 +37,26 @@ const RankPlace& MemberLocations::place_of(RankLife life, const RunRecords& reco
   return known->second;
 }
 
-std::vector<std::string> MemberLocations::follow(const RunRecords& records) {
+std::vector<std::string> MemberLocations::update_locations(const RunRecords& records) {
   const std::scoped_lock lock(mutex_);
   for (; followed_ < records.rosters().size(); ++followed_) {
     const Roster& roster = records.rosters()[followed_];
     if (roster.change != RosterChange::kJoined) continue;
     admitted_.emplace_back(roster.epoch, RankLife{roster.subject.rank, roster.subject.incarnation});
-    (void)place_of(admitted_.back().second, records);
+    (void)find_location(admitted_.back().second, records);
   }
   std::vector<RankLife> lives = records.applicants();
   for (const RosterMember& member : records.rosters().back().members)
     lives.push_back({member.rank, member.incarnation});
   std::vector<std::string> authorities;
   for (const RankLife life : lives) {
-    if (const RankPlace& place = place_of(life, records); !place.authority.empty())
+    if (const RankPlace& place = find_location(life, records); !place.authority.empty())
       authorities.push_back(place.authority);
   }
   return authorities;
 }
 
-std::vector<RankPlace> MemberLocations::places_at(std::uint32_t epoch) const {
+std::vector<RankPlace> MemberLocations::locations_at(std::uint32_t epoch) const {
   const std::scoped_lock lock(mutex_);
   std::vector<RankPlace> places(capacity_);
   for (const auto& [since, life] : admitted_) {
@@ -66,11 +66,11 @@ std::vector<RankPlace> MemberLocations::places_at(std::uint32_t epoch) const {
 }
 
 RankLinks MemberLocations::links(const Roster& roster) const {
-  return choose_links(places_at(roster.epoch), roster.ranks(), config_);
+  return choose_links(locations_at(roster.epoch), roster.ranks(), config_);
 }
 
 RankLinks MemberLocations::links_after_join(const Roster& roster, Rank rank, const RankPlace& place) const {
-  std::vector<RankPlace> places = places_at(roster.epoch);
+  std::vector<RankPlace> places = locations_at(roster.epoch);
   std::vector<Rank> ranks = roster.ranks();
   const RankLinks before = choose_links(places, ranks, config_);
   places.at(rank) = place;
@@ -91,12 +91,12 @@ RankLinks MemberLocations::links_after_join(const Roster& roster, Rank rank, con
 }
 
 std::string MemberLocations::host(Rank rank) const {
-  const std::vector<RankPlace> places = places_at(kNewestRoster);
+  const std::vector<RankPlace> places = locations_at(kNewestRoster);
   return rank >= capacity_ || is_one_network(places) ? "" : places[rank].host;
 }
 
 Rank MemberLocations::count_in_network(const std::string& network) const {
-  return static_cast<Rank>(std::ranges::count(places_at(kNewestRoster), network, &RankPlace::network));
+  return static_cast<Rank>(std::ranges::count(locations_at(kNewestRoster), network, &RankPlace::network));
 }
 
 }  // namespace concerto

@@ -23,9 +23,9 @@ class MemberLocations {
 
   /// Records the locations of the workers that have joined or are asking to. Returns the certificate authorities of the
   /// current members and applicants.
-  std::vector<std::string> follow(const RunRecords& records);
-  /// Returns the links of a view that `follow()` has seen. The result is the same on all workers. Throws the errors of
-  /// `choose_links`, which can occur only for the first view.
+  std::vector<std::string> update_locations(const RunRecords& records);
+  /// Returns the links of a view that `update_locations()` has seen. The result is the same on all workers. Throws the
+  /// errors of `choose_links`, which can occur only for the first view.
   [[nodiscard]] RankLinks links(const Roster& roster) const;
   /// Returns the links that `roster` would have if `rank` joined it from `place`. If it cannot join from there, throws
   /// Error{kBadInput} or Error{kUnsupported} with the name of the responsible setting.
@@ -38,8 +38,8 @@ class MemberLocations {
  private:
   /// Returns the location of each rank as of the view `epoch`. Lost workers are kept, so that a loss changes no other
   /// worker's address.
-  [[nodiscard]] std::vector<RankPlace> places_at(std::uint32_t epoch) const;
-  [[nodiscard]] const RankPlace& place_of(RankLife life, const RunRecords& records);
+  [[nodiscard]] std::vector<RankPlace> locations_at(std::uint32_t epoch) const;
+  [[nodiscard]] const RankPlace& find_location(RankLife life, const RunRecords& records);
 
   const Config& config_;
   Rank capacity_;

@@ -53,7 +53,7 @@ void EpochHistory::drop_unmeasured_after(std::uint32_t epoch) {
   while (records_.size() > epoch && !has_epoch_metrics(records_.back())) records_.pop_back();
 }
 
-TrainingCourse EpochHistory::course_at(std::uint32_t epoch) const {
+TrainingCourse EpochHistory::history_until(std::uint32_t epoch) const {
   TrainingCourse course;
   course.epoch = course.best_epoch = epoch;
   for (const EpochRecord& record : records_) {

@@ -51,7 +51,7 @@ class EpochHistory {
   }
   void set_stop_metric(const Metric& stop_metric) { stop_metric_ = stop_metric; }
   /// Returns the training history up to `epoch`, with that epoch as both the last and the best one.
-  [[nodiscard]] TrainingCourse course_at(std::uint32_t epoch) const;
+  [[nodiscard]] TrainingCourse history_until(std::uint32_t epoch) const;
 
  private:
   std::vector<EpochRecord> records_;

@@ -21,7 +21,7 @@ class MakespanSearch {
   [[nodiscard]] Rank slowest_rank() const {
     return static_cast<Rank>(std::ranges::max_element(times_) - times_.begin());
   }
-  [[nodiscard]] double time(Rank rank) const { return times_[rank]; }
+  [[nodiscard]] double finish_time(Rank rank) const { return times_[rank]; }
 
   /// Moves one block of `from` to the worker that would then finish first, provided that it would finish before `from`
   /// does now. Returns whether a block was moved.
@@ -31,9 +31,9 @@ class MakespanSearch {
       Rank to = from;
       double soonest = times_[from];
       for (Rank r = 0; r < times_.size(); ++r) {
-        if (slowness_[r] == 0.0 || time_with(r, weights_[b]) >= soonest) continue;
+        if (slowness_[r] == 0.0 || time_with_block(r, weights_[b]) >= soonest) continue;
         to = r;
-        soonest = time_with(r, weights_[b]);
+        soonest = time_with_block(r, weights_[b]);
       }
       if (to == from) continue;
       reassign_block(b, to);
@@ -50,7 +50,7 @@ class MakespanSearch {
       if (owners_[mine] != from) continue;
       for (std::size_t other = 0; other < owners_.size(); ++other) {
         const double relief = weights_[mine] - weights_[other];
-        const double both = std::max(time_with(from, -relief), time_with(owners_[other], relief));
+        const double both = std::max(time_with_block(from, -relief), time_with_block(owners_[other], relief));
         if (both >= soonest) continue;
         best.emplace(mine, other);
         soonest = both;
@@ -63,11 +63,13 @@ class MakespanSearch {
   }
 
  private:
-  [[nodiscard]] double time_with(Rank rank, double weight) const { return times_[rank] + weight * slowness_[rank]; }
+  [[nodiscard]] double time_with_block(Rank rank, double weight) const {
+    return times_[rank] + weight * slowness_[rank];
+  }
   void reassign_block(std::size_t block, Rank to) {
     const Rank from = std::exchange(owners_[block], to);
-    times_[from] = time_with(from, -weights_[block]);
-    times_[to] = time_with(to, weights_[block]);
+    times_[from] = time_with_block(from, -weights_[block]);
+    times_[to] = time_with_block(to, weights_[block]);
   }
 
   std::span<const double> weights_;
@@ -99,7 +101,7 @@ std::vector<Rank> shorten_makespan(std::span<const double> weights, std::vector<
   MakespanSearch search(weights, owners, slowness);
   for (std::size_t moves = 0; moves < 2 * weights.size(); ++moves) {
     const Rank last = search.slowest_rank();
-    if (search.time(last) <= even * kNearlyEven) break;
+    if (search.finish_time(last) <= even * kNearlyEven) break;
     if ((!keeps_one || std::ranges::count(owners, last) > 1) && search.try_move_block(last)) continue;
     if (exchanges == 0 || !search.try_swap_blocks(last)) break;
     --exchanges;

@@ -69,7 +69,7 @@ std::vector<std::uint32_t> RangeBalancer::divide_blocks(std::span<const double> 
   return blocks;
 }
 
-double RangeBalancer::gain(std::span<const std::uint32_t> blocks, std::span<const double> seconds) const {
+double RangeBalancer::saved_fraction(std::span<const std::uint32_t> blocks, std::span<const double> seconds) const {
   const std::vector<double> speeds = compute_speeds(seconds);
   double longest = 0.0;
   auto next = options_.work.begin();
@@ -80,18 +80,18 @@ double RangeBalancer::gain(std::span<const std::uint32_t> blocks, std::span<cons
   return 1.0 - longest / std::ranges::max(seconds);
 }
 
-std::optional<std::vector<std::uint32_t>> RangeBalancer::decide(std::span<const double> seconds,
-                                                                std::uint32_t epochs_left) {
+std::optional<std::vector<std::uint32_t>> RangeBalancer::plan_rebalance(std::span<const double> seconds,
+                                                                        std::uint32_t epochs_left) {
   constexpr double kClearGain = 0.25;
   constexpr double kLeastGain = 0.1;
   constexpr double kEpochsOfMove = 0.5;   // The cost of a move in epochs, for reading the interactions again.
   constexpr double kSecondsOfMove = 0.1;  // The cost of a move in seconds, for reconnecting.
   const std::vector<double> earlier = std::exchange(earlier_seconds_, {seconds.begin(), seconds.end()});
   std::vector<std::uint32_t> blocks = divide_blocks(compute_speeds(seconds));
-  double expected = gain(blocks, seconds);
+  double expected = saved_fraction(blocks, seconds);
   const bool is_clear = expected >= kClearGain && earlier.empty() && !options_.was_balanced;
   if (!is_clear && !planted(NodeBug::kLeaseOnOneEpoch))
-    expected = earlier.empty() ? 0.0 : std::min(expected, gain(blocks, earlier));
+    expected = earlier.empty() ? 0.0 : std::min(expected, saved_fraction(blocks, earlier));
   const double saved_seconds = (expected * epochs_left - kEpochsOfMove) * std::ranges::max(seconds);
   if (expected >= kLeastGain && saved_seconds > kSecondsOfMove) return blocks;
   return std::nullopt;

@@ -35,15 +35,15 @@ class RangeBalancer {
   explicit RangeBalancer(RangeBalancerOptions options);
 
   /// Takes each worker's compute time for one epoch. Returns RangeOrder::blocks if a move is worth its cost.
-  [[nodiscard]] std::optional<std::vector<std::uint32_t>> decide(std::span<const double> seconds,
-                                                                 std::uint32_t epochs_left);
+  [[nodiscard]] std::optional<std::vector<std::uint32_t>> plan_rebalance(std::span<const double> seconds,
+                                                                         std::uint32_t epochs_left);
 
  private:
   [[nodiscard]] std::vector<double> compute_speeds(std::span<const double> seconds) const;
   [[nodiscard]] std::vector<std::uint32_t> divide_blocks(std::span<const double> speeds) const;
   /// Returns the fraction of an epoch's time that would be saved if each worker had the number of blocks in `blocks`.
   /// `seconds` has each worker's compute time in that epoch.
-  [[nodiscard]] double gain(std::span<const std::uint32_t> blocks, std::span<const double> seconds) const;
+  [[nodiscard]] double saved_fraction(std::span<const std::uint32_t> blocks, std::span<const double> seconds) const;
 
   RangeBalancerOptions options_;
   std::vector<double> earlier_seconds_;

@@ -41,9 +41,9 @@ Lineup inherit_departed_blocks(const Lineup& departed, Lineup newcomers, std::ve
 /// final owners as positions in the last lineup, and adds to `moved` how many blocks each lineup moves. With
 /// `keeps_ranges`, a worker that replaces another gets exactly that worker's blocks, so that no other worker needs more
 /// memory meanwhile.
-std::vector<Rank> replay_lineups(std::span<const PlacedBlock> blocks, std::vector<Rank> owners,
-                                 std::span<const Lineup> lineups, std::span<std::uint32_t> moved, bool keeps_ranges,
-                                 std::span<const RangeLeases> leases) {
+std::vector<Rank> replay_member_changes(std::span<const PlacedBlock> blocks, std::vector<Rank> owners,
+                                        std::span<const Lineup> lineups, std::span<std::uint32_t> moved,
+                                        bool keeps_ranges, std::span<const RangeLeases> leases) {
   for (std::size_t k = 1; k < lineups.size(); ++k) {
     if (k < leases.size() && !leases[k].empty()) {
       // `leases` has each worker's number of blocks. Scale these numbers, because the data of a refit may have a
@@ -82,7 +82,7 @@ TableShards cut_and_place(const RowLengths& lengths, Side side, const WorkModel&
     const std::uint64_t chunk = shards.blocks[b].begin / chunk_rows(lengths.rows);
     placed.push_back({static_cast<std::uint64_t>(side) << 32 | chunk, shards.work[b]});
   }
-  shards.owners = replay_lineups(
+  shards.owners = replay_member_changes(
       placed, in_ranges ? place_in_ranges(shards.work, lineups.front()) : place_blocks(placed, lineups.front()),
       lineups, plan.moved, in_ranges, leases);
   deal_rounds(shards, plan.ranks, plan.rounds);

@@ -36,7 +36,7 @@ class ReadInbox final : public ReplicaSource {
     if (!has_any_.exchange(true)) wake_();
   }
 
-  [[nodiscard]] std::vector<PendingRead> take() {
+  [[nodiscard]] std::vector<PendingRead> take_requests() {
     if (!has_any_) return {};
     const std::scoped_lock lock(mutex_);
     has_any_ = false;
@@ -60,7 +60,7 @@ class ReadService final : public RunService {
 
   void poll(ServiceHost& host) override {
     if (!inbox_) register_with_server(host);
-    for (PendingRead& asked : inbox_->take()) {
+    for (PendingRead& asked : inbox_->take_requests()) {
       if (asked.question.kind == ReadRequest::Kind::kListBlocks) {
         asked.reply(list_own_blocks(host.node()));
       } else {
@@ -80,7 +80,7 @@ class ReadService final : public RunService {
 
   void finish(ServiceHost& /*host*/) override {
     registration_.reset();
-    for (const PendingRead& asked : inbox_ ? inbox_->take() : std::vector<PendingRead>()) asked.reply({});
+    for (const PendingRead& asked : inbox_ ? inbox_->take_requests() : std::vector<PendingRead>()) asked.reply({});
     for (const UnstableResponse& one : std::exchange(unstable_, {})) one.reply({});
   }
 

@@ -147,14 +147,14 @@ void ReplicaServer::answer(const std::weak_ptr<Channel>& channel, ReadRequest qu
   if (!offer || (question.kind != ReadRequest::Kind::kListBlocks && question.layout != offer->layout)) return reply({});
   try {
     if (question.kind == ReadRequest::Kind::kDescription) return reply(part_of_description(*offer, question.offset));
-    if (question.kind == ReadRequest::Kind::kRows && !are_rows_of_block(*offer, question)) return reply({});
+    if (question.kind == ReadRequest::Kind::kRows && !is_valid_row_request(*offer, question)) return reply({});
     offer->source->handle_request(std::move(question), reply);
   } catch (const std::exception&) {  // The ids cannot be read, or memory is short. Training matters more.
     reply({});
   }
 }
 
-bool ReplicaServer::are_rows_of_block(const SourceRegistration& offer, const ReadRequest& question) const {
+bool ReplicaServer::is_valid_row_request(const SourceRegistration& offer, const ReadRequest& question) const {
   const std::size_t row_bytes = (inputs_.options.rank + 1) * sizeof(float);
   if (question.block >= offer.blocks.size() || question.rows.size() > kMostReadBytes / row_bytes + 1) return false;
   const std::vector<RowRange>& pieces = offer.blocks[question.block].pieces;

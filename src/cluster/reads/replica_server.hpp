@@ -66,7 +66,7 @@ class ReplicaServer {
   [[nodiscard]] ChannelEvents accept(std::shared_ptr<Channel> channel);
   void answer(const std::weak_ptr<Channel>& channel, ReadRequest question);
   [[nodiscard]] ReadResponse part_of_description(SourceRegistration& offer, std::uint64_t offset) const;
-  [[nodiscard]] bool are_rows_of_block(const SourceRegistration& offer, const ReadRequest& question) const;
+  [[nodiscard]] bool is_valid_row_request(const SourceRegistration& offer, const ReadRequest& question) const;
   /// Requires `mutex_` to be held.
   void update_trust();
 

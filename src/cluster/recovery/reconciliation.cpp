@@ -56,7 +56,7 @@ class Reconciler {
       if (has_standing) standing_ = trainer_->standing();
     });
     plan_and_transfer();
-    const std::string mine = place() == plan_.leader ? trainer_->encode_progress() : "";
+    const std::string mine = own_position() == plan_.leader ? trainer_->encode_progress() : "";
     const std::string progress = gather_messages(steps_, std::as_bytes(std::span(mine)))[plan_.leader];
     trainer_->take_facts(progress);
 
@@ -71,14 +71,14 @@ class Reconciler {
     // All workers have the blocks that they need, since each round of transfers ends with a barrier. No worker returns
     // until all have dropped their other blocks.
     steps_.work_together([&] {
-      if (!std::ranges::binary_search(options_->layout.staying, place())) return;
-      trainer_->restore(options_->sharding, plan_, place(), progress);
+      if (!std::ranges::binary_search(options_->layout.staying, own_position())) return;
+      trainer_->restore(options_->sharding, plan_, own_position(), progress);
       has_standing = true;
     });
   }
 
  private:
-  [[nodiscard]] Rank place() const { return steps_.rank(); }
+  [[nodiscard]] Rank own_position() const { return steps_.rank(); }
 
   void plan_and_transfer() {
     std::vector<Inventory> members;
@@ -106,8 +106,8 @@ class Reconciler {
     std::vector<std::pair<Rank, BlockParcel>> sent;
     std::vector<std::pair<Rank, BlockParcel>> received;
     for (const auto& [from, to, blocks] : wave) {
-      if (from == place()) sent.emplace_back(to, holdings.pack(blocks));
-      if (to == place()) received.emplace_back(from, holdings.room_for(blocks));
+      if (from == own_position()) sent.emplace_back(to, holdings.pack(blocks));
+      if (to == own_position()) received.emplace_back(from, holdings.room_for(blocks));
     }
     const OperationTag tag{options_->membership, Purpose::kRecovery, waves_++, 1};
     std::vector<OperationHandle> operations;
@@ -138,7 +138,7 @@ class Reconciler {
   /// Restores lost user blocks from a checkpoint, but only if they will be trained further. In a final result, old user
   /// factors would not match the item factors.
   void restore_from_snapshot() {
-    if (place() != 0 || !options_->read_snapshot || plan_.standing.phase != Standing::Phase::kTraining) return;
+    if (own_position() != 0 || !options_->read_snapshot || plan_.standing.phase != Standing::Phase::kTraining) return;
     std::vector<EpochBlock> blocks;
     std::vector<RowRange> rows;
     for (const RecoveryPlan::Missing& missing : plan_.missing) {
@@ -158,7 +158,7 @@ class Reconciler {
   void solve_from_items() {
     std::vector<EpochBlock> own;
     for (const RecoveryPlan::Missing& missing : plan_.missing) {
-      if (missing.owner == place()) own.push_back(missing.block);
+      if (missing.owner == own_position()) own.push_back(missing.block);
     }
     trainer_->recompute(own);
   }

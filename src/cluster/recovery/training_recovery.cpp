@@ -28,14 +28,14 @@ void release_memory_periodically(std::uint32_t block) {
 
 }  // namespace
 
-Standing Training::standing() const {
-  using Public = Standing::Phase;
-  static_assert(static_cast<Public>(Phase::kTraining) == Public::kTraining &&
-                static_cast<Public>(Phase::kUnmeasured) == Public::kUnmeasured &&
-                static_cast<Public>(Phase::kOver) == Public::kOver);
-  if (phase_ == Phase::kUnmeasured) return {Public::kUnmeasured, kept_.epoch, kept_.epoch, run_.are_users_apart};
-  return {next_epoch() > run_.options.epochs ? Public::kOver : Public::kTraining, course_.epoch, kept_.epoch,
-          run_.are_users_apart};
+Standing Training::recovery_status() const {
+  using StandingPhase = Standing::Phase;
+  static_assert(static_cast<StandingPhase>(Phase::kTraining) == StandingPhase::kTraining &&
+                static_cast<StandingPhase>(Phase::kUnmeasured) == StandingPhase::kUnmeasured &&
+                static_cast<StandingPhase>(Phase::kOver) == StandingPhase::kOver);
+  if (phase_ == Phase::kUnmeasured) return {StandingPhase::kUnmeasured, kept_.epoch, kept_.epoch, run_.are_users_apart};
+  return {next_epoch() > run_.options.epochs ? StandingPhase::kOver : StandingPhase::kTraining, course_.epoch,
+          kept_.epoch, run_.are_users_apart};
 }
 
 std::string Training::encode_progress() const {
@@ -43,7 +43,7 @@ std::string Training::encode_progress() const {
   fields(run_.objective.mean, values_.low, values_.high, was_stopped_);
   if (kept_.epoch == 0) return fields.text();
   TrainingCourse course = course_;
-  course.epoch = standing().epoch;
+  course.epoch = recovery_status().epoch;
   course.best_epoch = kept_.epoch;
   course.best_score = kept_.score;
   course.is_unsettled = kept_.is_mixed;
@@ -61,7 +61,7 @@ Training::Progress Training::parse_progress(std::string_view bytes) {
   return progress;
 }
 
-void Training::save_kept(Side side) {
+void Training::save_best_blocks(Side side) {
   TrainedTable& mine = run_.table(side);
   const FactorTable& table = has_kept_copy(side) ? kept_.factors(side) : mine.store.factors();
   for (std::uint32_t b = 0; b < mine.kept_clocks.size(); ++b) {
@@ -136,7 +136,7 @@ void Training::suspend(Side side) {
   kept_.factors(side) = {};
 }
 
-void Training::recompute(std::span<const EpochBlock> users) {
+void Training::recompute_users(std::span<const EpochBlock> users) {
   Holdings& holdings = *run_.holdings;
   RowStore& items = run_.items.store;
   RowStore& scratch = run_.users.store;
@@ -173,7 +173,7 @@ void Training::restore(const RecoveryPlan& plan, Rank place, Progress progress) 
   // Another member has already evaluated the factors from asynchronous training.
   if (phase_ != Phase::kUnmeasured) adopted_.reset();
   course_ = std::move(progress.course);
-  find_last_epoch();
+  update_epoch_limit();
   was_stopped_ = progress.was_stopped;
   run_.are_users_apart = standing.are_users_apart;
   kept_ = {};
@@ -221,7 +221,7 @@ void Training::restore(Side side, std::span<const std::uint32_t> clocks) {
   mine.is_finite = std::ranges::all_of(mine.own, [&](RowRange rows) { return all_finite(table, rows); });
 }
 
-void Training::load_kept(Side side) {
+void Training::load_best_blocks(Side side) {
   TrainedTable& mine = run_.table(side);
   mine.kept_clocks.resize(mine.clocks.size(), kNoClock);
   for (std::uint32_t b = 0; b < mine.clocks.size(); ++b) {
@@ -237,7 +237,7 @@ void Training::load_kept(Side side) {
 void Training::collect_kept_users() {
   TrainedTable& users = run_.users;
   run_.holdings->drop([this](const EpochBlock& block) { return block.epoch != kept_.epoch; });
-  load_kept(Side::kUsers);
+  load_best_blocks(Side::kUsers);
   run_.holdings->drop([](const EpochBlock&) { return true; });
   for (std::size_t b = 0; b < users.kept_clocks.size(); ++b) {
     if (users.kept_clocks[b] != kept_.epoch) users.store.factors().release(users.shards->blocks[b]);
@@ -275,8 +275,8 @@ Salvage Training::salvage() {
   restore_kept_factors();
   TrainedTable& users = run_.users;
   FactorTable& table = users.store.factors();
-  if (is_suspended_) load_kept(Side::kItems);
-  if (is_suspended_) load_kept(Side::kUsers);
+  if (is_suspended_) load_best_blocks(Side::kItems);
+  if (is_suspended_) load_best_blocks(Side::kUsers);
   if (is_partitioned) collect_kept_users();
   run_.items.store.upload();
   const LostRowSolver lost(run_.backend, run_.data, run_.settled_options(), run_.model_side(Side::kUsers),

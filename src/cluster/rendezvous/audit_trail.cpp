@@ -51,7 +51,7 @@ std::optional<AuditHead> read_audit_head(Store& store) {
 }
 
 AuditTrail::AuditTrail(Store& store, Identity self)
-    : store_(store), self_(std::move(self)), thread_([this](const std::stop_token& stop) { send(stop); }) {}
+    : store_(store), self_(std::move(self)), thread_([this](const std::stop_token& stop) { run_send_loop(stop); }) {}
 
 void AuditTrail::add(const AuditEvent& event) {
   const std::scoped_lock lock(mutex_);
@@ -63,7 +63,7 @@ void AuditTrail::add(const AuditEvent& event) {
   changed_.notify_all();
 }
 
-void AuditTrail::send(const std::stop_token& stop) {
+void AuditTrail::run_send_loop(const std::stop_token& stop) {
   std::unique_lock lock(mutex_);
   while (changed_.wait(lock, stop, [this] { return !unsent_.empty(); })) {
     const StoreEntry next = unsent_.front();

@@ -40,7 +40,7 @@ class AuditTrail {
   [[nodiscard]] std::optional<AuditHead> flush_and_read_head();
 
  private:
-  void send(const std::stop_token& stop);
+  void run_send_loop(const std::stop_token& stop);
 
   Store& store_;
   Identity self_;

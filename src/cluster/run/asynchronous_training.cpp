@@ -31,7 +31,7 @@ namespace {
 LevelState dial_at(const AsynchronousSetup& setup, const Roster& start) {
   LevelState position{setup.first_setting};
   for (const Roster& each : setup.group.rosters_after(0)) {
-    if (each.epoch < start.epoch) position.follow(each);
+    if (each.epoch < start.epoch) position.apply_roster(each);
   }
   return position;
 }
@@ -105,7 +105,7 @@ AsynchronousOptions node_options(const AsynchronousSetup& setup, const BlockPlan
   node.levels = setting.levels;
   node.steps = setting.steps;
   node.has_deadlines = has_deadlines(setup.options);
-  node.patient_sweeps = lag_of(make_row_solver(setup.options)->opening_epochs(), setup.epochs_before);
+  node.patient_sweeps = lag_of(make_row_solver(setup.options)->full_sweep_epochs(), setup.epochs_before);
   node.is_leased = config.placement == "leased" || (config.control == "auto" && node.has_deadlines);
   node.weights = blocks.weights;
   return node;
@@ -328,7 +328,7 @@ BlocksWithoutCopy AsynchronousTraining::Impl::gather_metrics(RankSteps& steps, c
       owners.push_back(roster.index_of(record.places[row.block].owner).value_or(0));
   }
   facts.consistency = gather_consistency_metrics(steps, outcome_, owners, shares);
-  for (const auto& service : services_) service->gather(steps, roster, facts);
+  for (const auto& service : services_) service->gather_report(steps, roster, facts);
   return outcome_.recovered.sum();
 }
 

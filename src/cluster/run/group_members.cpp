@@ -24,7 +24,7 @@ std::shared_ptr<void> GroupMembers::on_change(std::function<void()> wake) {
   return setup_.group.on_change(std::move(wake));
 }
 
-std::vector<Roster> GroupMembers::rosters_to_follow() {
+std::vector<Roster> GroupMembers::rosters_to_apply() {
   std::vector<Roster> rosters = setup_.group.rosters_after(roster_.epoch);
   const auto is_last_too_small = [&] {
     return !rosters.empty() && has_too_few_workers(rosters.back(), setup_.least_workers);
@@ -40,7 +40,7 @@ std::vector<Roster> GroupMembers::rosters_to_follow() {
 
 const Membership* GroupMembers::follow() {
   if (is_over_) return nullptr;
-  for (Roster& next : rosters_to_follow()) {
+  for (Roster& next : rosters_to_apply()) {
     roster_ = std::move(next);
     is_over_ = roster_.stage != RunStage::kTraining;
     if (is_over_) return nullptr;
@@ -49,7 +49,7 @@ const Membership* GroupMembers::follow() {
     if (moved && !is_order(roster_.change)) {
       changes_.push_back({roster_, owners_.record().epoch, {roster_.epoch, owners_.record().places.size(), *moved}});
     }
-    if (snapshots_ != nullptr && has_this_worker(roster_)) snapshots_->follow(roster_);
+    if (snapshots_ != nullptr && has_this_worker(roster_)) snapshots_->apply_roster(roster_);
   }
   level_request_ = setup_.group.level_request(roster_.epoch);
   return setup_.group.end() ? nullptr : &owners_.record();
@@ -77,7 +77,7 @@ void GroupMembers::conclude() {
 void GroupMembers::resumed(std::uint64_t record) {
   if (!setup_.on_resumed || owners_.record().is_leaving(setup_.group.setup().job.rank)) return;
   for (; resumed_ < changes_.size() && changes_[resumed_].record <= record; ++resumed_) {
-    const Change& change = changes_[resumed_];
+    const AssignmentChange& change = changes_[resumed_];
     if (has_this_worker(change.roster)) setup_.on_resumed(change.roster, change.moves);
   }
 }
@@ -85,7 +85,7 @@ void GroupMembers::resumed(std::uint64_t record) {
 std::vector<BlockMoves> GroupMembers::moves() const {
   std::vector<BlockMoves> all;
   all.reserve(changes_.size());
-  for (const Change& change : changes_) all.push_back(change.moves);
+  for (const AssignmentChange& change : changes_) all.push_back(change.moves);
   return all;
 }
 

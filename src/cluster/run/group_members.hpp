@@ -56,14 +56,14 @@ class GroupMembers final : public RunMembers {
   void give_up(const FailRun& why) override { setup_.group.give_up(why); }
 
  private:
-  struct Change {
+  struct AssignmentChange {
     Roster roster;
     std::uint64_t record = 0;
     BlockMoves moves;
   };
   [[nodiscard]] bool has_this_worker(const Roster& roster) const;
   /// Returns the new views up to the last one with enough workers, and starts or ends the wait for more workers.
-  [[nodiscard]] std::vector<Roster> rosters_to_follow();
+  [[nodiscard]] std::vector<Roster> rosters_to_apply();
 
   const AsynchronousSetup& setup_;
   BlockOwners owners_;
@@ -71,7 +71,7 @@ class GroupMembers final : public RunMembers {
   std::vector<Roster> followed_;  ///< The processed views that `take_rosters()` has not returned yet.
   std::optional<OperatorRequest> level_request_;
   BlockSnapshots* snapshots_ = nullptr;
-  std::vector<Change> changes_;
+  std::vector<AssignmentChange> changes_;
   std::size_t resumed_ = 0;  ///< The number of `changes_` under which training has resumed.
   std::optional<WorkerWait> wait_;
   std::uint32_t wait_formed_ = 0;  ///< The `Roster::formed` of the view under which the wait for more workers began.

@@ -20,7 +20,7 @@ void add_process_facts(monitor::WorkerProgress& progress, const RunSnapshots* sn
   progress.host = machine_name();
   progress.resident_bytes = resident_bytes();
   if (snapshots != nullptr && progress.run)
-    progress.run->checkpoint_time = std::max(began, static_cast<double>(snapshots->last_finished()));
+    progress.run->checkpoint_time = std::max(began, static_cast<double>(snapshots->last_finish_time()));
 }
 
 ProgressReporter::ProgressReporter(Store& store, const WorkerInputs& inputs)
@@ -59,12 +59,12 @@ std::optional<monitor::WorkerProgress> ProgressReporter::next_report() {
   add_process_facts(progress, inputs_.snapshots, began_);
   if (!progress.run) return progress;
   for (const Roster& later : group_->rosters_after(followed_)) {
-    if (level_state_.follow(later) && is_relaxed(level_state_.setting)) is_synchronous_ = false;
+    if (level_state_.apply_roster(later) && is_relaxed(level_state_.setting)) is_synchronous_ = false;
     followed_ = later.epoch;
   }
   progress.run->level = describe(level_state_.setting);
   progress.run->is_synchronous = is_synchronous_;
-  if (inputs_.has_page && !watch_) watch_.emplace(job.job, "training").follow(store_);
+  if (inputs_.has_page && !watch_) watch_.emplace(job.job, "training").start_watching(store_);
   return progress;
 }
 
@@ -82,7 +82,7 @@ void ProgressReporter::flush() {
   if (inputs_.has_page) report();
 }
 
-monitor::JobWatch* ProgressReporter::watch() {
+monitor::JobWatch* ProgressReporter::job_watch() {
   const std::scoped_lock lock(mutex_);
   return watch_ ? &*watch_ : nullptr;
 }

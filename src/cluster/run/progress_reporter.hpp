@@ -38,7 +38,7 @@ class ProgressReporter {
   void flush();
   /// Returns the job's history for the HTML page of `train --page`. It is null unless that option is set and this
   /// worker has been the coordinator.
-  [[nodiscard]] monitor::JobWatch* watch();
+  [[nodiscard]] monitor::JobWatch* job_watch();
 
  private:
   [[nodiscard]] std::optional<monitor::WorkerProgress> next_report();

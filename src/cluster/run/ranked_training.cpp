@@ -176,7 +176,7 @@ void RankedTraining::take_origin() {
   const auto is_training = [](const Roster& one) { return one.stage == RunStage::kTraining; };
   const Roster& training = *std::find_if(history.rbegin(), history.rend(), is_training);
   origin_ = parse_origin(training.note);
-  if (inputs().snapshots != nullptr) inputs().snapshots->begin_late(origin_.snapshots);
+  if (inputs().snapshots != nullptr) inputs().snapshots->begin_as_joiner(origin_.snapshots);
   if (origin_.refit_epochs > 0) take_refit_inputs();
   make_strong_training();
   follow_level(last_starting_roster(*group_, training));
@@ -419,12 +419,12 @@ void RankedTraining::adopt_blocks(const Roster& roster) {
   if (is_complete && !is_closed && are_epochs_measured()) blocks.epoch = inputs().options.epochs;
   EpochHistory history(asynchronous_->records());
   history.extend_to(blocks.epoch);
-  strong_->adopt({std::move(blocks.users.factors), std::move(blocks.items.factors), blocks.users.rates,
-                  blocks.items.rates,
-                  blocks.are_users_apart ? std::optional(std::move(blocks.current_users)) : std::nullopt,
-                  history.course_at(blocks.epoch - 1).epochs, blocks.epoch, blocks.was_stopped, is_closed});
+  strong_->adopt_blocks({std::move(blocks.users.factors), std::move(blocks.items.factors), blocks.users.rates,
+                         blocks.items.rates,
+                         blocks.are_users_apart ? std::optional(std::move(blocks.current_users)) : std::nullopt,
+                         history.history_until(blocks.epoch - 1).epochs, blocks.epoch, blocks.was_stopped, is_closed});
   // What is salvaged until members have agreed.
-  if (inputs().options.stop_after > 0) strong_->trainer().adopt_measured(asynchronous_->epochs().salvage());
+  if (inputs().options.stop_after > 0) strong_->trainer().adopt_measured(asynchronous_->epochs().local_history());
 }
 
 void RankedTraining::train_by_collectives(const Roster& roster, const TrainObserver& observer) {
@@ -456,7 +456,8 @@ void RankedTraining::train_by_collectives(const Roster& roster, const TrainObser
       RankSteps steps(communicator, roster.formed, Purpose::kDataFacts);
       const OwnUsers own{strong_->own_users(*group_, roster),
                          inputs().options.rank + (inputs().options.objective.biases ? 1U : 0U)};
-      return asynchronous_->epochs().conclude(steps, epoch, layout_.is_partitioned ? std::optional(own) : std::nullopt);
+      return asynchronous_->epochs().finalize_history(steps, epoch,
+                                                      layout_.is_partitioned ? std::optional(own) : std::nullopt);
     };
   }
   hooks.on_finished = [&] { end_training(roster); };
@@ -495,7 +496,7 @@ void RankedTraining::take_refit_inputs() {
 
 void RankedTraining::follow_with_snapshots(const Roster& roster, Communicator& communicator) const {
   RankSteps steps(communicator, roster.formed, Purpose::kSnapshots);
-  if (inputs().snapshots != nullptr) inputs().snapshots->follow_together(roster, trainer().model_plan(), steps);
+  if (inputs().snapshots != nullptr) inputs().snapshots->apply_roster_together(roster, trainer().model_plan(), steps);
 }
 
 std::optional<TrainingState> RankedTraining::last_snapshot(std::span<const RowRange> users) const {

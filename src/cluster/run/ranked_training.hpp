@@ -81,7 +81,7 @@ class RankedTraining {
   [[nodiscard]] MembershipFacts membership() const;
   /// All members call this after the model is written.
   void measure_critical_path(RankSteps& steps);
-  [[nodiscard]] monitor::JobWatch* watch() { return reporter_.watch(); }
+  [[nodiscard]] monitor::JobWatch* watch() { return reporter_.job_watch(); }
   /// Before what cannot be taken back: throws if the run may have gone on without this rank.
   void confirm();
 

@@ -132,7 +132,7 @@ JobDirectory prepare_job_directory(const std::filesystem::path& folder, const Jo
   // An existing directory may rely on parts from workers that have exited. A sole worker tries it anyway, but a team
   // prepares new parts.
   const bool is_filled =
-      team.size() == 1 || !team.any(!files || PartService::needs_workers(files->path() / kPreparedName));
+      team.size() == 1 || !team.any(!files || PartService::needs_remote_parts(files->path() / kPreparedName));
   if (!is_filled) files = SharedDirectory::make_for_team(folder, name, team);
   if (!files)
     files = SharedDirectory::fill_or_await(folder, name, std::bind_front(prepare_directory_alone, alone), job.stop);

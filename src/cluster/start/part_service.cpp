@@ -26,7 +26,7 @@
 namespace concerto {
 namespace {
 
-std::filesystem::path file_of_addresses(const std::filesystem::path& directory) {
+std::filesystem::path address_file_path(const std::filesystem::path& directory) {
   return directory.string() + ".workers";
 }
 
@@ -187,7 +187,7 @@ class PartService::Impl {
     own(to_uri(links_.self), listener_->address());
     std::string all;
     for (const std::string& worker : team.gather(own.text())) all += worker;
-    if (is_home) write_file(file_of_addresses(directory_), all);
+    if (is_home) write_file(address_file_path(directory_), all);
     return true;
   }
 
@@ -195,8 +195,8 @@ class PartService::Impl {
     table_ = std::move(table);
     key_ = std::move(key);
     is_open_ = true;
-    if (table_.homes.empty() || !needs_workers(directory_)) return;
-    const std::string addresses = read_file(file_of_addresses(directory_));
+    if (table_.homes.empty() || !needs_remote_parts(directory_)) return;
+    const std::string addresses = read_file(address_file_path(directory_));
     RecordDecoder record(addresses);
     if (!network_) network_ = links_.make_network();
     while (peers_.size() < table_.homes.size()) {
@@ -208,8 +208,8 @@ class PartService::Impl {
       if (!listener_) replace_listener(address);
       if (listener_) own_ = peers_.size() - 1;
     }
-    record.require_whole(file_of_addresses(directory_));
-    if (own_) copier_ = std::jthread(std::bind_front(&Impl::keep_copies, this, *own_));
+    record.require_whole(address_file_path(directory_));
+    if (own_) copier_ = std::jthread(std::bind_front(&Impl::replicate_lost_parts, this, *own_));
   }
 
   void read(const prepared::FileRange& range, std::uint64_t first, std::uint64_t offset, std::span<std::byte> bytes) {
@@ -221,7 +221,7 @@ class PartService::Impl {
     StoredInput(whole_ / range.whole).read_at(first + offset, bytes);
   }
 
-  void follow(const Roster& roster) {
+  void update_peers(const Roster& roster) {
     const std::scoped_lock lock(mutex_);
     for (PartPeer& peer : peers_) {
       const auto member = std::ranges::find(roster.members, peer.identity().index, &RosterMember::rank);
@@ -271,7 +271,7 @@ class PartService::Impl {
 
   /// Returns the workers in the order in which they are asked for a part of the prepared data. The order varies with
   /// `part`, which spreads the requests over a machine's workers.
-  [[nodiscard]] std::vector<std::size_t> peers_for(std::uint64_t part) const {
+  [[nodiscard]] std::vector<std::size_t> peers_to_ask(std::uint64_t part) const {
     std::vector<std::size_t> order;
     for (const std::uint64_t home : peers_.empty() ? std::vector<std::uint64_t>() : table_.homes_in_copy_order(part)) {
       for (std::size_t k = 0; k < peers_.size(); ++k) {
@@ -298,15 +298,15 @@ class PartService::Impl {
         if (home && table_.homes[peer] != *home) return false;
         return peers_[peer].fetch(*network_, {place, offset + done, some.size()}, some, links_.timeout, stop);
       };
-      if (std::ranges::any_of(peers_for(range.part), supplies)) continue;
+      if (std::ranges::any_of(peers_to_ask(range.part), supplies)) continue;
       // Try all peers once more, which replaces broken connections.
-      if (std::ranges::none_of(peers_for(range.part), supplies)) return false;
+      if (std::ranges::none_of(peers_to_ask(range.part), supplies)) return false;
     }
     return true;
   }
 
   /// Returns the first worker that uses the shared directory `home` (see `PartHomes`) and is still in the job.
-  [[nodiscard]] std::optional<std::size_t> first_member_of(std::uint64_t home) const {
+  [[nodiscard]] std::optional<std::size_t> first_live_worker(std::uint64_t home) const {
     for (std::size_t peer = 0; peer < peers_.size(); ++peer) {
       if (table_.homes[peer] == home && !peers_[peer].has_left) return peer;
     }
@@ -322,10 +322,10 @@ class PartService::Impl {
     return range != table_.ranges.end() && read_from_peers(*range, 0, first, stop, home);
   }
 
-  [[nodiscard]] bool must_keep(std::uint64_t part, std::size_t own, const std::stop_token& stop) {
+  [[nodiscard]] bool must_hold_part(std::uint64_t part, std::size_t own, const std::stop_token& stop) {
     std::uint64_t copies = 0;
     for (const std::uint64_t home : table_.homes_in_copy_order(part)) {
-      const std::optional<std::size_t> keeper = first_member_of(home);
+      const std::optional<std::size_t> keeper = first_live_worker(home);
       if (home == table_.homes[own]) return keeper.value_or(own) == own;
       if (keeper || serves_its_part(home, stop)) ++copies;
       if (copies >= table_.copies) break;
@@ -333,20 +333,20 @@ class PartService::Impl {
     return false;
   }
 
-  void keep_copies(std::size_t own, const std::stop_token& stop) {
+  void replicate_lost_parts(std::size_t own, const std::stop_token& stop) {
     std::unique_lock lock(mutex_);
     while (peers_changed_.wait(lock, stop, [this] { return std::exchange(has_lost_peers_, false); })) {
       lock.unlock();
       for (const prepared::FileRange& range : table_.ranges) {
         const bool is_missing = !storage::is_file(prepared::part_folder(directory_, range.part) / range.name);
-        if (!stop.stop_requested() && range.bytes > 0 && is_missing && must_keep(range.part, own, stop))
-          copy(range, stop);
+        if (!stop.stop_requested() && range.bytes > 0 && is_missing && must_hold_part(range.part, own, stop))
+          copy_from_peers(range, stop);
       }
       lock.lock();
     }
   }
 
-  void copy(const prepared::FileRange& range, const std::stop_token& stop) try {
+  void copy_from_peers(const prepared::FileRange& range, const std::stop_token& stop) try {
     const std::filesystem::path folder = prepared::part_folder(directory_, range.part);
     std::filesystem::create_directory(folder);
     prepared::copy_into_file(folder / range.name, range.bytes, key_, [&](std::uint64_t at, std::span<std::byte> bytes) {
@@ -393,8 +393,8 @@ bool PartService::listen(const data::Team& team, bool is_home) {
   return impl_->listen(team, is_home);
 }
 
-bool PartService::needs_workers(const std::filesystem::path& directory) {
-  return storage::is_file(file_of_addresses(directory));
+bool PartService::needs_remote_parts(const std::filesystem::path& directory) {
+  return storage::is_file(address_file_path(directory));
 }
 
 void PartService::open(prepared::PartTable table, SharedKey key) {
@@ -406,8 +406,8 @@ void PartService::read(const prepared::FileRange& range, std::uint64_t first, st
   impl_->read(range, first, offset, bytes);
 }
 
-void PartService::follow(const Roster& roster) {
-  impl_->follow(roster);
+void PartService::update_peers(const Roster& roster) {
+  impl_->update_peers(roster);
 }
 
 }  // namespace concerto

@@ -45,17 +45,17 @@ class PartService {
   PartService& operator=(const PartService&) = delete;
 
   /// Starts serving. All members call this together. Returns false, and serves nothing, unless all of them can listen.
-  /// On success, each worker with `is_home` (one per directory) stores all addresses beside its directory.
+  /// On success, each worker with `writes_directory` (one per directory) stores all addresses beside its directory.
   [[nodiscard]] bool listen(const data::Team& team, bool is_home);
   /// Returns whether some of the directory's data must be fetched from workers that have called `listen`.
-  [[nodiscard]] static bool needs_workers(const std::filesystem::path& directory);
+  [[nodiscard]] static bool needs_remote_parts(const std::filesystem::path& directory);
 
-  /// Call this once the directory exists, and before `read` and `follow`.
+  /// Call this once the directory exists, and before `read` and `update_peers`.
   void open(prepared::PartTable table, SharedKey key);
   /// Reads bytes of a range that is not stored on this machine (see `prepared::RemoteRangeReader`).
   void read(const prepared::FileRange& range, std::uint64_t first, std::uint64_t offset, std::span<std::byte> bytes);
   /// Updates which workers are still in the job. Does not block.
-  void follow(const Roster& roster);
+  void update_peers(const Roster& roster);
 
  private:
   class Impl;

@@ -20,7 +20,7 @@
 namespace concerto {
 namespace {
 
-std::string settled_key(Rank rank) {
+std::string final_settings_key(Rank rank) {
   return fmt::format("details/{}/settled", rank);
 }
 
@@ -77,11 +77,11 @@ std::string shared_settings(const Config& config, bool began_warm) {
   return config_to_json(shared);
 }
 
-void record_settled_run(Store& store, Rank rank, const ClusterConfig& cluster, const SettledRun& run) {
+void record_final_settings(Store& store, Rank rank, const ClusterConfig& cluster, const FinalRunSettings& run) {
   RecordEncoder record;
   record(run.settings, facts_to_json(run.facts), run.choices);
   (void)call_store_or_throw(cluster, "recording the settings",
-                            [&] { return store.put(settled_key(rank), record.text()); });
+                            [&] { return store.put(final_settings_key(rank), record.text()); });
 }
 
 bool replaces_loading_founder(Store& store, const JobEnvironment& job, const ClusterConfig& cluster,
@@ -93,7 +93,8 @@ bool replaces_loading_founder(Store& store, const JobEnvironment& job, const Clu
          rosters.front().members.size() == job.world_size;
 }
 
-std::optional<SettledRun> await_settled_run(Store& store, const ClusterConfig& cluster, const std::stop_token& stop) {
+std::optional<FinalRunSettings> await_final_settings(Store& store, const ClusterConfig& cluster,
+                                                     const std::stop_token& stop) {
   for (std::size_t known = 0;;) {
     const RunRecords records = await_records(store, known + 1, cluster, stop);
     const std::vector<Roster>& rosters = records.rosters();
@@ -101,7 +102,7 @@ std::optional<SettledRun> await_settled_run(Store& store, const ClusterConfig& c
     known = rosters.size();
     const auto begun = std::ranges::find(rosters, RunStage::kTraining, &Roster::stage);
     if (begun == rosters.end()) continue;
-    const std::string key = settled_key(begun->members.front().rank);
+    const std::string key = final_settings_key(begun->members.front().rank);
     const auto entry = call_store_or_throw(cluster, "reading the settings", [&] { return store.get(key); });
     if (!entry) return std::nullopt;  // The run uses a different version of Concerto.
     RecordDecoder record(entry->value);
@@ -110,12 +111,12 @@ std::optional<SettledRun> await_settled_run(Store& store, const ClusterConfig& c
     std::string choices;
     record(settings, facts, choices);
     record.require_whole("settings of the run");
-    return SettledRun{settings,
-                      parse_facts(facts),
-                      choices,
-                      parse_origin(begun->note).founder,
-                      static_cast<Rank>(rosters.front().members.size()),
-                      was_relaxed(rosters)};
+    return FinalRunSettings{settings,
+                            parse_facts(facts),
+                            choices,
+                            parse_origin(begun->note).founder,
+                            static_cast<Rank>(rosters.front().members.size()),
+                            was_relaxed(rosters)};
   }
 }
 

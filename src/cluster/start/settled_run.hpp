@@ -22,7 +22,7 @@ namespace concerto {
 /// Returns the settings that other workers cannot derive from the data, for TrainingSetup::continue_from.
 [[nodiscard]] std::string shared_settings(const Config& config, bool began_warm);
 
-struct SettledRun {
+struct FinalRunSettings {
   std::string settings;  ///< The result of `shared_settings`.
   RankFacts facts;       ///< The first worker's facts, with its final configuration and its data.
   std::string choices;   ///< The encoded results of the trials of model.auto, for the report.
@@ -33,7 +33,7 @@ struct SettledRun {
 
 /// Writes `run` to the store. The coordinator calls this before training begins. Throws Error{kIo} if the store does
 /// not answer.
-void record_settled_run(Store& store, Rank rank, const ClusterConfig& cluster, const SettledRun& run);
+void record_final_settings(Store& store, Rank rank, const ClusterConfig& cluster, const FinalRunSettings& run);
 
 /// Returns whether this joining worker replaces an initial worker in a run that is still loading.
 [[nodiscard]] bool replaces_loading_founder(Store& store, const JobEnvironment& job, const ClusterConfig& cluster,
@@ -41,7 +41,7 @@ void record_settled_run(Store& store, Rank rank, const ClusterConfig& cluster, c
 
 /// Waits for as long as the run is loading, and returns its settings. Returns nullopt if there is no run or it has
 /// failed, which the attempt to join then reports. Throws Error{kCancelled} if a stop is requested.
-[[nodiscard]] std::optional<SettledRun> await_settled_run(Store& store, const ClusterConfig& cluster,
-                                                          const std::stop_token& stop);
+[[nodiscard]] std::optional<FinalRunSettings> await_final_settings(Store& store, const ClusterConfig& cluster,
+                                                                   const std::stop_token& stop);
 
 }  // namespace concerto

@@ -31,7 +31,7 @@ std::string obstacle(const TrainOptions& options, const CollectiveWish& wish) {
 }  // namespace
 
 std::size_t summed_floats(const TrainOptions& options) {
-  return make_row_solver(options)->summed_floats();
+  return make_row_solver(options)->sum_floats_per_item();
 }
 
 CollectiveBytes collective_bytes(RowIndex users, RowIndex items, const TrainOptions& options, Rank ranks) {

@@ -104,7 +104,7 @@ ShardedTrainer::Impl::Impl(Backend& backend, const Dataset& data, const SharedHe
   data.drop_pages();
   release_freed_memory();
   if (!sharding.only_concludes)
-    run_.create_tables(warm_start, {RowStore::HostRows::kShared, RowStore::HostRows::kShared});
+    run_.create_tables(warm_start, {RowStore::HostCopyMode::kShared, RowStore::HostCopyMode::kShared});
   data.drop_pages();
   training_.emplace(run_, *way_);
 }
@@ -113,7 +113,7 @@ void ShardedTrainer::Impl::make_tables() {
   for (const Side side : {Side::kUsers, Side::kItems}) {
     TrainedTable& mine = run_.table(side);
     if (mine.store.exists()) continue;
-    run_.create_store(side, RowStore::HostRows::kShared);
+    run_.create_store(side, RowStore::HostCopyMode::kShared);
     mine.store.assign(run_.blank_table(side));
     mine.stamp(mine.all_rows(), kNoClock);
   }
@@ -202,7 +202,7 @@ void ShardedTrainer::Impl::recompute(std::span<const EpochBlock> users) {
   std::vector<EpochBlock> solved;
   for (const EpochBlock& block : users) (block.epoch == 0 ? initial : solved).push_back(block);
   save_initial(std::move(initial));
-  training_->recompute(solved);
+  training_->recompute_users(solved);
   run_.data.drop_pages();
 }
 
@@ -212,7 +212,7 @@ void ShardedTrainer::Impl::restore(const ShardedOptions& sharding, const Recover
   take_share(sharding);
   if (way_ == nullptr) way_ = make_way();
   training_->set_strategy(*way_);
-  training_->apply_data_facts(parsed.mean, parsed.values);
+  training_->apply_data_stats(parsed.mean, parsed.values);
   training_->restore(plan, place, std::move(parsed));
   const auto leave_out_solved = [&](TableShards& shards, std::span<const std::uint32_t> clocks) {
     std::vector<bool> is_solved(clocks.size());
@@ -234,7 +234,7 @@ void ShardedTrainer::Impl::measure(std::uint32_t epoch, bool stop, bool adjourn)
 
 /// Partitioned users that come from a checkpoint have no replicas during the first epoch. The checkpoint has them.
 void ShardedTrainer::Impl::save_start(std::span<const Rank> successors) {
-  const std::uint32_t epoch = training_->standing().epoch;
+  const std::uint32_t epoch = training_->recovery_status().epoch;
   const auto save = [&](std::vector<EpochBlock> blocks, const RowStore& store) {
     run_.holdings->save(std::move(blocks), store.factors(), store.rates());
   };
@@ -297,10 +297,10 @@ void ShardedTrainer::Impl::adopt(FactorTable users, FactorTable items, bool are_
 
 void ShardedTrainer::Impl::prepare_result() {
   const bool is_partitioned = run_.sharding.is_partitioned;
-  const bool is_solved_anew = training_->restore_kept([&] {
+  const bool is_solved_anew = training_->restore_best_epoch([&] {
     // Solving them twice would give other bytes. Partitioned users are not worth a second copy for that.
-    if (run_.sharding.is_elastic && !is_partitioned) training_->save_kept(Side::kUsers);
-    if (run_.sharding.is_elastic && run_.sharding.is_transposed) training_->save_kept(Side::kItems);
+    if (run_.sharding.is_elastic && !is_partitioned) training_->save_best_blocks(Side::kUsers);
+    if (run_.sharding.is_elastic && run_.sharding.is_transposed) training_->save_best_blocks(Side::kItems);
   });
   gathered_users_ = std::vector<float>();
   if (is_partitioned || !(run_.are_users_apart || is_solved_anew)) return;
@@ -334,7 +334,7 @@ void ShardedTrainer::Impl::measure_result() {
 void ShardedTrainer::Impl::suspend() {
   make_tables();
   gathered_users_ = std::vector<float>();
-  if (!training_->has_facts()) run_.users.stamp(run_.users.all_rows(), kNoClock);
+  if (!training_->has_data_stats()) run_.users.stamp(run_.users.all_rows(), kNoClock);
   training_->suspend();
 }
 
@@ -393,7 +393,7 @@ void ShardedTrainer::adopt_course(std::vector<EpochRecord> epochs, std::span<con
 }
 std::uint32_t ShardedTrainer::tie(Continuity continuity) {
   impl_->make_tables();
-  impl_->training_->set_continuity(std::move(continuity));
+  impl_->training_->set_checkpointing(std::move(continuity));
   return impl_->training_->next_epoch();
 }
 const ShardedWay& ShardedTrainer::exchange_through(std::function<bool()> has_link_failed, NodeOptions& node) {
@@ -403,10 +403,10 @@ const ShardedWay& ShardedTrainer::exchange_through(std::function<bool()> has_lin
   return *impl_->way_;
 }
 Exchange ShardedTrainer::facts() {
-  return impl_->training_->prepare_data_facts();
+  return impl_->training_->prepare_data_stats();
 }
 void ShardedTrainer::take_facts() {
-  impl_->training_->apply_data_facts();
+  impl_->training_->apply_data_stats();
 }
 void ShardedTrainer::begin_sweep(std::uint32_t epoch, Side side) {
   impl_->timed([&] { impl_->training_->begin_sweep(epoch, side); });
@@ -437,7 +437,7 @@ bool ShardedTrainer::decide(std::uint32_t epoch) {
     holdings().drop([](const EpochBlock&) { return true; });
     release_freed_memory();
   }
-  return impl_->timed([&] { return impl_->training_->decide(epoch); });
+  return impl_->timed([&] { return impl_->training_->conclude_epoch(epoch); });
 }
 void ShardedTrainer::prepare_result() {
   impl_->timed([&] { impl_->prepare_result(); });
@@ -492,10 +492,10 @@ TrainResult ShardedTrainer::finish() {
   return impl_->training_->finish();
 }
 bool ShardedTrainer::has_facts() const noexcept {
-  return impl_->training_->has_facts();
+  return impl_->training_->has_data_stats();
 }
 bool ShardedTrainer::is_adjourned() const {
-  return impl_->training_->is_adjourned();
+  return impl_->training_->is_pause_requested();
 }
 std::span<const EpochRecord> ShardedTrainer::epochs() const noexcept {
   return impl_->training_->epochs();
@@ -513,14 +513,14 @@ void ShardedTrainer::suspend() {
   impl_->suspend();
 }
 Standing ShardedTrainer::standing() const {
-  return impl_->training_->standing();
+  return impl_->training_->recovery_status();
 }
 std::string ShardedTrainer::encode_progress() const {
   return impl_->training_->encode_progress();
 }
 void ShardedTrainer::take_facts(std::string_view progress) {
   const Training::Progress parsed = Training::parse_progress(progress);
-  impl_->training_->apply_data_facts(parsed.mean, parsed.values);
+  impl_->training_->apply_data_stats(parsed.mean, parsed.values);
 }
 void ShardedTrainer::recompute(std::span<const EpochBlock> users) {
   impl_->recompute(users);
@@ -542,7 +542,7 @@ void ShardedTrainer::keep_adopted(std::uint32_t epoch) {
   impl_->training_->keep_unmeasured(epoch);
 }
 void ShardedTrainer::close_adopted() {
-  impl_->training_->close_unmeasured();
+  impl_->training_->mark_last_epoch();
 }
 std::uint32_t ShardedTrainer::kept_epoch() const noexcept {
   return impl_->training_->kept_epoch();

@@ -29,7 +29,7 @@ std::vector<Roster> history_up_to(const Group& group, const Roster& roster) {
 
 /// Returns the members that own blocks under `roster`. Leaving workers are left out only during training, and only if
 /// some worker stays.
-Lineup lineup_of(const Roster& roster) {
+Lineup block_owning_ranks(const Roster& roster) {
   Lineup lineup;
   for (const RosterMember& member : roster.members) {
     if (!member.is_leaving) lineup.push_back(member.rank);
@@ -37,15 +37,15 @@ Lineup lineup_of(const Roster& roster) {
   return roster.stage == RunStage::kTraining && !lineup.empty() ? lineup : roster.ranks();
 }
 
-bool has_hand_over(const Roster& roster) {
-  return lineup_of(roster).size() < roster.members.size();
+bool has_leaving_member(const Roster& roster) {
+  return block_owning_ranks(roster).size() < roster.members.size();
 }
 
 /// Returns whether every member is known to hold the blocks of its position already, so that no recovery is needed.
 bool has_starting_placement(std::span<const Roster> history) {
   const Roster& roster = history.back();
   if (roster.stage == RunStage::kConcluding) return roster.formed == history.front().formed;
-  return !has_hand_over(roster) && std::ranges::any_of(history, [&](const Roster& earlier) {
+  return !has_leaving_member(roster) && std::ranges::any_of(history, [&](const Roster& earlier) {
     return earlier.stage == RunStage::kStarting && earlier.formed == roster.formed;
   });
 }
@@ -87,14 +87,14 @@ StrongTraining::StrongTraining(StrongSetup setup) : setup_(std::move(setup)) {
 ShardedOptions StrongTraining::sharding_of(std::span<const Roster> history) const {
   ShardedOptions sharding = setup_.sharding;
   for (const Roster& roster : history) {
-    Lineup next = lineup_of(roster);
+    Lineup next = block_owning_ranks(roster);
     const bool has_waited = roster.stage == RunStage::kTraining && next.size() < least_workers_ &&
                             &roster != &history.back() && !sharding.lineups.empty();
     if (has_waited) next = sharding.lineups.back();
     sharding.lineups.push_back(std::move(next));
     // No worker holds any state yet, so the workers that begin training divide the blocks as if they had been the only
     // members from the start.
-    if (roster.is_first_start()) std::ranges::fill(sharding.lineups, lineup_of(roster));
+    if (roster.is_first_start()) std::ranges::fill(sharding.lineups, block_owning_ranks(roster));
     const bool has_order = roster.change == RosterChange::kLeased && !sharding.only_concludes;
     sharding.leases.push_back(has_order ? parse_range_order(roster.order).blocks : RangeLeases());
   }
@@ -109,7 +109,7 @@ ShardedOptions StrongTraining::sharding_of(std::span<const Roster> history) cons
 std::vector<Rank> StrongTraining::replica_distances(const ConnectedRoster& formation) const {
   if (setup_.options.traits().solves_rows) return {};
   std::vector<std::string> hosts;
-  for (const Rank rank : lineup_of(formation.history.back())) {
+  for (const Rank rank : block_owning_ranks(formation.history.back())) {
     hosts.push_back(rank < formation.hosts.size() ? formation.hosts[rank] : "");
   }
   return successor_distances(hosts, setup_.replicas);
@@ -145,7 +145,7 @@ void StrongTraining::set_initial_state(std::optional<TrainingState> from) {
   has_state_ = true;
 }
 
-void StrongTraining::adopt(AdoptedBlocks blocks) {
+void StrongTraining::adopt_blocks(AdoptedBlocks blocks) {
   trainer().adopt(std::move(blocks.users), std::move(blocks.items), blocks.held_users.has_value());
   trainer_->adopt_course(std::move(blocks.records), blocks.user_rates, blocks.item_rates);
   trainer_->keep_adopted(blocks.epochs);
@@ -180,7 +180,7 @@ void StrongTraining::train(Group& group, GroupConnector& assembly, const Roster&
     return;
   }
   if (const auto end = group.end()) throw make_run_error(end->why, rank);
-  if (ending == Ending::kHandedOver && !std::ranges::binary_search(lineup_of(roster), rank)) group.depart();
+  if (ending == Ending::kHandedOver && !std::ranges::binary_search(block_owning_ranks(roster), rank)) group.depart();
   if (ending == Ending::kGathered) {
     group.advance(roster, RunStage::kStarting);
     return;
@@ -200,7 +200,7 @@ StrongTraining::Ending StrongTraining::train(const ConnectedRoster& formation, c
                                 std::ranges::count(formation.history, RosterChange::kLeased, &Roster::change) > 0;
   if (have_users_moved || !has_starting_placement(formation.history)) {
     const RecoveryFacts facts = recover(formation, hooks);
-    if (has_hand_over(formation.history.back())) return Ending::kHandedOver;
+    if (has_leaving_member(formation.history.back())) return Ending::kHandedOver;
     if (hooks.on_resumed) hooks.on_resumed(formation.communicator, facts);
     unreported_recovery_ = {};
   } else if (saves_epochs(formation)) {
@@ -210,7 +210,7 @@ StrongTraining::Ending StrongTraining::train(const ConnectedRoster& formation, c
   if (standing.phase == Standing::Phase::kUnmeasured && hooks.agree_on_course) {
     trainer_->adopt_measured(hooks.agree_on_course(formation.communicator, standing.epoch));
   }
-  if (!hooks.take_state || standing.phase != Standing::Phase::kTraining) return drive(formation, hooks);
+  if (!hooks.take_state || standing.phase != Standing::Phase::kTraining) return run_epochs(formation, hooks);
   if (standing.epoch > 0) gather_state(formation, hooks);
   return Ending::kGathered;
 }
@@ -293,7 +293,7 @@ auto StrongTraining::make_balancer(const Roster& roster, const StrongHooks& hook
                                                              std::span<const double> seconds) mutable {
     if (std::exchange(is_epoch_partial, false)) return false;
     const std::uint32_t last = record.last_epoch > 0 ? record.last_epoch : setup_.options.epochs;
-    const auto blocks = balancer.decide(seconds, last - record.epoch);
+    const auto blocks = balancer.plan_rebalance(seconds, last - record.epoch);
     if (!blocks) return false;
     const auto slowest = static_cast<std::size_t>(std::ranges::max_element(seconds) - seconds.begin());
     order_ = encode_range_order({*blocks, record.epoch, hooks.lease_clock()});
@@ -305,7 +305,7 @@ auto StrongTraining::make_balancer(const Roster& roster, const StrongHooks& hook
   };
 }
 
-StrongTraining::Ending StrongTraining::drive(const ConnectedRoster& formation, const StrongHooks& hooks) {
+StrongTraining::Ending StrongTraining::run_epochs(const ConnectedRoster& formation, const StrongHooks& hooks) {
   const Roster& roster = formation.history.back();
   const Standing standing = trainer().standing();
   RankRun run;

@@ -115,7 +115,7 @@ class StrongTraining {
   /// `start()`.
   void set_initial_state(std::optional<TrainingState> from);
   /// Takes over the blocks of asynchronous training after it has ended or failed. Requires that `trainer()` exists.
-  void adopt(AdoptedBlocks blocks);
+  void adopt_blocks(AdoptedBlocks blocks);
 
   /// Runs the stage `kTraining` of a synchronous run, or the stage `kConcluding`. It recovers if needed, trains,
   /// computes the result and proposes `kPublishing`. A leaving worker hands over its blocks and departs instead.
@@ -164,7 +164,7 @@ class StrongTraining {
   [[nodiscard]] bool saves_epochs(const ConnectedRoster& formation) const;
   void load(const ShardedOptions& sharding);
   [[nodiscard]] RecoveryFacts recover(const ConnectedRoster& formation, const StrongHooks& hooks);
-  [[nodiscard]] Ending drive(const ConnectedRoster& formation, const StrongHooks& hooks);
+  [[nodiscard]] Ending run_epochs(const ConnectedRoster& formation, const StrongHooks& hooks);
   void gather_state(const ConnectedRoster& formation, const StrongHooks& hooks);
   /// Returns the callback that decides whether to move blocks between workers (`RankRun::rebalances`).
   [[nodiscard]] auto make_balancer(const Roster& roster, const StrongHooks& hooks);

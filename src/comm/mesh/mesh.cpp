@@ -298,7 +298,7 @@ void MeshState::greet(const LinkOwner& link, const Message& message) {
     MeshPeer& peer = peers_.at(link->peer);
     if (link->phase == Phase::kOver) return;
     refusal = objection(*link, message);
-    link->is_early = !refusal && !peer.wants(incarnation);
+    link->is_early = !refusal && !peer.expects_incarnation(incarnation);
     if (link->is_early) return;
     if (refusal) {
       link->phase = Phase::kOver;
@@ -389,10 +389,10 @@ void MeshState::set_peers(const std::vector<RankLife>& lives) {
   std::vector<std::shared_ptr<Channel>> called;
   {
     const std::lock_guard lock(mutex_);
-    for (Rank rank = 0; rank < options_.size; ++rank) peers_[rank].want(wanted[rank]);
+    for (Rank rank = 0; rank < options_.size; ++rank) peers_[rank].expect_incarnation(wanted[rank]);
     for (const auto& weak : links_) {
       const LinkOwner link = weak.lock();
-      if (!link || !peers_[link->peer].wants(link->place.incarnation)) continue;
+      if (!link || !peers_[link->peer].expects_incarnation(link->place.incarnation)) continue;
       if (std::exchange(link->is_early, false)) called.push_back(link->channel);
     }
   }
@@ -464,7 +464,7 @@ Clock::time_point MeshState::dial_those_due() {
     for (Rank rank = 0; rank < options_.self.index; ++rank) {
       MeshPeer& peer = peers_[rank];
       if (peer.place.address.empty() || peer.current || peer.is_dialing) continue;
-      if (!peer.wants(peer.place.incarnation)) continue;
+      if (!peer.expects_incarnation(peer.place.incarnation)) continue;
       if (!options_.connects_anew && peer.number > 0) continue;
       if (peer.next_attempt > now) {
         next = std::min(next, peer.next_attempt);

@@ -50,12 +50,12 @@ struct MeshPeer {
   Random random{0};       ///< Generates the jitter for the delays between connection attempts.
 
   [[nodiscard]] bool has_dropped(Incarnation life) const { return life < dropped_below; }
-  [[nodiscard]] bool wants(Incarnation life) const {
+  [[nodiscard]] bool expects_incarnation(Incarnation life) const {
     return !has_dropped(life) && (wanted == kAnyIncarnation || wanted == life);
   }
   /// Expects the incarnation `life` from now on, and rejects all earlier ones. With nullopt, expects none and also
   /// rejects the incarnation that was expected or connected so far.
-  void want(std::optional<Incarnation> life) {
+  void expect_incarnation(std::optional<Incarnation> life) {
     dropped_below = std::max(dropped_below, life.value_or(std::max(wanted.value_or(0), incarnation) + 1));
     wanted = life;
   }

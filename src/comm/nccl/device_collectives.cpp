@@ -16,7 +16,8 @@ namespace {
 
 /// NCCL opens its connections when they are first used, so many faults show only in a transfer. This sends a few bytes
 /// by an all-gather and between all pairs of workers. Throws std::runtime_error if they do not arrive.
-void try_transfers(Communicator& nccl, Staging& staging, const Formation& formation, std::chrono::milliseconds limit) {
+void verify_gpu_transfers(Communicator& nccl, Staging& staging, const Formation& formation,
+                          std::chrono::milliseconds limit) {
   constexpr std::size_t kShare = 16;
   const std::size_t half = nccl.size() * kShare;
   std::vector<std::byte> expected(2 * half);
@@ -58,8 +59,8 @@ Result<std::unique_ptr<Communicator>> make_in_place_nccl_communicator(Store& sto
   std::optional<Staging> staging;  // Declared here so that NCCL is aborted before this memory is freed.
   try {
     if (size > 1)
-      try_transfers(nccl, staging.emplace(open_cuda_device(options.cuda_runtime, options.device)), options.formation,
-                    limits.connect);
+      verify_gpu_transfers(nccl, staging.emplace(open_cuda_device(options.cuda_runtime, options.device)),
+                           options.formation, limits.connect);
   } catch (const std::runtime_error& error) {
     nccl.abort(error.what());
     return Failure{FailureKind::kUnreachable, nccl.failure()->failure.message};

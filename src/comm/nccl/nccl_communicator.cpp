@@ -243,7 +243,7 @@ OperationHandle NcclCommunicator::start(OperationKind kind, NcclWork work, const
   work.sent = sum_of(schedule.sends);
   work.received = sum_of(schedule.receives);
   try {
-    if (!work.calls.empty() && !work.order && !work.on_hosts) work.ready = owned_mark(*device_, options_.stream);
+    if (!work.calls.empty() && !work.order && !work.on_hosts) work.ready = record_gpu_event(*device_, options_.stream);
   } catch (const std::runtime_error& error) {
     (void)book_.fail(*work.record, FailureKind::kLost, error.what(), {});  // the thread drops it
   }

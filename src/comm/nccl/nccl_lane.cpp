@@ -131,7 +131,7 @@ void NcclLane::watch_launched() {
 
 /// Only now does the stream hold the calls.
 void NcclLane::finish_launch() {
-  passed_ = owned_mark(device_, stream_);
+  passed_ = record_gpu_event(device_, stream_);
   phase_ = Phase::kRunning;
   const std::vector<NcclWork>& works = turns_.front().works;
   if (!works.front().order) return;
@@ -141,7 +141,7 @@ void NcclLane::finish_launch() {
   if (last_in_place_) {
     device_.record(last_in_place_.get(), stream_);
   } else {
-    last_in_place_ = owned_mark(device_, stream_);
+    last_in_place_ = record_gpu_event(device_, stream_);
   }
   transfer_gate().last_transfer = last_in_place_.get();
   gate_.unlock();
@@ -156,7 +156,7 @@ void NcclLane::drain(std::chrono::milliseconds limit) noexcept {
   launched_.clear();
   begun_.reset();
   try {
-    const OwnedMark end = owned_mark(device_, stream_);
+    const OwnedGpuEvent end = record_gpu_event(device_, stream_);
     const auto deadline = std::chrono::steady_clock::now() + limit;
     while (!device_.is_reached(end.get()) && std::chrono::steady_clock::now() < deadline) {
       std::this_thread::sleep_for(std::chrono::milliseconds(1));
@@ -218,7 +218,7 @@ void NcclLane::launch(const Turn& turn) {
   for (const NcclWork& work : turn.works) {
     if (NcclDevice::Mark ready = work.order ? work.order->ready : work.ready.get()) device_.follow(stream_, ready);
   }
-  if (turn.works.front().order) begun_ = owned_mark(device_, stream_);
+  if (turn.works.front().order) begun_ = record_gpu_event(device_, stream_);
   call(api_.group_start(), "start a group");
   try {
     for (const NcclWork& work : turn.works) {

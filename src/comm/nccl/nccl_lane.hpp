@@ -72,8 +72,8 @@ class NcclLane {
   };
 
   struct Launched {
-    OwnedMark begun;
-    OwnedMark ended;
+    OwnedGpuEvent begun;
+    OwnedGpuEvent ended;
     Record record;
     std::optional<std::chrono::steady_clock::time_point> deadline;  ///< from when it was seen to have begun
   };
@@ -101,10 +101,10 @@ class NcclLane {
   std::deque<Launched> launched_;
   std::chrono::steady_clock::time_point next_watch_;
   std::atomic<bool> is_waiting_{false};
-  OwnedMark begun_;                    ///< before the turn in place that is being launched
-  OwnedMark last_in_place_;            ///< TransferGate::last_transfer
+  OwnedGpuEvent begun_;                ///< before the turn in place that is being launched
+  OwnedGpuEvent last_in_place_;        ///< TransferGate::last_transfer
   std::unique_lock<std::mutex> gate_;  ///< held while a turn in place is being launched
-  OwnedMark passed_;                   ///< behind the turn that runs
+  OwnedGpuEvent passed_;               ///< behind the turn that runs
   std::deque<NcclWork> halves_;        ///< of the ring: all sends, or all receives
   std::deque<Turn> turns_;
 };

@@ -25,14 +25,14 @@ struct NcclCall {
   std::size_t bytes = 0;  ///< For an all-gather, the size of each worker's share.
 };
 
-struct MarkRelease {
+struct GpuEventDeleter {
   NcclDevice* device = nullptr;
   void operator()(NcclDevice::Mark mark) const noexcept { device->release(mark); }
 };
-using OwnedMark = std::unique_ptr<void, MarkRelease>;
+using OwnedGpuEvent = std::unique_ptr<void, GpuEventDeleter>;
 
-[[nodiscard]] inline OwnedMark owned_mark(NcclDevice& device, NcclDevice::Stream stream) {
-  return {device.mark(stream), MarkRelease{&device}};
+[[nodiscard]] inline OwnedGpuEvent record_gpu_event(NcclDevice& device, NcclDevice::Stream stream) {
+  return {device.mark(stream), GpuEventDeleter{&device}};
 }
 
 struct NcclWork {
@@ -40,7 +40,7 @@ struct NcclWork {
   OperationHeader header;
   Rank partner = kNoRank;  ///< The other worker of a point-to-point transfer, or `kNoRank` if all workers take part.
   /// An event on the stream that produces the inputs. Null if `calls` is empty, or if `order` or `on_hosts` is set.
-  OwnedMark ready;
+  OwnedGpuEvent ready;
   /// Used instead of `ready` for a transfer that works in place on GPU buffers. Such a transfer counts as complete once
   /// it is enqueued on NCCL's stream.
   std::optional<StreamOrder> order;

@@ -8,7 +8,7 @@
 namespace concerto {
 
 /// Returns 0 for "cuda", N for "cuda:N", and nothing for any other text.
-[[nodiscard]] inline std::optional<int> named_gpu(std::string_view backend) {
+[[nodiscard]] inline std::optional<int> parse_gpu_index(std::string_view backend) {
   constexpr std::string_view kPrefix = "cuda:";
   if (backend == "cuda") return 0;
   if (!backend.starts_with(kPrefix)) return std::nullopt;

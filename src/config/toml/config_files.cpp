@@ -55,7 +55,7 @@ void add_override(const std::string& text, config::ConfigBuilder& given) {
 
 /// Parses a flag's value as `true`, an integer or a real number, and otherwise keeps it as a string. Unlike TOML, it
 /// accepts numbers such as ".1" or "04".
-config::Value number_or_text(const std::string& text) {
+config::Value parse_flag_value(const std::string& text) {
   const auto parses = [&text](auto& number) {
     const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
     return error == std::errc{} && end == text.data() + text.size();
@@ -72,7 +72,8 @@ void add_flag(const config::KeyFlag& flag, config::ConfigBuilder& given) {
   if (flag.key == "data.test") given.reset("data.split", where);
   if (flag.key == "data.split.test") given.reset("data.test", where);
   const bool is_text = bare_word_mode(config::find_rule(flag.key)) == BareWords::kText;
-  given.add_with_table({.name = flag.key, .value = is_text ? flag.value : number_or_text(flag.value), .where = where});
+  given.add_with_table(
+      {.name = flag.key, .value = is_text ? flag.value : parse_flag_value(flag.value), .where = where});
 }
 
 /// Sets the objective to implicit feedback if it is unset and the data has no values. With `model.auto`, it does so

@@ -20,10 +20,10 @@ struct ZipArchive::Source {
   std::exception_ptr failure{};
   zip_error_t error{};
 
-  static zip_int64_t call(void* self, void* data, zip_uint64_t size, zip_source_cmd_t command) noexcept {
+  static zip_int64_t zip_callback(void* self, void* data, zip_uint64_t size, zip_source_cmd_t command) noexcept {
     auto& source = *static_cast<Source*>(self);
     try {
-      return source.perform(data, size, command);
+      return source.run_command(data, size, command);
     } catch (...) {
       source.failure = std::current_exception();
       zip_error_set(&source.error, ZIP_ER_READ, 0);
@@ -31,7 +31,7 @@ struct ZipArchive::Source {
     }
   }
 
-  zip_int64_t perform(void* data, zip_uint64_t size, zip_source_cmd_t command) {
+  zip_int64_t run_command(void* data, zip_uint64_t size, zip_source_cmd_t command) {
     switch (command) {
       case ZIP_SOURCE_SUPPORTS:
         return ZIP_SOURCE_SUPPORTS_SEEKABLE;
@@ -67,7 +67,7 @@ struct ZipArchive::Source {
 
 ZipArchive::ZipArchive(const std::filesystem::path& path)
     : file_(path), source_(std::make_unique<Source>(Source{file_})), zip_(nullptr, zip_discard) {
-  zip_source_t* const source = zip_source_function_create(Source::call, source_.get(), nullptr);
+  zip_source_t* const source = zip_source_function_create(Source::zip_callback, source_.get(), nullptr);
   if (source == nullptr) throw std::bad_alloc();
   if (file_.size() > 0) zip_.reset(zip_open_from_source(source, ZIP_RDONLY, nullptr));
   if (zip_) return;

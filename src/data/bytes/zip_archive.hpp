@@ -47,7 +47,7 @@ class ZipStream {
   /// Reads exactly `count` bytes. Throws Error{kCorrupt} if there are fewer, or if the data is damaged.
   void read(void* into, std::size_t count);
   /// Returns the number of unread bytes, according to the central directory.
-  [[nodiscard]] std::uint64_t left() const noexcept { return left_; }
+  [[nodiscard]] std::uint64_t bytes_left() const noexcept { return left_; }
   /// Verifies the checksum after the last byte. Throws Error{kCorrupt} if it differs or bytes are left.
   void finish();
   /// Returns "FILE: MEMBER", the location for error messages.

@@ -35,7 +35,7 @@ std::string describe_sample_columns(const TableSample& table) {
 unsigned guess_id_column(const TableSample& table, ColumnRole role, const ColumnAssignment& taken) {
   std::vector<int> scores(table.columns, -1);
   for (unsigned column = 0; column < table.columns; ++column) {
-    if (taken.has(column)) continue;
+    if (taken.uses_column(column)) continue;
     const std::string name = column_name(table.names, column);
     const CellCounts counts = count_cells(table, column);
     const ColumnRole other = role == ColumnRole::kUser ? ColumnRole::kItem : ColumnRole::kUser;

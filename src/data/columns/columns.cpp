@@ -21,16 +21,17 @@ constexpr std::size_t kMaxPositionalColumns = 4;
 constexpr std::size_t kEnoughRepeats = 10;
 constexpr std::size_t kMinReliableLines = 100;
 
-struct Role {
+struct RoleSetting {
   ColumnRole role;
   const char* name;
   std::string ColumnNames::*setting;
   unsigned ColumnAssignment::*place;
 };
-constexpr std::array<Role, 4> kRoles = {{{ColumnRole::kUser, "user", &ColumnNames::user, &ColumnAssignment::user},
-                                         {ColumnRole::kItem, "item", &ColumnNames::item, &ColumnAssignment::item},
-                                         {ColumnRole::kValue, "value", &ColumnNames::value, &ColumnAssignment::value},
-                                         {ColumnRole::kTime, "time", &ColumnNames::time, &ColumnAssignment::time}}};
+constexpr std::array<RoleSetting, 4> kRoles = {
+    {{ColumnRole::kUser, "user", &ColumnNames::user, &ColumnAssignment::user},
+     {ColumnRole::kItem, "item", &ColumnNames::item, &ColumnAssignment::item},
+     {ColumnRole::kValue, "value", &ColumnNames::value, &ColumnAssignment::value},
+     {ColumnRole::kTime, "time", &ColumnNames::time, &ColumnAssignment::time}}};
 
 /// Returns whether the name of a list column matches `known`, the name of one element. For example, "item_ids",
 /// "item_id_list" and "events.item_id" match "itemid", and "items.id" matches "item".
@@ -66,9 +67,10 @@ bool is_flag(std::string_view cell) {
 bool is_feedback_name(std::string_view name) {
   std::string key = name_key(name);
   if (key.starts_with("is")) key.erase(0, 2);
-  return is_word_of(key,
-                    "liked like likes clicked click purchased bought watched favorite favourite recommend recommended "
-                    "thumbsup votedup positive label");
+  return is_in_word_list(
+      key,
+      "liked like likes clicked click purchased bought watched favorite favourite recommend recommended "
+      "thumbsup votedup positive label");
 }
 
 bool is_column_selection(const std::string& setting) {
@@ -88,7 +90,9 @@ class ColumnChooser {
   [[nodiscard]] bool is_partition(unsigned column) const {
     return std::ranges::count(table_.partitions, name(column)) > 0;
   }
-  [[nodiscard]] bool is_free(unsigned column) const { return !places_.has(column) && column != reserved_column_; }
+  [[nodiscard]] bool is_unassigned(unsigned column) const {
+    return !places_.uses_column(column) && column != reserved_column_;
+  }
   [[nodiscard]] bool has_ids() const { return places_.user != kNoColumn && places_.item != kNoColumn; }
 
   /// Returns the first of the free columns with the highest positive score, or kNoColumn.
@@ -96,7 +100,7 @@ class ColumnChooser {
   [[nodiscard]] unsigned best_column(const Score& score) const {
     std::pair best(0, kNoColumn);
     for (unsigned column = 0; column < table_.columns; ++column) {
-      if (const int own = is_free(column) ? score(column) : 0; own > best.first) best = {own, column};
+      if (const int own = is_unassigned(column) ? score(column) : 0; own > best.first) best = {own, column};
     }
     return best.second;
   }
@@ -120,7 +124,7 @@ class ColumnChooser {
   [[nodiscard]] bool is_attribute_of(unsigned time, unsigned ids) const;
   void choose_time_column();
   void choose_value_column(bool may_guess);
-  void warn_unused_column(unsigned column, const Role& role, const char* contents);
+  void warn_unused_column(unsigned column, const RoleSetting& role, const char* contents);
 
   const TableSample& table_;
   ColumnNames settings_;
@@ -157,13 +161,13 @@ bool ColumnChooser::clear_if_none(std::string& setting) const {
 }
 
 void ColumnChooser::apply_settings() {
-  for (const Role& role : kRoles) {
+  for (const RoleSetting& role : kRoles) {
     const std::string& wanted = settings_.*role.setting;
     if (wanted.empty()) continue;
     const unsigned column = column_of_setting(role.name, wanted);
     if (column == reserved_column_)
       throw_column_error(table_, fmt::format("{} and event are the same column", role.name), places_);
-    for (const Role& other : kRoles) {
+    for (const RoleSetting& other : kRoles) {
       if (places_.*other.place == column)
         throw_column_error(table_, fmt::format("{} and {} are the same column", other.name, role.name), places_);
     }
@@ -194,12 +198,13 @@ bool ColumnChooser::is_third_column_feedback() const {
 /// Assigns a role to the third column. It is the time if its name or cells suggest so, and otherwise the value if it is
 /// numeric. Numbers under a name such as "category_id" or "add_to_cart_order" get no role.
 void ColumnChooser::assign_third_column(ColumnAssignment& places) const {
-  if (order_.size() < 3 || places.value != kNoColumn || places.has(order_[2])) return;
+  if (order_.size() < 3 || places.value != kNoColumn || places.uses_column(order_[2])) return;
   const unsigned third = order_[2];
   const std::string key = name_key(name(third));
-  const bool is_position =
-      (key.ends_with("order") && has_word_of(name(third), "order")) || has_word_of(name(third), "key seq sequence");
-  const bool is_amount = has_word_of(name(third), "qty quantity count items units amount total value score rating per");
+  const bool is_position = (key.ends_with("order") && has_listed_word(name(third), "order")) ||
+                           has_listed_word(name(third), "key seq sequence");
+  const bool is_amount =
+      has_listed_word(name(third), "qty quantity count items units amount total value score rating per");
   const bool is_key = key.ends_with("id") || (is_position && !is_amount);
   if (looks_like_time(third)) {
     if (places.time == kNoColumn) places.time = third;
@@ -219,8 +224,9 @@ bool ColumnChooser::has_row_names() const {
     return counts && (order_.size() == 3 ? most_cells_match(table_, order_[2], is_long_number)
                                          : order_.size() == 4 && !holds_times(table_, order_[3]));
   }
-  const bool is_named = name(first).empty() ||
-                        is_word_of(name_key(name(first)), "unnamed0 index rownames rowname rownumber rowid row id");
+  const bool is_named =
+      name(first).empty() ||
+      is_in_word_list(name_key(name(first)), "unnamed0 index rownames rowname rownumber rowid row id");
   return (counts && order_.size() > 2) || (is_named && count_cells(table_, first).repeats() == 0);
 }
 
@@ -229,8 +235,8 @@ std::optional<ColumnAssignment> ColumnChooser::assign_by_position() const {
   if (order_.size() < 2 || order_.size() > kMaxPositionalColumns) return std::nullopt;
   if (settings_ != ColumnNames{}) {  // Roles that the settings do not assign keep their usual positions.
     ColumnAssignment places = places_;
-    if (places.user == kNoColumn) places.user = order_[places.has(order_[0]) ? 1 : 0];
-    if (places.item == kNoColumn) places.item = order_[places.has(order_[1]) ? 0 : 1];
+    if (places.user == kNoColumn) places.user = order_[places.uses_column(order_[0]) ? 1 : 0];
+    if (places.item == kNoColumn) places.item = order_[places.uses_column(order_[1]) ? 0 : 1];
     if (table_.names.empty() && settings_.user.empty() && settings_.item.empty()) assign_third_column(places);
     const auto is_shared = [&](unsigned id) { return id == places.value || id == places.time; };
     return places.user == places.item || is_shared(places.user) || is_shared(places.item) ? std::nullopt
@@ -240,7 +246,7 @@ std::optional<ColumnAssignment> ColumnChooser::assign_by_position() const {
   ColumnAssignment places{order_[0], order_[1]};
   if (order_.size() == 3) {
     assign_third_column(places);
-    if (!places.has(order_[2])) return std::nullopt;
+    if (!places.uses_column(order_[2])) return std::nullopt;
   } else if (order_.size() == 4) {
     const unsigned third = places.value = order_[2];
     const unsigned fourth = order_[3];
@@ -254,7 +260,7 @@ std::optional<ColumnAssignment> ColumnChooser::assign_by_position() const {
     if (!has_values || has_other_numbers || (holds_times(table_, third) && !holds_times(table_, fourth)))
       return std::nullopt;
   }
-  const auto agrees = [&](const Role& role) {
+  const auto agrees = [&](const RoleSetting& role) {
     return places_.*role.place == kNoColumn || places_.*role.place == places.*role.place;
   };
   return std::ranges::all_of(kRoles, agrees) ? std::optional(places) : std::nullopt;
@@ -268,7 +274,7 @@ int ColumnChooser::id_score(unsigned column, ColumnRole role) const {
   // the lines are grouped by its values.
   const CellCounts counts = count_cells(table_, column);
   const bool has_kinds = counts.distinct < kEnoughRepeats && counts.filled >= kMinReliableLines &&
-                         !has_word_of(name(column), "name title id") && !is_grouped_by(table_, column);
+                         !has_listed_word(name(column), "name title id") && !is_grouped_by(table_, column);
   return has_kinds || most_cells_match(table_, column, is_flag) ? 0 : score;
 }
 
@@ -309,7 +315,7 @@ void ColumnChooser::choose_id_columns() {
   std::string problem;
   bool overrules_places = false;
   unsigned basket = kNoColumn;
-  for (const Role& role : std::span(kRoles).first(2)) {
+  for (const RoleSetting& role : std::span(kRoles).first(2)) {
     if (places_.*role.place != kNoColumn) continue;
     auto [best, rival] = find_id_by_name(role.role);
     if (best == kNoColumn && role.role == ColumnRole::kUser && !placed) basket = best = find_basket_column();
@@ -341,7 +347,7 @@ void ColumnChooser::choose_id_columns() {
   places_.is_by_position = is_by_place;
   if (!overrules_places && (!is_by_place || table_.names.empty() || order_.size() <= 2)) return;
   std::vector<std::string> assigned;
-  for (const Role& role : kRoles) {
+  for (const RoleSetting& role : kRoles) {
     if (places_.*role.place != kNoColumn)
       assigned.push_back(
           fmt::format("{} = {}", role.name, on_one_line(column_name(table_.names, places_.*role.place))));
@@ -360,7 +366,7 @@ void ColumnChooser::warn_about_user_column() {
     const CellCounts other = count_cells(table_, rival);
     const bool has_more =
         own.distinct < kEnoughRepeats && other.distinct >= kEnoughRepeats && !is_determined_by(table_, chosen, rival);
-    const bool is_likelier = has_more || 2 * own.filled < other.filled || has_word_of(name(rival), "unique");
+    const bool is_likelier = has_more || 2 * own.filled < other.filled || has_listed_word(name(rival), "unique");
     return is_likelier ? id_score(rival, ColumnRole::kUser) : 0;
   };
   if (table_.lines.size() >= kMinReliableLines) warn_unused_column(best_column(score), kRoles[0], "users");
@@ -371,13 +377,14 @@ void ColumnChooser::warn_about_user_column() {
 void ColumnChooser::replace_row_key_item() {
   const unsigned rival = best_column([&](unsigned column) {
     const int score = id_score(column, ColumnRole::kItem);
-    const bool is_group = has_word_of(name(column), "artist album artistid albumid") || score < kClearNameScore * 2 / 3;
+    const bool is_group =
+        has_listed_word(name(column), "artist album artistid albumid") || score < kClearNameScore * 2 / 3;
     return !is_group && count_cells(table_, column).repeats() >= kEnoughRepeats ? score : 0;
   });
   if (rival == kNoColumn) return;
   const unsigned chosen = places_.item;
   const bool is_generic = name_key(name(chosen)).find("item") != std::string::npos;
-  const bool names_products = has_word_of(name(rival), "product productid sku asin isbn article stock stockcode");
+  const bool names_products = has_listed_word(name(rival), "product productid sku asin isbn article stock stockcode");
   const bool are_synonyms = is_generic && names_products;
   // The names alone do not decide, so another file with the same header might get the other item column.
   places_.is_by_contents = are_synonyms;
@@ -431,7 +438,7 @@ void ColumnChooser::choose_time_column() {
   const auto may_hold_times = [&](unsigned column) {
     const auto is_recent = [](std::string_view cell) { return is_unix_time(cell) && cell.starts_with('1'); };
     const bool is_open = name_score(name(column), ColumnRole::kTime) == 0 && !name_key(name(column)).ends_with("id") &&
-                         !has_word_of(name(column), "key no number code phone");
+                         !has_listed_word(name(column), "key no number code phone");
     const auto has_date = [column](const Fields& line) {
       return static_cast<bool>(read_date_both_ways(cell_at(line, column)));
     };
@@ -462,7 +469,7 @@ void ColumnChooser::choose_time_column() {
   // A time that is constant for each user can still be correct, because the "users" may be baskets. A column with a
   // clear name such as "timestamp" is therefore kept.
   const bool has_weaker_name = time_score(chosen) < kClearNameScore ||
-                               (has_word_of(name(chosen), "created") && time_score(rival) >= kClearNameScore);
+                               (has_listed_word(name(chosen), "created") && time_score(rival) >= kClearNameScore);
   if (is_time_of_day || (is_doubtful && has_weaker_name)) {
     places_.time = rival;
     places_.is_by_contents = !is_time_of_day || places_.is_by_contents;
@@ -474,7 +481,7 @@ void ColumnChooser::choose_time_column() {
 /// Chooses the value column. Having values changes the default training objective, so `may_guess` is false if the user
 /// and item columns were found from the settings or by standard names.
 void ColumnChooser::choose_value_column(bool may_guess) {
-  if (settings_ == ColumnNames{} && is_third_column_feedback() && is_free(order_[2])) places_.value = order_[2];
+  if (settings_ == ColumnNames{} && is_third_column_feedback() && is_unassigned(order_[2])) places_.value = order_[2];
   const unsigned best = best_column([&](unsigned column) {
     const int score = name_score(name(column), ColumnRole::kValue);
     return score > 0 && !is_partition(column) && most_cells_match(table_, column, is_number, false) ? score : 0;
@@ -501,7 +508,7 @@ void ColumnChooser::choose_value_column(bool may_guess) {
   }
 }
 
-void ColumnChooser::warn_unused_column(unsigned column, const Role& role, const char* contents) {
+void ColumnChooser::warn_unused_column(unsigned column, const RoleSetting& role, const char* contents) {
   if (column == kNoColumn) return;
   ColumnAssignment with_it = places_;
   with_it.*role.place = column;
@@ -528,12 +535,12 @@ ColumnAssignment ColumnChooser::choose() && {
   settings_.event.clear();
 
   apply_settings();
-  for (const Role& role : kRoles) {
+  for (const RoleSetting& role : kRoles) {
     if (places_.*role.place == kNoColumn)
       places_.*role.place = best_column([&](unsigned column) { return known_name_score(column, role.role); });
   }
   for (unsigned column = 0; column < table_.columns; ++column) {
-    if (column != reserved_column_ && (!is_partition(column) || places_.has(column) || order_.size() < 2))
+    if (column != reserved_column_ && (!is_partition(column) || places_.uses_column(column) || order_.size() < 2))
       order_.push_back(column);
   }
   const bool has_known_ids = has_ids();
@@ -556,7 +563,7 @@ ColumnAssignment ColumnChooser::choose() && {
 
 }  // namespace
 
-std::string ColumnAssignment::advice() const {
+std::string ColumnAssignment::joined_warnings() const {
   return fmt::format("{}", fmt::join(warnings, "; also, "));
 }
 
@@ -574,7 +581,7 @@ bool selects_columns(const ColumnNames& settings) {
 bool contains_configured_names(const Fields& line, const ColumnNames& settings) {
   bool has_name =
       is_column_selection(settings.event) && !is_digits(settings.event) && std::ranges::count(line, settings.event) > 0;
-  for (const Role& role : kRoles) {
+  for (const RoleSetting& role : kRoles) {
     const std::string& wanted = settings.*role.setting;
     if (wanted.empty() || is_digits(wanted)) continue;
     if (role.role >= ColumnRole::kValue && wanted == kNoValueColumn) {

@@ -28,8 +28,8 @@ struct ColumnAssignment {
   bool is_by_contents = false;
   std::vector<std::string> warnings{};  ///< Warnings about guesses, and about columns that are not used.
 
-  [[nodiscard]] std::string advice() const;
-  [[nodiscard]] bool has(unsigned column) const noexcept {
+  [[nodiscard]] std::string joined_warnings() const;
+  [[nodiscard]] bool uses_column(unsigned column) const noexcept {
     return column == user || column == item || column == value || column == time;
   }
 };

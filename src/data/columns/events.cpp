@@ -80,7 +80,7 @@ std::string event_hint(const TableSample& table, const ColumnNames& settings, co
   if (is_decided) return {};
   for (unsigned column = 0; column < table.columns; ++column) {
     const bool has_codes_as_values = column == places.value && is_event_column_name(column_name(table.names, column));
-    if ((places.has(column) && !has_codes_as_values) || event_evidence(table, column, {}) == 0) continue;
+    if ((places.uses_column(column) && !has_codes_as_values) || event_evidence(table, column, {}) == 0) continue;
     const std::set<std::string_view> types = sampled_types(table, column);
     // Give no hint if the column has too many types or only one, which suggests that the log was already filtered.
     // Views ("view" or "pv") are the exception, because a log often begins with nothing else.

@@ -101,7 +101,7 @@ ColumnsWithLists choose_with_lists(const TableSample& table, const ColumnNames& 
     return std::ranges::any_of(lists, [&](unsigned column) { return column == places.user || column == places.item; });
   };
   const auto with_lists = [&](const ColumnAssignment& places) {
-    std::erase_if(lists, [&](unsigned column) { return !places.has(column); });
+    std::erase_if(lists, [&](unsigned column) { return !places.uses_column(column); });
     lines = std::move(elements);
     return ColumnsWithLists{places, std::move(lists)};
   };

@@ -18,8 +18,8 @@ TableColumns find_table_columns(const std::vector<std::string>& names,
   const auto if_there = [](unsigned column) {
     return column == data::kNoColumn ? std::nullopt : std::optional<std::uint32_t>(column);
   };
-  return {places.user,           places.item,       if_there(places.value), if_there(places.time),
-          places.is_by_position, places.has_events, places.advice()};
+  return {places.user,           places.item,       if_there(places.value),  if_there(places.time),
+          places.is_by_position, places.has_events, places.joined_warnings()};
 }
 
 }  // namespace concerto

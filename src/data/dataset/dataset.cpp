@@ -79,7 +79,7 @@ struct SplitRatings {
   data::cap_values(raw, options, result.counts);
   if (!options.use_values && !options.filters_values()) std::vector<float>().swap(raw.values);
   if (is_newest_kept(raw, options)) result.counts.merged_duplicates = keep_newest(raw, pool);
-  const bool nets_returns = has_returns(raw.values, options);
+  const bool nets_returns = has_negative_returns(raw.values, options);
   if (options.filters_values() || options.min_item_entries > 1 || test || validation || nets_returns) {
     std::vector<Part> parts = assign_parts(raw, options, result.counts, test, validation, pool);
     forget_overridden_dislikes(raw, options, parts, pool);

@@ -205,7 +205,7 @@ HeldOut build_held_out(const RawRatings& raw, const IdMap& users, const IdMap& i
   BuildCounts unused;
   drop_by_value(parts, raw, options, unused);
   std::vector<float> values = options.use_values ? raw.values : std::vector<float>();
-  const bool nets_returns = has_returns(values, options);
+  const bool nets_returns = has_negative_returns(values, options);
   if (nets_returns) subtract_returns(raw, values, parts, Part::kTrain, pool);
   if (is_weighed) data::weigh_histories_by_age(raw, options.half_life_seconds, values, options.shows_events());
   HeldOutSource source{copy_entries(raw, parts, Part::kTrain, false),

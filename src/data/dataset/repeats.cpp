@@ -34,7 +34,7 @@ std::vector<Part> mark_replaced_entries(const RawRatings& raw, ThreadPool& pool)
   return parts;
 }
 
-bool has_returns(std::span<const float> values, const DatasetOptions& options) {
+bool has_negative_returns(std::span<const float> values, const DatasetOptions& options) {
   const bool adds_up = options.duplicates == Duplicates::kSum || options.duplicates == Duplicates::kKeep;
   return options.nets_returns && options.use_values && adds_up &&
          std::ranges::any_of(values, [&options](float value) { return value < 0.0F && options.accepts(value); });

@@ -27,7 +27,7 @@ namespace concerto {
 /// Removes the interactions that newer ones replace, and returns their number.
 EntryIndex keep_newest(RawRatings& raw, ThreadPool& pool);
 
-[[nodiscard]] bool has_returns(std::span<const float> values, const DatasetOptions& options);
+[[nodiscard]] bool has_negative_returns(std::span<const float> values, const DatasetOptions& options);
 
 /// Subtracts each return (a negative value) in `part` from the other values of the same pair, starting with the latest
 /// interaction before the return. Drops the returns and the fully canceled interactions, and returns the number

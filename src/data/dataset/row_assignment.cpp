@@ -23,7 +23,7 @@ void reject_implausible_row_count(std::uint64_t count, EntryIndex entries, const
                           reason, count, entries, kRowsPerEntry, role.key));
 }
 
-[[nodiscard]] IdChoice choose_indices(std::uint64_t count, const IdColumnSettings& role) {
+[[nodiscard]] IdKindChoice choose_indices(std::uint64_t count, const IdColumnSettings& role) {
   if (count > kMaxRows) {
     throw Error(ErrorCode::kBadInput, fmt::format("{} {}s exceed the limit of {}", count, role.name, kMaxRows),
                 role.key);
@@ -95,7 +95,8 @@ bool is_implausible_row_count(std::uint64_t count, EntryIndex entries) noexcept 
   return count > kAlwaysAllowed && count / kRowsPerEntry > entries;
 }
 
-IdChoice choose_ids(const IdColumn& column, EntryIndex entries, const IdColumnSettings& role, ThreadPool& pool) {
+IdKindChoice choose_id_kind(const IdColumn& column, EntryIndex entries, const IdColumnSettings& role,
+                            ThreadPool& pool) {
   if (column.is_label) {
     check_labels_allowed(role);
     return {IdKind::kLabel};
@@ -104,8 +105,8 @@ IdChoice choose_ids(const IdColumn& column, EntryIndex entries, const IdColumnSe
                             [&](std::uint64_t count) { return are_dense(column.values, count, pool); });
 }
 
-IdChoice choose_numeric_ids(IdRange range, EntryIndex entries, const IdColumnSettings& role,
-                            const std::function<bool(std::uint64_t)>& are_dense_below) {
+IdKindChoice choose_numeric_ids(IdRange range, EntryIndex entries, const IdColumnSettings& role,
+                                const std::function<bool(std::uint64_t)>& are_dense_below) {
   const std::uint64_t declared = role.declared != 0 ? role.declared : role.shape;
   if (declared != 0 && range.largest >= declared) {
     throw Error(ErrorCode::kBadInput,
@@ -124,7 +125,7 @@ IdChoice choose_numeric_ids(IdRange range, EntryIndex entries, const IdColumnSet
 AssignedRows assign_rows(IdColumn& column, EntryIndex entries, bool may_take_labels, const IdColumnSettings& role,
                          ThreadPool& pool) {
   AssignedRows result;
-  const IdChoice choice = choose_ids(column, entries, role, pool);
+  const IdKindChoice choice = choose_id_kind(column, entries, role, pool);
   const std::uint32_t first = column.first_index.value_or(0);
   if (choice.kind == IdKind::kLabel) {
     result = assign_labels(column, may_take_labels, role, pool);

@@ -38,7 +38,7 @@ struct AssignedRows {
   return count > 10'000 && 100 * used < count;
 }
 
-struct IdChoice {
+struct IdKindChoice {
   IdKind kind = IdKind::kIndex;
   RowIndex indices = 0;  ///< The number of rows, if the kind is `IdKind::kIndex`.
 };
@@ -46,14 +46,15 @@ struct IdChoice {
 /// Decides whether the ids are indices, other integers or labels. `column` must contain every id of the `entries`
 /// training interactions at least once. Throws Error{kBadInput} if the ids do not fit a declared count, or if the count
 /// is implausible (see `is_implausible_row_count`).
-[[nodiscard]] IdChoice choose_ids(const IdColumn& column, EntryIndex entries, const IdColumnSettings& role,
-                                  ThreadPool& pool);
-/// Decides the kind of numeric ids that lie in `range`, like `choose_ids`. `are_dense_below(count)` must return the
+[[nodiscard]] IdKindChoice choose_id_kind(const IdColumn& column, EntryIndex entries, const IdColumnSettings& role,
+                                          ThreadPool& pool);
+/// Decides the kind of numeric ids that lie in `range`, like `choose_id_kind`. `are_dense_below(count)` must return the
 /// negation of `are_sparse_ids` for these ids.
-[[nodiscard]] IdChoice choose_numeric_ids(IdRange range, EntryIndex entries, const IdColumnSettings& role,
-                                          const std::function<bool(std::uint64_t)>& are_dense_below);
+[[nodiscard]] IdKindChoice choose_numeric_ids(IdRange range, EntryIndex entries, const IdColumnSettings& role,
+                                              const std::function<bool(std::uint64_t)>& are_dense_below);
 
-/// Calls `choose_ids` and assigns a row to each id. If `may_take_labels` is set, the labels of `column` may be freed.
+/// Calls `choose_id_kind` and assigns a row to each id. If `may_take_labels` is set, the labels of `column` may be
+/// freed.
 [[nodiscard]] AssignedRows assign_rows(IdColumn& column, EntryIndex entries, bool may_take_labels,
                                        const IdColumnSettings& role, ThreadPool& pool);
 

@@ -54,11 +54,11 @@ using EventVisitor = std::function<void(StoredEvent)>;
 /// Summarizes the older events of a very active user, which are no longer cached individually. It keeps the last event
 /// for each item and type.
 struct OlderEvents {
-  struct Last {
+  struct LastEvent {
     EventPosition position = 0;
     std::optional<float> value{};
   };
-  std::map<std::pair<std::string, std::string>, Last> by_item_and_type{};
+  std::map<std::pair<std::string, std::string>, LastEvent> by_item_and_type{};
   EventPosition last = 0;
 };
 

@@ -38,7 +38,7 @@ constexpr std::array kAddedTables = {
     R"(INDEX IF NOT EXISTS "concerto_merged_visitors" ON concerto_merges (visitor_key))",
     R"(INDEX IF NOT EXISTS "concerto_merged_users" ON concerto_merges (user_key))"};
 
-bool has_added_tables(Database& database) {
+bool has_upgraded_schema(Database& database) {
   return database.has_table("concerto_merges") && database.has_table("concerto_erasure_times");
 }
 
@@ -67,7 +67,7 @@ std::string random_hex_name() {
 EventStore::EventStore(const std::string& address, bool may_create, const SharedKey& key, Connect connect)
     : info_{public_address(address), std::move(connect), may_create},
       database_(info_.connect ? info_.connect() : open_database(address, may_create)),
-      is_upgraded_(has_added_tables(*database_)) {
+      is_upgraded_(has_upgraded_schema(*database_)) {
   if (!info_.connect) info_.connect = [address] { return open_database(address, false); };
   if (may_create && !is_upgraded_) add_tables(key);
   if (!database_->has_table("concerto_store"))
@@ -97,7 +97,7 @@ void EventStore::add_tables(const SharedKey& key) {
     database_->run("INSERT INTO concerto_store VALUES (1, $1, $2, 1, 0) ON CONFLICT DO NOTHING",
                    {random_hex_name(), key ? IdCipher::generate().wrap_secret(*key) : ""});
   }
-  if (!has_added_tables(*database_)) {
+  if (!has_upgraded_schema(*database_)) {
     for (const char* const table : kAddedTables) database_->run(std::string("CREATE ") + table, {});
   }
   database_->run("COMMIT", {});
@@ -107,7 +107,7 @@ void EventStore::add_tables(const SharedKey& key) {
 void EventStore::with_connection(const std::function<void()>& work) try {
   if (!database_) {
     database_ = info_.connect();
-    is_upgraded_ = has_added_tables(*database_);
+    is_upgraded_ = has_upgraded_schema(*database_);
     if (info_.may_upgrade && !is_upgraded_) {  // A backup from an older version was restored.
       (void)read_bounds({});
       add_tables(nullptr);

@@ -44,7 +44,7 @@ class EventStore {
   [[nodiscard]] const IdCipher& cipher() const noexcept { return info_.cipher; }
   /// Returns how far a model was trained on this store, given the model's cursors `mark`. Returns position 0 if it was
   /// never trained on this store.
-  [[nodiscard]] EventCursor cursor_from(const EventCursorsByStore& mark) const {
+  [[nodiscard]] EventCursor model_cursor(const EventCursorsByStore& mark) const {
     return mark.contains(name()) ? mark.at(name()) : EventCursor();
   }
   /// Warns if the model was trained only on other stores, or may lack events that were pruned.

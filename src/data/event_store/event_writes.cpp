@@ -101,10 +101,10 @@ class EventStore::Commit {
       event.user = erasure.merged_into;
       seen = erasure.stamp + 1;
     }
-    push(event, &dropped);
+    queue_event_row(event, &dropped);
   }
 
-  void push(const StoredEvent& event, std::size_t* dropped) {
+  void queue_event_row(const StoredEvent& event, std::size_t* dropped) {
     rows_.push_back({std::to_string(++state_.head), cipher_.keyed_hash(event.user), cipher_.encrypt(event.user),
                      cipher_.encrypt(event.item), event.type, event.value ? fmt::to_string(*event.value) : "",
                      std::to_string(event.time), std::to_string(event.received), event.key});
@@ -155,7 +155,7 @@ class EventStore::Commit {
     database_.run(sql + ')', values);
   }
 
-  [[nodiscard]] std::optional<Erasure> erasure_of(const std::string& user) {
+  [[nodiscard]] std::optional<Erasure> find_erasure(const std::string& user) {
     const auto rows = database_.run(
         "SELECT position, returned, was_erased FROM concerto_erasures e LEFT JOIN concerto_merges USING (position) "
         "WHERE e.user_key = $1",
@@ -164,7 +164,7 @@ class EventStore::Commit {
     return Erasure{std::stoull(rows[0][0]), std::stoull(rows[0][1]), rows[0][2] == "0"};
   }
 
-  [[nodiscard]] KeyedEvents events_of(const std::string& user, EventPosition after) {
+  [[nodiscard]] KeyedEvents read_user_events(const std::string& user, EventPosition after) {
     KeyedEvents events;
     database_.for_each(
         "SELECT user_id, item_id, type, value, time, position, received, key FROM concerto_events WHERE user_key = $1 "
@@ -213,24 +213,24 @@ class EventStore::Commit {
   /// Repeats an erasure that the database lost. The user's events after `lost_after` are rewritten after the new
   /// erasure, so they count as the user's return.
   std::size_t repeat_lost_erasure(const std::string& user, EventPosition lost_after) {
-    const std::optional<Erasure> erasure = erasure_of(user);
+    const std::optional<Erasure> erasure = find_erasure(user);
     if (erasure && erasure->position > lost_after && !erasure->is_merge) {  // Another server has already repeated it.
       ++state_.head;
       return 0;
     }
-    const KeyedEvents later = events_of(user, lost_after);
+    const KeyedEvents later = read_user_events(user, lost_after);
     const std::size_t count = erase(user);
     database_.run("DELETE FROM concerto_merges WHERE user_key = $1 AND position <= $2",
                   {cipher_.keyed_hash(user), std::to_string(lost_after)});
-    for (const StoredEvent& event : later) push(event, nullptr);
+    for (const StoredEvent& event : later) queue_event_row(event, nullptr);
     return count;
   }
 
   /// Erases the visitor, so that its data in models and data files is ignored, and rewrites its events for the target
   /// user. Returns the number of events moved, or `kNotMerged`.
   std::size_t merge(const std::string& visitor, const Merge& merge) {
-    const std::optional<Erasure> erasure = erasure_of(visitor);
-    KeyedEvents events = events_of(visitor, 0);
+    const std::optional<Erasure> erasure = find_erasure(visitor);
+    KeyedEvents events = read_user_events(visitor, 0);
     const EventPosition model = store_.read_bounds(merge.model).common;
     if (model > 0 && model < state_.pruned) {
       ++state_.head;
@@ -249,7 +249,7 @@ class EventStore::Commit {
     for (StoredEvent& event : events) {
       event.user = merge.user;
       event.key = merged_key(cipher_.keyed_hash(visitor), event.key);
-      push(event, nullptr);
+      queue_event_row(event, nullptr);
     }
     return events.size();
   }

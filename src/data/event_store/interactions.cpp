@@ -115,7 +115,7 @@ TimeConversion align_times(std::span<const std::int64_t> times, std::vector<std:
                 "data.columns.time");
   const std::int64_t latest = std::max<std::int64_t>(std::ranges::max(times), 1);
   const std::int64_t unit =
-      scale.is_unix_time() ? std::max<std::int64_t>(data::ticks_of(latest) / latest, 1) : data::kTicksPerSecond;
+      scale.is_unix_time() ? std::max<std::int64_t>(data::number_to_ticks(latest) / latest, 1) : data::kTicksPerSecond;
   for (std::int64_t& time : microseconds) time /= unit;
   if (scale.is_unix_time()) return {};
   return [scale](std::span<std::int64_t> some) {
@@ -210,7 +210,7 @@ StoredInteractions read_interactions(EventStore& store, const EventCursor& known
   return stored;
 }
 
-float limit_of_values(float lowest, float highest, bool are_ratings) {
+float max_value_magnitude(float lowest, float highest, bool are_ratings) {
   constexpr float kLargestFactor = 1000.0F;
   const float largest = std::max({std::fabs(lowest), std::fabs(highest), 1.0F});
   return are_ratings && highest > lowest ? largest + highest - lowest : kLargestFactor * largest;
@@ -218,7 +218,7 @@ float limit_of_values(float lowest, float highest, bool are_ratings) {
 
 decltype(StoredInteractions::cap) make_value_capper(bool are_ratings, const std::string& store, const Log& log) {
   return [=](std::span<float> values, float lowest, float highest) {
-    const float limit = limit_of_values(lowest, highest, are_ratings);
+    const float limit = max_value_magnitude(lowest, highest, are_ratings);
     warn_of_capped(std::ranges::count_if(values, [limit](float value) { return std::fabs(value) > limit; }), store,
                    log);
     for (float& value : values) value = std::clamp(value, -limit, limit);

@@ -44,7 +44,7 @@ class EventValues {
 
 /// Returns the largest acceptable magnitude of a new value, given that the existing values lie between `lowest` and
 /// `highest`. A larger value would break the solver or make no sense as a rating.
-[[nodiscard]] float limit_of_values(float lowest, float highest, bool are_ratings);
+[[nodiscard]] float max_value_magnitude(float lowest, float highest, bool are_ratings);
 
 struct StoredInteractions {
   RawRatings interactions;     ///< The interactions, with values and with times in microseconds.

@@ -46,7 +46,7 @@ struct PostgresLibrary {
 class Postgres final : public Database {
  public:
   explicit Postgres(std::string url) : name_(public_address(url)), schema_(take_schema(url)) {
-    require_valid(url);
+    require_valid_url(url);
     // The URL is passed as "dbname". Its parameters override the settings that precede it in this list.
     const std::array<const char*, 5> keys{"connect_timeout", "application_name", "dbname", "client_encoding"};
     const std::array<const char*, 5> values{"3", "concerto", url.c_str(), "UTF8"};
@@ -84,9 +84,9 @@ class Postgres final : public Database {
                             : library_.PQsendQueryParams(connection, text.c_str(), static_cast<int>(values.size()),
                                                          nullptr, values.data(), nullptr, nullptr, 0)) == 1);
     library_.PQsetSingleRowMode(connection);
-    while (library_.PQflush(connection) == 1) await(POLLIN | POLLOUT);
+    while (library_.PQflush(connection) == 1) wait_for_socket(POLLIN | POLLOUT);
     for (Row row;;) {
-      while (library_.PQisBusy(connection) == 1) await(POLLIN);
+      while (library_.PQisBusy(connection) == 1) wait_for_socket(POLLIN);
       const std::unique_ptr<PGresult, void (*)(PGresult*)> result(library_.PQgetResult(connection), library_.PQclear);
       if (!result) return;
       require_success(result.get());
@@ -131,7 +131,7 @@ class Postgres final : public Database {
 
   /// Validates the URL first, because libpq would quote a malformed URL in its error, or mistake part of the password
   /// for the host.
-  void require_valid(const std::string& url) const {
+  void require_valid_url(const std::string& url) const {
     constexpr std::size_t kLongestName = 63;
     if (schema_ && (schema_->empty() || schema_->size() > kLongestName ||
                     schema_->find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_") != std::string::npos))
@@ -149,7 +149,7 @@ class Postgres final : public Database {
                 "event store");
   }
 
-  void await(short events) {
+  void wait_for_socket(short events) {
     constexpr int kResponseTimeoutMs = 10'000;
     pollfd socket{library_.PQsocket(connection_.get()), events, 0};
     if (::poll(&socket, 1, kResponseTimeoutMs) == 0)

@@ -26,7 +26,7 @@ namespace concerto {
 }
 [[nodiscard]] std::vector<float> unpack_vector_cell(std::string_view cell);
 
-using data::is_word_of;
+using data::is_in_word_list;
 
 /// Returns the normalized form in which categories are compared, which is `feature_token` with ASCII letters in lower
 /// case. The result is empty for a missing value, and may point into `scratch`.

@@ -112,7 +112,7 @@ bool is_currency(std::string_view unit) {
   constexpr auto kSigns = std::to_array<std::string_view>({"$", "\u00a3", "\u00a5", "\u0e3f", "\xe2\x82", "\xef\xbf"});
   return std::ranges::any_of(kSigns,
                              [unit](std::string_view sign) { return unit.find(sign) != std::string_view::npos; }) ||
-         is_word_of(
+         is_in_word_list(
              unit,
              "usd eur gbp chf jpy cny rmb inr cad aud nzd sek nok dkk isk pln czk huf ron rub uah try brl mxn ars clp "
              "cop zar ngn kes egp aed sar ils pkr krw hkd twd sgd myr thb idr php vnd kr fr rs rp rm z\u0142 k\u010d");
@@ -166,7 +166,7 @@ std::optional<double> unit_factor(std::string_view from, std::string_view to) {
   if (is_currency(from) && (to.empty() || is_currency(to))) return 1.0;
   const auto measure = [](std::string_view unit) {
     return std::ranges::find_if(kUnitDefinitions,
-                                [unit](const UnitDefinition& one) { return is_word_of(unit, one.names); });
+                                [unit](const UnitDefinition& one) { return is_in_word_list(unit, one.names); });
   };
   const auto* const source = measure(from);
   const auto* const target = measure(to);

@@ -109,7 +109,7 @@ class FeatureTextReader {
         return line.size() - static_cast<std::size_t>(std::ranges::count(line, ""));
       };
       return first_lines_.size() > 2 && filled(first_lines_[0]) == 1 && filled(first_lines_[1]) > 1 &&
-             first_lines_[0][0].find(' ') != std::string_view::npos && !is_known(first_lines_[0][0]);
+             first_lines_[0][0].find(' ') != std::string_view::npos && !is_known_id(first_lines_[0][0]);
     };
     const std::size_t titles = is_title() ? 1 : 0;
     if (titles > 0) first_lines_.erase(first_lines_.begin());
@@ -127,14 +127,14 @@ class FeatureTextReader {
     input_.set_preamble({text_.substr(0, skip_bytes_ + first.size() + 1), delimiter_});
   }
 
-  [[nodiscard]] bool is_known(std::string_view id) const {
+  [[nodiscard]] bool is_known_id(std::string_view id) const {
     std::string scratch;
     return options_.known->find(feature_token(id, scratch)).has_value();
   }
 
   [[nodiscard]] bool has_header() const {
     const Fields& top = first_lines_.front();
-    if (is_known(top.front())) return false;
+    if (is_known_id(top.front())) return false;
     const auto is_name = [this](std::string_view cell) {
       return !is_digits(cell) &&
              (find_role_override(cell, options_.roles) || std::ranges::count(options_.column_names, cell) > 0);

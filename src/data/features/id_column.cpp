@@ -25,7 +25,7 @@ struct IdCandidate {
   [[nodiscard]] bool is_index() const { return column->name == kFrameIndex; }
 };
 
-data::ColumnRole role_of_ids(const FeatureFileOptions& options) {
+data::ColumnRole id_column_role(const FeatureFileOptions& options) {
   return options.side == Side::kUsers ? data::ColumnRole::kUser : data::ColumnRole::kItem;
 }
 
@@ -40,7 +40,7 @@ double id_prior_weight(const IdCandidate& one, bool is_first, const FeatureFileO
   if (data::name_key(one.column->name) == "id") return 1.5;
   // Repeated values lower the weight. For example, the "artist" column of a table of tracks is not its id column.
   if (one.is_named()) return one.is_unique ? 3.0 : 1.6;
-  if (one.is_unique && data::name_score(one.column->name, role_of_ids(options)) >= data::kClearNameScore)
+  if (one.is_unique && data::name_score(one.column->name, id_column_role(options)) >= data::kClearNameScore)
     return kIdLikeNameWeight;
   return is_first && one.is_unique ? 1.4 : 1.0;
 }
@@ -78,7 +78,8 @@ std::vector<IdCandidate> id_candidates(const FeatureTable& table, const FeatureF
       options.had_header && options.id_names.front() != kFrameIndex && options.id_names.front() != "id";
   const auto outranks_index = [&](const IdCandidate& one) {
     const std::string key = data::name_key(one.column->name);
-    const bool is_plain = is_word_of(key, "item user sku") || (one.is_named() && one.is_unique && key.ends_with("id"));
+    const bool is_plain =
+        is_in_word_list(key, "item user sku") || (one.is_named() && one.is_unique && key.ends_with("id"));
     return !one.is_index() && (was_column || is_plain || one.name_priority < options.id_names.size());
   };
   if (!has_labels && std::ranges::any_of(all, outranks_index)) std::erase_if(all, std::mem_fn(&IdCandidate::is_index));
@@ -94,7 +95,7 @@ std::string id_column_warning(const std::vector<IdCandidate>& all, const Feature
   const double enough = best.matches * (best.name_priority < options.id_names.size() ? 2.0 : 0.9);
   // In a name such as "RelatedProductID", the first word may indicate that the column refers to other items.
   const bool is_clear =
-      best.is_named() || data::name_score(best.column->name, role_of_ids(options)) >= data::kPlainIdNameScore;
+      best.is_named() || data::name_score(best.column->name, id_column_role(options)) >= data::kPlainIdNameScore;
   for (const IdCandidate& other : std::span(all).subspan(1)) {
     if (other.is_index() || other.column->texts == best.column->texts) continue;
     const bool fits_too = other.matches >= enough && other.is_unique &&
@@ -116,7 +117,7 @@ std::size_t id_name_priority(std::string_view name, const FeatureFileOptions& op
   for (std::size_t k = 0; k < options.id_names.size(); ++k) {
     if (name == options.id_names[k] || (!key.empty() && key == data::name_key(options.id_names[k]))) return k;
   }
-  const auto usual = data::known_names(role_of_ids(options));
+  const auto usual = data::known_names(id_column_role(options));
   const auto found = key == "id" ? usual.begin() + 2 : std::ranges::find(usual, key);
   return found == usual.end() ? std::string::npos
                               : options.id_names.size() + static_cast<std::size_t>(found - usual.begin());

@@ -23,20 +23,21 @@ bool holds_only_numbers(const FeatureColumn& column) {
 }
 
 bool is_feature_name_column(const FeatureColumn& column) {
-  return is_word_of(data::name_key(column.name),
-                    "feature featurename featureid attribute attributename attributeid attributecode attr key metakey "
-                    "variable property propertyname field fieldname");
+  return is_in_word_list(
+      data::name_key(column.name),
+      "feature featurename featureid attribute attributename attributeid attributecode attr key metakey "
+      "variable property propertyname field fieldname");
 }
 
 bool is_value_column(const FeatureColumn& column) {
-  return is_word_of(data::name_key(column.name),
-                    "value val featurevalue attributevalue metavalue propertyvalue fieldvalue");
+  return is_in_word_list(data::name_key(column.name),
+                         "value val featurevalue attributevalue metavalue propertyvalue fieldvalue");
 }
 
 /// Returns whether the column's name suggests feature weights. A numeric column with any other name is an ordinary
 /// property, such as the price in a table of product variants.
 bool is_weight_column(const FeatureColumn& column) {
-  return is_word_of(data::name_key(column.name), "count n weight score relevance freq frequency tf tfidf");
+  return is_in_word_list(data::name_key(column.name), "count n weight score relevance freq frequency tf tfidf");
 }
 
 }  // namespace

@@ -43,7 +43,9 @@ void link_variants(const FeatureColumn& references, const FeatureColumn& keys, s
 /// line numbers less than `lines`.
 void inherit_product_fields(std::vector<FeatureColumn>& columns, std::size_t id_column, RowIndex lines) {
   const auto named = [&columns](std::string_view names) {
-    const auto has_name = [names](const FeatureColumn& one) { return is_word_of(data::name_key(one.name), names); };
+    const auto has_name = [names](const FeatureColumn& one) {
+      return is_in_word_list(data::name_key(one.name), names);
+    };
     const auto found = std::ranges::find_if(columns, has_name);
     if (found != columns.end()) found->convert_to_text();
     return found == columns.end() ? nullptr : &*found;

@@ -76,7 +76,7 @@ class Splitters {
 /// Calls `take(rank, label)` for the labels in ascending order, with ranks from 0.
 template <class Take>
 void visit_sorted(std::span<const NumberedLabel> labels, const Take& take) {
-  struct Keyed {
+  struct KeyedLabel {
     std::uint64_t key;
     std::uint32_t position;
   };
@@ -88,9 +88,9 @@ void visit_sorted(std::span<const NumberedLabel> labels, const Take& take) {
     __builtin_prefetch(labels[std::min(k + kAhead, labels.size() - 1)].label);
     prefix = common_prefix_length(first.substr(0, prefix), label_text(labels[k].label));
   }
-  std::vector<Keyed> order(labels.size());
+  std::vector<KeyedLabel> order(labels.size());
   for (std::uint32_t k = 0; k < labels.size(); ++k) order[k] = {byte_order_key(label_text(labels[k].label), prefix), k};
-  std::sort(order.begin(), order.end(), [&](const Keyed& left, const Keyed& right) {
+  std::sort(order.begin(), order.end(), [&](const KeyedLabel& left, const KeyedLabel& right) {
     if (left.key != right.key) return left.key < right.key;
     return label_text(labels[left.position].label) < label_text(labels[right.position].label);
   });

@@ -55,7 +55,7 @@ bool has_spaced_ids(const IdMap& ids) {
   return false;
 }
 
-Fields cells_in(const std::vector<Fields>& lines, std::size_t column) {
+Fields column_cells(const std::vector<Fields>& lines, std::size_t column) {
   Fields cells;
   cells.reserve(lines.size());
   for (const Fields& fields : lines) cells.push_back(cell_at(fields, column));
@@ -78,12 +78,12 @@ class ListLayoutDetector {
   ListLayout find(const Table& table);
 
  private:
-  void find_in_json(const TextSample& sample);
-  void find_in_text();
-  Fields whole_lines();
-  void split();
+  void detect_json_layout(const TextSample& sample);
+  void detect_text_layout();
+  Fields lines_as_ids();
+  void split_into_fields();
   void start_at_first_line();
-  bool find_names();
+  bool find_column_names();
   void skip_header();
   void check_single_column_name(std::string_view name, bool may_be_id);
   void use_whole_lines(const Fields& cells);
@@ -97,13 +97,13 @@ class ListLayoutDetector {
   [[nodiscard]] bool are_whole_lines_ids(const Fields& whole) const;
   [[nodiscard]] bool is_heading(const Fields& cells) const;
   [[nodiscard]] std::size_t count_known(const Fields& cells) const;
-  [[nodiscard]] std::vector<std::size_t> known_by_column() const;
-  [[nodiscard]] bool has_known(std::size_t column) const { return count_known(cells_in(fields_, column)) > 0; }
+  [[nodiscard]] std::vector<std::size_t> known_id_counts() const;
+  [[nodiscard]] bool has_known(std::size_t column) const { return count_known(column_cells(fields_, column)) > 0; }
   [[nodiscard]] const std::string& column_setting(const ReadOptions& options) const {
     return is_of_users_ ? options.columns.user : options.columns.item;
   }
   [[nodiscard]] ColumnRole role() const { return is_of_users_ ? ColumnRole::kUser : ColumnRole::kItem; }
-  [[nodiscard]] const char* noun() const { return is_of_users_ ? "user" : "item"; }
+  [[nodiscard]] const char* side_name() const { return is_of_users_ ? "user" : "item"; }
   [[noreturn]] void throw_bad_input(const std::string& problem) const {
     throw Error(ErrorCode::kBadInput, problem, file_);
   }
@@ -130,10 +130,10 @@ std::size_t ListLayoutDetector::count_known(const Fields& cells) const {
   return rows.size();
 }
 
-std::vector<std::size_t> ListLayoutDetector::known_by_column() const {
+std::vector<std::size_t> ListLayoutDetector::known_id_counts() const {
   std::vector<std::size_t> counts(std::max(layout_.columns, names_.size()));
   for (std::size_t column = 0; column < counts.size(); ++column)
-    counts[column] = count_known(cells_in(fields_, column));
+    counts[column] = count_known(column_cells(fields_, column));
   return counts;
 }
 
@@ -168,7 +168,7 @@ ListColumn ListLayoutDetector::requested_column() const {
   const ListColumn other = find_column_by_number(is_of_users_ ? columns.item : columns.user);
   if (other && *other < names_.size() && is_name_for_role(names_[*other], role()) && !has_user_and_item_names(names_))
     return std::nullopt;
-  return has_known(*numbered) || std::ranges::max(known_by_column()) == 0 ? numbered : std::nullopt;
+  return has_known(*numbered) || std::ranges::max(known_id_counts()) == 0 ? numbered : std::nullopt;
 }
 
 ListColumn ListLayoutDetector::find_named_column() {
@@ -178,7 +178,7 @@ ListColumn ListLayoutDetector::find_named_column() {
   }
   if (const ListColumn column = find_column_by_name(column_setting(options_.trained))) return column;
   const ListColumn id = find_column_by_name("id");
-  const auto has_numbers = [this](std::size_t column) { return are_whole_numbers(cells_in(fields_, column)); };
+  const auto has_numbers = [this](std::size_t column) { return are_whole_numbers(column_cells(fields_, column)); };
   for (const std::string_view name : known_names(role())) {
     const ListColumn column = find_column_by_name(name);
     if (!column) continue;
@@ -201,10 +201,10 @@ ListColumn ListLayoutDetector::find_named_column() {
   if (!id || has_known(*id)) return id;
   // The `id` column has no ids that the model knows, so either all ids are new or they are in another column. Keep `id`
   // if no column has known ids, or if the matches are numbers that may agree by chance.
-  const std::vector<std::size_t> counts = known_by_column();
+  const std::vector<std::size_t> counts = known_id_counts();
   const auto best = static_cast<std::size_t>(std::ranges::max_element(counts) - counts.begin());
   const std::size_t rows = fields_.size() - (has_named_fields_ ? 0 : 1);
-  const bool counts_rows = counts[best] == rows && cells_in(fields_, *id).back() == std::to_string(rows);
+  const bool counts_rows = counts[best] == rows && column_cells(fields_, *id).back() == std::to_string(rows);
   return counts[best] == 0 || (has_numbers(*id) && has_numbers(best) && !counts_rows) ? id : std::nullopt;
 }
 
@@ -219,9 +219,9 @@ std::pair<std::size_t, std::size_t> ListLayoutDetector::training_column_position
 
 std::size_t ListLayoutDetector::guess_column_from_ids() {
   if (options_.must_be_certain)
-    throw_bad_input(
-        fmt::format("no column is named {0}; add a header line that names it, or pass --columns {0}=NUMBER", noun()));
-  std::vector<std::size_t> counts = known_by_column();
+    throw_bad_input(fmt::format("no column is named {0}; add a header line that names it, or pass --columns {0}=NUMBER",
+                                side_name()));
+  std::vector<std::size_t> counts = known_id_counts();
   const ColumnRole other_role = is_of_users_ ? ColumnRole::kItem : ColumnRole::kUser;
   const bool has_names = has_named_fields_ || is_header(fields_);
   for (std::size_t column = 0; has_names && column < names_.size(); ++column) {
@@ -233,19 +233,19 @@ std::size_t ListLayoutDetector::guess_column_from_ids() {
   const auto [place, other_place] = training_column_positions();
   if (most == 0 && has_names && (has_named_fields_ || is_name_for_role(names_.front(), other_role))) {
     throw_bad_input(fmt::format("cannot identify the {0} column among {1}; specify it with --columns {0}=COLUMN",
-                                noun(), quote(fmt::format("{}", fmt::join(names_, ", ")))));
+                                side_name(), quote(fmt::format("{}", fmt::join(names_, ", ")))));
   }
 
   // If the file holds interactions, assume the column order of the training data. Repeated users indicate interactions,
   // since a plain list has each id once.
-  const Fields users = cells_in(fields_, is_of_users_ ? place : other_place);
+  const Fields users = column_cells(fields_, is_of_users_ ? place : other_place);
   const bool has_repeats = std::set(users.begin(), users.end()).size() < users.size();
   const bool is_adjacency = !has_names && are_adjacency_lines(fields_, count_fields(fields_), layout_.delimiter, false);
   const auto is_other_id = [this](std::string_view cell) {
     return find_trained_row(cell, *options_.other_ids).has_value();
   };
   const bool are_pairs =
-      options_.other_ids == nullptr || std::ranges::any_of(cells_in(fields_, other_place), is_other_id);
+      options_.other_ids == nullptr || std::ranges::any_of(column_cells(fields_, other_place), is_other_id);
   const bool is_like_training = has_repeats || is_adjacency || find_column_by_number(column_setting(options_.trained));
   if (is_like_training && are_pairs && place < counts.size() && (counts[place] > 0 || most == 0)) {
     if (is_adjacency && !is_of_users_) layout_.shape = ListShape::kFields;
@@ -256,7 +256,7 @@ std::size_t ListLayoutDetector::guess_column_from_ids() {
   throw_bad_input(
       fmt::format("columns {0} and {1} both contain {2} ids; add a header line that names the correct column "
                   "{2}_id, or pass --columns {2}=NUMBER",
-                  best + 1, second - counts.begin() + 1, noun()));
+                  best + 1, second - counts.begin() + 1, side_name()));
 }
 
 /// Returns whether the first of `cells` is a header. An unclear cell counts as an id, because a user must not be
@@ -284,7 +284,7 @@ bool ListLayoutDetector::is_heading(const Fields& cells) const {
 
 /// Drops the lines above the table and sets `names_`. Returns whether the names came from a comment line, which is how
 /// NumPy writes a header.
-bool ListLayoutDetector::find_names() {
+bool ListLayoutDetector::find_column_names() {
   const auto size = find_size_line(fields_, lines_.is_whole);
   const bool has_size = size && (!size->entries || lines_.is_whole) && !find_trained_row(lines_.text.front(), known_);
   const std::size_t above = has_size ? 1 : count_title_lines(fields_);
@@ -319,7 +319,7 @@ void ListLayoutDetector::check_single_column_name(std::string_view name, bool ma
   if (options_.must_be_certain && !layout_.has_given_column && (names_other_side || may_be_id)) {
     throw_bad_input(
         fmt::format(R"(the first line {} is ambiguous in a list of {}s; begin the file with the header "{}")",
-                    quote(name), noun(), noun()));
+                    quote(name), side_name(), side_name()));
   }
 }
 
@@ -337,23 +337,23 @@ void ListLayoutDetector::use_whole_lines(const Fields& cells) {
     layout_.warning = fmt::format(
         R"(the first line was read as {0} 0, but pandas also writes "0" as the header of an unnamed column; )"
         R"(begin the file with the header "{0}" to be certain)",
-        noun());
+        side_name());
   }
 }
 
 void ListLayoutDetector::use_column(std::size_t column) {
   const std::string& wanted = column_setting(options_.given);
   if (!wanted.empty() && !layout_.has_given_column && !options_.is_shared) {
-    throw_bad_input(fmt::format("there is no column {} for the {} among {}; correct --columns", quote(wanted), noun(),
-                                quote(fmt::format("{}", fmt::join(names_, ", ")))));
+    throw_bad_input(fmt::format("there is no column {} for the {} among {}; correct --columns", quote(wanted),
+                                side_name(), quote(fmt::format("{}", fmt::join(names_, ", ")))));
   }
   if (layout_.shape != ListShape::kFields) layout_.shape = ListShape::kColumn;
   layout_.column = column;
-  layout_.has_numbers = are_whole_numbers(cells_in(fields_, column));
+  layout_.has_numbers = are_whole_numbers(column_cells(fields_, column));
   layout_.read_as = fmt::format("in column {}{}", column + 1, layout_.shape == ListShape::kFields ? " and on" : "");
 }
 
-void ListLayoutDetector::split() {
+void ListLayoutDetector::split_into_fields() {
   const auto split_at = [this](Delimiter delimiter) {
     layout_.delimiter = delimiter;
     fields_ = split_lines(join_quoted(lines_.text, delimiter), delimiter);
@@ -371,7 +371,7 @@ void ListLayoutDetector::split() {
 }
 
 /// Removes comments from the sample, and returns each remaining line as one id.
-Fields ListLayoutDetector::whole_lines() {
+Fields ListLayoutDetector::lines_as_ids() {
   for (std::size_t line = lines_.text.size(); line-- > 1;) {
     if (!is_list_comment(lines_.text[line]) || lines_.text[line].find('"') != std::string_view::npos) continue;
     lines_.text.erase(lines_.text.begin() + static_cast<std::ptrdiff_t>(line));
@@ -402,7 +402,7 @@ bool ListLayoutDetector::are_whole_lines_ids(const Fields& whole) const {
   const bool is_plain = options_.given.separator.empty() && text_.find_first_of("\"\t") == std::string::npos;
   if (is_spaced && is_plain && has_spaced_ids(known_)) return true;
   if (whole.size() == 1) return known_lines > 0 || is_enclosed;
-  return known_lines > 0 && known_lines >= std::ranges::max(known_by_column());
+  return known_lines > 0 && known_lines >= std::ranges::max(known_id_counts());
 }
 
 void ListLayoutDetector::start_at_first_line() {
@@ -410,8 +410,8 @@ void ListLayoutDetector::start_at_first_line() {
   layout_.skip_lines = lines_.numbers.front();
 }
 
-void ListLayoutDetector::find_in_text() {
-  const Fields whole = whole_lines();
+void ListLayoutDetector::detect_text_layout() {
+  const Fields whole = lines_as_ids();
   const std::string_view first = whole.front();
   start_at_first_line();
   const std::string_view line = lines_.text.front();
@@ -424,13 +424,13 @@ void ListLayoutDetector::find_in_text() {
     layout_.read_as = "in brackets";
     return;
   }
-  split();
+  split_into_fields();
   if (are_whole_lines_ids(whole)) return use_whole_lines(whole);
 
   const SampleLines all_lines = lines_;
   const bool is_one_line = fields_.size() == 1;
-  const bool has_known_ids = is_one_line ? count_known(fields_.front()) > 0 : std::ranges::max(known_by_column()) > 0;
-  const bool has_remark_header = find_names();
+  const bool has_known_ids = is_one_line ? count_known(fields_.front()) > 0 : std::ranges::max(known_id_counts()) > 0;
+  const bool has_remark_header = find_column_names();
   const ListColumn named = find_named_column();
   const bool is_by_name = named && !(layout_.has_given_column && is_digits(column_setting(options_.given)));
   // Do not split unknown ids such as "Ann Lee" and "Lee, Ann".
@@ -448,14 +448,14 @@ void ListLayoutDetector::find_in_text() {
   use_column(named ? *named : guess_column_from_ids());
   start_at_first_line();
   if (has_remark_header) return;
-  const Fields cells = cells_in(fields_, layout_.column);
+  const Fields cells = column_cells(fields_, layout_.column);
   const HeaderLine said = options_.given.header;
   const bool may_detect = said == HeaderLine::kAuto && options_.trained.header != HeaderLine::kNo;
   const bool is_detected = said == HeaderLine::kYes || (may_detect && is_header(fields_));
   if (is_by_name || (is_detected && !find_trained_row(cells.front(), known_)) || is_heading(cells)) skip_header();
 }
 
-void ListLayoutDetector::find_in_json(const TextSample& sample) {
+void ListLayoutDetector::detect_json_layout(const TextSample& sample) {
   std::vector<JsonField> fields = json_fields(sample.text);
   text_ = json_rows(sample.text, fields);
   lines_ = sample_lines(text_, true, 0);
@@ -463,7 +463,7 @@ void ListLayoutDetector::find_in_json(const TextSample& sample) {
     throw_bad_input(
         fmt::format(R"(found no JSON object with a {0} id; write one object per line, such as {{"{0}": 17}}, or )"
                     "one list such as [17, 18]",
-                    noun()));
+                    side_name()));
   }
   has_named_fields_ = true;
   layout_.delimiter = Delimiter::kTab;
@@ -486,7 +486,7 @@ ListLayout ListLayoutDetector::find(const Table& table) {
   layout_.columns = names_.size();
   if (names_.empty()) throw_bad_input("the table has no column of ids");
   if (names_.size() == 1 || sample.empty()) {
-    layout_.has_numbers = are_whole_numbers(cells_in(fields_, 0));
+    layout_.has_numbers = are_whole_numbers(column_cells(fields_, 0));
     if (!sample.empty()) check_single_column_name(names_.front(), false);
   } else {
     const ListColumn named = find_named_column();
@@ -506,7 +506,7 @@ std::optional<ListLayout> ListLayoutDetector::find(TextInput& input) {
       if (!sample.is_whole && sample.text.find('\n') == std::string::npos) throw_bad_input(kListLineTooLong);
       sample.text.resize(std::min(sample.text.find('\n'), sample.text.size()));
     }
-    find_in_json(sample);
+    detect_json_layout(sample);
     return layout_;
   }
   text_ = std::move(sample.text);
@@ -521,7 +521,7 @@ std::optional<ListLayout> ListLayoutDetector::find(TextInput& input) {
   }
   lines_ = sample_lines(text_, sample.is_whole, 0);
   if (lines_.text.empty() && sample.is_whole) return std::nullopt;
-  if (!lines_.text.empty()) find_in_text();
+  if (!lines_.text.empty()) detect_text_layout();
   return layout_;
 }
 

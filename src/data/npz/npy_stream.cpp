@@ -73,7 +73,8 @@ void NpyStream::take_dictionary(const std::string& header) {
   const bool is_scalar = shape.empty();
   const bool is_line = is_digits(extent) && shape.substr(comma).find_first_not_of(", ") == std::string_view::npos;
   const auto count = is_scalar ? std::optional<std::uint64_t>(1) : is_line ? digits_value(extent) : std::nullopt;
-  if (!count || element_ == 0 || *count > stream_.left() / element_ || *count * element_ != stream_.left()) {
+  if (!count || element_ == 0 || *count > stream_.bytes_left() / element_ ||
+      *count * element_ != stream_.bytes_left()) {
     corrupt("the array length does not match its header");
   }
   count_ = *count;
@@ -83,7 +84,7 @@ std::size_t NpyStream::read_raw(std::size_t most) {
   const auto count = static_cast<std::size_t>(std::min<std::uint64_t>(most, count_ - done_));
   raw_.resize(count * element_);
   stream_.read(raw_.data(), raw_.size());
-  if (stream_.left() == 0) stream_.finish();
+  if (stream_.bytes_left() == 0) stream_.finish();
   return count;
 }
 

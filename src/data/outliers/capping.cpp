@@ -10,8 +10,8 @@
 namespace concerto::data {
 namespace {
 
-Outliers value_outliers(EntryIndex count, float extreme, std::string user, std::string item,
-                        const OrdinaryRange& range) {
+Outliers build_value_outliers(EntryIndex count, float extreme, std::string user, std::string item,
+                              const OrdinaryRange& range) {
   return {count,
           "value",
           fmt::format("{}", extreme),
@@ -84,7 +84,7 @@ void ValueCapping::report(const IdFormatter& id_text, BuildCounts& counts) const
   };
   const EntryIndex count = team_.sum(count_);
   std::string user = text_of(Side::kUsers, user_);
-  report_outliers(value_outliers(count, *most, std::move(user), text_of(Side::kItems, item_), range_),
+  report_outliers(build_value_outliers(count, *most, std::move(user), text_of(Side::kItems, item_), range_),
                   options_.outliers, counts);
 }
 
@@ -105,8 +105,8 @@ Outliers find_outliers(const CompressedRows& matrix, const IdMap& users, const I
   const auto entry =
       static_cast<EntryIndex>(std::ranges::max_element(matrix.values, {}, excess) - matrix.values.begin());
   const auto user = static_cast<RowIndex>(std::ranges::upper_bound(matrix.offsets, entry) - matrix.offsets.begin() - 1);
-  return value_outliers(static_cast<EntryIndex>(count), matrix.values[entry], users.text(user),
-                        items.text(matrix.columns[entry]), range);
+  return build_value_outliers(static_cast<EntryIndex>(count), matrix.values[entry], users.text(user),
+                              items.text(matrix.columns[entry]), range);
 }
 
 }  // namespace concerto::data

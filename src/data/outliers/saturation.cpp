@@ -55,7 +55,7 @@ void PairWeightCapping::survey_sums(const CompressedRows& by_user) {
   }
 }
 
-void PairWeightCapping::continue_from(const CompressedRows& earlier, float highest) {
+void PairWeightCapping::set_previous_sums(const CompressedRows& earlier, float highest) {
   earlier_ = earlier;
   highest_earlier_ = highest;
 }

@@ -37,7 +37,7 @@ class PairWeightCapping {
   void survey_sums(const CompressedRows& by_user);
   /// Prepares for an update of a trained model. No sum is then lowered below its value in `earlier`, and sums up to
   /// `highest` do not count as extreme.
-  void continue_from(const CompressedRows& earlier, float highest);
+  void set_previous_sums(const CompressedRows& earlier, float highest);
   [[nodiscard]] bool detect_extremes();
 
   /// The number of sums that were capped, and the largest of them.

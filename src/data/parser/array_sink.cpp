@@ -93,7 +93,7 @@ std::string ArraySink::dominant_missing_word(std::size_t side, const IdColumn& c
   }));
 }
 
-void ArraySink::mirror(int sign, const std::string& file) {
+void ArraySink::mirror_triangle(int sign, const std::string& file) {
   SeenTriangles seen;
   add_mirror_images(entries_, sign, seen, file);
 }

@@ -23,10 +23,10 @@ class ArraySink final : public EntrySink {
   void number_labels(TextParser& chunk) override;
   void append(const TextParser& chunk, double progress) override;
   void prepare_next_append() override;
-  [[nodiscard]] unsigned groups_ahead() const override { return std::min(pool_->size() / 2, 8U); }
+  [[nodiscard]] unsigned row_groups_ahead() const override { return std::min(pool_->size() / 2, 8U); }
   [[nodiscard]] std::string sort_labels(std::size_t side, bool saw_decimal, IdColumn& column) override;
   [[nodiscard]] std::string dominant_missing_word(std::size_t side, const IdColumn& column) override;
-  void mirror(int sign, const std::string& file) override;
+  void mirror_triangle(int sign, const std::string& file) override;
 
   /// Moves the id, value and time arrays into `ratings`, and leaves its other fields unchanged.
   void move_into(RawRatings& ratings);

@@ -36,7 +36,7 @@ namespace {
     return ticks.has_value();
   }
   const auto number = cells.at<std::int64_t>(row);
-  time = cells.type() == Cells::Type::kInteger ? ticks_of(number) : number;
+  time = cells.type() == Cells::Type::kInteger ? number_to_ticks(number) : number;
   return cells.type() == Cells::Type::kInteger || is_plausible_date(number);
 }
 

@@ -108,14 +108,14 @@ class TableChunks final : public ChunkInput {
     TablePass pass{{}, options.chunk_bytes / bytes_of_row + 1, groups_ahead, share};
     for (unsigned field = 0; field < positions_.size(); ++field) {
       const bool is_unused_time = field == layout.places.time && !options.keep_times;
-      if (layout.places.has(field) && !is_unused_time) pass.columns.push_back(positions_[field]);
+      if (layout.places.uses_column(field) && !is_unused_time) pass.columns.push_back(positions_[field]);
     }
     if (table_.frame && options.may_lack_values && layout.has_values())
       pass.optional_column = positions_[layout.places.value];
     ReadOptions used = with_frame_roles(options);
     if (!options.keep_times) used.columns.time = kNoValueColumn;
     pass.check_column = [this, used, fields = all_fields()](const TableColumn& column) {
-      if (fills_unassigned_role(column.name, fields, used)) reject_part_without(column.name, table_.files.front());
+      if (fills_unassigned_role(column.name, fields, used)) throw_missing_column(column.name, table_.files.front());
     };
     rows_ = table_.rows(std::move(pass));
   }

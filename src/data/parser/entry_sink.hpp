@@ -26,7 +26,7 @@ class EntrySink {
   /// thread proceed.
   virtual void prepare_next_append() {}
   /// Returns how many Parquet row groups may be decoded in advance. A sink with a memory limit allows none.
-  [[nodiscard]] virtual unsigned groups_ahead() const { return 0; }
+  [[nodiscard]] virtual unsigned row_groups_ahead() const { return 0; }
   /// Returns the workers that read the file together. Each worker's sink gets only the chunks of its own share.
   [[nodiscard]] virtual Team team() const { return {}; }
   /// Called after the last chunk has been appended.
@@ -41,7 +41,7 @@ class EntrySink {
   /// `sort_labels`.
   [[nodiscard]] virtual std::string dominant_missing_word(std::size_t side, const IdColumn& column) = 0;
   /// Adds the other triangle of a symmetric or skew-symmetric matrix. See `add_mirror_images`.
-  virtual void mirror(int sign, const std::string& file) = 0;
+  virtual void mirror_triangle(int sign, const std::string& file) = 0;
 };
 
 }  // namespace concerto::data

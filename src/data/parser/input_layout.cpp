@@ -47,7 +47,7 @@ TextLayout table_layout(const DetectLayout& detect, const std::vector<JsonField>
   // Treat a field with arrays as a list column even if the arrays are too rare for the detection to notice.
   for (unsigned column = 0; column < fields.size(); ++column) {
     const bool is_known = std::ranges::find(layout.lists, column) != layout.lists.end();
-    if (fields[column].is_list && layout.places.has(column) && !is_known) layout.lists.push_back(column);
+    if (fields[column].is_list && layout.places.uses_column(column) && !is_known) layout.lists.push_back(column);
   }
   return layout;
 }
@@ -114,7 +114,8 @@ TextLayout json_layout(TextInput& input, const std::vector<PartFile>& files, con
     }
   };
   TextLayout layout = layout_of_named_fields(fields, detect, options, true);
-  for (unsigned column = 0; column < fields.size(); ++column) fields[column].is_wanted = layout.places.has(column);
+  for (unsigned column = 0; column < fields.size(); ++column)
+    fields[column].is_wanted = layout.places.uses_column(column);
   input.set_json_fields(std::move(fields));
   return layout;
 }

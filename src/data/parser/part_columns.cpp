@@ -17,7 +17,7 @@ namespace {
 
 /// Returns the beginning of a part, or an empty string if it cannot be read. The reader reports the error when it
 /// reaches that part.
-std::string beginning_of_part(const PartFile& file, const ReadOptions& options) {
+std::string read_part_start(const PartFile& file, const ReadOptions& options) {
   constexpr std::size_t kBytes = 1U << 14U;
   try {
     return TextInput(file.path, {{file.path, file.size}}, options).sample(kBytes).text;
@@ -62,7 +62,7 @@ void add_later_part_fields(std::vector<JsonField>& fields, const std::vector<Par
   // silently dropped.
   const bool may_drop_values = files.size() > 1 && fills_unassigned_role("rating", fields, options);
   for (const PartFile& file : may_drop_values ? files : sample_later_parts(files)) {
-    for (const JsonField& field : json_fields(beginning_of_part(file, options))) {
+    for (const JsonField& field : json_fields(read_part_start(file, options))) {
       if (fills_unassigned_role(field.name, fields, options)) fields.push_back(field);
     }
   }
@@ -72,7 +72,7 @@ void require_same_columns(const std::vector<PartFile>& files, const ReadOptions&
   std::vector<std::string> first_names;
   const PartFile* first = nullptr;
   for (const PartFile& file : files) {
-    const std::string text = beginning_of_part(file, options);
+    const std::string text = read_part_start(file, options);
     if (text.empty()) continue;
     const PartStyle style = style_of_part(text, options.separator, options.header);
     if (!style.delimiter || style.header.empty()) return;
@@ -84,10 +84,10 @@ void require_same_columns(const std::vector<PartFile>& files, const ReadOptions&
     }
     if (std::ranges::find_first_of(names, first_names) == names.end()) return;  // This line is not a header.
     for (const std::string& name : first_names) {
-      if (std::ranges::count(names, name) == 0) reject_part_without(name, file);
+      if (std::ranges::count(names, name) == 0) throw_missing_column(name, file);
     }
     for (const std::string_view name : names) {
-      if (std::ranges::count(first_names, name) == 0) reject_part_without(name, *first);
+      if (std::ranges::count(first_names, name) == 0) throw_missing_column(name, *first);
     }
   }
 }

@@ -149,7 +149,7 @@ ReadAs explain(const TextLayout& layout, const std::vector<std::string>& names, 
   if (layout.places.has_events) set(&ColumnNames::event, layout.places.value);
   set(&ColumnNames::time, layout.places.time);
   for (unsigned column = 0; column < layout.filled_columns; ++column) {
-    if (!layout.places.has(column)) read_as.ignored.push_back(column_name(names, column));
+    if (!layout.places.uses_column(column)) read_as.ignored.push_back(column_name(names, column));
   }
   return read_as;
 }
@@ -317,7 +317,7 @@ void describe_cells(const TableSample& table, const std::string& file, const Rea
   layout.has_dates = layout.places.time != kNoColumn && has_dates(table.lines, layout.places.time);
   layout.decimal_mark = decimal_mark(table.lines, layout);
   ReadAs& read_as = layout.read_as = explain(layout, table.names, table.lines.front());
-  read_as.event_hint = layout.places.advice();
+  read_as.event_hint = layout.places.joined_warnings();
   read_as.is_by_contents = layout.places.is_by_contents;
   const bool has_other_columns = layout.has_values() || !read_as.ignored.empty();
   if (!options.events.empty() && !layout.places.has_events && has_other_columns &&

@@ -36,7 +36,7 @@ std::string column_roles(const TextLayout& layout) {
   const ColumnAssignment& places = layout.places;
   std::string roles;
   for (unsigned column = 0; column < layout.columns; ++column) {
-    if (!places.has(column)) return {};
+    if (!places.uses_column(column)) return {};
     roles += column == 0 ? " (" : ", ";
     roles += column == places.user    ? "user"
              : column == places.item  ? "item"

@@ -210,7 +210,7 @@ void TextParser::parse_rows(const char* at, const char* end) {
     firsts[count_] = static_cast<std::uint32_t>(first - base);
     seconds[count_] = static_cast<std::uint32_t>(second - base);
     if constexpr (kHasValue) values[count_] = value;
-    if (keep_times) times_[count_] = ticks_of(static_cast<std::int64_t>(time));
+    if (keep_times) times_[count_] = number_to_ticks(static_cast<std::int64_t>(time));
     ++count_;
     ++lines_;
     line = text;

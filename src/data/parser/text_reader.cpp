@@ -97,7 +97,7 @@ class TextPass {
         rules_(rules),
         lines_(team_.index() == 0 ? rules.layout.skip_lines : 0),
         skipped_(team_.index() == 0 ? rules.layout.skipped_lines : 0) {
-    input_.begin(rules.layout, options, sink.groups_ahead(), team_.share());
+    input_.begin(rules.layout, options, sink.row_groups_ahead(), team_.share());
     sink_.begin(rules);
   }
 
@@ -363,7 +363,7 @@ std::optional<RawRatings> TextPass::finish() {
   }
   if (!missing_word_[0].empty() || !missing_word_[1].empty()) return std::nullopt;
   if (layout.is_index) ratings.users.first_index = ratings.items.first_index = layout.index_base;
-  if (layout.mirror_sign != 0) sink_.mirror(layout.mirror_sign, file_);
+  if (layout.mirror_sign != 0) sink_.mirror_triangle(layout.mirror_sign, file_);
   ratings.shape_users = layout.shape_users;
   ratings.shape_items = layout.shape_items;
   ratings.lines = lines_;

@@ -19,14 +19,15 @@ namespace {
 constexpr std::string_view kOffsets = ".offsets";
 constexpr std::uint64_t kCopiedBytes = std::uint64_t{256} << 10U;
 
-enum class Placement : std::uint8_t { kByChunks, kByRanges, kJoined, kHomeOnly };
+enum class FilePlacement : std::uint8_t { kByChunks, kByRanges, kJoined, kHomeOnly };
 
-Placement placement_of(const std::string& name) {
-  if (name.ends_with(".columns") || name.ends_with(".values") || name.ends_with(".times")) return Placement::kByChunks;
+FilePlacement placement_of(const std::string& name) {
+  if (name.ends_with(".columns") || name.ends_with(".values") || name.ends_with(".times"))
+    return FilePlacement::kByChunks;
   const bool has_held_out_offsets = name.ends_with(kOffsets) && !name.starts_with("by_");
-  if (name == kMergedName || name.starts_with(kUserIdSection) || has_held_out_offsets) return Placement::kByRanges;
-  if (name.ends_with(kOffsets) || name.ends_with(".unknown") || name.ends_with(".names")) return Placement::kJoined;
-  return Placement::kHomeOnly;
+  if (name == kMergedName || name.starts_with(kUserIdSection) || has_held_out_offsets) return FilePlacement::kByRanges;
+  if (name.ends_with(kOffsets) || name.ends_with(".unknown") || name.ends_with(".names")) return FilePlacement::kJoined;
+  return FilePlacement::kHomeOnly;
 }
 
 class PartJoiner {
@@ -44,10 +45,10 @@ class PartJoiner {
     }
   }
 
-  void copy_to_homes() const {
+  void replicate_parts() const {
     if (table_.homes_in_copy_order(0).size() == 1) return;
     for (const std::string& name : names_) {
-      if (placement_of(name) != Placement::kHomeOnly) copy_file(name);
+      if (placement_of(name) != FilePlacement::kHomeOnly) copy_file(name);
     }
   }
 
@@ -55,14 +56,14 @@ class PartJoiner {
     StagedDirectory staged(directory_, kFileNames);
     Header header = combined_header();
     for (const std::string& name : names_) {
-      const Placement placement = placement_of(name);
-      if (placement == Placement::kByChunks || placement == Placement::kByRanges) {
-        list_ranges(name, header.files);
-      } else if (placement == Placement::kJoined || find(team_.index(), name) != nullptr) {
+      const FilePlacement placement = placement_of(name);
+      if (placement == FilePlacement::kByChunks || placement == FilePlacement::kByRanges) {
+        record_file_ranges(name, header.files);
+      } else if (placement == FilePlacement::kJoined || find_file(team_.index(), name) != nullptr) {
         header.files.push_back(write_joined(staged.path(), name));
       }
     }
-    PieceWriter table(staged.path(), kPartsName, key_);
+    ChecksumWriter table(staged.path(), kPartsName, key_);
     const std::string bytes = encode_parts(table_);
     table.append(0, std::as_bytes(std::span(bytes)));
     header.files.push_back(table.finish(1));
@@ -82,7 +83,7 @@ class PartJoiner {
     std::vector<EntryIndex> offsets(1);
     input.read_at(file.bytes - sizeof(EntryIndex), std::as_writable_bytes(std::span(offsets)));
     const EntryIndex before = team_.sum_before(offsets.front());
-    PieceWriter output(folder, file.name, key_);
+    ChecksumWriter output(folder, file.name, key_);
     EntryIndex last = before;
     std::uint64_t used_rows = 0;
     for (std::uint64_t at = team_.index() > 0 ? sizeof(EntryIndex) : 0; at < file.bytes; at += kCopiedBytes) {
@@ -99,12 +100,12 @@ class PartJoiner {
     table_.used_rows.emplace_back(file.name, team_.sum(used_rows));
   }
 
-  [[nodiscard]] const FileRecord* find(std::size_t part, const std::string& name) const {
+  [[nodiscard]] const FileRecord* find_file(std::size_t part, const std::string& name) const {
     const auto found = std::ranges::find(parts_[part].files, name, &FileRecord::name);
     return found == parts_[part].files.end() ? nullptr : &*found;
   }
-  [[nodiscard]] std::uint64_t bytes_of(std::size_t part, const std::string& name) const {
-    const FileRecord* const file = find(part, name);
+  [[nodiscard]] std::uint64_t file_size_in_part(std::size_t part, const std::string& name) const {
+    const FileRecord* const file = find_file(part, name);
     return file != nullptr ? file->bytes : 0;
   }
 
@@ -113,10 +114,11 @@ class PartJoiner {
     const std::uint64_t step = kBytesInTransit / team_.size();
     const std::size_t own = team_.index();
     std::vector<std::uint64_t> homes = table_.homes_in_copy_order(own);
-    if (placement_of(name) != Placement::kJoined) homes.resize(std::min<std::uint64_t>(homes.size(), table_.copies));
+    if (placement_of(name) != FilePlacement::kJoined)
+      homes.resize(std::min<std::uint64_t>(homes.size(), table_.copies));
     std::uint64_t most = 0;
-    for (std::size_t part = 0; part < team_.size(); ++part) most = std::max(most, bytes_of(part, name));
-    const std::uint64_t size = bytes_of(own, name);
+    for (std::size_t part = 0; part < team_.size(); ++part) most = std::max(most, file_size_in_part(part, name));
+    const std::uint64_t size = file_size_in_part(own, name);
     std::optional<StoredInput> input;
     if (size > 0) input.emplace(part_folder(directory_, own) / name);
     std::map<std::size_t, StoredOutput> copies;
@@ -148,15 +150,15 @@ class PartJoiner {
     return sum;
   }
 
-  void list_ranges(const std::string& name, std::vector<FileRecord>& files) {
+  void record_file_ranges(const std::string& name, std::vector<FileRecord>& files) {
     const std::string whole = name.starts_with(kUserIdSection) ? "users.ids" : name;
     if (files.empty() || files.back().name != whole) files.push_back({whole, 0, {}});
     for (std::size_t part = 0; part < parts_.size(); ++part) {
-      const FileRecord* file = find(part, name);
+      const FileRecord* file = find_file(part, name);
       // A part without interactions has no values or times file. Use its columns file, which has the checksums of its
       // empty chunks.
-      if (file == nullptr && placement_of(name) == Placement::kByChunks)
-        file = find(part, name.substr(0, name.find('.')) + ".columns");
+      if (file == nullptr && placement_of(name) == FilePlacement::kByChunks)
+        file = find_file(part, name.substr(0, name.find('.')) + ".columns");
       if (file == nullptr) continue;
       table_.ranges.push_back({whole, part, name, file->bytes});
       files.back().bytes += file->bytes;
@@ -165,11 +167,11 @@ class PartJoiner {
   }
 
   [[nodiscard]] FileRecord write_joined(const std::filesystem::path& folder, const std::string& name) const {
-    PieceWriter joined(folder, name, key_);
+    ChecksumWriter joined(folder, name, key_);
     std::vector<std::byte> bytes;
     for (std::size_t part = 0; part < parts_.size(); ++part) {
-      const std::uint64_t size = bytes_of(part, name);
-      if (size == 0 || (placement_of(name) == Placement::kHomeOnly && part != team_.index())) continue;
+      const std::uint64_t size = file_size_in_part(part, name);
+      if (size == 0 || (placement_of(name) == FilePlacement::kHomeOnly && part != team_.index())) continue;
       const std::filesystem::path path = part_folder(directory_, part) / name;
       const StoredInput input(path);
       for (std::uint64_t at = 0; at < size; at += kCopiedBytes) {
@@ -196,7 +198,7 @@ void join_parts(const std::filesystem::path& directory, const Header& own, const
                 const data::Team& team) {
   PartJoiner joiner(directory, own, homes, key, team);
   // Wait for all workers, so that no file is removed before it has been sent.
-  team.run_together([&] { joiner.copy_to_homes(); });
+  team.run_together([&] { joiner.replicate_parts(); });
   if (homes.homes[team.index()] == team.index()) joiner.write_directory();
 }
 

@@ -18,25 +18,25 @@ namespace concerto::prepared {
 
 static_assert(sizeof(UnknownEntry) == 12 && std::is_trivially_copyable_v<UnknownEntry>, "stored as it is");
 
-PieceWriter::PieceWriter(const std::filesystem::path& folder, const std::string& name, SharedKey key)
+ChecksumWriter::ChecksumWriter(const std::filesystem::path& folder, const std::string& name, SharedKey key)
     : path_(folder / name), key_(std::move(key)), record_{name, 0, {}} {}
 
-void PieceWriter::end_pieces_before(std::size_t piece) {
+void ChecksumWriter::end_checksums_before(std::size_t piece) {
   while (record_.checksums.size() < piece) {
     record_.checksums.push_back(checksum_.digest());
     checksum_.restart();
   }
 }
 
-void PieceWriter::append(std::size_t piece, std::span<const std::byte> bytes) {
+void ChecksumWriter::append(std::size_t piece, std::span<const std::byte> bytes) {
   if (!file_) file_.emplace(path_, key_);
   file_->write(bytes);
-  end_pieces_before(piece);
+  end_checksums_before(piece);
   checksum_.update(bytes);
   record_.bytes += bytes.size();
 }
 
-void PieceWriter::append_to_blocks(std::span<const std::byte> bytes, std::uint64_t block_bytes) {
+void ChecksumWriter::append_to_blocks(std::span<const std::byte> bytes, std::uint64_t block_bytes) {
   while (!bytes.empty()) {
     const std::size_t count = std::min<std::uint64_t>(bytes.size(), block_bytes - record_.bytes % block_bytes);
     append(record_.bytes / block_bytes, bytes.first(count));
@@ -44,7 +44,7 @@ void PieceWriter::append_to_blocks(std::span<const std::byte> bytes, std::uint64
   }
 }
 
-void PieceWriter::start_writeback() {
+void ChecksumWriter::start_writeback() {
   // Flush only multiples of 2 MiB. Otherwise a partly filled memory page would be written to disk twice.
   constexpr std::uint64_t kStep = std::uint64_t{1} << 21U;
   const std::uint64_t length = record_.bytes / kStep * kStep;
@@ -59,10 +59,10 @@ void PieceWriter::start_writeback() {
   });
 }
 
-FileRecord PieceWriter::finish(std::size_t pieces) {
+FileRecord ChecksumWriter::finish(std::size_t pieces) {
   if (!file_) file_.emplace(path_, key_);
   file_->finish();
-  end_pieces_before(std::max(pieces, record_.bytes > 0 ? record_.checksums.size() + 1 : 0));
+  end_checksums_before(std::max(pieces, record_.bytes > 0 ? record_.checksums.size() + 1 : 0));
   return record_;
 }
 
@@ -91,8 +91,8 @@ void MatrixWriter::append(RowIndex first, const CompressedRows& rows, const Entr
   CONCERTO_CHECK(first <= rows_.count && rows.rows <= rows_.count - first, "rows of the matrix");
   write_offsets(first + rows.rows,
                 [&](std::uint64_t row) { return entries() + (row < first ? 0 : rows.offsets[row - first]); });
-  append_merged(times.merged, entries());
-  const auto append_to = [&](PieceWriter& file, auto numbers) {
+  append_duplicates(times.merged, entries());
+  const auto append_to = [&](ChecksumWriter& file, auto numbers) {
     if (numbers.empty()) return;
     for (RowIndex row = 0; row < rows.rows;) {
       const RowIndex chunk = (first + row) / rows_.rows_per_chunk;
@@ -108,7 +108,7 @@ void MatrixWriter::append(RowIndex first, const CompressedRows& rows, const Entr
   append_to(places_, std::span(times.places));
 }
 
-void MatrixWriter::append_merged(std::span<const MergedEntry> merged, EntryIndex before) {
+void MatrixWriter::append_duplicates(std::span<const MergedEntry> merged, EntryIndex before) {
   std::vector<std::byte> bytes;
   for (const MergedEntry& one : merged) append_numbers(bytes, one.time, before + one.entry, one.value);
   merged_.append_to_blocks(bytes, kMergedPieceBytes);
@@ -119,7 +119,7 @@ void MatrixWriter::finish(std::vector<FileRecord>& files) {
   write_offsets(std::uint64_t{rows_.count} + 1, [this](std::uint64_t) { return entries(); });
   files.push_back(offsets_.finish(1));
   files.push_back(columns_.finish(chunks));
-  for (PieceWriter* file : {&values_, &times_, &places_}) {
+  for (ChecksumWriter* file : {&values_, &times_, &places_}) {
     if (file->bytes() > 0) files.push_back(file->finish(chunks));
   }
   if (merged_.bytes() > 0) files.push_back(merged_.finish(1));
@@ -157,7 +157,7 @@ void Writer::write_held_out(const std::string& name, const HeldOut& whole) {
   held_out_writer(name).append_unknown(whole);
 }
 
-PieceWriter& Writer::file(const std::string& name) {
+ChecksumWriter& Writer::file(const std::string& name) {
   return files_.try_emplace(name, staged_.path(), name, key_).first->second;
 }
 

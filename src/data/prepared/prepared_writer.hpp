@@ -22,9 +22,9 @@
 namespace concerto::prepared {
 
 /// Writes one file as a sequence of numbered byte ranges (pieces), and computes a checksum for each piece.
-class PieceWriter {
+class ChecksumWriter {
  public:
-  PieceWriter(const std::filesystem::path& folder, const std::string& name, SharedKey key);
+  ChecksumWriter(const std::filesystem::path& folder, const std::string& name, SharedKey key);
   /// Appends `bytes` to the file as part of the checksummed range number `piece`, which must not be less than in the
   /// previous call.
   void append(std::size_t piece, std::span<const std::byte> bytes);
@@ -37,7 +37,7 @@ class PieceWriter {
   [[nodiscard]] FileRecord finish(std::size_t pieces);
 
  private:
-  void end_pieces_before(std::size_t piece);
+  void end_checksums_before(std::size_t piece);
 
   std::filesystem::path path_;
   SharedKey key_;
@@ -63,7 +63,7 @@ class MatrixWriter {
   void append(RowIndex first, const CompressedRows& rows, const EntryTimes& times = {});
   /// Appends records of interactions that were merged into a later duplicate (`EntryTimes::merged`), separately from
   /// their rows. `before` is added to the position in each record.
-  void append_merged(std::span<const MergedEntry> merged, EntryIndex before);
+  void append_duplicates(std::span<const MergedEntry> merged, EntryIndex before);
 
   [[nodiscard]] bool has_values() const noexcept { return values_.bytes() > 0; }
   [[nodiscard]] bool has_times() const noexcept { return times_.bytes() > 0; }
@@ -76,12 +76,12 @@ class MatrixWriter {
   void write_offsets(std::uint64_t end, const OffsetOf& offset_of);
 
   RowLayout rows_;
-  PieceWriter offsets_;
-  PieceWriter columns_;
-  PieceWriter values_;
-  PieceWriter times_;
-  PieceWriter places_;
-  PieceWriter merged_;
+  ChecksumWriter offsets_;
+  ChecksumWriter columns_;
+  ChecksumWriter values_;
+  ChecksumWriter times_;
+  ChecksumWriter places_;
+  ChecksumWriter merged_;
 };
 
 /// Writes the files of a held-out set.
@@ -92,8 +92,8 @@ struct HeldOutWriter {
   void append_unknown(const HeldOut& piece);
 
   MatrixWriter known;
-  PieceWriter unknown;
-  PieceWriter names;
+  ChecksumWriter unknown;
+  ChecksumWriter names;
   std::uint64_t unknown_users = 0;
 };
 
@@ -118,9 +118,11 @@ class Writer {
   [[nodiscard]] MatrixWriter& by_item() noexcept { return *by_item_; }
   /// Returns the writer of the file `name`, creating it if necessary. The file becomes part of the directory unless it
   /// is passed to `discard`.
-  [[nodiscard]] PieceWriter& file(const std::string& name);
+  [[nodiscard]] ChecksumWriter& file(const std::string& name);
   /// Returns a function that appends to `file(name)`.
-  [[nodiscard]] IdSink sink(const std::string& name) { return std::bind_front(&PieceWriter::append, &file(name), 0); }
+  [[nodiscard]] IdSink sink(const std::string& name) {
+    return std::bind_front(&ChecksumWriter::append, &file(name), 0);
+  }
   void discard(const std::string& name);
   /// Returns the writer of the held-out set `name`. The first call adds that set to the directory.
   [[nodiscard]] HeldOutWriter& held_out_writer(const std::string& name);
@@ -133,7 +135,7 @@ class Writer {
   SharedKey key_;
   Header header_;
   RowLayout users_;
-  std::map<std::string, PieceWriter> files_;
+  std::map<std::string, ChecksumWriter> files_;
   std::unique_ptr<MatrixWriter> by_user_;
   std::unique_ptr<MatrixWriter> by_item_;
   std::map<std::string, HeldOutWriter> parts_;

@@ -30,7 +30,7 @@ std::vector<std::uint32_t> raw_ids_of_rows(const IdMap& ids, RowRange rows, cons
   return values;
 }
 
-IdColumn column_without_entries(const IdMap& ids) {
+IdColumn empty_id_column(const IdMap& ids) {
   IdColumn column;
   column.is_label = ids.kind() == IdKind::kLabel;
   if (ids.kind() != IdKind::kInteger && ids.base() != 0) column.first_index = ids.base();
@@ -71,8 +71,8 @@ prepared::LinesOfRows::LinesOfRows(const PreparedDirectory& files, const RowLeng
       first_user_(users.begin),
       user_values_(raw_ids_of_rows(users_, users, files.path("users.ids"))),
       item_values_(raw_ids_of_rows(items_, {0, items_.size()}, files.path("items.ids"))) {
-  about_.users = column_without_entries(users_);
-  about_.items = column_without_entries(items_);
+  about_.users = empty_id_column(users_);
+  about_.items = empty_id_column(items_);
   about_.format = FileFormat::kAuto;
   about_.shape_users = declared_count(users_, by_user);
   about_.shape_items = declared_count(items_, files.by_item().lengths);

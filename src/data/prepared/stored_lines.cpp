@@ -54,22 +54,22 @@ class StoredLines::Cursor {
   Cursor(const StoredLines& lines, std::uint64_t offset) : lines_(&lines), offset_(offset) {}
 
   [[nodiscard]] std::uint64_t offset() const noexcept { return offset_; }
-  [[nodiscard]] std::uint64_t left() const noexcept { return lines_->file_.size - offset_; }
+  [[nodiscard]] std::uint64_t bytes_left() const noexcept { return lines_->file_.size - offset_; }
   void skip(std::uint64_t count) noexcept { offset_ += count; }
 
   template <class T>
   [[nodiscard]] T number() {
-    return LittleEndianReader(take(sizeof(T))).number<T>();
+    return LittleEndianReader(read_bytes(sizeof(T))).number<T>();
   }
   /// Reads a length-prefixed string. The result is valid until the next read.
   [[nodiscard]] std::string_view label() {
     const auto length = number<std::uint32_t>();
-    return LittleEndianReader(take(length)).text(length);
+    return LittleEndianReader(read_bytes(length)).text(length);
   }
 
  private:
-  std::span<const std::byte> take(std::uint64_t count) {
-    if (count > left()) lines_->throw_corrupt();
+  std::span<const std::byte> read_bytes(std::uint64_t count) {
+    if (count > bytes_left()) lines_->throw_corrupt();
     if (offset_ + count > buffer_end_) {
       buffer_end_ = std::min(lines_->file_.size, ((offset_ + count) / kBlockBytes + 1) * kBlockBytes);
       buffer_.resize(buffer_end_ - offset_);
@@ -103,7 +103,7 @@ StoredLines::StoredLines(PreparedDirectory::BlockReader file, std::uint64_t offs
   const auto take_array = [&](std::size_t bytes_of_number, bool is_optional) {
     const auto count = in.number<std::uint64_t>();
     const bool has_right_size = count == 0 ? is_optional : size() == 0 || count == size();
-    if (!has_right_size || count > in.left() / bytes_of_number) throw_corrupt();
+    if (!has_right_size || count > in.bytes_left() / bytes_of_number) throw_corrupt();
     const Array array{in.offset(), count};
     in.skip(count * bytes_of_number);
     return array;
@@ -111,7 +111,7 @@ StoredLines::StoredLines(PreparedDirectory::BlockReader file, std::uint64_t offs
   for (Ids& column : columns_) column.values = take_array(sizeof(std::uint32_t), false);
   values_ = take_array(sizeof(float), true);
   times_ = take_array(sizeof(std::int64_t), true);
-  if (in.left() > 0) throw_corrupt();
+  if (in.bytes_left() > 0) throw_corrupt();
 }
 
 void StoredLines::throw_corrupt() const {

@@ -21,7 +21,7 @@ class LinesWriter {
   using Sink = std::function<void(std::span<const std::byte>)>;
 
   explicit LinesWriter(Sink sink) : sink_(std::move(sink)) {}
-  LinesWriter(PieceWriter& file)  // NOLINT: implicit by design
+  LinesWriter(ChecksumWriter& file)  // NOLINT: implicit by design
       : sink_([&file](std::span<const std::byte> bytes) { file.append_to_blocks(bytes); }) {}
 
   void begin_labels(const IdColumn& column, std::uint64_t count);

@@ -21,7 +21,8 @@ namespace {
 
 /// Removes the interactions that newer ones replace. For each remaining one, returns whether it is kept
 /// (`Part::kTrain`) or dropped, as it is if its value is outside the limits (`Part::kDropped`).
-std::vector<Part> filter(RawRatings& batch, const DatasetOptions& options, BuildCounts& counts, ThreadPool& pool) {
+std::vector<Part> filter_batch(RawRatings& batch, const DatasetOptions& options, BuildCounts& counts,
+                               ThreadPool& pool) {
   if (is_newest_kept(batch, options)) counts.merged_duplicates += keep_newest(batch, pool);
   std::vector<Part> parts(batch.size(), Part::kTrain);
   drop_by_value(parts, batch, options, counts);
@@ -52,7 +53,7 @@ void cap_spilled_times(EntryFile& all, const SpilledRatings& file, const Dataset
 void net_spilled_returns(EntryFile& part, Selection& result, const DatasetOptions& options, const Workspace& space) {
   bool has_some = false;
   space.for_each_batch(options.nets_returns ? part.size : 0, [&](EntryIndex begin, EntryIndex end) {
-    has_some = has_some || has_returns(part.values.read(begin, end), options);
+    has_some = has_some || has_negative_returns(part.values.read(begin, end), options);
   });
   if (!space.team().any(has_some)) return;
   const Buckets users = bucket_by_user(std::exchange(part, EntryFile(space.spill_location())), space);
@@ -118,7 +119,7 @@ class SelectionPass {
       if (split.by == SplitBy::kTime) first_time_ = first_held_out_time(times_of(all, *space_), split, part);
     }
     if (!needs_users) {
-      find_hashes();
+      compute_id_hashes();
       return space_->run_batches_ordered(
           all.size, [&](EntryIndex begin, EntryIndex end) { return select(all.read(begin, end), result); });
     }
@@ -128,25 +129,25 @@ class SelectionPass {
     const Buckets users = bucket_by_user(all, *space_);
     all.clear();
     release_freed_memory();
-    find_hashes();
+    compute_id_hashes();
     EntryIndex most = 1;
     for (std::size_t bucket = 0; bucket < users.size(); ++bucket) most = std::max(most, users.entries(bucket));
-    if (audiences_) count_audiences(users, most, *audiences_);
+    if (audiences_) count_item_users(users, most, *audiences_);
     space_->run_ordered(users.size(), most,
                         [&](std::size_t bucket, ThreadPool& /*pool*/) { return select(users.read(bucket), result); });
   }
 
  private:
-  void find_hashes() {
+  void compute_id_hashes() {
     if (!splits_.empty() && splits_.back().options.by != SplitBy::kTime)
       hashes_.emplace(file_->hashes(Side::kUsers), file_->hashes(Side::kItems));
   }
 
-  void count_audiences(const Buckets& users, EntryIndex most, ItemAudiences& audiences) const {
+  void count_item_users(const Buckets& users, EntryIndex most, ItemAudiences& audiences) const {
     space_->run_ordered(users.size(), most, [&](std::size_t bucket, ThreadPool& pool) {
       RawRatings batch = as_ratings(users.read(bucket));
       BuildCounts counted_later;
-      return [&audiences, pairs = audiences.pairs_of(filter(batch, options_, counted_later, pool), batch)] {
+      return [&audiences, pairs = audiences.pairs_of(filter_batch(batch, options_, counted_later, pool), batch)] {
         audiences.add(pairs);
         return true;
       };
@@ -160,7 +161,7 @@ class SelectionPass {
     RawRatings batch = as_ratings(std::move(entries));
     BuildCounts counts;
     std::vector<Part> parts =
-        filters_ ? filter(batch, options_, counts, alone) : std::vector(batch.size(), Part::kTrain);
+        filters_ ? filter_batch(batch, options_, counts, alone) : std::vector(batch.size(), Part::kTrain);
     if (audiences_) counts.of_rare_items = audiences_->drop_rare(parts, batch, options_.min_item_entries);
     std::vector<std::pair<EntryFile*, Triples>> pieces;
     for (const HeldOutSplit& split : splits_) {

@@ -29,19 +29,20 @@ SpilledIds::SpilledIds(Side side, const SpilledRatings& file, const EntryFile& t
     : side_(side),
       file_(&file),
       space_(&space),
-      owners_(space.owners(side)),
+      owners_(space.partition_team(side)),
       borders_(side == Side::kUsers ? file.borders : IdBorders()),
       first_(file.column(side).first_index.value_or(0)) {
   release_freed_memory();
   const IdColumnSettings role = id_column_settings(side, file.metadata, options);
-  std::vector<std::uint32_t> ids =
-      distinct_ids(side == Side::kUsers ? training.users : training.items, training.size, space, space.sharers(side));
+  std::vector<std::uint32_t> ids = distinct_ids(side == Side::kUsers ? training.users : training.items, training.size,
+                                                space, space.replica_team(side));
   used_ = static_cast<RowIndex>(owners_.sum(ids.size()));
   const EntryIndex entries = space.team().sum(training.size);
   const IdRange range{owners_.min(ids.empty() ? kNoRow : ids.front()), owners_.max(ids.empty() ? 0 : ids.back())};
   const auto are_dense = [this](std::uint64_t count) { return !are_sparse_ids(count, used_); };
-  const IdChoice choice = file.column(side).is_label ? choose_ids(file.column(side), entries, role, space.pool())
-                                                     : choose_numeric_ids(range, entries, role, are_dense);
+  const IdKindChoice choice = file.column(side).is_label
+                                  ? choose_id_kind(file.column(side), entries, role, space.pool())
+                                  : choose_numeric_ids(range, entries, role, are_dense);
   kind_ = choice.kind;
   size_ = kind_ == IdKind::kIndex ? choice.indices : used_;
   lookup_.ranks = IdRanks::of_ascending(std::move(ids), space.pool());
@@ -98,13 +99,13 @@ FoundIds SpilledIds::look_up(const SpilledRatings& other) const {
   std::vector<std::uint32_t> numbers;
   if (!column.is_label) {
     numbers = distinct_ids(side_ == Side::kUsers ? other.entries.users : other.entries.items, other.entries.size,
-                           *space_, space_->sharers(side_));
+                           *space_, space_->replica_team(side_));
   }
   // If both files hold matrix indices, use the training file's first index (0 or 1), so that their rows correspond even
   // if they count from different bases. `IdColumn::first_index_in` does the same.
   const std::uint64_t first = column.first_index && kind_ == IdKind::kIndex ? first_ : column.first_index.value_or(0);
   const std::uint64_t count = column.is_label ? labels.size() : numbers.size();
-  const std::uint64_t step = labels.labels_per_block(2 * space_->batch());
+  const std::uint64_t step = labels.labels_per_block(2 * space_->batch_size());
   LabelFinder finder(file_->labels(side_));
   RowLookup lookup;
   lookup.rows.reserve(count);
@@ -142,7 +143,8 @@ void SpilledIds::write_section(std::size_t section, const prepared::IdSink& writ
       if (lookup_.ranks.rank(place) != kNoRow) visit(label);
     });
   };
-  const id_image::Frame frame = id_image::frame(kind_, size(), kind_ == IdKind::kIndex ? first_ : 0);
+  const id_image::ImageEnvelope frame =
+      id_image::make_image_envelope(kind_, size(), kind_ == IdKind::kIndex ? first_ : 0);
   if (section == 0) {
     if (owners_.index() == 0) write(frame.head);
     write(std::as_bytes(std::span(lookup_.rows)));

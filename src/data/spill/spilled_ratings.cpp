@@ -78,7 +78,7 @@ bool fold_labels_of_lines(LabelFile& lines, const LabelFile& own, const IdBorder
   LabelFinder finder(own);
   LabelFile folded(space.spill_location());
   bool has_changed = false;
-  const std::uint64_t step = lines.labels_per_block(8 * space.batch());
+  const std::uint64_t step = lines.labels_per_block(8 * space.batch_size());
   for (std::uint64_t left = team.max((lines.size() + step - 1) / step); left > 0; --left) {
     space.throw_if_stopped();
     const LabelBlock block = lines.read(folded.size(), std::min(lines.size(), folded.size() + step));
@@ -121,7 +121,7 @@ class FileSink final : public data::EntrySink {
     surveys_ = {};
     parsed_.reset();
     if (rules.is_label[0] && team().size() > 1)
-      parsed_.emplace(Parsed{EntryFile(space_->spill_location()), LabelFile(space_->spill_location())});
+      parsed_.emplace(ParsedShare{EntryFile(space_->spill_location()), LabelFile(space_->spill_location())});
     for (std::size_t side = 0; side < 2; ++side) {
       labels_[side] = LabelFile(space_->spill_location());
       sorters_[side] = std::make_unique<LabelSorter>(*space_);
@@ -171,15 +171,15 @@ class FileSink final : public data::EntrySink {
         if (team().size() > 1) own_items = std::exchange(labels_[side], unite_labels(labels_[side], *space_));
       }
     }
-    plan();
+    plan_memory();
     for (std::size_t side = parsed_ ? 1 : 0; side < 2; ++side) {
       if (rules_.is_label[side]) std::exchange(sorters_[side], nullptr)->renumber(column(side));
     }
-    if (own_items) renumber(1, positions_in(labels_[1], *own_items));
+    if (own_items) renumber(1, locate_labels(labels_[1], *own_items));
     if (!parsed_) return;
     parsed_->users.flush();
     parsed_->entries = std::exchange(file_, EntryFile(space_->spill_location()));
-    send_labelled_lines();
+    send_lines_to_owners();
   }
 
   std::string sort_labels(std::size_t side, bool saw_decimal, IdColumn& /*column*/) override {
@@ -191,7 +191,7 @@ class FileSink final : public data::EntrySink {
           needs_folding = true;
           if (cut.empty() && data::is_rounded_number(label)) cut = label;
         },
-        space_->sharers(side_of(side)).share());
+        space_->replica_team(side_of(side)).share());
     for (const std::string& first : team().gather(cut)) {
       if (!first.empty()) return first;
     }
@@ -199,7 +199,7 @@ class FileSink final : public data::EntrySink {
       if (side == 1 || !parsed_) {
         renumber(side, fold_labels(labels_[side], *space_));
       } else if (fold_labels_of_lines(parsed_->users, labels_[0], borders_, *space_)) {
-        send_labelled_lines();
+        send_lines_to_owners();
       }
     }
     parsed_.reset();
@@ -207,7 +207,7 @@ class FileSink final : public data::EntrySink {
   }
 
   std::string dominant_missing_word(std::size_t side, const IdColumn& /*column*/) override {
-    const data::Team owners = space_->owners(side_of(side));
+    const data::Team owners = space_->partition_team(side_of(side));
     std::map<RowIndex, std::string> words;
     labels_[side].for_each([&](std::uint32_t rank, std::string_view label) {
       if (data::cell_kind(label) == data::CellKind::kMissingAmongNumbers) words.emplace(rank, label);
@@ -215,7 +215,7 @@ class FileSink final : public data::EntrySink {
     if (!owners.any(!words.empty())) return {};
     KeyCounts counts(static_cast<RowIndex>(labels_[side].size()));
     counts.count(column(side), file_.size, IdRanks::all_below(counts.size()), 0, *space_);
-    counts.merge_across_team(space_->sharers(side_of(side)));
+    counts.merge_across_team(space_->replica_team(side_of(side)));
     const EntryIndex most = owners.max(max_key_count(counts.size(), [&](RowIndex rank) { return counts[rank]; }));
     std::string word;
     std::uint64_t ties = 0;
@@ -225,7 +225,7 @@ class FileSink final : public data::EntrySink {
     return owners.sum(ties) == 1 ? std::ranges::max(owners.gather(word)) : std::string();
   }
 
-  void mirror(int sign, const std::string& file) override {
+  void mirror_triangle(int sign, const std::string& file) override {
     data::SeenTriangles seen;
     space_->for_each_batch(file_.size, [&](EntryIndex first, EntryIndex last) {
       RawRatings both = as_ratings(file_.read(first, last));
@@ -247,7 +247,7 @@ class FileSink final : public data::EntrySink {
 
  private:
   /// This worker's share of the file, before the lines are sent to the owners of their users.
-  struct Parsed {
+  struct ParsedShare {
     EntryFile entries;
     LabelFile users;
   };
@@ -257,10 +257,10 @@ class FileSink final : public data::EntrySink {
     return side == 0 ? file_.users : file_.items;
   }
 
-  void plan() {
+  void plan_memory() {
     tables_ = {};
     for (std::size_t side = 0; side < 2; ++side) {
-      const data::Team owners = space_->owners(side_of(side));
+      const data::Team owners = space_->partition_team(side_of(side));
       const std::uint64_t declared = rules_.is_declared[side] ? rules_.limit[side] : 0;
       const std::uint64_t most = owners.max(labels_[side].size());
       tables_ = tables_ + (rules_.is_label[side]
@@ -270,14 +270,14 @@ class FileSink final : public data::EntrySink {
     plan_memory_for_files(tables_, entries_, other_, *space_);
   }
 
-  void send_labelled_lines() {
+  void send_lines_to_owners() {
     file_.clear();
-    OwnLines own = send_to_user_owners(parsed_->entries, parsed_->users, *space_);
+    OwnInteractions own = send_to_user_owners(parsed_->entries, parsed_->users, *space_);
     if (team().sum(own.labels.size()) >= kMaxRows) throw data::too_many_labels();
     file_ = std::move(own.entries);
     labels_[0] = std::move(own.labels);
     borders_ = std::move(own.borders);
-    plan();
+    plan_memory();
   }
 
   void renumber(std::size_t side, const std::vector<std::uint32_t>& ranks) {
@@ -309,7 +309,7 @@ class FileSink final : public data::EntrySink {
   data::ParseRules rules_;
   EntryFile file_;
   std::array<LabelFile, 2> labels_;
-  std::optional<Parsed> parsed_;
+  std::optional<ParsedShare> parsed_;
   IdBorders borders_;
   IdMemory tables_;
   EntryIndex parsed_lines_ = 0;
@@ -339,8 +339,8 @@ data::ColumnHashes SpilledRatings::hashes(Side side) const {
 }
 
 void plan_memory_for_files(const IdMemory& tables, EntryIndex entries, const SpilledRatings* other, Workspace& space) {
-  if (other == nullptr) return space.plan(tables, entries);
-  space.plan(tables + other->tables, entries + space.team().sum(other->entries.size));
+  if (other == nullptr) return space.plan_memory(tables, entries);
+  space.plan_memory(tables + other->tables, entries + space.team().sum(other->entries.size));
 }
 
 SpilledRatings read_spilled(const std::filesystem::path& path, ReadOptions options, const SpilledRatings* other,

@@ -10,7 +10,7 @@
 namespace concerto {
 namespace {
 
-std::array<std::span<const std::byte>, 2> bytes_of_rows(const CompressedRows& matrix, RowRange rows) {
+std::array<std::span<const std::byte>, 2> row_data_spans(const CompressedRows& matrix, RowRange rows) {
   if (rows.size() == 0) return {};
   const EntryIndex first = matrix.offsets[rows.begin];
   const EntryIndex count = matrix.offsets[rows.end] - first;
@@ -22,13 +22,13 @@ std::array<std::span<const std::byte>, 2> bytes_of_rows(const CompressedRows& ma
 
 void ReadAhead::advance(const CompressedRows& matrix, RowRange now, const CompressedRows& next_matrix, RowRange next) {
   std::ranges::for_each(in_use_, drop_file_pages);
-  in_use_ = bytes_of_rows(matrix, now);
+  in_use_ = row_data_spans(matrix, now);
   if (loaded_.valid()) loaded_.get();
   if (in_use_[0].data() != loading_[0].data()) {  // The wrong rows were prefetched.
     std::ranges::for_each(loading_, drop_file_pages);
     std::ranges::for_each(in_use_, load_file_pages);
   }
-  loading_ = bytes_of_rows(next_matrix, next);
+  loading_ = row_data_spans(next_matrix, next);
   loaded_ = std::async(std::launch::async | std::launch::deferred,
                        [spans = loading_] { std::ranges::for_each(spans, load_file_pages); });
 }

@@ -55,7 +55,7 @@ ParquetPart::ParquetPart(const std::vector<TableColumn>& columns, const PartFile
           Cells(std::vector<std::string_view>(batch_rows_, partition->value), nullptr)
               .reinterpret_as(Cells::Type::kText, number && std::to_string(*number) == partition->value);
     } else if (all_rows_ > 0 && column != pass.optional_column) {
-      reject_part_without(name, file);
+      throw_missing_column(name, file);
     }
   }
   if (pass.check_column && all_rows_ > 0) std::ranges::for_each(present, pass.check_column);

@@ -49,7 +49,7 @@ PandasIndex read_pandas_index(const storage::ParquetReader& file) {
 class ParquetRows final : public TableRows {
  public:
   ParquetRows(const Table& table, TablePass pass, storage::ParquetTypes types)
-      : table_(table), pass_(std::move(pass)), types_(types), ranges_(bytes_of_share(table.files, pass_.share)) {
+      : table_(table), pass_(std::move(pass)), types_(types), ranges_(share_byte_ranges(table.files, pass_.share)) {
     for (const ByteRange range : ranges_) all_bytes_ += range.end - range.begin;
   }
 
@@ -93,7 +93,7 @@ bool are_parquet(const std::vector<PartFile>& files) {
   return has_mark(0) && (std::ranges::any_of(start, is_binary) || (file.size() > 8 && has_mark(file.size() - 4)));
 }
 
-void reject_part_without(std::string_view column, const PartFile& part) {
+void throw_missing_column(std::string_view column, const PartFile& part) {
   throw Error(ErrorCode::kBadInput,
               fmt::format("the column {} is missing, but other parts have it; write all parts with the same columns",
                           quote(column)),

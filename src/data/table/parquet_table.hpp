@@ -9,7 +9,7 @@ namespace concerto::data {
 [[nodiscard]] bool are_parquet(const std::vector<PartFile>& files);
 
 /// Throws Error{kBadInput} to report that a part file, of any format, lacks a column that other parts have.
-[[noreturn]] void reject_part_without(std::string_view column, const PartFile& part);
+[[noreturn]] void throw_missing_column(std::string_view column, const PartFile& part);
 
 /// A table whose columns are those of its first part, followed by the partition columns that this part lacks. Other
 /// parts may have the columns in another order or with other types. Reading a column fails at the first part that has

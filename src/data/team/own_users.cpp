@@ -33,19 +33,19 @@ std::vector<RowRange> OwnUsers::to_global_rows(RowRange local) const {
 }
 
 std::vector<OwnedRowRange> locate_owned_rows(std::span<const RowRange> rows, const RowLengths& own, const Team& team) {
-  struct Size {
+  struct RowRangeSize {
     RowIndex first_row;
     EntryIndex entries;
   };
   std::vector<OwnedRowRange> runs;
-  std::vector<Size> sizes;
+  std::vector<RowRangeSize> sizes;
   for (const RowRange range : rows) {
     const RowIndex begin = runs.empty() ? 0 : runs.back().local.end;
     runs.push_back({range, {begin, begin + range.size()}, 0});
     sizes.push_back({range.begin, own.offsets[begin + range.size()] - own.offsets[begin]});
   }
-  for (const std::vector<Size>& of_member : team.gather(sizes)) {
-    for (const Size& size : of_member) {
+  for (const std::vector<RowRangeSize>& of_member : team.gather(sizes)) {
+    for (const RowRangeSize& size : of_member) {
       for (OwnedRowRange& run : runs) run.first += size.first_row < run.rows.begin ? size.entries : 0;
     }
   }

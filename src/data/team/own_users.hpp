@@ -25,8 +25,8 @@ struct OwnUsers {
   /// Divides the users so that each worker owns about the same number of consecutive chunks of rows.
   [[nodiscard]] static OwnUsers divide_evenly(const Team& team, RowIndex users);
 
-  [[nodiscard]] bool has_all() const { return numbers == LocalRows(); }
-  [[nodiscard]] bool has_last() const noexcept {
+  [[nodiscard]] bool owns_all_users() const { return numbers == LocalRows(); }
+  [[nodiscard]] bool owns_last_user() const noexcept {
     return !numbers.ranges().empty() && numbers.ranges().back().end == kNoRow;
   }
   /// Returns this worker's ranges of global rows in a matrix with `users` rows.

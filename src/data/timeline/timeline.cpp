@@ -48,12 +48,12 @@ std::vector<double> times_to_seconds(std::span<const std::int64_t> times, const 
   return seconds;
 }
 
-double start_of_latest(std::span<const double> seconds, double fraction) {
-  return start_of_latest({1, std::array<EntryIndex, 2>{0, seconds.size()}}, seconds, fraction, {});
+double latest_fraction_start(std::span<const double> seconds, double fraction) {
+  return latest_fraction_start({1, std::array<EntryIndex, 2>{0, seconds.size()}}, seconds, fraction, {});
 }
 
-double start_of_latest(const RowLengths& by_user, std::span<const double> seconds, double fraction,
-                       const OwnUsers& own) {
+double latest_fraction_start(const RowLengths& by_user, std::span<const double> seconds, double fraction,
+                             const OwnUsers& own) {
   constexpr std::size_t kSampledTimes = 1'000'000;
   const EntryIndex stride = own.team.sum(seconds.size()) / kSampledTimes + 1;
   std::vector<double> sample;
@@ -93,8 +93,8 @@ std::vector<float> trend_counts(const CompressedRows& by_user, std::span<const d
 std::vector<float> recent_counts(const CompressedRows& by_user, std::span<const double> seconds, double end,
                                  const OwnUsers& own) {
   const double week_ago = end - kWeekInSeconds + 1.0;
-  const double earliest = start_of_latest(by_user, seconds, 0.25, own);
-  const double start = std::clamp(week_ago, earliest, start_of_latest(by_user, seconds, 0.01, own));
+  const double earliest = latest_fraction_start(by_user, seconds, 0.25, own);
+  const double start = std::clamp(week_ago, earliest, latest_fraction_start(by_user, seconds, 0.01, own));
   const double of_earlier = 1.0 / (static_cast<double>(own.team.sum(by_user.rows)) + 1.0);
   std::vector<double> counts(by_user.column_count);
   for (EntryIndex e = 0; e < by_user.entries(); ++e) {
@@ -104,17 +104,17 @@ std::vector<float> recent_counts(const CompressedRows& by_user, std::span<const 
   return {counts.begin(), counts.end()};
 }
 
-float DayCounting::weight(double seconds) const {
+float RepeatCountRule::weight(double seconds) const {
   return half_life > 0.0 ? static_cast<float>(std::exp2(std::min(seconds - end, 0.0) / half_life)) : 1.0F;
 }
 
-float DayCounting::increment(double before, double seconds) const {
+float RepeatCountRule::increment(double before, double seconds) const {
   const double day = half_life > 0.0 ? std::min(kDayInSeconds, half_life / 7.0) : kDayInSeconds;
   return before > kUndated && std::floor(before / day) == std::floor(seconds / day) ? 0.0F : weight(seconds);
 }
 
-std::vector<float> DayCounting::counts(const CompressedRows& by_user, std::span<const double> seconds,
-                                       std::span<const EarlierTime> earlier) const {
+std::vector<float> RepeatCountRule::counts(const CompressedRows& by_user, std::span<const double> seconds,
+                                           std::span<const EarlierTime> earlier) const {
   std::vector<float> all(by_user.entries());
   auto next = earlier.begin();
   for (RowIndex user = 0; user < by_user.rows; ++user) {

@@ -26,9 +26,9 @@ struct EarlierTime {
 [[nodiscard]] std::vector<double> times_to_seconds(std::span<const std::int64_t> times, const Team& team = {});
 
 /// Returns the approximate time at which the latest `fraction` of the interactions begins.
-[[nodiscard]] double start_of_latest(std::span<const double> seconds, double fraction);
-[[nodiscard]] double start_of_latest(const RowLengths& by_user, std::span<const double> seconds, double fraction,
-                                     const OwnUsers& own);
+[[nodiscard]] double latest_fraction_start(std::span<const double> seconds, double fraction);
+[[nodiscard]] double latest_fraction_start(const RowLengths& by_user, std::span<const double> seconds, double fraction,
+                                           const OwnUsers& own);
 
 /// Returns a weighted count of each item's interactions. The weights halve with every `half_life` of age, and are
 /// scaled to a mean of 1. A small constant is added to each weight, so that no item's count vanishes. The half-life is
@@ -44,7 +44,7 @@ struct EarlierTime {
 
 /// Counts the days on which a user interacted with an item. A day's weight halves for every `half_life` before `end`. A
 /// half-life of 0 disables this decay. With a half-life of less than a week, a "day" is a seventh of the half-life.
-struct DayCounting {
+struct RepeatCountRule {
   double end;
   double half_life;
 

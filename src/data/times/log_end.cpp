@@ -74,7 +74,7 @@ double HourlyCounts::lines_until(double seconds) const {
   return hours == 0 ? 0.0 : static_cast<double>(cumulative_lines_[static_cast<std::size_t>(hours) - 1]);
 }
 
-const Hour& HourlyCounts::last_ordinary(const LateLineLimits& late) const {
+const Hour& HourlyCounts::last_non_late_hour(const LateLineLimits& late) const {
   const auto total = static_cast<double>(cumulative_lines_.back());
   if (cumulative_lines_.back() < late.least_lines) return last();
   const auto hour_of_line = [this](double line) {
@@ -118,7 +118,7 @@ const Hour& HourlyCounts::last_ordinary(const LateLineLimits& late) const {
 
 LogEnd HourlyCounts::end(const LateLineLimits& late) const {
   if (empty()) return {};
-  const double seconds = last_ordinary(late).seconds;
+  const double seconds = last_non_late_hour(late).seconds;
   return {seconds, static_cast<std::uint64_t>(lines_until(seconds) - lines_until(seconds - kWeekInSeconds))};
 }
 
@@ -128,7 +128,7 @@ LateTimes::LateTimes(const TimeBatches& times, IdFormatter id_text, const LateLi
   try {
     const HourlyCounts counts(times, scale_.emplace(times.sample(/*with_extremes=*/false)));
     if (counts.empty()) return;
-    end_ = counts.last_ordinary(late);
+    end_ = counts.last_non_late_hour(late);
     last_ = counts.last().seconds;
   } catch (const Error& error) {  // The unit is unclear. Code that needs the unit reports this error.
     if (error.code() != ErrorCode::kBadInput) throw;

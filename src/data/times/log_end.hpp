@@ -50,7 +50,7 @@ class HourlyCounts {
   /// Return the last hour of all lines, and the last hour of the lines that are not late. Both require at least one
   /// line with a timestamp.
   [[nodiscard]] const Hour& last() const noexcept { return hours_.back(); }
-  [[nodiscard]] const Hour& last_ordinary(const LateLineLimits& late = {}) const;
+  [[nodiscard]] const Hour& last_non_late_hour(const LateLineLimits& late = {}) const;
   /// Returns the end of the log. Its time is `kUndated` if no line has a timestamp.
   [[nodiscard]] LogEnd end(const LateLineLimits& late = {}) const;
 

@@ -21,7 +21,7 @@ constexpr const char* kPartsFolder = ".parts";
 
 }  // namespace
 
-std::filesystem::path remote_parts(const std::filesystem::path& folder, std::uint64_t run, std::uint64_t turn) {
+std::filesystem::path remote_parts_path(const std::filesystem::path& folder, std::uint64_t run, std::uint64_t turn) {
   return folder / kPartsFolder / fmt::format("{:016x}-{}", run, turn);
 }
 
@@ -48,7 +48,7 @@ void remove_unused_parts(const std::filesystem::path& folder,
     const char* const end = entry.name.data() + entry.name.size();
     if (const char* const dash = std::from_chars(entry.name.data(), end, run, 16).ptr; dash != end)
       std::from_chars(dash + 1, end, turn);
-    const std::filesystem::path parts = remote_parts(folder, run, turn);
+    const std::filesystem::path parts = remote_parts_path(folder, run, turn);
     if (parts.filename() == entry.name && !used.contains(entry.name) && is_chosen(run, turn))
       storage::remove_tree(parts);
   }

@@ -9,8 +9,8 @@
 
 namespace concerto::snapshots {
 
-[[nodiscard]] std::filesystem::path remote_parts(const std::filesystem::path& folder, std::uint64_t run,
-                                                 std::uint64_t turn);
+[[nodiscard]] std::filesystem::path remote_parts_path(const std::filesystem::path& folder, std::uint64_t run,
+                                                      std::uint64_t turn);
 
 /// Makes `to` a checkpoint that points to the parts at `from`, which is a prefix of uploaded parts or an existing
 /// checkpoint. An existing checkpoint loses its old name.

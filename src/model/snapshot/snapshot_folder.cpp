@@ -53,7 +53,7 @@ void throw_if_checkpoint_io_failed(const std::error_code& error, std::string_vie
   if (error) throw Error(ErrorCode::kIo, fmt::format("cannot {}: {}", action, error.message()), path.string());
 }
 
-void move_to(const Path& from, const Path& to) {
+void rename_snapshot(const Path& from, const Path& to) {
   if (storage::is_remote(from)) return move_remote_snapshot(from, to);
   std::error_code error;
   std::filesystem::rename(from, to, error);
@@ -94,7 +94,7 @@ bool is_run_name(std::string_view name) {
 /// is never recreated, so a writer that has been fenced off fails here.
 Path turn_directory(const Path& folder, std::uint64_t run, std::uint64_t turn) {
   const bool is_remote = storage::is_remote(folder);
-  Path directory = is_remote ? remote_parts(folder, run, turn) : run_directory(folder, run) / std::to_string(turn);
+  Path directory = is_remote ? remote_parts_path(folder, run, turn) : run_directory(folder, run) / std::to_string(turn);
   std::error_code error;
   if (!is_remote) {
     std::filesystem::create_directory(directory, error);
@@ -236,7 +236,7 @@ void commit_snapshot(Snapshot& snapshot, const Path& folder, const SharedKey& ke
   sync_directory(snapshot.path);
   const std::vector<SnapshotEntry> before = list_snapshots(folder);
   const Path place = folder / directory_name(before.empty() ? 1 : before.front().number + 1, snapshot.head.epoch);
-  move_to(std::exchange(snapshot.path, place), place);
+  rename_snapshot(std::exchange(snapshot.path, place), place);
   sync_directory(folder);
 }
 
@@ -250,7 +250,7 @@ bool holds_only_a_snapshot(const Path& snapshot) {
   return !std::filesystem::is_symlink(directory, ignored) && !names.empty() && std::ranges::all_of(names, is_own);
 }
 
-std::vector<std::string> set_aside_after(const Path& folder, const SnapshotEntry& chosen) {
+std::vector<std::string> set_aside_newer(const Path& folder, const SnapshotEntry& chosen) {
   // Set the newest checkpoint aside last. Until then, a run still resumes from it, so the rollback is atomic.
   std::vector<SnapshotEntry> entries = list_snapshots(folder);
   std::ranges::reverse(entries);
@@ -258,7 +258,7 @@ std::vector<std::string> set_aside_after(const Path& folder, const SnapshotEntry
   for (auto at = std::ranges::find(entries, chosen.path, &SnapshotEntry::path); at != entries.end(); ++at) {
     const bool is_newer = at->path != chosen.path;
     if (at->is_set_aside == is_newer) continue;
-    move_to(at->path, folder / (is_newer ? at->name + std::string(kSetAsideSuffix) : at->name));
+    rename_snapshot(at->path, folder / (is_newer ? at->name + std::string(kSetAsideSuffix) : at->name));
     sync_directory(folder);
     if (is_newer) set_aside.push_back(at->name);
   }
@@ -276,7 +276,7 @@ void remove_snapshot(const Path& snapshot, std::uint64_t run) {
   if (storage::is_remote(snapshot)) return storage::remove_directory(snapshot);
   const Path leaving = run_directory(snapshot.parent_path(), run) / "leaving";
   remove_quietly(leaving);  // It may be left from a failed attempt.
-  move_to(snapshot, leaving);
+  rename_snapshot(snapshot, leaving);
   sync_directory(snapshot.parent_path());
   remove_quietly(leaving);
 }
@@ -305,7 +305,7 @@ void clear_snapshots(const SnapshotFolder& folder, const std::string& spared) {
     if (entry.name != spared && snapshots::holds_only_a_snapshot(entry.path)) {
       snapshots::remove_snapshot(entry.path, folder.run());
     } else {
-      snapshots::move_to(entry.path, folder.path() / (entry.name + std::string(snapshots::kSetAsideSuffix)));
+      snapshots::rename_snapshot(entry.path, folder.path() / (entry.name + std::string(snapshots::kSetAsideSuffix)));
     }
   }
   sync_directory(folder.path());
@@ -341,7 +341,7 @@ std::vector<std::string> roll_back_snapshots(const std::filesystem::path& folder
                                                    "`concerto job rollback JOB SNAPSHOT` to roll back a running job");
   const SnapshotEntry chosen = find_snapshot(folder, name);
   load_snapshot(read_snapshot(chosen.path), {}, pool);
-  return snapshots::set_aside_after(folder, chosen);
+  return snapshots::set_aside_newer(folder, chosen);
 }
 
 bool sees_snapshot_folder(const std::filesystem::path& folder, std::uint64_t run) {
@@ -371,7 +371,7 @@ void write_snapshot_part(const std::filesystem::path& folder, std::uint64_t run,
     // is useless after its run.
     const std::filesystem::path draft = snapshots::writer_file_path(directory, "draft-", writer);
     OutputFile(draft).write(snapshots::encode_receipt(stored));
-    snapshots::move_to(draft, receipt);
+    snapshots::rename_snapshot(draft, receipt);
   } catch (const Error&) {
     snapshots::remove_quietly(directory / snapshots::part_file(writer));
     // Mark the part as failed. Otherwise the turn would stay pending until a later one is finished.
@@ -460,7 +460,7 @@ void SnapshotFolder::spare(std::string name) {
 
 void SnapshotFolder::roll_back(const SnapshotEntry& chosen) const {
   snapshots::require_no_later_term(path_, run_);
-  snapshots::set_aside_after(path_, chosen);
+  snapshots::set_aside_newer(path_, chosen);
 }
 
 /// Returns true if the checkpoint is intact. One from an earlier run is read in full, so that a damaged checkpoint

@@ -27,7 +27,7 @@ namespace snapshots {
 namespace {
 
 /// A range of rows that one checksum covers.
-struct Piece {
+struct ChecksummedRows {
   Rank writer = 0;
   std::uint64_t offset = 0;
   const StoredBlock* stored = nullptr;
@@ -40,9 +40,9 @@ struct Piece {
 
 /// Returns the checkpoint's pieces in file order. With `only`, returns just the pieces that have a target and contain
 /// some of these rows.
-std::vector<Piece> pieces_of(const Snapshot& snapshot, std::span<const SnapshotTarget> targets,
-                             std::optional<std::span<const RowRange>> only) {
-  std::vector<Piece> pieces;
+std::vector<ChecksummedRows> list_checksummed_rows(const Snapshot& snapshot, std::span<const SnapshotTarget> targets,
+                                                   std::optional<std::span<const RowRange>> only) {
+  std::vector<ChecksummedRows> pieces;
   for (const StoredPart& part : snapshot.parts) {
     std::uint64_t offset = 0;
     for (const StoredBlock& stored : part.blocks) {
@@ -51,7 +51,7 @@ std::vector<Piece> pieces_of(const Snapshot& snapshot, std::span<const SnapshotT
       RowIndex row = stored.block.rows.begin;
       for (const std::uint64_t sum : stored.checksums) {
         const RowRange rows{row, row + std::min(stored.piece_rows, stored.block.rows.end - row)};
-        Piece piece{part.writer, offset, &stored, rows, sum, target == targets.end() ? nullptr : &*target};
+        ChecksummedRows piece{part.writer, offset, &stored, rows, sum, target == targets.end() ? nullptr : &*target};
         if (piece.target != nullptr) piece.wanted = only ? rows_within(*only, rows) : std::vector{rows};
         offset = piece.end();
         row = rows.end;
@@ -63,11 +63,11 @@ std::vector<Piece> pieces_of(const Snapshot& snapshot, std::span<const SnapshotT
 }
 
 /// Groups consecutive pieces of a file into transfers, each of which is read with one request.
-std::vector<std::span<const Piece>> transfers_of(std::span<const Piece> pieces) {
+std::vector<std::span<const ChecksummedRows>> group_into_reads(std::span<const ChecksummedRows> pieces) {
   static_assert(kMostPieceFloats * sizeof(float) <= UncachedFile::kTransferBytes);
-  std::vector<std::span<const Piece>> transfers;
+  std::vector<std::span<const ChecksummedRows>> transfers;
   while (!pieces.empty()) {
-    const auto end = std::ranges::find_if(pieces, [&first = pieces.front()](const Piece& piece) {
+    const auto end = std::ranges::find_if(pieces, [&first = pieces.front()](const ChecksummedRows& piece) {
       return piece.writer != first.writer || piece.end() - first.offset > UncachedFile::kTransferBytes;
     });
     pieces = pieces.subspan(transfers.emplace_back(pieces.begin(), end).size());
@@ -75,7 +75,8 @@ std::vector<std::span<const Piece>> transfers_of(std::span<const Piece> pieces) 
   return transfers;
 }
 
-void verify_and_place(const Piece& piece, std::span<const std::byte> bytes, const std::filesystem::path& file) {
+void verify_and_copy_rows(const ChecksummedRows& piece, std::span<const std::byte> bytes,
+                          const std::filesystem::path& file) {
   if (checksum(bytes) != piece.sum) {
     throw Error(ErrorCode::kCorrupt,
                 fmt::format("rows {} to {} of {} do not match their checksum", piece.rows.begin, piece.rows.end - 1,
@@ -97,8 +98,8 @@ void verify_and_place(const Piece& piece, std::span<const std::byte> bytes, cons
 /// file descriptors.
 class PieceReader {
  public:
-  void read(const std::filesystem::path& directory, std::span<const Piece> transfer) {
-    const Piece& first = transfer.front();
+  void read(const std::filesystem::path& directory, std::span<const ChecksummedRows> transfer) {
+    const ChecksummedRows& first = transfer.front();
     const std::filesystem::path path = directory / part_file(first.writer);
     if (!file_ || writer_ != first.writer) {
       stored_.emplace(path);
@@ -106,8 +107,8 @@ class PieceReader {
     }
     writer_ = first.writer;
     const std::span<const std::byte> bytes = content_at(first.offset, transfer.back().end() - first.offset);
-    for (const Piece& piece : transfer) {
-      verify_and_place(piece, bytes.subspan(piece.offset - first.offset, piece.end() - piece.offset), path);
+    for (const ChecksummedRows& piece : transfer) {
+      verify_and_copy_rows(piece, bytes.subspan(piece.offset - first.offset, piece.end() - piece.offset), path);
     }
   }
 
@@ -140,8 +141,8 @@ void load_pieces(const Snapshot& snapshot, std::span<const SnapshotTarget> targe
                   snapshot.path.string());
     }
   }
-  const std::vector<Piece> pieces = pieces_of(snapshot, targets, only);
-  const auto transfers = transfers_of(pieces);
+  const std::vector<ChecksummedRows> pieces = list_checksummed_rows(snapshot, targets, only);
+  const auto transfers = group_into_reads(pieces);
   std::optional<ThreadPool> more;
   ThreadPool& threads =
       pool.size() < kFewestReaders && transfers.size() >= kFewestReaders ? more.emplace(kFewestReaders) : pool;

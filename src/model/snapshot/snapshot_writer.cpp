@@ -83,7 +83,7 @@ class SnapshotWriter::Impl {
   }
 
  private:
-  struct Turn {
+  struct FinishRequest {
     SnapshotHead head;
     Rank writers = 0;
   };
@@ -120,10 +120,10 @@ class SnapshotWriter::Impl {
       if (part) {
         // First finish the checkpoints that have all their parts, so that they are not delayed and disk space is freed
         // for this part.
-        finish_turns(part->first);
+        finish_ready_snapshots(part->first);
         write_part(part->first, part->second);
       }
-      finish_turns();
+      finish_ready_snapshots();
       lock.lock();
       served_ = serving;
       changed_.notify_all();
@@ -148,10 +148,10 @@ class SnapshotWriter::Impl {
     changed_.notify_all();
   }
 
-  void finish_turns(std::optional<std::uint64_t> before = std::nullopt) {
+  void finish_ready_snapshots(std::optional<std::uint64_t> before = std::nullopt) {
     for (auto at = waiting_.begin(); at != waiting_.end() && (!before || at->first < *before);) {
       const auto turn = at++;
-      if (!try_finish_turn(turn->first, turn->second)) continue;
+      if (!try_finish_snapshot(turn->first, turn->second)) continue;
       for (auto older = waiting_.begin(); older != turn; ++older) record_missing_parts(older->second);
       failed_turns_.erase(failed_turns_.begin(), failed_turns_.upper_bound(turn->first));
       waiting_.erase(waiting_.begin(), at);
@@ -167,7 +167,7 @@ class SnapshotWriter::Impl {
 
   /// Tries to finish the checkpoint of turn `number`. Returns true if it has succeeded or failed, and false if parts
   /// are still missing.
-  bool try_finish_turn(std::uint64_t number, const Turn& turn) {
+  bool try_finish_snapshot(std::uint64_t number, const FinishRequest& turn) {
     if (failed_turns_.contains(number)) {
       held_folder_->discard(0, number);
       return true;
@@ -187,7 +187,7 @@ class SnapshotWriter::Impl {
     return true;
   }
 
-  void record_missing_parts(const Turn& turn) {
+  void record_missing_parts(const FinishRequest& turn) {
     record_failure(fmt::format("not all {} parts of epoch {} arrived", turn.writers, turn.head.epoch));
   }
 
@@ -205,14 +205,14 @@ class SnapshotWriter::Impl {
   std::atomic<bool> is_retired_ = false;
 
   // Only the background thread uses these two members.
-  std::map<std::uint64_t, Turn> waiting_;
+  std::map<std::uint64_t, FinishRequest> waiting_;
   /// The turns in which this writer's part failed. The failure has already been reported.
   std::set<std::uint64_t> failed_turns_;
 
   mutable std::mutex mutex_;  ///< Guards the members below.
   std::condition_variable changed_;
   std::optional<std::pair<std::uint64_t, SnapshotPart>> next_part_;
-  std::map<std::uint64_t, Turn> next_turns_;
+  std::map<std::uint64_t, FinishRequest> next_turns_;
   std::uint64_t asked_ = 0;
   std::uint64_t served_ = 0;
   bool is_busy_ = false;

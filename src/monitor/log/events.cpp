@@ -25,7 +25,7 @@ struct Format {
   std::atomic<bool> is_json = false;
 };
 
-Format& format_of_process() {
+Format& process_log_format() {
   static Format format;
   return format;
 }
@@ -60,18 +60,18 @@ void choose_format(const char* program, std::span<const std::string> words) {
     if (words[k].starts_with(kOption)) format = std::string_view(words[k]).substr(kOption.size());
     if (words[k] == "--log-format" && k + 1 < words.size()) format = words[k + 1];
   }
-  format_of_process().program = program;
-  format_of_process().is_json = format == "json";
+  process_log_format().program = program;
+  process_log_format().is_json = format == "json";
 }
 
 bool is_json() noexcept {
-  return format_of_process().is_json;
+  return process_log_format().is_json;
 }
 
 std::string json_line(Level level, std::string_view event, std::string_view message, const Fields& fields) {
   Event line{{"time", utc_timestamp_now()},
              {"level", kLevels.at(static_cast<std::size_t>(level))},
-             {"program", format_of_process().program.load()},
+             {"program", process_log_format().program.load()},
              {"event", event},
              {"message", message}};
   for (const auto& [name, value] : fields)
@@ -83,12 +83,12 @@ std::string format_notice(std::string text, Level level, const Fields& fields) {
   std::ranges::replace(text, '\n', ' ');
   if (is_json()) return json_line(level, "log", text, fields);
   if (level != Level::kInfo) text = fmt::format("{}: {}", kLevels.at(static_cast<std::size_t>(level)), text);
-  return fmt::format("{}: {}", format_of_process().program.load(), text);
+  return fmt::format("{}: {}", process_log_format().program.load(), text);
 }
 
 std::string format_notice(const Error& error) {
   const char* const code = kCodes.at(static_cast<std::size_t>(error.code()));
-  return format_notice(error.what(), Level::kError, {{"code", code}, {"reason", name_of(error.reason())}});
+  return format_notice(error.what(), Level::kError, {{"code", code}, {"reason", error_reason_name(error.reason())}});
 }
 
 bool is_error_line(std::string_view line) {
@@ -102,7 +102,7 @@ std::string json_line_of_worker(std::uint32_t rank, std::string_view line) {
   return json_line(Level::kInfo, "output", line, {{"rank", std::uint64_t{rank}}});
 }
 
-const char* name_of(ErrorReason reason) {
+const char* error_reason_name(ErrorReason reason) {
   return kReasons.at(static_cast<std::size_t>(reason) < kReasons.size() ? static_cast<std::size_t>(reason) : 0);
 }
 

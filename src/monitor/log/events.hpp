@@ -43,7 +43,7 @@ void choose_format(const char* program, std::span<const std::string> words);
 [[nodiscard]] std::string json_line_of_worker(std::uint32_t rank, std::string_view line);
 
 /// Returns the name of the reason as it appears in JSON events and in Python.
-[[nodiscard]] const char* name_of(ErrorReason reason);
+[[nodiscard]] const char* error_reason_name(ErrorReason reason);
 /// Prints a `format_notice` in a single write, because processes may share a log and may be killed at any moment.
 void print(std::ostream& err, const auto&... arguments) {
   err << format_notice(arguments...) + '\n' << std::flush;

@@ -63,7 +63,7 @@ CompressedMatrix ordered_lists(const RawRatings& raw, const IdMap& users, const 
 }
 
 /// Returns a copy of `test` in which unknown items count as known if `items` has their ids.
-HeldOut with_more_items(const HeldOut& test, const IdMap& items, ThreadPool& pool) {
+HeldOut with_items_as_known(const HeldOut& test, const IdMap& items, ThreadPool& pool) {
   HeldOut more;
   RowEntries found;
   for (std::size_t k = 0; k < test.unknown.size(); ++k) {
@@ -84,7 +84,7 @@ HeldOut with_more_items(const HeldOut& test, const IdMap& items, ThreadPool& poo
 
 }  // namespace
 
-RawRatings read_other_lists(const std::filesystem::path& path, FileRules rules, ThreadPool& pool) {
+RawRatings read_external_lists(const std::filesystem::path& path, FileRules rules, ThreadPool& pool) {
   rules.reading.need_values = false;
   ReadOptions options = rules.layouts.options_for(rules.reading, path);
   options.events = {};
@@ -92,9 +92,9 @@ RawRatings read_other_lists(const std::filesystem::path& path, FileRules rules, 
   const ReadAs found = recognize(path, options);
   const auto take_column = [&](std::string_view words, bool is_whole_name) {
     const auto named = std::ranges::find_if(found.ignored, [&](const std::string& name) {
-      return is_whole_name
-                 ? data::is_word_of(data::name_key(name), words)
-                 : data::has_word_of(name, words) && !data::has_word_of(name, "is id date time at type name version");
+      return is_whole_name ? data::is_in_word_list(data::name_key(name), words)
+                           : data::has_listed_word(name, words) &&
+                                 !data::has_listed_word(name, "is id date time at type name version");
     });
     if (named != found.ignored.end()) options.columns.value = *named;
   };
@@ -107,12 +107,12 @@ RawRatings read_other_lists(const std::filesystem::path& path, FileRules rules, 
                 false);
     take_column(kRankWords, false);
   }
-  if (value != "score" && !data::is_word_of(value, kRankWords))
+  if (value != "score" && !data::is_in_word_list(value, kRankWords))
     take_column("prediction predicted predictedrating pred est estimate", true);
   if (value != "rank") take_column("position", true);
   take_column("rank", true);
   RawRatings lists = read_ratings(path, options, pool);
-  if (data::has_word_of(lists.read_as.columns.value, kDistanceWords)) {
+  if (data::has_listed_word(lists.read_as.columns.value, kDistanceWords)) {
     for (float& distance : lists.values) distance = -distance;
   }
   if (lists.values.empty() && !found.ignored.empty()) {
@@ -124,12 +124,12 @@ RawRatings read_other_lists(const std::filesystem::path& path, FileRules rules, 
   return lists;
 }
 
-MetricValues evaluate_other_lists(const RawRatings& lists, const Model& model, const HeldOut& test,
-                                  const CompressedRows& excluded, const std::vector<Metric>& metrics, ThreadPool& pool,
-                                  const Log& log) {
+MetricValues evaluate_external_lists(const RawRatings& lists, const Model& model, const HeldOut& test,
+                                     const CompressedRows& excluded, const std::vector<Metric>& metrics,
+                                     ThreadPool& pool, const Log& log) {
   const IdMap items = extended_ids(model.item_ids, lists.items, 0);
   const CompressedMatrix ordered = ordered_lists(lists, model.user_ids, items, pool, log);
-  MetricValues values = evaluate_lists(ordered.view(), with_more_items(test, items, pool), excluded, metrics);
+  MetricValues values = evaluate_lists(ordered.view(), with_items_as_known(test, items, pool), excluded, metrics);
   const std::uint32_t longest = std::ranges::max(metrics, {}, &Metric::k).k;
   const auto count_shorter = [&](EntryIndex length) {
     return std::ranges::count_if(values.users, [&](RowIndex user) { return ordered.view().count(user) < length; });

@@ -40,7 +40,7 @@ class SharedPreviousModel {
   [[nodiscard]] CompressedMatrix take_trained_pairs(CompressedMatrix& pairs) const;
 
  private:
-  struct Facts {
+  struct ModelFlags {
     bool was_updated = false;
     bool has_seen = false;
     bool id_bases_differ = false;
@@ -49,7 +49,7 @@ class SharedPreviousModel {
 
   data::Team team_;
   Model old_;
-  Facts facts_;
+  ModelFlags facts_;
   std::vector<RowIndex> user_rows_;
   std::vector<RowIndex> item_rows_;
 };

@@ -55,8 +55,8 @@ class PartEvaluator {
       return std::ranges::binary_search(cold, task.own.numbers.global(user)) == has_cold_users;
     });
     facts_ = data::gather_held_out_facts(test_, task.own.team);
-    const CompressedMatrix nothing = task.hidden() ? CompressedMatrix() : empty_seen_matrix(model);
-    seen_ = entries_among(task.hidden().value_or(nothing.view()), items_,
+    const CompressedMatrix nothing = task.hidden_pairs() ? CompressedMatrix() : empty_seen_matrix(model);
+    seen_ = entries_among(task.hidden_pairs().value_or(nothing.view()), items_,
                           [this](RowIndex user) { return test_.known.view().count(user) > 0; });
     for (const Metric& metric : task.metrics) (metric.is_ranking() ? rankings_ : ratings_).push_back(metric);
   }
@@ -67,7 +67,7 @@ class PartEvaluator {
   [[nodiscard]] MetricValues evaluate_without_features(Side cold) const {
     MetricValues values = ratings_.empty() ? MetricValues() : measure(ratings_, cold);
     if (rankings_.empty()) return values;
-    const MetricValues ranked = rank_by([&](RowIndex user, std::span<float> scores) {
+    const MetricValues ranked = evaluate_scorer([&](RowIndex user, std::span<float> scores) {
       Random random(task_.own.numbers.global(user), 0);
       const bool knows_counts = cold == Side::kUsers && !model_.item_counts.empty();
       for (RowIndex k = 0; k < scores.size(); ++k)
@@ -97,7 +97,7 @@ class PartEvaluator {
     }
     const CompressedMatrix by_feature = transpose(candidates.view(), pool_);
     const CompressedRows trained = *task_.trained;
-    return rank_by([&](RowIndex user, std::span<float> scores) {
+    return evaluate_scorer([&](RowIndex user, std::span<float> scores) {
       std::vector<std::pair<RowIndex, float>> profile;
       for (const RowIndex item : trained.row_columns(user)) {
         for (EntryIndex e = content.offsets[item]; e < content.offsets[item + 1]; ++e)
@@ -135,7 +135,7 @@ class PartEvaluator {
     return measure_model(part, test_, seen_.view(), metrics, task_.clips, backend_, task_.own);
   }
 
-  [[nodiscard]] MetricValues rank_by(const MetricSums::ScoreItems& score) const {
+  [[nodiscard]] MetricValues evaluate_scorer(const MetricSums::ScoreItems& score) const {
     MetricSums sums(rankings_, facts_);
     sums.number_users(task_.own.numbers);
     const IdMap order = IdMap::indices(seen_.column_count, kRowOrderSeed, 0);

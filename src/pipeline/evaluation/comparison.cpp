@@ -28,8 +28,8 @@ constexpr double kMinTrainingOverlap = 0.9;
 constexpr double kNegligibleNewUserShare = 0.01;
 
 /// Splits this worker's users into groups. All workers get the same number of groups, so the last ones may be empty.
-std::vector<RowRange> comparison_groups(const Model& old, const ComparisonInputs& run) {
-  const ComparisonSizes sizes(old.users.shape(), run.trained.rows, run.trained.entries(), run.own.team.size());
+std::vector<RowRange> comparison_user_groups(const Model& old, const ComparisonInputs& run) {
+  const PreviousModelSizes sizes(old.users.shape(), run.trained.rows, run.trained.entries(), run.own.team.size());
   std::vector<RowRange> groups = cut_batches(run.trained.rows, sizes.user_bytes, sizes.group_bytes);
   groups.resize(run.own.team.max(groups.size()));
   return groups;
@@ -60,8 +60,8 @@ class PreviousModelEvaluator {
     facts_.items = old.model().items.rows();
     const HeldOutBatches batches(run.test);
     LongStep step = ranking_step();
-    for (const RowRange group : comparison_groups(old.model(), run)) {
-      add(group, batches.batch(group));
+    for (const RowRange group : comparison_user_groups(old.model(), run)) {
+      evaluate_group(group, batches.batch(group));
       if (group.size() > 0) step.set_progress(group.end, run.trained.rows);
     }
     const data::Team& team = run.own.team;
@@ -91,7 +91,7 @@ class PreviousModelEvaluator {
   }
 
  private:
-  void add(RowRange group, const HeldOut& test) {
+  void evaluate_group(RowRange group, const HeldOut& test) {
     const std::vector<RowRange> users = run_->own.to_global_rows(group);
     const auto overlap_of = [&](const CompressedMatrix& entries) {
       return overlap(old_->model().trained_pairs, entries.view(), LocalRows(users), model_->user_ids, model_->item_ids,

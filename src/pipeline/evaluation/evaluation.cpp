@@ -34,7 +34,7 @@ constexpr std::size_t kMinLeakedPairs = 10;
 bool check_leakage_by_time(const Model& model, const EvaluationTask& task, ThreadPool& pool,
                            const MismatchReporter& log) try {
   const Model& stored = task.stored != nullptr ? *task.stored : model;
-  const double end = end_of_log(stored).seconds;
+  const double end = history_end_time(stored).seconds;
   if (task.lines == nullptr || task.lines->times.empty() || !stored.seen || end <= data::kUndated) return false;
   const std::vector<data::DatedPair> lines = data::dated_pairs(*task.lines, stored.user_ids, stored.item_ids,
                                                                history_rules(stored, *task.lines), end + 1.0, pool);
@@ -97,7 +97,7 @@ void check_test_set(const Model& model, const EvaluationTask& task, ThreadPool& 
     log_outliers(test.known.view(), model.user_ids, model.item_ids, warning, task.test_name,
                  "correct the data, because such a value dominates the error metrics", log.log());
   }
-  const std::optional<CompressedRows> hidden = task.hidden();
+  const std::optional<CompressedRows> hidden = task.hidden_pairs();
   const bool scores_repeats = (task.excluded || task.metrics.front().includes_seen) && !has_rating_metric(task.metrics);
   const EntryIndex trained =
       hidden && !task.metrics.front().includes_seen ? count_common(test.known.view(), *hidden) : 0;
@@ -167,7 +167,7 @@ EvaluationResult evaluate_unfiltered(const Model& model, const EvaluationTask& t
   if (visits && !task.test.facts().has_known_user) return {{}, {}, {*std::move(visits)}};
   check_test_set(model, task, engine.pool(), log);
   const CompressedMatrix nothing = task.trained ? CompressedMatrix() : empty_seen_matrix(model);
-  const CompressedRows hidden = task.hidden().value_or(nothing.view());
+  const CompressedRows hidden = task.hidden_pairs().value_or(nothing.view());
   if (task.measure) return without_empty_rankings(task.measure(task, hidden), task, log.log());
   std::vector<Metric> metrics = task.metrics;
   for (Metric& metric : metrics) metric.keeps_users = metric.keeps_users || task.other_lists != nullptr;
@@ -177,7 +177,7 @@ EvaluationResult evaluate_unfiltered(const Model& model, const EvaluationTask& t
   warn_of_recent_popularity(model, values, baselines.recent_popularity, log.log());
   if (task.other_lists != nullptr)
     baselines.other_lists =
-        evaluate_other_lists(*task.other_lists, model, task.test, hidden, metrics, engine.pool(), log.log());
+        evaluate_external_lists(*task.other_lists, model, task.test, hidden, metrics, engine.pool(), log.log());
   std::vector<PartMetrics> parts = evaluate_parts(model, task, engine.backend(), engine.pool());
   if (visits) parts.push_back(*std::move(visits));
   return without_empty_rankings({std::move(values), std::move(baselines), std::move(parts)}, task, log.log());

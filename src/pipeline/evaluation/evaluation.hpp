@@ -55,7 +55,7 @@ struct EvaluationTask {
   std::function<EvaluationResult(const EvaluationTask&, const CompressedRows& hidden)> measure{};
   const RawRatings* lines = nullptr;  ///< The raw test set. Its timestamps show whether the model was trained on it.
 
-  [[nodiscard]] std::optional<CompressedRows> hidden() const { return excluded ? excluded->rows : trained; }
+  [[nodiscard]] std::optional<CompressedRows> hidden_pairs() const { return excluded ? excluded->rows : trained; }
 };
 
 [[nodiscard]] bool has_ranking(const std::vector<Metric>& metrics);

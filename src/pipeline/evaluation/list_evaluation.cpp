@@ -80,13 +80,13 @@ EvaluationResult measure_lists(const EvaluationTask& task, const CompressedRows&
         one.sums.add(requests[k].row, popular_list(catalog, requests[k], one.ranking), test, hidden, unknown);
     }
   };
-  answer_for_each(source, Side::kUsers, query, inputs, {sums.users_to_rank(task.test, unknown)}, log, add);
+  run_query_for_each(source, Side::kUsers, query, inputs, {sums.users_to_rank(task.test, unknown)}, log, add);
   EvaluationResult evaluated{list_metric_values(sums, task), {}, {}};
   warn_of_unranked_users(evaluated.values, log);
   for (const PopularLists& one : baselines) evaluated.baselines.*one.result = list_metric_values(one.sums, task);
   if (task.other_lists != nullptr) {
     evaluated.baselines.other_lists =
-        evaluate_other_lists(*task.other_lists, catalog.model(), task.test, hidden, task.metrics, pool, log);
+        evaluate_external_lists(*task.other_lists, catalog.model(), task.test, hidden, task.metrics, pool, log);
   }
   return evaluated;
 }

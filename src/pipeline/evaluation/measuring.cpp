@@ -150,7 +150,7 @@ MetricValues measure_model(const Model& model, const HeldOut& held_out, const Co
   require_measurable(whole, metrics);
   BatchEvaluator measures(model, metrics, whole, clips, backend);
   const CompressedRows& counts = adjustments_of(model).own_counts.rows;
-  if (!model.read_users && own.has_all()) {
+  if (!model.read_users && own.owns_all_users()) {
     measures.add(model.users, held_out, seen, {{0, model.users.rows()}}, counts);
     return measures.values(whole, own.team);
   }

@@ -78,9 +78,9 @@ void apply_recency(Model& model, const DatedRows& data, const RowLengths& wanted
   const MemoryShape shape{.items = model.items.rows(), .rank = model.items.rank()};
   const auto users = std::make_shared<RecencyFoldIn>(
       model, data, wanted, engine.solving_backend(shape, model.objective, "recency"), engine.pool());
-  if (!model.read_users && !data.own.has_all())
-    model.read_users = reader_of(std::exchange(model.users, FactorTable::partial(model.users.shape())));
-  mutable_adjustments(model).trained_users = model.read_users ? model.read_users : reader_of(model.users);
+  if (!model.read_users && !data.own.owns_all_users())
+    model.read_users = make_row_reader(std::exchange(model.users, FactorTable::partial(model.users.shape())));
+  mutable_adjustments(model).trained_users = model.read_users ? model.read_users : make_row_reader(model.users);
   if (model.read_users) {
     model.read_users = [users, read = model.read_users](RowRange rows) {
       FactorTable batch = read(rows);
@@ -92,7 +92,7 @@ void apply_recency(Model& model, const DatedRows& data, const RowLengths& wanted
   for (const RowRange rows : user_batches(model)) users->compute(rows, model.users, 0);
 }
 
-void count_recent(Model& model, const DatedRows& data) {
+void store_recent_counts(Model& model, const DatedRows& data) {
   mutable_adjustments(model).recent = data::recent_counts(data.by_user.rows, *data.seconds, data.end.seconds, data.own);
 }
 
@@ -115,8 +115,8 @@ void count_own_items(Adjustments& adjustments, const ModelConfig& config, const 
   RepeatSettings& repeats = adjustments.repeats = {config.repeat_weight, 0.0, config.bestseller_weight};
   if (repeats.weight > 0.0 && !config.repeat_half_life.empty())
     repeats.half_life = parse_duration(config.repeat_half_life, "model.repeat_half_life");
-  const data::DayCounting days{data.end.seconds, repeats.half_life};
-  adjustments.set_own_counts(data.by_user, days.counts(data.by_user.rows, *data.seconds, *data.earlier));
+  const data::RepeatCountRule days{data.end.seconds, repeats.half_life};
+  adjustments.set_repeat_counts(data.by_user, days.counts(data.by_user.rows, *data.seconds, *data.earlier));
 }
 
 }  // namespace
@@ -129,9 +129,9 @@ void adjust_model(Model& model, const Config& config, const DatedRows& data, Eng
     adjustments.recency = config.model.recency;
     if (!config.model.trend.empty()) adjustments.trend_half_life = parse_duration(config.model.trend, "model.trend");
     if (data.earlier) count_own_items(adjustments, config.model, data);
-    model.trained_json = with_end_of_log(model.trained_json, data.end);
+    model.trained_json = with_history_end(model.trained_json, data.end);
     apply_recency(model, data, wanted.value_or(data.by_user.rows), engine);
-    if (!wanted) count_recent(model, data);
+    if (!wanted) store_recent_counts(model, data);
     apply_times_to_items(model, data);
   }
   calibrate_cold_items(model, config, data, log);
@@ -146,8 +146,9 @@ void adjust_update(Model& model, const Model& old, const DatedRows& data, const 
   adjustments.recent.clear();
   if (adjustments.recency > 0.0) {
     const RowReader& read = adjustments.trained_users ? adjustments.trained_users : old.read_users;
-    adjustments.trained_users = old.read_users ? with_changed_rows(read, old.users.rows(), users)
-                                               : reader_of(with_changed_rows(trained_users(old), added.rows, users));
+    adjustments.trained_users = old.read_users
+                                    ? with_changed_rows(read, old.users.rows(), users)
+                                    : make_row_reader(with_changed_rows(trained_users(old), added.rows, users));
     users.rows.clear();
     for (RowIndex user = 0; user < added.rows; ++user) {
       if (added.count(user) > 0) users.rows.push_back(user);
@@ -158,7 +159,7 @@ void adjust_update(Model& model, const Model& old, const DatedRows& data, const 
   const double usual_weight =
       static_cast<double>(data.end.last_week) * std::min(adjustments.trend_half_life / data::kWeekInSeconds, 1.0);
   if (data.seconds) {
-    count_recent(model, data);
+    store_recent_counts(model, data);
     apply_times_to_items(model, data, usual_weight / 10.0);
   }
   blend_rare_items(model);

@@ -18,7 +18,7 @@ namespace {
 constexpr std::size_t kCalibratedPlaces = 20;
 constexpr float kCosineOfListedItem = 0.5F;  // The typical cosine between a user and a recommended item.
 
-float product_of_rows(std::span<const float> first, std::span<const float> second) {
+float row_dot_product(std::span<const float> first, std::span<const float> second) {
   constexpr std::size_t kLanes = 8;  // Separate sums let the compiler use vector instructions.
   std::array<float, kLanes> sums{};
   const float* a = first.data();
@@ -33,16 +33,16 @@ std::size_t count_warm_items(const Model& model) {
   return model.item_ids.used() - model.features_of(Side::kItems).cold_rows.size();
 }
 
-struct UserOfSample {
+struct SampledUserInput {
   RowIndex row = 0;
   std::vector<float> factors;
   std::vector<RowIndex> hidden;
 };
 
 /// Returns the first trained users over all workers. Rows are in random order, so they are a random sample.
-std::vector<UserOfSample> sample_trained_users(const Model& model, std::size_t wanted,
-                                               const std::function<bool(RowIndex)>& is_trained,
-                                               const CompressedRows& seen, const data::OwnUsers& own) {
+std::vector<SampledUserInput> sample_trained_users(const Model& model, std::size_t wanted,
+                                                   const std::function<bool(RowIndex)>& is_trained,
+                                                   const CompressedRows& seen, const data::OwnUsers& own) {
   constexpr RowIndex kReadUsers = 16'384;
   const RowIndex step = chunk_rows(model.users.rows());
   data::Message offered;
@@ -59,14 +59,14 @@ std::vector<UserOfSample> sample_trained_users(const Model& model, std::size_t w
       }
     }
   }
-  std::vector<UserOfSample> sample;
+  std::vector<SampledUserInput> sample;
   for (const data::Message& message : own.team.gather(offered)) {
     for (RecordDecoder reader(message); !reader.is_at_end();) {
-      UserOfSample& user = sample.emplace_back();
+      SampledUserInput& user = sample.emplace_back();
       reader.read_trusted(user.row, user.factors, user.hidden);
     }
   }
-  std::ranges::sort(sample, {}, &UserOfSample::row);
+  std::ranges::sort(sample, {}, &SampledUserInput::row);
   sample.resize(std::min(sample.size(), wanted));
   return sample;
 }
@@ -78,7 +78,7 @@ ColdBlend::ColdBlend(const Model& model, std::vector<RareItem> rare)
   const SideFeatures& features = model.features_of(Side::kItems);
   const std::uint32_t reserved = loss_of(model.objective).reserved_factors;
   const auto length_of = [reserved](std::span<const float> row) {
-    return std::sqrt(product_of_rows(row.first(row.size() - reserved), row));
+    return std::sqrt(row_dot_product(row.first(row.size() - reserved), row));
   };
   popularity = reserved > 0 ? features.map->last_factor : 0.0F;
   for (RowIndex k = 0; k < cold.rows(); ++k) {
@@ -112,7 +112,7 @@ ColdExposure::ColdExposure(const Model& model, std::vector<RareItem> rare,
       top_(std::clamp<std::size_t>(count_warm_items(model) / 10, 1, kCalibratedPlaces)),
       team_(own.team) {
   constexpr std::size_t kScores = 4'000'000;
-  const std::vector<UserOfSample> sample = sample_trained_users(
+  const std::vector<SampledUserInput> sample = sample_trained_users(
       model, std::clamp<std::size_t>(kScores / model.items.rows(), 20, 300), is_trained, seen, own);
   sampled_ = sample.size();
   const std::size_t scaled = model.users.rank() - loss_of(model.objective).reserved_factors;
@@ -126,12 +126,12 @@ ColdExposure::ColdExposure(const Model& model, std::vector<RareItem> rare,
     for (RowIndex item = 0; item < places.size(); ++item) {
       if (!model.item_ids.is_used(item) || std::ranges::binary_search(sample[k].hidden, item)) continue;
       const bool is_cold = places[item] != kNoRow && blend_.items[places[item]].is_cold;
-      const float score = is_cold ? 0.0F : product_of_rows(factors, model.items.row(item));
+      const float score = is_cold ? 0.0F : row_dot_product(factors, model.items.row(item));
       if (places[item] == kNoRow) {
         others.push_back(score);
       } else {
         sampled.rare.push_back(
-            {places[item], score, product_of_rows(factors.first(scaled), blend_.cold.row(places[item]))});
+            {places[item], score, row_dot_product(factors.first(scaled), blend_.cold.row(places[item]))});
       }
     }
     sampled.best_others.assign(top_, std::numeric_limits<float>::lowest());
@@ -139,7 +139,7 @@ ColdExposure::ColdExposure(const Model& model, std::vector<RareItem> rare,
   }
 }
 
-double ColdExposure::share_at(float scale) const {
+double ColdExposure::list_share_at(float scale) const {
   const std::vector<float> weights = blend_.weights_at(scale);
   std::uint64_t places = 0;
   std::vector<std::pair<float, const RareScore*>> list;
@@ -164,10 +164,10 @@ double ColdExposure::share_at(float scale) const {
 float ColdExposure::largest_scale(double share, float limit) const {
   float low = limit / 1000.0F;
   if (share == 0.0) return low;
-  if (share_at(limit) <= share) return limit;
+  if (list_share_at(limit) <= share) return limit;
   for (float high = limit; high > 1.002F * low;) {
     const float middle = std::sqrt(low * high);
-    (share_at(middle) <= share ? low : high) = middle;
+    (list_share_at(middle) <= share ? low : high) = middle;
   }
   return low;
 }

@@ -51,9 +51,9 @@ class ColdExposure {
 
   /// Returns the fraction of all list positions that the items with `RareItem::is_counted` gain through their cold
   /// factors, if these factors are multiplied by `scale`.
-  [[nodiscard]] double share_at(float scale) const;
-  /// Returns the largest scale up to `limit` at which `share_at` is at most `share`. The result is at least `limit` /
-  /// 1000.
+  [[nodiscard]] double list_share_at(float scale) const;
+  /// Returns the largest scale up to `limit` at which `list_share_at` is at most `share`. The result is at least
+  /// `limit` / 1000.
   [[nodiscard]] float largest_scale(double share, float limit) const;
 
  private:

@@ -49,7 +49,7 @@ double feature_resolution(const CompressedRows& features, const FeatureEncoding&
 /// Calibrates `map` so that the norms of cold items are comparable to that of the average warm item. Coarse features,
 /// such as a few genres, give many items the same direction, and these would fill a list together. Such items stay
 /// closer to their predicted norm.
-void match_warm_items(const Model& model, bool calibrates, FeatureMap& map) {
+void match_warm_item_norms(const Model& model, bool calibrates, FeatureMap& map) {
   const std::uint32_t reserved = loss_of(model.objective).reserved_factors;
   double items = 0.0;
   double lengths = 0.0;
@@ -82,7 +82,7 @@ DemandForNewItems demand_for_new_items(const Model& model, const DatedRows& data
   const CompressedRows& by_user = data.by_user.rows;
   const data::Team& team = data.own.team;
   const std::span<const double> seconds = data.seconds ? *data.seconds : std::span<const double>();
-  const double start = data.seconds ? data::start_of_latest(by_user, seconds, 0.1, data.own) : 0.0;
+  const double start = data.seconds ? data::latest_fraction_start(by_user, seconds, 0.1, data.own) : 0.0;
   const EntryIndex entries = team.sum(by_user.entries());
   const EntryIndex latest =
       team.sum(static_cast<EntryIndex>(std::ranges::count_if(seconds, [start](double time) { return time >= start; })));
@@ -139,7 +139,7 @@ void record_new_items(Model& model, std::span<const RowIndex> items) {
 }
 
 /// Returns the multiplier of the cold item factors at which new items fill the target fraction of list positions.
-float scale_for_share(Model& model, const Config& config, const DatedRows& data, const Log& log) {
+float find_cold_scale(Model& model, const Config& config, const DatedRows& data, const Log& log) {
   constexpr float kLargestScale = 16.0F;
   const std::vector<RowIndex>& cold = model.features_of(Side::kItems).cold_rows;
   const DemandForNewItems demand = demand_for_new_items(model, data);
@@ -167,8 +167,8 @@ float scale_for_share(Model& model, const Config& config, const DatedRows& data,
                    : "model.cold_share")
             : fmt::format("{}; set model.cold_share to change it", share == held_out ? "the split" : demand.evidence);
   log.info(fmt::format("new items fill {:.1f} % of the lists of a sample of users; the aim of {:.1f} % follows from {}",
-                       100.0 * exposure.share_at(scale * static_cast<float>(config.model.cold_scale)), 100.0 * share,
-                       reason));
+                       100.0 * exposure.list_share_at(scale * static_cast<float>(config.model.cold_scale)),
+                       100.0 * share, reason));
   return scale;
 }
 
@@ -179,8 +179,8 @@ void calibrate_cold_items(Model& model, const Config& config, const DatedRows& d
   if (!features.map) return;
   const auto map = std::make_shared<FeatureMap>(*features.map);
   features.map = map;
-  match_warm_items(model, config.model.calibrate, *map);
-  if (config.model.calibrate) map->scale = scale_for_share(model, config, data, log);
+  match_warm_item_norms(model, config.model.calibrate, *map);
+  if (config.model.calibrate) map->scale = find_cold_scale(model, config, data, log);
   map->scale *= static_cast<float>(config.model.cold_scale);
   set_cold_items(model, *map, features.cold_rows);
 }
@@ -229,7 +229,7 @@ void limit_added_items(Model& model, const Model& before) {
   constexpr double kWithReserve = 1.25;
   constexpr double kPartOfReserve = 0.25;
   const ColdExposure exposure = exposure_of(std::move(added_scaled));
-  const double filled = exposure.share_at(0.0F);
+  const double filled = exposure.list_share_at(0.0F);
   const double allowed = std::max({*share, filled, filled + kPartOfReserve * (kWithReserve * *share - filled)});
   FeatureMap map = *features.map;
   map.scale *= given > 1.0F ? usual : exposure.largest_scale(allowed, usual);

@@ -85,12 +85,12 @@ bool separates_paths(const Vocabulary& texts, char separator, char mark) {
   });
 }
 
-std::optional<double> plain_number(std::string_view text) {
+std::optional<double> parse_plain_number(std::string_view text) {
   const std::optional<double> number = parse_exactly<double>(text);
   return number && std::isfinite(*number) ? number : std::nullopt;
 }
 
-std::optional<double> number_in_style(std::string_view text, const NumberStyle& style) {
+std::optional<double> parse_styled_number(std::string_view text, const NumberStyle& style) {
   FeatureColumn column;
   column.add(0, text);
   read_column_numbers(column, &style);
@@ -100,7 +100,7 @@ std::optional<double> number_in_style(std::string_view text, const NumberStyle& 
 /// Turns a number that has passed through single precision, such as 2.0999999046325684, back into 2.1.
 double undo_float_rounding(double number) {
   if (number == std::floor(number) || static_cast<float>(number) != number) return number;
-  return plain_number(fmt::to_string(static_cast<float>(number))).value_or(number);
+  return parse_plain_number(fmt::to_string(static_cast<float>(number))).value_or(number);
 }
 
 /// Computes `ColumnValues::groups()`. For each distinct text of the column, `of_cell` holds its indices into `paths`.
@@ -215,20 +215,20 @@ const ColumnValues::Numbers& ColumnValues::numbers() const {
 
 /// Parses a value from a filter. A plain number with a decimal point is accepted regardless of the column's style,
 /// because programs write numbers that way.
-std::optional<double> ColumnValues::number_of(const std::string& value) const {
+std::optional<double> ColumnValues::parse_filter_number(const std::string& value) const {
   const NumberStyle& style = numbers().reading.style;
-  std::optional<double> number = style.has_dates ? std::nullopt : plain_number(value);
-  if (!number) number = number_in_style(value, style);
+  std::optional<double> number = style.has_dates ? std::nullopt : parse_plain_number(value);
+  if (!number) number = parse_styled_number(value, style);
   return number ? std::optional(undo_float_rounding(*number)) : std::nullopt;
 }
 
-double ColumnValues::limit_of(const ItemBound& bound) const {
+double ColumnValues::parse_bound(const ItemBound& bound) const {
   const std::string name = quoted_name(column_.name);
   if (numbers().cells.empty() && !column_.cells.empty()) {
     throw Error(ErrorCode::kBadInput,
                 fmt::format("the column {} has no numbers or dates; compare it with = or !=", name), "where");
   }
-  if (const std::optional<double> limit = number_of(bound.value)) return *limit;
+  if (const std::optional<double> limit = parse_filter_number(bound.value)) return *limit;
   throw Error(ErrorCode::kBadInput,
               fmt::format("a bound of the column {} must be {}, not {}", name,
                           numbers().reading.style.has_dates ? "a date such as 2026-01-30" : "a number",
@@ -244,7 +244,7 @@ bool ColumnValues::find_cells(const std::string& value, const auto& visit) const
   const std::optional<std::uint32_t> key = keys_.find(path_key(levels_of(value, syntax_.level_mark)));
   if (key && find_in(cells_, *key)) return true;
   if (value.find_first_of(kDigits) == std::string::npos || !numbers().are_amounts) return false;
-  const std::optional<double> number = number_of(value);
+  const std::optional<double> number = parse_filter_number(value);
   return number && find_in(numbers().cells, *number);
 }
 
@@ -274,9 +274,9 @@ void ColumnValues::check(const ItemCondition& condition, std::vector<std::string
   if (condition.any_of) std::ranges::for_each(*condition.any_of, check_value);
   std::ranges::for_each(condition.none_of, check_value);
   for (const ItemBound& bound : condition.bounds) {
-    const double limit = limit_of(bound);
+    const double limit = parse_bound(bound);
     std::string doubt = numbers().reading.warning;
-    if (undo_float_rounding(number_in_style(bound.value, numbers().reading.style).value_or(limit)) != limit)
+    if (undo_float_rounding(parse_styled_number(bound.value, numbers().reading.style).value_or(limit)) != limit)
       doubt = fmt::format("is compared with {}, in which the point is a decimal point", quoted_name(bound.value));
     const std::string warning = fmt::format("the column {} of the catalog {}", quoted_name(column_.name), doubt);
     if (!doubt.empty() && is_news(warning)) warnings.push_back(warning);
@@ -306,7 +306,7 @@ void ColumnValues::keep_passing(const ItemCondition& condition, std::vector<bool
   if (condition.bounds.empty()) return;
   std::span inside(numbers().cells);
   for (const ItemBound& bound : condition.bounds) {
-    const double limit = limit_of(bound);
+    const double limit = parse_bound(bound);
     const auto border = std::ranges::partition_point(inside, [&](const auto& one) {
       return one.first < limit || (one.first == limit && bound.is_upper == bound.is_inclusive);
     });

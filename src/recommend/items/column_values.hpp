@@ -56,8 +56,8 @@ class ColumnValues {
   void for_each_element(const auto& visit) const;
   std::uint32_t add_value(std::uint32_t cell, std::span<const std::string_view> levels);
   [[nodiscard]] const Numbers& numbers() const;
-  [[nodiscard]] std::optional<double> number_of(const std::string& value) const;
-  [[nodiscard]] double limit_of(const ItemBound& bound) const;
+  [[nodiscard]] std::optional<double> parse_filter_number(const std::string& value) const;
+  [[nodiscard]] double parse_bound(const ItemBound& bound) const;
   /// Calls `visit` for each cell that matches `value`, until `visit` returns true. Returns whether it did.
   bool find_cells(const std::string& value, const auto& visit) const;
   [[nodiscard]] std::string suggestion_for(const std::string& value) const;

@@ -33,7 +33,7 @@ void convert_to_percentiles(const FactorSource& source, std::span<const ListRequ
       lists[i].offset = 0.0;
       // If the user's own item counts are merged into the scores, items outside the list have no comparable score.
       // Derive the percentiles from the list positions instead.
-      if (source.catalog().day_counting()) {
+      if (source.catalog().repeat_count_rule()) {
         for (std::size_t place = 0; place < count; ++place)
           lists[i].scores[place] =
               1.0F - static_cast<float>(requests[i].skipped + place + 1) / static_cast<float>(all.size());

@@ -19,7 +19,7 @@ RecentEntry to_recent_entry(const StoredEvent& event, RowIndex item, const Event
   return {item, values.value_of(event), event.time > 0 ? 1e-6 * static_cast<double>(event.time) : RecentEntry::kNow};
 }
 
-void exclude_more(std::span<const RowIndex> items, ResolvedList& list) {
+void add_exclusions(std::span<const RowIndex> items, ResolvedList& list) {
   if (items.empty()) return;
   if (!list.request.exclude.empty()) {
     std::vector<RowIndex> all;
@@ -38,7 +38,7 @@ bool counts_as_seen(const Catalog& catalog, const ListQuery& query, std::optiona
 ListResolver::ListResolver(const FactorSource& source, Side side, ListInputs inputs)
     : source_(source), catalog_(source.catalog()), side_(side), inputs_(std::move(inputs)) {}
 
-const ListResolver::FoundItems& ListResolver::look_up(const Ids& ids) {
+const ListResolver::FoundItems& ListResolver::look_up_items(const Ids& ids) {
   const auto [at, is_new] = found_.try_emplace(ids.get());
   FoundItems& found = at->second;
   if (!is_new || !ids) return found;
@@ -72,8 +72,8 @@ const ResolvedList& ListResolver::resolve(const ListQuery& query, RowIndex row, 
     catalog_.check_filter(*query.where, warnings_);
   ResolvedList& list = lists_.emplace_back();
   list.id = std::move(id);
-  list.request = {.exclude = look_up(query.exclude).rows,
-                  .allow = query.allow ? &look_up(query.allow).rows : inputs_.among,
+  list.request = {.exclude = look_up_items(query.exclude).rows,
+                  .allow = query.allow ? &look_up_items(query.allow).rows : inputs_.among,
                   .top = query.top,
                   .include_seen = query.include_seen,
                   .falls_back = query.falls_back,
@@ -83,12 +83,12 @@ const ResolvedList& ListResolver::resolve(const ListQuery& query, RowIndex row, 
   if (side_ == Side::kUsers) {
     add_user(query, row, list.id, list);
   } else {
-    if (query.viewer || query.history || query.recent) add_viewer(query, list);
+    if (query.viewer || query.history || query.recent) exclude_seen_items(query, list);
     list.request.row = row;
     list.request.id = list.id;
   }
-  list.unknown_items = list.folded.unknown_items + list.recent.user.unknown_items + look_up(query.allow).unknown +
-                       look_up(query.exclude).unknown;
+  list.unknown_items = list.folded.unknown_items + list.recent.user.unknown_items + look_up_items(query.allow).unknown +
+                       look_up_items(query.exclude).unknown;
   return list;
 }
 
@@ -99,21 +99,22 @@ void ListResolver::add_user(const ListQuery& query, RowIndex row, const std::str
     request.id = id;
   }
   if (inputs_.excluded != nullptr)
-    exclude_more(items_of(*inputs_.excluded, catalog_.ids(Side::kUsers), request.row, request.id), list);
-  if (inputs_.seen != nullptr && request.row != kNoRow) exclude_more(inputs_.seen->row_columns(request.row), list);
+    add_exclusions(items_of(*inputs_.excluded, catalog_.ids(Side::kUsers), request.row, request.id), list);
+  if (inputs_.seen != nullptr && request.row != kNoRow) add_exclusions(inputs_.seen->row_columns(request.row), list);
   add_history(query, list);
   add_recent(query, inputs_.live != nullptr ? inputs_.live->user(id) : LiveUser::none(), list);
 }
 
 /// Excludes from a list of similar items what the viewer's recommendations would exclude. The viewer's factors are not
 /// used.
-void ListResolver::add_viewer(const ListQuery& query, ResolvedList& list) {
+void ListResolver::exclude_seen_items(const ListQuery& query, ResolvedList& list) {
   const std::string viewer = query.viewer.value_or("");
   add_user(query, catalog_.find(Side::kUsers, viewer).value_or(kNoRow), viewer, list);
   std::vector<RowIndex> hidden = hidden_items(catalog_, Side::kUsers, list.request);
   const bool has_histories = inputs_.histories != nullptr && inputs_.histories->ids.size() > 0;
   const bool is_unknown = (has_histories || list.request.row == kNoRow) && list.request.folded == nullptr;
-  if (is_unknown && hidden.size() == look_up(query.exclude).rows.size() && !std::exchange(has_unknown_viewer_, true)) {
+  if (is_unknown && hidden.size() == look_up_items(query.exclude).rows.size() &&
+      !std::exchange(has_unknown_viewer_, true)) {
     warnings_.push_back(fmt::format("{} the user {:.100}, so no seen items are left out",
                                     has_histories ? "the history does not contain" : "the model does not know",
                                     viewer));
@@ -141,7 +142,7 @@ void ListResolver::add_history(const ListQuery& query, ResolvedList& list) const
     const FoldIn solve = solver();
     std::optional<FactorTable> prior;
     if (side_ == Side::kUsers && request.row != kNoRow && !query.features && model.features_of(Side::kUsers).map)
-      prior = stored_priors(source_.with_histories(), Side::kUsers, {&request.row, 1});
+      prior = stored_priors(source_.model_with_histories(), Side::kUsers, {&request.row, 1});
     const FoldIn with_prior = [&](Backend& backend, const CompressedRows& rows, const FactorTable*) {
       return solve(backend, rows, prior ? &*prior : nullptr);
     };
@@ -220,11 +221,11 @@ void ListResolver::add_recent(const ListQuery& query, const LiveUser& live, Reso
   request.exclude = list.excluded = std::move(disliked);
 }
 
-std::size_t answer_for_each(ModelFactors& source, Side side, const ListQuery& query, const ListInputs& inputs,
-                            ListSubjects subjects, const Log& log, const VisitLists& visit) {
+std::size_t run_query_for_each(ModelFactors& source, Side side, const ListQuery& query, const ListInputs& inputs,
+                               ListSubjects subjects, const Log& log, const VisitLists& visit) {
   ListResolver resolver(source, side, inputs);
   const bool are_folded = side == Side::kUsers && inputs.histories != nullptr;
-  const std::size_t places = std::size_t{query.top} + query.offset + resolver.look_up(query.exclude).rows.size();
+  const std::size_t places = std::size_t{query.top} + query.offset + resolver.look_up_items(query.exclude).rows.size();
   std::size_t next_other = 0;
   std::size_t without_factors = 0;
   for (std::span<const RowIndex> rest = subjects.rows; !rest.empty();) {

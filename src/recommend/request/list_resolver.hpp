@@ -32,7 +32,7 @@ struct ResolvedList {
   ListRequest request;
   std::string id;
   FoldedUser folded;
-  RecentUser recent;
+  BlendedUser recent;
   std::vector<RowIndex> excluded;
   std::vector<WeightedItem> counts;
   std::size_t unknown_items = 0;  ///< The number of ids in the query that the model does not know.
@@ -59,7 +59,7 @@ class ListResolver {
     std::size_t unknown = 0;
   };
   /// Returns the rows of item ids. Each list of ids is looked up once, however many queries share it.
-  [[nodiscard]] const FoundItems& look_up(const Ids& ids);
+  [[nodiscard]] const FoundItems& look_up_items(const Ids& ids);
 
   /// Returns warnings about the queries so far, such as misspelled filter values.
   [[nodiscard]] const std::vector<std::string>& warnings() const noexcept { return warnings_; }
@@ -67,7 +67,7 @@ class ListResolver {
  private:
   const ResolvedList& resolve(const ListQuery& query, RowIndex row, std::string id);
   void add_user(const ListQuery& query, RowIndex row, const std::string& id, ResolvedList& list);
-  void add_viewer(const ListQuery& query, ResolvedList& list);
+  void exclude_seen_items(const ListQuery& query, ResolvedList& list);
   [[nodiscard]] FoldIn solver() const;
   void add_history(const ListQuery& query, ResolvedList& list) const;
   void add_recent(const ListQuery& query, const LiveUser& live, ResolvedList& list) const;
@@ -96,7 +96,7 @@ using VisitLists = std::function<void(std::span<const ListRequest>, std::span<It
 /// Answers one query for many users or items, and passes the lists to `visit` in order, one batch at a time. A request
 /// without a row has an id instead. Logs the resolver's warnings, and returns the number of users who have no usable
 /// interactions.
-std::size_t answer_for_each(ModelFactors& source, Side side, const ListQuery& query, const ListInputs& inputs,
-                            ListSubjects subjects, const Log& log, const VisitLists& visit);
+std::size_t run_query_for_each(ModelFactors& source, Side side, const ListQuery& query, const ListInputs& inputs,
+                               ListSubjects subjects, const Log& log, const VisitLists& visit);
 
 }  // namespace concerto

@@ -22,9 +22,9 @@ RowIndex row_of_event_id(const Catalog& catalog, Side side, const std::string& i
 }
 
 double event_value_limit(const Model& model) {
-  const double limit = model.values_ignored
-                           ? std::numeric_limits<float>::max()
-                           : limit_of_values(model.lowest_value, model.highest_value, !model.objective.is_implicit());
+  const double limit = model.values_ignored ? std::numeric_limits<float>::max()
+                                            : max_value_magnitude(model.lowest_value, model.highest_value,
+                                                                  !model.objective.is_implicit());
   return event_notes_of(model.trained_json).value_limit.value_or(limit);
 }
 
@@ -54,12 +54,12 @@ std::vector<RowIndex> hidden_items_of(const OlderEvents& events, EventPosition p
   return hidden;
 }
 
-decltype(Merge::earlier) interactions_beyond_events(const Model& model, const std::string& user) {
+decltype(Merge::earlier) earlier_history_reader(const Model& model, const std::string& user) {
   const std::optional<RowIndex> row = model.user_ids.find(user);
   if (!row || !model.seen || (model.user_ids.kind() != IdKind::kLabel && has_leading_zero(user))) return {};
   const CompressedRows& all = model.seen->trained.rows;
-  const SharedSeconds& seconds = adjustments_of(model).seconds;
-  const double end = end_of_log(model).seconds;
+  const SharedTimestamps& seconds = adjustments_of(model).seconds;
+  const double end = history_end_time(model).seconds;
   const auto now = static_cast<double>(std::time(nullptr));
   std::vector<StoredEvent> stored;
   for (EntryIndex e = all.offsets[*row]; e < all.offsets[*row + 1]; ++e) {

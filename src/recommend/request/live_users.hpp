@@ -49,7 +49,7 @@ struct LiveUsers {
 [[nodiscard]] RowIndex row_of_event_id(const Catalog& catalog, Side side, const std::string& id);
 
 /// Returns the largest valid magnitude of an event's value, based on the model's training values (see
-/// `limit_of_values`).
+/// `max_value_magnitude`).
 [[nodiscard]] double event_value_limit(const Model& model);
 [[nodiscard]] EventValues event_values_of(const Model& model);
 
@@ -60,6 +60,6 @@ struct LiveUsers {
 /// Returns the `Merge::earlier` function for a user. That function returns the user's interactions that the model
 /// learned from data files and from pruned events, as events without a type. It does not refer to the model. It is
 /// empty if the model does not know the user or stores no seen items.
-[[nodiscard]] decltype(Merge::earlier) interactions_beyond_events(const Model& model, const std::string& user);
+[[nodiscard]] decltype(Merge::earlier) earlier_history_reader(const Model& model, const std::string& user);
 
 }  // namespace concerto

@@ -22,7 +22,7 @@ namespace {
 
 /// Records which items `entries` hide or allow again, and adds up the user's own item counts. `entries` must be sorted
 /// by time.
-void record_recent_items(const Catalog& catalog, std::span<const RecentEntry> entries, RecentUser& blend) {
+void record_recent_items(const Catalog& catalog, std::span<const RecentEntry> entries, BlendedUser& blend) {
   const DatasetOptions& rules = catalog.entry_rules();
   std::set<RowIndex> hidden(blend.user.items.begin(), blend.user.items.end());
   std::set<RowIndex> brought_back;
@@ -35,17 +35,17 @@ void record_recent_items(const Catalog& catalog, std::span<const RecentEntry> en
     } else if (may_hide && hides_item(rules, value)) {
       hidden.insert(item);
     }
-    const auto& days = catalog.day_counting();
+    const auto& days = catalog.repeat_count_rule();
     if (days && is_folded && (!value || (rules.accepts(*value) && *value >= 0.0F)))
       dated.emplace_back(item, seconds == RecentEntry::kNow ? days->end : seconds);
   }
   blend.user.items.assign(hidden.begin(), hidden.end());
   blend.unhidden_items.assign(brought_back.begin(), brought_back.end());
-  if (const auto& days = catalog.day_counting()) blend.user.counts = count_days(std::move(dated), *days);
+  if (const auto& days = catalog.repeat_count_rule()) blend.user.counts = count_days(std::move(dated), *days);
 }
 
 /// Merges the recent `entries` by item, and fills in everything in `blend` except the factors and their weights.
-void merge_recent(const Catalog& catalog, std::vector<RecentEntry> entries, RecentUser& blend) {
+void merge_recent(const Catalog& catalog, std::vector<RecentEntry> entries, BlendedUser& blend) {
   constexpr std::size_t kMostRecentItems = 100;
   FoldedUser& user = blend.user;
   const DatasetOptions& rules = catalog.entry_rules();
@@ -85,11 +85,11 @@ float euclidean_length(std::span<const float> row) {
 
 }  // namespace
 
-RecentUser blend_recent(const Catalog& catalog, FactorTable earlier, std::span<const RowIndex> history,
-                        std::vector<RecentEntry> entries, const FoldIn& solve, Backend& backend) {
+BlendedUser blend_recent(const Catalog& catalog, FactorTable earlier, std::span<const RowIndex> history,
+                         std::vector<RecentEntry> entries, const FoldIn& solve, Backend& backend) {
   constexpr float kLargestWeight = 2.0F;
   constexpr float kRatingsOfHalfWeight = 10.0F;
-  RecentUser blend{{std::move(earlier), {history.begin(), history.end()}}};
+  BlendedUser blend{{std::move(earlier), {history.begin(), history.end()}}};
   merge_recent(catalog, std::move(entries), blend);
   const auto count = static_cast<float>(blend.user.row.columns.size());
   if (count == 0.0F) return blend;
@@ -151,7 +151,7 @@ std::optional<RowIndex> RecentByUser::find(RowIndex row, std::string_view id) co
   return row != kNoRow ? ids_.find(catalog_.ids(Side::kUsers).text(row)) : ids_.find(id);
 }
 
-FoldIn fold_in_of_model(const FactorSource& source, Backend& backend) {
+FoldIn prepare_model_fold_in(const FactorSource& source, Backend& backend) {
   return prepare_fold_in(source, backend, [&](std::span<const RowIndex> cold_items) {
     return gram_without_cold_items(trained_items(source.catalog().model()), cold_items, backend);
   });

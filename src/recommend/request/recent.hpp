@@ -23,7 +23,7 @@ struct RecentEntry {
   bool is_folded = true;    ///< Whether it is folded in. Otherwise it only counts as seen.
 };
 
-struct RecentUser {
+struct BlendedUser {
   FoldedUser user;  ///< Its `items` include the request's history, and its `row` holds the recent interactions.
   /// The weights in the blend of the earlier factors and of the factors folded in from the recent interactions.
   float earlier_weight = 1.0F;
@@ -33,8 +33,8 @@ struct RecentUser {
 
 /// Blends a user's `earlier` factors with the recent `entries`. `earlier` has one row, which is zero for an unknown
 /// user. Throws Error{kBadInput} for values that the model cannot use.
-[[nodiscard]] RecentUser blend_recent(const Catalog& catalog, FactorTable earlier, std::span<const RowIndex> history,
-                                      std::vector<RecentEntry> entries, const FoldIn& solve, Backend& backend);
+[[nodiscard]] BlendedUser blend_recent(const Catalog& catalog, FactorTable earlier, std::span<const RowIndex> history,
+                                       std::vector<RecentEntry> entries, const FoldIn& solve, Backend& backend);
 
 /// The recent interactions of a file or a table, by user.
 class RecentByUser {
@@ -58,6 +58,6 @@ class RecentByUser {
 };
 
 /// Calls `prepare_fold_in` for a source whose model has its item factors in memory.
-[[nodiscard]] FoldIn fold_in_of_model(const FactorSource& source, Backend& backend);
+[[nodiscard]] FoldIn prepare_model_fold_in(const FactorSource& source, Backend& backend);
 
 }  // namespace concerto

@@ -30,7 +30,7 @@ namespace {
 constexpr data::LateLineLimits kLateInUpdate{0.25, 4};
 
 /// Returns the longest gap between interactions, in seconds, that is still normal for this log.
-double usual_pause(const data::LogEnd& log) {
+double longest_normal_gap(const data::LogEnd& log) {
   const double weeks_of_hundred = log.last_week > 0 ? 100.0 / static_cast<double>(log.last_week) : 0.0;
   return std::max(1.0, 10.0 * weeks_of_hundred) * data::kWeekInSeconds;
 }
@@ -45,8 +45,8 @@ data::LogEnd end_of_new_interactions(const data::LogEnd& log, std::vector<double
 /// Returns whether new interactions that end at `added`, long after the end of `log`, are ordinary activity after a
 /// pause rather than pre-orders. They count as pre-orders if they are too few, have few users or items, or come with
 /// more interactions from before the pause.
-bool resumes_log(const data::LogEnd& log, const data::LogEnd& added, const RawRatings& lines,
-                 std::vector<double> seconds) {
+bool resumes_after_pause(const data::LogEnd& log, const data::LogEnd& added, const RawRatings& lines,
+                         std::vector<double> seconds) {
   constexpr std::uint64_t kEnoughLines = 10;
   constexpr std::size_t kEnoughIds = 5;
   std::set<std::uint32_t> users;
@@ -61,23 +61,25 @@ bool resumes_log(const data::LogEnd& log, const data::LogEnd& added, const RawRa
 
   std::erase_if(seconds, [&](double time) { return time < log.seconds - data::kDayInSeconds || time > added.seconds; });
   std::ranges::sort(seconds, std::greater());
-  const auto is_pause = [pause = usual_pause(log)](double later, double earlier) { return later - earlier > pause; };
+  const auto is_pause = [pause = longest_normal_gap(log)](double later, double earlier) {
+    return later - earlier > pause;
+  };
   const auto after_pause = std::ranges::adjacent_find(seconds, is_pause) - seconds.begin() + 1;
   const bool is_as_busy = log.last_week > 0 && 2 * added.last_week >= log.last_week;
   return is_as_busy || 2 * after_pause > std::ssize(seconds);
 }
 
-/// Returns the end of the interaction log after an update. `doubts` is the previous value of `UpdateEnd::far_updates`,
-/// and the result has the new one.
-UpdateEnd advance_log_end(const data::LogEnd& log, unsigned doubts, const RawRatings& lines,
-                          const std::vector<double>& seconds) {
+/// Returns the end of the interaction log after an update. `doubts` is the previous value of
+/// `UpdatedLogEnd::far_updates`, and the result has the new one.
+UpdatedLogEnd advance_log_end(const data::LogEnd& log, unsigned doubts, const RawRatings& lines,
+                              const std::vector<double>& seconds) {
   constexpr unsigned kMostDoubts = 2;
   const data::LogEnd added = end_of_new_interactions(log, seconds, std::numeric_limits<double>::max());
   if (added.seconds <= data::kUndated) return {log, doubts};
   if (log.seconds <= data::kUndated) return {{added.seconds, 0}};
-  const auto at = [&log](double end) { return UpdateEnd{{std::max(log.seconds, end), log.last_week}}; };
-  const double soon = log.seconds + usual_pause(log);
-  if (added.seconds <= soon || resumes_log(log, added, lines, seconds)) return at(added.seconds);
+  const auto at = [&log](double end) { return UpdatedLogEnd{{std::max(log.seconds, end), log.last_week}}; };
+  const double soon = log.seconds + longest_normal_gap(log);
+  if (added.seconds <= soon || resumes_after_pause(log, added, lines, seconds)) return at(added.seconds);
   const auto is_far = [soon](double time) { return time > soon; };
   const data::LogEnd near = end_of_new_interactions(log, seconds, soon);
   if (near.seconds > data::kUndated &&
@@ -87,13 +89,13 @@ UpdateEnd advance_log_end(const data::LogEnd& log, unsigned doubts, const RawRat
   const double tomorrow = static_cast<double>(std::time(nullptr)) + data::kDayInSeconds;
   const bool is_foreseen = added.seconds > tomorrow && log.seconds <= tomorrow;
   if (is_foreseen) return {log, doubts};
-  return doubts >= kMostDoubts ? at(added.seconds) : UpdateEnd{log, doubts + 1};
+  return doubts >= kMostDoubts ? at(added.seconds) : UpdatedLogEnd{log, doubts + 1};
 }
 
 /// Returns the own counts of the earlier interactions, decayed to the new end of the log.
-std::vector<float> decayed_own_counts(const Model& old, const CompressedRows& all, const data::DayCounting& days) {
+std::vector<float> decayed_own_counts(const Model& old, const CompressedRows& all, const data::RepeatCountRule& days) {
   const CompressedRows& before = adjustments_of(old).own_counts.rows;
-  const float faded = days.weight(end_of_log(old).seconds);
+  const float faded = days.weight(history_end_time(old).seconds);
   std::vector<float> counts(all.entries());
   stream_rows(before, [&](RowRange users) {
     for (RowIndex user = users.begin; user < users.end; ++user) {
@@ -107,8 +109,8 @@ std::vector<float> decayed_own_counts(const Model& old, const CompressedRows& al
 }
 
 /// Adds the days of the new interactions to `counts`. `seconds` has the timestamps of the earlier ones, or is empty.
-void add_days(std::vector<data::DatedPair> added, const CompressedRows& all, std::span<const double> seconds,
-              const data::DayCounting& days, std::span<float> counts) {
+void add_day_counts(std::vector<data::DatedPair> added, const CompressedRows& all, std::span<const double> seconds,
+                    const data::RepeatCountRule& days, std::span<float> counts) {
   std::ranges::sort(added, {}, [](const data::DatedPair& one) { return std::tuple(one.user, one.item, one.time); });
   for (std::size_t k = 0; k < added.size(); ++k) {
     const auto& [user, item, time] = added[k];
@@ -124,7 +126,7 @@ void add_days(std::vector<data::DatedPair> added, const CompressedRows& all, std
 /// Returns the timestamps that the interactions in `all` had before the update.
 std::vector<double> earlier_times(const Model& old, const Model& model, const CompressedRows& all,
                                   const RawRatings& history, ThreadPool& pool) {
-  const SharedSeconds& stored = adjustments_of(old).seconds;
+  const SharedTimestamps& stored = adjustments_of(old).seconds;
   std::vector<double> seconds(all.entries(), data::kUndated);
   if (old.seen && stored) {
     const CompressedRows& before = old.seen->trained.rows;
@@ -149,18 +151,18 @@ std::vector<double> earlier_times(const Model& old, const Model& model, const Co
 
 }  // namespace
 
-UpdateEnd end_after_update(const Model& old, const UpdateData& data, const Log& log) {
-  data::LogEnd before = end_of_log(old);
+UpdatedLogEnd log_end_after_update(const Model& old, const UpdateData& data, const Log& log) {
+  data::LogEnd before = history_end_time(old);
   if (before.seconds <= data::kUndated && !old.seen)
     before = data::HourlyCounts(data::times_to_seconds(data.history->times)).end();
   const auto doubts = static_cast<unsigned>(json_number(old.trained_json, "/log_end/doubts").value_or(0.0));
   const std::vector<double> seconds = data::times_to_seconds(data.added.times);
-  UpdateEnd result = advance_log_end(before, doubts, data.added, seconds);
+  UpdatedLogEnd result = advance_log_end(before, doubts, data.added, seconds);
   if (result.end.seconds <= data::kUndated ||
       (!adjustments_of(old).uses_times() && !weighs_times(old) && !adjustments_of(old).own_counts.owner))
     return result;
   if (const double jump = result.end.seconds - before.seconds;
-      before.seconds > data::kUndated && jump > usual_pause(before))
+      before.seconds > data::kUndated && jump > longest_normal_gap(before))
     log.info(fmt::format("{} moves the end of the log on by {:.0f} days", data.name, jump / data::kDayInSeconds));
 
   const double end = result.end.seconds;
@@ -185,7 +187,7 @@ UpdateEnd end_after_update(const Model& old, const UpdateData& data, const Log& 
   return result;
 }
 
-Aging compute_aging(const Model& old, const UpdateData& data, double end, const Log& log) {
+DecayFactors compute_decay_factors(const Model& old, const UpdateData& data, double end, const Log& log) {
   constexpr double kNoticeableGap = 7.0;  // In half-lives. The weights then differ by a factor of 128.
   const double half_life = history_rules(old, data.added).half_life_seconds;
   if (half_life == 0.0) return {};
@@ -218,7 +220,7 @@ Aging compute_aging(const Model& old, const UpdateData& data, double end, const 
     log.warn(
         fmt::format("{}: {}, so the older interactions have almost no weight; check the timestamps", data.name, fact));
   const auto faded = static_cast<float>(std::exp2(-std::fabs(gap)));
-  return gap > 0.0 ? Aging{added, faded, 1.0F} : Aging{earlier, 1.0F, faded};
+  return gap > 0.0 ? DecayFactors{added, faded, 1.0F} : DecayFactors{earlier, 1.0F, faded};
 }
 
 std::vector<float> update_times(const Model& old, const Model& model, const UpdateData& data, DatedRows& all,
@@ -245,15 +247,15 @@ std::vector<float> update_times(const Model& old, const Model& model, const Upda
   if (adjustments.uses_times()) seconds = earlier_times(old, model, pairs, *data.history, pool);
   std::vector<float> counts;
   if (has_counts) {
-    const data::DayCounting days{end, adjustments.repeats.half_life};
-    add_days(added, pairs, seconds, days, counts = decayed_own_counts(old, pairs, days));
+    const data::RepeatCountRule days{end, adjustments.repeats.half_life};
+    add_day_counts(added, pairs, seconds, days, counts = decayed_own_counts(old, pairs, days));
   }
   if (seconds.empty()) return counts;
   if (has_undated) {
     log.warn(data.name + ": interactions without a timestamp count as the newest ones; add their times");
   } else if (!added.empty()) {
     const auto [first, last] = std::ranges::minmax(added, {}, &data::DatedPair::time);
-    const double oldest = data::start_of_latest(seconds, 1.0);
+    const double oldest = data::latest_fraction_start(seconds, 1.0);
     if (last.time < oldest || first.time > 2.0 * std::ranges::max(seconds) - oldest)
       log.warn(data.name + ": the timestamps are far from those of the model; check that they have the same unit");
   }

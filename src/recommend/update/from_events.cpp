@@ -41,7 +41,7 @@ void clamp_event_times(const Model& model, RawRatings& events, const std::string
   // Smaller timestamps would be mistaken for another unit of time.
   constexpr std::int64_t kEarliest = 100'000'000 * data::kTicksPerSecond;
   for (std::int64_t& time : events.times) time = std::max(time, kEarliest);
-  const double end = model.reference_time.value_or(end_of_log(model).seconds);
+  const double end = model.reference_time.value_or(history_end_time(model).seconds);
   if (end > static_cast<double>(std::time(nullptr)) + 3650 * data::kDayInSeconds) {
     events.times.assign(events.size(), data::kMissingTime);
     return;
@@ -102,13 +102,13 @@ Model updated_from_events(const Model& old, const std::string& address, const Up
                           const Log& log) {
   EventStore store(address);
   const EventCursorsByStore mark = event_cursors_of(old.trained_json);
-  const EventCursor place = store.cursor_from(mark);
+  const EventCursor place = store.model_cursor(mark);
   store.warn_of_gaps(mark, log);
   const bool has_files = data.added.size() > 0 || data.history != nullptr;
   StoredInteractions stored = read_interactions(store, place, EventStore::kEnd, event_values_of(old), log, "",
                                                 has_files ? EventStore::Merges::kAll : EventStore::Merges::kNew);
   const EventState state = stored.state;
-  const EventNotes notes{event_notes_of(old.trained_json).skipped + stored.unusable, event_value_limit(old)};
+  const EventUpdateStats notes{event_notes_of(old.trained_json).skipped + stored.unusable, event_value_limit(old)};
   require_continuous_events(store, place, state, log);
 
   Model model = old;

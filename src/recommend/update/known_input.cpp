@@ -18,12 +18,12 @@ namespace {
 
 /// Returns whether `data.added` is the model's whole log, such as its training file. Otherwise warns if the two
 /// overlap.
-bool is_whole_log(const Model& model, const UpdateData& data, ThreadPool& pool, const Log& log) {
+bool repeats_whole_history(const Model& model, const UpdateData& data, ThreadPool& pool, const Log& log) {
   constexpr std::size_t kMoreThanChance = 10;
-  const double end = end_of_log(model).seconds;
+  const double end = history_end_time(model).seconds;
   if (!model.seen || end <= data::kUndated) return false;
   const CompressedRows& trained = model.seen->trained.rows;
-  const SharedSeconds& seconds = adjustments_of(model).seconds;
+  const SharedTimestamps& seconds = adjustments_of(model).seconds;
   std::size_t early = 0;
   std::size_t known = 0;
   // Check all timestamps, because `dated_pairs` leaves out product returns and dislikes.
@@ -61,7 +61,8 @@ std::string digest_of_input(const RawRatings& lines) {
   for (std::size_t k = 0; k < lines.size(); ++k) {
     const std::uint64_t pair =
         data::hash_of_pair(hashes.users(lines.users.values[k]), hashes.items(lines.items.values[k]));
-    const std::uint64_t timed = data::mix_bits(pair ^ static_cast<std::uint64_t>(data::ticks_of(lines.times[k])));
+    const std::uint64_t timed =
+        data::mix_bits(pair ^ static_cast<std::uint64_t>(data::number_to_ticks(lines.times[k])));
     sum += data::mix_bits(timed ^ std::bit_cast<std::uint32_t>(lines.values.empty() ? 1.0F : lines.values[k]));
   }
   return fmt::format("{:016x}", sum);
@@ -71,7 +72,7 @@ bool skips_known_input(const Model& model, const UpdateData& data, const std::st
                        const Log& log) {
   if (digest.empty() || data.learns_again) return false;
   if (std::ranges::count(update_input_digests(model.trained_json), digest) == 0 &&
-      !is_whole_log(model, data, pool, log))
+      !repeats_whole_history(model, data, pool, log))
     return false;
   log.warn(data.name +
            ": the model has already learned these interactions, so they are skipped; to count them twice, pass "

@@ -39,7 +39,7 @@ struct RemainingRows {
       uses.push_back(uses.back() + (remains && before.is_used(row) ? 1 : 0));
     }
     if (sources.empty()) return;
-    ids = sources.size() == before.size() ? before : remaining_ids(before, places);
+    ids = sources.size() == before.size() ? before : remap_id_rows(before, places);
     ids.set_used({ids.size(), uses});
   }
 
@@ -110,7 +110,7 @@ void remap_adjustments(const Model& old, const RemainingRows& users, const Remai
   Adjustments& kept = mutable_adjustments(model);
   if (kept.trained_users)
     kept.trained_users = old.read_users ? users.remap_reader(kept.trained_users)
-                                        : reader_of(gather_factors(trained_users(old), users.sources));
+                                        : make_row_reader(gather_factors(trained_users(old), users.sources));
   if (kept.trained_items)
     kept.trained_items = std::make_shared<const FactorTable>(gather_factors(trained_items(old), items.sources));
   for (RowIndex& item : kept.new_items) item = items.places[item];

@@ -2,7 +2,7 @@
 // small matrix, with the new rows first.
 //
 // A popular item has interactions with most users. The contributions of the unchanged users are therefore summed once
-// for each touched item (`AbsentSums`) instead of keeping these users in memory, if that saves enough memory.
+// for each touched item (`UnloadedRowSums`) instead of keeping these users in memory, if that saves enough memory.
 #include "recommend/update/touched_rows.hpp"
 
 #include <algorithm>
@@ -32,7 +32,7 @@ namespace {
 struct TouchedEntries {
   CompressedRows source;  ///< All interactions, by user.
   CompressedMatrix held{};
-  std::optional<AbsentSums> absent{};
+  std::optional<UnloadedRowSums> absent{};
   mutable std::unique_ptr<Buffer> loaded{};  ///< A copy of `held` in the backend, made on first use.
 
   [[nodiscard]] EntryIndex count(RowIndex k) const { return held.view().count(k) + (absent ? absent->counts[k] : 0); }
@@ -43,8 +43,8 @@ struct TouchedRows {
   RowIndex new_rows = 0;
   /// The rare items that are solved along with their users, but whose new factors are discarded (see `UpdatePlan`).
   std::vector<RowIndex> temporary_rows;
-  /// Element 0 has all interactions of the rows. If the rows are shifted (see `UpdatedSide::shift`), element 1 has only
-  /// those from before the update.
+  /// Element 0 has all interactions of the rows. If the rows are shifted (see `UpdatedSide::shift_rows`), element 1 has
+  /// only those from before the update.
   std::vector<TouchedEntries> entries;
   std::optional<FactorTable> priors;
   bool stopped_early = false;  ///< Whether training stopped short of the rows' exact solutions, as SGD does.
@@ -120,11 +120,11 @@ TouchedRows touched_rows(const Model& old, const UpdateMatrices& data, Side side
 }
 
 /// The rows of a factor matrix that are in memory. Cold rows are zero.
-struct HeldRows {
+struct InMemoryRows {
   FactorTable factors;
   std::vector<RowIndex> places{};  ///< See FixedSide::row_slots.
 
-  [[nodiscard]] RowIndex place_of(RowIndex row) const { return places.empty() ? row : places[row]; }
+  [[nodiscard]] RowIndex slot_of(RowIndex row) const { return places.empty() ? row : places[row]; }
 };
 
 /// Makes `table` available to the backend. A CPU reads it in place, and a GPU gets a copy.
@@ -136,8 +136,8 @@ std::unique_ptr<Buffer> as_backend_buffer(Backend& backend, FactorTable& table) 
 }
 
 /// Chooses the users to keep in memory. Their factors are still zero in the result.
-HeldRows choose_held_users(const RowSolver& solver, const TrainOptions& options, const UpdateMatrices& data,
-                           std::span<const RowIndex> touched, std::uint64_t sum_bytes) {
+InMemoryRows choose_users_to_load(const RowSolver& solver, const TrainOptions& options, const UpdateMatrices& data,
+                                  std::span<const RowIndex> touched, std::uint64_t sum_bytes) {
   constexpr std::uint64_t kSmallBytes = std::uint64_t{32} << 20U;
   TableShape shape{data.all.rows, options.rank, options.objective.biases};
   std::vector<RowIndex> places;
@@ -154,27 +154,27 @@ HeldRows choose_held_users(const RowSolver& solver, const TrainOptions& options,
   return {FactorTable(shape), std::move(places)};
 }
 
-/// Reads the factors of the users that are kept in memory, and collects the interactions and `AbsentSums` of the
+/// Reads the factors of the users that are kept in memory, and collects the interactions and `UnloadedRowSums` of the
 /// touched items.
-void read_users(const Model& old, Backend& backend, const RowSolver& solver, std::uint64_t sum_bytes, HeldRows& users,
-                TouchedRows& items) {
+void read_users(const Model& old, Backend& backend, const RowSolver& solver, std::uint64_t sum_bytes,
+                InMemoryRows& users, TouchedRows& items) {
   const CompressedRows all = items.entries.front().source;
   const auto count = static_cast<RowIndex>(items.rows.size());
   std::vector<RowIndex> places(all.column_count, kNoRow);
   for (RowIndex k = 0; k < count; ++k) places[items.rows[k]] = k;
   for (TouchedEntries& entries : items.entries) {
     entries.held = entries_of_items(entries.source, places, count, {0, all.rows}, users.factors.rows(),
-                                    [&](RowIndex user) { return users.place_of(user); });
+                                    [&](RowIndex user) { return users.slot_of(user); });
     if (!users.places.empty()) entries.absent.emplace();
   }
-  // Each batch of users makes a pass over all `AbsentSums`, so a batch should not be much smaller than these sums.
+  // Each batch of users makes a pass over all `UnloadedRowSums`, so a batch should not be much smaller than these sums.
   const std::uint64_t batch_bytes = std::max(std::uint64_t{8} << 20U, users.places.empty() ? 0 : sum_bytes / 2);
   for (const RowRange rows : cut_batches(old.users.rows(), old.users.stride() * sizeof(float), batch_bytes)) {
     FactorTable batch = trained_users(old, rows);
     zero_cold_rows(old, Side::kUsers, batch, rows.begin);
     for (RowIndex k = 0; k < rows.size(); ++k) {
-      if (users.place_of(rows.begin + k) == kNoRow) continue;
-      copy_factors(batch, k, users.factors, users.place_of(rows.begin + k));
+      if (users.slot_of(rows.begin + k) == kNoRow) continue;
+      copy_factors(batch, k, users.factors, users.slot_of(rows.begin + k));
       std::ranges::fill(batch.row(k), 0.0F);
     }
     if (users.places.empty()) continue;
@@ -182,7 +182,7 @@ void read_users(const Model& old, Backend& backend, const RowSolver& solver, std
     const auto if_absent = [&](RowIndex user) { return users.places[user] == kNoRow ? user - rows.begin : kNoRow; };
     for (TouchedEntries& entries : items.entries) {
       const CompressedMatrix absent = entries_of_items(entries.source, places, count, rows, rows.size(), if_absent);
-      solver.add_absent(backend, *shown, batch.shape(), absent.view(), *entries.absent);
+      solver.add_unloaded_rows(backend, *shown, batch.shape(), absent.view(), *entries.absent);
     }
   }
 }
@@ -191,7 +191,7 @@ void read_users(const Model& old, Backend& backend, const RowSolver& solver, std
 class UpdatedSide {
  public:
   UpdatedSide(Backend& backend, const RowSolver& solver, Side side, const RowLengths& lengths, TouchedRows touched,
-              HeldRows held, RowIndex cold_rows)
+              InMemoryRows held, RowIndex cold_rows)
       : backend_(backend),
         solver_(solver),
         side_(side),
@@ -205,7 +205,7 @@ class UpdatedSide {
     // other.
     initialize(gathered_, side, 1, 0.01);
     for (RowIndex k = 0; k < gathered_.rows(); ++k) {
-      const RowIndex place = held_.place_of(touched_.rows[k]);
+      const RowIndex place = held_.slot_of(touched_.rows[k]);
       if (k >= touched_.new_rows) {
         copy_factors(held_.factors, place, gathered_, k);
       } else {
@@ -228,7 +228,7 @@ class UpdatedSide {
   void solve_new_rows(UpdatedSide& fixed) {
     const RowRange rows{0, touched_.new_rows};
     if (rows.size() == 0) return;
-    solve(*begin_sweep(fixed, 1), rows, Effort::kFromScratch);
+    solve(*begin_sweep(fixed, 1), rows, SolveMode::kFromScratch);
     store_solved_rows(rows);
   }
 
@@ -236,9 +236,9 @@ class UpdatedSide {
   /// scratch again.
   void sweep(UpdatedSide& fixed, std::uint32_t epoch, bool is_last) {
     const std::unique_ptr<RowSweep> sweep = begin_sweep(fixed, epoch);
-    solve(*sweep, {0, touched_.new_rows}, is_last ? Effort::kFromScratch : Effort::kRefine);
+    solve(*sweep, {0, touched_.new_rows}, is_last ? SolveMode::kFromScratch : SolveMode::kRefine);
     const RowRange known{touched_.new_rows, touched_count()};
-    touched_.is_shifted() ? shift(*sweep, known) : solve(*sweep, known, Effort::kRefine);
+    touched_.is_shifted() ? shift_rows(*sweep, known) : solve(*sweep, known, SolveMode::kRefine);
     store_solved_rows({0, touched_count()});
   }
 
@@ -251,7 +251,7 @@ class UpdatedSide {
     return solver_.begin_sweep(backend_, rows, epoch);
   }
 
-  void solve(RowSweep& sweep, RowRange rows, Effort effort, const TouchedEntries& entries) {
+  void solve(RowSweep& sweep, RowRange rows, SolveMode effort, const TouchedEntries& entries) {
     if (!entries.loaded) entries.loaded = backend_.load_ratings(entries.held.view());
     MovedSide moved{target_.get(), entries.loaded.get(), entries.held.view(),
                     touched_.priors ? &*touched_.priors : nullptr};
@@ -259,17 +259,17 @@ class UpdatedSide {
     moved.absent = entries.absent ? &*entries.absent : nullptr;
     if (rows.size() > 0) sweep.solve(moved, {&rows, 1});
   }
-  void solve(RowSweep& sweep, RowRange rows, Effort effort) { solve(sweep, rows, effort, touched_.entries.front()); }
+  void solve(RowSweep& sweep, RowRange rows, SolveMode effort) { solve(sweep, rows, effort, touched_.entries.front()); }
 
   /// Adds to each row the difference between its exact solutions with and without the new interactions. Unlike
   /// replacing the row by its exact solution, this keeps the effect of SGD's early stopping, which avoids overfitting,
   /// and of a prior that the model has not stored.
-  void shift(RowSweep& sweep, RowRange rows) {
+  void shift_rows(RowSweep& sweep, RowRange rows) {
     const TouchedEntries& all = touched_.entries.front();
     const TouchedEntries& before = touched_.entries.back();
     FactorTable solved(gathered_.shape());
     const auto add_solution = [&](float sign, const TouchedEntries& entries) {
-      solve(sweep, rows, Effort::kFromScratch, entries);
+      solve(sweep, rows, SolveMode::kFromScratch, entries);
       backend_.read_rows(*target_, rows, solved);
       for (RowIndex k = rows.begin; k < rows.end; ++k) {
         for (std::uint32_t c = 0; c < solved.rank(); ++c) gathered_.row(k)[c] += sign * solved.row(k)[c];
@@ -295,7 +295,7 @@ class UpdatedSide {
       throw Error(ErrorCode::kBadInput, "the updated factors are not finite; check the new values for huge numbers");
     }
     for (RowIndex k = rows.begin; k < rows.end; ++k)
-      copy_factors(gathered_, k, held_.factors, held_.place_of(touched_.rows[k]));
+      copy_factors(gathered_, k, held_.factors, held_.slot_of(touched_.rows[k]));
   }
 
   Backend& backend_;
@@ -303,7 +303,7 @@ class UpdatedSide {
   Side side_;
   RowLengths lengths_;
   TouchedRows touched_;
-  HeldRows held_;
+  InMemoryRows held_;
   RowIndex cold_rows_;
   FactorTable gathered_;
   std::unique_ptr<Buffer> whole_;  ///< The rows that are in memory, as a buffer of the backend.
@@ -322,14 +322,14 @@ std::array<ChangedRows, 2> compute_touched_rows(const Model& old, const UpdateMa
   const UpdatePlan plan = make_row_solver(options)->update_plan();
   TouchedRows of_users = touched_rows(old, data, Side::kUsers, options.solver, 0);
   TouchedRows of_items = touched_rows(old, data, Side::kItems, options.solver, plan.rare_item_entries);
-  // Shifting (see `UpdatedSide::shift`) adds a correction to each row, so it must run for only one epoch.
+  // Shifting (see `UpdatedSide::shift_rows`) adds a correction to each row, so it must run for only one epoch.
   options.epochs = of_users.is_shifted() || of_items.is_shifted() ? 1 : plan.epochs;
   const std::unique_ptr<RowSolver> solver = make_row_solver(options);
   for (TouchedEntries& entries : of_users.entries)
     entries.held = entries_of_users(entries.source, of_users.rows, data.all.column_count);
   const std::uint64_t sum_bytes =
-      of_items.entries.size() * of_items.rows.size() * solver->summed_floats() * sizeof(float);
-  HeldRows some_users = choose_held_users(*solver, options, data, of_users.rows, sum_bytes);
+      of_items.entries.size() * of_items.rows.size() * solver->sum_floats_per_item() * sizeof(float);
+  InMemoryRows some_users = choose_users_to_load(*solver, options, data, of_users.rows, sum_bytes);
   EntryIndex entries = of_users.entries.front().held.view().entries();
   for (const RowIndex item : of_items.rows) entries += data.item_lengths.count(item);
   const auto touched_users = static_cast<RowIndex>(of_users.rows.size());
@@ -345,7 +345,7 @@ std::array<ChangedRows, 2> compute_touched_rows(const Model& old, const UpdateMa
                                  options.epochs * (work.per_entry * static_cast<double>(entries) +
                                                    work.per_row * (touched_users + touched_items)));
   read_users(old, backend, *solver, sum_bytes, some_users, of_items);
-  HeldRows all_items{with_more_rows(trained_items(old), data.item_lengths.rows)};
+  InMemoryRows all_items{with_more_rows(trained_items(old), data.item_lengths.rows)};
   zero_cold_rows(old, Side::kItems, all_items.factors, 0);
   UpdatedSide users(backend, *solver, Side::kUsers, data.all, std::move(of_users), std::move(some_users),
                     appended_cold_rows(old, Side::kUsers));

@@ -113,8 +113,8 @@ void require_updatable(const Model& model, const UpdateData& data, ThreadPool& p
 
 /// Warns if a new id is a known id without its leading zeros. Spreadsheets and pandas read "00034" as 34, which is a
 /// different id.
-void warn_of_lost_zeros(const IdMap& before, const IdMap& after, const char* noun, const std::string& name,
-                        const Log& log) {
+void warn_of_stripped_zeros(const IdMap& before, const IdMap& after, const char* noun, const std::string& name,
+                            const Log& log) {
   const std::string first = before.size() > 0 ? before.text_at(0) : "";
   if (!first.starts_with('0') || !data::is_digits(first)) return;
   for (RowIndex row = before.size(); row < after.size(); ++row) {
@@ -146,7 +146,7 @@ CompressedMatrix to_update_matrix(const Model& model, const RawRatings& raw, con
 /// Merges the earlier and the new interactions. `before` may have fewer rows and columns than `added`, whose values
 /// count as the newer ones. With `has_returns`, a pair is dropped if product returns cancel its value.
 CompressedMatrix merge_update_interactions(const CompressedRows& before, const CompressedRows& added, bool has_returns,
-                                           const Aging& aging, const Model& old, const Model& model) {
+                                           const DecayFactors& aging, const Model& old, const Model& model) {
   const DatasetOptions rules = entry_rules(model, std::nullopt);
   constexpr float kRounding = 1e-6F;
   const Duplicates duplicates = rules.duplicates;
@@ -235,7 +235,7 @@ void cap_extreme_sums(CompressedMatrix& all, const CompressedRows& before, const
   if (!data::PairWeightCapping::is_enabled(rules)) return;
   data::PairWeightCapping saturation(rules);
   saturation.survey_lines(data.added.values);
-  saturation.continue_from(before, model.highest_value);
+  saturation.set_previous_sums(before, model.highest_value);
   saturation.survey_sums(all.view());
   if (!saturation.detect_extremes()) return;
   BuildCounts counts;
@@ -298,7 +298,7 @@ UserItems updated_untrained_pairs(const Model& old, const Model& model, const Co
                         ? UserItems()
                         : untrained_pairs(*data.history, model.user_ids, model.item_ids, pool);
   const auto add_rejected = [&](const RawRatings& raw) {
-    if (rules.filters_values() || has_returns(raw.values, rules))
+    if (rules.filters_values() || has_negative_returns(raw.values, rules))
       add_pairs(pairs, rejected_pairs(raw, rules, model.user_ids, model.item_ids, pool).view());
   };
   if (!old.seen) add_rejected(*data.history);
@@ -339,7 +339,7 @@ std::shared_ptr<Backend> choose_update_backend(const std::string& name, const st
                                                const Objective& objective, const MemoryShape& shape, double work,
                                                const Log& log) {
   const bool pays = name == "auto" && work >= cpu->work_per_second() && cuda_is_present();
-  if (!pays && !named_gpu(name)) return cpu;
+  if (!pays && !parse_gpu_index(name)) return cpu;
   Engine engine({.backend = name, .threads = 1, .gather = "fp32"}, log);  // A GPU backend may outlive this engine.
   const std::shared_ptr<Backend> other = engine.solving_backend(shape, objective, "the update");
   return device_of(*other) != nullptr ? other : cpu;
@@ -359,15 +359,15 @@ Model learn_interactions(const Model& old, const UpdateData& given, const std::s
                          const Log& log) {
   require_updatable(old, given, pool);
   drop_file_pages(std::as_bytes(*adjustments_of(old).seconds));  // `skips_known_input` has paged in the timestamps.
-  const UpdateEnd ending = end_after_update(old, given, log);
+  const UpdatedLogEnd ending = log_end_after_update(old, given, log);
   const UpdateData data{ending.capped ? *ending.capped : given.added, given.name, given.history};
   Model model = model_with_extended_ids(old, data.added);
   require_integer_ids(old.user_id_type, old.user_ids, model.user_ids, "user", data.name);
   require_integer_ids(old.item_id_type, old.item_ids, model.item_ids, "item", data.name);
-  warn_of_lost_zeros(old.user_ids, model.user_ids, "user", data.name, log);
-  warn_of_lost_zeros(old.item_ids, model.item_ids, "item", data.name, log);
+  warn_of_stripped_zeros(old.user_ids, model.user_ids, "user", data.name, log);
+  warn_of_stripped_zeros(old.item_ids, model.item_ids, "item", data.name, log);
   const DatasetOptions rules = entry_rules(old, std::nullopt);
-  const bool nets = rules.duplicates == Duplicates::kSum && has_returns(data.added.values, rules);
+  const bool nets = rules.duplicates == Duplicates::kSum && has_negative_returns(data.added.values, rules);
   CompressedMatrix added = to_update_matrix(model, data.added, data.name, pool, nets);
   const bool has_only_new_ids = added.offsets[old.user_ids.size()] == 0 && !added.columns.empty() &&
                                 std::ranges::min(added.columns) >= old.item_ids.size();
@@ -381,7 +381,7 @@ Model learn_interactions(const Model& old, const UpdateData& given, const std::s
   const CompressedMatrix earlier =
       old.seen ? CompressedMatrix{} : earlier_interactions(old, model, history, added.view(), pool, log);
   const CompressedRows before = old.seen ? old.seen->trained.rows : earlier.view();
-  const Aging aging = compute_aging(old, {data.added, data.name, &history}, ending.end.seconds, log);
+  const DecayFactors aging = compute_decay_factors(old, {data.added, data.name, &history}, ending.end.seconds, log);
   model.reference_time = aging.reference_time;
   const auto all =
       std::make_shared<CompressedMatrix>(merge_update_interactions(before, added.view(), nets, aging, old, model));
@@ -423,7 +423,7 @@ Model learn_interactions(const Model& old, const UpdateData& given, const std::s
   for (RowIndex item = 0; item < item_lengths.rows; ++item)
     model.item_counts.push_back(static_cast<std::uint32_t>(item_lengths.count(item)));
   if (old.adjustments) adjust_update(model, old, dated, added.view(), users, backend, pool);
-  if (!counts.empty()) mutable_adjustments(model).set_own_counts(dated.by_user, std::move(counts));
+  if (!counts.empty()) mutable_adjustments(model).set_repeat_counts(dated.by_user, std::move(counts));
   set_updated_users(model, old, users);
   for (const float value : all->values) {
     model.lowest_value = std::min(model.lowest_value, value);
@@ -433,7 +433,7 @@ Model learn_interactions(const Model& old, const UpdateData& given, const std::s
     model.trained_pairs =
         sample_of_all(std::array{old.trained_pairs, sample_pairs(added.view(), model.user_ids, model.item_ids, pool)});
   }
-  model.trained_json = with_end_of_log(
+  model.trained_json = with_history_end(
       provenance_of_update(old.trained_json, inspect_data_source(data.name), Dataset(by_user, item_lengths), digest),
       dated.end, ending.far_updates);
 

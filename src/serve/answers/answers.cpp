@@ -155,14 +155,14 @@ class ResponseBuilder {
     check_request_deadline(deadline_);
     const double offset = catalog_.model().objective.mean + subjects_.factors.bias(place);
     const Ids& ids = query_.subqueries[place].items;
-    const std::vector<RowIndex>& rows = resolver_.look_up(ids).rows;
+    const std::vector<RowIndex>& rows = resolver_.look_up_items(ids).rows;
     const FactorTable items = view_.factors(Side::kItems, rows);
     const std::span<const float> user = subjects_.factors.row(place);
     std::optional<ScoreExplainer> reasons;
     if (query_.kind == Query::Kind::kExplain)
       reasons.emplace(view_, requests[place].row, resolved_[place]->folded.row, resolved_[place]->recent, backend_);
     std::vector<WeightedItem> own;
-    if (reasons && catalog_.day_counting()) own_counts_of(catalog_.model(), requests[place], own);
+    if (reasons && catalog_.repeat_count_rule()) gather_own_counts(catalog_.model(), requests[place], own);
     std::string text;
     for (const std::string& id : *ids) {
       std::string score = "null";

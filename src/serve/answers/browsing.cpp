@@ -98,7 +98,7 @@ std::string history_members(const Reading& reading, const std::string& id, std::
     add_element(text,
                 fmt::format(R"({{{},"time":{},"recent":true}})", members, static_cast<double>(event->time) / 1e6));
   }
-  const Model& model = view.with_histories();
+  const Model& model = view.model_with_histories();
   const CompressedRows all = model.seen && user != kNoRow ? model.seen->trained.rows : CompressedRows();
   std::vector<EntryIndex> entries(all.rows > 0 ? all.count(user) : 0);
   if (!entries.empty()) std::iota(entries.begin(), entries.end(), all.offsets[user]);
@@ -126,17 +126,17 @@ std::string history_members(const Reading& reading, const std::string& id, std::
 }
 
 ScoreExplainer::ScoreExplainer(const View& view, RowIndex user, const CompressedMatrix& history,
-                               const RecentUser& recent, Backend& backend)
+                               const BlendedUser& recent, Backend& backend)
     : view_(view), backend_(backend) {
   const auto add = [&](const CompressedMatrix& row, float weight) {
     if (!row.columns.empty()) parts_.push_back({row, weight, view.fold_in(backend)(backend, row.view(), nullptr)});
   };
   const bool is_stored = history.rows == 0 && user != kNoRow;
-  if (is_stored && !view.with_histories().seen)
+  if (is_stored && !view.model_with_histories().seen)
     throw Refusal(
         422, "invalid",
         "the model does not store the interactions of its users; pass a history, or train with output.keep_seen");
-  add(is_stored ? stored_history(view.with_histories(), user) : history, recent.earlier_weight);
+  add(is_stored ? stored_history(view.model_with_histories(), user) : history, recent.earlier_weight);
   add(recent.user.row, recent.recent_weight);
 }
 

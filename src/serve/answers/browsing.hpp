@@ -21,7 +21,7 @@ namespace concerto::serve {
 class ScoreExplainer {
  public:
   /// If `history` has a row, that row replaces the stored interactions of `user`.
-  ScoreExplainer(const View& view, RowIndex user, const CompressedMatrix& history, const RecentUser& recent,
+  ScoreExplainer(const View& view, RowIndex user, const CompressedMatrix& history, const BlendedUser& recent,
                  Backend& backend);
 
   /// Returns the JSON member "because", preceded by a comma. It lists the `top` interactions that contribute most to
@@ -29,7 +29,7 @@ class ScoreExplainer {
   [[nodiscard]] std::string explanation_member(RowIndex item, std::uint32_t top, Deadline deadline) const;
 
  private:
-  struct Part {
+  struct WeightedHistory {
     CompressedMatrix row;
     float weight;
     FactorTable user;
@@ -37,7 +37,7 @@ class ScoreExplainer {
 
   const View& view_;
   Backend& backend_;
-  std::vector<Part> parts_;
+  std::vector<WeightedHistory> parts_;
 };
 
 }  // namespace concerto::serve

@@ -145,11 +145,12 @@ WriteRequest parse_merge(std::string_view parameters, std::string_view body, con
   const std::string visitor = id("visitor");
   const std::string user = id("user");
   if (visitor == user) throw invalid_request("visitor and user must differ");
-  if (!view->with_histories().seen && row_of_event_id(view->catalog(), Side::kUsers, visitor) != kNoRow)
+  if (!view->model_with_histories().seen && row_of_event_id(view->catalog(), Side::kUsers, visitor) != kNoRow)
     throw invalid_request(
         "the model does not store the visitor's interactions, so they would be lost; train with output.keep_seen");
-  // `with_histories` may read the model's files, so call it now rather than later, while the event store is locked.
-  return {{{}, visitor, Merge{user, {}, interactions_beyond_events(view->with_histories(), visitor)}}};
+  // `model_with_histories` may read the model's files, so call it now rather than later, while the event store is
+  // locked.
+  return {{{}, visitor, Merge{user, {}, earlier_history_reader(view->model_with_histories(), visitor)}}};
 }
 
 }  // namespace concerto::serve

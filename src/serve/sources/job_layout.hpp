@@ -23,7 +23,7 @@ struct FetchedUser {
 
 /// The partitioning of a job's factor matrices, together with its catalog and a cache of user factors. Thread-safe.
 struct JobLayout {
-  struct Unit {
+  struct FetchUnit {
     std::uint32_t block = 0;
     std::vector<RowIndex> rows{};
   };
@@ -47,7 +47,7 @@ struct JobLayout {
   std::size_t blocks;
   std::string snapshots;
   std::string data;
-  std::vector<Unit> units;
+  std::vector<FetchUnit> units;
   mutable RowCache<FetchedUser> users;
 
  private:

@@ -51,7 +51,7 @@ class ChannelLinks final : public ReaderLinks {
   [[nodiscard]] std::string connection_error();
 
   [[nodiscard]] std::vector<Rank> ranks() override;
-  [[nodiscard]] std::vector<ReadResponse> ask(std::vector<RankQuestion> questions, Deadline deadline) override;
+  [[nodiscard]] std::vector<ReadResponse> ask(std::vector<WorkerRequest> questions, Deadline deadline) override;
 
  private:
   struct Link {
@@ -152,7 +152,7 @@ std::vector<Rank> ChannelLinks::ranks() {
   return connected;
 }
 
-std::vector<ReadResponse> ChannelLinks::ask(std::vector<RankQuestion> questions, Deadline deadline) {
+std::vector<ReadResponse> ChannelLinks::ask(std::vector<WorkerRequest> questions, Deadline deadline) {
   std::vector<ReadResponse> answers(questions.size());
   std::unique_lock lock(mutex_);
   const std::uint64_t first = last_id_ + 1;

@@ -195,8 +195,8 @@ class ModelSource final : public Source {
 
   [[nodiscard]] LoadedModel with_current_rules(LoadedModel model) {
     model.rules = rules_;
-    model.view =
-        with_rules(model.without_rules, options_.rules, options_.log, model.view ? &model.view->catalog() : nullptr);
+    model.view = make_filtered_view(model.without_rules, options_.rules, options_.log,
+                                    model.view ? &model.view->catalog() : nullptr);
     return model;
   }
 

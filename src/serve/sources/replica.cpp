@@ -76,7 +76,7 @@ void sort_and_drop_repeats(std::vector<Row>& rows) {
 
 struct Replica::Copy {
   /// The owner of a block, and the newest version of the block that any owner has reported.
-  struct Claim {
+  struct BlockOwner {
     Rank rank = kNoRank;
     BlockStamp stamp{};
     std::uint64_t survey = 0;  ///< The number of the last poll of the workers in which this owner reported the block.
@@ -86,13 +86,13 @@ struct Replica::Copy {
     BlockStamp stamp;
   };
   std::shared_ptr<const JobLayout> layout;
-  std::vector<Claim> claims{};      ///< One for each block.
-  std::vector<CachedUnit> items{};  ///< The item factors, with one element for each of `JobLayout::units`.
+  std::vector<BlockOwner> claims{};  ///< One for each block.
+  std::vector<CachedUnit> items{};   ///< The item factors, with one element for each of `JobLayout::units`.
   std::uint64_t survey = 0;
   /// The start of the last poll of the workers in which every block had an owner.
   ReadClock::time_point last_full_survey{};
 
-  [[nodiscard]] const Claim& claim_of_unit(std::size_t unit) const { return claims[layout->units[unit].block]; }
+  [[nodiscard]] const BlockOwner& owner_of_unit(std::size_t unit) const { return claims[layout->units[unit].block]; }
   [[nodiscard]] bool has_owner(std::uint32_t block) const { return claims[block].survey == survey; }
 };
 
@@ -178,10 +178,10 @@ std::shared_ptr<const JobLayout> Replica::fetch_layout(Rank rank, std::uint64_t 
                                            options_.log);
 }
 
-void Replica::survey(Deadline deadline) {
+void Replica::poll_block_versions(Deadline deadline) {
   const std::uint64_t number = ++surveys_;
   const ReadClock::time_point began = ReadClock::now();
-  std::vector<RankQuestion> questions;
+  std::vector<WorkerRequest> questions;
   for (const Rank rank : links_.ranks()) questions.push_back({rank});
   const std::vector<ReadResponse> answers = links_.ask(questions, capped_deadline(kSurveyLimit, deadline));
   const auto start_of = [](const ReadResponse& one) {
@@ -220,7 +220,7 @@ void Replica::survey(Deadline deadline) {
         next.claims[block] = {questions[k].rank, stamp, number};
     }
   }
-  if (std::ranges::all_of(next.claims, [number](const Copy::Claim& claim) { return claim.survey == number; }))
+  if (std::ranges::all_of(next.claims, [number](const Copy::BlockOwner& claim) { return claim.survey == number; }))
     next.last_full_survey = began;
   newest_ = std::make_shared<const Copy>(std::move(next));
 }
@@ -229,7 +229,7 @@ bool Replica::fetch_units(Copy& copy, std::span<const std::size_t> units, Deadli
   const JobLayout& layout = *copy.layout;
   for (std::size_t first = 0; first < units.size(); first += kMaxConcurrentFetches) {
     const auto some = units.subspan(first, std::min(kMaxConcurrentFetches, units.size() - first));
-    std::vector<RankQuestion> questions;
+    std::vector<WorkerRequest> questions;
     for (const std::size_t unit : some) {
       const auto& [block, rows] = layout.units[unit];
       questions.push_back({copy.claims[block].rank, {ReadRequest::Kind::kRows, layout.digest, block, 0, rows}});
@@ -250,17 +250,17 @@ bool Replica::fetch_units(Copy& copy, std::span<const std::size_t> units, Deadli
   return true;
 }
 
-std::shared_ptr<const Replica::Copy> Replica::catch_up(const Query& query, Deadline deadline) {
+std::shared_ptr<const Replica::Copy> Replica::sync_items(const Query& query, Deadline deadline) {
   const std::uint64_t before = surveys_;
   const std::unique_lock turn(update_mutex_, std::chrono::system_clock::now() + (deadline - ReadClock::now()));
   if (!turn) throw Refusal(503, "loading", "the job's item factors are still being fetched; retry later");
-  if (!newest_ || newest_->survey <= before) survey(deadline);
+  if (!newest_ || newest_->survey <= before) poll_block_versions(deadline);
   std::vector<std::size_t> stale;
   bool has_all = true;
   for (const std::size_t unit : RequiredRows(query, *newest_->layout).units) {
     const bool has_owner = newest_->has_owner(newest_->layout->units[unit].block);
     has_all = has_all && has_owner;
-    if (has_owner && !satisfies_level(newest_->items[unit].stamp, newest_->claim_of_unit(unit).stamp, query.level))
+    if (has_owner && !satisfies_level(newest_->items[unit].stamp, newest_->owner_of_unit(unit).stamp, query.level))
       stale.push_back(unit);
   }
   if (!stale.empty()) {
@@ -277,11 +277,11 @@ std::shared_ptr<const Replica::Copy> Replica::catch_up(const Query& query, Deadl
 }
 
 void Replica::refresh(Deadline deadline) {
-  (void)catch_up({.level = {ReadLevel::Kind::kStrong}}, deadline);
+  (void)sync_items({.level = {ReadLevel::Kind::kStrong}}, deadline);
 }
 
 void Replica::poll_owners(Deadline deadline) {
-  (void)catch_up({Query::Kind::kFactors}, deadline);
+  (void)sync_items({Query::Kind::kFactors}, deadline);
 }
 
 Replica::UserRows Replica::cached_users(const Copy& copy, const RequiredRows& needs, const ReadLevel& level) const {
@@ -304,7 +304,7 @@ void Replica::fetch_users(const Copy& copy, UserRows& users, Deadline deadline) 
   const JobLayout& layout = *copy.layout;
   std::map<std::uint32_t, std::vector<RowIndex>> by_block;
   for (const RowIndex user : users.wanted) by_block[layout.block_of_user(user)].push_back(user);
-  std::vector<RankQuestion> all;
+  std::vector<WorkerRequest> all;
   for (const auto& [block, rows] : by_block) {
     if (!copy.has_owner(block)) continue;  // Do not wait for an owner that did not report the block in the last poll.
     for (std::size_t k = 0; k < rows.size(); ++k) {
@@ -337,11 +337,11 @@ Reading Replica::make_reading(std::shared_ptr<const Copy> copy, const RequiredRo
   if (users.held.size() < needs.users.size()) throw factors_unavailable();
   Reading reading{nullptr, "", 0, std::chrono::duration<double>(ReadClock::now() - copy->last_full_survey).count()};
   std::optional<std::uint32_t> oldest;
-  const auto count = [&](const BlockStamp& held, const Copy::Claim& claim) {
+  const auto count = [&](const BlockStamp& held, const Copy::BlockOwner& claim) {
     oldest = std::min(oldest.value_or(held.epoch), held.epoch);
     reading.lag = std::max(reading.lag, epochs_behind(held, claim.stamp));
   };
-  for (const std::size_t unit : needs.units) count(copy->items[unit].stamp, copy->claim_of_unit(unit));
+  for (const std::size_t unit : needs.units) count(copy->items[unit].stamp, copy->owner_of_unit(unit));
   for (const auto& [row, user] : users.held) count(user.stamp, copy->claims[copy->layout->block_of_user(row)]);
   for (std::size_t unit = 0; !oldest && unit < copy->items.size(); ++unit) oldest = copy->items[unit].stamp.epoch;
   reading.version = fmt::format("epoch-{}", oldest.value_or(0));
@@ -364,7 +364,7 @@ std::optional<Reading> Replica::try_read(const Query& query) {
 
 Reading Replica::read(const Query& query, Deadline deadline) {
   const bool is_eventual = query.level.kind == ReadLevel::Kind::kEventual;
-  std::shared_ptr<const Copy> copy = is_eventual ? complete_copy() : catch_up(query, deadline);
+  std::shared_ptr<const Copy> copy = is_eventual ? complete_copy() : sync_items(query, deadline);
   if (!copy) throw factors_unavailable();
   const RequiredRows needs(query, *copy->layout);
   UserRows users = cached_users(*copy, needs, query.level);

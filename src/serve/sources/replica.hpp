@@ -28,7 +28,7 @@
 
 namespace concerto::serve {
 
-struct RankQuestion {
+struct WorkerRequest {
   Rank rank = kNoRank;
   ReadRequest question{};
 };
@@ -41,7 +41,7 @@ class ReaderLinks {
   [[nodiscard]] virtual std::vector<Rank> ranks() = 0;
   /// Sends all questions at once and returns the answers in the same order. An answer that does not arrive by the
   /// deadline has `is_served` set to false.
-  [[nodiscard]] virtual std::vector<ReadResponse> ask(std::vector<RankQuestion> questions, Deadline deadline) = 0;
+  [[nodiscard]] virtual std::vector<ReadResponse> ask(std::vector<WorkerRequest> questions, Deadline deadline) = 0;
 };
 
 struct ReplicaOptions {
@@ -94,8 +94,8 @@ class Replica {
   [[nodiscard]] std::shared_ptr<const Copy> complete_copy() const;
   /// Returns a copy whose item factors satisfy the consistency level of `query`. They are checked against block
   /// versions that were requested from the workers after this call began.
-  [[nodiscard]] std::shared_ptr<const Copy> catch_up(const Query& query, Deadline deadline);
-  void survey(Deadline deadline);
+  [[nodiscard]] std::shared_ptr<const Copy> sync_items(const Query& query, Deadline deadline);
+  void poll_block_versions(Deadline deadline);
   [[nodiscard]] std::shared_ptr<const JobLayout> fetch_layout(Rank rank, std::uint64_t layout);
   /// Fetches the item factors of these elements of `JobLayout::units` into `copy`. Returns false if some could not be
   /// fetched.
@@ -107,7 +107,7 @@ class Replica {
   ReaderLinks& links_;
   ReplicaOptions options_;
   CacheCounts counts_;
-  /// The number of calls of `survey`, which polls the workers for their block versions.
+  /// The number of calls of `poll_block_versions`, which polls the workers for their block versions.
   std::atomic<std::uint64_t> surveys_{0};
   std::atomic<std::uint64_t> loads_{0};
   std::atomic<bool> are_rules_stale_{false};

@@ -30,7 +30,7 @@ struct SourceStatus {
   double overlap = 1.0;
 };
 
-[[nodiscard]] inline Refusal still_starting() {
+[[nodiscard]] inline Refusal starting_refusal() {
   return {503, "starting", "the server is starting and has no model yet"};
 }
 
@@ -58,18 +58,18 @@ class PendingSource final : public Source {
     is_set_ = true;
   }
 
-  [[nodiscard]] std::optional<Reading> try_read(const Query& query) override { return loaded().try_read(query); }
+  [[nodiscard]] std::optional<Reading> try_read(const Query& query) override { return loaded_source().try_read(query); }
   [[nodiscard]] Reading read_blocking(const Query& query, Deadline deadline) override {
-    return loaded().read_blocking(query, deadline);
+    return loaded_source().read_blocking(query, deadline);
   }
   [[nodiscard]] SourceStatus status() const override {
     return is_set_ ? source_->status() : SourceStatus{"", "the model is being loaded"};
   }
-  void reload_rules() override { loaded().reload_rules(); }
+  void reload_rules() override { loaded_source().reload_rules(); }
 
  private:
-  [[nodiscard]] Source& loaded() const {
-    if (!is_set_) throw still_starting();
+  [[nodiscard]] Source& loaded_source() const {
+    if (!is_set_) throw starting_refusal();
     return *source_;
   }
 

@@ -16,7 +16,7 @@
 namespace concerto::serve {
 namespace {
 
-std::vector<RowIndex> rows_in(RowRange range) {
+std::vector<RowIndex> range_to_rows(RowRange range) {
   std::vector<RowIndex> rows(range.size());
   std::iota(rows.begin(), rows.end(), range.begin);
   return rows;
@@ -31,7 +31,7 @@ class FileView : public View {
       : catalog_(std::move(catalog)), files_(std::move(files)) {}
 
   [[nodiscard]] const Catalog& catalog() const noexcept final { return *catalog_; }
-  [[nodiscard]] const Model& with_histories() const final {
+  [[nodiscard]] const Model& model_with_histories() const final {
     const std::scoped_lock lock(reading_);
     if (histories_ || !files_) return files_ ? *histories_ : catalog_->model();
     require_memory(files_->seen_bytes(SeenPart::kPairsAndValues), {}, "reading the histories", "");
@@ -55,14 +55,14 @@ class InMemoryView final : public FileView {
                std::shared_ptr<const ModelReader> files = nullptr)
       : FileView(std::move(catalog), std::move(files)),
         users_(std::move(users)),
-        items_(rows_in({0, catalog_->ids(Side::kItems).size()}), std::move(items), *catalog_) {}
+        items_(range_to_rows({0, catalog_->ids(Side::kItems).size()}), std::move(items), *catalog_) {}
 
   void prepare(double wanted_overlap, ThreadPool& pool, const Log& log) {
     constexpr std::uint32_t kUsualTop = 10;
     overlap = items_.calibrate_approximation(*this, wanted_overlap, kUsualTop, pool, log);
     items_.build_index(pool, false);
     const bool is_adjusted = adjustments_of(catalog_->model()).trained_items != nullptr;
-    (is_adjusted ? dynamic_cast<const Segment&>(trained_part()) : items_).build_index(pool, true);
+    (is_adjusted ? dynamic_cast<const Segment&>(unadjusted_part()) : items_).build_index(pool, true);
   }
 
   [[nodiscard]] bool copies_subset_factors(std::size_t items) const noexcept override {
@@ -182,7 +182,7 @@ class PagedView final : public FileView {
   }
   [[nodiscard]] std::unique_ptr<const Segment> read_segment(std::uint64_t number) const {
     const RowRange range = row_chunk_range(Side::kItems, segment_rows_, number);
-    return std::make_unique<const Segment>(rows_in(range), read_rows(Side::kItems, range), *catalog_);
+    return std::make_unique<const Segment>(range_to_rows(range), read_rows(Side::kItems, range), *catalog_);
   }
 
   const ModelReader& reader_;
@@ -218,10 +218,10 @@ class FilteredView final : public View {
     return model_->copies_subset_factors(items);
   }
   [[nodiscard]] bool is_prepared() const noexcept override { return model_->is_prepared(); }
-  [[nodiscard]] const Candidates& trained_part() const override { return model_->trained_part(); }
+  [[nodiscard]] const Candidates& unadjusted_part() const override { return model_->unadjusted_part(); }
   [[nodiscard]] const FoldIn& fold_in(Backend& backend) const override { return model_->fold_in(backend); }
   [[nodiscard]] const std::vector<double>& gram(Backend& backend) const override { return model_->gram(backend); }
-  [[nodiscard]] const Model& with_histories() const override { return model_->with_histories(); }
+  [[nodiscard]] const Model& model_with_histories() const override { return model_->model_with_histories(); }
 
  private:
   std::shared_ptr<const View> model_;
@@ -270,8 +270,8 @@ std::shared_ptr<const View> view_of_model(const std::shared_ptr<const ModelReade
   return view;
 }
 
-std::shared_ptr<const View> with_rules(std::shared_ptr<const View> model, const ListRules& rules, const Log& log,
-                                       const Catalog* before) {
+std::shared_ptr<const View> make_filtered_view(std::shared_ptr<const View> model, const ListRules& rules,
+                                               const Log& log, const Catalog* before) {
   return std::make_shared<const FilteredView>(std::move(model), rules, log, before);
 }
 

@@ -18,15 +18,15 @@ namespace concerto::serve {
 /// read from the files on demand.
 ///
 /// `counts` must outlive the view. The view can answer all requests, but excludes no items until it is passed to
-/// `with_rules`. Throws Error{kOutOfMemory}, and the errors of `ModelReader` and `Catalog`.
+/// `make_filtered_view`. Throws Error{kOutOfMemory}, and the errors of `ModelReader` and `Catalog`.
 [[nodiscard]] std::shared_ptr<const View> view_of_model(const std::shared_ptr<const ModelReader>& files,
                                                         std::uint64_t cache_bytes, CacheCounts& counts,
                                                         const ListRules& rules, const Log& log);
 
 /// Returns a view that applies the list rules and shares everything else with `model`. `before` is an earlier catalog
 /// of the same model and rules, or null. Large files that have not changed since `before` are not read again.
-[[nodiscard]] std::shared_ptr<const View> with_rules(std::shared_ptr<const View> model, const ListRules& rules,
-                                                     const Log& log, const Catalog* before);
+[[nodiscard]] std::shared_ptr<const View> make_filtered_view(std::shared_ptr<const View> model, const ListRules& rules,
+                                                             const Log& log, const Catalog* before);
 
 /// Loads the factors of a checkpoint into memory. Throws Error{kOutOfMemory}, and the errors of `load_snapshot`.
 [[nodiscard]] std::shared_ptr<const View> view_of_snapshot(const Snapshot& snapshot,

@@ -18,7 +18,7 @@ std::int64_t time_of_activity(const StoredEvent& event) {
 
 }  // namespace
 
-LiveUser live_user(const UserEvents& events, EventPosition position, std::optional<std::int64_t> now) {
+LiveUser make_live_user(const UserEvents& events, EventPosition position, std::optional<std::int64_t> now) {
   const std::vector<StoredEvent>& latest = events.latest();
   const auto unlearned = std::ranges::upper_bound(latest, position, {}, &StoredEvent::position);
   LiveUser user;
@@ -59,7 +59,7 @@ void EventCollector::pin_users(Ledger& ledger, Ledger::ReadRequirement& need) {
 }
 
 bool EventCollector::collect_from(const Ledger& ledger, const EventCursor& model, std::int64_t now) {
-  position_ = ledger.position_of(model);
+  position_ = ledger.learned_position(model);
   head_ = ledger.state().head_cursor();
   LiveUsers& live = reading_.live;
   live.values = &reading_.view->event_values.value();
@@ -72,7 +72,7 @@ bool EventCollector::collect_from(const Ledger& ledger, const EventCursor& model
   bool is_complete = true;
   for (User& user : users_) {
     const EventCache::Pin entry = std::move(user.entry);
-    const std::optional<Erasure> erasure = ledger.erasure_of(user.stored, entry.get());
+    const std::optional<Erasure> erasure = ledger.latest_erasure(user.stored, entry.get());
     if (erasure && erasure->hides_user_at(position_)) live.erased.insert(user.given);
     is_complete = is_complete && entry->after <= position_;
     if (!wants_events_ || entry->after > position_ || entry->events.latest().empty()) continue;
@@ -80,8 +80,8 @@ bool EventCollector::collect_from(const Ledger& ledger, const EventCursor& model
     // skipped.
     const bool is_erased_again = erasure && entry->events.latest().front().position <= erasure->position;
     live.users[user.given] =
-        live_user(entry->events, is_erased_again ? std::max(position_, erasure->position) : position_,
-                  has_visits && !is_erased_again ? std::optional(now) : std::nullopt);
+        make_live_user(entry->events, is_erased_again ? std::max(position_, erasure->position) : position_,
+                       has_visits && !is_erased_again ? std::optional(now) : std::nullopt);
   }
   if (query_.kind != Query::Kind::kAudience && query_.kind != Query::Kind::kModel) return is_complete;
   for (const auto& [user, erasure] : ledger.state().erasures) {

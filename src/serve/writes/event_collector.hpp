@@ -14,7 +14,8 @@ inline constexpr std::int64_t kLongestVisitSeconds = 86'400;
 
 /// Returns a user's events that a model at `position` has not learned. If `now` is given, they are preceded by the
 /// already learned events of the user's current visit.
-[[nodiscard]] LiveUser live_user(const UserEvents& events, EventPosition position, std::optional<std::int64_t> now);
+[[nodiscard]] LiveUser make_live_user(const UserEvents& events, EventPosition position,
+                                      std::optional<std::int64_t> now);
 
 /// Collects the events and erasures of the users in one query into `Reading::live`, and modifies no other field.
 class EventCollector {

@@ -24,16 +24,16 @@ Ledger::Ticket Ledger::enqueue(EventWrite write, bool is_strong) {
 std::optional<Ledger::Ticket> Ledger::submit(EventWrite write, std::optional<double> deadline) {
   if (queued_events_ + size_of_write(write) > kMostQueuedEvents) return std::nullopt;
   const Ticket ticket = enqueue(std::move(write), deadline.has_value());
-  if (deadline) waiting_.emplace(ticket, Waiting{*deadline});
+  if (deadline) waiting_.emplace(ticket, WaitingRequest{*deadline});
   return ticket;
 }
 
-EventPosition Ledger::position_of(const EventCursor& model) const {
+EventPosition Ledger::learned_position(const EventCursor& model) const {
   const auto found = models_.find(model);
   return found != models_.end() ? found->second : model.position;
 }
 
-std::optional<Erasure> Ledger::erasure_of(const std::string& user, const EventCache::Entry* entry) const {
+std::optional<Erasure> Ledger::latest_erasure(const std::string& user, const EventCache::Entry* entry) const {
   const auto found = state_.erasures.find(user);
   const bool is_cached = entry != nullptr && entry->erasure;
   if (found != state_.erasures.end() && (!is_cached || found->second.position >= entry->erasure->position))
@@ -42,8 +42,8 @@ std::optional<Erasure> Ledger::erasure_of(const std::string& user, const EventCa
 }
 
 bool Ledger::may_lack_events(const ReadRequirement& need) const {
-  return !need.is_strict() ||
-         (!need.write && need.since < quiet_at_ && quiet_head_ <= std::max<EventPosition>(position_of(need.model), 1));
+  return !need.is_strict() || (!need.write && need.since < quiet_at_ &&
+                               quiet_head_ <= std::max<EventPosition>(learned_position(need.model), 1));
 }
 
 bool Ledger::is_down() const noexcept {
@@ -65,7 +65,7 @@ std::optional<Ledger::Verdict> Ledger::check_read(const ReadRequirement& need) {
     new_models_.insert(need.model);
     if (need.is_strict() && (can_read_ || !may_lack_events(need))) return std::nullopt;
   }
-  const EventPosition model = position_of(need.model);
+  const EventPosition model = learned_position(need.model);
   newest_model_ = std::max(newest_model_, model);
   bool is_complete = true;
   bool lacks_pruned = false;
@@ -85,7 +85,7 @@ std::optional<Ledger::Verdict> Ledger::check_read(const ReadRequirement& need) {
 }
 
 Ledger::Ticket Ledger::enqueue_read(ReadRequirement need, double deadline) {
-  waiting_.emplace(++last_ticket_, Waiting{deadline, std::move(need)});
+  waiting_.emplace(++last_ticket_, WaitingRequest{deadline, std::move(need)});
   return last_ticket_;
 }
 
@@ -174,7 +174,7 @@ std::vector<Ledger::Outcome> Ledger::finish_round(Round round) {
   has_failed_ = !round.news || !round.counts;
   if (!round.writes.empty() || !can_read_) write_failed_at_ = round.counts || !can_read_ ? kAnyTime : round.began;
   if (has_failed_) {  // Strong writes fail. Eventual writes were already acknowledged, so they stay queued.
-    std::erase_if(queue_, [&](const Queued& one) {
+    std::erase_if(queue_, [&](const QueuedWrite& one) {
       if (one.is_strong) queued_events_ -= size_of_write(*one.write);
       if (one.is_strong && waiting_.erase(one.write->sequence) > 0)
         outcomes.push_back({one.write->sequence, Verdict::kUnavailable});
@@ -212,7 +212,7 @@ void Ledger::resolve_waiting_reads(bool has_failed, std::vector<Outcome>& outcom
   });
 }
 
-std::vector<Ledger::Outcome> Ledger::expire(double now) {
+std::vector<Ledger::Outcome> Ledger::expire_requests(double now) {
   std::vector<Outcome> outcomes;
   is_stalled_ = fetch_began_ && now >= *fetch_began_ + kFetchWait;
   if (is_stalled_) resolve_waiting_reads(false, outcomes);

@@ -73,14 +73,14 @@ class Ledger {
   [[nodiscard]] bool wants_fetch() const noexcept { return cache_.wants_fetch() && fetch_round_ == 0; }
   [[nodiscard]] Fetch begin_fetch(double now);
   [[nodiscard]] std::vector<Outcome> finish_fetch(Fetch fetch);
-  [[nodiscard]] std::vector<Outcome> expire(double now);
+  [[nodiscard]] std::vector<Outcome> expire_requests(double now);
 
   /// Returns the position in the event store up to which the model has learned the events. It is lower than
   /// `model.position` if the database has since lost some of those commits.
-  [[nodiscard]] EventPosition position_of(const EventCursor& model) const;
+  [[nodiscard]] EventPosition learned_position(const EventCursor& model) const;
   /// Returns the latest erasure of a user. Merging the user into another id also counts as an erasure, but only if the
   /// user's cache `entry` is given.
-  [[nodiscard]] std::optional<Erasure> erasure_of(const std::string& user, const EventCache::Entry* entry) const;
+  [[nodiscard]] std::optional<Erasure> latest_erasure(const std::string& user, const EventCache::Entry* entry) const;
   /// Returns whether a read may be answered without events if the store does not deliver them. This holds if the read
   /// has no freshness requirement, or if the model is known to have learned all the events that the read requires.
   [[nodiscard]] bool may_lack_events(const ReadRequirement& need) const;
@@ -89,20 +89,20 @@ class Ledger {
   [[nodiscard]] const EventState& state() const noexcept { return state_; }
   [[nodiscard]] std::size_t cached_bytes() const noexcept { return cache_.bytes(); }
   [[nodiscard]] std::size_t queued_events() const noexcept { return queued_events_; }
-  [[nodiscard]] double fresh_at() const noexcept { return fresh_at_; }
+  [[nodiscard]] double last_refresh_time() const noexcept { return fresh_at_; }
   [[nodiscard]] bool can_read() const noexcept { return can_read_ && !is_stalled_; }
   /// Returns whether the last round of writing to and reading from the store failed. Also returns true if the store can
   /// be read but the last write failed within the past minute.
   [[nodiscard]] bool is_down() const noexcept;
   /// Returns the number of times that the database was found to have lost commits.
-  [[nodiscard]] std::uint64_t losses() const noexcept { return losses_; }
+  [[nodiscard]] std::uint64_t loss_count() const noexcept { return losses_; }
 
  private:
-  struct Queued {
+  struct QueuedWrite {
     std::shared_ptr<const EventWrite> write;
     bool is_strong;
   };
-  struct Waiting {
+  struct WaitingRequest {
     double deadline;
     std::optional<ReadRequirement> need{};  // Unset for a write.
   };
@@ -116,9 +116,9 @@ class Ledger {
   void resolve_waiting_reads(bool has_failed, std::vector<Outcome>& outcomes);
 
   Ticket last_ticket_ = 0;
-  std::deque<Queued> queue_;
+  std::deque<QueuedWrite> queue_;
   std::size_t queued_events_ = 0;
-  std::map<Ticket, Waiting> waiting_;
+  std::map<Ticket, WaitingRequest> waiting_;
 
   EventState state_;
   EventCache cache_;

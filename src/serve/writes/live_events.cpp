@@ -16,12 +16,12 @@ namespace {
 
 using Verdict = Ledger::Verdict;
 
-double seconds_at(Deadline time) {
+double steady_seconds(Deadline time) {
   return std::chrono::duration<double>(time.time_since_epoch()).count();
 }
 
 double seconds_now() {
-  return seconds_at(std::chrono::steady_clock::now());
+  return steady_seconds(std::chrono::steady_clock::now());
 }
 
 Refusal refusal_of_verdict(Verdict verdict, bool is_write) {
@@ -118,7 +118,7 @@ void LiveEvents::warn_if_foreign_store(const View& view) {
 }
 
 void LiveEvents::start(const View& first) {
-  const EventCursor model = store_.cursor_from(first.mark);
+  const EventCursor model = store_.model_cursor(first.mark);
   if (const EventState state = store_.bounds(model); state.common < model.position || state.head < model.position) {
     log_.warn(store_.address() +
               ": the store is older than the model, so the events and erasures between them are missing from it; "
@@ -135,20 +135,20 @@ void LiveEvents::start(const View& first) {
   (void)ledger_.finish_round(std::move(round));
   scans_.emplace(1, 1,
                  FairThreadPool<SharedRead>::Handlers{[](const SharedRead&) { return false; },
-                                                      std::bind_front(&LiveEvents::scan, this)});
+                                                      std::bind_front(&LiveEvents::scan_for_reads, this)});
   rounds_ = std::jthread([this](const std::stop_token& stop) { run_rounds(stop); });
   fetches_ = std::jthread([this](const std::stop_token& stop) { run_fetches(stop); });
   expiring_ = std::jthread([this](const std::stop_token& stop) {
     while (sleep_unless_stopped(std::chrono::milliseconds(100), stop)) {
       std::unique_lock own(mutex_);
-      deliver(ledger_.expire(seconds_now()), own);
+      deliver_outcomes(ledger_.expire_requests(seconds_now()), own);
     }
   });
 }
 
 void LiveEvents::track_model(const View& served) {
   const std::scoped_lock lock(mutex_);
-  (void)ledger_.check_read({store_.cursor_from(served.mark)});
+  (void)ledger_.check_read({store_.model_cursor(served.mark)});
 }
 
 void LiveEvents::wake_threads() {
@@ -187,7 +187,7 @@ void LiveEvents::run_rounds(const std::stop_token& stop) {
       (write.merge ? counts_.merges : counts_.erasures) +=
           write.erased_user.empty() || (*round.counts)[k] == EventStore::kNotMerged ? 0 : 1;
     }
-    deliver(ledger_.finish_round(std::move(round)), lock);
+    deliver_outcomes(ledger_.finish_round(std::move(round)), lock);
     if (!ledger_.is_down() && !std::exchange(troubles, {}).empty()) log_.info("the event store answers again");
   }
 }
@@ -203,11 +203,11 @@ void LiveEvents::run_fetches(const std::stop_token& stop) {
     if (!trouble.empty() && failed_before == Ledger::kAnyTime)
       log_.warn("the events of users cannot be read, so eventual reads use the model alone: " + trouble);
     counts_.fetched_users += fetch.users.size();
-    deliver(ledger_.finish_fetch(std::move(fetch)), lock);
+    deliver_outcomes(ledger_.finish_fetch(std::move(fetch)), lock);
   }
 }
 
-void LiveEvents::deliver(const std::vector<Ledger::Outcome>& outcomes, std::unique_lock<std::mutex>& lock) {
+void LiveEvents::deliver_outcomes(const std::vector<Ledger::Outcome>& outcomes, std::unique_lock<std::mutex>& lock) {
   wake_threads();
   std::vector<std::function<void()>> notices;
   notices.reserve(outcomes.size());
@@ -242,10 +242,10 @@ void LiveEvents::write(WriteRequest request, const EventCursorsByStore& model, D
   const std::size_t count = request.write.events.size();
   request.write.accepted = seconds_now();
   const bool is_merge = request.write.merge.has_value();
-  if (is_merge) request.write.merge->model = store_.cursor_from(model);
+  if (is_merge) request.write.merge->model = store_.model_cursor(model);
   std::unique_lock lock(mutex_);
-  const std::optional<Ledger::Ticket> ticket =
-      ledger_.submit(std::move(request.write), request.is_strong ? std::optional(seconds_at(deadline)) : std::nullopt);
+  const std::optional<Ledger::Ticket> ticket = ledger_.submit(
+      std::move(request.write), request.is_strong ? std::optional(steady_seconds(deadline)) : std::nullopt);
   if (!ticket && request.is_strong && ledger_.is_down()) throw refusal_of_verdict(Verdict::kUnavailable, true);
   if (!ticket)
     throw Refusal(429, "queue_full",
@@ -271,40 +271,40 @@ void LiveEvents::write(WriteRequest request, const EventCursorsByStore& model, D
 
 bool LiveEvents::attach_events(const Query& query, Reading& reading, Deadline began, Deadline deadline, Done done) {
   constexpr double kTokenWait = 2.0;
-  Ledger::ReadRequirement need{store_.cursor_from(reading.view->mark), Ledger::kAnyTime, query.after};
-  if (query.max_staleness) need.since = seconds_at(began) - *query.max_staleness;
-  if (query.level.kind == ReadLevel::Kind::kStrong) need.since = seconds_at(began);
+  Ledger::ReadRequirement need{store_.model_cursor(reading.view->mark), Ledger::kAnyTime, query.after};
+  if (query.max_staleness) need.since = steady_seconds(began) - *query.max_staleness;
+  if (query.level.kind == ReadLevel::Kind::kStrong) need.since = steady_seconds(began);
   const auto read = std::make_shared<Read>(Read{{query, reading}, std::move(need), deadline, std::move(done)});
   const bool is_strict = read->need.is_strict();
   const std::scoped_lock lock(mutex_);
   read->gathering.pin_users(ledger_, read->need);
   if (const std::optional<Verdict> verdict = ledger_.check_read(read->need)) {
     if (verdict != Verdict::kDone) throw refusal_of_verdict(*verdict, false);
-    if (!gather(*read)) return true;
+    if (!collect_cached(*read)) return true;
     scans_->push("", read);
     return false;
   }
-  double until = seconds_at(deadline);
+  double until = steady_seconds(deadline);
   if (query.after || !is_strict)
     until = std::min(until, seconds_now() + (query.after ? kTokenWait : Ledger::kFetchWait));
   const Ledger::Ticket ticket = ledger_.enqueue_read(read->need, until);
   waiters_[ticket] = [this, read](const Ledger::Outcome& outcome) -> std::function<void()> {
-    if (outcome.verdict == Verdict::kDone && gather(*read)) return [this, read] { scans_->push("", read); };
+    if (outcome.verdict == Verdict::kDone && collect_cached(*read)) return [this, read] { scans_->push("", read); };
     return bind_completion(read->done, outcome.verdict, false, "");
   };
   wake_threads();
   return false;
 }
 
-bool LiveEvents::gather(Read& read) {
+bool LiveEvents::collect_cached(Read& read) {
   if (!read.gathering.collect_from(ledger_, read.need.model, std::time(nullptr))) ++counts_.incomplete_reads;
   read.need.users.clear();
   read.may_lack_events = ledger_.may_lack_events(read.need);
-  const bool is_silent = !ledger_.can_read() || seconds_now() - ledger_.fresh_at() > Ledger::kFetchWait;
+  const bool is_silent = !ledger_.can_read() || seconds_now() - ledger_.last_refresh_time() > Ledger::kFetchWait;
   return read.gathering.needs_scan() && !(is_silent && read.may_lack_events);
 }
 
-void LiveEvents::scan(const std::vector<SharedRead>& reads, unsigned /*worker*/) {
+void LiveEvents::scan_for_reads(const std::vector<SharedRead>& reads, unsigned /*worker*/) {
   for (const SharedRead& read : reads) {
     Verdict verdict = Verdict::kUnavailable;
     if (std::chrono::steady_clock::now() < read->deadline)
@@ -317,11 +317,11 @@ bool LiveEvents::is_stale() const {
   constexpr double kLongestSilence = 5.0;
   const std::scoped_lock lock(mutex_);
   return ledger_.is_down() || seconds_now() - fetch_failed_at_ < kLongestSilence ||
-         seconds_now() - ledger_.fresh_at() > kLongestSilence;
+         seconds_now() - ledger_.last_refresh_time() > kLongestSilence;
 }
 
 void LiveEvents::add_metrics(PrometheusText& text, const View* served) const {
-  const EventCursor model = served != nullptr ? store_.cursor_from(served->mark) : EventCursor();
+  const EventCursor model = served != nullptr ? store_.model_cursor(served->mark) : EventCursor();
   const std::uint64_t skipped = served != nullptr ? event_notes_of(served->catalog().model().trained_json).skipped : 0;
   text.family("event_store_up", "1 if the event store can be read and written; otherwise 0.").add(!is_stale());
   const std::scoped_lock lock(mutex_);
@@ -334,13 +334,14 @@ void LiveEvents::add_metrics(PrometheusText& text, const View* served) const {
   text.family("event_commits_total", "Number of transactions that held these writes.").add(counts_.commits);
   text.family("events_queued", "Number of events that await their commit.").add(ledger_.queued_events());
   text.family("event_staleness_seconds", "Time since this server last read the event store.")
-      .add(seconds_now() - ledger_.fresh_at());
-  const EventPosition learned = std::max<EventPosition>(ledger_.position_of(model), 1);
+      .add(seconds_now() - ledger_.last_refresh_time());
+  const EventPosition learned = std::max<EventPosition>(ledger_.learned_position(model), 1);
   text.family("events_behind", "Number of positions in the event store that the served model has not learned.")
       .add(std::max(ledger_.state().head, learned) - learned);
   text.family("events_skipped", "Number of events that the updates since the served model's training could not use.")
       .add(skipped);
-  text.family("event_store_losses_total", "Number of times that the database has lost commits.").add(ledger_.losses());
+  text.family("event_store_losses_total", "Number of times that the database has lost commits.")
+      .add(ledger_.loss_count());
   text.family("event_cache_bytes", "Memory of the cached events.").add(ledger_.cached_bytes());
   text.family("event_cache_misses_total", "Number of users whose events were read from the database.")
       .add(counts_.fetched_users);

@@ -65,11 +65,11 @@ class LiveEvents {
   void warn_if_foreign_store(const View& view);
   void run_rounds(const std::stop_token& stop);
   void run_fetches(const std::stop_token& stop);
-  void deliver(const std::vector<Ledger::Outcome>& outcomes, std::unique_lock<std::mutex>& lock);
+  void deliver_outcomes(const std::vector<Ledger::Outcome>& outcomes, std::unique_lock<std::mutex>& lock);
   void wake_threads();
   /// Copies the cached events that `read` needs. Returns whether it also needs a database scan.
-  [[nodiscard]] bool gather(Read& read);
-  void scan(const std::vector<SharedRead>& reads, unsigned worker);
+  [[nodiscard]] bool collect_cached(Read& read);
+  void scan_for_reads(const std::vector<SharedRead>& reads, unsigned worker);
 
   EventStore store_;
   EventStore fetching_store_ = store_.clone_connection();

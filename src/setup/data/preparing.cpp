@@ -50,7 +50,7 @@ IdColumn known_spellings(const spill::SpilledRatings& file, Side side, const std
   const std::vector spellings(distinct.begin(), distinct.end());
   spill::LabelFinder finder(file.labels(side));
   const auto is_there = [&finder](const std::string& id) { return finder.find(id) ? 1 : 0; };
-  const std::vector<int> are_there = spill::ask_owners(spellings, file.borders, space.owners(side), is_there);
+  const std::vector<int> are_there = spill::ask_owners(spellings, file.borders, space.partition_team(side), is_there);
   for (std::size_t k = 0; k < spellings.size(); ++k) {
     if (are_there[k] != 0) known.labels.push_back(spellings[k]);
   }
@@ -154,13 +154,13 @@ bool is_text_file(const std::string& file, const Preparation& task) {
 
 /// Returns false if a validation file that is appended to the training data prevents spilling. A test split must not
 /// take lines from that file, but spilled lines do not record which file they came from.
-bool can_spill_added_lines(const Preparation& task) {
+bool can_spill_validation(const Preparation& task) {
   return !task.joins_validation_file() || (is_text_file(task.data.train, task) &&
                                            is_text_file(task.data.validation_file, task) && !task.data.splits_test());
 }
 
 bool can_spill(const Preparation& task) {
-  return is_text_file(task.data.train, task) && can_spill_added_lines(task);
+  return is_text_file(task.data.train, task) && can_spill_validation(task);
 }
 
 /// Returns true if the validation file is stored in the directory. Otherwise each worker reads the file itself, and
@@ -294,7 +294,7 @@ DataRecord prepare_spilled(const Preparation& task, const data::Team& team, cons
   const auto source = Dataset::is_prepared(file) ? std::make_unique<PreparedSource>(file, *task.pool) : nullptr;
   const std::string test = test_file_of(task, source.get());
   DataRecord record;
-  const FileRules how = source ? task.rules_for_lines(*source, record, team)
+  const FileRules how = source ? task.stored_line_rules(*source, record, team)
                                : task.training_rules(record, task.has_usable_times(), estimate_entries(file), team);
   task.log.info(team.size() > 1
                     ? fmt::format("reading {} with {} workers",
@@ -313,7 +313,7 @@ DataRecord prepare_spilled(const Preparation& task, const data::Team& team, cons
       record.test_facts.not_positive = source->record.test_facts.not_positive;
     complete_directory(record, writer);
   };
-  if (source) job.stored = [&](const ReadOptions& options) { return source->share(options, team.share()); };
+  if (source) job.stored = [&](const ReadOptions& options) { return source->worker_shard(options, team.share()); };
   StoredInteractions events;
   team.run_together([&] {
     if (task.joins_validation_file()) require_joinable_validation(task.data, task.rules, "data.validation");
@@ -357,7 +357,7 @@ bool can_prepare_together(const Preparation& task, const data::Team& team) {
   if (Dataset::is_prepared(data.train)) source.emplace(data.train, *task.pool);
   const bool has_two_test_sets =
       source && source->record.settings.splits_test() && !test_file_of(task, &*source).empty();
-  if (team.any(source ? !source->has_record || has_two_test_sets || !can_spill_added_lines(task) : !can_spill(task)))
+  if (team.any(source ? !source->has_record || has_two_test_sets || !can_spill_validation(task) : !can_spill(task)))
     return false;
   const std::uint64_t digest = source ? source->files->digest() : 0;
   if (team.min(digest) != team.max(digest) || (!source && !data::have_same_files(team, data.train))) return false;

@@ -51,14 +51,14 @@ std::uint64_t combined(std::uint64_t first, std::uint64_t second) {
   return checksum(std::as_bytes(std::span(both)));
 }
 
-LoadedSet set_in_memory(std::optional<HeldOut> entries) {
-  return entries ? LoadedSet(std::make_shared<HeldOut>(*std::move(entries))) : LoadedSet();
+LoadedHeldOut set_in_memory(std::optional<HeldOut> entries) {
+  return entries ? LoadedHeldOut(std::make_shared<HeldOut>(*std::move(entries))) : LoadedHeldOut();
 }
 
-LoadedSet stored_set(const Loader& loader, const PreparedSource& source, const std::string& name) {
+LoadedHeldOut stored_set(const Loader& loader, const PreparedSource& source, const std::string& name) {
   const std::uint64_t unknown_users =
       name == prepared::kTestPart ? source.files->header().test_unknown_users : source.record.unknown_validation_users;
-  LoadedSet set(prepared::open_part(source.files, name, unknown_users));
+  LoadedHeldOut set(prepared::open_part(source.files, name, unknown_users));
   if (!set.is_there()) return set;
   if (!loader.rules.use_values) set.ignore_values();
   if (expects_cold_ids(loader.data))
@@ -68,7 +68,7 @@ LoadedSet stored_set(const Loader& loader, const PreparedSource& source, const s
 }
 
 /// With `train`, this also counts the pairs that are in both.
-PreparedTestFacts facts_of_set(const LoadedSet& set, const Dataset* train = nullptr) {
+PreparedTestFacts facts_of_set(const LoadedHeldOut& set, const Dataset* train = nullptr) {
   PreparedTestFacts facts;
   if (set.whole) facts = {0, 0, 0, 0, set.whole->user_ids, set.whole->item_ids, set.whole->not_positive};
   if (set.whole && train == nullptr) prepared::count_held_out(set.whole->known.view(), nullptr, facts);
@@ -113,11 +113,11 @@ void leave_out(RawRatings lines, bool spares_trained, LoadedData& loaded, Thread
 }
 
 /// Reads a test or validation file into the rows of the training set, and sets its `facts`.
-LoadedSet read_held_out_file(const Loader& loader, const std::string& file, const LoadedData& loaded,
-                             PreparedTestFacts& facts, std::vector<VisitEntry>& visits) {
+LoadedHeldOut read_held_out_file(const Loader& loader, const std::string& file, const LoadedData& loaded,
+                                 PreparedTestFacts& facts, std::vector<VisitEntry>& visits) {
   end_if_stopped(loader.stop);
   const Dataset& train = loaded.train;
-  LoadedSet set;
+  LoadedHeldOut set;
   if (loader.role != LoaderRole::kSingleProcess && Dataset::is_prepared(file) && file != loader.data.train &&
       has_same_ids(Dataset::open(file, *loader.pool).dataset, train.users(), train.items()))
     set = stored_set(loader, PreparedSource(file, *loader.pool), prepared::kTestPart);
@@ -219,7 +219,7 @@ LoadedData take_stored(const Loader& loader, const PreparedSource& source, bool 
   loaded.validation = stored_set(loader, source, prepared::kValidationPart);
   if (!source.has_record) survey_stored(loader, loaded);
   if (loader.rules.keep_left_out) {
-    if (LoadedSet set = stored_set(loader, source, prepared::kLeftOutPart); set.is_there())
+    if (LoadedHeldOut set = stored_set(loader, source, prepared::kLeftOutPart); set.is_there())
       loaded.left_out.push_back(std::move(set));
     if (!loaded.stored && files.has_file(prepared::kLeftOutLines))
       loaded.unknown_left_out = prepared::read_lines(files, prepared::kLeftOutLines);
@@ -239,7 +239,7 @@ std::vector<DataPart> data_parts(const LoadedData& loaded, const DataConfig& dat
   std::vector<DataPart> parts{{"data.train", digest,
                                fmt::format("{} users, {} items, {} entries", train.lengths(Side::kUsers).rows,
                                            train.lengths(Side::kItems).rows, train.entries())}};
-  const auto add = [&](const char* key, const std::string& file, const LoadedSet& set) {
+  const auto add = [&](const char* key, const std::string& file, const LoadedHeldOut& set) {
     if (!set.is_there()) return;
     const EntryIndex entries = set.facts().entries();
     const std::uint64_t of_pairs =
@@ -257,7 +257,8 @@ std::vector<DataPart> data_parts(const LoadedData& loaded, const DataConfig& dat
 }
 
 /// Outliers among held-out ratings are not capped, because that would falsify the metrics.
-void check_held_out_ratings(const Loader& loader, const std::string& file, const LoadedSet& set, const Dataset& train) {
+void check_held_out_ratings(const Loader& loader, const std::string& file, const LoadedHeldOut& set,
+                            const Dataset& train) {
   if (loader.rules.is_implicit || file.empty() || !set.is_there()) return;
   const std::uint64_t bytes = 8 * set.facts().entries() + 32 * std::uint64_t{set.facts().users};
   if (!set.whole && (loader.role == LoaderRole::kWorker || bytes > memory_left(loader.budget) / 2)) return;
@@ -329,13 +330,13 @@ bool needs_rebuild(const PreparedSource& source, const DataConfig& data, const R
   return false;
 }
 
-HeldOut LoadedSet::read(const data::OwnUsers& own) const {
-  if (whole && own.has_all()) return *whole;
+HeldOut LoadedHeldOut::read(const data::OwnUsers& own) const {
+  if (whole && own.owns_all_users()) return *whole;
   const auto is_own = [&own](RowIndex user) {
-    return user == kNoRow ? own.has_last() : own.numbers.local(user) != kNoRow;
+    return user == kNoRow ? own.owns_last_user() : own.numbers.local(user) != kNoRow;
   };
-  HeldOut part = of_users(own.rows(facts().users), own.has_last(), own.numbers);
-  part.unknown_users = own.has_last() ? facts().unknown_users : 0;
+  HeldOut part = of_users(own.rows(facts().users), own.owns_last_user(), own.numbers);
+  part.unknown_users = own.owns_last_user() ? facts().unknown_users : 0;
   if (read_names) part.named_unknown = read_names(is_own);
   for (std::size_t k = 0; whole && k < whole->named_unknown.size(); ++k) {
     if (is_own(whole->unknown[k].user)) part.named_unknown.push_back(whole->named_unknown[k]);
@@ -355,9 +356,9 @@ UserItems LoadedData::left_out_pairs(const IdMap& users, const IdMap& items, con
   }
   const RowIndex rows = own.team.gather(users.size()).front();
   scatter_pairs(all, rows, own);
-  for (const LoadedSet& set : left_out) {
-    const HeldOut part = set.whole && own.has_all() ? HeldOut() : set.read(own);
-    const CompressedRows seen = (set.whole && own.has_all() ? *set.whole : part).known.view();
+  for (const LoadedHeldOut& set : left_out) {
+    const HeldOut part = set.whole && own.owns_all_users() ? HeldOut() : set.read(own);
+    const CompressedRows seen = (set.whole && own.owns_all_users() ? *set.whole : part).known.view();
     add_pairs(all, EventWeights(merging.events).shows_some() ? pairs_not_shown(seen).view() : seen);
   }
   if (all.items.offsets.empty()) return all;
@@ -368,7 +369,7 @@ UserItems LoadedData::left_out_pairs(const IdMap& users, const IdMap& items, con
 }
 
 SharedRows own_rows(const Dataset& train, const data::OwnUsers& own) {
-  if (own.has_all()) return train.all_by_user();
+  if (own.owns_all_users()) return train.all_by_user();
   return SharedRows(train.local_rows(Side::kUsers, own.rows(train.lengths(Side::kUsers).rows)));
 }
 
@@ -427,7 +428,7 @@ FileRules Loader::training_rules(DataRecord& record, bool has_times, EntryIndex 
   return how;
 }
 
-FileRules Loader::rules_for_lines(const PreparedSource& source, DataRecord& record, const data::Team& team) const {
+FileRules Loader::stored_line_rules(const PreparedSource& source, DataRecord& record, const data::Team& team) const {
   source.check(data, rules, log);
   FileRules how = training_rules(record, source.has_times(), source.line_count(), team);
   if (!source.record.use_values) how.building.use_values = false;
@@ -486,7 +487,7 @@ LoadedData Loader::build(std::optional<RawRatings> lines,
   LoadedData loaded;
   const bool has_times = lines || (source ? source->has_times() : has_usable_times());
   const EntryIndex entries = lines ? 0 : source ? source->line_count() : estimate_entries(data.train);
-  FileRules how = source ? rules_for_lines(*source, loaded) : training_rules(loaded, has_times, entries);
+  FileRules how = source ? stored_line_rules(*source, loaded) : training_rules(loaded, has_times, entries);
   if (!lines) begin_building(*this, source.get(), has_times, entries);
   how.building.keeps_places = on_lines != nullptr;
   if (!source) how.reading.keep_times = lines.has_value();  // These are built in one attempt.
@@ -495,7 +496,7 @@ LoadedData Loader::build(std::optional<RawRatings> lines,
   Log once = source ? Log() : how.log;
   const auto read = [&](const ReadOptions& options) {
     RawRatings raw = lines    ? *std::move(lines)
-                     : source ? source->lines(options)
+                     : source ? source->raw_interactions(options)
                               : read_ratings(data.train, options, *pool);
     log_reading(raw.read_as, std::exchange(once, {}));
     record_file_metadata(raw, !raw.times.empty(), loaded);

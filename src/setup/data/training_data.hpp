@@ -28,10 +28,10 @@ struct PreparedSource;
 struct StoredInteractions;
 
 /// A test or validation set, in memory or in a prepared directory.
-struct LoadedSet : SharedHeldOut {
-  LoadedSet() = default;
-  explicit LoadedSet(SharedHeldOut stored) : SharedHeldOut(std::move(stored)) {}
-  explicit LoadedSet(std::shared_ptr<HeldOut> entries) : SharedHeldOut(entries.get()), whole(std::move(entries)) {}
+struct LoadedHeldOut : SharedHeldOut {
+  LoadedHeldOut() = default;
+  explicit LoadedHeldOut(SharedHeldOut stored) : SharedHeldOut(std::move(stored)) {}
+  explicit LoadedHeldOut(std::shared_ptr<HeldOut> entries) : SharedHeldOut(entries.get()), whole(std::move(entries)) {}
 
   /// Returns the interactions of the users in `own`, by default of all users.
   [[nodiscard]] HeldOut read(const data::OwnUsers& own = {}) const;
@@ -54,12 +54,12 @@ struct DataPart {
 
 struct LoadedData : DataRecord {
   Dataset train{CompressedRows{}, CompressedRows{}};
-  LoadedSet test;
-  LoadedSet validation;
+  LoadedHeldOut test;
+  LoadedHeldOut validation;
   MergeFacts merging;
   /// With ReadingRules::keep_left_out, the pairs that are not trained on but count as seen. Those whose user or item
   /// has no row are in `unknown_left_out`.
-  std::vector<LoadedSet> left_out;
+  std::vector<LoadedHeldOut> left_out;
   RawRatings unknown_left_out;
   /// Set only in a distributed job. The first element covers `data.train` and the sets split from it.
   std::vector<DataPart> parts;
@@ -68,8 +68,8 @@ struct LoadedData : DataRecord {
   /// Holds the test set instead of `test` if it can be evaluated only after training. That is the case if it has only
   /// cold users or items, or only new users who are folded in (see `VisitEntry`). `cold_validation` does the same for
   /// `validation`.
-  LoadedSet cold_test;
-  LoadedSet cold_validation;
+  LoadedHeldOut cold_test;
+  LoadedHeldOut cold_validation;
 
   /// The prepared directory from which a worker reads timestamps and `unknown_left_out` on demand, or null if it does
   /// not.
@@ -129,8 +129,8 @@ struct Loader {
                                          const data::Team& team = {}) const;
   /// Works like `training_rules` for the stored lines of a prepared directory, and checks the directory against the
   /// settings.
-  [[nodiscard]] FileRules rules_for_lines(const PreparedSource& source, DataRecord& record,
-                                          const data::Team& team = {}) const;
+  [[nodiscard]] FileRules stored_line_rules(const PreparedSource& source, DataRecord& record,
+                                            const data::Team& team = {}) const;
   /// Returns the rules for a held-out file. The arguments describe the training file.
   [[nodiscard]] FileRules held_out_rules(FileFormat format, const ReadAs& training) const;
   /// Returns the rules for a validation file that is appended to the training data. The arguments describe the training

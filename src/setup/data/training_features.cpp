@@ -21,8 +21,8 @@ namespace {
 
 constexpr const char* kShrinkFeaturesAdvice = "remove rows or columns from the file";
 
-LoadedFeatures load_side(const Config& config, Side side, const Dataset& train, ThreadPool& pool, const Log& log,
-                         const ColumnNames& detected, bool has_only_likes) {
+LoadedFeatures load_side_features(const Config& config, Side side, const Dataset& train, ThreadPool& pool,
+                                  const Log& log, const ColumnNames& detected, bool has_only_likes) {
   const bool of_users = side == Side::kUsers;
   const DataConfig& data = config.data;
   const char* const noun = of_users ? "user" : "item";
@@ -143,7 +143,7 @@ TrainingFeatures load_features(const Config& config, const Dataset& train, Threa
     }
     try {
       features.sides[static_cast<std::size_t>(side)] =
-          load_side(config, side, train, pool, log, detected, has_only_likes);
+          load_side_features(config, side, train, pool, log, detected, has_only_likes);
     } catch (const std::bad_alloc&) {
       throw Error(ErrorCode::kOutOfMemory, fmt::format("the features do not fit in memory; {}", kShrinkFeaturesAdvice),
                   path);

@@ -154,8 +154,8 @@ void check_features(Backend& backend, const SmallSweep& sweep, Recorder& recorde
   recorder.record(backend, *target, shape);
 }
 
-void check_tiles(Backend& backend, const SmallSweep& sweep, bool sums_products, const TileProblem& problem,
-                 Recorder& recorder) {
+void check_partition_kernels(Backend& backend, const SmallSweep& sweep, bool sums_products, const TileProblem& problem,
+                             Recorder& recorder) {
   const TrainOptions& options = sweep.options;
   const RowRange all{0, sweep.updated.rows()};
   Device* const device = device_of(backend);

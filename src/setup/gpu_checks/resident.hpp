@@ -24,7 +24,7 @@ void check_test_set(Backend& backend, const TableShape& shape, Recorder& recorde
 void check_features(Backend& backend, const SmallSweep& sweep, Recorder& recorder);
 /// Checks the kernels that compute item factors when the users are partitioned among workers. For the softmax loss,
 /// `problem` holds the negatives.
-void check_tiles(Backend& backend, const SmallSweep& sweep, bool sums_products, const TileProblem& problem,
-                 Recorder& recorder);
+void check_partition_kernels(Backend& backend, const SmallSweep& sweep, bool sums_products, const TileProblem& problem,
+                             Recorder& recorder);
 
 }  // namespace concerto::self_check

@@ -71,7 +71,7 @@ DataShape measure_data_shape(const Dataset& train, const ModelConfig& model, std
   return shape;
 }
 
-Config with_warm_shape(Config config) {
+Config with_warm_start_shape(Config config) {
   if (config.model.warm_start.empty()) return config;
   const TableShape warm = shape_of_model(config.model.warm_start);
   const auto take = [&config](std::string_view key, auto& place, auto value) {
@@ -168,7 +168,7 @@ std::string settings_of_checkpoint(const std::string& folder) {
 
 Config fit_settings(Config config, const Dataset& train, std::span<const float> values) {
   const ModelConfig model = config.model;
-  return fit_to_data(with_warm_shape(std::move(config)), measure_data_shape(train, model, values));
+  return fit_to_data(with_warm_start_shape(std::move(config)), measure_data_shape(train, model, values));
 }
 
 bool has_plain_implicit_loss(const Config& config) {

@@ -24,9 +24,9 @@ namespace concerto {
 
 /// Returns `config` with `model.rank` and `model.biases` taken from the model in `model.warm_start`, if there is one
 /// and they are unset.
-[[nodiscard]] Config with_warm_shape(Config config);
+[[nodiscard]] Config with_warm_start_shape(Config config);
 
-/// Applies `with_warm_shape`, and then chooses the other unset hyperparameters for `train`.
+/// Applies `with_warm_start_shape`, and then chooses the other unset hyperparameters for `train`.
 [[nodiscard]] Config fit_settings(Config config, const Dataset& train, std::span<const float> values = {});
 
 /// Returns `config` with the conjugate gradient variant of the earlier configuration `json`, unless `solver.inner` is

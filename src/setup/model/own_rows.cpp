@@ -11,7 +11,7 @@
 
 namespace concerto {
 
-std::vector<RowRange> own_batches(const Model& model, const data::OwnUsers& own) {
+std::vector<RowRange> own_user_batches(const Model& model, const data::OwnUsers& own) {
   std::vector<RowRange> batches;
   for (const RowRange batch : user_batches(model))
     std::ranges::copy(rows_within(own.numbers.ranges(), batch), std::back_inserter(batches));
@@ -21,7 +21,7 @@ std::vector<RowRange> own_batches(const Model& model, const data::OwnUsers& own)
 std::vector<RowRange> local_batches(const Model& model, const data::OwnUsers& own) {
   std::vector<RowRange> batches;
   const RowIndex most = model.users.rows() > 0 ? user_batches(model).front().size() : 0;
-  for (const RowRange rows : own_batches(model, own)) {
+  for (const RowRange rows : own_user_batches(model, own)) {
     const RowRange local = own.numbers.local(rows);
     if (batches.empty() || local.end - batches.back().begin > most) batches.push_back(local);
     batches.back().end = local.end;
@@ -41,9 +41,9 @@ FactorTable local_user_rows(const Model& model, const data::OwnUsers& own, RowRa
 void cache_own_users(Model& model, const data::OwnUsers& own) {
   if (!model.read_users) return;
   FactorTable held = FactorTable::partial(model.users.shape());
-  for (const RowRange batch : own_batches(model, own))
+  for (const RowRange batch : own_user_batches(model, own))
     held.copy_rows(model.read_users(batch), {0, batch.size()}, batch.begin);
-  model.read_users = reader_of(std::move(held));
+  model.read_users = make_row_reader(std::move(held));
 }
 
 void all_reduce_rows(FactorTable& table, const data::Team& team) {

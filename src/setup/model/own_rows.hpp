@@ -10,10 +10,10 @@
 namespace concerto {
 
 /// Divides the worker's users into ranges for `user_rows`. The factors of each range take at most a few megabytes.
-[[nodiscard]] std::vector<RowRange> own_batches(const Model& model, const data::OwnUsers& own);
+[[nodiscard]] std::vector<RowRange> own_user_batches(const Model& model, const data::OwnUsers& own);
 
-/// Returns batches with the size limit of `own_batches`, but in the worker's local row numbering. One batch may combine
-/// several of those ranges, because the local numbering skips other workers' rows.
+/// Returns batches with the size limit of `own_user_batches`, but in the worker's local row numbering. One batch may
+/// combine several of those ranges, because the local numbering skips other workers' rows.
 [[nodiscard]] std::vector<RowRange> local_batches(const Model& model, const data::OwnUsers& own);
 /// Returns the factors of the users in `local`, a batch from `local_batches`.
 [[nodiscard]] FactorTable local_user_rows(const Model& model, const data::OwnUsers& own, RowRange local);

@@ -35,16 +35,16 @@ void write_slice(const Slice& values, FactorTable& table, RowIndex row, std::siz
 /// Returns one row of `matrix * vectors`. Uses vector types, because the compiler does not vectorize this loop by
 /// itself.
 Slice row_product(const CompressedRows& matrix, RowIndex row, const Slice* vectors) {
-  using Four = float __attribute__((vector_size(16)));
+  using FourFloats = float __attribute__((vector_size(16)));
   constexpr EntryIndex kAhead = 24;
   const EntryIndex last = matrix.columns.size() - 1;
-  std::array<Four, kSliceWidth / 4> sums{};
+  std::array<FourFloats, kSliceWidth / 4> sums{};
   for (EntryIndex e = matrix.offsets[row]; e < matrix.offsets[row + 1]; ++e) {
     __builtin_prefetch(&vectors[matrix.columns[std::min(e + kAhead, last)]]);
     const float* const vector = vectors[matrix.columns[e]].at.data();
 #pragma GCC unroll 4
     for (std::size_t k = 0; k < sums.size(); ++k) {
-      Four four;
+      FourFloats four;
       std::memcpy(&four, vector + 4 * k, sizeof four);
       sums[k] += matrix.values[e] * four;
     }
@@ -209,7 +209,7 @@ std::unique_ptr<DeviceRidge> Ridge::copy_to(Device& device, float strength, cons
                             ridge_, strength, objective});
 }
 
-void Ridge::download_map(Backend& backend, DeviceRidge& from) {
+void Ridge::download_coefficients(Backend& backend, DeviceRidge& from) {
   const std::size_t floats = features_->by_feature.rows * kWidth;
   for (std::size_t slice = 0; slice < map_.size(); ++slice) {
     device_of(backend)->begin_download(from.map().data() + slice * floats,
@@ -218,7 +218,7 @@ void Ridge::download_map(Backend& backend, DeviceRidge& from) {
   backend.finish_reads();
 }
 
-FactorTable Ridge::take_map() && {
+FactorTable Ridge::take_coefficients() && {
   FactorTable table({features_->by_feature.rows, shape_.rank, shape_.biases});
   for (std::size_t slice = 0; slice < map_.size(); ++slice) {
     for (RowIndex feature = 0; feature < table.rows(); ++feature)

@@ -54,9 +54,9 @@ class Ridge {
   /// Returns a copy of this regression on a GPU, with B set to zero.
   [[nodiscard]] std::unique_ptr<DeviceRidge> copy_to(Device& device, float strength, const Objective& objective) const;
   /// Replaces the coefficients B by those of `from`, which must come from `copy_to`.
-  void download_map(Backend& backend, DeviceRidge& from);
+  void download_coefficients(Backend& backend, DeviceRidge& from);
   /// Returns B with a row for each feature, and frees this object's copy of it.
-  [[nodiscard]] FactorTable take_map() &&;
+  [[nodiscard]] FactorTable take_coefficients() &&;
 
   [[nodiscard]] std::span<const float> weights() const noexcept { return weights_; }
   /// Returns ridge * |B|^2, with the bias column weighted by `of_biases` and the other columns by `of_factors`.

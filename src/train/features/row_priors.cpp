@@ -83,25 +83,25 @@ void RowPriors::use_backend(Backend& backend, std::function<BackendRows()> rows)
   backend_rows_ = std::move(rows);
 }
 
-DeviceRidge& RowPriors::on_device() {
+DeviceRidge& RowPriors::device_ridge() {
   if (!on_device_) on_device_ = ridge_->copy_to(*device_of(*gpu_), strength_, objective_);
   return *on_device_;
 }
 
-std::vector<RowRun> RowPriors::runs_of(std::span<const RowRange> ranges) const {
+std::vector<RowRun> RowPriors::to_row_runs(std::span<const RowRange> ranges) const {
   std::vector<RowRun> runs;
   for (const RowRange rows : ranges) runs.push_back({rows, backend_rows_().numbers.local(rows).begin});
   return runs;
 }
 
-std::function<void()> RowPriors::save_map() {
+std::function<void()> RowPriors::save_coefficients() {
   if (gpu_ == nullptr) return [] {};
   const std::shared_ptr<DeviceMemory> copy = device_of(*gpu_)->allocate(2 * sum_floats(), "the map of the features");
-  device_of(*gpu_)->add_in_order(on_device().map().data(), 0, 1, copy->floats().first(sum_floats()), false);
+  device_of(*gpu_)->add_in_order(device_ridge().map().data(), 0, 1, copy->floats().first(sum_floats()), false);
   const std::span<float> pending = copy->floats().subspan(sum_floats(), sums_.size());
   if (!pending.empty()) device_of(*gpu_)->add_in_order(sums_.data(), 0, 1, pending, false);
   return [this, copy, pending, was_fitted = is_fitted_] {
-    device_of(*gpu_)->add_in_order(copy->floats().data(), 0, 1, on_device().map(), false);
+    device_of(*gpu_)->add_in_order(copy->floats().data(), 0, 1, device_ridge().map(), false);
     begin_fit(0);
     is_fitted_ = was_fitted;
     sums_ = {};
@@ -117,7 +117,7 @@ std::span<float> RowPriors::allocate_sums() {
 
 void RowPriors::fit_to_sums(std::uint32_t epoch) {
   const std::span<const float> sums = std::exchange(sums_, {});
-  gpu_ != nullptr ? on_device().fit(sums, begin_fit(epoch)) : ridge_->fit(sums, begin_fit(epoch));
+  gpu_ != nullptr ? device_ridge().fit(sums, begin_fit(epoch)) : ridge_->fit(sums, begin_fit(epoch));
   host_sums_ = std::vector<float>();
 }
 
@@ -128,7 +128,7 @@ void RowPriors::fit(std::uint32_t epoch) {
   fit_to_sums(epoch);
 }
 
-void RowPriors::fit_shared(std::span<const RowRange> own, Rank workers, std::uint32_t epoch) {
+void RowPriors::fit_distributed(std::span<const RowRange> own, Rank workers, std::uint32_t epoch) {
   // Before the first exchange, this worker's rows serve as a sample of all rows, because rows are in random order.
   if (sums_.empty() && !is_fitted_) compute_right_side(own, allocate_sums(), static_cast<float>(workers));
   if (!sums_.empty()) fit_to_sums(epoch);
@@ -136,7 +136,7 @@ void RowPriors::fit_shared(std::span<const RowRange> own, Rank workers, std::uin
 
 void RowPriors::compute_right_side(std::span<const RowRange> own, std::span<float> sums, float scale) {
   if (sums.empty()) return;
-  if (gpu_ != nullptr) return on_device().sum_right_side(backend_rows_().table, runs_of(own), scale, sums);
+  if (gpu_ != nullptr) return device_ridge().sum_right_side(backend_rows_().table, to_row_runs(own), scale, sums);
   std::ranges::fill(sums, 0.0F);
   for (const RowRange range : own) ridge_->add_right_side(rows_(), range.begin, range, sums);
   for (float& sum : sums) sum *= scale;
@@ -152,16 +152,16 @@ void RowPriors::attach_to(MovedSide& moved, const std::vector<RowRange>& own, co
     moved.prior = priors_for(own, numbers);
     return;
   }
-  if (device_priors_ == nullptr || predicted_on_device_ != runs_of(own)) {
-    predicted_on_device_ = runs_of(own);
-    device_priors_ = &on_device().predict(*moved.table, predicted_on_device_);
+  if (device_priors_ == nullptr || predicted_on_device_ != to_row_runs(own)) {
+    predicted_on_device_ = to_row_runs(own);
+    device_priors_ = &device_ridge().predict(*moved.table, predicted_on_device_);
   }
   moved.device_prior = device_priors_;
 }
 
 const FactorTable* RowPriors::priors_for(const std::vector<RowRange>& own, const LocalRows& numbers) {
   if (!ridge_) return nullptr;
-  if (std::exchange(is_host_map_stale_, false)) ridge_->download_map(*gpu_, on_device());
+  if (std::exchange(is_host_map_stale_, false)) ridge_->download_coefficients(*gpu_, device_ridge());
   const TableShape shape{numbers.count(shape_.rows), shape_.rank, shape_.biases};
   if (predicted_ == own && priors_.shape() == shape) return &priors_;
   std::vector<RowRange> local;
@@ -177,7 +177,7 @@ const FactorTable* RowPriors::priors_for(const std::vector<RowRange>& own, const
 
 void RowPriors::add_to_sums(RowRange items, std::span<float> sums, std::size_t floats, std::size_t right) {
   if (!ridge_) return;
-  if (gpu_ != nullptr) return on_device().add_to_sums(items, sums, floats, right);
+  if (gpu_ != nullptr) return device_ridge().add_to_sums(items, sums, floats, right);
   FactorTable priors({items.size(), shape_.rank, shape_.biases});
   ridge_->predict(items, priors, 0, strength_);
   for (RowIndex k = 0; k < items.size(); ++k) {
@@ -193,7 +193,7 @@ double RowPriors::penalty_change(RowRange rows, const std::vector<RowRange>& own
   if (gpu_ != nullptr) {
     double total = 0.0;
     if (rows.begin != own.front().begin) return total;
-    on_device().measure_penalty_change(backend_rows_().table, runs_of(own), total);
+    device_ridge().measure_penalty_change(backend_rows_().table, to_row_runs(own), total);
     device_of(*gpu_)->finish();
     return total;
   }

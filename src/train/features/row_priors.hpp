@@ -51,7 +51,7 @@ class RowPriors {
   void use_backend(Backend& backend, std::function<BackendRows()> rows);
   /// Saves the regression coefficients on the GPU, which a failed exchange can corrupt, and returns a function that
   /// restores them.
-  [[nodiscard]] std::function<void()> save_map();
+  [[nodiscard]] std::function<void()> save_coefficients();
 
   /// Refits the regression coefficients to all rows. `epoch` is the epoch whose sweep is about to start, or 0 outside a
   /// sweep.
@@ -59,7 +59,7 @@ class RowPriors {
   /// Refits the regression in a job where each of `workers` has only its `own` rows. Uses the right side, summed over
   /// all workers, that was passed to `set_right_side`. Without a new right side, it keeps the existing coefficients, or
   /// estimates the first ones from `own`.
-  void fit_shared(std::span<const RowRange> own, Rank workers, std::uint32_t epoch);
+  void fit_distributed(std::span<const RowRange> own, Rank workers, std::uint32_t epoch);
   [[nodiscard]] std::size_t sum_floats() const noexcept { return ridge_ ? ridge_->right_side_floats() : 0; }
   void compute_right_side(std::span<const RowRange> own, std::span<float> sums, float scale = 1.0F);
   void set_right_side(std::span<const float> sums);
@@ -83,8 +83,8 @@ class RowPriors {
  private:
   /// Invalidates the cached priors, and returns the number of conjugate gradient steps to take.
   std::uint32_t begin_fit(std::uint32_t epoch);
-  [[nodiscard]] DeviceRidge& on_device();
-  [[nodiscard]] std::vector<RowRun> runs_of(std::span<const RowRange> ranges) const;
+  [[nodiscard]] DeviceRidge& device_ridge();
+  [[nodiscard]] std::vector<RowRun> to_row_runs(std::span<const RowRange> ranges) const;
   /// Allocates and returns the buffer for the right side that `fit_to_sums` will use.
   [[nodiscard]] std::span<float> allocate_sums();
   void fit_to_sums(std::uint32_t epoch);

@@ -7,7 +7,7 @@ namespace concerto {
 namespace {
 
 /// Estimates the GPU memory that `matrix` needs, including the per-user denominators of a few metrics.
-std::uint64_t resident_bytes_of(const CompressedRows& matrix) {
+std::uint64_t estimate_device_bytes(const CompressedRows& matrix) {
   return matrix.columns.size_bytes() + matrix.values.size_bytes() + 8 * matrix.offsets.size_bytes();
 }
 
@@ -16,7 +16,7 @@ std::uint64_t resident_bytes_of(const CompressedRows& matrix) {
 ResidentTestSet* ResidentTestSet::load(Backend& backend, const HeldOut& part, const Buffer* loaded_seen) {
   Device* const device = device_of(backend);
   if (!is_loaded() && device != nullptr &&
-      device->has_room_for(resident_bytes_of(part.known.view()) + std::span(part.unknown).size_bytes()))
+      device->has_room_for(estimate_device_bytes(part.known.view()) + std::span(part.unknown).size_bytes()))
     entries_ = device->load_test_set(part);
   seen_ = loaded_seen != nullptr ? loaded_seen : own_seen_.get();
   return is_loaded() ? this : nullptr;
@@ -33,7 +33,7 @@ bool ResidentTestSet::add_ranking_metrics(const Scorer& scorer, const HeldOut& p
   if (scorer.top_k || sums.keeps_users() || sums.includes_shown()) return false;
   if (seen_ == nullptr && !sums.includes_seen()) {
     const CompressedRows pairs{seen.rows, seen.column_count, seen.offsets, seen.columns, {}};
-    if (!device.has_room_for(resident_bytes_of(pairs))) return false;
+    if (!device.has_room_for(estimate_device_bytes(pairs))) return false;
     own_seen_ = scorer.backend->load_ratings(pairs);
     seen_ = own_seen_.get();
   }

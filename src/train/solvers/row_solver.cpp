@@ -21,13 +21,13 @@ std::unique_ptr<RowSolver> solver_for(const Objective& objective, const FactorTa
 
 }  // namespace
 
-void RowSolver::add_absent(Backend& backend, const Buffer& batch, const TableShape& shape,
-                           const CompressedRows& entries, AbsentSums& absent) const {
+void RowSolver::add_unloaded_rows(Backend& backend, const Buffer& batch, const TableShape& shape,
+                                  const CompressedRows& entries, UnloadedRowSums& absent) const {
   const auto add = [](const std::vector<float>& terms, auto to) {
     std::transform(terms.begin(), terms.end(), to, to, std::plus());
   };
   const Objective objective = objective_of_epoch(1);
-  const std::size_t floats = summed_floats();
+  const std::size_t floats = sum_floats_per_item();
   const std::unique_ptr<Buffer> ratings = backend.load_ratings(entries);
   absent.sums.resize(entries.rows * floats);
   absent.counts.resize(entries.rows);
@@ -37,7 +37,7 @@ void RowSolver::add_absent(Backend& backend, const Buffer& batch, const TableSha
     sum_entries(backend, {ratings.get(), &batch, rows, objective}, entries, sums);
     add(sums, &absent.sums[rows.begin * floats]);
   }
-  for (RowIndex row = 0; row < entries.rows; ++row) absent.counts[row] += counted_entries(objective, entries, row);
+  for (RowIndex row = 0; row < entries.rows; ++row) absent.counts[row] += penalty_entry_count(objective, entries, row);
   if (!objective.needs_gram()) return;
   const RowRange all{0, shape.rows};
   sums = PackedGram(backend, shape, {&all, 1}).of(batch);
@@ -45,7 +45,7 @@ void RowSolver::add_absent(Backend& backend, const Buffer& batch, const TableSha
   add(sums, absent.gram.begin());
 }
 
-EntryIndex counted_entries(const Objective& objective, const CompressedRows& entries, RowIndex row) {
+EntryIndex penalty_entry_count(const Objective& objective, const CompressedRows& entries, RowIndex row) {
   const auto is_ignored = [&objective](float value) { return !objective.counts(value); };
   return entries.count(row) - std::ranges::count_if(entries.row_values(row), is_ignored);
 }

@@ -22,7 +22,7 @@ namespace concerto {
 struct TileInputs;
 class TileSolver;
 
-enum class Effort : std::uint8_t {
+enum class SolveMode : std::uint8_t {
   kEpoch,  ///< Takes the step of a training epoch. A GPU only queues it, and reports errors in `Device::finish()`.
   kFromScratch,  ///< Computes new rows from scratch, as accurately as the fixed matrix allows.
   kRefine,       ///< Adjusts trained rows after their interactions have changed.
@@ -55,8 +55,8 @@ struct FixedSide {
 
 /// For each item being solved, the summed contribution of the fixed rows (users) that are not in memory. These absent
 /// rows do not change, so one pass over them serves all epochs.
-struct AbsentSums {
-  std::vector<float> sums;         ///< `RowSolver::summed_floats()` values for each item.
+struct UnloadedRowSums {
+  std::vector<float> sums;         ///< `RowSolver::sum_floats_per_item()` values for each item.
   std::vector<EntryIndex> counts;  ///< For each item, the number of interactions that count toward its penalty.
   std::vector<double> gram;        ///< The upper triangle of the absent rows' Gram matrix, if the objective needs it.
 };
@@ -73,10 +73,10 @@ struct MovedSide {
   const FactorTable* prior = nullptr;  ///< If this is set, rows are regularized toward it instead of zero.
   double momentum = 0.0;
   bool is_whole_sweep = false;  ///< Whether the Gram matrix serves the whole sweep (see `SolveStep::is_of_half_sweep`).
-  Effort effort = Effort::kEpoch;
+  SolveMode effort = SolveMode::kEpoch;
   std::span<float> losses = {};  ///< See `SolveStep::losses`. It may only be set if a single range of rows is solved.
-  const Buffer* device_prior = nullptr;  ///< Replaces `prior` in training epochs on a GPU.
-  const AbsentSums* absent = nullptr;    ///< The contribution of the fixed rows that are not in memory, or null.
+  const Buffer* device_prior = nullptr;     ///< Replaces `prior` in training epochs on a GPU.
+  const UnloadedRowSums* absent = nullptr;  ///< The contribution of the fixed rows that are not in memory, or null.
 };
 
 /// Holds what all steps against one fixed matrix share, such as its Gram matrix or the sampled negatives.
@@ -116,7 +116,8 @@ struct FixedItems {
 /// It is thread-safe if `FixedItems::read` is thread-safe and each thread has its own backend.
 using FoldIn = std::function<FactorTable(Backend& backend, const CompressedRows& histories, const FactorTable* prior)>;
 
-/// How an incremental update of a model applies `Effort::kRefine`. The solvers' values were chosen with `bench/updates
+/// How an incremental update of a model applies `SolveMode::kRefine`. The solvers' values were chosen with
+/// `bench/updates
 /// --validate`.
 struct UpdatePlan {
   std::uint32_t epochs = 1;
@@ -149,24 +150,24 @@ class RowSolver {
   [[nodiscard]] virtual bool starts_positive() const { return false; }
   /// Returns the number of initial epochs in which no row should be skipped, because later epochs cannot make up for
   /// them.
-  [[nodiscard]] virtual std::uint32_t opening_epochs() const { return 0; }
+  [[nodiscard]] virtual std::uint32_t full_sweep_epochs() const { return 0; }
   /// Returns whether `make_tile_solver()` can also solve the users, so that the items can be partitioned.
-  [[nodiscard]] virtual bool is_symmetric() const = 0;
+  [[nodiscard]] virtual bool can_tile_users() const = 0;
   [[nodiscard]] virtual UpdatePlan update_plan() const = 0;
   /// Returns the fixed rows that `begin_sweep()` reads regardless of which rows are solved. They must be present in
   /// `FixedSide::table`.
   [[nodiscard]] virtual std::vector<RowIndex> sampled_rows(const FixedSide& /*fixed*/, std::uint32_t /*epoch*/) const {
     return {};
   }
-  /// Writes `summed_floats()` values for each row of the step, in the layout of `AbsentSums::sums`.
+  /// Writes `sum_floats_per_item()` values for each row of the step, in the layout of `UnloadedRowSums::sums`.
   virtual void sum_entries(Backend& backend, const SumStep& step, const CompressedRows& /*entries*/,
                            std::span<float> sums) const {
     backend.sum_systems(step, sums);
   }
   /// Adds the contribution of a `batch` of fixed rows to `absent`. The columns of `entries` are rows of `batch`. Rows
   /// of `batch` that are not absent must be zero.
-  void add_absent(Backend& backend, const Buffer& batch, const TableShape& shape, const CompressedRows& entries,
-                  AbsentSums& absent) const;
+  void add_unloaded_rows(Backend& backend, const Buffer& batch, const TableShape& shape, const CompressedRows& entries,
+                         UnloadedRowSums& absent) const;
 
   /// Returns a function that folds in users against `items`. Everything that `items` refers to must outlive the result.
   [[nodiscard]] virtual FoldIn fold_in(Backend& backend, const FixedItems& items) const = 0;
@@ -184,7 +185,7 @@ class RowSolver {
   [[nodiscard]] virtual std::unique_ptr<TileSolver> make_tile_solver(const TileInputs& inputs,
                                                                      bool sums_products) const = 0;
   /// Returns the number of floats per item that the workers sum if items are solved in one pass.
-  [[nodiscard]] virtual std::size_t summed_floats() const = 0;
+  [[nodiscard]] virtual std::size_t sum_floats_per_item() const = 0;
 
   /// Returns a cost model for training a row, which is used to divide the rows into shares of equal work.
   [[nodiscard]] virtual WorkModel work_model() const = 0;
@@ -203,7 +204,7 @@ class RowSolver {
 }
 
 /// Returns the number of a row's interactions that count toward its penalty.
-[[nodiscard]] EntryIndex counted_entries(const Objective& objective, const CompressedRows& entries, RowIndex row);
+[[nodiscard]] EntryIndex penalty_entry_count(const Objective& objective, const CompressedRows& entries, RowIndex row);
 
 [[nodiscard]] std::unique_ptr<RowSolver> make_row_solver(const TrainOptions& options);
 [[nodiscard]] std::unique_ptr<RowSolver> make_squared_solver(const TrainOptions& options);

@@ -15,7 +15,7 @@
 
 namespace concerto {
 
-[[nodiscard]] inline double loss_of_zeros(const CompressedRows& entries, const Objective& objective) {
+[[nodiscard]] inline double zero_factor_loss(const CompressedRows& entries, const Objective& objective) {
   if (entries.values.empty()) return objective.entry_loss(1.0F, 0.0) * static_cast<double>(entries.entries());
   double sum = 0.0;
   for (const float value : entries.values) sum += objective.entry_loss(value, 0.0);

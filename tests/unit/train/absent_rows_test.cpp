@@ -15,7 +15,7 @@ namespace {
 constexpr RowIndex kUsersOfSweep = 40'000;  // Softmax samples from only some of so many.
 constexpr RowIndex kItemsOfSweep = 6;
 
-void expect_same_items_without_most_users(const Objective& objective, SolverKind kind, Effort effort) {
+void expect_same_items_without_most_users(const Objective& objective, SolverKind kind, SolveMode effort) {
   const TrainOptions options{.objective = objective, .rank = 12, .solver = kind, .metrics = {}, .stop_metric = {}};
   const std::unique_ptr<RowSolver> solver = make_row_solver(options);
   ThreadPool pool(2);
@@ -40,7 +40,7 @@ void expect_same_items_without_most_users(const Objective& objective, SolverKind
   std::vector<EntryIndex> offsets(kUsersOfSweep + 1);
   std::iota(offsets.begin(), offsets.end(), 0);
   FixedSide fixed{nullptr, Side::kUsers, {kUsersOfSweep, offsets}, kItemsOfSweep};
-  const auto solve = [&](const FactorTable& table, const CompressedMatrix& held, const AbsentSums* absent) {
+  const auto solve = [&](const FactorTable& table, const CompressedMatrix& held, const UnloadedRowSums* absent) {
     FactorTable items = random_rows(Side::kItems, kItemsOfSweep);
     const auto target = upload_table(items, *backend);
     const auto source = upload_table(table, *backend);
@@ -68,7 +68,7 @@ void expect_same_items_without_most_users(const Objective& objective, SolverKind
     held.push_back(user);
   }
   ASSERT_LT(held.size(), kUsersOfSweep / 2);
-  AbsentSums absent;
+  UnloadedRowSums absent;
   for (const RowRange rows : cut_batches(kUsersOfSweep, 1, 10'000)) {
     std::vector<RowIndex> sources(rows.size(), kNoRow);
     std::vector<RowIndex> columns(kUsersOfSweep, kNoRow);
@@ -77,8 +77,8 @@ void expect_same_items_without_most_users(const Objective& objective, SolverKind
     }
     HostTable batch({0, options.rank});
     batch.factors = gather_factors(users, sources);
-    solver->add_absent(*backend, batch, batch.factors.shape(),
-                       select_columns(entries.view(), columns, rows.size()).view(), absent);
+    solver->add_unloaded_rows(*backend, batch, batch.factors.shape(),
+                              select_columns(entries.view(), columns, rows.size()).view(), absent);
   }
   fixed.row_slots = places;
   const FactorTable found = solve(gather_factors(users, held),
@@ -93,7 +93,7 @@ void expect_same_items_without_most_users(const Objective& objective, SolverKind
 }
 
 TEST(AbsentRows, GiveTheSameItemsWithEveryLoss) {
-  for (const Effort effort : {Effort::kFromScratch, Effort::kRefine}) {
+  for (const SolveMode effort : {SolveMode::kFromScratch, SolveMode::kRefine}) {
     for (const Objective& objective :
          {Objective{.biases = true, .mean = 1.5}, Objective{.kind = ObjectiveKind::kImplicitUnobserved},
           Objective{.kind = ObjectiveKind::kImplicitAlpha},

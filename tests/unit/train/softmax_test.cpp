@@ -47,13 +47,13 @@ TEST(SoftmaxSchedule, ThePoolStandsForAllRowsWithEntries) {
     offsets.push_back(offsets.back() + (row == 7 ? 90'000 : random.below(4)));
   const RowLengths lengths(100'000, offsets);
   for (const Side side : {Side::kUsers, Side::kItems}) {
-    const DrawPlan plan = plan_draw(lengths, side, 50'000, 512, 1, 2);
+    const SamplingPlan plan = plan_sampling(lengths, side, 50'000, 512, 1, 2);
     EXPECT_LE(plan.pool.size(), pool_size_for(lengths.rows, 512));
     EXPECT_NEAR(std::accumulate(plan.pool_weights.begin(), plan.pool_weights.end(), 0.0), 75'000.0, 3000.0);
     EXPECT_TRUE(std::ranges::binary_search(plan.pool, 7U));
     for (const RowIndex row : plan.pool) ASSERT_GT(lengths.count(row), 0U);
     for (const RowIndex row : plan.clustered) ASSERT_GT(lengths.count(row), 0U);
-    EXPECT_NE(plan.clustered, plan_draw(lengths, side, 50'000, 512, 1, 3).clustered);
+    EXPECT_NE(plan.clustered, plan_sampling(lengths, side, 50'000, 512, 1, 3).clustered);
   }
 }
 

@@ -26,7 +26,7 @@ Candidate winner_of(const Plan& plan, double noise, std::uint64_t seed,
     }
     return scored;
   };
-  return follow_plan(config, plan, score, [](const Choice&) {});
+  return select_greedily(config, plan, score, [](const TriedChange&) {});
 }
 
 TEST(AutoPlan, FollowsNoiseOnceInTwentyTimes) {

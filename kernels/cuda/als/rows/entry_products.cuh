@@ -36,8 +36,9 @@ class EntryProducts {
 #pragma unroll
     for (unsigned part = 0; part < kParts; ++part) {
       // A lane whose columns lie past the end of a row reads the first ones instead, and multiplies them by zero.
-      parts[part] = static_cast<const Element*>(a_.fixed) + (column_of(part) < a_.fixed_stride ? column_of(part) : 0);
-      copy_part(vector + column_of(part), own[part]);
+      parts[part] =
+          static_cast<const Element*>(a_.fixed) + (first_column(part) < a_.fixed_stride ? first_column(part) : 0);
+      copy_part(vector + first_column(part), own[part]);
     }
     const auto row_bytes = static_cast<unsigned>(a_.fixed_stride * sizeof(Element));
     float single = 0.0F;
@@ -55,7 +56,7 @@ class EntryProducts {
           widen<Element>(*reinterpret_cast<const uint4*>(reinterpret_cast<const std::byte*>(parts[part]) + offset),
                          row[part]);
         }
-        const float score = kPass == Pass::kPlainSum ? 1.0F : score_of(row, own);
+        const float score = kPass == Pass::kPlainSum ? 1.0F : dot_product(row, own);
         float weight = __shfl_sync(0xffffffffU, entry.gram, source) * score;
         if constexpr (kPass == Pass::kResidual) weight = __shfl_sync(0xffffffffU, entry.right, source) - weight;
         if constexpr (kPass == Pass::kCurvature) single += weight * score;
@@ -69,7 +70,7 @@ class EntryProducts {
 #pragma unroll
     for (unsigned part = 0; part < kParts; ++part) {
       // NOLINTNEXTLINE(bugprone-implicit-widening-of-multiplication-result): shared memory has 32-bit addresses
-      auto* to = reinterpret_cast<float4*>(shared_ + lane() / kLanes * Width + column_of(part));
+      auto* to = reinterpret_cast<float4*>(shared_ + lane() / kLanes * Width + first_column(part));
 #pragma unroll
       for (unsigned c = 0; c < kPartColumns; c += 4)
         to[c / 4] = {sums[part][c], sums[part][c + 1], sums[part][c + 2], sums[part][c + 3]};
@@ -101,7 +102,7 @@ class EntryProducts {
   __device__ static unsigned lane() {
     return threadIdx.x % 32;
   }
-  __device__ static unsigned column_of(unsigned part) {
+  __device__ static unsigned first_column(unsigned part) {
     return (part * kLanes + lane() % kLanes) * kPartColumns;
   }
 
@@ -127,7 +128,8 @@ class EntryProducts {
     return {column, kPass == Pass::kPlainSum ? 1.0F : weights.gram, weights.right};
   }
 
-  __device__ static float score_of(const float (&row)[kParts][kPartColumns], const float (&own)[kParts][kPartColumns]) {
+  __device__ static float dot_product(const float (&row)[kParts][kPartColumns],
+                                      const float (&own)[kParts][kPartColumns]) {
     float score = 0.0F;
 #pragma unroll
     for (unsigned c = 0; c < 16; ++c)

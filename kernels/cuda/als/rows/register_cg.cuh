@@ -95,7 +95,7 @@ class GramSystem {
     if constexpr (!kHasStaticSquares) halve_diagonal();
   }
 
-  [[nodiscard]] __device__ InitialSums<Vector> start(const float* x) const {
+  [[nodiscard]] __device__ InitialSums<Vector> initial_sums(const float* x) const {
     Vector right = Vector::read(view_.right, width_);
     const float right_norm = right.dot(right, view_.scalars + 1);
     return {right.add(-1.0F, product(x)), Vector::read(view_.sum, width_), view_.scalars[0], right_norm};
@@ -229,19 +229,19 @@ class EntrySystem {
   __device__ EntrySystem(const SystemArguments& a, const WorkItem& item, float* shared)
       : a_(a), entries_(a, item, shared) {}
 
-  [[nodiscard]] __device__ InitialSums<Vector> start(const float* x) const {
+  [[nodiscard]] __device__ InitialSums<Vector> initial_sums(const float* x) const {
     InitialSums<Vector> first;
     if (a_.bias_divisors != nullptr) {
       first.residual_sum = entries_.template run<Pass::kPlainSum>(x);
-      first.sum = totals();
+      first.sum = pass_result();
     }
     entries_.template run<Pass::kResidual>(x);
-    first.residual = totals().add(-1.0F, dense(x));
+    first.residual = pass_result().add(-1.0F, apply_dense_term(x));
     return first;
   }
   [[nodiscard]] __device__ Vector product(const float* p) const {
     entries_.template run<Pass::kProduct>(p);
-    return totals().add(1.0F, dense(p));
+    return pass_result().add(1.0F, apply_dense_term(p));
   }
   /// Multiplies `p` by the dense term or the preconditioner. In the eigenbasis, `matrix` is only the diagonal.
   [[nodiscard]] __device__ Vector multiply_dense(const float* matrix, const float* p) const {
@@ -251,10 +251,10 @@ class EntrySystem {
   }
 
  private:
-  [[nodiscard]] __device__ Vector totals() const {
+  [[nodiscard]] __device__ Vector pass_result() const {
     return Vector::generate([this](unsigned column) { return entries_.total(column); });
   }
-  [[nodiscard]] __device__ Vector dense(const float* p) const {
+  [[nodiscard]] __device__ Vector apply_dense_term(const float* p) const {
     return a_.dense_part != nullptr ? multiply_dense(a_.dense_part, p) : Vector();
   }
 
@@ -272,7 +272,7 @@ __device__ __forceinline__ void solve_in_registers(const SystemArguments& a, Row
   const float penalty = a.penalties[row];
   const float inverse = has_biases ? 1.0F / a.bias_divisors[row] : 0.0F;
   Vector x = Vector::read(a.target + row * a.target_stride, a.width);
-  InitialSums<Vector> first = system.start(x.copy_to_shared(shared));
+  InitialSums<Vector> first = system.initial_sums(x.copy_to_shared(shared));
   Vector& residual = first.residual.add(-penalty, x);
   if (a.prior.factors != nullptr) {
     residual.add(penalty, Vector::read(a.prior.factors + row * a.target_stride, a.width));

@@ -44,7 +44,7 @@ std::chrono::milliseconds parse_wait(const std::string& text, const std::string&
   return std::chrono::ceil<std::chrono::milliseconds>(seconds);
 }
 
-serve::HttpOptions http_options_of(const ServeArguments& arguments) {
+serve::HttpOptions make_http_options(const ServeArguments& arguments) {
   return {.address = arguments.listen,
           .certificate = arguments.certificate,
           .private_key = arguments.private_key,
@@ -155,7 +155,7 @@ class ItemFileWatcher {
   Identities last_;
 };
 
-void start_writes(serve::LiveEvents& events, const serve::View& view) {
+void start_event_writes(serve::LiveEvents& events, const serve::View& view) {
   for (const std::string key : {"duplicates", "outliers"}) {
     if (json_string_at(view.catalog().model().config_json, "/data/" + key) != "error") continue;
     throw Error(
@@ -167,7 +167,7 @@ void start_writes(serve::LiveEvents& events, const serve::View& view) {
   events.start(view);
 }
 
-std::vector<std::string> host_names(const std::vector<std::string>& given) {
+std::vector<std::string> parse_allowed_hosts(const std::vector<std::string>& given) {
   std::vector<std::string> names;
   for (const std::string& host : given) {
     if (host.empty() || host.find_first_of("/* ") != std::string::npos)
@@ -184,11 +184,11 @@ void run_serve(const ServeArguments& arguments, Console& console) {
   StopSignals signals(console.err, true);
   signals.leaves("requests in progress will be completed");
   signals.cuts_short("stopped before the server was ready");
-  const serve::HttpOptions http = http_options_of(arguments);
+  const serve::HttpOptions http = make_http_options(arguments);
   const auto drain_delay = arguments.drain_delay.find_first_not_of("0s") == std::string::npos
                                ? std::chrono::milliseconds(0)
                                : parse_wait(arguments.drain_delay, "--drain-delay");
-  const std::vector<std::string> hosts = host_names(arguments.allowed_hosts);
+  const std::vector<std::string> hosts = parse_allowed_hosts(arguments.allowed_hosts);
   serve::HttpServer server(http);
   if (!arguments.tokens.empty()) (void)serve::read_tokens(arguments.tokens);
   std::optional<AuditLog> audit_log;
@@ -229,7 +229,7 @@ void run_serve(const ServeArguments& arguments, Console& console) {
   });
   ItemFileWatcher lists(arguments);
   std::unique_ptr<serve::Source> loaded = open_serving_source(arguments, threads, log, audit, end);
-  if (live) start_writes(*live, *loaded->try_read({}).value().view);
+  if (live) start_event_writes(*live, *loaded->try_read({}).value().view);
   source.set(std::move(loaded));
   const std::jthread chores = serve::run_every_second([&] {
     const bool is_asked = signals.take_hangup();

@@ -21,15 +21,15 @@
 namespace concerto {
 namespace {
 
-std::optional<gid_t> group_of(const std::filesystem::path& file) {
+std::optional<gid_t> file_group(const std::filesystem::path& file) {
   struct stat facts {};
   return ::stat(file.c_str(), &facts) == 0 ? std::optional(facts.st_gid) : std::nullopt;
 }
 
 void write_tokens(const std::filesystem::path& file, const std::vector<serve::Token>& tokens, const Log& log) {
-  const std::optional<gid_t> group = group_of(file);
+  const std::optional<gid_t> group = file_group(file);
   write_file(file, serve::format_tokens(tokens));
-  if (group && group_of(file) != group) {
+  if (group && file_group(file) != group) {
     log.warn(fmt::format("{0} has lost its group, to which you do not belong; if a server needs it, run chgrp {1} {0}",
                          file.string(), *group));
   }

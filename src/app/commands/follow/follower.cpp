@@ -44,7 +44,7 @@ using monitor::seconds_since_1970;
 constexpr int kCandidateRejectedStatus = 3;
 constexpr std::chrono::milliseconds kFollowTick{100};
 
-std::filesystem::path lock_file_of(const FollowPlan& plan) {
+std::filesystem::path lock_file_path(const FollowPlan& plan) {
   if (!storage::is_remote(plan.folder)) return plan.folder + "/lock";
   return std::filesystem::temp_directory_path() /
          ("concerto-follow-" + checksum_text(checksum(std::as_bytes(std::span(plan.folder)))));
@@ -136,7 +136,7 @@ class Follower {
       log_.warn("each update adds a version; pass --keep-versions, or the disk will fill up");
     if (!plan_.interval) {
       retrain_if_due();
-      refresh();
+      update_model();
       expire_if_due();
       return last_failure_;
     }
@@ -149,7 +149,7 @@ class Follower {
     for (double next = 0.0; !stop_.stop_requested(); serve::sleep_unless_stopped(kFollowTick, stop_)) {
       if (!has_new_model_.exchange(false) && seconds_since_1970() < next) continue;
       next = seconds_since_1970() + *plan_.interval;
-      refresh();
+      update_model();
     }
     return 0;
   }
@@ -189,7 +189,7 @@ class Follower {
       last_failure_ = status;
       log_.warn(status == kCandidateRejectedStatus && step == "test"
                     ? fmt::format("the candidate has failed its test, so the model is not retrained; see {}.json",
-                                  plan_.candidate())
+                                  plan_.candidate_path())
                     : fmt::format("the step {} has failed with status {}, so the model stays as it is", step, status));
     }
     lock.lock();
@@ -227,7 +227,7 @@ class Follower {
 
   /// Adds new items, learns new events and removes old versions. Items come first, so that their features are known
   /// when their first events are learned.
-  void refresh() {
+  void update_model() {
     if (const std::string& catalog = plan_.config.data.item_features; !catalog.empty()) {
       run_step_if_changed("add", [&](const std::string& trained) {
         return fmt::format("{} {} {}", fingerprint_files(catalog), time_of_training(trained),
@@ -333,7 +333,7 @@ int run_follow(const TrainArguments& arguments, const std::vector<std::string>& 
   std::optional<monitor::MetricsServer> metrics;
   if (!arguments.metrics.listen.empty())
     metrics.emplace(arguments.metrics, console.log).serve(std::bind_front(&Follower::add_metrics, &follower));
-  const FollowLock lock(lock_file_of(plan));
+  const FollowLock lock(lock_file_path(plan));
   if (!lock.try_lock()) {
     if (!plan.interval) throw Error(ErrorCode::kIo, "another process is following this model", plan.model());
     console.log.warn(plan.model() + ": another process is following this model; this one takes over when it ends");

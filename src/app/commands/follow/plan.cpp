@@ -35,7 +35,7 @@ std::optional<double> parse_follow_interval(const std::string& text) {
   return parse_follow_duration(text, "must be an interval such as 1m, or once", "--follow");
 }
 
-int minutes_of_day(const std::string& text) {
+int parse_time_of_day(const std::string& text) {
   std::tm time{};
   const char* const end = ::strptime(text.c_str(), "%H:%M", &time);
   require_for_follow(end != nullptr && *end == '\0', kRetrainRule, "--retrain " + text);
@@ -53,7 +53,7 @@ FollowPlan::FollowPlan(const TrainArguments& arguments)
       kept_visitors(duration_if_given(arguments.follow.kept_visitors, "--keep-visitors")) {
   const FollowArguments& given = arguments.follow;
   if (given.retrain.find(':') != std::string::npos) {
-    retrain_at = minutes_of_day(given.retrain);
+    retrain_at = parse_time_of_day(given.retrain);
   } else if (given.retrain != "never") {
     retrain_every =
         given.retrain.empty() && !interval

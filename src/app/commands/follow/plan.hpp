@@ -14,7 +14,7 @@ struct FollowPlan {
   explicit FollowPlan(const TrainArguments& arguments);
 
   [[nodiscard]] const std::string& model() const noexcept { return config.output.model; }
-  [[nodiscard]] std::string candidate() const { return folder + "/candidate"; }
+  [[nodiscard]] std::string candidate_path() const { return folder + "/candidate"; }
   [[nodiscard]] bool retrains() const noexcept { return retrain_every || retrain_at; }
   /// Returns when the next retraining is due if the previous one began at `last`. Both are in seconds since 1970.
   [[nodiscard]] double next_retraining_time(double last) const;

@@ -56,8 +56,9 @@ std::vector<std::string> default_test_overrides(const TrainArguments& arguments,
                                        : "ndcg@20 > popularity");
   // A model trained on scrambled data can still match the popularity baseline, so also require half of the previous
   // candidate's score.
-  if (const auto usual =
-          is_model(plan.candidate()) ? json_number(read_manifest(plan.candidate()), "/metrics/ndcg@20") : std::nullopt)
+  if (const auto usual = is_model(plan.candidate_path())
+                             ? json_number(read_manifest(plan.candidate_path()), "/metrics/ndcg@20")
+                             : std::nullopt)
     conditions.push_back(fmt::format("ndcg@20 > {:.4f}", *usual / 2));
   settings.push_back(fmt::format(R"(output.publish_if=["{}"])", fmt::join(conditions, R"(",")")));
   return settings;
@@ -68,9 +69,9 @@ int run_training(TrainArguments arguments, const FollowPlan& plan, Console& cons
   std::vector<std::string> settings;
   if (arguments.follow.step == "test") {
     settings = default_test_overrides(arguments, plan);
-    settings.insert(settings.end(), {text_override("output.model", plan.candidate()),
+    settings.insert(settings.end(), {text_override("output.model", plan.candidate_path()),
                                      "output.checkpoints=", "output.factor_log=", "output.keep_seen=true"});
-    arguments.report = plan.candidate() + ".json";
+    arguments.report = plan.candidate_path() + ".json";
     arguments.page.clear();
   } else {
     const bool keeps_split = data.splits_validation() || plan.config.model.automatic;
@@ -164,7 +165,7 @@ int run_follow_step(const TrainArguments& arguments, const FollowPlan& plan, Con
     const bool trusts_data = !plan.retrains() || arguments.follow.tested_data == fingerprint_files(data.train);
     if (plan.kept_visitors && trusts_data) expire_visitors(plan, tag, console.log);
     std::vector<std::string> models{plan.model()};
-    if (plan.retrains() && is_model(plan.candidate())) models.push_back(plan.candidate());
+    if (plan.retrains() && is_model(plan.candidate_path())) models.push_back(plan.candidate_path());
     if (plan.kept_events)
       run_prune({data.event_store, models, arguments.follow.kept_events, "", data.event_archive}, console);
   }

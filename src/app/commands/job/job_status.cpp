@@ -31,7 +31,7 @@ std::optional<JobDial> job_consistency_state(const JobStatus& status) {
   LevelState position{origin.setting};
   for (const Roster& roster : status.rosters) {
     const DialSetting from = position.setting;
-    if (const auto change = position.follow(roster)) facts.changes.push_back({from, *change});
+    if (const auto change = position.apply_roster(roster)) facts.changes.push_back({from, *change});
   }
   JobDial dial{facts, position.setting, position.is_set_by_operator};
   for (const MemberStatus& one : status.members) dial.sweep = std::max(dial.sweep, one.epoch.value_or(0));

@@ -153,7 +153,7 @@ void run_explain(const ExplainArguments& arguments, Console& console) {
       shown.push_back(entry);
   }
   std::string own_members;
-  if (catalog.day_counting()) {
+  if (catalog.repeat_count_rule()) {
     const float days = count_of(entries.counts, item);
     const double adds = adjustments_of(model).repeats.weight * days;
     own_members = fmt::format(R"(, "own_count": {:.6g}, "own_count_adds": {:.6g})", days, adds);

@@ -60,7 +60,7 @@ void ListSession::read_files() {
   if (arguments_.recent.empty()) return;
   inputs.recent =
       &recent_.emplace(catalog, read_recent(arguments_.recent, reading(std::nullopt), pool()), arguments_.recent, log_);
-  inputs.solve = fold_in_of_model(source(), *inputs.backend);
+  inputs.solve = prepare_model_fold_in(source(), *inputs.backend);
 }
 
 }  // namespace concerto

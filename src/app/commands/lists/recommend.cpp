@@ -140,9 +140,9 @@ void write_recommendations(ListSession& session, Audience audience, const Recomm
   const Model& model = source.catalog().model();
   const ScoreKind scores = parse_scores(arguments, model);
   const bool has_fallback = session.query.falls_back;
-  std::vector<NamedList> ready;
-  std::vector<NamedList> postponed;
-  const auto write = [&](std::vector<NamedList>& lists) {
+  std::vector<QueryItemList> ready;
+  std::vector<QueryItemList> postponed;
+  const auto write = [&](std::vector<QueryItemList>& lists) {
     out.write_lists(lists, model.item_ids, pool, &source.catalog());
     lists.clear();
   };
@@ -165,8 +165,8 @@ void write_recommendations(ListSession& session, Audience audience, const Recomm
     write(ready);
   };
   audience.rows.insert(audience.rows.end(), audience.unknown.size(), kNoRow);
-  const std::size_t without_factors = answer_for_each(source, Side::kUsers, session.query, session.inputs,
-                                                      {audience.rows, audience.unknown}, log, write_batch);
+  const std::size_t without_factors = run_query_for_each(source, Side::kUsers, session.query, session.inputs,
+                                                         {audience.rows, audience.unknown}, log, write_batch);
   write(postponed);
   log_users_without_factors(without_factors, has_fallback, log);
 }

@@ -22,7 +22,7 @@ std::vector<RowIndex> requested_item_rows(const SimilarArguments& arguments, con
 VisitLists make_list_writer(ListSession& session, Side listed, ListOutput& out) {
   out.use_id_types(session.catalog.model(), {Side::kItems, listed});
   return [&session, listed, &out](std::span<const ListRequest> requests, std::span<ItemList> lists) {
-    std::vector<NamedList> named(lists.size());
+    std::vector<QueryItemList> named(lists.size());
     for (std::size_t k = 0; k < lists.size(); ++k)
       named[k] = {subject_id(requests[k], session.catalog.ids(Side::kItems)), std::move(lists[k])};
     out.write_lists(named, session.catalog.ids(listed), session.pool(), &session.catalog);
@@ -41,8 +41,8 @@ void run_similar(const SimilarArguments& arguments, Console& console) {
       requested_item_rows(arguments, session.catalog.ids(Side::kItems), session.query.falls_back ? &unknown : nullptr);
   items.insert(items.end(), unknown.size(), kNoRow);
   session.read_files();
-  answer_for_each(session.source(), Side::kItems, session.query, session.inputs, {items, unknown}, console.log,
-                  make_list_writer(session, Side::kItems, out));
+  run_query_for_each(session.source(), Side::kItems, session.query, session.inputs, {items, unknown}, console.log,
+                     make_list_writer(session, Side::kItems, out));
   out.finish();
 }
 

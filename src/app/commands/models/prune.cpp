@@ -35,7 +35,7 @@ LearningProgress find_learning_progress(EventStore& store, const std::vector<std
   const auto add = [&](const std::string& model) {
     const std::string manifest = read_manifest(model);
     const EventPosition position =
-        store.bounds(store.cursor_from(event_cursors_of(json_object(manifest, "/trained")))).common;
+        store.bounds(store.model_cursor(event_cursors_of(json_object(manifest, "/trained")))).common;
     if (position < learners.position) std::tie(learners.position, learners.oldest) = std::tie(position, model);
     Model rules;
     rules.config_json = json_object(manifest, "/config");

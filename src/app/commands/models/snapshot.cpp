@@ -78,7 +78,7 @@ std::string snapshot_time(const Snapshot& snapshot) {
   return fmt::format("{:%Y-%m-%dT%H:%M:%SZ}", fmt::gmtime(std::time_t{snapshot.finished}));
 }
 
-std::string snapshot_members(const InspectedSnapshot& seen) {
+std::string snapshot_json_fields(const InspectedSnapshot& seen) {
   std::string text =
       fmt::format(R"("name":"{}","number":{},"set_aside":{},"damage":{})", seen.entry.name, seen.entry.number,
                   seen.entry.is_set_aside, seen.damage.empty() ? "null" : json_quote(seen.damage));
@@ -100,7 +100,7 @@ const InspectedSnapshot* find_resume_snapshot(const std::vector<InspectedSnapsho
 void print_snapshots_json(std::ostream& out, const std::vector<InspectedSnapshot>& all, bool are_all) {
   std::vector<std::string> objects;
   objects.reserve(all.size());
-  for (const InspectedSnapshot& seen : all) objects.push_back("{" + snapshot_members(seen) + "}");
+  for (const InspectedSnapshot& seen : all) objects.push_back("{" + snapshot_json_fields(seen) + "}");
   out << fmt::format(R"({{"snapshots":[{}])", fmt::join(objects, ","));
   const InspectedSnapshot* const resumed = find_resume_snapshot(all);
   if (are_all) out << R"(,"resume":)" << (resumed != nullptr ? json_quote(resumed->entry.name) : "null");
@@ -192,7 +192,7 @@ int run_snapshot_show(const SnapshotArguments& arguments, Console& console) {
   const std::string config = head.config.empty() ? "{}" : head.config;
   const auto settings = json_leaves(config, seen.entry.path.string() + ": configuration");
   if (arguments.is_json) {
-    console.out << fmt::format(R"({{{},"data":{},"tables":{},"config":{}}})", snapshot_members(seen),
+    console.out << fmt::format(R"({{{},"data":{},"tables":{},"config":{}}})", snapshot_json_fields(seen),
                                json_quote(head.data), snapshot_tables_json(*seen.snapshot), config)
                 << '\n';
   } else {

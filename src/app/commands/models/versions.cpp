@@ -36,7 +36,7 @@ constexpr std::array<VersionsAction, 5> kVersionsActions{
      {"back", 0, 0, "no version name; to select a specific version, run `use NAME`"},
      {"remove", 1, std::numeric_limits<std::size_t>::max(), "one or more version names"}}};
 
-const VersionsAction* versions_action(std::string_view word) {
+const VersionsAction* find_versions_action(std::string_view word) {
   const auto* const found = std::ranges::find(kVersionsActions, word, &VersionsAction::word);
   return found == kVersionsActions.end() ? nullptr : found;
 }
@@ -45,9 +45,9 @@ const VersionsAction* versions_action(std::string_view word) {
 /// may be written as MODEL@NAME.
 VersionsArguments normalize_versions_arguments(VersionsArguments arguments) {
   const bool is_action_first =
-      versions_action(arguments.model) != nullptr && versions_action(arguments.action) == nullptr;
+      find_versions_action(arguments.model) != nullptr && find_versions_action(arguments.action) == nullptr;
   if (is_action_first) std::swap(arguments.model, arguments.action);
-  const VersionsAction* const action = versions_action(arguments.action);
+  const VersionsAction* const action = find_versions_action(arguments.action);
   if (action == nullptr) {
     throw Error(
         ErrorCode::kBadInput,

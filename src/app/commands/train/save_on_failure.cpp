@@ -72,7 +72,7 @@ void LastEpochSaver::save(const std::exception& failure, WorkerResults achieved)
   // Do not save a model that was rejected, or that the workers failed to write together although none of them was lost.
   const bool is_settled =
       achieved.publication_status &&
-      (!is_written(*achieved.publication_status, run_.config.output) || !training_.has_lost_touch());
+      (!should_write_model(*achieved.publication_status, run_.config.output) || !training_.has_lost_touch());
   const ErrorReason reason = reason_of(failure);
   const bool is_unsound = reason == ErrorReason::kDiverged || reason == ErrorReason::kReplicasDiffer;
   if (is_settled || is_unsound || training_.kept_epoch() == 0) {
@@ -117,7 +117,7 @@ void LastEpochSaver::write_under_lock(WorkerResults achieved, bool may_go_on) {
   Model model = achieved.model ? std::move(*achieved.model) : salvaged_model();
   const LoadedData& data = training_.inputs().data;
   add_run_facts(run_, data, training_.kept_epoch(), model);
-  if (rewrites_rows(run_.config, data)) load_items(model);
+  if (finishing_alters_rows(run_.config, data)) load_items(model);
   finish_model(model, run_, data, output.keep_seen, nullptr, run_.engine, Log());
   mark_as_salvaged(model, mark);
   const bool is_unjudged = !output.publish_if.empty() && achieved.publication_status != PublicationStatus::kPublished;

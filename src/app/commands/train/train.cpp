@@ -136,7 +136,7 @@ int run_train(const TrainArguments& arguments, Console& console) {
       is_first && (arguments.resume || (is_automatic && has_unfinished_run(config.output.snapshots)));
   setup.pin_events(may_resume ? settings_of_checkpoint(config.output.snapshots) : "");
   if (key && is_first) warn_of_what_stays_plain(config, console.log);
-  if (job && named_gpu(config.compute.backend) > 0) {
+  if (job && parse_gpu_index(config.compute.backend) > 0) {
     throw Error(
         ErrorCode::kBadInput,
         R"(each worker of a job has its own GPU; use "cuda", and select the GPUs with CUDA_VISIBLE_DEVICES or concerto-launch --devices)",

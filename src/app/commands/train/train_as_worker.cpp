@@ -52,7 +52,7 @@ int train_and_publish(TrainRun& run, const JobEnvironment& job, RankedTraining& 
       run.console.log.info(failure.what());
       return 0;
     }
-    if (!publisher.is_settled() || !training.has_ended(GroupEnd::Kind::kFailed)) {
+    if (!publisher.has_final_outcome() || !training.has_ended(GroupEnd::Kind::kFailed)) {
       if (job.world_size > 1 || training.roster().formed > 1) keeper.save(failure, publisher.take_results());
       throw;
     }

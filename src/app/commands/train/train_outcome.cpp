@@ -108,7 +108,8 @@ void log_publication(const std::string& model, const Publication& publication, c
 }
 
 AuditEvent publication_audit_event(const OutputConfig& output, const Publication& publication) {
-  if (!is_written(publication.status, output)) return {"model", "train", "no model was written to " + output.model};
+  if (!should_write_model(publication.status, output))
+    return {"model", "train", "no model was written to " + output.model};
   return {"model", "train", publication.model.string()};
 }
 

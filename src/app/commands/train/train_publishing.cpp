@@ -102,7 +102,7 @@ int DistributedPublisher::publish(const Roster& roster, Communicator& communicat
     if (is_first_) training_.confirm();
     steps.work_together([&] {
       if (is_first_) fence_predecessor();
-      if (snapshots_ != nullptr) snapshots_->follow(roster);
+      if (snapshots_ != nullptr) snapshots_->apply_roster(roster);
     });
   }
   build_and_evaluate_model(roster, communicator, steps);
@@ -119,7 +119,7 @@ int DistributedPublisher::publish(const Roster& roster, Communicator& communicat
   if (is_first_) {
     const WorkingThread working;
     write_report();
-    advice_ = find_advice();
+    advice_ = find_wait_advice();
   }
   (void)sum_over_ranks(steps, 0);  // A barrier, so that no worker declares the run done before the report is written.
   return exit_status(verdict_.publication.status);
@@ -131,7 +131,7 @@ void DistributedPublisher::fence_predecessor() {
   const OutputConfig& output = run_.config.output;
   const Publication& publication = verdict_.publication;
   std::ranges::for_each(staged_, revoke_staged);
-  if (is_written(publication.status, output)) fence_model_writers(publication.target, kLivingWritersEndWithin);
+  if (should_write_model(publication.status, output)) fence_model_writers(publication.target, kLivingWritersEndWithin);
   if (!output.report.empty()) revoke_staged_for(output.report, kLivingWritersEndWithin);
   if (!run_.page.empty()) revoke_staged_for(run_.page, kLivingWritersEndWithin);
   break_survivor_lock(run_.config);
@@ -145,7 +145,7 @@ void DistributedPublisher::build_and_evaluate_model(const Roster& roster, Commun
     model_ = trained_model(training_.result(), run_.options, data().train, run_.recorded_config);
     outcome_.result = training_.result();
     if (training_.is_refitting()) outcome_.mark_as_refit(training_.first_result(), data().train.entries());
-    if (training_.is_refitting() && rewrites_rows(run_.config, data())) {
+    if (training_.is_refitting() && finishing_alters_rows(run_.config, data())) {
       outcome_.result.final_validation.reset();
       if (is_first_)
         run_.console.log.info(
@@ -183,7 +183,7 @@ void DistributedPublisher::finalize_and_judge(const data::Team& team, const Mode
   add_run_facts(run_, data(), result.kept_epoch, model_,
                 is_first_ || has_conditions || data().features.for_side(Side::kUsers));
   adjusted_model_.reset();
-  if (rewrites_rows(run_.config, data()) || (model_.read_items && has_conditions)) adjusted_model_ = model_;
+  if (finishing_alters_rows(run_.config, data()) || (model_.read_items && has_conditions)) adjusted_model_ = model_;
   Model& model = final_model();
   if (needs_all_items(run_.config, data())) gather_items(model, plan_.items, team);
   outcome_.test.reset();
@@ -237,7 +237,7 @@ void DistributedPublisher::store_model(const Roster& roster, const ModelWriteHoo
   std::unique_ptr<SurvivorLock> turn;
   bool is_missing = false;
   steps.work_together([&] {
-    if (!is_first_ || !is_written(publication.status, output)) return;
+    if (!is_first_ || !should_write_model(publication.status, output)) return;
     if (steps.ranks() > 1 || roster.formed > 1) turn = try_lock_out_survivors(run_.config);
     is_missing = staged_.empty() || !complete_if_placed(final_model(), publication.target);
   });
@@ -310,7 +310,7 @@ void DistributedPublisher::write_report() {
   is_settled_ = has_reported_ = true;
 }
 
-std::string DistributedPublisher::find_advice() const {
+std::string DistributedPublisher::find_wait_advice() const {
   const ReplicationFacts& facts = training_.replication();
   if (facts.ranks < 2 || facts.seconds < kShortestAdvisedSeconds) return {};
   const WorkerInputs& inputs = training_.inputs();

@@ -35,7 +35,7 @@ class DistributedPublisher {
   /// callback `RankedTraining::Publish`, so it is called again after a worker is lost.
   [[nodiscard]] int publish(const Roster& roster, Communicator& communicator);
   /// Returns true if the model was written or rejected, and this worker has not failed while writing the report.
-  [[nodiscard]] bool is_settled() const noexcept { return is_settled_; }
+  [[nodiscard]] bool has_final_outcome() const noexcept { return is_settled_; }
   /// Returns this worker's exit status. The coordinator first writes the report if it has not yet, and prints the
   /// summary. Call this after `publish`. It involves no collectives.
   [[nodiscard]] int finish();
@@ -55,7 +55,7 @@ class DistributedPublisher {
   void log_model_location(const std::string& word, const std::string& writers, bool is_displaced);
   void finish_snapshots(const Roster& roster, RankSteps& steps);
   void write_report();
-  [[nodiscard]] std::string find_advice() const;
+  [[nodiscard]] std::string find_wait_advice() const;
 
   TrainRun& run_;
   const JobEnvironment& job_;

@@ -30,7 +30,7 @@ struct TrainRun : TrainingSetup {
   std::optional<std::string> spared_checkpoint{};
   Clock::time_point begin = Clock::now();
 
-  [[nodiscard]] double seconds() const { return std::chrono::duration<double>(Clock::now() - begin).count(); }
+  [[nodiscard]] double elapsed_seconds() const { return std::chrono::duration<double>(Clock::now() - begin).count(); }
 };
 
 /// Decides whether `train --auto-resume` resumes. Only one process calls this, after the data is loaded and before any

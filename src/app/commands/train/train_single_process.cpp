@@ -95,7 +95,7 @@ int train_single_process(TrainRun& run) {
   require_test_set_for_baseline(config, loaded.test.is_there());
   if (run.resumes_automatically) prepare_auto_resume(run, loaded.train, loaded.validation);
   TrainReport report;
-  report.load_seconds = run.seconds();
+  report.load_seconds = run.elapsed_seconds();
   report.data = data_facts(loaded.train, loaded.test, loaded.validation, loaded.counts);
   std::optional<AuditLog> audit_log;
   std::optional<RunSnapshots> snapshots;

@@ -158,7 +158,7 @@ void run_tune(const TuneArguments& arguments, Console& console) {
   const bool is_model_named = !model.empty();
   if (!is_model_named) model = stem_of_data(arguments.out.empty() ? given.config.data.train : arguments.out) + ".model";
   if (!key) key = AtRestKey::read(given.config.security.at_rest_key);
-  const Config config = with_warm_shape(with_data_defaults(given.config));
+  const Config config = with_warm_start_shape(with_data_defaults(given.config));
   const TrainOptions options = train_options(config);
   const Metric metric = arguments.metric.empty() ? options.metrics.front() : parse_metric(arguments.metric);
   const TuneOutputPaths targets = resolve_tune_outputs(arguments, config, given.file);

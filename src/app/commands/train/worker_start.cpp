@@ -54,7 +54,7 @@ void choose_lease_timing(TrainingSetup& setup, const Dataset& train, Rank founde
 }
 
 /// Every worker gets the comparisons of model.auto, because any of them may have to write the report.
-constexpr auto kChoicesCodec = make_codec<ChoiceReport>([](auto& record, auto& report) {
+constexpr auto kChoicesCodec = make_codec<SelectionReport>([](auto& record, auto& report) {
   record(report.basis);
   record.each(report.choices, [&record](auto& choice) {
     record(choice.name, choice.score, choice.gain, choice.standard_error, choice.is_chosen);
@@ -105,7 +105,7 @@ RankFacts WorkerStart::facts_before_loading() const {
   return facts_of_worker(job_, job_store_, given, run_.engine);
 }
 
-RankFacts WorkerStart::settled_facts() const {
+RankFacts WorkerStart::facts_after_loading() const {
   RankFacts facts = facts_of_worker(job_, job_store_, run_.config, run_.engine);
   facts.data = data_->data.parts;
   return facts;
@@ -148,7 +148,7 @@ void WorkerStart::start_as_initial_worker(const Roster& roster) {
   Rank least_workers = 1;
   try {
     steps.work_as_team([&](const data::Team& team) {
-      load(team, interruption.get_token());
+      load_job_datasets(team, interruption.get_token());
       enter_phase(JobPhase::kStarting);
       RankFacts loaded = facts_before_loading();
       loaded.data = data_->data.parts;
@@ -172,17 +172,17 @@ void WorkerStart::start_as_initial_worker(const Roster& roster) {
   }
   if (steps.ranks() < least_workers) return await_more_workers(*group_, roster, least_workers, run_.signals.token());
   if (is_first_) {
-    record_settled_run(
-        job_store_.store(), job_.rank, run_.config.cluster,
-        {shared_settings(run_.config, run_.options.is_warm), settled_facts(), kChoicesCodec.encode_text(run_.choices)});
+    record_final_settings(job_store_.store(), job_.rank, run_.config.cluster,
+                          {shared_settings(run_.config, run_.options.is_warm), facts_after_loading(),
+                           kChoicesCodec.encode_text(run_.choices)});
   }
   make_training();
   training_->found(roster);
 }
 
 void WorkerStart::join_training() {
-  const std::optional<SettledRun> settled =
-      await_settled_run(job_store_.store(), run_.config.cluster, run_.signals.token());
+  const std::optional<FinalRunSettings> settled =
+      await_final_settings(job_store_.store(), run_.config.cluster, run_.signals.token());
   if (!settled) {
     if (!group_) join_group(facts_before_loading(), false);  // Throws an error that explains why joining fails.
     throw Error(ErrorCode::kIo, "the run did not begin to train, so this worker cannot join it");
@@ -192,14 +192,14 @@ void WorkerStart::join_training() {
     // joined.
     const AwaitedWork owed;
     run_.pin_events(settled->settings);
-    load({}, run_.signals.token());
+    load_job_datasets({}, run_.signals.token());
     adopt_initial_settings(*settled);
     gpu_link_ = settled->founder.gpu_link;
     prepare_initial_factors(settled->was_relaxed && level_follows_layout(run_.config, run_.options));
   }
-  require_like_founder(settled->facts, job_.rank, settled_facts());
+  require_like_founder(settled->facts, job_.rank, facts_after_loading());
   if (!group_) {
-    join_group(settled_facts(), false);
+    join_group(facts_after_loading(), false);
     for (const JobData* data : {data_.get(), refit_data_.get()})
       subscribe_to_membership(data != nullptr ? data->directory.parts : nullptr);
   }
@@ -228,14 +228,14 @@ WorkerLinks WorkerStart::links() const {
 
 void WorkerStart::subscribe_to_membership(const std::shared_ptr<PartService>& parts) {
   if (!parts || !group_) return;
-  const auto tell = [parts, group = group_.get()] { parts->follow(group->roster()); };
+  const auto tell = [parts, group = group_.get()] { parts->update_peers(group->roster()); };
   subscriptions_.push_back(group_->on_change(tell));
   tell();
 }
 
 /// Loads the data together with `team`. A worker that already has its data keeps it, but still helps the others to load
 /// theirs.
-void WorkerStart::load(const data::Team& team, const std::stop_token& stop) {
+void WorkerStart::load_job_datasets(const data::Team& team, const std::stop_token& stop) {
   Config given = original_config_;
   if (!given.data.event_store.empty()) {
     // All workers read the event store up to the earliest of their positions. That is the position of any worker that
@@ -246,8 +246,8 @@ void WorkerStart::load(const data::Team& team, const std::stop_token& stop) {
   }
   const auto load_into = [&](std::unique_ptr<JobData>& data, const ReadingRules& rules, const Log& log) {
     if (!team.any(data == nullptr)) return;
-    JobData loaded =
-        load_job_data({given, rules, run_.budget(sharing_workers()), team, log, stop, links()}, run_.engine.pool());
+    JobData loaded = load_job_data({given, rules, run_.budget(workers_sharing_memory()), team, log, stop, links()},
+                                   run_.engine.pool());
     subscribe_to_membership(loaded.directory.parts);
     if (!data) {
       data = std::make_unique<JobData>(std::move(loaded));
@@ -260,7 +260,7 @@ void WorkerStart::load(const data::Team& team, const std::stop_token& stop) {
   if (!had_data) run_.prepare_data(data_->data, run_.engine, coordinator_log());
   // The data of a refit is loaded now, while all workers can share the work.
   if (original_config_.solver.refit) load_into(refit_data_, refit_.rules, Log());
-  load_seconds_ = run_.seconds();
+  load_seconds_ = run_.elapsed_seconds();
 }
 
 /// Gives all workers the same settings. Only one worker inspects the checkpoints and keeps the choices of `model.auto`.
@@ -323,14 +323,15 @@ void WorkerStart::choose_model_jointly(RankSteps& steps, const data::Team& team,
     return train_jointly(steps, team, run_.engine.backend(), stop, sample, options, start);
   };
   trial.is_choice_open = true;
-  trial.choose_auto_settings(data_->data, run_.engine, coordinator_log(), stop, {team, train, sharing_workers()});
+  trial.choose_auto_settings(data_->data, run_.engine, coordinator_log(), stop,
+                             {team, train, workers_sharing_memory()});
   if (is_first_) static_cast<TrainingSetup&>(run_) = std::move(trial);
 }
 
 /// Adopts the settings of the initial workers. The model in `model.warm_start` may have been replaced, created or
 /// removed since they read it. A joining worker therefore gets its factors from the other workers, and takes the
 /// settings that depend on that model from `settled`.
-void WorkerStart::adopt_initial_settings(const SettledRun& settled) {
+void WorkerStart::adopt_initial_settings(const FinalRunSettings& settled) {
   Config& config = run_.config;
   run_.continue_from(settled.settings);
   run_.choices = kChoicesCodec.decode_or_throw(settled.choices, "choices of model.auto");
@@ -357,8 +358,9 @@ void WorkerStart::prepare_initial_factors(bool is_replicated) {
   refit_ = run_.for_refit(run_.options.epochs);
   if (refit_data_) refit_.prepare_data(refit_data_->data, run_.engine, Log());
   const Config config = is_replicated ? with_replicated_layout(run_.config) : run_.config;
-  memory_ = std::make_unique<MemoryCheckResult>(require_rank_memory(
-      config, run_.options, refit_data_ ? refit_data_->data : data, run_.engine, job_, sharing_workers(), gpu_link_));
+  memory_ = std::make_unique<MemoryCheckResult>(require_rank_memory(config, run_.options,
+                                                                    refit_data_ ? refit_data_->data : data, run_.engine,
+                                                                    job_, workers_sharing_memory(), gpu_link_));
   // A remote model needs no check of disk space, because the workers upload its large files directly.
   if (is_first_ && !storage::is_remote(run_.config.output.model))
     require_disk_space(predict_model_size(data.train, run_.options, run_.config),
@@ -377,7 +379,7 @@ void WorkerStart::prepare_initial_factors(bool is_replicated) {
 }
 
 void WorkerStart::compare_workers(const data::Team& team) {
-  const RankFacts own = settled_facts();
+  const RankFacts own = facts_after_loading();
   const std::vector<RankFacts> all = gather_matching_facts(own, team);
   has_left_gpu_ = team.any(own.place.uses_gpu != group_->setup().facts.place.uses_gpu);
   if (!has_left_gpu_) return;

@@ -35,11 +35,11 @@ class WorkerStart {
   void start_as_initial_worker(const Roster& roster);
   void join_training();
 
-  void load(const data::Team& team, const std::stop_token& stop);
+  void load_job_datasets(const data::Team& team, const std::stop_token& stop);
   void agree_on_settings(RankSteps& steps, const data::Team& team, const std::stop_token& stop);
   void inspect_checkpoints();
   void choose_model_jointly(RankSteps& steps, const data::Team& team, const std::stop_token& stop);
-  void adopt_initial_settings(const SettledRun& settled);
+  void adopt_initial_settings(const FinalRunSettings& settled);
   void resolve_settings(Rank founders, const Log& log);
   /// Checks memory and disk space, and loads the warm-start factors. If `is_replicated`, memory is checked for the
   /// replicated layout, regardless of the layout that the job began with.
@@ -53,10 +53,10 @@ class WorkerStart {
 
   [[nodiscard]] WorkerLinks links() const;
   [[nodiscard]] RankFacts facts_before_loading() const;
-  [[nodiscard]] RankFacts settled_facts() const;
+  [[nodiscard]] RankFacts facts_after_loading() const;
   /// Returns the number of workers that share this machine's free memory. A joining worker counts only itself, because
   /// running workers have already allocated theirs.
-  [[nodiscard]] unsigned sharing_workers() const noexcept { return job_.joins ? 1 : job_.local_size; }
+  [[nodiscard]] unsigned workers_sharing_memory() const noexcept { return job_.joins ? 1 : job_.local_size; }
   [[nodiscard]] Log coordinator_log() const { return is_first_ ? run_.console.log : Log(); }
 
   TrainRun& run_;  // NOLINT(*-ref-data-members): the object is never assigned

@@ -18,7 +18,7 @@ constexpr std::uint64_t kTicksASignOfLife = 10;
 
 }  // namespace
 
-bool AsynchronousLoop::follow_members() {
+bool AsynchronousLoop::poll_membership() {
   is_notifying_services_ = has_membership_change_.exchange(false);
   // Before every event: a rank that wakes has lost its lease before anybody has told it so.
   if (members_.is_paused() != is_paused_) {
@@ -32,7 +32,7 @@ bool AsynchronousLoop::follow_members() {
   if (!is_notifying_services_) return true;
   const Membership* const record = members_.follow();
   if (record == nullptr) return false;
-  if (std::exchange(applied_record_, record->epoch) != record->epoch) follow_record(*record);
+  if (std::exchange(applied_record_, record->epoch) != record->epoch) apply_membership(*record);
   for (const Roster& roster : members_.take_rosters()) {
     for (RunService* service : run_.services) service->on_roster(*this, roster);
   }
@@ -44,7 +44,7 @@ bool AsynchronousLoop::follow_members() {
   return true;
 }
 
-void AsynchronousLoop::follow_record(const Membership& record) {
+void AsynchronousLoop::apply_membership(const Membership& record) {
   if (std::exchange(outcome_.record, record).members != record.members) {
     std::vector<RankLife> lives;
     for (Rank r = 0; r < record.members.size(); ++r) {
@@ -107,7 +107,7 @@ void AsynchronousLoop::tick() {
   ticked_ = watched_;
   dispatch_event([&](AsynchronousEffects& out) { node_.tick(out); });
   members_.report(heartbeat(is_lane_busy_ && !unpublished_), node_.place());
-  if (!owns_users_) sweep_done(complete_sweeps());  // it may be the one that shows progress
+  if (!owns_users_) sweep_done(completed_sweeps());  // it may be the one that shows progress
   if (++ticks_ % kTicksASignOfLife != 0) return;
   for (const auto& [peer, connection] : connections_) send_keep_alive(peer);
   if (const auto dead = links_.dead_link(now())) {
@@ -134,7 +134,7 @@ std::chrono::milliseconds AsynchronousLoop::longest_sleep() const {
   return std::chrono::ceil<std::chrono::milliseconds>(std::chrono::duration<double>(seconds));
 }
 
-SweepClock AsynchronousLoop::complete_sweeps() const {
+SweepClock AsynchronousLoop::completed_sweeps() const {
   SweepClock sweeps = std::numeric_limits<SweepClock>::max();
   for (BlockId b = 0; b < plan_.blocks.size(); ++b) {
     if (plan_.blocks[b].is_read_by_all) sweeps = std::min(sweeps, node_.replicator().clock(b));
@@ -145,7 +145,7 @@ SweepClock AsynchronousLoop::complete_sweeps() const {
 void AsynchronousLoop::finish() {
   meter_.finish();
   outcome_.was_stopped = node_.was_stopped();
-  outcome_.sweeps = std::max(complete_sweeps(), node_.position().completed);
+  outcome_.sweeps = std::max(completed_sweeps(), node_.position().completed);
   const Replicator& replicator = node_.replicator();
   outcome_.holds_all = !outcome_.record.places.empty();
   for (BlockId b = 0; b < outcome_.record.places.size(); ++b) {
@@ -165,7 +165,7 @@ AsynchronousOutcome AsynchronousLoop::run() {
   mesh_ = run_.make_mesh(mesh_events());
   node_.judge().reached_at(run_.reached_at.empty() ? mesh_->address() : run_.reached_at);
   swept_at_ = meter_.seconds();
-  for (std::optional<std::function<void()>> event; follow_members(); event = events_.pop(longest_sleep())) {
+  for (std::optional<std::function<void()>> event; poll_membership(); event = events_.pop(longest_sleep())) {
     if (run_.node.has_deadlines)
       dispatch_event([&](AsynchronousEffects& out) { node_.time_passed(meter_.seconds(), out); });
     if (event) (*event)();
@@ -177,7 +177,7 @@ AsynchronousOutcome AsynchronousLoop::run() {
   if (outcome_.failure) members_.give_up(*outcome_.failure);
   members_.miss_link({}, {});
   finish();
-  close_lane();
+  stop_compute_thread();
   for (RunService* service : run_.services) service->finish(*this);
   mesh_->set_peers({});  // nothing that is queued matters any more
   mesh_.reset();

@@ -13,7 +13,7 @@
 namespace concerto {
 namespace {
 
-bool makes_version(ReplicaEffectKind kind) {
+bool creates_block_version(ReplicaEffectKind kind) {
   using Kind = ReplicaEffectKind;
   return kind == Kind::kTookOver || kind == Kind::kReplace || kind == Kind::kMergeReceived ||
          kind == Kind::kMergeWritten || kind == Kind::kMergeSealed || kind == Kind::kMergeOpen;
@@ -43,7 +43,7 @@ void AsynchronousLoop::perform_event(const std::function<void(AsynchronousEffect
   }
   meter_.set_blocked(node_.phase() == RunPhase::kTraining && node_.waits_for().has_value());
   if (out.step) next_step_ = std::move(out.step);
-  feed_lane();
+  start_next_task();
   is_performing_ = false;
 }
 
@@ -85,7 +85,7 @@ void AsynchronousLoop::perform(const ReplicaEffect& effect, const ParsedReplicaM
         return fail(fmt::format("received block {} with an unexpected length", effect.block), kNoRank);
       }
       for (RunService* service : run_.services) service->on_effect_performed(*this, effect);
-      if (makes_version(effect.kind)) {
+      if (creates_block_version(effect.kind)) {
         meter_.published(effect.block, effect.message.version);
         log_version(effect.block);
       }

@@ -25,19 +25,19 @@ void AsynchronousLoop::resume_steps() {
   });
 }
 
-void AsynchronousLoop::between_steps(std::function<void()> work, std::function<void()> done) {
+void AsynchronousLoop::run_between_steps(std::function<void()> work, std::function<void()> done) {
   side_jobs_.push_back({std::move(work), std::move(done)});
-  if (!is_performing_) feed_lane();
+  if (!is_performing_) start_next_task();
 }
 
-void AsynchronousLoop::feed_lane() {
+void AsynchronousLoop::start_next_task() {
   if (is_lane_busy_ || !lane_) return;
   if (side_jobs_.empty()) {
     if (const auto step = std::exchange(next_step_, std::nullopt)) begin_step(*step);
     return;
   }
   is_at_side_job_ = true;
-  run_on_lane([this, job = std::move(side_jobs_.front())] {
+  run_compute_task([this, job = std::move(side_jobs_.front())] {
     job.work();
     events_.push([this, done = job.done] {
       if (done) done();
@@ -47,11 +47,11 @@ void AsynchronousLoop::feed_lane() {
   side_jobs_.pop_front();
 }
 
-void AsynchronousLoop::close_lane() {
+void AsynchronousLoop::stop_compute_thread() {
   // If a step is running, its results will be discarded. Until then the factor matrices must not be read, so the queued
   // work of the services is dropped too.
   if (is_lane_busy_ && !is_at_side_job_) side_jobs_.clear();
-  for (SideJob& job : side_jobs_) run_on_lane(std::move(job.work));
+  for (SideJob& job : side_jobs_) run_compute_task(std::move(job.work));
   lane_->await_idle(std::chrono::milliseconds(100), [this] { members_.report(heartbeat(true), node_.place()); });
   members_.report(heartbeat(false), "");
   lane_.reset();
@@ -64,7 +64,7 @@ Heartbeat AsynchronousLoop::heartbeat(bool owes) {
   return {run_.node.replicator.incarnation, epoch, 0, lane_ ? lane_->processor_us() : 0, owes};
 }
 
-void AsynchronousLoop::run_on_lane(std::function<void()> work) {
+void AsynchronousLoop::run_compute_task(std::function<void()> work) {
   is_lane_busy_ = true;
   lane_->push([this, work = std::move(work)] {
     try {
@@ -84,11 +84,11 @@ void AsynchronousLoop::publish_when_leased(std::function<void()> publish) {
 
 void AsynchronousLoop::begin_step(const BlockStep& step) {
   trainer_.prepare(step, node_.replicator(), node_.level(step).level);
-  if (step.is_recovery) return run_on_lane([this, step] { recover(step); });
+  if (step.is_recovery) return run_compute_task([this, step] { recover_blocks(step); });
   meter_.step_begins(node_, step);
   const bool resumes =
       node_.is_in_place() && std::exchange(reported_resumed_, membership_epoch()) != membership_epoch();
-  run_on_lane([this, step, resumes, record = membership_epoch(), sweep = node_.sweep()] {
+  run_compute_task([this, step, resumes, record = membership_epoch(), sweep = node_.sweep()] {
     const Clock::time_point began = Clock::now();
     trainer_.load(step);
     if (resumes) events_.push([this, record] { members_.resumed(record); });
@@ -120,7 +120,7 @@ void AsynchronousLoop::sweep_done(SweepClock sweep) {
 }
 
 /// Restores or recomputes the step's blocks. Runs on the compute thread.
-void AsynchronousLoop::recover(const BlockStep& step) {
+void AsynchronousLoop::recover_blocks(const BlockStep& step) {
   const auto snapshot =
       run_.last_snapshot ? run_.last_snapshot(plan_.rows_of(step.blocks, Side::kUsers)) : std::nullopt;
   publish_when_leased([this, table = step.table, made = trainer_.recover(step, snapshot ? &*snapshot : nullptr)] {

@@ -48,15 +48,15 @@ class AsynchronousLoop final : public ServiceHost {
   [[nodiscard]] RunCounters counters() const override { return meter_.counters(); }
   void submit_event(std::function<void(AsynchronousNode&, AsynchronousEffects&)> event) override;
   bool send(Rank peer, std::uint16_t type, std::vector<std::byte> payload) override;
-  void between_steps(std::function<void()> work, std::function<void()> done) override;
+  void run_between_steps(std::function<void()> work, std::function<void()> done) override;
   [[nodiscard]] std::function<void()> waker() override { return bell_.ringer(); }
-  void propose(std::uint32_t after, RosterChange change, std::string evidence, std::string order) override {
+  void propose_roster(std::uint32_t after, RosterChange change, std::string evidence, std::string order) override {
     members_.offer(after, change, evidence, order);
   }
 
  private:
   using Clock = std::chrono::steady_clock;
-  /// The arguments of one call of `between_steps`.
+  /// The arguments of one call of `run_between_steps`.
   struct SideJob {
     std::function<void()> work;
     std::function<void()> done;
@@ -104,30 +104,30 @@ class AsynchronousLoop final : public ServiceHost {
   /// called at the end of each iteration of the loop.
   void resume_steps();
   /// Gives the compute thread its next task if it is idle.
-  void feed_lane();
-  void run_on_lane(std::function<void()> work);
+  void start_next_task();
+  void run_compute_task(std::function<void()> work);
   /// Schedules `publish` to run on the node's thread as soon as this worker holds its lease. Called on the compute
   /// thread.
   void publish_when_leased(std::function<void()> publish);
   void begin_step(const BlockStep& step);
   void step_done(const BlockStep& step, double seconds);
   /// Waits for the compute thread to finish, and destroys it.
-  void close_lane();
+  void stop_compute_thread();
   [[nodiscard]] Heartbeat heartbeat(bool owes);
   void sweep_done(SweepClock sweep);
-  void recover(const BlockStep& step);
+  void recover_blocks(const BlockStep& step);
 
   // Defined in asynchronous_driver.cpp.
   /// Applies membership changes. Returns false if training is over.
-  [[nodiscard]] bool follow_members();
-  void follow_record(const Membership& record);
+  [[nodiscard]] bool poll_membership();
+  void apply_membership(const Membership& record);
   void report_to_members();
   void poll_after_event();
   void tick();
   void send_marker_if_due();
   [[nodiscard]] std::chrono::milliseconds longest_sleep() const;
   /// Returns the number of sweeps that all fully replicated blocks have completed, excluding skipped sweeps.
-  [[nodiscard]] SweepClock complete_sweeps() const;
+  [[nodiscard]] SweepClock completed_sweeps() const;
   void finish();
 
   AsynchronousTrainer& trainer_;

@@ -65,13 +65,13 @@ class ServiceHost {
   virtual bool send(Rank peer, std::uint16_t type, std::vector<std::byte> payload) = 0;
   /// Runs `work` on the compute thread before the next step is prepared, and then runs `done` on the node's thread.
   /// Emulated slowdowns (pacing) do not apply to `work`.
-  virtual void between_steps(std::function<void()> work, std::function<void()> done) = 0;
+  virtual void run_between_steps(std::function<void()> work, std::function<void()> done) = 0;
   /// Returns a function that causes `RunService::poll` to be called soon. It may be called from any thread, even after
   /// the host is destroyed.
   [[nodiscard]] virtual std::function<void()> waker() = 0;
   /// Proposes a successor to membership view number `after`, without waiting. Some successor will follow, but it may
   /// not be this one.
-  virtual void propose(std::uint32_t after, RosterChange change, std::string evidence, std::string order) = 0;
+  virtual void propose_roster(std::uint32_t after, RosterChange change, std::string evidence, std::string order) = 0;
 };
 
 /// A service of an asynchronous run. All methods are called on the node's thread, and all that take a host get the same
@@ -105,7 +105,7 @@ class RunService {
   /// Collects data for the report after training. Called on all members of `roster`, even those on which the service
   /// never ran, and again after a worker is lost. The ranks of `steps` are positions in `roster`. Throws Error{kIo} as
   /// `RankSteps` does.
-  virtual void gather(RankSteps& /*steps*/, const Roster& /*roster*/, ReplicationFacts& /*facts*/) const {}
+  virtual void gather_report(RankSteps& /*steps*/, const Roster& /*roster*/, ReplicationFacts& /*facts*/) const {}
 };
 
 }  // namespace concerto

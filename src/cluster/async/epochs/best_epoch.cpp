@@ -18,7 +18,7 @@ namespace {
 constexpr std::size_t kMinCandidates = 3;
 constexpr std::size_t kCandidateByteBudget = std::size_t{32} << 20U;
 
-std::size_t bytes_of_runs(const EpochFactors::Rows& runs) {
+std::size_t row_runs_bytes(const EpochFactors::Rows& runs) {
   std::size_t bytes = 0;
   for (const auto& [first, run] : runs) bytes += run.size() * sizeof(float);
   return bytes;
@@ -26,7 +26,7 @@ std::size_t bytes_of_runs(const EpochFactors::Rows& runs) {
 
 /// Broadcasts the runs of consecutive rows that the member `root` has in `mine`, and adds those that `to` lacks. Other
 /// members do not read `mine`.
-void broadcast_runs(RankSteps& steps, Rank root, const EpochFactors::Rows& mine, EpochFactors::Rows& to) {
+void broadcast_row_runs(RankSteps& steps, Rank root, const EpochFactors::Rows& mine, EpochFactors::Rows& to) {
   std::vector<std::byte> bytes;
   for (const auto& [first, run] : mine) {
     if (steps.rank() == root && !to.contains(first)) append_fields(bytes, first, run);
@@ -40,8 +40,8 @@ void broadcast_runs(RankSteps& steps, Rank root, const EpochFactors::Rows& mine,
 
 /// Broadcasts the runs of consecutive rows that the member `root` has, one run at a time. Copies the rows that are in
 /// `missing` to `to`, and removes them from `missing`.
-void broadcast_own_runs(RankSteps& steps, Rank root, const EpochFactors::Rows& mine, OwnUsers& missing,
-                        EpochFactors::Rows& to) {
+void broadcast_needed_rows(RankSteps& steps, Rank root, const EpochFactors::Rows& mine, OwnUsers& missing,
+                           EpochFactors::Rows& to) {
   std::vector<RowIndex> firsts;
   for (const auto& [first, run] : mine) firsts.push_back(first);
   broadcast_list(steps, root, firsts);
@@ -68,7 +68,7 @@ void BestEpoch::add_candidate(std::uint32_t epoch, EpochFactors factors) {
   candidates_.erase(candidates_.begin(), candidates_.upper_bound(last_.epoch));
   if (candidates_.size() >= kMinCandidates) {
     const auto newest = std::prev(candidates_.end());
-    const std::size_t each = bytes_of_runs(newest->second->users) + bytes_of_runs(newest->second->items);
+    const std::size_t each = row_runs_bytes(newest->second->users) + row_runs_bytes(newest->second->items);
     if (each * candidates_.size() > kCandidateByteBudget) candidates_.erase(newest);
   }
   candidates_[epoch] = std::make_shared<EpochFactors>(std::move(factors));
@@ -132,11 +132,11 @@ void BestEpoch::gather(RankSteps& steps, AdoptedCourse& course, std::optional<Ow
   course.stopped_early = first.should_stop_early != 0;
   course.best.is_settled = true;
   std::ranges::sort(holders, {}, [&](Rank place) { return std::pair(all[place].distance, place); });
-  broadcast_runs(steps, holders.front(), mine.items, course.best.items);
+  broadcast_row_runs(steps, holders.front(), mine.items, course.best.items);
   for (const Rank place : holders) {
     course.best.is_settled &= all[place].is_settled != 0 && all[place].distance == all[holders.front()].distance;
-    own ? broadcast_own_runs(steps, place, mine.users, *own, course.best.users)
-        : broadcast_runs(steps, place, mine.users, course.best.users);
+    own ? broadcast_needed_rows(steps, place, mine.users, *own, course.best.users)
+        : broadcast_row_runs(steps, place, mine.users, course.best.users);
   }
 }
 

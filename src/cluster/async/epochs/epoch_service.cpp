@@ -52,8 +52,9 @@ class MeasuringService final : public EpochService {
 
   void sweep_finished(SweepClock sweep, double seconds) override;
   [[nodiscard]] std::optional<double> last_loss() const override { return last_loss_; }
-  [[nodiscard]] AdoptedCourse conclude(RankSteps& steps, std::uint32_t last, std::optional<OwnUsers> own) override;
-  [[nodiscard]] AdoptedCourse salvage() const override;
+  [[nodiscard]] AdoptedCourse finalize_history(RankSteps& steps, std::uint32_t last,
+                                               std::optional<OwnUsers> own) override;
+  [[nodiscard]] AdoptedCourse local_history() const override;
 
  private:
   /// A measurement that the compute thread fills in.
@@ -82,9 +83,9 @@ class MeasuringService final : public EpochService {
   void make_records(std::uint32_t before, std::uint32_t passed);
   /// Notes which per-worker measurements (`shares`) are used for `epoch`. Returns true if they are all new, meaning
   /// that none is in `last_fresh_shares_`.
-  [[nodiscard]] bool note_shares(std::uint32_t epoch, const std::vector<MeasuredShare>& shares);
+  [[nodiscard]] bool check_fresh_shares(std::uint32_t epoch, const std::vector<MeasuredShare>& shares);
   [[nodiscard]] bool has_loss_converged() const;
-  void close_if_converged(ServiceHost& host);
+  void end_if_converged(ServiceHost& host);
   void process_new_records();
   void send_records(ServiceHost& host, Rank peer, std::size_t from) const;
   void agree_on_records(RankSteps& steps, std::uint32_t last);
@@ -249,7 +250,7 @@ void MeasuringService::measure_if_due(ServiceHost& host) {
   own->share = *std::move(due);
   // Other workers may not yet have solved the hot users that lie within this worker's blocks.
   own->factors.is_settled = schedule_.is_in_lockstep() && !measures_.has_hot_users();
-  host.between_steps(
+  host.run_between_steps(
       [this, own, evaluates, copy = best_ ? &own->factors : nullptr] {
         own->share.sums = measures_.measure(own->share.blocks, evaluates, copy, own->share.epoch);
       },
@@ -300,7 +301,7 @@ void MeasuringService::update(ServiceHost& host) {
     sent_ = 0;
     if (coordinator_ != self_) on_peer_reachable(host, coordinator_);
   }
-  close_if_converged(host);
+  end_if_converged(host);
   if (!std::exchange(has_news_, false)) return;
   process_new_records();
   if (coordinator_ != self_) return;
@@ -311,7 +312,7 @@ void MeasuringService::update(ServiceHost& host) {
   }
   knows_history_ |= peers.empty();
   if (knows_history_) make_records(last_epoch_ > 0 ? last_epoch_ : epochs_.last + 1, passed_);
-  close_if_converged(host);
+  end_if_converged(host);
   process_new_records();
   if (const std::uint32_t from = std::exchange(sent_, record_count()); from < record_count()) {
     for (const Rank peer : peers) send_records(host, peer, from);
@@ -326,7 +327,7 @@ void MeasuringService::update(ServiceHost& host) {
 /// While a worker is stalled, its last measurement is reused for several epochs, so the loss stops falling without
 /// having converged. The convergence test tolerates a measurement that is used in two consecutive epochs, and skips any
 /// further epochs that reuse it.
-bool MeasuringService::note_shares(std::uint32_t epoch, const std::vector<MeasuredShare>& shares) {
+bool MeasuringService::check_fresh_shares(std::uint32_t epoch, const std::vector<MeasuredShare>& shares) {
   if (2 * std::ranges::count(shares, epoch, &MeasuredShare::epoch) < std::ssize(shares)) last_substituted_ = epoch;
   if (std::ranges::find_first_of(shares, last_fresh_shares_) == shares.end()) {
     last_fresh_shares_ = shares;
@@ -351,7 +352,7 @@ bool MeasuringService::has_loss_converged() const {
                                            : is_about_to_converge(newest, tolerance_);
 }
 
-void MeasuringService::close_if_converged(ServiceHost& host) {
+void MeasuringService::end_if_converged(ServiceHost& host) {
   const AsynchronousNode& node = host.node();
   if (has_converged_ && node.position().closing == 0) host.submit_event(&AsynchronousNode::close_soon);
   if (node.position().closing > 0) last_epoch_ = epochs_.after + node.epoch_of(node.last_sweep());
@@ -369,7 +370,7 @@ void MeasuringService::make_records(std::uint32_t before, std::uint32_t passed) 
         return;
       }
       record = *std::move(measured);
-      const bool is_repeated = has_deadlines_ && shares && !note_shares(epoch, *shares);
+      const bool is_repeated = has_deadlines_ && shares && !check_fresh_shares(epoch, *shares);
       // Early stopping must neither keep nor count an epoch in which some blocks took no part.
       if (best_ && (is_repeated || epoch <= untrained_)) record.validation.clear();
       // Drop a reused loss at the end, because a run that resumes this one with more epochs would mistake it for
@@ -442,7 +443,7 @@ void MeasuringService::agree_on_records(RankSteps& steps, std::uint32_t last) {
   process_new_records();
 }
 
-AdoptedCourse MeasuringService::conclude(RankSteps& steps, std::uint32_t last, std::optional<OwnUsers> own) {
+AdoptedCourse MeasuringService::finalize_history(RankSteps& steps, std::uint32_t last, std::optional<OwnUsers> own) {
   measures_.release();
   process_new_records();
   if (epochs_.every > 0) {
@@ -460,7 +461,7 @@ AdoptedCourse MeasuringService::conclude(RankSteps& steps, std::uint32_t last, s
   return course;
 }
 
-AdoptedCourse MeasuringService::salvage() const {
+AdoptedCourse MeasuringService::local_history() const {
   AdoptedCourse course;
   course.epochs = history_.records();
   if (best_) best_->copy_best_to(course);

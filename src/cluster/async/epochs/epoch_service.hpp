@@ -41,10 +41,11 @@ class EpochService : public RunService {
   /// Creates the missing records before epoch `last`, and makes all members agree on the records and the best epoch. If
   /// the run was measured, all members must call this after training, and again if a worker is lost. Nothing is
   /// exchanged if no epoch is evaluated. Throws Error{kIo} as `RankSteps` does.
-  [[nodiscard]] virtual AdoptedCourse conclude(RankSteps& steps, std::uint32_t last, std::optional<OwnUsers> own) = 0;
+  [[nodiscard]] virtual AdoptedCourse finalize_history(RankSteps& steps, std::uint32_t last,
+                                                       std::optional<OwnUsers> own) = 0;
   /// Returns the epoch records and the best epoch as far as this worker knows them, without communicating. Call this
-  /// instead of `conclude` if the run has failed.
-  [[nodiscard]] virtual AdoptedCourse salvage() const = 0;
+  /// instead of `finalize_history` if the run has failed.
+  [[nodiscard]] virtual AdoptedCourse local_history() const = 0;
 };
 
 /// Creates the service. `history` must outlive it. `on_epoch` may be empty, and receives each record once, in order. In

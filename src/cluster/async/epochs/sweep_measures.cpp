@@ -208,7 +208,7 @@ std::vector<std::byte> SweepMeasures::measure(std::span<const BlockId> users, bo
   setup_.trainer.inspect(read, freshness, copy != nullptr || !is_resident, [&](const InspectedTables& tables) {
     if (!is_loaded) {
       load(users, tables.backend);
-      entries_->loss_of_zeros = loss_of_zeros(tables.entries[kOfUsers], setup_.options.objective);
+      entries_->loss_of_zeros = zero_factor_loss(tables.entries[kOfUsers], setup_.options.objective);
     }
     if (copy != nullptr) copy_factors(tables, *copy);
     const bool needs_loss = evaluates || setup_.options.tolerance > 0.0;

@@ -26,7 +26,7 @@ constexpr double kSilentSeconds = 0.3;
 constexpr SweepClock kMaxNeglectedSweeps = 6;
 constexpr std::uint32_t kLagOfLastItems = 3;
 
-double exact_epoch(const JobPosition& position) {
+double fractional_epoch(const JobPosition& position) {
   return position.half_sweep / 2.0 - 1.0 - static_cast<double>(position.missed) / JobPosition::kPartsOfEpoch;
 }
 
@@ -82,7 +82,7 @@ void AsynchronousNode::enter_half_sweep(std::uint32_t half_sweep) {
   for (BlockId b = 0; b < blocks_.size(); ++b) {
     if (blocks_[b].table != ended) continue;
     if (std::exchange(counted_clocks_[b], replicator_.clock(b)) == replicator_.clock(b)) continue;
-    updated_in_[b] = exact_epoch(position_);
+    updated_in_[b] = fractional_epoch(position_);
     counted_in_[b] = half_sweep;
   }
   if (phase_ == RunPhase::kTraining) {
@@ -124,7 +124,7 @@ double AsynchronousNode::worth_of_half_sweep() const {
     if (replicator_.clock(b) > counted_clocks_[b] || counted_in_[b] + 2 > position_.half_sweep)
       delivers[record_.places[b].owner] = true;
   }
-  const double now = exact_epoch(position_);
+  const double now = fractional_epoch(position_);
   double all = 0.0;
   double unchanged = 0.0;
   for (BlockId b = 0; b < blocks_.size(); ++b) {
@@ -154,9 +154,9 @@ bool AsynchronousNode::has_arrived(BlockId block, bool are_others_silent) const 
 }
 
 std::optional<double> AsynchronousNode::choose_deadline(double began, double finished) const {
-  enum class Owner : std::uint8_t { kNone, kDone, kLate };
+  enum class OwnerProgress : std::uint8_t { kNone, kDone, kLate };
   const bool are_others_silent = seconds_ - heard_at_ > kSilentSeconds + (finished - began);
-  std::vector<Owner> owners(record_.members.size());
+  std::vector<OwnerProgress> owners(record_.members.size());
   double all = 0.0;
   double arrived = 0.0;
   for (BlockId b = 0; b < blocks_.size(); ++b) {
@@ -164,13 +164,13 @@ std::optional<double> AsynchronousNode::choose_deadline(double began, double fin
     // wait for it.
     if (blocks_[b].table != position_.table() || replicator_.version(b).term < record_.places[b].term) continue;
     const bool is_there = has_arrived(b, are_others_silent);
-    Owner& owner = owners[record_.places[b].owner];
-    owner = std::max(owner, is_there ? Owner::kDone : Owner::kLate);
+    OwnerProgress& owner = owners[record_.places[b].owner];
+    owner = std::max(owner, is_there ? OwnerProgress::kDone : OwnerProgress::kLate);
     all += static_cast<double>(options_.weights[b]);
     if (is_there) arrived += static_cast<double>(options_.weights[b]);
   }
-  const auto done = std::ranges::count(owners, Owner::kDone);
-  const auto late = std::ranges::count(owners, Owner::kLate) + (planted(DeadlineBug::kNeedsMajority) ? 1 : 0);
+  const auto done = std::ranges::count(owners, OwnerProgress::kDone);
+  const auto late = std::ranges::count(owners, OwnerProgress::kLate) + (planted(DeadlineBug::kNeedsMajority) ? 1 : 0);
   if (done == 0 || (done < late && !planted(DeadlineBug::kNeedsNoQuorum))) return std::nullopt;
   // If the workers that have finished did less than half of the work, scale their time up, so that the deadline is not
   // too early for the others.

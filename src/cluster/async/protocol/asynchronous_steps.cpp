@@ -17,7 +17,7 @@ namespace {
 
 /// Returns the number of blocks up to the next boundary, if `all` blocks are divided evenly into `steps` parts and
 /// `done` blocks are finished.
-std::size_t blocks_to_next_cut(std::size_t all, std::size_t done, std::size_t steps) {
+std::size_t blocks_to_step_end(std::size_t all, std::size_t done, std::size_t steps) {
   const std::size_t cut = ((done + 1) * steps + all - 1) / all;
   return all * cut / steps - done;
 }
@@ -74,7 +74,7 @@ std::optional<BlockStep> AsynchronousNode::next_step() const {
   const auto side = static_cast<std::size_t>(step.table);
   const std::uint32_t steps = history_.at(step.clock).setting.steps[side];
   const std::size_t most =
-      steps == 0 ? options_.blocks_per_step : blocks_to_next_cut(mine[side], mine[side] - left, steps);
+      steps == 0 ? options_.blocks_per_step : blocks_to_step_end(mine[side], mine[side] - left, steps);
   if (overruns_ < kOverrunsOfStarvation) step.blocks.resize(std::min(most, step.blocks.size()));
   if (takes_turns(permission(step, step.blocks.front()).level))
     step.blocks.resize(replicator_.turn_length(step.blocks));

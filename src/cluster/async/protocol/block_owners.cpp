@@ -16,7 +16,7 @@ std::vector<Incarnation> member_incarnations_by_rank(const Roster& roster, std::
   return lives;
 }
 
-std::uint32_t moved_blocks(const Membership& record) {
+std::uint32_t count_moved_blocks(const Membership& record) {
   return static_cast<std::uint32_t>(std::ranges::count(record.places, record.epoch, &BlockPlace::term));
 }
 
@@ -44,7 +44,7 @@ std::optional<std::uint32_t> BlockOwners::follow(const Roster& roster) {
     const auto order = parse_lease_order(roster.order);
     if (!order) return std::nullopt;
     record_ = leased_membership(record_, tables_, order->moves);
-    return moved_blocks(record_);
+    return count_moved_blocks(record_);
   }
   std::vector<Incarnation> lives = member_incarnations_by_rank(roster, founders_.size());
   std::vector<Rank> leaving;
@@ -54,7 +54,7 @@ std::optional<std::uint32_t> BlockOwners::follow(const Roster& roster) {
   if (lives == record_.members && leaving == asked_to_leave_) return std::nullopt;
   asked_to_leave_ = leaving;
   record_ = rebalanced_membership(record_, tables_, std::move(lives), std::move(leaving));
-  return moved_blocks(record_);
+  return count_moved_blocks(record_);
 }
 
 }  // namespace concerto

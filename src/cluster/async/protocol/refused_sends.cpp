@@ -10,7 +10,7 @@ namespace concerto {
 namespace {
 
 /// Updates a queued message to the block's current state. Returns false if the message is no longer valid.
-bool bring_up_to_date(ReplicaMessage& message, Rank peer, const Replicator& replicator) {
+bool refresh_queued_message(ReplicaMessage& message, Rank peer, const Replicator& replicator) {
   if (planted(NodeBug::kSendOldVersion)) return true;
   const BlockId block = message.block;
   const bool is_same_term = replicator.term(block) == message.term;
@@ -60,7 +60,7 @@ void RefusedSends::refuse(Rank peer, const ReplicaMessage& message) {
 bool RefusedSends::resume(Rank peer, const Replicator& replicator, ReplicaEffects& out) {
   bool is_all_said = true;
   for (ReplicaMessage message : std::exchange(peers_[peer], {}).due) {
-    if (!bring_up_to_date(message, peer, replicator)) {
+    if (!refresh_queued_message(message, peer, replicator)) {
       is_all_said = false;
       continue;
     }

@@ -55,14 +55,14 @@ AsynchronousTrainer::Impl::Impl(Backend& backend, const Dataset& data, const Tra
       starts_warm_(warm_start || options.is_warm) {
   check_options(options);
   for (const Side side : {Side::kUsers, Side::kItems}) {
-    TableSide& mine = sides_[index(side)];
+    MatrixData& mine = sides_[index(side)];
     const RowLengths lengths = data.lengths(side);
     mine.states = std::make_unique<BlockStates>(backend, plan, side, lengths.rows, options);
     mine.entries = data.rows(side, {});
     mine.priors = std::make_shared<RowPriors>(
         data, side, options, [this, side]() -> const FactorTable& { return states(side).store().factors(); });
     mine.priors->use_backend(backend, [&store = mine.states->store()] {
-      return RowPriors::BackendRows{store.buffer(), store.numbers()};
+      return RowPriors::BackendRows{store.buffer(), store.local_indices()};
     });
     if (uses_sgd()) mine.counts = counts_of(lengths);
     set_initial_state(
@@ -91,10 +91,10 @@ void AsynchronousTrainer::Impl::set_initial_state(Side side, TableState state) {
 
 bool AsynchronousTrainer::Impl::is_to_be_rounded(BlockId block, bool is_exact_wanted) const noexcept {
   if (plan_.precision == Precision::kFp32 || plan_.precision == Precision::kInt8Changes) return false;
-  return !is_exact_wanted || exact_bytes(block) > plan_.most_payload_bytes;
+  return !is_exact_wanted || fp32_bytes(block) > plan_.most_payload_bytes;
 }
 
-Floats AsynchronousTrainer::Impl::view(BlockId block, const Replicator& replicator) const {
+Floats AsynchronousTrainer::Impl::view_with_deltas(BlockId block, const Replicator& replicator) const {
   Floats view = states_of(block).read(block);
   if (replicator.shows_sealed(block)) add(blocks_[block].sealed, view);
   if (replicator.has_open(block)) add(blocks_[block].open, view);
@@ -102,8 +102,8 @@ Floats AsynchronousTrainer::Impl::view(BlockId block, const Replicator& replicat
 }
 
 Floats AsynchronousTrainer::Impl::unpack(BlockId block, std::span<const std::byte> payload) const {
-  Floats rows(exact_bytes(block) / sizeof(float));
-  if (payload.size() == exact_bytes(block)) {
+  Floats rows(fp32_bytes(block) / sizeof(float));
+  if (payload.size() == fp32_bytes(block)) {
     std::memcpy(rows.data(), payload.data(), payload.size());
   } else if (payload.size() == plan_.blocks[block].bytes) {
     quantized_.unpack(payload, rows);
@@ -128,7 +128,7 @@ void AsynchronousTrainer::Impl::encode(BlockId block, bool is_of_step) {
     quantized_.pack(made, encoded);
     quantized_.unpack(encoded, made);
   }
-  if (!is_exact || !is_of_step) table.change_lent(block, made);
+  if (!is_exact || !is_of_step) table.overwrite_lent_rows(block, made);
   blocks_[block].rounded_move = move_between(before, made, row_values(), state_row_floats(options_));
   blocks_[block].encoded = is_exact ? share(std::move(made)) : share(std::move(encoded));
 }
@@ -161,8 +161,8 @@ void AsynchronousTrainer::Impl::publish(BlockId block, const Version& version, b
   table.commit_lent(block);
 }
 
-bool AsynchronousTrainer::Impl::install(BlockId block, std::span<const std::byte> payload) {
-  const bool is_exact = payload.size() == exact_bytes(block);
+bool AsynchronousTrainer::Impl::install_payload(BlockId block, std::span<const std::byte> payload) {
+  const bool is_exact = payload.size() == fp32_bytes(block);
   if (!is_exact && payload.size() != plan_.blocks[block].bytes) return false;
   blocks_[block].change = {};
   if (!is_exact && plan_.precision == Precision::kInt8Changes) {
@@ -204,7 +204,7 @@ bool AsynchronousTrainer::Impl::perform(const ReplicaEffect& effect, std::span<c
   const BlockId b = effect.block;
   Block& mine = blocks_[b];
   if (payload_.block == b) payload_.block.reset();
-  if (effect.kind == Kind::kInstall) return install(b, payload);
+  if (effect.kind == Kind::kInstall) return install_payload(b, payload);
   const bool has_rows = effect.kind == Kind::kMergeReceived;
   Floats received = has_rows ? unpack(b, payload) : Floats();
   if (has_rows && received.empty()) return false;
@@ -319,7 +319,7 @@ TableState AsynchronousTrainer::Impl::release(Side side) {
   active_sweep_ = {};
   sides_[index(side)].priors.reset();  // The trainer that concludes the run needs its memory on a GPU.
   BlockStates& table = states(side);
-  for (const BlockId b : table.lent()) table.discard_lent(b);
+  for (const BlockId b : table.lent_blocks()) table.discard_lent(b);
   table.apply_pending_states();
   return table.release();
 }
@@ -362,8 +362,8 @@ void AsynchronousTrainer::run(const BlockStep& step) {
   impl_->run(step);
 }
 std::vector<std::byte> AsynchronousTrainer::gram_part(const BlockStep& step) const {
-  return step.ends_half_sweep && !impl_->own_part().blocks.empty() ? impl_->own_part().encode()
-                                                                   : std::vector<std::byte>();
+  return step.ends_half_sweep && !impl_->own_gram_part().blocks.empty() ? impl_->own_gram_part().encode()
+                                                                        : std::vector<std::byte>();
 }
 bool AsynchronousTrainer::take_gram_part(Rank from, std::span<const std::byte> part) {
   return impl_->gram_parts().add_received(from, part);

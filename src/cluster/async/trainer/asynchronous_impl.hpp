@@ -38,7 +38,7 @@ class AsynchronousTrainer::Impl {
   void prepare(const BlockStep& step, const Replicator& replicator, Level level);
   void load(const BlockStep& step);
   void run(const BlockStep& step);
-  [[nodiscard]] const GramPart& own_part() const noexcept { return own_part_; }
+  [[nodiscard]] const GramPart& own_gram_part() const noexcept { return own_part_; }
   [[nodiscard]] GramParts& gram_parts() noexcept { return gram_parts_; }
   [[nodiscard]] Recovery recover(const BlockStep& step, const TrainingState* snapshot);
   void inspect(std::span<const BlockId> blocks, Freshness freshness, bool reads_host_users,
@@ -59,7 +59,7 @@ class AsynchronousTrainer::Impl {
 
  private:
   using Floats = std::vector<float>;
-  struct TableSide {
+  struct MatrixData {
     std::unique_ptr<BlockStates> states;
     std::vector<RowRange> loaded;  ///< The rows whose interactions are loaded. With SGD, only users.
     CompressedMatrix entries;
@@ -87,7 +87,7 @@ class AsynchronousTrainer::Impl {
     double loss = std::numeric_limits<double>::quiet_NaN();
   };
   /// The interactions between this worker's users and the items of one SGD step.
-  struct Grid {
+  struct SgdStepGrid {
     std::vector<BlockId> blocks;
     CompressedMatrix by_user;
     CompressedMatrix by_item;
@@ -105,7 +105,7 @@ class AsynchronousTrainer::Impl {
     bool is_current = false;
   };
   /// Caches the last state that was sent, because it is usually sent to many peers in a row.
-  struct Payload {
+  struct PayloadCache {
     std::optional<BlockId> block;
     SharedPayload state;
   };
@@ -114,7 +114,7 @@ class AsynchronousTrainer::Impl {
   [[nodiscard]] BlockStates& states(Side side) const noexcept { return *sides_[index(side)].states; }
   [[nodiscard]] BlockStates& states_of(BlockId block) const noexcept { return states(plan_.blocks[block].table); }
   [[nodiscard]] bool uses_sgd() const noexcept { return !options_.traits().solves_rows; }
-  [[nodiscard]] std::size_t exact_bytes(BlockId block) const noexcept {
+  [[nodiscard]] std::size_t fp32_bytes(BlockId block) const noexcept {
     return plan_.row_count(block) * state_row_floats(options_) * sizeof(float);
   }
 
@@ -128,11 +128,11 @@ class AsynchronousTrainer::Impl {
   void encode(BlockId block, bool is_of_step);
   /// Makes the result of a step or a recovery the block's state.
   void publish(BlockId block, const Version& version, bool is_in_backend);
-  [[nodiscard]] bool install(BlockId block, std::span<const std::byte> payload);
+  [[nodiscard]] bool install_payload(BlockId block, std::span<const std::byte> payload);
   [[nodiscard]] SharedPayload state_to_send(BlockId block) const;
   void merge(const ReplicaEffect& effect, Floats delta);
   /// Returns what steps should read of the block: its state plus this worker's pending deltas.
-  [[nodiscard]] Floats view(BlockId block, const Replicator& replicator) const;
+  [[nodiscard]] Floats view_with_deltas(BlockId block, const Replicator& replicator) const;
   void read_row(BlockId home, RowIndex row, std::span<float> to) const;
 
   // Defined in asynchronous_steps.cpp.
@@ -141,26 +141,26 @@ class AsynchronousTrainer::Impl {
   void plan_gram_part(const BlockStep& step, const Replicator& replicator);
   [[nodiscard]] Floats small_positive_rows(BlockId block) const;
   [[nodiscard]] bool starts_positive() const;
-  [[nodiscard]] std::optional<double> swept_loss(std::span<const BlockId> blocks) const;
-  void prepare_descent(const BlockStep& step, const Replicator& replicator);
+  [[nodiscard]] std::optional<double> loss_of_last_solve(std::span<const BlockId> blocks) const;
+  void prepare_sgd_step(const BlockStep& step, const Replicator& replicator);
   [[nodiscard]] std::uint32_t epoch_of(const BlockStep& step) const noexcept {
     return step.is_last ? options_.epochs : epochs_before_ + step.clock - std::min(step.skipped, step.clock - 1);
   }
-  [[nodiscard]] RowSweep& sweep_of(const BlockStep& step);
+  [[nodiscard]] RowSweep& get_or_begin_sweep(const BlockStep& step);
   [[nodiscard]] bool are_priors_stale(const BlockStep& step) const;
   void fit_priors(const BlockStep& step);
   void solve(const BlockStep& step);
   void solve_with_losses(const BlockStep& step, RowSweep& sweep, MovedSide moved);
   void solve_and_round(const BlockStep& step, RowSweep& sweep, const MovedSide& moved);
-  void descend(const BlockStep& step);
-  void descend_on_device(const BlockStep& step, const SgdStep& pass);
-  [[nodiscard]] std::vector<RowRange> pieces_of(const BlockStep& step) const;
+  void run_sgd_step(const BlockStep& step);
+  void run_sgd_on_device(const BlockStep& step, const SgdStep& pass);
+  [[nodiscard]] std::vector<RowRange> step_row_ranges(const BlockStep& step) const;
   void download(Side side, std::span<const BlockId> blocks);
 
   // Defined in asynchronous_owning.cpp.
-  [[nodiscard]] const Buffer* ratings_of(Side side);
+  [[nodiscard]] const Buffer* backend_ratings(Side side);
   void load_additional_blocks(std::span<const BlockId> blocks);
-  Grid& grid_of(const BlockStep& step);
+  SgdStepGrid& get_or_build_grid(const BlockStep& step);
   void update_wanted_blocks(const Replicator& replicator);
   void restore(BlockId block, const TableState& from);
   void recompute(Side side, std::span<const BlockId> blocks);
@@ -173,9 +173,9 @@ class AsynchronousTrainer::Impl {
   const BlockPlan& plan_;
   QuantizedRows quantized_;
   RowDeltaCodec changes_{options_.rank, options_.objective, options_.nonnegative};
-  std::array<TableSide, 2> sides_;
+  std::array<MatrixData, 2> sides_;
   std::vector<Block> blocks_;
-  Payload payload_;
+  PayloadCache payload_;
   std::unique_ptr<DeviceMemory> rounded_;  ///< Pinned host memory for the rows that a GPU has rounded.
   bool is_strong_ = false;                 ///< True if the last step ran at level strong.
   GramParts gram_parts_{plan_, options_.rank};
@@ -187,7 +187,7 @@ class AsynchronousTrainer::Impl {
   std::vector<BlockId> loaded_;          ///< The blocks whose interactions are loaded, in ascending order.
   std::vector<BlockId> wanted_;          ///< The blocks whose interactions the next step needs.
   std::vector<SweepClock> held_clocks_;  ///< The clocks of the step's blocks before the step.
-  std::list<Grid> grids_;
+  std::list<SgdStepGrid> grids_;
   std::uint32_t epochs_before_ = 0;
 };
 

@@ -18,7 +18,7 @@ void AsynchronousTrainer::Impl::own(std::span<const BlockId> blocks) {
   std::erase_if(loaded_, [&](BlockId b) { return plan_.blocks[b].has_many_writers; });
   std::ranges::sort(loaded_);
   for (const Side side : {Side::kUsers, Side::kItems}) {
-    TableSide& mine = sides_[index(side)];
+    MatrixData& mine = sides_[index(side)];
     std::vector<RowRange> rows = plan_.rows_of(loaded_, side);
     if (rows == mine.loaded) continue;
     grids_.clear();
@@ -38,8 +38,8 @@ void AsynchronousTrainer::Impl::load_additional_blocks(std::span<const BlockId> 
   if (all.size() > loaded_.size()) own(all);
 }
 
-const Buffer* AsynchronousTrainer::Impl::ratings_of(Side side) {
-  TableSide& mine = sides_[index(side)];
+const Buffer* AsynchronousTrainer::Impl::backend_ratings(Side side) {
+  MatrixData& mine = sides_[index(side)];
   if (mine.ratings == nullptr) mine.ratings = backend_.load_ratings(mine.entries.view());
   return mine.ratings.get();
 }
@@ -59,16 +59,17 @@ void AsynchronousTrainer::Impl::load(const BlockStep& step) {
   // SGD passes over all loaded interactions, so it needs exactly the wanted ones. Other solvers need not reload after
   // giving blocks away.
   if (uses_sgd() ? loaded_ != wanted_ : !std::ranges::includes(loaded_, wanted_)) own(wanted_);
-  if (uses_sgd()) grid_of(step);
+  if (uses_sgd()) get_or_build_grid(step);
 }
 
-AsynchronousTrainer::Impl::Grid& AsynchronousTrainer::Impl::grid_of(const BlockStep& step) {
-  const auto found = std::ranges::find(grids_, step.blocks, &Grid::blocks);
+AsynchronousTrainer::Impl::SgdStepGrid& AsynchronousTrainer::Impl::get_or_build_grid(const BlockStep& step) {
+  const auto found = std::ranges::find(grids_, step.blocks, &SgdStepGrid::blocks);
   if (found != grids_.end()) return *found;
   // Drop overlapping grids. Steps cover different blocks after a change of members or of the consistency setting.
-  std::erase_if(
-      grids_, [&](const Grid& old) { return std::ranges::find_first_of(old.blocks, step.blocks) != old.blocks.end(); });
-  Grid& grid = grids_.emplace_back();
+  std::erase_if(grids_, [&](const SgdStepGrid& old) {
+    return std::ranges::find_first_of(old.blocks, step.blocks) != old.blocks.end();
+  });
+  SgdStepGrid& grid = grids_.emplace_back();
   grid.blocks = step.blocks;
   ThreadPool one(1);
   grid.by_user = select_columns(sides_[index(Side::kUsers)].entries.view(), plan_.rows_of(step.blocks, Side::kItems));
@@ -84,7 +85,7 @@ AsynchronousTrainer::Impl::Grid& AsynchronousTrainer::Impl::grid_of(const BlockS
 }
 
 Recovery AsynchronousTrainer::Impl::recover(const BlockStep& step, const TrainingState* snapshot) {
-  for (const TableSide& side : sides_) side.states->finish_upload();
+  for (const MatrixData& side : sides_) side.states->finish_upload();
   Recovery recovery;
   std::vector<BlockId> rest;
   for (std::size_t i = 0; i < step.blocks.size(); ++i) {

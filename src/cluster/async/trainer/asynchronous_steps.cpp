@@ -26,19 +26,19 @@ constexpr std::size_t kSolverCallsPerStep = 4;
 void AsynchronousTrainer::Impl::prepare(const BlockStep& step, const Replicator& replicator, Level level) {
   is_strong_ = level == Level::kStrong;
   update_wanted_blocks(replicator);
-  for (const TableSide& side : sides_) {
+  for (const MatrixData& side : sides_) {
     // Discard uncommitted changes to rows that were lent to a step. Only SGD's user blocks that are still being trained
     // keep theirs across steps.
-    for (const BlockId b : side.states->lent()) {
+    for (const BlockId b : side.states->lent_blocks()) {
       if (!uses_sgd() || !replicator.is_at_work(b)) side.states->discard_lent(b);
     }
   }
   subtract_replaced_rows(step);
-  for (const TableSide& side : sides_) {
+  for (const MatrixData& side : sides_) {
     side.states->set_frozen(false);
     side.states->apply_pending_states();
   }
-  if (uses_sgd() && !step.is_recovery) return prepare_descent(step, replicator);
+  if (uses_sgd() && !step.is_recovery) return prepare_sgd_step(step, replicator);
   prepare_solving(step, replicator);
   held_clocks_.clear();
   for (const BlockId b : step.blocks) held_clocks_.push_back(replicator.clock(b));
@@ -50,7 +50,7 @@ void AsynchronousTrainer::Impl::prepare(const BlockStep& step, const Replicator&
 void AsynchronousTrainer::Impl::subtract_replaced_rows(const BlockStep& step) {
   const BlockStates& fixed = states(active_sweep_.fixed);
   active_sweep_.is_current &= active_sweep_.fixed != step.table && active_sweep_.epoch == epoch_of(step) &&
-                              !step.is_recovery && active_sweep_.changes == fixed.changes() &&
+                              !step.is_recovery && active_sweep_.changes == fixed.change_count() &&
                               active_sweep_.taken_out.empty();
   if (!active_sweep_.is_current) return;
   const std::vector<BlockId> arrived = fixed.pending_blocks();
@@ -90,7 +90,7 @@ std::vector<float> AsynchronousTrainer::Impl::small_positive_rows(BlockId block)
   const double usual = plan_.blocks[block].table == Side::kUsers ? options_.init_stddev : 1.0 / options_.init_stddev;
   const double largest = 0.05 * usual / std::sqrt(options_.rank);
   Random random(options_.seed, block);
-  Floats rows(exact_bytes(block) / sizeof(float));
+  Floats rows(fp32_bytes(block) / sizeof(float));
   for (float& value : rows) value = static_cast<float>(largest * random.uniform());
   return rows;
 }
@@ -102,7 +102,7 @@ void AsynchronousTrainer::Impl::prepare_solving(const BlockStep& step, const Rep
       if (replicator.clock(b) == 0) fixed.lend(b, small_positive_rows(b));
     }
   }
-  active_sweep_.changes = fixed.changes();
+  active_sweep_.changes = fixed.change_count();
   known_gram_ = active_sweep_.is_current || is_strong_ ? PartialGram()
                                                        : gram_parts_.sum_matching_parts(fixed.blocks(), replicator);
   plan_gram_part(step, replicator);
@@ -120,18 +120,18 @@ void AsynchronousTrainer::Impl::prepare_solving(const BlockStep& step, const Rep
 
 /// Prepares an SGD step. No matrix is frozen against incoming updates, because the step reads only the rows that it
 /// changes.
-void AsynchronousTrainer::Impl::prepare_descent(const BlockStep& step, const Replicator& replicator) {
+void AsynchronousTrainer::Impl::prepare_sgd_step(const BlockStep& step, const Replicator& replicator) {
   for (const BlockId b : wanted_) states(Side::kUsers).lend(b);
   states(Side::kUsers).plan_upload(wanted_);
-  for (const BlockId b : step.blocks) blocks_[b].written = view(b, replicator);
+  for (const BlockId b : step.blocks) blocks_[b].written = view_with_deltas(b, replicator);
   if (device_of(backend_) != nullptr) return;
   for (const BlockId b : step.blocks) states(Side::kItems).lend(b, blocks_[b].written);
   states(Side::kItems).plan_upload(step.blocks);
 }
 
 void AsynchronousTrainer::Impl::run(const BlockStep& step) {
-  for (const TableSide& side : sides_) side.states->finish_upload();
-  if (uses_sgd()) return descend(step);
+  for (const MatrixData& side : sides_) side.states->finish_upload();
+  if (uses_sgd()) return run_sgd_step(step);
   solve(step);
   for (const BlockId b : step.blocks) {
     if (blocks_[b].rounded.empty()) encode(b, true);
@@ -141,7 +141,7 @@ void AsynchronousTrainer::Impl::run(const BlockStep& step) {
   own_part_.add(PackedGram(backend_, store.shape(), plan_.rows_of(step.blocks, step.table)).of(store.buffer()));
 }
 
-RowSweep& AsynchronousTrainer::Impl::sweep_of(const BlockStep& step) {
+RowSweep& AsynchronousTrainer::Impl::get_or_begin_sweep(const BlockStep& step) {
   const Side fixed = other_side(step.table);
   const auto put_in = [this](RowRange rows) { return active_sweep_.sweep->update(rows, 1.0F); };
   if (!active_sweep_.is_current || !std::ranges::all_of(std::exchange(active_sweep_.taken_out, {}), put_in)) {
@@ -156,13 +156,13 @@ RowSweep& AsynchronousTrainer::Impl::sweep_of(const BlockStep& step) {
 }
 
 bool AsynchronousTrainer::Impl::are_priors_stale(const BlockStep& step) const {
-  const TableSide& mine = sides_[index(step.table)];
+  const MatrixData& mine = sides_[index(step.table)];
   return mine.priors->is_used() && mine.epoch_of_priors != epoch_of(step) && (epoch_of(step) > 1 || starts_warm_);
 }
 
 /// Fits the priors to this worker's replica. Every worker does so once per epoch, so priors are never sent.
 void AsynchronousTrainer::Impl::fit_priors(const BlockStep& step) {
-  TableSide& mine = sides_[index(step.table)];
+  MatrixData& mine = sides_[index(step.table)];
   mine.epoch_of_priors = epoch_of(step);
   const bool was_frozen = mine.states->set_frozen(true);
   mine.priors->fit(mine.epoch_of_priors);
@@ -171,18 +171,18 @@ void AsynchronousTrainer::Impl::fit_priors(const BlockStep& step) {
 
 void AsynchronousTrainer::Impl::solve(const BlockStep& step) {
   BlockStates& target = states(step.table);
-  const TableSide& mine = sides_[index(step.table)];
+  const MatrixData& mine = sides_[index(step.table)];
   if (are_priors_stale(step)) fit_priors(step);
   const bool is_first_update = epochs_before_ == 0 && held_clocks_.front() == 0;
   if (step.table == Side::kUsers && is_first_update && starts_positive()) {
     for (const RowRange rows : plan_.rows_of(step.blocks, step.table)) target.store().reset_to_near_zero(rows);
   }
-  MovedSide moved{&target.store().buffer(), ratings_of(step.table), mine.entries.view()};
+  MovedSide moved{&target.store().buffer(), backend_ratings(step.table), mine.entries.view()};
   moved.is_whole_sweep = is_strong_ || step.has_deadline;
   if (moved.is_whole_sweep && !is_first_update)
     moved.momentum = make_row_solver(options_)->scheduled_momentum(epoch_of(step), step.table);
   mine.priors->attach_to(moved, plan_.rows_of(step.blocks, step.table));
-  RowSweep& sweep = sweep_of(step);
+  RowSweep& sweep = get_or_begin_sweep(step);
   const auto is_rounded = [this](BlockId b) { return is_to_be_rounded(b, is_strong_); };
   if (device_of(backend_) != nullptr && std::ranges::all_of(step.blocks, is_rounded))
     return solve_and_round(step, sweep, moved);
@@ -209,13 +209,13 @@ void AsynchronousTrainer::Impl::solve_with_losses(const BlockStep& step, RowSwee
   }
 }
 
-std::optional<double> AsynchronousTrainer::Impl::swept_loss(std::span<const BlockId> blocks) const {
+std::optional<double> AsynchronousTrainer::Impl::loss_of_last_solve(std::span<const BlockId> blocks) const {
   double sum = 0.0;
   for (const BlockId b : blocks) sum += blocks_[b].loss;
   return std::isnan(sum) ? std::nullopt : std::optional(sum);
 }
 
-std::vector<RowRange> AsynchronousTrainer::Impl::pieces_of(const BlockStep& step) const {
+std::vector<RowRange> AsynchronousTrainer::Impl::step_row_ranges(const BlockStep& step) const {
   std::vector<RowRange> ranges;
   for (const BlockId b : step.blocks) {
     for (const RowRange rows : plan_.pieces(b)) ranges.push_back(rows);
@@ -228,7 +228,7 @@ std::vector<RowRange> AsynchronousTrainer::Impl::pieces_of(const BlockStep& step
 void AsynchronousTrainer::Impl::solve_and_round(const BlockStep& step, RowSweep& sweep, const MovedSide& moved) {
   Device& device = *device_of(backend_);
   const RowStore& store = states(step.table).store();
-  const std::vector<RowRange> ranges = pieces_of(step);
+  const std::vector<RowRange> ranges = step_row_ranges(step);
   std::vector<RowRun> runs;
   const std::size_t floats = store.add_runs(ranges, 0, runs);
   const std::size_t rows = floats / store.row_floats();
@@ -256,13 +256,13 @@ void AsynchronousTrainer::Impl::solve_and_round(const BlockStep& step, RowSweep&
   }
 }
 
-void AsynchronousTrainer::Impl::descend(const BlockStep& step) {
+void AsynchronousTrainer::Impl::run_sgd_step(const BlockStep& step) {
   BlockStates& items = states(Side::kItems);
   const auto count = static_cast<std::uint32_t>(plan_.rows.size());
   const SgdStep pass =
       sgd_step(options_, options_.objective, epoch_of(step), step.blocks.front(), count,
-               {grid_of(step).buffer.get(), &states(Side::kUsers).store().buffer(), &items.store().buffer()});
-  if (device_of(backend_) != nullptr) return descend_on_device(step, pass);
+               {get_or_build_grid(step).buffer.get(), &states(Side::kUsers).store().buffer(), &items.store().buffer()});
+  if (device_of(backend_) != nullptr) return run_sgd_on_device(step, pass);
   backend_.sgd_epoch(pass);
   download(Side::kItems, step.blocks);
   for (const BlockId b : step.blocks) {
@@ -275,10 +275,10 @@ void AsynchronousTrainer::Impl::descend(const BlockStep& step) {
 
 /// Uploads each block's `written` buffer, which holds the rows that the step reads, and downloads the delta to send
 /// into the same buffer.
-void AsynchronousTrainer::Impl::descend_on_device(const BlockStep& step, const SgdStep& pass) {
+void AsynchronousTrainer::Impl::run_sgd_on_device(const BlockStep& step, const SgdStep& pass) {
   Device& device = *device_of(backend_);
   std::vector<RowRun> runs;
-  const std::size_t floats = states(Side::kItems).store().add_runs(pieces_of(step), 0, runs);
+  const std::size_t floats = states(Side::kItems).store().add_runs(step_row_ranges(step), 0, runs);
   const auto memory = device.allocate(2 * floats, "the deltas of a step");
   float* const before = memory->floats().data();
   float* next = before;
@@ -313,20 +313,20 @@ void AsynchronousTrainer::Impl::inspect(std::span<const BlockId> blocks, Freshne
     table.upload(table.blocks());
     if (reads_host_users || device_of(backend_) == nullptr) {
       table.decode(blocks);
-      if (uses_sgd()) download(side, table.lent());
+      if (uses_sgd()) download(side, table.lent_blocks());
     }
     seen.tables[i] = &table.store().buffer();
     seen.host[i] = &table.store().factors();
     seen.rates[i] = table.store().rates();
     seen.entries[i] = sides_[i].entries.view();
-    seen.ratings[i] = ratings_of(side);
+    seen.ratings[i] = backend_ratings(side);
   }
   seen.penalty_of_priors = [&](Side side, const std::vector<RowRange>& ranges) {
     double sum = 0.0;
     for (const RowRange rows : ranges) sum += sides_[index(side)].priors->penalty_change(rows, ranges);
     return sum;
   };
-  seen.swept_loss = swept_loss(blocks);
+  seen.swept_loss = loss_of_last_solve(blocks);
   look(seen);
   for (std::size_t i = 0; i < sides_.size(); ++i) sides_[i].states->set_frozen(was_read[i]);
 }

@@ -24,7 +24,7 @@ constexpr double kHotBlocksPerWorker = 16.0;
 /// chunk number has this bit set.
 constexpr std::uint64_t kIdKeyBit = std::uint64_t{1} << 31U;
 
-struct CutBlock {
+struct BlockRowRanges {
   RowRange stored;  ///< The contiguous rows that the block spans. Empty for a hot block.
   std::vector<RowRange> pieces;
 };
@@ -56,9 +56,9 @@ std::vector<bool> choose_hot_rows(const RowLengths& lengths, double share, std::
   return is_hot;
 }
 
-std::vector<CutBlock> cut_hot_blocks(const RowLengths& lengths, const std::vector<bool>& is_hot, const WorkModel& work,
-                                     double most_work, RowIndex most_rows) {
-  std::vector<CutBlock> blocks;
+std::vector<BlockRowRanges> cut_hot_blocks(const RowLengths& lengths, const std::vector<bool>& is_hot,
+                                           const WorkModel& work, double most_work, RowIndex most_rows) {
+  std::vector<BlockRowRanges> blocks;
   EntryIndex entries = 0;  // `entries` and `rows` give the size of the last block.
   RowIndex rows = 0;
   for (RowIndex r = 0; r < lengths.rows; ++r) {
@@ -78,7 +78,7 @@ std::vector<CutBlock> cut_hot_blocks(const RowLengths& lengths, const std::vecto
 /// Divides a matrix into blocks for a job with deadlines, in which each worker needs an equal amount of work in several
 /// blocks. A small matrix is not split at chunk boundaries, because the blocks would be either too few, or so short
 /// that their messages cost more than their rows.
-std::vector<RowRange> cut_for_deadlines(const RowLengths& lengths, const WorkModel& work, Rank workers) {
+std::vector<RowRange> split_for_deadlines(const RowLengths& lengths, const WorkModel& work, Rank workers) {
   constexpr RowIndex kBlocksOfWorker = 8;
   constexpr RowIndex kLongBlock = 4096;
   constexpr EntryIndex kFewestEntries = 1000;
@@ -96,11 +96,11 @@ std::vector<RowRange> cut_for_deadlines(const RowLengths& lengths, const WorkMod
   return blocks;
 }
 
-std::vector<CutBlock> cut_with_hot_rows(const RowLengths& lengths, const WorkModel& work, double hot_share, Rank ranks,
-                                        bool has_deadlines) {
+std::vector<BlockRowRanges> cut_with_hot_rows(const RowLengths& lengths, const WorkModel& work, double hot_share,
+                                              Rank ranks, bool has_deadlines) {
   const std::vector<RowRange> homes =
-      has_deadlines ? cut_for_deadlines(lengths, work, ranks) : split_into_blocks(lengths, work).blocks;
-  std::vector<CutBlock> blocks;
+      has_deadlines ? split_for_deadlines(lengths, work, ranks) : split_into_blocks(lengths, work).blocks;
+  std::vector<BlockRowRanges> blocks;
   if (hot_share <= 0.0) {
     for (const RowRange home : homes) blocks.push_back({home, {home}});
     return blocks;
@@ -122,7 +122,8 @@ std::vector<CutBlock> cut_with_hot_rows(const RowLengths& lengths, const WorkMod
 
 /// Appends a block to the plan. `row` is a template for the blocks of the matrix, with the size of one row in `bytes`
 /// and the staleness bound of hot blocks in `max_lag`.
-void add_to_plan(BlockPlan& plan, CutBlock cut, ReplicatedBlock row, const RowLengths& lengths, const WorkModel& work) {
+void add_to_plan(BlockPlan& plan, BlockRowRanges cut, ReplicatedBlock row, const RowLengths& lengths,
+                 const WorkModel& work) {
   const auto id = static_cast<BlockId>(plan.rows.size());
   plan.rows.push_back(cut.stored);
   plan.scattered.push_back(std::move(cut.pieces));
@@ -163,10 +164,10 @@ BlockPlan plan_blocks(const RowLengths& by_user, const RowLengths& by_item, cons
     const HotRows& wish = hot[static_cast<std::size_t>(side)];
     ReplicatedBlock row{side, row_bytes, is_adding && is_item, is_item || !is_adding};
     row.max_lag = wish.max_lag;
-    std::vector<CutBlock> cut =
+    std::vector<BlockRowRanges> cut =
         cut_with_hot_rows(lengths, work, row.is_read_by_all ? wish.share : 0.0, ranks, has_deadlines(options));
     if (row.is_read_by_all) most = std::max(most, cut.size());
-    for (CutBlock& block : cut) add_to_plan(plan, std::move(block), row, lengths, work);
+    for (BlockRowRanges& block : cut) add_to_plan(plan, std::move(block), row, lengths, work);
   }
   if (std::ranges::none_of(plan.blocks, &ReplicatedBlock::is_hot)) plan.scattered.clear();
   // With SGD, each worker's sweep covers all item blocks and no others.

@@ -59,7 +59,7 @@ BlockStates::Floats BlockStates::expand(BlockId block, std::span<const std::byte
   return state;
 }
 
-std::vector<RowRun> BlockStates::runs_of(BlockId block) const {
+std::vector<RowRun> BlockStates::row_runs(BlockId block) const {
   std::vector<RowRun> runs;
   store_.add_runs(plan_.pieces(block), 0, runs);
   return runs;
@@ -110,7 +110,7 @@ void BlockStates::write_packed(BlockId block, std::span<const std::byte> state, 
   }
   const auto copy = std::make_shared<Bytes>(state.size());
   std::ranges::copy(state, copy->begin());
-  keep_packed(block, copy, is_in_backend);
+  store_packed(block, copy, is_in_backend);
 }
 
 void BlockStates::commit_lent_from_device(BlockId block) {
@@ -118,13 +118,13 @@ void BlockStates::commit_lent_from_device(BlockId block) {
   const std::size_t floats = plan_.row_count(block) * row_floats_;
   const auto rows = device_->allocate(floats, "the rows of a block");
   const auto state = std::make_shared<Bytes>(floats * sizeof(float));
-  store_.pack(runs_of(block), rows->floats().data());
+  store_.pack(row_runs(block), rows->floats().data());
   device_->begin_download(rows->floats().data(), {reinterpret_cast<float*>(state->data()), floats});
   device_->finish();
-  keep_packed(block, state, true);
+  store_packed(block, state, true);
 }
 
-void BlockStates::keep_packed(BlockId block, SharedBytes state, bool is_in_backend) {
+void BlockStates::store_packed(BlockId block, SharedBytes state, bool is_in_backend) {
   const std::scoped_lock lock(mutex_);
   Block& mine = blocks_[block];
   mine.apart = Floats();
@@ -169,7 +169,7 @@ void BlockStates::read_row(BlockId block, RowIndex row, std::span<float> to) con
   }
   std::size_t before = 0;
   for (const RowRange rows : plan_.pieces(block)) before += std::clamp(row, rows.begin, rows.end) - rows.begin;
-  if (is_exact(block, packed))
+  if (is_full_precision(block, packed))
     return (void)std::memcpy(to.data(), &packed[before * row_floats_ * sizeof(float)], to.size_bytes());
   if (!packed.empty())
     return quantized_.unpack(packed.subspan(before * quantized_.row_bytes(), quantized_.row_bytes()), to);
@@ -213,10 +213,10 @@ void BlockStates::lend(BlockId block) {
 
 void BlockStates::lend(BlockId block, const Floats& view) {
   lend(block);
-  change_lent(block, view);
+  overwrite_lent_rows(block, view);
 }
 
-void BlockStates::change_lent(BlockId block, const Floats& rows) {
+void BlockStates::overwrite_lent_rows(BlockId block, const Floats& rows) {
   const std::scoped_lock lock(mutex_);
   scatter(block, rows);
 }
@@ -241,7 +241,7 @@ void BlockStates::discard_lent(BlockId block) {
   blocks_[block].is_lent = false;
 }
 
-std::vector<BlockId> BlockStates::lent() const {
+std::vector<BlockId> BlockStates::lent_blocks() const {
   const std::scoped_lock lock(mutex_);
   std::vector<BlockId> lent;
   std::ranges::copy_if(ids_, std::back_inserter(lent), [this](BlockId b) { return blocks_[b].is_lent; });
@@ -295,13 +295,13 @@ void BlockStates::finish_upload() {
   lock.unlock();
   for (const auto& [block, packed] : std::exchange(planned, {})) {
     if (!packed) continue;
-    if (!is_exact(block, *packed)) {
+    if (!is_full_precision(block, *packed)) {
       planned[block] = packed;
       continue;
     }
     const auto rows = device_->allocate(packed->size() / sizeof(float), "the rows of a block");
     device_->upload({reinterpret_cast<const float*>(packed->data()), rows->floats().size()}, rows->floats().data());
-    device_->unpack_rows(rows->floats().data(), runs_of(block), store_.has_rates(), store_.buffer());
+    device_->unpack_rows(rows->floats().data(), row_runs(block), store_.has_rates(), store_.buffer());
   }
   upload_packed(planned);
 }
@@ -324,7 +324,7 @@ void BlockStates::upload_packed(const std::map<BlockId, SharedBytes>& blocks) {
   }
 }
 
-std::uint64_t BlockStates::changes() const {
+std::uint64_t BlockStates::change_count() const {
   const std::scoped_lock lock(mutex_);
   return changes_;
 }

@@ -71,7 +71,7 @@ class BlockStates {
   /// Lends the block's rows to a step, and fills them with `view`.
   void lend(BlockId block, const Floats& view);
   /// Overwrites the rows of a block that `lend` has handed to a step.
-  void change_lent(BlockId block, const Floats& rows);
+  void overwrite_lent_rows(BlockId block, const Floats& rows);
   /// Returns the host's copy of the rows of a block that `lend` has handed to a step.
   [[nodiscard]] Floats lent_rows(BlockId block) const;
   /// Makes the rows that a step has changed since `lend` the block's state, and ends the loan.
@@ -81,7 +81,7 @@ class BlockStates {
   void commit_lent_from_device(BlockId block);
   /// Ends the loan that `lend` began, and discards the step's changes to the rows.
   void discard_lent(BlockId block);
-  [[nodiscard]] std::vector<BlockId> lent() const;
+  [[nodiscard]] std::vector<BlockId> lent_blocks() const;
 
   /// Freezes or unfreezes the matrix, and returns the previous setting. States that arrive while it is frozen are
   /// buffered.
@@ -104,7 +104,7 @@ class BlockStates {
   [[nodiscard]] std::span<const BlockId> blocks() const noexcept { return ids_; }
   [[nodiscard]] RowStore& store() noexcept { return store_; }
   /// Returns a counter that increases whenever rows may have changed.
-  [[nodiscard]] std::uint64_t changes() const;
+  [[nodiscard]] std::uint64_t change_count() const;
 
  private:
   struct Block {
@@ -119,11 +119,11 @@ class BlockStates {
   [[nodiscard]] Floats gather(BlockId block) const;
   void scatter(BlockId block, const Floats& from);
   void fill_rows(BlockId block, const Floats& from);
-  [[nodiscard]] bool is_exact(BlockId block, std::span<const std::byte> packed) const {
+  [[nodiscard]] bool is_full_precision(BlockId block, std::span<const std::byte> packed) const {
     return packed.size() == plan_.row_count(block) * row_floats_ * sizeof(float);
   }
-  [[nodiscard]] std::vector<RowRun> runs_of(BlockId block) const;
-  void keep_packed(BlockId block, SharedBytes state, bool is_in_backend);
+  [[nodiscard]] std::vector<RowRun> row_runs(BlockId block) const;
+  void store_packed(BlockId block, SharedBytes state, bool is_in_backend);
   [[nodiscard]] Floats expand(BlockId block, std::span<const std::byte> packed) const;
   void expand_rows(std::span<const std::byte> packed, std::span<float> rows) const;
   void decode_locked(BlockId block);

@@ -30,9 +30,9 @@ AutoDialOptions auto_dial_options(const ServiceSetup& setup) {
           .window_bytes = static_cast<double>(setup.node.replicator.window_bytes)};
 }
 
-class AutoService final : public RunService {
+class AutoLevelService final : public RunService {
  public:
-  AutoService(const ServiceSetup& setup, AutoServiceCallbacks links)
+  AutoLevelService(const ServiceSetup& setup, AutoServiceCallbacks links)
       : setup_(setup), links_(std::move(links)), dial_(auto_dial_options(setup)) {}
 
   [[nodiscard]] std::uint16_t message_type() const override { return mesh_type::kAuto; }
@@ -114,7 +114,7 @@ class AutoService final : public RunService {
 }  // namespace
 
 std::unique_ptr<RunService> make_auto_service(const ServiceSetup& setup, AutoServiceCallbacks links) {
-  return std::make_unique<AutoService>(setup, std::move(links));
+  return std::make_unique<AutoLevelService>(setup, std::move(links));
 }
 
 }  // namespace concerto

@@ -32,7 +32,7 @@ class LeaseService final : public RunService {
     if (!node.is_coordinator() || node.phase() != RunPhase::kTraining) return true;
     if (auto proposal = balancer_.received(host.record(), peer, *report, host.seconds())) {
       const LeaseOrder order{std::move(proposal->moves), epochs_before_ + node.epoch_of(node.sweep()), host.seconds()};
-      host.propose(roster_, RosterChange::kLeased, std::move(proposal->reason), encode_lease_order(order));
+      host.propose_roster(roster_, RosterChange::kLeased, std::move(proposal->reason), encode_lease_order(order));
     }
     return true;
   }
@@ -56,7 +56,7 @@ class LeaseService final : public RunService {
 
   void finish(ServiceHost& host) override { facts_.shares = work_shares(work_, host.record()); }
 
-  void gather(RankSteps& /*steps*/, const Roster& /*roster*/, ReplicationFacts& facts) const override {
+  void gather_report(RankSteps& /*steps*/, const Roster& /*roster*/, ReplicationFacts& facts) const override {
     facts.leases = facts_;
   }
 

@@ -32,7 +32,7 @@ std::optional<SweepSpeed> mean_sweep_speed(std::span<const LevelChangeMeasuremen
 
 }  // namespace
 
-void LevelChangeMeter::step_begins(SweepClock sweep, Moment at) {
+void LevelChangeMeter::step_begins(SweepClock sweep, MeterReading at) {
   const auto is_reached = [&] {
     return !progress_.pending_changes.empty() && progress_.pending_changes.front().sweep <= sweep;
   };
@@ -49,10 +49,10 @@ void LevelChangeMeter::step_begins(SweepClock sweep, Moment at) {
   }
 }
 
-void LevelChangeMeter::step_ends(bool ends_sweep, Moment at) {
+void LevelChangeMeter::step_ends(bool ends_sweep, MeterReading at) {
   progress_.step_ended = at.seconds;
   if (!ends_sweep) return;
-  const Moment began = std::exchange(progress_.sweep_began, at);
+  const MeterReading began = std::exchange(progress_.sweep_began, at);
   progress_.recent.push_back({1, at.seconds - began.seconds, at.blocked_seconds - began.blocked_seconds});
   if (progress_.recent.size() > kComparedSweeps) {
     progress_.recent.pop_front();

@@ -34,7 +34,7 @@ struct LevelChangeMeasurement {
 class LevelChangeMeter {
  public:
   /// The elapsed time and the time spent blocked. Both only increase until the next `restart()`.
-  struct Moment {
+  struct MeterReading {
     double seconds = 0.0;
     double blocked_seconds = 0.0;
   };
@@ -45,8 +45,8 @@ class LevelChangeMeter {
   void record_change(std::uint32_t roster, SweepClock sweep) { progress_.pending_changes.push_back({roster, sweep}); }
   /// Records that the next step is waiting for the workers to agree on a change.
   void record_hold() noexcept { progress_.is_held_up = true; }
-  void step_begins(SweepClock sweep, Moment at);
-  void step_ends(bool ends_sweep, Moment at);
+  void step_begins(SweepClock sweep, MeterReading at);
+  void step_ends(bool ends_sweep, MeterReading at);
 
   [[nodiscard]] LevelChangeMeasurement measurement(std::uint32_t roster) const;
 
@@ -61,7 +61,7 @@ class LevelChangeMeter {
     std::optional<std::uint32_t> current_change;
     /// The times of the most recent sweeps since `current_change`, one element per sweep.
     std::deque<SweepTimes> recent;
-    Moment sweep_began;
+    MeterReading sweep_began;
     std::optional<double> step_ended;
     double idle_seconds = 0.0;  ///< The idle seconds that will be charged to the next change.
     bool is_held_up = false;

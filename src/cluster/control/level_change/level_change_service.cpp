@@ -57,13 +57,15 @@ class LevelChangeServiceImpl final : public LevelChangeService {
 
   void on_roster(ServiceHost& host, const Roster& roster) override {
     is_coordinator_ = roster.members.front().rank == self_;
-    if (const auto change = level_state_.follow(roster)) meter_.record_change(roster.epoch, change->sweep);
+    if (const auto change = level_state_.apply_roster(roster)) meter_.record_change(roster.epoch, change->sweep);
     dispatch_event(host, [this, roster](const DialContext& context) { protocol_.follow(roster, context); });
   }
 
-  void step_begins(ServiceHost& host, const BlockStep& step) override { meter_.step_begins(step.clock, moment(host)); }
+  void step_begins(ServiceHost& host, const BlockStep& step) override {
+    meter_.step_begins(step.clock, meter_reading(host));
+  }
   void step_done(ServiceHost& host, const BlockStep& step, double) override {
-    meter_.step_ends(step.ends_sweep, moment(host));
+    meter_.step_ends(step.ends_sweep, meter_reading(host));
   }
 
   void poll(ServiceHost& host) override {
@@ -73,15 +75,15 @@ class LevelChangeServiceImpl final : public LevelChangeService {
     // Serve one request at a time, because a request for one matrix must keep the level that the previous change gave
     // the other matrix.
     const std::optional<OperatorRequest>& request = requests_.oldest_pending();
-    if (is_coordinator_ && request && request->name != last_request_) serve(host, *request);
+    if (is_coordinator_ && request && request->name != last_request_) serve_request(host, *request);
   }
 
  private:
-  static LevelChangeMeter::Moment moment(const ServiceHost& host) {
+  static LevelChangeMeter::MeterReading meter_reading(const ServiceHost& host) {
     return {host.seconds(), host.counters().blocked_seconds};
   }
 
-  void serve(ServiceHost& host, const OperatorRequest& request) {
+  void serve_request(ServiceHost& host, const OperatorRequest& request) {
     last_request_ = request.name;
     auto verdict = interpret_level_request(request.level, level_state_, is_automatic_, automatic_);
     if (auto* const wish = std::get_if<DialWish>(&verdict)) {
@@ -107,8 +109,8 @@ class LevelChangeServiceImpl final : public LevelChangeService {
   void perform_effects(ServiceHost& host, const DialEffects& out) {
     for (const auto& [peer, message] : out.sends) host.send(peer, mesh_type::kDial, encode_dial_message(message));
     if (const auto& proposal = out.proposal) {
-      host.propose(proposal->after, RosterChange::kDialed, proposal->change.wish.reason,
-                   encode_dial_change(proposal->change));
+      host.propose_roster(proposal->after, RosterChange::kDialed, proposal->change.wish.reason,
+                          encode_dial_change(proposal->change));
     }
     for (const DialEffects::Refusal& refusal : out.refusals) {
       if (refusal.wish.request.empty()) continue;
@@ -146,7 +148,7 @@ LevelControlFacts gather_level_change_facts(RankSteps& steps, const LevelControl
   std::vector<LevelChangeMeasurement> mine;
   for (const Roster& roster : history) {
     const DialSetting from = position.setting;
-    if (std::optional<DialChange> change = position.follow(roster)) {
+    if (std::optional<DialChange> change = position.apply_roster(roster)) {
       facts.changes.push_back({from, *std::move(change)});
       mine.push_back(meter.measurement(roster.epoch));
     }

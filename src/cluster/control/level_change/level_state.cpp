@@ -24,7 +24,7 @@ TableLevel configured_level(const ReplicationConfig& run, const TableReplication
 
 /// Returns a remark that explains why a relaxed level has no effect while the other matrix is strong. Returns an empty
 /// string unless exactly one matrix is strong.
-std::string half_strong_remark(const DialSetting& setting) {
+std::string mixed_levels_note(const DialSetting& setting) {
   const auto [users, items] = setting.levels;
   if ((users.level == Level::kStrong) == (items.level == Level::kStrong)) return {};
   return fmt::format(
@@ -58,11 +58,11 @@ bool is_relaxed(const DialSetting& setting) {
 
 bool was_relaxed(std::span<const Roster> history) {
   LevelState position;
-  return std::ranges::any_of(history,
-                             [&](const Roster& one) { return position.follow(one) && is_relaxed(position.setting); });
+  return std::ranges::any_of(
+      history, [&](const Roster& one) { return position.apply_roster(one) && is_relaxed(position.setting); });
 }
 
-std::optional<DialChange> LevelState::follow(const Roster& roster) {
+std::optional<DialChange> LevelState::apply_roster(const Roster& roster) {
   if (roster.change != RosterChange::kDialed) return std::nullopt;
   std::optional<DialChange> change = parse_dial_change(roster.order);
   if (change) *this = {change->wish.setting, change->wish.cause == DialCause::kOperator};
@@ -108,9 +108,9 @@ std::variant<DialWish, std::string> interpret_level_request(std::string_view wor
   // Overriding automatic selection counts as a change, even if the levels stay the same.
   if (setting == position.setting && (position.is_set_by_operator || !is_automatic)) {
     return fmt::format("{}level is already {}{}", run_keys::kIsSoAlready, describe(setting),
-                       half_strong_remark(setting));
+                       mixed_levels_note(setting));
   }
-  return DialWish{setting, DialCause::kOperator, "an operator requested this change" + half_strong_remark(setting)};
+  return DialWish{setting, DialCause::kOperator, "an operator requested this change" + mixed_levels_note(setting)};
 }
 
 }  // namespace concerto

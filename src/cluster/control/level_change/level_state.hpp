@@ -35,7 +35,7 @@ struct LevelState {
   bool is_set_by_operator = false;
 
   /// Applies and returns the change that `roster` orders, if any. A rollback leaves the setting unchanged.
-  std::optional<DialChange> follow(const Roster& roster);
+  std::optional<DialChange> apply_roster(const Roster& roster);
 };
 
 struct LevelRequest {

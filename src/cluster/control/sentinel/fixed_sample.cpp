@@ -111,7 +111,7 @@ bool is_overdue(double late_seconds, const SentinelConfig& limits) noexcept {
   return late_seconds * 1000.0 >= limits.within_ms / 4.0;
 }
 
-DriftAlarm alarm_for(const Divergence& divergence, double late_seconds, const SentinelConfig& limits) {
+DriftAlarm check_divergence(const Divergence& divergence, double late_seconds, const SentinelConfig& limits) {
   if (!is_overdue(late_seconds, limits)) return {};
   if (divergence.index < 1.0 - limits.max_drift)
     return {AlarmCause::kIndex, divergence.least_consistent_rank, divergence.index};

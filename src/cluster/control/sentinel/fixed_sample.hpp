@@ -60,6 +60,7 @@ struct Divergence {
 /// Returns an alarm if `divergence` exceeds a threshold while an update is late (see `is_overdue()`), and cause `kNone`
 /// otherwise. Divergence alone is not enough. In the first sweeps, every update in flight makes the replicas differ
 /// widely, yet it arrives sooner than a synchronization could finish.
-[[nodiscard]] DriftAlarm alarm_for(const Divergence& divergence, double late_seconds, const SentinelConfig& limits);
+[[nodiscard]] DriftAlarm check_divergence(const Divergence& divergence, double late_seconds,
+                                          const SentinelConfig& limits);
 
 }  // namespace concerto

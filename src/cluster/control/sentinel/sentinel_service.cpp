@@ -139,7 +139,7 @@ bool SentinelSampler::received(const ServiceHost& host, Rank peer, const Sampled
   const Divergence divergence = compare_copies(sample_, copies_, owners, shared_rows_);
   record_sample(divergence);
   const bool is_mended = sentinel.synchronization_count() != synchronizations_at_start_;
-  if (!is_mended) sentinel.raise(alarm_for(divergence, late_seconds_, config_.sentinel));
+  if (!is_mended) sentinel.raise(check_divergence(divergence, late_seconds_, config_.sentinel));
   return true;
 }
 
@@ -245,7 +245,7 @@ class SentinelServiceImpl final : public SentinelService {
   }
   void on_effect_performed(ServiceHost& host, const ReplicaEffect& effect) override;
   void poll(ServiceHost& host) override;
-  void gather(RankSteps& steps, const Roster& roster, ReplicationFacts& facts) const override;
+  void gather_report(RankSteps& steps, const Roster& roster, ReplicationFacts& facts) const override;
 
  private:
   /// Returns the seconds since training began. The service has its own steady clock, which is aligned with
@@ -382,7 +382,7 @@ void SentinelServiceImpl::track_pause(const AsynchronousNode& node, double time)
                   self_, sentinel_->awaited(), limits_.max_drift));
 }
 
-void SentinelServiceImpl::gather(RankSteps& steps, const Roster& /*roster*/, ReplicationFacts& facts) const {
+void SentinelServiceImpl::gather_report(RankSteps& steps, const Roster& /*roster*/, ReplicationFacts& facts) const {
   SentinelTotals mine;
   std::vector<Synchronization> heard;
   if (sentinel_) {

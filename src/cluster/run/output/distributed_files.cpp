@@ -49,7 +49,7 @@ void DistributedFiles::end_fragment(std::size_t file) {
   fragment.bytes.clear();
 }
 
-void DistributedFiles::collect(File& file, Fragment fragment) {
+void DistributedFiles::collect_fragment(File& file, Fragment fragment) {
   const std::uint64_t piece = fragment.offset / file.piece_bytes;
   const std::uint64_t first = piece * file.piece_bytes;
   std::vector<Fragment>& fragments = file.waiting[piece];
@@ -72,7 +72,7 @@ void DistributedFiles::run(std::span<const std::function<void()>> tasks) {
           std::size_t file = 0;
           Fragment fragment;
           reader.read_trusted(file, fragment.offset, fragment.bytes);
-          collect(files_[file], std::move(fragment));
+          collect_fragment(files_[file], std::move(fragment));
         }
         message = data::Message();
       }

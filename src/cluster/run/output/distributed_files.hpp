@@ -50,7 +50,7 @@ class DistributedFiles {
   };
 
   void end_fragment(std::size_t file);
-  static void collect(File& file, Fragment fragment);
+  static void collect_fragment(File& file, Fragment fragment);
 
   RankSteps* steps_;
   std::vector<Rank> writers_;

@@ -48,7 +48,7 @@ DistributedUpload::DistributedUpload(RankSteps& steps, const std::filesystem::pa
 DistributedUpload::~DistributedUpload() {
   if (steps_->rank() != 0) return;
   storage::ignoring_errors([&] {
-    for (const Object& object : objects_) storage::abort_multipart_upload(object.address, object.upload);
+    for (const ObjectUpload& object : objects_) storage::abort_multipart_upload(object.address, object.upload);
     storage::release_prefix(staged_);
   });
 }
@@ -56,7 +56,7 @@ DistributedUpload::~DistributedUpload() {
 DistributedFiles::Store DistributedUpload::begin(const std::string& name, std::uint64_t bytes,
                                                  std::uint64_t piece_bytes, const SharedKey& key) {
   const bool is_first = steps_->rank() == 0;
-  Object& object = objects_.emplace_back(Object{storage::address_of(prefix_ / name)});
+  ObjectUpload& object = objects_.emplace_back(ObjectUpload{storage::address_of(prefix_ / name)});
   std::shared_ptr<const FileCipher> cipher;
   std::uint64_t part_bytes = 0;
   steps_->work_as_team([&](const data::Team& team) {
@@ -91,7 +91,7 @@ DistributedFiles::Store DistributedUpload::begin(const std::string& name, std::u
 
 void DistributedUpload::finish() {
   for (; !objects_.empty(); objects_.pop_front()) {
-    Object& object = objects_.front();
+    ObjectUpload& object = objects_.front();
     steps_->work_as_team([&](const data::Team& team) {
       data::Message own;
       for (std::size_t part = 0; part < object.tags.size(); ++part) {

@@ -37,7 +37,7 @@ class DistributedUpload {
   void finish();
 
  private:
-  struct Object {
+  struct ObjectUpload {
     std::string address;
     std::uint64_t bytes = 0;
     std::string upload{};
@@ -49,7 +49,7 @@ class DistributedUpload {
   std::filesystem::path prefix_;
   std::vector<Rank> writers_;
   std::unique_ptr<DistributedFiles> files_;
-  std::deque<Object> objects_;
+  std::deque<ObjectUpload> objects_;
 };
 
 }  // namespace concerto

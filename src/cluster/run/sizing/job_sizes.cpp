@@ -14,7 +14,7 @@ std::uint64_t predict_stored_bytes(const WorkerMemory& job, Rank workers) {
   const std::uint64_t of_entry = shape.values ? 8 : 4;
   std::uint64_t in_parts = shape.entries * (2 * of_entry + (job.data->has_read_times ? sizeof(std::int64_t) : 0));
   const std::uint64_t offsets = std::uint64_t{shape.users} + shape.items;
-  const auto add = [&](const LoadedSet& set) {
+  const auto add = [&](const LoadedHeldOut& set) {
     in_parts += set.facts().entries() * of_entry + set.facts().users * sizeof(EntryIndex);
   };
   add(job.data->test);

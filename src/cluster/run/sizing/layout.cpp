@@ -33,8 +33,8 @@ std::uint32_t rounds_for_small_buffers(RowIndex rows, const TrainOptions& option
 /// exchange matrix-vector products, than with replicated users. A CPU makes the same passes in both layouts, so only
 /// the bytes sent count. A GPU reads an item's interactions once if it has all of them. With partitioned users it has
 /// only some, so it reads them again for each CG step and waits for more exchanges.
-bool are_products_faster(const CollectiveBytes& bytes, const TrainOptions& options, EntryIndex own_entries,
-                         double gpu_link) {
+bool is_partitioned_cg_faster(const CollectiveBytes& bytes, const TrainOptions& options, EntryIndex own_entries,
+                              double gpu_link) {
   constexpr double kGatheredBytesPerSecond = 1.5e12;
   constexpr double kSecondsOfExchange = 50e-6;
   if (bytes.products_epoch >= bytes.factors_epoch) return false;
@@ -88,8 +88,8 @@ std::string obstacle_to_partitioning(const Config& config, const TrainOptions& o
 namespace {
 
 /// Chooses the layout, allowing only the matrix that is passed as `users` to be partitioned.
-ShardedOptions layout_by_users(const Config& config, const TrainOptions& options, const RowLengths& users,
-                               const RowLengths& items, Rank founders, bool lacks_memory, double gpu_link) {
+ShardedOptions choose_user_layout(const Config& config, const TrainOptions& options, const RowLengths& users,
+                                  const RowLengths& items, Rank founders, bool lacks_memory, double gpu_link) {
   const ReplicationConfig& replication = config.replication;
   const std::string obstacle = obstacle_to_partitioning(config, options, founders);
   if (replication.layout == "partitioned" && !obstacle.empty()) {
@@ -107,8 +107,8 @@ ShardedOptions layout_by_users(const Config& config, const TrainOptions& options
     layout.collective = Collective::kFactors;
   const bool has_products = make_row_solver(options)->kernel() == MemoryShape::Solver::kCg;
   const bool is_faster = !options.traits().solves_rows || layout.collective == Collective::kGrams ||
-                         (has_products && are_products_faster(bytes, options, users.entries() / founders,
-                                                              replication.leases_between_epochs ? 0.0 : gpu_link));
+                         (has_products && is_partitioned_cg_faster(bytes, options, users.entries() / founders,
+                                                                   replication.leases_between_epochs ? 0.0 : gpu_link));
   layout.is_partitioned = replication.layout == "partitioned" ||
                           (replication.layout == "auto" && obstacle.empty() && (is_faster || lacks_memory));
   if (layout.is_partitioned && level_follows_layout(config, options)) layout.only_concludes = false;
@@ -129,15 +129,15 @@ ShardedOptions layout_by_users(const Config& config, const TrainOptions& options
 
 ShardedOptions job_layout(const Config& config, const TrainOptions& options, const RowLengths& users,
                           const RowLengths& items, Rank founders, bool lacks_memory, double gpu_link) {
-  const bool is_symmetric = make_row_solver(options)->is_symmetric() &&
+  const bool is_symmetric = make_row_solver(options)->can_tile_users() &&
                             (!config.replication.is_asynchronous() || level_follows_layout(config, options));
   if (items.rows > users.rows && is_symmetric && founders > 1 && !config.compute.deterministic) {
     const auto [longer, shorter] = std::pair(items, users);
-    ShardedOptions layout = layout_by_users(config, options, longer, shorter, founders, lacks_memory, gpu_link);
+    ShardedOptions layout = choose_user_layout(config, options, longer, shorter, founders, lacks_memory, gpu_link);
     layout.is_transposed = layout.is_partitioned;
     if (layout.is_transposed) return layout;
   }
-  return layout_by_users(config, options, users, items, founders, lacks_memory, gpu_link);
+  return choose_user_layout(config, options, users, items, founders, lacks_memory, gpu_link);
 }
 
 std::string describe_layout(const Config& config, const TrainOptions& options, const ShardedOptions& layout,

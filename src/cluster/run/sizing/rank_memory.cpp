@@ -67,7 +67,7 @@ class WorkerSizes {
 
   /// Returns the size of the row offsets in a sparse matrix of this worker's users. On the CPU, the offsets also cover
   /// other workers' rows that lie in between. Once blocks have changed owners, that may be nearly all rows.
-  [[nodiscard]] std::uint64_t own_offsets() const {
+  [[nodiscard]] std::uint64_t row_offset_bytes() const {
     const bool are_contiguous = !is_sgd_ && !job_->is_elastic;
     const bool are_local = layout_->is_partitioned && !layout_->only_concludes && (job_->is_cuda || are_contiguous);
     return are_local ? per_worker(offsets_) : offsets_;
@@ -77,9 +77,10 @@ class WorkerSizes {
     const std::uint64_t bytes = shape_.values ? 8 : 4;
     const bool sums = !is_sgd_ && layout_->collective != Collective::kFactors && !layout_->only_concludes;
     const std::uint64_t copies = 1 + (layout_->is_partitioned ? 0 : 1) + (sums ? 1 : 0);
-    std::uint64_t sum = own_offsets() + copies * per_worker(shape_.entries * bytes) + 32 * std::uint64_t{shape_.items};
+    std::uint64_t sum =
+        row_offset_bytes() + copies * per_worker(shape_.entries * bytes) + 32 * std::uint64_t{shape_.items};
     for (const SharedHeldOut* part : {&job_->data->test, &job_->data->validation}) {
-      if (part->is_there()) sum += own_offsets() + per_worker(part->facts().entries() * bytes);
+      if (part->is_there()) sum += row_offset_bytes() + per_worker(part->facts().entries() * bytes);
     }
     return sum;
   }
@@ -115,8 +116,8 @@ class WorkerSizes {
     if (!is_sgd_) return backend;
     // SGD keeps counts and learning rates for all users. A GPU also needs the counts of each grid, and the CPU a list
     // of each grid's rows.
-    return backend + offsets_ / 2 + own_offsets() + 4 * own.entries +
-           (job_->is_cuda ? sgd_grid_count(*layout_, workers_) * own_offsets() : 0);
+    return backend + offsets_ / 2 + row_offset_bytes() + 4 * own.entries +
+           (job_->is_cuda ? sgd_grid_count(*layout_, workers_) * row_offset_bytes() : 0);
   }
 
   [[nodiscard]] std::uint64_t synchronous_bytes() const {
@@ -228,7 +229,7 @@ std::uint64_t extra_device_bytes(const WorkerMemory& job, const ShardedOptions& 
 
 /// Returns the fewest workers with which the job can change to the replicated layout, or `kNoRank` if it cannot. During
 /// the change, a worker holds one more copy of the training state.
-Rank least_to_replicate(WorkerMemory job, const ShardedOptions& from, Rank workers, const auto& has_room) {
+Rank min_workers_to_replicate(WorkerMemory job, const ShardedOptions& from, Rank workers, const auto& has_room) {
   if (!level_follows_layout(job.config, job.options)) return kNoRank;
   job.config = with_replicated_layout(job.config);
   const ShardedOptions to = predicted_job_layout(job, std::max(workers, 2U), false);
@@ -381,7 +382,7 @@ MemoryCheckResult require_rank_memory(const Config& config, const TrainOptions& 
                        fmt::format("raise --min-ranks to {}", least));
   }
   const bool lacks_memory = layout.is_partitioned && !predicted_job_layout(memory, workers, false).is_partitioned;
-  return {memory, resident_bytes(), lacks_memory, least, least_to_replicate(memory, layout, workers, has_room)};
+  return {memory, resident_bytes(), lacks_memory, least, min_workers_to_replicate(memory, layout, workers, has_room)};
 }
 
 }  // namespace concerto

@@ -49,8 +49,8 @@ simdjson::error_code json_scalar_text(json::value& value, json::json_type type, 
 constexpr std::size_t kNoElement = std::numeric_limits<std::size_t>::max();
 
 /// Walks through the values of one object. For each path for which `visitor.wants(path)` holds, it calls
-/// `visitor.take(path, text, element)` for a scalar, `visitor.take_nested(path, element)` for an array within an array,
-/// and `visitor.end_array(path, length)` after the elements of an array.
+/// `visitor.on_scalar(path, text, element)` for a scalar, `visitor.on_nested_array(path, element)` for an array within
+/// an array, and `visitor.end_array(path, length)` after the elements of an array.
 template <class Visitor>
 class JsonWalk {
  public:
@@ -90,12 +90,12 @@ class JsonWalk {
       return walk_object(inner, depth + 1, element);
     } else if (type == json::json_type::array) {
       if (element == kNoElement) return walk_array(value, depth);
-      visitor_.take_nested(path_, element);
+      visitor_.on_nested_array(path_, element);
       return simdjson::SUCCESS;
     } else if (const auto failure = json_scalar_text(value, type, text)) {
       return failure;
     }
-    visitor_.take(path_, text, element);
+    visitor_.on_scalar(path_, text, element);
     return simdjson::SUCCESS;
   }
 
@@ -134,8 +134,8 @@ bool read_object(json::parser& parser, std::string_view line, std::size_t capaci
 class JsonFieldFinder {
  public:
   static bool wants(const std::string& /*path*/) { return true; }
-  void take(const std::string& path, std::string_view /*text*/, std::size_t element) { add(path, element); }
-  void take_nested(const std::string& path, std::size_t element) { add(path, element); }
+  void on_scalar(const std::string& path, std::string_view /*text*/, std::size_t element) { add(path, element); }
+  void on_nested_array(const std::string& path, std::size_t element) { add(path, element); }
   static void end_array(const std::string& /*path*/, std::size_t /*length*/) {}
   std::vector<JsonField> take_fields() { return std::move(fields_); }
 
@@ -269,9 +269,9 @@ class JsonLinesSource::Converter {
                                [&](const JsonField& field) { return field.is_wanted && is_under_path(field, path); });
   }
 
-  void take(const std::string& path, std::string_view text, std::size_t element) {
+  void on_scalar(const std::string& path, std::string_view text, std::size_t element) {
     if (element == kNoElement) {
-      if (Cell* const cell = cell_of(path)) cell->text = text;
+      if (Cell* const cell = find_cell(path)) cell->text = text;
     } else if (Cell* const list = begin_element(path, element)) {
       list->text += '"';
       for (const char character : text) {
@@ -282,7 +282,7 @@ class JsonLinesSource::Converter {
     }
   }
 
-  void take_nested(const std::string& path, std::size_t element) {
+  void on_nested_array(const std::string& path, std::size_t element) {
     if (Cell* const list = begin_element(path, element)) list->text += "[]";
   }
 
@@ -290,7 +290,7 @@ class JsonLinesSource::Converter {
     for (std::size_t index = 0; index < fields_.size(); ++index) {
       if (!fields_[index].is_list || !fields_[index].is_wanted || !is_under_path(fields_[index], path)) continue;
       Cell& list = cells_[index];
-      pad(list, length);
+      pad_list(list, length);
       if (length == 0) list.text = "[";
       list.text += ']';
     }
@@ -307,18 +307,18 @@ class JsonLinesSource::Converter {
   }
 
   /// Adds an empty element for each object of an array that lacked the field, so that its lists stay parallel.
-  static void pad(Cell& list, std::size_t length) {
+  static void pad_list(Cell& list, std::size_t length) {
     for (; list.elements < length; ++list.elements) list.text += list.elements == 0 ? R"(["")" : R"(,"")";
   }
 
-  Cell* cell_of(const std::string& path) {
+  Cell* find_cell(const std::string& path) {
     const auto field = std::ranges::find(fields_, path, &JsonField::name);
     return field == fields_.end() ? nullptr : &cells_[static_cast<std::size_t>(field - fields_.begin())];
   }
 
   /// Returns the list to which the element is to be appended, or null if it is not wanted.
   Cell* begin_element(const std::string& path, std::size_t element) {
-    Cell* const list = cell_of(path);
+    Cell* const list = find_cell(path);
     if (list == nullptr || list->elements > element) return nullptr;
     const JsonField& field = fields_[static_cast<std::size_t>(list - cells_.data())];
     if (!field.is_wanted) return nullptr;
@@ -326,7 +326,7 @@ class JsonLinesSource::Converter {
       unexpected_list_ = path;
       return nullptr;
     }
-    pad(*list, element);
+    pad_list(*list, element);
     list->text += list->elements++ == 0 ? '[' : ',';
     return list;
   }
@@ -346,7 +346,7 @@ JsonLinesSource::JsonLinesSource(std::unique_ptr<ByteSource> text, std::vector<J
 JsonLinesSource::~JsonLinesSource() = default;
 
 // Reads until the buffer holds a complete line. Returns false if no input is left.
-bool JsonLinesSource::fill() {
+bool JsonLinesSource::buffer_next_line() {
   while (!at_end_) {
     const std::size_t room = filled_ + kJsonBlockBytes;
     if (input_.size() < room + simdjson::SIMDJSON_PADDING) input_.resize(2 * room + simdjson::SIMDJSON_PADDING);
@@ -362,7 +362,7 @@ bool JsonLinesSource::fill() {
 }
 
 void JsonLinesSource::convert(std::string& text) {
-  if (!fill()) return;
+  if (!buffer_next_line()) return;
   // End the buffer with a newline. If a line has unbalanced brackets, simdjson reads the byte after it as the next
   // token.
   input_[filled_] = '\n';

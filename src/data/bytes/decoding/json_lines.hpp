@@ -48,7 +48,7 @@ class JsonLinesSource final : public ConvertingSource {
  private:
   class Converter;
   void convert(std::string& text) override;
-  bool fill();
+  bool buffer_next_line();
 
   std::string file_;
   std::unique_ptr<Converter> converter_;

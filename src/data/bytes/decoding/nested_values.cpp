@@ -24,7 +24,7 @@ class NestedParser {
     return rest_.empty() ? '\0' : rest_.front();
   }
 
-  bool take(char mark) {
+  bool consume_char(char mark) {
     if (peek() != mark) return false;
     rest_.remove_prefix(1);
     return true;
@@ -37,12 +37,12 @@ class NestedParser {
       rest_.remove_prefix(is_blank ? 2 : append_unescaped(rest_, text));
     }
     text.erase(text.find_last_not_of(' ') + 1).erase(0, text.find_first_not_of(' '));
-    return take(quote);
+    return consume_char(quote);
   }
 
   bool take_scalar(NestedValue& value) {
-    if (take('"')) return take_string('"', value.text);
-    if (take('\'')) return take_string('\'', value.text);
+    if (consume_char('"')) return take_string('"', value.text);
+    if (consume_char('\'')) return take_string('\'', value.text);
     const std::string_view word = rest_.substr(0, rest_.find_first_of(",:[]{}\"' \t\r\n"));
     rest_.remove_prefix(word.size());
     if (word == "null" || word == "None") return true;
@@ -52,18 +52,18 @@ class NestedParser {
   }
 
   bool take_value(const std::string& path, unsigned depth) {
-    if (take('{')) return depth < kMaxNestingDepth && (take('}') || take_members(path, depth + 1));
-    if (take('[')) return depth < kMaxNestingDepth && (take(']') || take_elements(path, depth + 1));
+    if (consume_char('{')) return depth < kMaxNestingDepth && (consume_char('}') || take_members(path, depth + 1));
+    if (consume_char('[')) return depth < kMaxNestingDepth && (consume_char(']') || take_elements(path, depth + 1));
     return take_scalar(values_.emplace_back(NestedValue{path, {}}));
   }
 
   bool take_members(const std::string& path, unsigned depth) {
     do {
       NestedValue key;
-      if (!take_scalar(key) || !take(':')) return false;
+      if (!take_scalar(key) || !consume_char(':')) return false;
       if (!take_value(depth > 1 && key.text.starts_with('$') ? path : path + '.' + key.text, depth)) return false;
-    } while (take(','));
-    return take('}');
+    } while (consume_char(','));
+    return consume_char('}');
   }
 
   bool take_elements(const std::string& path, unsigned depth) {
@@ -73,9 +73,9 @@ class NestedParser {
       const bool is_nested = peek() == '{' || peek() == '[';
       if (!(is_nested ? take_value(path, depth) : take_scalar(element))) return false;
       if (!is_nested) append_element(element, list);
-    } while (take(','));
+    } while (consume_char(','));
     if (!list.empty()) values_.push_back({path, list + ']'});
-    return take(']');
+    return consume_char(']');
   }
 
   static void append_element(const NestedValue& element, std::string& list) {

@@ -169,7 +169,7 @@ void TextInput::set_share(Share share, std::uint64_t uncut_bytes) {
   if (share.count == 1) return;
   // Skip leading empty files, so that the first worker's share of the text contains the table's header.
   const std::span<const PartFile> parts(std::ranges::find(parts_, file_, &PartFile::path), parts_.end());
-  const std::vector<ByteRange> ranges = bytes_of_share(parts, share);
+  const std::vector<ByteRange> ranges = share_byte_ranges(parts, share);
   for (std::size_t k = 0; k < parts.size(); ++k) {
     const PartFile& part = parts[k];
     if (ranges[k].empty()) continue;

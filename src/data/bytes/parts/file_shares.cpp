@@ -27,7 +27,7 @@ void scan_bytes(const std::filesystem::path& file, ByteRange range,
 
 }  // namespace
 
-std::vector<ByteRange> bytes_of_share(std::span<const PartFile> files, Share share) {
+std::vector<ByteRange> share_byte_ranges(std::span<const PartFile> files, Share share) {
   std::uint64_t total = 0;
   for (const PartFile& file : files) total += file.size;
   std::vector<ByteRange> ranges;
@@ -76,7 +76,7 @@ bool have_same_files(const Team& team, const std::filesystem::path& path) {
   const LongStep step("comparing the copies of " + path.string());
   ChecksumStream contents;
   for (Share place{0, kPlaces}; place.index < kPlaces; ++place.index) {
-    const std::vector<ByteRange> ranges = bytes_of_share(files, place);
+    const std::vector<ByteRange> ranges = share_byte_ranges(files, place);
     for (std::size_t k = 0; k < files.size(); ++k) {
       ByteRange range = ranges[k];
       if (are_times_equal) range.end = std::min(range.end, range.begin + kBytesOfPlace);

@@ -19,7 +19,7 @@ struct ByteRange {
 
 /// Treats the files as one concatenated byte sequence that is divided among the workers. Returns the range of each file
 /// that belongs to one worker's `share`.
-[[nodiscard]] std::vector<ByteRange> bytes_of_share(std::span<const PartFile> files, Share share);
+[[nodiscard]] std::vector<ByteRange> share_byte_ranges(std::span<const PartFile> files, Share share);
 
 /// Returns the offset just after the first newline at or after `offset`, or the file size if there is none.
 [[nodiscard]] std::uint64_t next_line_start(const PartFile& file, std::uint64_t offset);

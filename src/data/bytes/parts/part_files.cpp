@@ -157,8 +157,8 @@ bool is_named_like_parquet(std::string name) {
 
 class PartFinder {
  public:
-  PartFinder(const fs::path& path, PartNames names)
-      : where_(path.string()), takes_any_(names == PartNames::kAny), is_one_table_(is_named_like_parquet(where_)) {}
+  PartFinder(const fs::path& path, PartCheck names)
+      : where_(path.string()), takes_any_(names == PartCheck::kAny), is_one_table_(is_named_like_parquet(where_)) {}
 
   void add_folder(const fs::path& folder, const std::vector<Partition>& partitions) {
     const std::vector<storage::Entry> top = storage::list(folder);
@@ -251,7 +251,7 @@ class PartFinder {
   std::vector<PartFile> files_;
 };
 
-std::vector<PartFile> expand_glob(const fs::path& pattern, PartNames part_names) {
+std::vector<PartFile> expand_glob(const fs::path& pattern, PartCheck part_names) {
   std::vector<std::string> names;
   fs::path folder = storage::normalize_path(pattern);
   for (; has_wildcard(folder.string()) && !storage::is_folder(folder); folder = folder.parent_path())
@@ -262,7 +262,7 @@ std::vector<PartFile> expand_glob(const fs::path& pattern, PartNames part_names)
   return std::move(finder).finish("no file matches the pattern");
 }
 
-std::vector<PartFile> find_parts(const fs::path& path, PartNames names) {
+std::vector<PartFile> find_parts(const fs::path& path, PartCheck names) {
   const storage::Entry entry = storage::status(path);
   if (entry.kind == storage::Kind::kNone && has_wildcard(path.string())) return expand_glob(path, names);
   if (entry.kind != storage::Kind::kDirectory) return {{path, entry.size, entry.modified_ns}};
@@ -281,7 +281,7 @@ std::vector<std::string> partition_column_names(const std::vector<Partition>& pa
   return names;
 }
 
-std::vector<PartFile> list_part_files(const fs::path& path, PartNames names) {
+std::vector<PartFile> list_part_files(const fs::path& path, PartCheck names) {
   const storage::ListingCache listings;
   std::vector<PartFile> files = find_parts(path, names);
   std::vector<fs::path> paths(files.size());

@@ -21,17 +21,17 @@ struct PartFile {
   std::filesystem::path path;
   std::uint64_t size = 0;
   std::int64_t modified_ns = 0;
-  std::vector<Partition> partitions{};  ///< All parts have the same partition names, except with `PartNames::kAny`.
+  std::vector<Partition> partitions{};  ///< All parts have the same partition names, except with `PartCheck::kAny`.
 };
 
 /// How strictly the parts are checked. `kAlike` requires at least one part, similar file names and equal partition
 /// columns. `kAny`, which is used for Parquet in Python, requires none of these.
-enum class PartNames : std::uint8_t { kAlike, kAny };
+enum class PartCheck : std::uint8_t { kAlike, kAny };
 
 /// Returns the files to read for `path`: the file itself, or its parts sorted by name. Numeric partition values are
 /// sorted numerically. Hidden files, checksum files and markers such as _SUCCESS are skipped. Throws Error{kBadInput}
 /// if there are no parts, or if a folder contains anything else.
 [[nodiscard]] std::vector<PartFile> list_part_files(const std::filesystem::path& path,
-                                                    PartNames names = PartNames::kAlike);
+                                                    PartCheck names = PartCheck::kAlike);
 
 }  // namespace concerto::data

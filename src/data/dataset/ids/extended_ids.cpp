@@ -57,7 +57,7 @@ IdMap as_labels(const IdMap& ids) {
   return id_image::build_map(std::move(labels));
 }
 
-IdMap remaining_ids(const IdMap& known, std::span<const RowIndex> places) {
+IdMap remap_id_rows(const IdMap& known, std::span<const RowIndex> places) {
   const auto label = [&known](RowIndex rank) { return known.text_at(rank); };
   if (known.kind() == IdKind::kLabel) return merge_into_id_map<std::string>(IdKind::kLabel, known, label, {}, places);
   const auto number = [&known](RowIndex rank) { return known.number_at(rank).value_or(0); };

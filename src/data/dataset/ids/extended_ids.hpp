@@ -16,6 +16,6 @@ namespace concerto {
 
 /// Returns a map in which each row `r` has moved to `places[r]`, or is removed if that is `kNoRow`. All ids of the
 /// result count as used.
-[[nodiscard]] IdMap remaining_ids(const IdMap& known, std::span<const RowIndex> places);
+[[nodiscard]] IdMap remap_id_rows(const IdMap& known, std::span<const RowIndex> places);
 
 }  // namespace concerto

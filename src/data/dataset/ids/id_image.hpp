@@ -25,16 +25,16 @@ inline constexpr std::uint32_t kPlainVersion = 1;
 inline constexpr std::uint32_t kVersion = 2;
 
 /// The header and the trailer that surround the arrays of a serialized `IdMap`.
-struct Frame {
+struct ImageEnvelope {
   std::vector<std::byte> head;
   std::vector<std::byte> tail;
 };
 
 /// Returns the header and trailer of a serialized `IdMap`. `unused` has a bit for each row, or is empty.
-[[nodiscard]] inline Frame frame(IdKind kind, RowIndex rows, std::uint32_t base,
-                                 const std::vector<std::uint64_t>& unused = {}) {
+[[nodiscard]] inline ImageEnvelope make_image_envelope(IdKind kind, RowIndex rows, std::uint32_t base,
+                                                       const std::vector<std::uint64_t>& unused = {}) {
   const bool is_plain = base == 0 && unused.empty();
-  Frame bytes;
+  ImageEnvelope bytes;
   append_numbers(bytes.head, kMagic, is_plain ? kPlainVersion : kVersion, static_cast<std::uint32_t>(kind), rows);
   if (is_plain) return bytes;
   append_numbers(bytes.tail, base, std::uint32_t{!unused.empty()});
@@ -53,7 +53,7 @@ template <class ForEach>
     ++count;
     if constexpr (std::is_same_v<Id, std::string>) text_bytes += id.size();
   });
-  const Frame image = frame(kind, static_cast<RowIndex>(count), base, unused);
+  const ImageEnvelope image = make_image_envelope(kind, static_cast<RowIndex>(count), base, unused);
   const std::size_t first_word = image.head.size() + count * sizeof(RowIndex);
   const std::size_t text = first_word + (kind == IdKind::kIndex ? 0 : count * sizeof(std::uint64_t));
   const auto fill = [&](std::span<std::byte> bytes) {

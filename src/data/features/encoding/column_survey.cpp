@@ -35,7 +35,7 @@ std::string last_word_of_name(std::string_view name) {
 bool is_named_like_a_code(std::string_view name) {
   const std::string word = last_word_of_name(name);
   return word.ends_with("code") || name.ends_with("ID") ||
-         is_word_of(word, "id ids no nr token zip brand category department ean gtin upc isbn mpn sku");
+         is_in_word_list(word, "id ids no nr token zip brand category department ean gtin upc isbn mpn sku");
 }
 
 /// Returns nine evenly spaced quantiles from 1% to 99%, without duplicates. Reorders `numbers`.
@@ -90,7 +90,8 @@ class ColumnSurvey {
       return FeatureRole::kIgnore;
     // Only items get the text role automatically, because free text about users is mostly names and addresses.
     const bool may_be_text = side == Side::kItems && !has_numbers && (is_varied || !has_few_values());
-    const bool is_title = is_word_of(last_word_, "title name description desc html") && 10 * texts_.size() > cells_;
+    const bool is_title =
+        is_in_word_list(last_word_, "title name description desc html") && 10 * texts_.size() > cells_;
     const bool is_bracketed = fraction_matching([this](auto text) { return is_bracket_list(text); }) > 0.1;
     if (may_be_text && is_varied && is_bracketed && fraction_with_words(5) > 0.5) return FeatureRole::kText;
     const bool has_words = may_be_text && !is_bracketed && fraction_with_words(is_title || is_varied ? 2 : 6) > 0.3;
@@ -113,7 +114,7 @@ class ColumnSurvey {
     const auto is_numeric = [](std::string_view text) {
       return text.find_first_not_of("0123456789./-: ") == std::string_view::npos;
     };
-    const bool is_named = is_word_of(last_word_, "date time at released created price cost amount weight");
+    const bool is_named = is_in_word_list(last_word_, "date time at released created price cost amount weight");
     if (!is_named && 2 * numbers_ < cells_ && fraction_matching(is_numeric) < 0.5) return "";
     return fmt::format("is not read as numbers or dates because of values such as {}; correct them, or give it a role",
                        quoted_name(unread->text));

@@ -50,13 +50,13 @@ class TextEncoder {
   [[nodiscard]] CompressedRows rows() const noexcept { return matrix_.view(); }
 
  private:
-  void put(std::size_t feature, float value) {
+  void append_feature(std::size_t feature, float value) {
     matrix_.columns.push_back(static_cast<RowIndex>(feature));
     matrix_.values.push_back(value);
   }
 
   void add_normalized_token(std::string_view token) {
-    if (const auto found = encoding_.tokens.find(token)) put(encoding_.knots.size() + *found, 1.0F);
+    if (const auto found = encoding_.tokens.find(token)) append_feature(encoding_.knots.size() + *found, 1.0F);
   }
 
   bool add_token(std::string_view text) {
@@ -64,34 +64,34 @@ class TextEncoder {
     std::optional<std::uint64_t> feature = encoding_.tokens.find(token);
     if (encoding_.tokens.size() == 0 && data::is_digits(token)) feature = data::digits_value(token);
     if (!feature || *feature >= encoding_.weights.size()) return false;
-    put(*feature, 1.0F);
+    append_feature(*feature, 1.0F);
     return true;
   }
 
   void add_number(float number) {
     const std::vector<float>& knots = encoding_.knots;
-    if (knots.empty()) return put(0, number);
+    if (knots.empty()) return append_feature(0, number);
     const auto upper = static_cast<std::size_t>(std::ranges::lower_bound(knots, number) - knots.begin());
     if (upper == 0 || upper == knots.size() || knots[upper] == number)
-      return put(std::min(upper, knots.size() - 1), 1.0F);
+      return append_feature(std::min(upper, knots.size() - 1), 1.0F);
     const double lower = knots[upper - 1];
     const auto share = static_cast<float>((number - lower) / (knots[upper] - lower));
-    put(upper - 1, 1.0F - share);
-    put(upper, share);
+    append_feature(upper - 1, 1.0F - share);
+    append_feature(upper, share);
   }
 
   bool add_embedding(std::string_view text) {
     if (is_packed_vector(text)) {
       const std::vector<float> values = unpack_vector_cell(text);
       for (std::size_t k = 0; k < values.size(); ++k) {
-        if (std::isfinite(values[k])) put(k, values[k]);
+        if (std::isfinite(values[k])) append_feature(k, values[k]);
       }
       return values.size() == encoding_.weights.size();
     }
     const data::Fields& elements = splitter_.split(text, ' ');
     if (elements.size() != encoding_.weights.size()) return elements.empty();
     for (std::size_t k = 0; k < elements.size(); ++k) {
-      if (const std::optional<float> number = parse_cell_number(elements[k])) put(k, *number);
+      if (const std::optional<float> number = parse_cell_number(elements[k])) append_feature(k, *number);
     }
     return true;
   }
@@ -126,8 +126,8 @@ ColumnValues copy_raw_numbers(const FeatureColumn& column, const std::vector<boo
 
 }  // namespace
 
-ColumnValues values_of_column(const FeatureTable& table, const FeatureColumn& column, const ColumnEncoding& encoding,
-                              const std::vector<bool>& is_wanted) {
+ColumnValues encode_raw_values(const FeatureTable& table, const FeatureColumn& column, const ColumnEncoding& encoding,
+                               const std::vector<bool>& is_wanted) {
   if (!column.raw_numbers.empty() && encoding.knots.empty() && encoding.tokens.size() == 0 &&
       std::ranges::adjacent_find(column.rows, std::greater_equal()) == column.rows.end())
     return copy_raw_numbers(column, is_wanted);

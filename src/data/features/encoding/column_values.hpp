@@ -14,7 +14,7 @@ struct ColumnValues {
 
 /// Returns the raw feature values of `column` for the table rows that `is_wanted` selects. The cost depends only on the
 /// cells of the column, not on the size of the table.
-[[nodiscard]] ColumnValues values_of_column(const FeatureTable& table, const FeatureColumn& column,
-                                            const ColumnEncoding& encoding, const std::vector<bool>& is_wanted);
+[[nodiscard]] ColumnValues encode_raw_values(const FeatureTable& table, const FeatureColumn& column,
+                                             const ColumnEncoding& encoding, const std::vector<bool>& is_wanted);
 
 }  // namespace concerto

@@ -264,7 +264,7 @@ FeatureEncoding learn_encoding(FeatureTable& table, const std::vector<bool>& is_
       throw Error(ErrorCode::kBadInput, fmt::format("two columns are named {}; rename one", quoted_name(column.name)),
                   table.source);
     if (encoding.columns[k].role == FeatureRole::kIgnore) continue;
-    const ColumnValues values = values_of_column(table, column, encoding.columns[k], is_trained);
+    const ColumnValues values = encode_raw_values(table, column, encoding.columns[k], is_trained);
     squares += learn_weights(values.matrix.view(), std::vector(values.rows.size(), true), rows, encoding.columns[k]);
   }
   if (squares == 0.0) {
@@ -344,7 +344,7 @@ CompressedMatrix encode_rows(const FeatureTable& table, const FeatureEncoding& e
   for (std::size_t k = 0; k < blocks.size(); ++k) {
     const ColumnEncoding& one = encoding.columns[k];
     if (!present.contains(one.name) || one.role == FeatureRole::kIgnore) continue;
-    blocks[k] = values_of_column(table, *present[one.name], one, is_wanted);
+    blocks[k] = encode_raw_values(table, *present[one.name], one, is_wanted);
     const CompressedRows matrix = blocks[k].matrix.view();
     for (RowIndex row = 0; row < matrix.rows; ++row) most[blocks[k].rows[row]] += matrix.count(row);
   }

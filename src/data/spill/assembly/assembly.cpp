@@ -77,7 +77,7 @@ Assembly::Assembly(prepared::Writer& writer, const SpilledRatings& file, Selecti
     : space_(&space),
       options_(options),
       results_(&job.results),
-      is_home_(job.is_home()),
+      is_home_(job.writes_directory()),
       writer_(&writer),
       train_(std::move(training.kept)),
       users_(Side::kUsers, file, train_, options, space),
@@ -156,7 +156,7 @@ void Assembly::add_test(const SpilledPreparation::MakeTest& make) {
   results_->test_visits = std::move(part.visits);
   test.lines = part.entries() + part.merged;
   made_test_ =
-      is_single_worker() ? std::move(part.known) : local_rows(part.known.view(), std::array{user_owners_.own()});
+      is_single_worker() ? std::move(part.known) : local_rows(part.known.view(), std::array{user_owners_.own_rows()});
   writer_->held_out_writer(test.name).known.append(0, made_test_.view());
   if (space_->team().index() == 0) writer_->held_out_writer(test.name).append_unknown(part);
 }
@@ -201,7 +201,7 @@ void Assembly::add_left_out_pairs(const Selection& selection, const FileRows& ro
   part.known.values.discard();
   constexpr std::uint64_t kBytesOfPair = 50;
   results_->lacks_unknown_left_out =
-      !space_->can_keep(kBytesOfPair * space_->team().sum(unknown.size + unknown_of_file.size));
+      !space_->fits_in_memory(kBytesOfPair * space_->team().sum(unknown.size + unknown_of_file.size));
   RawRatings pairs =
       results_->lacks_unknown_left_out ? RawRatings() : collect_pairs(unknown, *rows.file, is_home_, *space_);
   if (hides_file && !results_->lacks_unknown_left_out) {
@@ -216,7 +216,7 @@ void Assembly::add_left_out_pairs(const Selection& selection, const FileRows& ro
 }
 
 Buckets Assembly::group_users() {
-  const RowRange own = user_owners_.own();
+  const RowRange own = user_owners_.own_rows();
   const auto receive = [&](EntryFile& entries, KeyCounts& counts) {
     user_owners_.send(entries);
     counts.count(entries.users, entries.size, IdRanks::all_below(own.size()), own.begin, *space_);
@@ -226,8 +226,8 @@ Buckets Assembly::group_users() {
   receive(train_, trained);
   for (NonTrainingSet& part : others_) receive(part.known, held_out);
   const KeyCountFunction in_all = [&](RowIndex user) { return trained[user] + held_out[user]; };
-  space_->require_user_fits(std::max(space_->batch(), max_key_count(own.size(), in_all)));
-  const std::vector<RowRange> ranges = split_key_ranges(own.size(), in_all, space_->batch());
+  space_->require_user_fits(std::max(space_->batch_size(), max_key_count(own.size(), in_all)));
+  const std::vector<RowRange> ranges = split_key_ranges(own.size(), in_all, space_->batch_size());
 
   const auto group = [&](EntryFile& entries, const KeyCounts& counts) {
     Buckets buckets(
@@ -257,7 +257,7 @@ GroupedEntries Assembly::merge_user_bucket(const Buckets& users, std::size_t buc
   if (options_.keep_times && is_single_worker()) grouped.times.places.resize(grouped.times.times.size());
   RowIndex named_user = kNoRow;
   rule.pair_text = [&](RowIndex user, RowIndex item) {
-    named_user = user_owners_.own().begin + rows.begin + user;
+    named_user = user_owners_.own_rows().begin + rows.begin + user;
     return ", item " + items_.text(item);
   };
   try {
@@ -279,7 +279,7 @@ bool Assembly::gains_values(const Buckets& users, const MergeRule& rule) const {
   return team.any(has_sums);
 }
 
-void Assembly::survey_sums(const Buckets& users, const MergeRule& rule, EntryIndex most) {
+void Assembly::find_extreme_sums(const Buckets& users, const MergeRule& rule, EntryIndex most) {
   if (!saturation_) return;
   const auto sum_bucket = [&](std::size_t bucket, ThreadPool& pool) {
     return [&saturation = *saturation_, sums = merge_user_bucket(users, bucket, rule, false, pool).matrix] {
@@ -319,7 +319,7 @@ Workspace::OrderedStep Assembly::merge_non_training_bucket(NonTrainingSet& part,
 }
 
 void Assembly::append_users(RowIndex first, GroupedEntries& users) {
-  results_->summary.add(user_owners_.own().begin + first, users.matrix.view());
+  results_->summary.add(user_owners_.own_rows().begin + first, users.matrix.view());
   if (!is_single_worker()) {
     const std::size_t wanted = prepared::TrainingSummary::kSampledValues - first_values_.size();
     std::copy_n(users.matrix.values.begin(), std::min(wanted, users.matrix.values.size()),
@@ -345,13 +345,13 @@ bool Assembly::write_users(Buckets& items, EntryFile& for_other_items, bool stop
     const RowIndex first = train.keys(bucket).begin;
     data::PairWeightCapping::CappedSums capped;
     if (saturation_)
-      capped = saturation_->cap(merged.matrix.view(), merged.matrix.values, user_owners_.own().begin + first);
+      capped = saturation_->cap(merged.matrix.view(), merged.matrix.values, user_owners_.own_rows().begin + first);
     std::vector<Workspace::OrderedStep> others;
     others.reserve(others_.size());
     for (NonTrainingSet& part : others_)
       others.push_back(merge_non_training_bucket(part, bucket, merged.matrix.view(), pool));
     BucketedEntries dealt =
-        bucket_by_item(merged.matrix, user_owners_.own().begin + first, is_single_worker() ? &items : nullptr);
+        bucket_by_item(merged.matrix, user_owners_.own_rows().begin + first, is_single_worker() ? &items : nullptr);
     return [&, bucket, first, capped, merged = std::move(merged), others = std::move(others),
             dealt = std::move(dealt)]() mutable {
       repeats_.merged_duplicates += train.entries(bucket) - merged.matrix.columns.size();
@@ -362,13 +362,13 @@ bool Assembly::write_users(Buckets& items, EntryFile& for_other_items, bool stop
       return !must_stop();
     };
   };
-  EntryIndex most = space_->batch();
+  EntryIndex most = space_->batch_size();
   for (std::size_t bucket = 0; bucket < train.size(); ++bucket) {
     EntryIndex entries = train.entries(bucket);
     for (const NonTrainingSet& part : others_) entries += part.buckets->entries(bucket);
     most = std::max(most, entries);
   }
-  survey_sums(train, rule, most);
+  find_extreme_sums(train, rule, most);
   name_user_in_error(users_, space_->team(),
                      [&] { space_->run_ordered(train.size(), most, sort_bucket, "sorting the interactions by user"); });
   const auto id_text = [this](Side side, RowIndex row) { return (side == Side::kUsers ? users_ : items_).text(row); };
@@ -379,17 +379,17 @@ bool Assembly::write_users(Buckets& items, EntryFile& for_other_items, bool stop
 void Assembly::write_merged_entries() {
   const EntryIndex before = space_->team().sum_before(writer_->by_user().entries());
   space_->for_each_batch(merged_count_, [&](EntryIndex begin, EntryIndex end) {
-    writer_->by_user().append_merged(merged_.read(begin, end), before);
+    writer_->by_user().append_duplicates(merged_.read(begin, end), before);
   });
 }
 
 void Assembly::write_items(const Buckets& items) {
-  struct Batch {
+  struct BucketSlice {
     std::size_t bucket;
     EntryIndex begin;
     EntryIndex end;
   };
-  std::vector<Batch> batches;  // A bucket needs several batches only if it holds a single, very popular item.
+  std::vector<BucketSlice> batches;  // A bucket needs several batches only if it holds a single, very popular item.
   for (std::size_t bucket = 0; bucket < items.size(); ++bucket) {
     space_->for_each_batch(items.entries(bucket), [&](EntryIndex begin, EntryIndex end) {
       batches.push_back({bucket, begin, end});
@@ -405,7 +405,7 @@ void Assembly::write_items(const Buckets& items) {
       return true;
     };
   };
-  space_->run_ordered(batches.size(), space_->batch(), sort_batch, "sorting the interactions by item");
+  space_->run_ordered(batches.size(), space_->batch_size(), sort_batch, "sorting the interactions by item");
 }
 
 void Assembly::combine_team_results() {
@@ -431,9 +431,9 @@ void Assembly::combine_team_results() {
 bool Assembly::write(bool stops_at_repeat) {
   release_freed_memory();
   const RowOwners& owners = item_owners_.value();
-  const RowRange own = owners.own();
+  const RowRange own = owners.own_rows();
   const KeyCountFunction count_of = [&](RowIndex item) { return item_counts_[own.begin + item]; };
-  Buckets items(split_key_ranges(own.size(), count_of, space_->batch()), count_of, *space_);
+  Buckets items(split_key_ranges(own.size(), count_of, space_->batch_size()), count_of, *space_);
   EntryFile for_other_items(space_->spill_location());
   if (!write_users(items, for_other_items, stops_at_repeat)) return false;
   write_merged_entries();

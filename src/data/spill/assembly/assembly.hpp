@@ -71,7 +71,7 @@ class Assembly {
   [[nodiscard]] bool gains_values(const Buckets& users, const MergeRule& rule) const;
   /// Makes an extra pass over all users that sums the weights of repeated pairs, to find sums that need capping. Resets
   /// `saturation_` if there are none.
-  void survey_sums(const Buckets& users, const MergeRule& rule, EntryIndex most);
+  void find_extreme_sums(const Buckets& users, const MergeRule& rule, EntryIndex most);
   [[nodiscard]] Workspace::OrderedStep merge_non_training_bucket(NonTrainingSet& part, std::size_t bucket,
                                                                  const CompressedRows& train, ThreadPool& pool);
   void append_users(RowIndex first, GroupedEntries& users);

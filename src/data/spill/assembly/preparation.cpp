@@ -120,8 +120,8 @@ std::optional<PreparedFacts> SpilledPreparation::write(const DatasetOptions& opt
     // The `make_test` callback needs id maps in memory. They take a row, a 64-bit word, an offset and a rank for each
     // id, plus the text of the labels.
     const std::uint64_t text = team.sum(training->user_labels.text_bytes()) + training->item_labels.text_bytes();
-    state_->space.plan(training->tables + spill::IdMemory{0, 24 * training->tables.ids * team.size() + text},
-                       team.sum(training->entries.size));
+    state_->space.plan_memory(training->tables + spill::IdMemory{0, 24 * training->tables.ids * team.size() + text},
+                              team.sum(training->entries.size));
   }
   spill::JobPreparation alone;
   spill::JobPreparation& job = state_->job != nullptr ? *state_->job : alone;
@@ -161,7 +161,7 @@ std::optional<PreparedFacts> SpilledPreparation::write(const DatasetOptions& opt
   }
   if (!assembly.write(stops_at_repeat)) return std::nullopt;
   const prepared::BuildResults& results = job.results;
-  if (job.complete && job.is_home()) job.complete(writer);
+  if (job.complete && job.writes_directory()) job.complete(writer);
   const prepared::Header& header = writer.commit({options.duplicates, results.counts.merged_duplicates, options.events},
                                                  [this] { state_->space.throw_if_stopped(); });
   if (team.size() > 1) prepared::join_parts(directory, header, job.homes, state_->space.key(), team);

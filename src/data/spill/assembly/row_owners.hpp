@@ -15,7 +15,7 @@ class RowOwners {
   /// for the chunk that starts at `row`.
   RowOwners(Side side, RowIndex rows, const KeyCountFunction& work_of, const Workspace& space);
 
-  [[nodiscard]] RowRange own() const noexcept { return own_; }
+  [[nodiscard]] RowRange own_rows() const noexcept { return own_; }
   [[nodiscard]] prepared::RowLayout row_layout() const noexcept { return {own_.size(), rows_of_chunk_}; }
   /// Redistributes `entries`, which must hold rows rather than ids, so that each worker has the interactions of its own
   /// rows. All workers must call this together.

@@ -25,7 +25,7 @@ struct JobPreparation {
   prepared::PartHomes homes{{0}};
   std::optional<SplitOptions> validation{};
   bool stores_source = false;  ///< Whether to store the input lines as they were read. Requires a team of one worker.
-  /// Called just before the directory is committed, on one worker of each file system (see `is_home`).
+  /// Called just before the directory is committed, on one worker of each file system (see `writes_directory`).
   std::function<void(prepared::Writer&)> complete{};
   /// If set, supplies the training interactions instead of the training file.
   std::function<StoredSource(const ReadOptions&)> stored{};
@@ -34,7 +34,7 @@ struct JobPreparation {
   double largest_share = 1.0;  ///< Output: the largest fraction of the training file that one worker parsed.
   prepared::BuildResults results{};
 
-  [[nodiscard]] bool is_home() const { return homes.homes.at(team.index()) == team.index(); }
+  [[nodiscard]] bool writes_directory() const { return homes.homes.at(team.index()) == team.index(); }
 };
 
 }  // namespace concerto::spill

@@ -55,25 +55,25 @@ std::uint64_t Workspace::bytes_in_transit() const noexcept {
   return 40 * (team_.size() - 1);
 }
 
-std::uint64_t Workspace::bytes_for(const IdMemory& tables, EntryIndex batch) const noexcept {
+std::uint64_t Workspace::required_bytes(const IdMemory& tables, EntryIndex batch) const noexcept {
   return kFixedBytes + kChunkMemoryFactor * chunk_bytes_ * threads_ + tables.bytes + batch * kBytesOfEntry;
 }
 
 std::uint64_t Workspace::label_bytes() const noexcept {
   if (options_.batch_entries > 0) return options_.batch_entries * kBytesOfEntry;
-  return (std::max(options_.memory_bytes, bytes_for({}, kLeastBatch)) - bytes_for({}, 0)) / 2;
+  return (std::max(options_.memory_bytes, required_bytes({}, kLeastBatch)) - required_bytes({}, 0)) / 2;
 }
 
-void Workspace::plan(const IdMemory& tables, EntryIndex entries) {
+void Workspace::plan_memory(const IdMemory& tables, EntryIndex entries) {
   constexpr double kLeastPiece = 256;
   constexpr double kGoodPiece = 8192;
   constexpr std::uint64_t kBatchesOfMember = 4;
   tables_ = tables;
   entries /= team_.size();
   const EntryIndex least = std::max(kLeastBatch, batch_for_write_size(entries, kLeastPiece));
-  const std::uint64_t needed = bytes_for(tables, least) + least * bytes_in_transit();
+  const std::uint64_t needed = required_bytes(tables, least) + least * bytes_in_transit();
   if (needed > options_.memory_bytes) throw IdShortage(tables.ids, needed);
-  const std::uint64_t room = options_.memory_bytes - bytes_for(tables, 0);
+  const std::uint64_t room = options_.memory_bytes - required_bytes(tables, 0);
   const auto batch_for = [&](unsigned lanes) { return room / (lanes * kBytesOfEntry + bytes_in_transit()); };
   EntryIndex best = std::max(kUsualBatch, batch_for_write_size(entries, kGoodPiece));
   if (team_.size() > 1) best = std::clamp(entries / kBatchesOfMember, least, best);
@@ -126,7 +126,7 @@ void Workspace::run_batches_ordered(EntryIndex entries, const std::function<Orde
 
 void Workspace::require_user_fits(EntryIndex entries) const {
   entries = team_.max(entries);
-  const std::uint64_t needed = bytes_for(tables_, entries);
+  const std::uint64_t needed = required_bytes(tables_, entries);
   if (needed > options_.memory_bytes) throw MemoryShortage(fmt::format("{} interactions of one user", entries), needed);
 }
 

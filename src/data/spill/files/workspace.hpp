@@ -39,28 +39,28 @@ class Workspace {
   [[nodiscard]] const SharedKey& key() const noexcept { return options_.key; }
   [[nodiscard]] ThreadPool& pool() const noexcept { return *pool_; }
   [[nodiscard]] const data::Team& team() const noexcept { return team_; }
-  /// `owners` returns the workers among which the ids of `side` are divided: the whole team for users, and a team of
-  /// one for items. `sharers` returns the workers that hold identical ids: a team of one for users, and the whole team
-  /// for items.
-  [[nodiscard]] data::Team owners(Side side) const { return side == Side::kUsers ? team_ : data::Team(); }
-  [[nodiscard]] data::Team sharers(Side side) const { return side == Side::kUsers ? data::Team() : team_; }
+  /// `partition_team` returns the workers among which the ids of `side` are divided: the whole team for users, and a
+  /// team of one for items. `replica_team` returns the workers that hold identical ids: a team of one for users, and
+  /// the whole team for items.
+  [[nodiscard]] data::Team partition_team(Side side) const { return side == Side::kUsers ? team_ : data::Team(); }
+  [[nodiscard]] data::Team replica_team(Side side) const { return side == Side::kUsers ? data::Team() : team_; }
   /// Returns how many bytes of text a thread parses at a time.
   [[nodiscard]] std::size_t chunk_bytes() const noexcept { return chunk_bytes_; }
-  /// Returns the number of interactions in a batch, according to the last call of `plan`.
-  [[nodiscard]] EntryIndex batch() const noexcept { return batch_; }
+  /// Returns the number of interactions in a batch, according to the last call of `plan_memory`.
+  [[nodiscard]] EntryIndex batch_size() const noexcept { return batch_; }
 
-  /// Returns the number of users and items, according to the last call of `plan`.
+  /// Returns the number of users and items, according to the last call of `plan_memory`.
   [[nodiscard]] std::uint64_t ids() const noexcept { return tables_.ids; }
   /// Returns the memory budget for the string ids that are sorted together.
   [[nodiscard]] std::uint64_t label_bytes() const noexcept;
 
   /// Whether optional results of this size may be kept in memory.
-  [[nodiscard]] bool can_keep(std::uint64_t bytes) const noexcept { return bytes <= options_.memory_bytes / 4; }
+  [[nodiscard]] bool fits_in_memory(std::uint64_t bytes) const noexcept { return bytes <= options_.memory_bytes / 4; }
 
   /// Chooses the batch size from the memory that remains after the id tables, whose size is `tables`. Throws
   /// `IdShortage` if that is too little for `entries` interactions. To get the same batch size, all workers must pass
   /// the largest `tables` of any worker and the total `entries` of all workers.
-  void plan(const IdMemory& tables, EntryIndex entries);
+  void plan_memory(const IdMemory& tables, EntryIndex entries);
   /// Checks that a user with `entries` interactions fits in memory, because a user is never split across batches.
   /// Throws `MemoryShortage` on all workers if the check fails on any of them.
   void require_user_fits(EntryIndex entries) const;
@@ -91,7 +91,7 @@ class Workspace {
 
  private:
   [[nodiscard]] std::uint64_t bytes_in_transit() const noexcept;
-  [[nodiscard]] std::uint64_t bytes_for(const IdMemory& tables, EntryIndex batch) const noexcept;
+  [[nodiscard]] std::uint64_t required_bytes(const IdMemory& tables, EntryIndex batch) const noexcept;
 
   std::filesystem::path folder_;
   SpillOptions options_;

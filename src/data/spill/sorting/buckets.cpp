@@ -111,7 +111,7 @@ Buckets bucket_by_user(const EntryFile& entries, const Workspace& space) {
   counts.count(entries.users, entries.size, ranks, 0, space);
   const KeyCountFunction count_of = [&counts](RowIndex user) { return counts[user]; };
   space.require_user_fits(max_key_count(counts.size(), count_of));
-  Buckets buckets(split_key_ranges(counts.size(), count_of, space.batch()), count_of, space);
+  Buckets buckets(split_key_ranges(counts.size(), count_of, space.batch_size()), count_of, space);
   buckets.add_all(entries, [&](const Triples& batch) {
     std::vector<RowIndex> keys(batch.size());
     std::ranges::transform(batch.users, keys.begin(), [&](std::uint32_t id) { return ranks.rank(id); });

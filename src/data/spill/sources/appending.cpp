@@ -13,7 +13,7 @@ namespace concerto::spill {
 namespace {
 
 /// Converts integer user ids to strings if necessary, and sends the interactions to the owners of their users.
-void send_as_labels(SpilledRatings& file, const IdBorders* borders, const Workspace& space) {
+void send_with_string_ids(SpilledRatings& file, const IdBorders* borders, const Workspace& space) {
   IdColumn& users = file.metadata.users;
   const LabelBlock labels = users.is_label ? file.user_labels.read(0, file.user_labels.size()) : LabelBlock();
   LabelFile of_lines(space.spill_location());
@@ -22,7 +22,7 @@ void send_as_labels(SpilledRatings& file, const IdBorders* borders, const Worksp
       users.is_label ? of_lines.append(labels[user]) : of_lines.append(users.text(user));
   });
   of_lines.flush();
-  OwnLines own = send_to_user_owners(file.entries, of_lines, space, borders);
+  OwnInteractions own = send_to_user_owners(file.entries, of_lines, space, borders);
   file.entries = std::move(own.entries);
   file.user_labels = std::move(own.labels);
   file.borders = std::move(own.borders);
@@ -56,7 +56,7 @@ LabelFile unify_label_numbers(Side side, SpilledRatings& file, SpilledRatings& m
     one->labels(side).for_each_block([&sorter](std::uint64_t, const LabelBlock& block) { sorter.add_run(block); });
   LabelFile all = sorter.merge();
   for (SpilledRatings* one : {&file, &more}) {
-    const std::vector<std::uint32_t> places = positions_in(all, one->labels(side));
+    const std::vector<std::uint32_t> places = locate_labels(all, one->labels(side));
     const auto place_of = [&places](std::uint32_t id) { return places[id]; };
     EntryFile& entries = one->entries;
     transform_column(side == Side::kUsers ? entries.users : entries.items, 0, entries.size, space, place_of);
@@ -77,8 +77,8 @@ void append_spilled(SpilledRatings& file, SpilledRatings more, Workspace& space)
     file.item_labels = unify_label_numbers(Side::kItems, file, more, space);
   }
   if (needs_labels(Side::kUsers)) {
-    if (!file.metadata.users.is_label) send_as_labels(file, nullptr, space);
-    send_as_labels(more, &file.borders, space);
+    if (!file.metadata.users.is_label) send_with_string_ids(file, nullptr, space);
+    send_with_string_ids(more, &file.borders, space);
     file.user_labels = unify_label_numbers(Side::kUsers, file, more, space);
   } else {
     send_to_user_owners(more.entries, space, &file.borders);
@@ -92,7 +92,7 @@ void append_spilled(SpilledRatings& file, SpilledRatings more, Workspace& space)
   file.metadata.shape_users = std::max(file.metadata.shape_users, more.metadata.shape_users);
   file.metadata.shape_items = std::max(file.metadata.shape_items, more.metadata.shape_items);
   file.tables = file.tables + more.tables;
-  space.plan(file.tables, team.sum(file.entries.size));
+  space.plan_memory(file.tables, team.sum(file.entries.size));
 }
 
 }  // namespace concerto::spill

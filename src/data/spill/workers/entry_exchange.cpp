@@ -46,7 +46,7 @@ std::vector<data::Message> messages_for_owners(const Triples& entries, const Lab
 }
 
 /// Returns the position at which each sender's interactions start in this worker's file, followed by the total count.
-std::vector<EntryIndex> sender_offsets(EntryIndex entries, const OwnersOf& owners_of, const Workspace& space) {
+std::vector<EntryIndex> sender_offsets(EntryIndex entries, const DestinationFinder& owners_of, const Workspace& space) {
   const data::Team& team = space.team();
   std::vector<EntryIndex> counts(team.size());
   space.for_each_batch(entries, [&](EntryIndex begin, EntryIndex end) {
@@ -65,7 +65,7 @@ std::vector<EntryIndex> sender_offsets(EntryIndex entries, const OwnersOf& owner
 
 }  // namespace
 
-EntryFile send_to_owners(const EntryFile& entries, const OwnersOf& owners_of, const Workspace& space,
+EntryFile send_to_owners(const EntryFile& entries, const DestinationFinder& owners_of, const Workspace& space,
                          const LabelledUsers* users) {
   const data::Team& team = space.team();
   std::vector<EntryIndex> next = sender_offsets(entries.size, owners_of, space);
@@ -81,7 +81,7 @@ EntryFile send_to_owners(const EntryFile& entries, const OwnersOf& owners_of, co
     first += piece.size();
   };
 
-  EntryIndex step = space.batch();
+  EntryIndex step = space.batch_size();
   if (users != nullptr && entries.size > 0) step = std::min(step, users->labels->labels_per_block(32 * step));
   const auto send = [&](std::size_t number, ThreadPool& /*pool*/) -> Workspace::OrderedStep {
     const EntryIndex begin = std::min(entries.size, number * step);
@@ -95,7 +95,8 @@ EntryFile send_to_owners(const EntryFile& entries, const OwnersOf& owners_of, co
       return true;
     };
   };
-  space.run_ordered(team.max((entries.size + step - 1) / step), space.batch(), send, "exchanging the interactions");
+  space.run_ordered(team.max((entries.size + step - 1) / step), space.batch_size(), send,
+                    "exchanging the interactions");
   return own;
 }
 

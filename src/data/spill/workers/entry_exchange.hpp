@@ -15,7 +15,7 @@ namespace concerto::spill {
 
 /// A function that returns the destination worker of each interaction from `begin` to `end`. It is called from several
 /// threads.
-using OwnersOf = std::function<std::vector<std::uint32_t>(EntryIndex begin, EntryIndex end)>;
+using DestinationFinder = std::function<std::vector<std::uint32_t>(EntryIndex begin, EntryIndex end)>;
 
 /// The users of interactions whose string ids have not been numbered yet.
 struct LabelledUsers {
@@ -27,7 +27,7 @@ struct LabelledUsers {
 
 /// Sends each interaction to its owner, and returns those that this worker receives. They are ordered by sender, and
 /// keep each sender's order. All workers must call this together.
-[[nodiscard]] EntryFile send_to_owners(const EntryFile& entries, const OwnersOf& owners_of, const Workspace& space,
-                                       const LabelledUsers* users = nullptr);
+[[nodiscard]] EntryFile send_to_owners(const EntryFile& entries, const DestinationFinder& owners_of,
+                                       const Workspace& space, const LabelledUsers* users = nullptr);
 
 }  // namespace concerto::spill

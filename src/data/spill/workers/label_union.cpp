@@ -84,7 +84,7 @@ LabelFile unite_labels(const LabelFile& own, const Workspace& space) {
   return all;
 }
 
-std::vector<std::uint32_t> positions_in(const LabelFile& all, const LabelFile& own) {
+std::vector<std::uint32_t> locate_labels(const LabelFile& all, const LabelFile& own) {
   constexpr std::uint64_t kBlockBytes = std::uint64_t{128} << 10U;
   std::vector<std::uint32_t> positions;
   positions.reserve(own.size());

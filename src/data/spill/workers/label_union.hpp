@@ -13,6 +13,6 @@ namespace concerto::spill {
 [[nodiscard]] LabelFile unite_labels(const LabelFile& own, const Workspace& space);
 
 /// Returns the position in `all` of each label of `own`. Both must be sorted, and `all` must contain `own`.
-[[nodiscard]] std::vector<std::uint32_t> positions_in(const LabelFile& all, const LabelFile& own);
+[[nodiscard]] std::vector<std::uint32_t> locate_labels(const LabelFile& all, const LabelFile& own);
 
 }  // namespace concerto::spill

@@ -59,8 +59,8 @@ IdBorders send_to_user_owners(EntryFile& entries, const Workspace& space, const 
   return borders;
 }
 
-OwnLines send_to_user_owners(EntryFile& entries, const LabelFile& users, const Workspace& space,
-                             const IdBorders* given) {
+OwnInteractions send_to_user_owners(EntryFile& entries, const LabelFile& users, const Workspace& space,
+                                    const IdBorders* given) {
   const auto id_of = [&users](EntryIndex line) { return std::string(users.read(line, line + 1)[0]); };
   IdBorders borders =
       given != nullptr ? *given : IdBorders{sample_borders<std::string>(entries.size, id_of, space.team()), {}};
@@ -84,7 +84,7 @@ OwnLines send_to_user_owners(EntryFile& entries, const LabelFile& users, const W
   };
   const LabelledUsers labelled{&users, number};
   const auto owners_of = [&entries](EntryIndex begin, EntryIndex end) { return entries.users.read(begin, end); };
-  OwnLines own{send_to_owners(entries, owners_of, space, &labelled), sorter.merge(), std::move(borders)};
+  OwnInteractions own{send_to_owners(entries, owners_of, space, &labelled), sorter.merge(), std::move(borders)};
   sorter.renumber(own.entries.users);
   return own;
 }

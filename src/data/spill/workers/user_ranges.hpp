@@ -42,15 +42,15 @@ struct IdBorders {
 IdBorders send_to_user_owners(EntryFile& entries, const Workspace& space, const IdBorders* given = nullptr);
 
 /// The interactions of a worker's own users. Users are numbered by their position in `labels`.
-struct OwnLines {
+struct OwnInteractions {
   EntryFile entries;
   LabelFile labels;
   IdBorders borders;
 };
 /// Redistributes interactions with string user ids, and returns those of this worker's own users. `users` holds the id
 /// for each interaction. Uses the borders in `given`, or chooses new ones if it is null. Overwrites `entries.users`.
-[[nodiscard]] OwnLines send_to_user_owners(EntryFile& entries, const LabelFile& users, const Workspace& space,
-                                           const IdBorders* given = nullptr);
+[[nodiscard]] OwnInteractions send_to_user_owners(EntryFile& entries, const LabelFile& users, const Workspace& space,
+                                                  const IdBorders* given = nullptr);
 
 /// Evaluates `answer(id)` for each id on the worker that owns it, and returns the results. All workers must call this
 /// together.

@@ -76,12 +76,14 @@ Words words_of_name(std::string_view name) {
 /// Scores `name` as the name of an id column. Such a name has one of the words in `nouns` or `other_nouns`, optionally
 /// followed by words such as "key" or "name", and optionally preceded by any other words.
 int id_score(std::string_view name, std::string_view nouns, std::string_view other_nouns) {
-  if (has_word_of(name, "is has per of new total sales seller host job parent previous prev next referrer image"))
+  if (has_listed_word(name, "is has per of new total sales seller host job parent previous prev next referrer image"))
     return 0;
-  if (is_word_of(name_key(name), "tracknumber trackno tracknum")) return 0;  // A position on an album, not an id.
+  if (is_in_word_list(name_key(name), "tracknumber trackno tracknum")) return 0;  // A position on an album, not an id.
   Words words = words_of_name(name);
   std::erase(words, "s");  // Drop the possessive "s", as in "person's name".
-  const auto is_noun = [&](std::string_view word) { return is_word_of(word, nouns) || is_word_of(word, other_nouns); };
+  const auto is_noun = [&](std::string_view word) {
+    return is_in_word_list(word, nouns) || is_in_word_list(word, other_nouns);
+  };
   // Removes one of `endings` from the name, even from a single word such as "customerkey". Returns the ending's 1-based
   // position in the list, or 0.
   const auto take_ending = [&](std::span<const std::string_view> endings) {
@@ -103,23 +105,23 @@ int id_score(std::string_view name, std::string_view nouns, std::string_view oth
   if (is_key) words.erase(words.begin());
   while (take_ending(kIdWords) > 0) is_key = true;
   const int label = is_key ? 0 : take_ending(kLabelWords);
-  if (words.empty() || !is_noun(words.back()) || (!is_key && is_word_of(words.back(), "stock kd kun art mat")))
+  if (words.empty() || !is_noun(words.back()) || (!is_key && is_in_word_list(words.back(), "stock kd kun art mat")))
     return 0;
   const int score = is_key ? kPlainIdNameScore : kClearNameScore - 20 - 2 * label;
-  return (score - (words.size() > 1 ? 30 : 0)) / (is_word_of(words.back(), nouns) ? 1 : 2);
+  return (score - (words.size() > 1 ? 30 : 0)) / (is_in_word_list(words.back(), nouns) ? 1 : 2);
 }
 
 int value_score(std::string_view name) {
-  if (has_word_of(name, "id key avg average mean date time stock available")) return -1;
+  if (has_listed_word(name, "id key avg average mean date time stock available")) return -1;
   constexpr std::string_view kOfInteraction =
       "rating stars score quantity quantities qty units review reviews user customer my star given overall value order "
       "ordered purchased sold sales line transaction";
-  const bool is_clear = std::ranges::all_of(words_of_name(name),
-                                            [&](const std::string& word) { return is_word_of(word, kOfInteraction); });
-  const bool is_rating = has_word_of(name, "rating ratings stars overall") || name_key(name) == "reviewscore";
-  if (is_rating && !has_word_of(name, "count number num total")) return is_clear ? kClearNameScore + 1 : 1;
+  const bool is_clear = std::ranges::all_of(
+      words_of_name(name), [&](const std::string& word) { return is_in_word_list(word, kOfInteraction); });
+  const bool is_rating = has_listed_word(name, "rating ratings stars overall") || name_key(name) == "reviewscore";
+  if (is_rating && !has_listed_word(name, "count number num total")) return is_clear ? kClearNameScore + 1 : 1;
   if (name_key(name) == "quantityordered") return kClearNameScore;
-  if (has_word_of(name, "quantity quantities qty units")) return is_clear ? kClearNameScore : 0;
+  if (has_listed_word(name, "quantity quantities qty units")) return is_clear ? kClearNameScore : 0;
   return name_key(name) == "eventvalue" ? 1 : 0;
 }
 
@@ -132,14 +134,14 @@ int time_score(std::string_view name) {
   };
   if (contains(
           {"birth", "geburt", "signup", "regist", "join", "releas", "publi", "launch", "expir", "since", "export"}) ||
-      has_word_of(name, "dob born first account customer member user")) {
+      has_listed_word(name, "dob born first account customer member user")) {
     return -1;
   }
   if (!contains({"time", "date", "stamp", "datum", "zeit", "\u65f6\u95f4", "\u65e5\u671f"}) &&
-      !has_word_of(name, "t ts dt at on when day epoch created fecha data"))
+      !has_listed_word(name, "t ts dt at on when day epoch created fecha data"))
     return 0;
   if (contains({"ship", "deliver", "liefer", "due", "return", "updat", "modif", "approv"}) ||
-      has_word_of(name, "end last"))
+      has_listed_word(name, "end last"))
     return 1;
   const bool is_of_event =
       contains({"order", "tran", "txn",    "trx",  "purchas", "invoice", "sale",     "sold", "event",  "visit",
@@ -176,7 +178,7 @@ std::string name_key(std::string_view name) {
   return key;
 }
 
-bool is_word_of(std::string_view word, std::string_view words) {
+bool is_in_word_list(std::string_view word, std::string_view words) {
   for (std::size_t at = words.find(word); at != std::string_view::npos; at = words.find(word, at + 1)) {
     const std::size_t end = at + word.size();
     if ((at == 0 || words[at - 1] == ' ') && (end == words.size() || words[end] == ' ')) return true;
@@ -184,8 +186,9 @@ bool is_word_of(std::string_view word, std::string_view words) {
   return false;
 }
 
-bool has_word_of(std::string_view name, std::string_view words) {
-  return std::ranges::any_of(words_of_name(name), [words](const std::string& word) { return is_word_of(word, words); });
+bool has_listed_word(std::string_view name, std::string_view words) {
+  return std::ranges::any_of(words_of_name(name),
+                             [words](const std::string& word) { return is_in_word_list(word, words); });
 }
 
 int basket_name_score(std::string_view name) {

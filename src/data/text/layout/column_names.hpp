@@ -22,9 +22,9 @@ enum class ColumnRole : std::uint8_t { kUser, kItem, kValue, kTime };
 [[nodiscard]] bool has_type_suffix(std::string_view name);
 
 /// Whether `word` is one of `words`, which are separated by spaces.
-[[nodiscard]] bool is_word_of(std::string_view word, std::string_view words);
+[[nodiscard]] bool is_in_word_list(std::string_view word, std::string_view words);
 /// Whether a name such as "OrderDate" or "order_date" contains one of `words`.
-[[nodiscard]] bool has_word_of(std::string_view name, std::string_view words);
+[[nodiscard]] bool has_listed_word(std::string_view name, std::string_view words);
 
 /// The minimum `name_score` of a standard name.
 inline constexpr int kKnownNameScore = 1000;

@@ -19,7 +19,7 @@ bool has_user_and_item_names(const Fields& fields) {
 
 // Returns whether a field of the first line is a standard name of a user or item column and does not recur in its
 // column.
-bool has_name_of_id(const std::vector<Fields>& lines) {
+bool has_id_column_name(const std::vector<Fields>& lines) {
   const Fields& top = lines.front();
   for (std::size_t column = 0; column < top.size() && lines.size() > 1; ++column) {
     const auto is_again = [&](const Fields& fields) { return column < fields.size() && fields[column] == top[column]; };
@@ -40,7 +40,7 @@ bool has_name_of_id(const std::vector<Fields>& lines) {
 bool is_header(const std::vector<Fields>& lines) {
   const Fields& top = lines.front();
   if (top.size() < 2) return false;
-  const bool names_id = has_name_of_id(lines);
+  const bool names_id = has_id_column_name(lines);
   if (!names_id && std::any_of(top.begin(), top.end(), is_number)) return false;
   bool is_over_numbers = false;
   for (std::size_t column = 0; column < top.size(); ++column) {

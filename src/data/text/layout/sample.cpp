@@ -36,7 +36,7 @@ std::size_t most_common_field_count(const std::vector<Fields>& lines) {
   return std::ranges::max_element(seen, {}, [](const auto& entry) { return entry.second; })->first;
 }
 
-bool has_word(const Fields& fields) {
+bool has_letter(const Fields& fields) {
   return std::ranges::any_of(fields, [](std::string_view field) {
     return std::ranges::any_of(field, [](char c) { return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c < 0; });
   });
@@ -62,7 +62,7 @@ struct IdRange {
   }
   /// Returns whether `count` could be the declared number of ids in this column. Assumes that all its ids have been
   /// added.
-  [[nodiscard]] bool has_size(std::uint64_t count) const {
+  [[nodiscard]] bool matches_count(std::uint64_t count) const {
     return count == distinct.size() || count == largest || (smallest == 0 && count == largest + 1);
   }
 };
@@ -229,7 +229,8 @@ std::size_t count_title_lines(const std::vector<Fields>& lines) {
       count_filled_fields(lines[above]) < count_filled_fields(lines[above + 1])) {
     return above + 1;
   }
-  if (above == 0 || !std::all_of(lines.begin(), lines.begin() + static_cast<std::ptrdiff_t>(above), has_word)) return 0;
+  if (above == 0 || !std::all_of(lines.begin(), lines.begin() + static_cast<std::ptrdiff_t>(above), has_letter))
+    return 0;
   const std::vector<Fields> rest(lines.begin() + static_cast<std::ptrdiff_t>(above), lines.end());
   return is_header(rest) || (rest.size() > 1 && start_with_integer_ids(rest)) ? above : 0;
 }
@@ -256,9 +257,9 @@ std::optional<SizeLine> find_size_line(const std::vector<Fields>& lines, bool is
     return is_size ? std::optional(SizeLine{}) : std::nullopt;
   }
   const std::uint64_t entries = sizes[top.size() - 1];
-  const bool is_size =
-      is_whole ? entries == rest.size() && ids[0].has_size(sizes[0]) && (!has_items || ids[1].has_size(sizes[1]))
-               : entries > rest.size() && sizes[0] >= ids[0].largest && sizes[1] > ids[1].largest;
+  const bool is_size = is_whole ? entries == rest.size() && ids[0].matches_count(sizes[0]) &&
+                                      (!has_items || ids[1].matches_count(sizes[1]))
+                                : entries > rest.size() && sizes[0] >= ids[0].largest && sizes[1] > ids[1].largest;
   return is_size ? std::optional(SizeLine{entries}) : std::nullopt;
 }
 

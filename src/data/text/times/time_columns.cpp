@@ -20,7 +20,7 @@ namespace {
 using DateOrder = AmbiguousDate::Order;
 
 template <class Visit>
-void for_each_ambiguous_date(const TimePieces& pieces, const Visit& visit) {
+void for_each_ambiguous_date(const TimeBatchVisitor& pieces, const Visit& visit) {
   pieces([&](std::span<std::int64_t> times) {
     for (std::int64_t& time : times) {
       if (time >= AmbiguousDate::kBegin) visit(AmbiguousDate::unpack(time), time);
@@ -31,8 +31,8 @@ void for_each_ambiguous_date(const TimePieces& pieces, const Visit& visit) {
 /// Returns whether reading the ambiguous dates in `order` puts them all near `end_of_log`, the latest time of the
 /// earlier data. Swapping the day and the month moves a date by at least 27 days, which is more than the default
 /// window.
-bool continues_earlier_data(const TimePieces& pieces, DateOrder order, double end_of_log, double days_after = 14.0,
-                            double days_before = 7.0) {
+bool continues_earlier_data(const TimeBatchVisitor& pieces, DateOrder order, double end_of_log,
+                            double days_after = 14.0, double days_before = 7.0) {
   bool continues = true;
   for_each_ambiguous_date(pieces, [&](const AmbiguousDate& date, std::int64_t) {
     const double days =
@@ -46,8 +46,8 @@ std::string format_ambiguous_date(const AmbiguousDate& date) {
   return fmt::format("{:02}/{:02}/{:02}", date.first, date.second, date.is_short ? date.year % 100 : date.year);
 }
 
-DateOrder order_of_dates(const TimePieces& pieces, const std::string& file, std::optional<double> end_of_log,
-                         const Team& team) {
+DateOrder detect_date_order(const TimeBatchVisitor& pieces, const std::string& file, std::optional<double> end_of_log,
+                            const Team& team) {
   for (const DateOrder order : {DateOrder::kDayFirst, DateOrder::kMonthFirst, DateOrder::kYearFirst}) {
     if (end_of_log && !team.any(!continues_earlier_data(pieces, order, *end_of_log))) return order;
   }
@@ -109,7 +109,8 @@ struct TimeColumnStats {
 
 /// Returns a warning if `order` may be wrong, and otherwise an empty string. The order is doubtful if swapping the day
 /// and month would put all dates shortly before `end_of_log`, the latest time of the earlier data.
-std::string date_order_warning(DateOrder order, const TimePieces& pieces, const std::string& file, double end_of_log) {
+std::string date_order_warning(DateOrder order, const TimeBatchVisitor& pieces, const std::string& file,
+                               double end_of_log) {
   const DateOrder other = order == DateOrder::kDayFirst ? DateOrder::kMonthFirst : DateOrder::kDayFirst;
   std::string doubt;
   if (order == DateOrder::kYearFirst || !continues_earlier_data(pieces, other, end_of_log, 0.0, 100.0)) return doubt;
@@ -123,7 +124,7 @@ std::string date_order_warning(DateOrder order, const TimePieces& pieces, const 
   return doubt;
 }
 
-bool are_day_numbers(const TimePieces& pieces, const Team& team) {
+bool are_day_numbers(const TimeBatchVisitor& pieces, const Team& team) {
   std::uint64_t positive = 0;
   std::uint64_t days = 0;
   pieces([&](std::span<std::int64_t> times) {
@@ -141,13 +142,13 @@ std::string finalize_times(std::vector<std::int64_t>& times, const std::string& 
   return finalize_times([&times](const auto& visit) { visit(times); }, file, end_of_log);
 }
 
-std::string finalize_times(const TimePieces& pieces, const std::string& file, std::optional<double> end_of_log,
+std::string finalize_times(const TimeBatchVisitor& pieces, const std::string& file, std::optional<double> end_of_log,
                            const Team& team) {
   std::string doubt;
   TimeColumnStats census;
   pieces([&](std::span<std::int64_t> times) { census.add(times); });
   if (team.any(census.latest >= AmbiguousDate::kBegin)) {
-    const DateOrder order = order_of_dates(pieces, file, end_of_log, team);
+    const DateOrder order = detect_date_order(pieces, file, end_of_log, team);
     if (end_of_log) doubt = date_order_warning(order, pieces, file, *end_of_log);
     for_each_ambiguous_date(pieces, [&](const AmbiguousDate& date, std::int64_t& time) {
       time = date.time(order).value();
@@ -170,7 +171,7 @@ std::string finalize_times(const TimePieces& pieces, const std::string& file, st
 namespace concerto {
 namespace {
 
-std::int64_t ticks_of_cell(std::string_view text, std::size_t position, const std::string& where) {
+std::int64_t parse_time_cell(std::string_view text, std::size_t position, const std::string& where) {
   text = data::trimmed(text);
   if (data::is_missing_time_cell(text)) return data::kMissingTime;
   if (const std::optional<std::int64_t> ticks = data::read_time(text)) return *ticks;
@@ -178,23 +179,23 @@ std::int64_t ticks_of_cell(std::string_view text, std::size_t position, const st
               where);
 }
 
-std::int64_t ticks_of_cell(std::int64_t number, std::size_t /*position*/, const std::string& /*where*/) {
-  return data::ticks_of(number);
+std::int64_t parse_time_cell(std::int64_t number, std::size_t /*position*/, const std::string& /*where*/) {
+  return data::number_to_ticks(number);
 }
 
-std::int64_t ticks_of_cell(double number, std::size_t position, const std::string& where) {
+std::int64_t parse_time_cell(double number, std::size_t position, const std::string& where) {
   const std::optional<std::int64_t> ticks = data::read_time(number);
-  return ticks ? *ticks : ticks_of_cell(fmt::to_string(number), position, where);
+  return ticks ? *ticks : parse_time_cell(fmt::to_string(number), position, where);
 }
 
 template <class Cell>
-std::vector<std::int64_t> ticks_of_column(std::span<const Cell> cells, const std::string& where) {
+std::vector<std::int64_t> parse_time_column(std::span<const Cell> cells, const std::string& where) {
   std::vector<std::int64_t> ticks(cells.size());
-  for (std::size_t k = 0; k < cells.size(); ++k) ticks[k] = ticks_of_cell(cells[k], k, where);
+  for (std::size_t k = 0; k < cells.size(); ++k) ticks[k] = parse_time_cell(cells[k], k, where);
   return ticks;
 }
 
-std::vector<std::int64_t> ticks_of_column(const Microseconds& column, const std::string& where) {
+std::vector<std::int64_t> parse_time_column(const Microseconds& column, const std::string& where) {
   std::vector<std::int64_t> ticks(column.values.begin(), column.values.end());
   for (std::size_t k = 0; k < ticks.size(); ++k) {
     if (ticks[k] == std::numeric_limits<std::int64_t>::min()) {
@@ -212,7 +213,7 @@ std::vector<std::int64_t> ticks_of_column(const Microseconds& column, const std:
 
 std::vector<std::int64_t> read_times(const TimeColumn& column, const std::string& where) {
   std::vector<std::int64_t> times =
-      std::visit([&](const auto& cells) { return ticks_of_column(cells, where); }, column);
+      std::visit([&](const auto& cells) { return parse_time_column(cells, where); }, column);
   data::finalize_times(times, where);
   return times;
 }

@@ -21,7 +21,7 @@ constexpr const char* kTimeUnitRemedy = "write the times as dates such as 2024-0
 
 /// Converts a number of the form YYYYMMDD, with any further digits as hhmmss, to seconds since 1970. The number of
 /// digits varies even for one format, because `finalize_times` removes three trailing zeros if all times have them.
-std::optional<double> compact_seconds(std::int64_t number) noexcept {
+std::optional<double> compact_to_seconds(std::int64_t number) noexcept {
   constexpr std::int64_t kSmallestWithSeconds = 10'000'000'000'000;
   if (number < 10'000'000) return std::nullopt;
   const int first_year = number < 100'000'000 ? 1900 : 1970;
@@ -81,7 +81,7 @@ TimeScale::TimeScale(std::span<const std::int64_t> times, double half_life_secon
   const auto positive =
       static_cast<std::size_t>(std::ranges::count_if(times, [](std::int64_t time) { return time > 0; }));
   const auto are_most = [&](const auto& holds) { return holds_for_most_times(times, positive, holds); };
-  if (are_most([](std::int64_t time) { return compact_seconds(time).has_value(); })) {
+  if (are_most([](std::int64_t time) { return compact_to_seconds(time).has_value(); })) {
     unit_ = Unit::kCompactDate;
   } else if ((half_life_seconds >= kSecondsPerDay || half_life_seconds == 0.0) && are_most(is_day_number)) {
     unit_ = Unit::kDay;
@@ -95,11 +95,11 @@ TimeScale::TimeScale(std::span<const std::int64_t> times, double half_life_secon
 double TimeScale::seconds(std::int64_t time) const {
   constexpr auto kTicks = static_cast<double>(kTicksPerSecond);
   if (is_missing_time(time)) return static_cast<double>(kMissingTime) / kTicks;
-  if (unit_ == Unit::kSince1970) return static_cast<double>(ticks_of(time)) / kTicks;
+  if (unit_ == Unit::kSince1970) return static_cast<double>(number_to_ticks(time)) / kTicks;
   if (unit_ == Unit::kDay) return static_cast<double>(time) * kSecondsPerDay;
   if (unit_ == Unit::kMillionthOfDay) return static_cast<double>(time) / kTicks * kSecondsPerDay;
   if (time <= 0) return static_cast<double>(kMissingTime) / kTicks;
-  if (const std::optional<double> date = compact_seconds(time)) return *date;
+  if (const std::optional<double> date = compact_to_seconds(time)) return *date;
   throw Error(ErrorCode::kBadInput,
               fmt::format("most timestamps are dates of the form YYYYMMDD, but {} is not; correct it, or {}", time,
                           kTimeUnitRemedy),

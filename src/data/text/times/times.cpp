@@ -287,12 +287,12 @@ inline std::optional<std::int64_t> read_iso_time(std::string_view text) noexcept
 [[gnu::noinline]] std::optional<std::int64_t> read_any_time(std::string_view text) {
   const auto number = parse_time(text);
   if (!number) {
-    if (const auto exact = exact_integer(text)) return ticks_of(static_cast<std::int64_t>(*exact));
+    if (const auto exact = exact_integer(text)) return number_to_ticks(static_cast<std::int64_t>(*exact));
     if (const auto date = read_date(text, true)) return date;
     const auto date = read_worded_date(text);
     return date ? date : read_rewritten_date(text);
   }
-  const std::int64_t ticks = ticks_of(*number);
+  const std::int64_t ticks = number_to_ticks(*number);
   const std::size_t point = text.find('.');
   if (point == std::string_view::npos || ticks != *number * kTicksPerSecond) return ticks;
   std::string_view decimals = text.substr(point + 1);
@@ -303,7 +303,7 @@ inline std::optional<std::int64_t> read_iso_time(std::string_view text) noexcept
 }  // namespace
 
 /// Numbers below 10^11 are taken as seconds, which covers dates up to the year 5138.
-std::int64_t ticks_of(std::int64_t number) noexcept {
+std::int64_t number_to_ticks(std::int64_t number) noexcept {
   constexpr std::int64_t kMostSeconds = 100'000'000'000;
   const auto is_below = [number](std::int64_t limit) { return number > -limit && number < limit; };
   if (is_below(kMostSeconds)) return number * kTicksPerSecond;
@@ -324,7 +324,7 @@ std::optional<std::int64_t> read_time(double number) {
   constexpr double kLargestInteger = 9e18;
   constexpr double kSmallestPlain = 1e-4;  // Smaller numbers would be shown with an exponent.
   if (!(std::fabs(number) < kLargestInteger)) return std::nullopt;
-  if (number == std::trunc(number)) return ticks_of(static_cast<std::int64_t>(number));
+  if (number == std::trunc(number)) return number_to_ticks(static_cast<std::int64_t>(number));
   return read_time(std::fabs(number) < kSmallestPlain ? fmt::format("{:.6f}", number) : fmt::to_string(number));
 }
 

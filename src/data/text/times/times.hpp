@@ -39,10 +39,11 @@ inline constexpr const char* kNoTimestamp =
 
 /// Converts a number of seconds since 1970 to ticks. A number that is too large for seconds is taken as milliseconds,
 /// microseconds or nanoseconds.
-[[nodiscard]] std::int64_t ticks_of(std::int64_t number) noexcept;
+[[nodiscard]] std::int64_t number_to_ticks(std::int64_t number) noexcept;
 
 /// Parses a timestamp into ticks, or returns nullopt. Accepts the dates of `parse_date`, further forms such as
-/// "31-Jan-21", "Jan 31, 2021" and "1/31/21", and numbers as described for `ticks_of`. Seconds may have decimals.
+/// "31-Jan-21", "Jan 31, 2021" and "1/31/21", and numbers as described for `number_to_ticks`. Seconds may have
+/// decimals.
 [[nodiscard]] std::optional<std::int64_t> read_time(std::string_view text);
 
 /// Converts a floating-point timestamp to ticks, with the same result as parsing its decimal text.
@@ -78,11 +79,11 @@ std::string finalize_times(std::vector<std::int64_t>& times, const std::string& 
                            std::optional<double> end_of_log = {});
 
 /// A function that passes a whole column, piece by piece and in order, to a callback that may modify it.
-using TimePieces = std::function<void(const std::function<void(std::span<std::int64_t>)>&)>;
+using TimeBatchVisitor = std::function<void(const std::function<void(std::span<std::int64_t>)>&)>;
 /// Finalizes a column of times like the overload for a vector. The column need not be in memory, and each worker of
 /// `team` passes its own share.
-std::string finalize_times(const TimePieces& pieces, const std::string& file, std::optional<double> end_of_log = {},
-                           const Team& team = {});
+std::string finalize_times(const TimeBatchVisitor& pieces, const std::string& file,
+                           std::optional<double> end_of_log = {}, const Team& team = {});
 
 /// Returns whether `text` is a Unix time between 1985 and 2128, in seconds (with or without decimals) or in a finer
 /// unit.

@@ -114,7 +114,7 @@ void log_file_layout(const std::filesystem::path& path, const ReadAs& read_as, c
 }
 
 RawRatings read_entries(const std::filesystem::path& path, const FileRules& rules, ThreadPool& pool) {
-  RawRatings raw = Dataset::is_prepared(path) ? PreparedSource(path, pool).lines_for_model(path.string(), rules, pool)
+  RawRatings raw = Dataset::is_prepared(path) ? PreparedSource(path, pool).load_interactions(path.string(), rules, pool)
                                               : read_with_optional_times(path, rules, pool);
   log_file_layout(path, raw.read_as, rules.log);
   if (raw.users.first_index && rules.first_user) raw.users.first_index = rules.first_user;

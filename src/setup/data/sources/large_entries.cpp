@@ -62,7 +62,7 @@ std::vector<RowIndex> rows_in_model(const FileIds& from, const IdMap& to, IdMatc
 
 /// Returns a new id map of the ids whose element of `rows` is `kNoRow`. Replaces these elements with the id's row in
 /// the new map, and all other elements with `kNoRow`.
-IdMap map_other_ids(const FileIds& from, std::vector<RowIndex>& rows) {
+IdMap map_unknown_ids(const FileIds& from, std::vector<RowIndex>& rows) {
   std::vector<std::pair<std::string, RowIndex>> others;
   others.reserve(static_cast<std::size_t>(std::ranges::count(rows, kNoRow)));
   from.for_each([&](RowIndex rank, RowIndex row) {
@@ -96,7 +96,7 @@ class SpilledText {
   SpilledText(const std::filesystem::path& path, const IdMap& users, const IdMap& items, const FileRules& rules,
               ThreadPool& pool);
 
-  [[nodiscard]] HeldOut in_model_rows() const;
+  [[nodiscard]] HeldOut map_to_model_rows() const;
   /// Adds the users that have no row in the model. Call this last, because it overwrites `user_rows_`.
   void add_other_users(UserItems& to);
 
@@ -189,7 +189,7 @@ CompressedMatrix SpilledText::known_entries(RowIndex rows) const {
   return std::move(sorted.matrix);
 }
 
-HeldOut SpilledText::in_model_rows() const {
+HeldOut SpilledText::map_to_model_rows() const {
   HeldOut part = counts_;
   part.known = known_entries(model_users_);
   const EntryIndex unknown = data_.lengths(Side::kUsers).entries() - part.known.columns.size();
@@ -204,7 +204,7 @@ HeldOut SpilledText::in_model_rows() const {
 
 void SpilledText::add_other_users(UserItems& to) {
   if (counts_.unknown_users == 0) return;
-  to.other_users = map_other_ids({&data_.users(), user_shift_}, user_rows_);
+  to.other_users = map_unknown_ids({&data_.users(), user_shift_}, user_rows_);
   append_other_rows(to, known_entries(to.other_users.size()).view());
 }
 
@@ -224,7 +224,7 @@ bool is_large_text(const std::filesystem::path& path, const IdMap& users, const 
 
 HeldOut load_large_text(const std::filesystem::path& path, const IdMap& users, const IdMap& items,
                         const FileRules& rules, ThreadPool& pool) {
-  return SpilledText(path, users, items, rules, pool).in_model_rows();
+  return SpilledText(path, users, items, rules, pool).map_to_model_rows();
 }
 
 UserItems load_large_pairs(const std::filesystem::path& path, const IdMap& users, const IdMap& items,
@@ -235,7 +235,7 @@ UserItems load_large_pairs(const std::filesystem::path& path, const IdMap& users
   SpilledText text(path, users, items, of_pairs, pool);
   UserItems all;
   {
-    HeldOut pairs = text.in_model_rows();
+    HeldOut pairs = text.map_to_model_rows();
     check(pairs);
     all.items = std::move(pairs.known);
   }

@@ -19,7 +19,7 @@ namespace concerto {
                                       const FileRules& rules, ThreadPool& pool);
 
 /// Works like `load_large_text`, but ignores values and keeps users that the model does not know. `check` receives the
-/// pairs of the known users and items, as `pairs_in_rows` would return them. The result equals that of
+/// pairs of the known users and items, as `map_pairs_to_rows` would return them. The result equals that of
 /// `with_unknown_users`.
 [[nodiscard]] UserItems load_large_pairs(const std::filesystem::path& path, const IdMap& users, const IdMap& items,
                                          const FileRules& rules, ThreadPool& pool,

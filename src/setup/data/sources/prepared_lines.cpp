@@ -49,7 +49,7 @@ void set_source_metadata(const PreparedSource& source, bool only_training, RawRa
     std::tie(raw.shape_users, raw.shape_items) = std::pair(record.shape_users, record.shape_items);
 }
 
-spill::StoredSource share_of_matrix(const std::shared_ptr<const PreparedDirectory>& files, data::Share share) {
+spill::StoredSource matrix_shard_source(const std::shared_ptr<const PreparedDirectory>& files, data::Share share) {
   const auto matrix = std::make_shared<const PreparedDirectory::Matrix>(files->by_user());
   const RowLengths lengths = matrix->lengths;
   const std::vector<RowRange> all = cut_batches(lengths.rows, 1 + lengths.entries() / lengths.rows, kLinesOfBatch);
@@ -65,7 +65,7 @@ spill::StoredSource share_of_matrix(const std::shared_ptr<const PreparedDirector
   return {lines->about(), for_each_batch, std::bind_front(&prepared::LinesOfRows::for_each_label, lines)};
 }
 
-spill::StoredSource share_of_lines(const PreparedDirectory& files, data::Share share) {
+spill::StoredSource lines_shard_source(const PreparedDirectory& files, data::Share share) {
   const auto lines = std::make_shared<const prepared::StoredLines>(files.blocks(prepared::kSourceLines), 0,
                                                                    files.path(prepared::kSourceLines));
   const auto for_each_batch = [=](const spill::StoredSource::VisitBatch& visit) {
@@ -78,7 +78,7 @@ spill::StoredSource share_of_lines(const PreparedDirectory& files, data::Share s
 
 }  // namespace
 
-RawRatings PreparedSource::lines(const ReadOptions& options, bool only_training) const {
+RawRatings PreparedSource::raw_interactions(const ReadOptions& options, bool only_training) const {
   RawRatings raw = only_training || record.is_lossless() ? prepared::training_lines(*files)
                                                          : prepared::read_lines(*files, prepared::kSourceLines);
   ThreadPool alone(1);
@@ -87,8 +87,9 @@ RawRatings PreparedSource::lines(const ReadOptions& options, bool only_training)
   return raw;
 }
 
-spill::StoredSource PreparedSource::share(const ReadOptions& options, data::Share share) const {
-  spill::StoredSource own = record.is_lossless() ? share_of_matrix(files, share) : share_of_lines(*files, share);
+spill::StoredSource PreparedSource::worker_shard(const ReadOptions& options, data::Share share) const {
+  spill::StoredSource own =
+      record.is_lossless() ? matrix_shard_source(files, share) : lines_shard_source(*files, share);
   set_source_metadata(*this, false, own.metadata);
   own.for_each_batch = [this, options, all = own.for_each_batch](const spill::StoredSource::VisitBatch& visit) {
     all([&](RawRatings batch) {

@@ -254,7 +254,7 @@ const char* PreparedSource::rebuild_reason(const DataConfig& data, const Reading
   return rules.keeps_repeats != record.keeps_repeats && hides_some ? "model.repeats" : nullptr;
 }
 
-RawRatings PreparedSource::lines_for_model(const std::string& name, const FileRules& rules, ThreadPool& pool) const {
+RawRatings PreparedSource::load_interactions(const std::string& name, const FileRules& rules, ThreadPool& pool) const {
   if (rules.reading.need_values && !files->header().has_values)
     throw Error(ErrorCode::kBadInput, "values are required, but the directory was prepared without them", name);
   const bool drops_same = has_filters_of(rules.building) && record.counts.of_rare_items == 0;
@@ -263,7 +263,7 @@ RawRatings PreparedSource::lines_for_model(const std::string& name, const FileRu
     rules.log.warn(name + ": the events of weight 0 do not count as seen here; pass the original file instead");
   ReadOptions options = rules.reading;
   options.keep_times = options.may_lack_times = true;
-  RawRatings raw = lines(options, !has_all);
+  RawRatings raw = raw_interactions(options, !has_all);
   if (has_all && is_newest_kept(raw, rules.building)) keep_newest(raw, pool);
   if (!rules.reading.keep_times) raw.times = std::vector<std::int64_t>();
   raw.read_as = {};

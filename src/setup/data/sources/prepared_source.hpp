@@ -36,13 +36,14 @@ struct PreparedSource {
   [[nodiscard]] std::string name_with_reason(const DataConfig& data, const ReadingRules& rules) const;
   /// Returns the raw interactions of the original file. A directory without a record has only those of the training
   /// set.
-  [[nodiscard]] RawRatings lines(const ReadOptions& options, bool only_training = false) const;
-  /// Returns one worker's share of `lines`, for workers that build the data together. The result refers to this object.
-  [[nodiscard]] spill::StoredSource share(const ReadOptions& options, data::Share share) const;
+  [[nodiscard]] RawRatings raw_interactions(const ReadOptions& options, bool only_training = false) const;
+  /// Returns one worker's share of `raw_interactions`, for workers that build the data together. The result refers to
+  /// this object.
+  [[nodiscard]] spill::StoredSource worker_shard(const ReadOptions& options, data::Share share) const;
   /// Returns the raw training interactions for use with an existing model, as in an update. The lines that `prepare`
   /// dropped are included if the model's filters drop the same ones, so that they count as seen. `name` is the path of
   /// the directory.
-  [[nodiscard]] RawRatings lines_for_model(const std::string& name, const FileRules& rules, ThreadPool& pool) const;
+  [[nodiscard]] RawRatings load_interactions(const std::string& name, const FileRules& rules, ThreadPool& pool) const;
 
   [[nodiscard]] EntryIndex line_count() const { return std::max(record.counts.read, files->header().entries); }
   [[nodiscard]] bool has_times() const;

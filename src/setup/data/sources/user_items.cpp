@@ -14,7 +14,7 @@
 
 namespace concerto {
 
-HeldOut pairs_in_rows(const RawRatings& ratings, const IdMap& users, const IdMap& items, ThreadPool& pool) {
+HeldOut map_pairs_to_rows(const RawRatings& ratings, const IdMap& users, const IdMap& items, ThreadPool& pool) {
   DatasetOptions options;
   options.use_values = false;
   return build_held_out(ratings, users, items, options, pool);
@@ -41,7 +41,7 @@ UserItems with_unknown_users(HeldOut pairs, const RawRatings& ratings, const IdM
   all.other_users =
       id_map_of_column(ratings.users, [&users](const std::string& id) { return users.find(id).has_value(); });
   if (all.other_users.size() == 0) return all;
-  append_other_rows(all, pairs_in_rows(ratings, all.other_users, items, pool).known.view());
+  append_other_rows(all, map_pairs_to_rows(ratings, all.other_users, items, pool).known.view());
   return all;
 }
 
@@ -60,7 +60,7 @@ CompressedMatrix rejected_pairs(const RawRatings& ratings, const DatasetOptions&
   BuildCounts unused;
   if (!ratings.values.empty()) drop_by_value(parts, ratings, rules, unused);
   forget_overridden_dislikes(ratings, rules, parts, pool);
-  if (has_returns(ratings.values, rules)) {
+  if (has_negative_returns(ratings.values, rules)) {
     std::vector<float> values = ratings.values;
     subtract_returns(ratings, values, parts, Part::kTrain, pool);
   }
@@ -69,19 +69,19 @@ CompressedMatrix rejected_pairs(const RawRatings& ratings, const DatasetOptions&
     rejected.users.values.push_back(ratings.users.values[k]);
     rejected.items.values.push_back(ratings.items.values[k]);
   }
-  if (rejected.size() > 0) return pairs_in_rows(rejected, users, items, pool).known;
+  if (rejected.size() > 0) return map_pairs_to_rows(rejected, users, items, pool).known;
   return {users.size(), items.size(), std::vector<EntryIndex>(users.size() + std::size_t{1}), {}, {}};
 }
 
 UserItems untrained_pairs(const RawRatings& ratings, const IdMap& users, const IdMap& items, ThreadPool& pool) {
   if (ratings.size() == 0) return {};
-  UserItems all = with_unknown_users(pairs_in_rows(ratings, users, items, pool), ratings, users, items, pool);
+  UserItems all = with_unknown_users(map_pairs_to_rows(ratings, users, items, pool), ratings, users, items, pool);
   all.other_items =
       id_map_of_column(ratings.items, [&items](const std::string& id) { return items.find(id).has_value(); });
   if (all.other_items.size() == 0) return all;
-  UserItems others{pairs_in_rows(ratings, users, all.other_items, pool).known, {}};
+  UserItems others{map_pairs_to_rows(ratings, users, all.other_items, pool).known, {}};
   if (all.other_users.size() > 0)
-    append_other_rows(others, pairs_in_rows(ratings, all.other_users, all.other_items, pool).known.view());
+    append_other_rows(others, map_pairs_to_rows(ratings, all.other_users, all.other_items, pool).known.view());
   all.other_pairs = std::move(others.items);
   return all;
 }

@@ -16,14 +16,14 @@ namespace concerto {
 
 /// Maps the user-item pairs of `ratings` to the rows of `users` and `items`, ignoring their values. `ratings` must not
 /// be empty.
-[[nodiscard]] HeldOut pairs_in_rows(const RawRatings& ratings, const IdMap& users, const IdMap& items,
-                                    ThreadPool& pool);
+[[nodiscard]] HeldOut map_pairs_to_rows(const RawRatings& ratings, const IdMap& users, const IdMap& items,
+                                        ThreadPool& pool);
 
 /// Returns an id map of the ids in `column`, except those for which `is_left_out` returns true.
 [[nodiscard]] IdMap id_map_of_column(const IdColumn& column,
                                      const std::function<bool(const std::string&)>& is_left_out = {});
 
-/// Completes `pairs`, the result of pairs_in_rows, with the users of `ratings` who have no row in `users`.
+/// Completes `pairs`, the result of map_pairs_to_rows, with the users of `ratings` who have no row in `users`.
 [[nodiscard]] UserItems with_unknown_users(HeldOut pairs, const RawRatings& ratings, const IdMap& users,
                                            const IdMap& items, ThreadPool& pool);
 

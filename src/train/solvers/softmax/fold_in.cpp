@@ -45,7 +45,7 @@ class SoftmaxFoldIn {
       const bool is_used = std::ranges::any_of(candidates.row(row), [](float value) { return value != 0.0F; });
       offsets.push_back(offsets.back() + (is_used && !std::ranges::binary_search(fixed.cold_rows, row) ? 1 : 0));
     }
-    DrawPlan plan = plan_draw({candidates.rows(), offsets}, Side::kItems, items, kNegatives, 0, 0);
+    SamplingPlan plan = plan_sampling({candidates.rows(), offsets}, Side::kItems, items, kNegatives, 0, 0);
     for (float& weight : plan.pool_weights) weight *= static_cast<float>(items) / static_cast<float>(first.size());
     const auto table = upload_fp32_table(candidates, backend);
     samples_ = backend.read_negatives(
@@ -91,7 +91,7 @@ class SoftmaxFoldIn {
     FactorTable solved({entries.rows, users.rank(), false});
     const auto target = create_fp32_table(solved.shape(), backend);
     SoftmaxStep step{ratings.get(), fixed.get(), negatives.get(), target.get(), {0, entries.rows}, terms_};
-    for (const float rate : rates_from_zero()) {
+    for (const float rate : new_row_rates()) {
       step.terms.rate = rate;
       backend.softmax_step(step);
     }

@@ -27,7 +27,7 @@ double remaining_epoch_fraction(const TrainOptions& options, std::uint32_t epoch
 /// Estimates how close the rows still are to their random start. The value falls quickly from 1. While it is high, rows
 /// take long steps and items are hardly repelled by negatives, which resembles a power iteration and finds the coarse
 /// structure in a few epochs.
-double randomness(const TrainOptions& options, std::uint32_t epoch) {
+double closeness_to_init(const TrainOptions& options, std::uint32_t epoch) {
   return options.is_warm
              ? 0.0
              : std::pow(remaining_epoch_fraction(options, epoch), 1.5) * std::pow(0.75, std::max(epoch, 2U) - 2);
@@ -38,10 +38,10 @@ double softmax_learning_rate(const TrainOptions& options, std::uint32_t epoch) {
   const double first = options.is_warm ? std::clamp(0.25 * options.epochs, 0.8, kFirstRate) : kFirstRate;
   const double last = std::max(kLastRate, first / 2.0 / options.epochs);
   return last + (first - last) * remaining_epoch_fraction(options, epoch) +
-         kExtraRateWhileRandom * randomness(options, epoch);
+         kExtraRateWhileRandom * closeness_to_init(options, epoch);
 }
 
-void choose_pool(const RowLengths& fixed, Side side, RowIndex size, Random& random, DrawPlan& plan) {
+void choose_pool(const RowLengths& fixed, Side side, RowIndex size, Random& random, SamplingPlan& plan) {
   const auto prior = [&](RowIndex row) {
     const auto count = static_cast<double>(fixed.count(row));
     return side == Side::kUsers ? count : std::sqrt(count);
@@ -68,7 +68,7 @@ void choose_pool(const RowLengths& fixed, Side side, RowIndex size, Random& rand
 
 SoftmaxTerms softmax_terms(const TrainOptions& options, Side side, std::uint32_t epoch) {
   const bool lacks_normalizers = side == Side::kItems && epoch <= 1 && options.epochs > 1;
-  const double damping = side == Side::kItems ? std::exp2(-5.0 * randomness(options, epoch)) : 1.0;
+  const double damping = side == Side::kItems ? std::exp2(-5.0 * closeness_to_init(options, epoch)) : 1.0;
   return {side, static_cast<float>(temperature_of(options, epoch)),
           static_cast<float>(damping * options.objective.balance), static_cast<float>(options.objective.popularity),
           lacks_normalizers ? 0.0F : static_cast<float>(softmax_learning_rate(options, epoch))};
@@ -85,16 +85,16 @@ std::uint32_t negatives_of_epoch(const TrainOptions& options, std::uint32_t epoc
       std::ceil(options.negatives / std::pow(kGrowthOfSamples, remaining_epoch_fraction(options, epoch))));
 }
 
-std::span<const float> rates_from_zero() noexcept {
+std::span<const float> new_row_rates() noexcept {
   static constexpr std::array kRates{1.0F, 2.0F, 2.0F, 1.5F, 1.5F, 1.0F, 1.0F, 0.5F};
   return kRates;
 }
 
-DrawPlan plan_draw(const RowLengths& fixed, Side fixed_side, RowIndex moved_rows, std::uint32_t negatives,
-                   std::uint64_t seed, std::uint64_t stream) {
+SamplingPlan plan_sampling(const RowLengths& fixed, Side fixed_side, RowIndex moved_rows, std::uint32_t negatives,
+                           std::uint64_t seed, std::uint64_t stream) {
   constexpr std::uint64_t kStreamsOfNegatives = std::uint64_t{0x736d} << 48U;
   Random random(seed, kStreamsOfNegatives + stream);
-  DrawPlan plan;
+  SamplingPlan plan;
   choose_pool(fixed, fixed_side, pool_size_for(fixed.rows, negatives), random, plan);
   plan.offsets.resize(plan.pool.size() <= negatives ? 1 : anchors_for(moved_rows));
   for (float& offset : plan.offsets) offset = static_cast<float>(random() >> 8U) * 0x1p-24F;

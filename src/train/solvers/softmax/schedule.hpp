@@ -24,10 +24,10 @@ namespace concerto {
 [[nodiscard]] std::uint32_t negatives_of_epoch(const TrainOptions& options, std::uint32_t epoch);
 
 /// Returns the learning rates of the successive steps that compute a row from scratch.
-[[nodiscard]] std::span<const float> rates_from_zero() noexcept;
+[[nodiscard]] std::span<const float> new_row_rates() noexcept;
 
 /// Owns the arrays that a `NegativeDraw` refers to.
-struct DrawPlan {
+struct SamplingPlan {
   std::vector<RowIndex> pool;
   std::vector<float> pool_weights;
   std::vector<RowIndex> clustered;
@@ -41,7 +41,7 @@ struct DrawPlan {
 
 /// Makes the random choices for sampling negatives. Rows with many interactions are more likely to be chosen for the
 /// pool of candidates and for clustering. Rows without interactions are never chosen.
-[[nodiscard]] DrawPlan plan_draw(const RowLengths& fixed, Side fixed_side, RowIndex moved_rows, std::uint32_t negatives,
-                                 std::uint64_t seed, std::uint64_t stream);
+[[nodiscard]] SamplingPlan plan_sampling(const RowLengths& fixed, Side fixed_side, RowIndex moved_rows,
+                                         std::uint32_t negatives, std::uint64_t seed, std::uint64_t stream);
 
 }  // namespace concerto

@@ -15,7 +15,7 @@
 namespace concerto {
 namespace {
 
-/// A sweep of gradient steps. An update of a model is a short warm-started run, so `Effort::kRefine` takes the same
+/// A sweep of gradient steps. An update of a model is a short warm-started run, so `SolveMode::kRefine` takes the same
 /// steps as training.
 class SoftmaxSweep final : public RowSweep {
  public:
@@ -31,12 +31,12 @@ class SoftmaxSweep final : public RowSweep {
 
   void solve(const MovedSide& moved, std::span<const RowRange> ranges) override {
     SoftmaxStep step{moved.ratings, fixed_, negatives_.get(), moved.table, {}, terms_};
-    if (Device* const device = device_of(backend_); device != nullptr && moved.effort == Effort::kEpoch)
+    if (Device* const device = device_of(backend_); device != nullptr && moved.effort == SolveMode::kEpoch)
       return device->solve_ranges(step, ranges);
     for (const RowRange rows : ranges) {
       step.rows = rows;
       for (const float rate :
-           moved.effort == Effort::kFromScratch ? rates_from_zero() : std::span<const float>(&terms_.rate, 1)) {
+           moved.effort == SolveMode::kFromScratch ? new_row_rates() : std::span<const float>(&terms_.rate, 1)) {
         step.terms.rate = rate;
         moved.absent != nullptr ? take_step(step, *moved.absent) : backend_.softmax_step(step);
       }
@@ -44,7 +44,7 @@ class SoftmaxSweep final : public RowSweep {
   }
 
  private:
-  void take_step(SoftmaxStep step, const AbsentSums& absent) {
+  void take_step(SoftmaxStep step, const UnloadedRowSums& absent) {
     const std::size_t floats = softmax_sum_floats(rank_);
     FactorTable items({static_cast<RowIndex>(absent.counts.size()), rank_});
     backend_.read_rows(*step.target, step.rows, items);
@@ -79,15 +79,15 @@ struct PrefetchedPlans {
   /// A copy of the row offsets for the background threads, because a worker's share of the rows can change while they
   /// run.
   std::vector<EntryIndex> offsets;
-  std::map<std::uint32_t, std::future<DrawPlan>> plans;
+  std::map<std::uint32_t, std::future<SamplingPlan>> plans;
 };
 
-std::uint64_t stream_of_draw(Side side, std::uint32_t epoch, std::uint32_t part) {
+std::uint64_t sampling_rng_stream(Side side, std::uint32_t epoch, std::uint32_t part) {
   return (std::uint64_t{epoch} << 16U | part) << 1U | static_cast<std::uint64_t>(side);
 }
 
 /// Returns the norm of the mean direction of the nonzero rows, or 0 if there are too few rows for it to be meaningful.
-double concentration_of(const FactorTable& table) {
+double mean_direction_norm(const FactorTable& table) {
   constexpr RowIndex kFewestRows = 200;
   constexpr RowIndex kEnoughRows = 20'000;  // Rows are in random order, so the first ones are a random sample.
   std::vector<double> sum(table.rank() - 1);
@@ -111,10 +111,10 @@ std::unique_ptr<Buffer> draw_negatives(Backend& backend, const TrainOptions& opt
     return std::max(all / parts, std::min(all, kFewestOfPart));
   };
   const auto start_plan = [&](std::launch policy, const RowLengths& lengths, std::uint32_t of_epoch) {
-    return std::async(policy, plan_draw, lengths, fixed.side, fixed.moved_rows, negatives_of(of_epoch), options.seed,
-                      stream_of_draw(fixed.side, of_epoch, part));
+    return std::async(policy, plan_sampling, lengths, fixed.side, fixed.moved_rows, negatives_of(of_epoch),
+                      options.seed, sampling_rng_stream(fixed.side, of_epoch, part));
   };
-  std::future<DrawPlan> planned = start_plan(std::launch::deferred, fixed.lengths, epoch);
+  std::future<SamplingPlan> planned = start_plan(std::launch::deferred, fixed.lengths, epoch);
   if (fixed.epoch_cache != nullptr && device_of(backend) != nullptr) {
     PrefetchedPlans& ahead = PrefetchedPlans::get_or_create(fixed);
     if (auto ready = ahead.plans.extract(epoch)) planned = std::move(ready.mapped());
@@ -126,7 +126,7 @@ std::unique_ptr<Buffer> draw_negatives(Backend& backend, const TrainOptions& opt
             start_plan(std::launch::async | std::launch::deferred, {fixed.lengths.rows, ahead.offsets}, later);
     }
   }
-  DrawPlan plan = planned.get();
+  SamplingPlan plan = planned.get();
   for (std::vector<RowIndex>* rows : {&plan.pool, &plan.clustered}) {
     for (RowIndex& row : *rows) row = fixed.row_slots.empty() ? row : fixed.row_slots[row];
   }
@@ -149,8 +149,8 @@ std::unique_ptr<RowSweep> SoftmaxSolver::begin_sweep(Backend& backend, const Fix
 }
 
 std::vector<RowIndex> SoftmaxSolver::sampled_rows(const FixedSide& fixed, std::uint32_t epoch) const {
-  DrawPlan plan = plan_draw(fixed.lengths, fixed.side, fixed.moved_rows, negatives_of_epoch(options_, epoch),
-                            options_.seed, stream_of_draw(fixed.side, epoch, 0));
+  SamplingPlan plan = plan_sampling(fixed.lengths, fixed.side, fixed.moved_rows, negatives_of_epoch(options_, epoch),
+                                    options_.seed, sampling_rng_stream(fixed.side, epoch, 0));
   plan.pool.insert(plan.pool.end(), plan.clustered.begin(), plan.clustered.end());
   return std::move(plan.pool);
 }
@@ -183,7 +183,7 @@ Objective SoftmaxSolver::objective_of_epoch(std::uint32_t epoch) const {
 /// With a balance above 1, the loss also falls if all items move away from all users. If that effect dominates, the
 /// items crowd around one direction and the ranking is lost.
 Collapse SoftmaxSolver::detect_collapse(const FactorTable& items) const {
-  const double concentration = concentration_of(items);
+  const double concentration = mean_direction_norm(items);
   const double drift = (options_.objective.balance - 1.0) * concentration;
   if (drift < 0.17) return {};
   return {

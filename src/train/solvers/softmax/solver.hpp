@@ -27,12 +27,12 @@ class SoftmaxSolver final : public RowSolver {
   [[nodiscard]] Objective objective_of_epoch(std::uint32_t epoch) const override;
   [[nodiscard]] Collapse detect_collapse(const FactorTable& items) const override;
   /// The first two epochs establish the users' normalizers and the coarse structure.
-  [[nodiscard]] std::uint32_t opening_epochs() const override { return 2; }
+  [[nodiscard]] std::uint32_t full_sweep_epochs() const override { return 2; }
   /// Returns false, because solving a user needs negatives sampled from all items, so the items cannot be partitioned.
-  [[nodiscard]] bool is_symmetric() const override { return false; }
+  [[nodiscard]] bool can_tile_users() const override { return false; }
   [[nodiscard]] UpdatePlan update_plan() const override { return {.epochs = 12, .rare_item_entries = 3}; }
   [[nodiscard]] MemoryShape::Solver kernel() const override { return MemoryShape::Solver::kSoftmax; }
-  [[nodiscard]] std::size_t summed_floats() const override { return softmax_sum_floats(options_.rank); }
+  [[nodiscard]] std::size_t sum_floats_per_item() const override { return softmax_sum_floats(options_.rank); }
 
  private:
   TrainOptions options_;

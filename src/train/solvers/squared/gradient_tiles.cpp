@@ -53,7 +53,7 @@ class ConjugateGradientTiles final : public TileSolver {
         last_pass_(options.cg_steps) {}
 
   [[nodiscard]] std::size_t sum_floats(std::uint32_t pass) const override {
-    return product_floats(form_of(pass), rank_, has_biases_);
+    return product_floats(product_form(pass), rank_, has_biases_);
   }
   [[nodiscard]] std::size_t result_floats(std::uint32_t pass) const override {
     return pass < last_pass_ ? rank_ + 1 : (has_biases_ ? 3 : 2);
@@ -62,13 +62,13 @@ class ConjugateGradientTiles final : public TileSolver {
   void sum(std::uint32_t pass, RowRange tile, std::span<float> sums) override {
     if (pass == 0) begin_tile(tile);
     inputs_->backend->sum_products(
-        {problem_->ratings, problem_->users, tile, problem_->objective, form_of(pass), vectors_of(pass)}, sums);
+        {problem_->ratings, problem_->users, tile, problem_->objective, product_form(pass), input_vectors(pass)}, sums);
   }
 
   void solve(std::uint32_t pass, RowRange slice, std::span<const float> totals, std::span<float> results) override {
     if (pass == 0) begin_slice(slice, totals);
     const std::size_t first = slice.begin - tile_.begin;
-    const auto vectors = vectors_of(pass).subspan(first * rank_, residuals_.size());
+    const auto vectors = input_vectors(pass).subspan(first * rank_, residuals_.size());
     apply_shared_terms(vectors);
     std::ranges::fill(results, 0.0F);
     for_each_item(*inputs_, slice.size(), [&](std::size_t k) {
@@ -98,7 +98,7 @@ class ConjugateGradientTiles final : public TileSolver {
 
  private:
   /// The conjugate gradient state of one item in this worker's slice.
-  struct Item {
+  struct ItemSolveState {
     double penalty = 0.0;
     double divisor = 0.0;  ///< d in the formula at the top of this file, or 0 if the item has no interactions.
     double ratings = 0.0;  ///< The sum of the right-hand side weights h_k (see `SystemLayout`).
@@ -107,11 +107,11 @@ class ConjugateGradientTiles final : public TileSolver {
     std::uint32_t steps = 0;  ///< The maximum number of steps. It becomes 0 if the item stops early.
   };
 
-  [[nodiscard]] ProductForm form_of(std::uint32_t pass) const {
+  [[nodiscard]] ProductForm product_form(std::uint32_t pass) const {
     if (pass == 0) return ProductForm::kResidual;
     return pass < last_pass_ ? ProductForm::kProduct : ProductForm::kCurvature;
   }
-  [[nodiscard]] std::span<const float> vectors_of(std::uint32_t pass) const {
+  [[nodiscard]] std::span<const float> input_vectors(std::uint32_t pass) const {
     return pass == 0 ? solutions_ : directions_;
   }
   template <class Rows>
@@ -172,7 +172,7 @@ class ConjugateGradientTiles final : public TileSolver {
   }
 
   void first_residual(std::size_t k, std::span<const float> total) {
-    const Item& item = items_[k];
+    const ItemSolveState& item = items_[k];
     const auto residual = row(residuals_, k);
     add_scaled(total.first(rank_), -1.0F, row(products_, k), residual);
     if (has_biases_ && item.divisor > 0.0) add_scaled(residual, -item.ratings / item.divisor, row(user_sums_, k));
@@ -180,7 +180,7 @@ class ConjugateGradientTiles final : public TileSolver {
 
   /// Updates the residual, and returns the length of the step.
   float take_step(std::size_t k, std::span<const float> direction, std::span<const float> total) {
-    Item& item = items_[k];
+    ItemSolveState& item = items_[k];
     const auto image = row(products_, k);
     add_scaled(image, 1.0, total);
     const double curvature = dot_of(direction, image);
@@ -197,7 +197,7 @@ class ConjugateGradientTiles final : public TileSolver {
   void write_directions(std::uint32_t pass, std::span<const float> last, std::span<float> results) {
     if (!inverse_.empty()) inputs_->backend->multiply_vectors(inverse_, rank_, residuals_, products_);
     for_each_item(*inputs_, items_.size(), [&](std::size_t k) {
-      Item& item = items_[k];
+      ItemSolveState& item = items_[k];
       const double before = std::exchange(item.norm, 0.0);
       if (pass >= item.steps) return;
       const auto preconditioned = row(inverse_.empty() ? residuals_ : products_, k);
@@ -214,7 +214,7 @@ class ConjugateGradientTiles final : public TileSolver {
 
   void last_step(std::size_t k, std::span<const float> solution, std::span<const float> direction, float total,
                  std::span<float> result) {
-    const Item& item = items_[k];
+    const ItemSolveState& item = items_[k];
     if (item.divisor == 0.0) return;
     const double curvature = total + dot_of(direction, row(products_, k));
     const double length = item.norm > 0.0 && curvature > 0.0 ? item.norm / curvature : 0.0;
@@ -258,7 +258,7 @@ class ConjugateGradientTiles final : public TileSolver {
   std::vector<float> directions_;
   std::vector<float> with_biases_;  ///< The finished rows, if the model has biases.
   // State of this worker's slice, the items of the tile that it solves.
-  std::vector<Item> items_;
+  std::vector<ItemSolveState> items_;
   std::vector<float> residuals_;
   /// Each item's sum of user vectors (s at the top of this file). Empty without biases.
   std::vector<float> user_sums_;

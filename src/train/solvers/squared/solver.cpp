@@ -52,7 +52,7 @@ class SquaredSweep final : public RowSweep {
   }
 
   void solve(const MovedSide& moved, std::span<const RowRange> ranges) override {
-    const bool is_training = moved.effort == Effort::kEpoch;
+    const bool is_training = moved.effort == SolveMode::kEpoch;
     if (is_training && options_.solver == SolverKind::kSubspace) return solve_slices(moved, ranges);
     SolveStep step{.ratings = moved.ratings,
                    .fixed = fixed_.table,
@@ -70,7 +70,7 @@ class SquaredSweep final : public RowSweep {
                    .losses = moved.losses,
                    .short_rows = short_rows_,
                    .cold_rows = device_ != nullptr ? fixed_.cold_rows : 0};
-    if (!is_training) choose_inner_solver(moved.effort == Effort::kFromScratch, step);
+    if (!is_training) choose_inner_solver(moved.effort == SolveMode::kFromScratch, step);
     const bool needs_sums = moved.absent != nullptr || (step.prior != nullptr && !backend_.takes_prior(step)) ||
                             (fixed_.cold_rows > 0 && step.objective.needs_gram() && device_ == nullptr);
     if (is_training && device_ != nullptr && !needs_sums)

@@ -24,10 +24,10 @@ class SquaredSolver final : public RowSolver {
   [[nodiscard]] WorkModel work_model() const override;
   [[nodiscard]] std::string advice_on_quality() const override;
   [[nodiscard]] MemoryShape::Solver kernel() const override;
-  [[nodiscard]] bool is_symmetric() const override { return true; }
+  [[nodiscard]] bool can_tile_users() const override { return true; }
   [[nodiscard]] UpdatePlan update_plan() const override { return {.epochs = 2}; }
   [[nodiscard]] Objective objective_of_epoch(std::uint32_t /*epoch*/) const override { return options_.objective; }
-  [[nodiscard]] std::size_t summed_floats() const override {
+  [[nodiscard]] std::size_t sum_floats_per_item() const override {
     return SystemLayout{options_.rank, options_.objective.biases}.floats();
   }
 

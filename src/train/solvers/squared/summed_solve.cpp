@@ -13,7 +13,7 @@ void add_prior(const FactorTable& prior, RowIndex row, double penalty, double bi
 }
 
 void solve_from_sums(Backend& backend, const SolveStep& step, const CompressedRows& entries, std::uint32_t rank,
-                     std::span<const float> gram, RowIndex fixed_rows, const AbsentSums* absent) {
+                     std::span<const float> gram, RowIndex fixed_rows, const UnloadedRowSums* absent) {
   constexpr std::size_t kFloatsOfBatch = std::size_t{4} << 20U;
   const Objective& objective = step.objective;
   const SystemLayout layout{rank, objective.biases};
@@ -28,7 +28,7 @@ void solve_from_sums(Backend& backend, const SolveStep& step, const CompressedRo
     for (RowIndex k = 0; k < rows.size(); ++k) {
       const RowIndex row = rows.begin + k;
       const std::span<float> system = std::span(systems).subspan(k * layout.floats(), layout.floats());
-      counts[k] = counted_entries(objective, entries, row) + (absent != nullptr ? absent->counts[row] : 0);
+      counts[k] = penalty_entry_count(objective, entries, row) + (absent != nullptr ? absent->counts[row] : 0);
       for (std::size_t c = 0; absent != nullptr && c < system.size(); ++c)
         system[c] += absent->sums[row * system.size() + c];
       if (step.prior == nullptr) continue;

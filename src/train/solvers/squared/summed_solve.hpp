@@ -16,6 +16,6 @@ void add_prior(const FactorTable& prior, RowIndex row, double penalty, double bi
 /// matrix as an upper triangle in host memory. `entries` is the content of `step.ratings`. `fixed_rows` is the number
 /// of fixed rows that the penalties use.
 void solve_from_sums(Backend& backend, const SolveStep& step, const CompressedRows& entries, std::uint32_t rank,
-                     std::span<const float> gram, RowIndex fixed_rows, const AbsentSums* absent = nullptr);
+                     std::span<const float> gram, RowIndex fixed_rows, const UnloadedRowSums* absent = nullptr);
 
 }  // namespace concerto

@@ -437,7 +437,7 @@ TEST_F(StrongRecovery, BlocksOfAnotherLevelBecomeTheResultWhoeverHoldsThem) {
       const RowRange half{rank % 2 * kUsers / 2, (rank % 2 + 1) * kUsers / 2};
       FactorTable users = trained.users;
       users.row(half.end % kUsers)[0] = 99.0F;
-      ranks[rank].training->adopt(
+      ranks[rank].training->adopt_blocks(
           {users, trained.items, user_rates, item_rates, std::vector{half}, {trained.epochs.front()}, 2});
     }
     if (ranks.train(cut_at_operation(0, count)) != Ending::kFinished) ranks.train();

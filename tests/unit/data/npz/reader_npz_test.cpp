@@ -265,7 +265,7 @@ TEST_F(NpzReader, ReadsAnArchiveThatConcertoWrote) {
   const data::ZipArchive archive(write("m.npz", data::make_zip_archive(pairs)));
   for (const auto& [name, content] : members) {
     data::ZipStream stream(archive, name);
-    std::string bytes(stream.left(), '\0');
+    std::string bytes(stream.bytes_left(), '\0');
     stream.read(bytes.data(), bytes.size());
     stream.finish();
     EXPECT_EQ(bytes, content);

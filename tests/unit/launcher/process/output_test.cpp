@@ -144,7 +144,7 @@ TEST(ErrorLines, EqualErrorsBecomeOneAndAreQuotedOnlyOffTheScreen) {
   EXPECT_TRUE(lines.hold_if_error({1, OutputStream::kErr, "concerto: error: effect"}, Tick{5}));
   EXPECT_TRUE(lines.hold_if_error({0, OutputStream::kErr, cause}, Tick{9}));
   EXPECT_EQ(lines.deadline(), Tick{2'000});
-  const auto held = lines.release();
+  const auto held = lines.take_held_lines();
   ASSERT_EQ(held.size(), 2U);
   EXPECT_THAT(held.back().ranks, ElementsAre(2, 0));
   EXPECT_EQ(lines.deadline(), std::nullopt);

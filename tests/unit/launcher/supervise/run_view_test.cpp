@@ -53,7 +53,7 @@ TEST(Witness, SharesASuspicionOnlyOnEvidenceOfItsOwn) {
   roster.members = {{.rank = 0, .incarnation = 1}, {.rank = 1, .incarnation = 2}};
   Witness witness;
   const auto review = [&](bool is_stopped) {
-    const auto changes = witness.review(roster, [is_stopped](const IncarnationId&) { return is_stopped; });
+    const auto changes = witness.review_suspicions(roster, [is_stopped](const IncarnationId&) { return is_stopped; });
     return changes.empty() ? "" : changes.front().evidence.value_or("taken back");
   };
   witness.observe_key(run_keys::suspicion(0, 1, 1), false);

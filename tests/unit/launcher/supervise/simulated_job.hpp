@@ -222,7 +222,7 @@ class SimulatedJob {
       write(create->key, create->value);
       one.recovery.key_written(create->key, store.at(create->key));
     } else if (const auto* life = std::get_if<StartIncarnation>(&effect)) {
-      if (!one.recovery.is_awaited(life->life)) return;
+      if (!one.recovery.is_start_pending(life->life)) return;
       start(one, life->life, life->slot);
       applicants_.insert(life->life);
       one.recovery.started(life->life.first, 1, now);

@@ -29,7 +29,7 @@ class SimulatedRanks final : public ReaderLinks {
   }
 
   std::vector<Rank> ranks() override { return {0, 1, 2}; }
-  std::vector<ReadResponse> ask(std::vector<RankQuestion> questions, Deadline) override {
+  std::vector<ReadResponse> ask(std::vector<WorkerRequest> questions, Deadline) override {
     std::vector<ReadResponse> answers;
     for (const auto& [rank, question] : questions) {
       go_on();

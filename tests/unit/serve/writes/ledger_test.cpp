@@ -99,7 +99,7 @@ class Simulation {
     if (action < 40) return restart(server);
     if (action < 42) return back_up();
     if (action < 43) return fail_over();
-    if (action < 48) return settle(server, server.ledger.expire(now_));
+    if (action < 48) return settle(server, server.ledger.expire_requests(now_));
     if (action < 65) return advance_fetch(server);
     advance(server);
   }
@@ -111,7 +111,7 @@ class Simulation {
       return std::make_unique<FailingDatabase>(path_, now_, [this] { return has_faults_ && random_.below(80) == 0; });
     });
     server.fetching_store.emplace(server.store->clone_connection());
-    while (server.ledger.fresh_at() == Ledger::kAnyTime) advance(server);
+    while (server.ledger.last_refresh_time() == Ledger::kAnyTime) advance(server);
     has_faults_ = true;
   }
 
@@ -187,7 +187,7 @@ class Simulation {
     }
     const EventState state = truth_.read({}, 0, {});
     for (const Server& server : servers_) {
-      const std::optional<Erasure> known = server.ledger.erasure_of("erasable", nullptr);
+      const std::optional<Erasure> known = server.ledger.latest_erasure("erasable", nullptr);
       ASSERT_EQ(known.has_value(), state.erasures.contains("erasable"));
       ASSERT_TRUE(!known || known->position == state.erasures.at("erasable").position);
     }
@@ -224,22 +224,22 @@ class Simulation {
   static Items unlearned(const EventCache::Entry& entry, EventPosition model) {
     Items items;
     if (entry.after > model) return items;
-    for (const StoredEvent& event : live_user(entry.events, model, std::nullopt).events) items.insert(event.item);
+    for (const StoredEvent& event : make_live_user(entry.events, model, std::nullopt).events) items.insert(event.item);
     return items;
   }
 
   /// The model and the ledger together must have each promised event once, unless the database has lost it.
   void check(const Ledger& ledger, const Ledger::ReadRequirement& need, const Learned& model,
              const std::string& required) {
-    const EventPosition position = ledger.position_of(model.place);
+    const EventPosition position = ledger.learned_position(model.place);
     Items seen = model.items;
     seen.merge(unlearned(*need.users[0], position));
     for (const std::string& item : seen) ASSERT_TRUE(seen.count(item) == 1 || lost_.contains(item)) << item;
     for (const auto& [item, time] : committed_)
       ASSERT_TRUE(time > need.since || seen.contains(item) || lost_.contains(item)) << item;
     ASSERT_TRUE(required.empty() || seen.contains(required)) << required;
-    ASSERT_TRUE(required.empty() || ledger.fresh_at() <= failed_over_at_ || stored("user").contains(required));
-    const std::optional<Erasure> erasure = ledger.erasure_of("erasable", need.users[1].get());
+    ASSERT_TRUE(required.empty() || ledger.last_refresh_time() <= failed_over_at_ || stored("user").contains(required));
+    const std::optional<Erasure> erasure = ledger.latest_erasure("erasable", need.users[1].get());
     for (const std::string& item : unlearned(*need.users[1], position))
       ASSERT_TRUE(has_failovers_ || !erasure || erasure->returned > 0) << item;
     ++checked;
@@ -322,7 +322,7 @@ TEST(LiveUser, AVisitEndsAfterThirtyIdleMinutes) {
   for (const std::int64_t minute : {0, 31, 60, 89})
     events.add(click(events.latest().size() + 1, kStart + 60 * minute, kStart + std::int64_t{60} * 89));
   const auto counts = [&](EventPosition model, std::int64_t minute) {
-    const LiveUser user = live_user(events, model, kStart + 60 * minute);
+    const LiveUser user = make_live_user(events, model, kStart + 60 * minute);
     return std::vector{user.learned, user.events.size()};
   };
   using Counts = std::vector<std::size_t>;

@@ -19,7 +19,7 @@ struct MeteredRank {
     }
   }
   LevelChangeMeter meter;
-  LevelChangeMeter::Moment now;
+  LevelChangeMeter::MeterReading now;
 };
 
 TEST(LevelChangeMeter, ComparesTheSweepsNextToAChangeAndBooksTheWaitApart) {

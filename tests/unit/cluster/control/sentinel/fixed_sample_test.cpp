@@ -22,10 +22,10 @@ TEST(FixedSample, CopiesAreComparedWithEachRowsOwner) {
 
 TEST(FixedSample, EitherThresholdRaisesTheAlarmButNotForVersionsInFlight) {
   const SentinelConfig limits{.max_drift = 0.05, .within_ms = 2000, .max_loss_gap = 0.1};
-  EXPECT_EQ(alarm_for({.index = 0.94}, 0.5, limits).cause, AlarmCause::kIndex);
-  EXPECT_EQ(alarm_for({.index = 0.96, .loss_gap = 0.11}, 0.5, limits).cause, AlarmCause::kLoss);
-  EXPECT_EQ(alarm_for({.index = 0.96, .loss_gap = 0.09}, 9.0, limits).cause, AlarmCause::kNone);
-  EXPECT_EQ(alarm_for({.index = 0.2, .loss_gap = 5.0}, 0.4, limits).cause, AlarmCause::kNone);
+  EXPECT_EQ(check_divergence({.index = 0.94}, 0.5, limits).cause, AlarmCause::kIndex);
+  EXPECT_EQ(check_divergence({.index = 0.96, .loss_gap = 0.11}, 0.5, limits).cause, AlarmCause::kLoss);
+  EXPECT_EQ(check_divergence({.index = 0.96, .loss_gap = 0.09}, 9.0, limits).cause, AlarmCause::kNone);
+  EXPECT_EQ(check_divergence({.index = 0.2, .loss_gap = 5.0}, 0.4, limits).cause, AlarmCause::kNone);
 }
 
 }  // namespace

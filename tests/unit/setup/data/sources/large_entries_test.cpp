@@ -30,7 +30,7 @@ class LargeEntriesTest : public ReaderTest {
               arrays(load_with_id_maps(path, users, items_, rules, PreparedPart::kTest, pool_).known));
 
     const RawRatings raw = read_entries(path, rules, pool_);
-    const HeldOut pairs = pairs_in_rows(raw, users, items_, pool_);
+    const HeldOut pairs = map_pairs_to_rows(raw, users, items_, pool_);
     const UserItems whole = with_unknown_users(pairs, raw, users, items_, pool_);
     rules.building.duplicates = Duplicates::kError;  // The rules for values do not apply to pairs.
     const UserItems spilled = load_large_pairs(path, users, items_, rules, pool_,
