@@ -6,6 +6,8 @@
 #include <span>
 #include <vector>
 
+#include "concerto/base/aligned.hpp"
+
 namespace concerto {
 
 /// Use one sorter per thread. It retains 8 bytes per entry of the longest row that it has sorted.
