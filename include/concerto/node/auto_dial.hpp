@@ -44,7 +44,7 @@ struct AutoDialOptions {
 /// The current progress of the run.
 struct AutoMoment {
   double seconds = 0.0;          ///< The time since training began.
-  double progress = 0.0;         ///< The number of completed epochs.
+  double progress = 0.0;         ///< The epochs done so far, which may be fractional.
   std::optional<double> loss{};  ///< The loss of the last epoch that was evaluated.
 };
 
@@ -73,7 +73,7 @@ class AutoDial {
   void weigh(const RunConditions& run, double elapsed);
   [[nodiscard]] bool has_rested(const RunConditions& run, double seconds) const;
   [[nodiscard]] double recent_changes(double seconds) const;
-  /// Returns the strictest level of the matrices that steps read.
+  /// Returns strong if either matrix is strong, and otherwise the strictest level of the matrices that steps read.
   [[nodiscard]] TableLevel level() const;
   [[nodiscard]] bool is_read(std::size_t table) const;
   [[nodiscard]] std::uint32_t last_sweeps() const;
@@ -97,7 +97,7 @@ class AutoDial {
   DialSetting setting_;
   SweepClock first_sweep_ = 0;
   double changed_at_ = 0.0;
-  double recent_changes_ = 0.0;  ///< The decaying count of recent changes, as of `changed_at_`.
+  double recent_changes_ = 0.0;  ///< The decaying count of recent automatic changes, as of `changed_at_`.
   bool has_tried_steps_ = false;
 
   // The evidence for a level change, in seconds accumulated since the last change (CUSUM).

@@ -13,7 +13,7 @@ namespace concerto {
 [[nodiscard]] std::uint64_t progress_counter();
 /// Returns whether other workers are waiting for this process, so that `progress_counter` is expected to increase.
 [[nodiscard]] bool is_progress_expected() noexcept;
-/// Reports progress that takes no processor time, such as that of a GPU.
+/// Reports progress directly, whether or not it took processor time.
 void note_progress() noexcept;
 
 /// Counts the calling thread's CPU time as progress for the lifetime of this object. The threads of a thread pool

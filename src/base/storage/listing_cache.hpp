@@ -40,7 +40,8 @@ void prefetch_objects(std::span<const std::filesystem::path> files);
 
 /// Returns the status of a single object. Unlike `remote_status`, this does not look for a directory.
 [[nodiscard]] Entry object_status(const std::string& address);
-/// Returns the status of a remote path. An address that is the prefix of other objects counts as a directory.
+/// Returns the status of a remote path. An address that is the prefix of other objects counts as a directory, unless it
+/// also names a non-empty object.
 [[nodiscard]] Entry remote_status(const std::string& address);
 [[nodiscard]] std::vector<Entry> remote_entries(const std::string& address, bool is_recursive);
 /// Returns null if there is no such object.

@@ -226,7 +226,7 @@ void update_file_atomically(const std::filesystem::path& path,
 void require_writable(const std::filesystem::path& path, Kind kind) {
   const std::string address = address_of(kind == Kind::kDirectory ? path / ".write-test" : path);
   try {
-    // Also upload a part, which may need more permissions than starting an upload.
+    // For a directory, also upload a part, which may need more permissions than starting an upload.
     PartUpload(address, 0).send(kind == Kind::kDirectory ? "test" : "");
     if (kind == Kind::kDirectory) const WriteClaim claim(address, "");
   } catch (const Error& error) {

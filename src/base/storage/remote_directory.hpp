@@ -78,8 +78,8 @@ void unpublish_directory(const std::filesystem::path& directory, std::span<const
 /// under the parent of `directory`.
 void link_directory(const std::filesystem::path& contents, const std::filesystem::path& directory);
 
-/// Removes a local or remote directory. A remote directory disappears atomically, and the files that its
-/// concerto.pointer object refers to are removed too.
+/// Removes a local or remote directory. If a remote directory has a concerto.pointer object, it disappears atomically,
+/// and the files that this object refers to are removed too.
 void remove_directory(const std::filesystem::path& directory);
 
 }  // namespace concerto::storage

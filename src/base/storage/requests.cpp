@@ -20,8 +20,8 @@ using RetryClock = std::chrono::steady_clock;
 
 constexpr std::chrono::seconds kRetryFor{10};
 constexpr std::chrono::seconds kExtendedRetryFor{600};
-/// For this long after an outage was reported, requests fail at once. Otherwise each clean-up request would spend the
-/// full retry time on the same outage.
+/// For this long after an outage was reported, requests without extended retries fail at once. Otherwise each clean-up
+/// request would spend the full retry time on the same outage.
 constexpr std::chrono::seconds kFailFastPeriod{2};
 
 // NOLINTBEGIN(*-non-const-global-variables): This state describes the whole process or thread.

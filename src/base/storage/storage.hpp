@@ -34,13 +34,13 @@ void require_local(const std::filesystem::path& path, std::string_view what, std
 [[nodiscard]] bool is_folder(const std::filesystem::path& path);
 [[nodiscard]] bool is_present(const std::filesystem::path& path);
 
-/// Returns the entries of a directory sorted by name, or an empty list if it does not exist. Throws Error{kIo}.
+/// Returns the entries of a directory sorted by name, or an empty list if it does not exist. Throws Error on failure.
 [[nodiscard]] std::vector<Entry> list(const std::filesystem::path& directory, bool is_recursive = false);
 
 /// Opens a file or an object. Throws Error{kIo} if it is missing.
 [[nodiscard]] std::shared_ptr<const Readable> open_readable(const std::filesystem::path& path);
 
-/// Removes a file or a directory with its contents, if it exists. Throws Error{kIo}.
+/// Removes a file or a directory with its contents, if it exists. Throws Error on failure.
 void remove_tree(const std::filesystem::path& path);
 
 }  // namespace concerto::storage

@@ -58,8 +58,8 @@ bool WriteClaim::permits_write(ObjectStore& store) {
 }
 
 /// Tests both kinds of conditional write: create if absent, and replace if the tag matches. A store may support only
-/// one, or enforce them only for an existing object. Both are always tested, because all writers must agree on whether
-/// claims are needed.
+/// one, or enforce them only for an existing object. Both are tested although this write needs only one, because all
+/// writers must agree on whether claims are needed.
 void WriteClaim::test_conditions() {
   const auto is_accepted = [&](const std::optional<std::string>& tag) {
     bool is_stored = false;
