@@ -5,7 +5,7 @@
 
 namespace concerto {
 
-/// Returns the host name, without a DNS lookup. A container has its own host name.
+/// Returns the host name, without a DNS lookup. A container usually has its own host name.
 [[nodiscard]] std::string machine_name();
 
 }  // namespace concerto

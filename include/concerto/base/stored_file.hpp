@@ -63,7 +63,7 @@ class StoredInput {
   void read_at(std::uint64_t offset, std::span<std::byte> bytes, const Fetch& fetch, std::size_t most) const;
 
   [[nodiscard]] std::string text() const;
-  /// Returns the whole content. An unencrypted file is memory-mapped, and an encrypted file is decrypted into memory.
+  /// Returns the whole content. An unencrypted local file is memory-mapped. Any other file is read into memory.
   [[nodiscard]] MappedFile whole() const;
 
  private:

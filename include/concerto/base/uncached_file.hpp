@@ -19,7 +19,7 @@ namespace concerto {
 /// Error{kIo} with the path.
 class UncachedFile {
  public:
-  /// The size of one transfer. A reader uses about this much memory, and a writer uses twice as much.
+  /// The size of one transfer. For a local file, a reader uses about this much memory, and a writer uses twice as much.
   static constexpr std::size_t kTransferBytes = std::size_t{1} << 22U;
   enum class Open : std::uint8_t { kRead, kMake };
 

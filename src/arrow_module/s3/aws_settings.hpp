@@ -23,7 +23,8 @@ struct AwsSettings {
 /// Returns the path of the credentials file if it exists but cannot be read, and otherwise an empty string.
 [[nodiscard]] std::string unreadable_credentials_file();
 
-/// Returns the settings for `service`, which is "s3" or "sts". Environment variables take precedence over the profile.
+/// Returns the settings for `service`, which is "s3" or "sts". The AWS_* environment variables take precedence over the
+/// profile.
 [[nodiscard]] AwsSettings read_aws_settings(const std::string& service);
 
 /// Returns the headers that request server-side encryption of a new object.

@@ -16,8 +16,8 @@
 namespace concerto::arrow_module {
 namespace {
 
-// Timeouts for an unresponsive server. `kStallTimeoutSeconds` is short enough that a command ends within 30 seconds
-// even after three timeouts in a row.
+// Timeouts for an unresponsive server. `kStallTimeoutSeconds` is short enough that three timeouts in a row take less
+// than 30 seconds. The longer timeout applies to requests with a body.
 constexpr long kStallTimeoutSeconds = 7;
 constexpr long kWriteStallTimeoutSeconds = 60;
 constexpr std::size_t kSchemeLength = std::string_view("s3://").size();

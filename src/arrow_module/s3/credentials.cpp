@@ -112,7 +112,8 @@ void renew(CredentialsCache& cache, bool had_credentials) {
   cache.valid_until = std::time(nullptr) + 60;  // Cache the empty result, because a failed search is slow.
 }
 
-/// Renews the credentials. If that fails temporarily, as when STS is unavailable, keeps the old ones until they expire.
+/// Renews the credentials. If assuming a role fails temporarily, as when STS is unavailable, keeps the old credentials
+/// until they expire.
 void renew_or_keep(CredentialsCache& cache, bool had_credentials) {
   const std::time_t due = cache.valid_until;
   try {

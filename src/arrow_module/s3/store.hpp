@@ -5,8 +5,8 @@
 
 namespace concerto::arrow_module {
 
-/// Returns the S3 store. Its credentials, region and endpoint come from the AWS environment variables and profile
-/// files, and never appear in errors.
+/// Returns the S3 store. Its credentials, region and endpoint come from the usual AWS sources, such as environment
+/// variables and profile files, and never appear in errors.
 [[nodiscard]] storage::ObjectStore& s3_store();
 
 }  // namespace concerto::arrow_module

@@ -21,8 +21,8 @@ void fill_random(std::span<std::byte> bytes);
 [[nodiscard]] std::array<std::byte, 32> sha256(std::span<const std::byte> bytes);
 
 /// Encrypts `plain` with AES-256-GCM (NIST SP 800-38D) and a random nonce. Writes the nonce, the ciphertext and the tag
-/// to `sealed`, which must be `kSealOverheadBytes` longer than `plain`. `plain` must be smaller than 2 GiB. `bound` is
-/// associated data, which is authenticated but not encrypted.
+/// to `sealed`, which must be `kSealOverheadBytes` longer than `plain`. `bound` is associated data, which is
+/// authenticated but not encrypted.
 void seal(KeyBytes key, std::span<const std::byte> bound, std::span<const std::byte> plain,
           std::span<std::byte> sealed);
 /// Decrypts the output of `seal` into `plain`. Returns false if the key is wrong or any byte was modified. In that

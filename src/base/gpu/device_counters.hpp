@@ -12,7 +12,8 @@ namespace concerto {
 enum class DeviceCount : std::uint8_t {
   kBytesToDevice,
   kBytesToHost,
-  kSynchronizations,  ///< The number of times that the host waited for a stream or an event.
+  /// The number of times that the host waited for a stream or an event. Some internal waits are not counted.
+  kSynchronizations,
   kKernelLaunches,
   kAllGathers,
   kBroadcasts,

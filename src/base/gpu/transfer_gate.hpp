@@ -1,4 +1,5 @@
-// Prevents blocking CUDA calls from overlapping with NCCL transfers in GPU memory.
+// Prevents blocking CUDA calls from overlapping with NCCL transfers in GPU memory. Transfers of host buffers do not use
+// the gate.
 //
 // An NCCL kernel waits on the GPU for its peers, and waits forever if one of them is lost. A call such as cudaMalloc
 // may wait for that kernel while holding a driver lock, and then the transfer can neither time out nor be aborted. The
