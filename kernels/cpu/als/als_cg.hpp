@@ -23,8 +23,8 @@ namespace concerto::cpu {
 }
 
 /// Updates `rows` of the target with up to `step.cg_steps` steps of conjugate gradient (Takacs, Pilaszy and Tikk 2011).
-/// Takes (4 steps + 2) * width flops per interaction. Implicit objectives add (2 steps + 1) * width^2 flops per row, or
-/// 4 * width^2 if `turned` is not null.
+/// Takes (4 steps + 2) * width flops per interaction. Implicit objectives add about (2 steps + 1) * width^2 flops per
+/// row, or 4 * width^2 if `turned` is not null.
 void solve_rows_by_cg(ThreadPool& pool, RowStep step, RowRange rows, const RotatedFactors* turned);
 
 }  // namespace concerto::cpu

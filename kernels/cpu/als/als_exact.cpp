@@ -68,7 +68,8 @@ class ExactSolver {
   }
   [[nodiscard]] bool is_finite(const float* x) const { return dot(x, scratch_.zero_row.data(), step_.width) == 0.0F; }
 
-  /// Solves `systems_per_batch(size)` systems in place. The layout and the results are as in `SystemBatch::solve`.
+  /// Solves `systems_per_batch(size)` systems in place. The layout is as in `SystemBatch::solve`, but with a row stride
+  /// of `system_step(size)`. If a matrix is not positive definite, its first solution contains NaN.
   HWY_NOINLINE void solve(float* systems, std::size_t size, std::size_t sides) {
     if (size <= kMaxBatchedSize) {
       return SystemBatch(ensure_size(batch_, SystemBatch::required_floats(size, sides)), size, sides)
@@ -111,7 +112,7 @@ class ExactSolver {
   }
 
   /// Builds and queues the normal equations of a row: the matrix, the right side and, with biases, the sum of the fixed
-  /// rows. Solves the queued systems if the batch is full.
+  /// rows. Solves the queued systems if the batch is full. Non-negative systems are solved at once.
   HWY_NOINLINE void queue_full_system(RowIndex row) {
     const std::size_t width = step_.width;
     const std::size_t apart = system_step(width);

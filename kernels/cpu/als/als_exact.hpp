@@ -16,8 +16,9 @@ inline constexpr std::size_t kMaxBatchedSize = 96;
 
 /// Solves `rows` of the target. Throws Error if a system is not positive definite in single precision.
 ///
-/// A row with n interactions takes m * n * width + m^3 / 3 flops, where m = min(n, width). For implicit objectives, m
-/// is always the width unless the rotated factors `turned` are given.
+/// A row with n interactions takes about m * n * width + m^3 / 3 flops, where m = min(n, width). For implicit
+/// objectives, m is always the width unless the rotated factors `turned` are given. Non-negative objectives use an
+/// iterative method instead, which also accepts singular systems (see nonnegative-inl.h).
 void solve_rows_exactly(ThreadPool& pool, const RowStep& step, RowRange rows, const RotatedFactors* turned);
 
 }  // namespace concerto::cpu

@@ -86,7 +86,7 @@ class CgGroupImpl final : public CgGroup {
   /// Returns the sum of the fixed rows that row `u` interacts with, which is needed to eliminate its bias.
   float* fixed_row_sum(std::size_t u) { return x(4 * kMostRows + u); }
   /// Returns M p for the preconditioner M = I + weight Y^T Y, from which Y^T Y p follows without a dense product. It
-  /// shares the storage of `sum`, because preconditioned rows have no biases.
+  /// shares the storage of `fixed_row_sum`, because preconditioned rows have no biases.
   float* m_times_p(std::size_t u) { return fixed_row_sum(u); }
   [[nodiscard]] bool tracks_weighted_p() const { return step_.preconditioner != nullptr && turned_ == nullptr; }
   [[nodiscard]] bool has_biases() const { return step_.target_biases != nullptr; }

@@ -34,8 +34,8 @@ class CgGroup {
   /// Starts solving up to `kMostRows` rows, and prepares their first pass. Rows for which `RowStep::counted` is 0 are
   /// set to zero.
   virtual void begin(std::span<const RowIndex> rows) = 0;
-  /// Returns the interactions to process in the next pass, one range per row. The range of a converged row is empty.
-  /// The span itself is empty once the results have been stored.
+  /// Returns the interactions to process in the next pass, one range for each row that `begin` did not set to zero. The
+  /// range of a converged row is empty. The span itself is empty once the results have been stored.
   [[nodiscard]] virtual std::span<EntryPiece> pass_ranges() = 0;
   [[nodiscard]] virtual ProductForm pass_form() const = 0;
   /// Consumes the result of a pass, and then either prepares the next pass or stores the solved rows.

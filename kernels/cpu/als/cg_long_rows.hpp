@@ -34,9 +34,9 @@ class LongRowSolver {
   LongRowSolver(const RowStep& step, const RotatedFactors* turned, ThreadPool* pool)
       : step_(step), turned_(turned), pool_(pool) {}
 
-  /// Solves `rows`. IDs are randomly permuted, so the k-th segments of all rows cover about the same columns. A thread
-  /// processes many such segments together, one range of columns at a time, and so loads each fixed row from memory
-  /// only once for all of them.
+  /// Solves `rows`. IDs are randomly permuted, so the k-th segments of all rows cover about the same columns. With a
+  /// pool, a thread processes many such segments together, one range of columns at a time, and so loads each fixed row
+  /// from memory only once for all of them.
   void solve(std::span<const RowIndex> rows);
 
  private:

@@ -13,8 +13,8 @@
 
 namespace concerto::cpu {
 
-/// Returns true if rotating the fixed matrix pays off for a target with `rows` rows. The result depends only on the
-/// shapes, so all workers decide alike.
+/// Returns true if rotating the fixed matrix pays off for the exact solver and a target with `rows` rows. The result
+/// depends only on the shapes, so workers with the same shapes agree.
 [[nodiscard]] constexpr bool should_rotate(std::size_t rows, std::size_t fixed_rows, std::size_t width) noexcept {
   return width >= 32 && rows >= 4 * width && fixed_rows <= 2 * rows;
 }
@@ -24,7 +24,7 @@ class RotatedFactors {
   /// Computes the eigenbasis, in about 9 rank^3 flops on one thread. Then rotates Y on all threads, in 2 rank^2 flops
   /// per row.
   RotatedFactors(ThreadPool& pool, const RowStep& step, bool is_rounded, FloatBufferPool& memory);
-  /// Returns the peak memory in bytes during construction.
+  /// Returns an estimate of the peak memory in bytes during construction.
   [[nodiscard]] static constexpr std::size_t bytes(std::size_t fixed_rows, std::size_t width) noexcept {
     return (fixed_rows + 9 * width) * width * sizeof(float);
   }
@@ -43,8 +43,8 @@ class RotatedFactors {
   /// Returns Q^T (width x width), which rotates a row back into the model's basis.
   [[nodiscard]] const float* inverse_rotation() const noexcept { return inverse_rotation_.data(); }
   /// Returns the diagonal of (base D + penalty I)^-1/2, where D holds the eigenvalues, for a row with `counted`
-  /// interactions. `counted` must be less than the width. The result is zero beyond the rank, and has non-finite
-  /// elements if the matrix is not positive definite.
+  /// interactions. `counted` must be positive and less than the width. The result is zero beyond the rank, and has
+  /// non-finite elements if the matrix is not positive definite.
   [[nodiscard]] const float* scales(std::size_t counted) const noexcept { return &scales_[counted * width_]; }
 
  private:

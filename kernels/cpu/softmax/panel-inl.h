@@ -1,7 +1,8 @@
 // The matrix products of the softmax kernels. Compiled once for each instruction set.
 //
 // A panel holds `kPanel` rows transposed, one row in each SIMD lane. Elements of the other matrix are only broadcast,
-// so a single layout of that matrix serves both products of a step. A lane's result does not depend on the other lanes.
+// so in fp32 a single layout of that matrix serves both products of a step. A lane's result does not depend on the
+// other lanes.
 
 #if defined(CONCERTO_KERNELS_CPU_PANEL_INL_H_) == defined(HWY_TARGET_TOGGLE)
 #ifdef CONCERTO_KERNELS_CPU_PANEL_INL_H_
