@@ -15,7 +15,8 @@ namespace concerto {
 
 struct DialSetting {
   std::array<TableLevel, 2> levels;  ///< Indexed by the `Side` that is read.
-  /// A worker's steps per half-sweep, indexed by the `Side` that is written.
+  /// A worker's steps per half-sweep, indexed by the `Side` that is written. With 0, `blocks_per_step` sets the step
+  /// size.
   std::array<std::uint32_t, 2> steps{16, 16};
   friend bool operator==(const DialSetting&, const DialSetting&) = default;
 };
@@ -38,7 +39,7 @@ struct DialChange {
   /// The number of sweeps that lagging blocks skip, averaged over all blocks. 0 means that no block skips a sweep.
   double skipped = 0.0;
   /// Added to `sweep` to get the epoch number that users see. The two differ because sweep clocks restart when a run
-  /// resumes, and because they count skipped sweeps.
+  /// resumes, and because they count skipped sweeps and the progress lost to missed deadlines.
   std::int32_t offset = 0;
   [[nodiscard]] std::int64_t counted_sweep() const noexcept { return std::int64_t{sweep} + offset; }
 };

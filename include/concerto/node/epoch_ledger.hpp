@@ -61,7 +61,7 @@ class ShareSchedule {
   struct Users {
     BlockId block = 0;
     std::uint32_t measured = 0;  ///< The last epoch for which the block was evaluated.
-    bool is_published = false;   ///< Whether the block was published in this sweep.
+    bool is_published = false;   ///< Whether the block has been published and still awaits evaluation.
   };
 
   std::vector<Users> users_;

@@ -11,7 +11,7 @@ namespace concerto {
 struct GroupEnd {
   enum class Kind : std::uint8_t {
     kFailed,    ///< The run has failed for all workers. Completed work may be saved.
-    kCutOff,    ///< The store is unresponsive or gone. The other workers may continue.
+    kCutOff,    ///< This worker lost the store or failed to join. The others may continue.
     kExpelled,  ///< This worker was evicted and must not write anything. The others continue.
     kLeft,      ///< This worker has left on request.
     kTooLate,   ///< Training ended, or this worker was asked to stop, before it had joined.

@@ -87,8 +87,8 @@ class LeaseBalancer {
   /// Records a rebalancing. Call this with every `LeaseOrder` of the run, whichever worker proposed it.
   void follow(const LeaseOrder& order) noexcept;
   /// Takes a worker's report, and returns the block moves to propose, if any. `seconds` is the time since training
-  /// began. A proposal is valid only for `record`, and is repeated if it is not accepted. The last report of a round
-  /// may take time quadratic in the blocks of a matrix. Other reports take O(workers) time.
+  /// began. A proposal is valid only for `record`. If it is not accepted, later rounds may repeat it. The last report
+  /// of a round may take time quadratic in the blocks of a matrix. Most other reports take O(workers) time.
   [[nodiscard]] std::optional<LeaseProposal> received(const Membership& record, Rank rank, const SpeedReport& report,
                                                       double seconds);
 

@@ -26,7 +26,7 @@ struct SpeedReport {
 /// The block moves that a `kLeased` membership view stores in `Roster::order`.
 struct LeaseOrder {
   std::vector<LeaseMove> moves;
-  SweepClock sweep = 0;  ///< The sweep that the coordinator was in.
+  SweepClock sweep = 0;  ///< The epoch that the coordinator was in, as users count epochs.
   double seconds = 0.0;  ///< The time since training began.
   friend bool operator==(const LeaseOrder&, const LeaseOrder&) = default;
 };

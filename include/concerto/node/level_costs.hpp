@@ -25,7 +25,7 @@ struct RunConditions {
   RankFigures mean;  ///< The mean over the workers, except that `drift` is the maximum.
   Rank slowest_rank = kNoRank;
   double slowest = 0.0;   ///< The seconds per sweep of `slowest_rank`.
-  double lockstep = 0.0;  ///< The slowest worker's half-sweep time for the users, plus that for the items.
+  double lockstep = 0.0;  ///< The longest half-sweep time for the users plus the longest for the items.
   /// The fastest worker's half-sweep time for each `Side`, which stragglers do not affect.
   std::array<double, 2> fastest{};
   double stale_epochs = 1.0;  ///< See AutoDialOptions.
@@ -38,7 +38,7 @@ struct RunConditions {
 /// Returns the predicted seconds per epoch of progress at `level`. `is_adding` is true for SGD.
 [[nodiscard]] double predicted_cost(const RunConditions& conditions, const TableLevel& level, bool is_adding) noexcept;
 /// Returns the cost of the current `level`. This is the predicted cost, or more if the workers wait longer than
-/// predicted.
+/// predicted. At level eventual, waiting is ignored.
 [[nodiscard]] double observed_cost(const RunConditions& conditions, const TableLevel& level, bool is_adding) noexcept;
 
 }  // namespace concerto

@@ -141,7 +141,8 @@ class Member {
   [[nodiscard]] Tick works_until() const noexcept { return works_until_; }
   [[nodiscard]] bool is_paused() const noexcept { return is_paused_; }
   /// Returns whether this worker is known to be a member since `confirm()` returned `ticket`. That is the case if the
-  /// membership views have been read since then, or if the run cannot continue without this worker.
+  /// membership views have been read since then, if `min_ranks` is 0, or if the run is done. Returns false once `end()`
+  /// is set.
   [[nodiscard]] bool is_confirmed(std::uint64_t ticket) const noexcept;
   [[nodiscard]] const std::optional<GroupEnd>& end() const noexcept { return end_; }
   /// Returns whether this worker's membership has ended or the run is done.
@@ -150,7 +151,8 @@ class Member {
  private:
   using Peer = PeerMonitor::Peer;
   using Sign = PeerMonitor::Sign;
-  // The times below are on the clock of `PeerMonitor::awake()`, except for the times of lease renewals.
+  // The times below are on the clock of `PeerMonitor::awake()`, except that `now_`, `next_beat_`, `works_until_`,
+  // `unread_renewal_` and `read_renewal_` are on the clock given to `pass_time()`.
   struct Advance {
     std::uint32_t from = 0;
     RunStage stage = RunStage::kTraining;
@@ -234,8 +236,9 @@ class Member {
   std::uint64_t job_progress_ = 0;
   std::string place_ = "in the setup phase";
   Tick moved_at_{0};
-  std::uint32_t furthest_epoch_ = 0;     ///< The highest training epoch that this worker has reported.
-  std::uint32_t reconnections_ = 0;      ///< The number of reconnections since the run last made progress.
+  /// The highest training epoch that this worker has reported since the run last started.
+  std::uint32_t furthest_epoch_ = 0;
+  std::uint32_t reconnections_ = 0;      ///< The number of consecutive reconnections without a new training epoch.
   std::uint32_t epochs_since_join_ = 0;  ///< The number of training epochs begun since any worker last joined.
 
   Tick works_until_;
