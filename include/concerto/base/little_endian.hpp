@@ -1,4 +1,4 @@
-// Encodes and decodes numbers in little-endian byte order, which all messages and files use.
+// Encodes and decodes numbers in little-endian byte order, which Concerto's binary messages and files use.
 //
 //   const auto head = little_endian(kMagic, type, length);  // a byte array that holds all three numbers
 //   append_numbers(payload, block, term);
