@@ -1,6 +1,6 @@
 // An 8-bit prefilter ("screen") for top-k ranking. Queries and candidates are quantized to bytes, whose dot products
-// are at least twice as fast as those of floats. The quantization error is bounded, so most candidates can be ruled
-// out, and only the rest are scored exactly. Compiled once for each instruction set.
+// are at least twice as fast as those of floats with AVX2 or AVX-512. The quantization error is bounded, so most
+// candidates can be ruled out, and only the rest are scored exactly. Compiled once for each instruction set.
 #pragma once
 
 #include <cstddef>

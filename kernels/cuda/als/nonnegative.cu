@@ -3,7 +3,8 @@
 //
 // Each round is a sweep of coordinate descent, which frees the factors that should be positive, followed by conjugate
 // gradient on the positive factors, which drops those that reach zero (after Polyak 1969). No step raises the loss. The
-// method needs only products with A, so A is read directly from the summed system in device memory, and any rank fits.
+// method needs only products with A, so A is read directly from the summed system in device memory, and need not fit in
+// shared memory.
 #include "als/nonnegative.hpp"
 #include "als/systems.cuh"
 #include "device/launch.cuh"
@@ -181,14 +182,16 @@ class NonnegativeRow {
   }
 
   const float* system_;
-  const float* gram_;           ///< Y^T Y, or null for explicit objectives.
-  const float* sum_ = nullptr;  ///< The sum of the fixed rows (s in row_system.cuh), or null without biases.
+  const float* gram_;  ///< Y^T Y, or null for explicit objectives.
+  /// The sum of the fixed rows (s in row_system.cuh), or null if there is no bias to solve for.
+  const float* sum_ = nullptr;
   unsigned gram_stride_;
   unsigned rank_;
   float base_;
   float penalty_;
-  float inverse_ = 0.0F;       ///< 1 / (interaction count + bias penalty), which is 1 / d in row_system.cuh.
-  float residual_sum_ = 0.0F;  ///< The sum of the interactions' right-side coefficients (q in row_system.cuh).
+  float inverse_ = 0.0F;  ///< 1 / (interaction count + bias penalty), which is 1 / d in row_system.cuh.
+  /// The sum of the interactions' right-side coefficients (q in row_system.cuh), plus the prior's bias term.
+  float residual_sum_ = 0.0F;
   float negligible_ = 0.0F;
   float* x_;  ///< The solution. The other vectors follow it in shared memory.
 };

@@ -8,7 +8,8 @@ namespace concerto::cuda {
 struct SystemArguments;
 
 /// Solves `rows` of the target in `arguments`, starting from their current values. `systems` is in device memory, has
-/// the layout of `SystemLayout`, and begins with the system of `rows.begin`. A row whose system is zero becomes zero.
+/// the layout of `SystemLayout`, and begins with the system of `rows.begin`. A row whose system is zero becomes zero,
+/// unless it has both interactions and a prior.
 void solve_nonnegative_rows(const Stream& stream, const SystemArguments& arguments, RowRange rows,
                             const float* systems);
 

@@ -235,9 +235,9 @@ class CudaRidge final : public DeviceRidge {
                        shape_.rank, 0, penalty_, bias_penalty_});
   }
 
-  /// A row x with the weight w and the prior p changes the penalty by w p . (p / s - 2 x), where s is the strength. The
-  /// priors are s G B, for the features G and the coefficients B. The sum over all rows X is therefore computed as s B
-  /// . G^T W (G B - 2 X), without forming the priors.
+  /// A row x with the weight w and the prior p changes the penalty by w p.(p / s - 2 x), where s is the strength. The
+  /// priors are s G B, for the features G and the coefficients B. The sum over all rows X is therefore computed without
+  /// forming the priors, as s B.G^T W (G B - 2 X). The ridge penalty of B is added if `runs` begins at row 0.
   void measure_penalty_change(const Buffer& table, std::span<const RowRun> runs, double& change) override {
     auto* const sums =
         backend_.results().reserve<float>(std::size_t{slices_} * kSlice, [this, &change](std::span<const float> all) {

@@ -1,7 +1,7 @@
 // Launches a kernel over scattered runs (contiguous ranges) of rows.
 //
-// The runs are passed as kernel arguments, so nothing is uploaded. blockIdx.y selects a run, and each warp processes
-// one row at a time.
+// The runs are passed as kernel arguments, so nothing is uploaded. blockIdx.y selects a run, and each warp processes up
+// to `kRowsPerWarp` of its rows.
 #pragma once
 
 #include <algorithm>

@@ -1,4 +1,5 @@
-// The stopping rule and parameters that all conjugate gradient kernels share, as specified in compute/backend.hpp.
+// The stopping rule and parameters of conjugate gradient for the row solvers in als/, as specified in
+// compute/backend.hpp.
 #pragma once
 
 #include "concerto/compute/backend.hpp"
@@ -12,7 +13,7 @@ struct CgArguments {
   std::uint32_t most_steps = 0;
   float tolerance = 0.0F;
   CgVariant variant;
-  const float* counts = nullptr;   ///< The number of interactions of each row (`RowTerms::counts`).
+  const float* counts = nullptr;   ///< Each row's number of counted interactions (see `Objective::counts`).
   const float* inverse = nullptr;  ///< The inverse preconditioner M^-1, or null.
   std::uint32_t inverse_stride = 0;
 

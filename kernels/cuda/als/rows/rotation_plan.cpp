@@ -17,7 +17,7 @@ std::uint64_t rotation_bytes(const SweepShape& sweep) noexcept {
   const std::size_t row_bytes = sweep.stride * sizeof(float);
   const std::size_t batch_bytes = rotated_batch_rows(sweep.short_rows.all_rows, sweep.stride) * row_bytes;
   // The three terms are the rotated fixed matrix, four batch buffers, and one batch of fixed rows converted to fp32.
-  // The solver uses three of the four buffers, and the fourth allows for the eigenvectors and the per-row terms.
+  // The solver uses up to three of the four buffers, and the fourth allows for the eigenvectors and the per-row terms.
   return MemoryPool::rounded(sweep.fixed_rows * row_bytes) + MemoryPool::rounded(4 * batch_bytes) +
          MemoryPool::rounded(rotated_batch_rows(sweep.fixed_rows, sweep.stride) * row_bytes);
 }
