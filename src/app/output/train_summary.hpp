@@ -9,7 +9,7 @@
 namespace concerto {
 
 /// Prints the summary. It ends with a command to try next or, if the model was not published, with the reason. With
-/// --quiet it is at most one line.
+/// --quiet it is at most one line, and with JSON logging it is a single event.
 void print_summary(const Config& config, const TrainReport& report, Console& console);
 
 }  // namespace concerto

@@ -10,8 +10,8 @@
 namespace concerto {
 namespace {
 
-/// Returns the rows of the items in --items. Appends the ids that the model does not know to `unknown`. If `unknown` is
-/// null, such an id is an error.
+/// Returns the rows of the items in --items. Stores the ids that are unknown or unused in the model in `unknown`. If
+/// `unknown` is null, such an id is an error.
 std::vector<RowIndex> requested_item_rows(const SimilarArguments& arguments, const IdMap& ids,
                                           std::vector<std::string>* unknown) {
   if (arguments.items == std::vector<std::string>{"all"} && !ids.find("all")) return ids.used_rows();

@@ -71,8 +71,8 @@ void add_imported_row(ImportedMatrix& matrix, std::string_view id, std::span<con
   end_imported_row(matrix, numbers.size(), place);
 }
 
-/// Reads a text file in any encoding and compression, and calls `add(result, line, number)` for each line. Lines are
-/// numbered from 1.
+/// Reads a text file, detecting its encoding and compression, and calls `add(result, line, number)` for each line.
+/// Lines are numbered from 1.
 template <class Result, class Add>
 Result parse_imported_lines(const std::filesystem::path& file, data::Delimiter delimiter, const Add& add) {
   data::TextInput input(file, "");
@@ -146,7 +146,8 @@ struct ImportedFactors {
   ImportedSide users;
   ImportedSide items;
   std::optional<double> mean;
-  // Set if another program wrote the Parquet file. That program may have dropped the metadata that holds the mean.
+  // Set if the Parquet file has no mean and another program wrote it. That program may have dropped the metadata that
+  // holds the mean.
   bool may_have_lost_mean = false;
 };
 

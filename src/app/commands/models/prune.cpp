@@ -1,4 +1,4 @@
-// `concerto prune STORE MODEL...`: deletes the events that every version of the models has learned.
+// `concerto prune STORE MODEL...`: deletes old events that every version of the models has learned.
 #include <algorithm>
 #include <ctime>
 

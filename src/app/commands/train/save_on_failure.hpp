@@ -35,9 +35,10 @@ class LastEpochSaver {
   /// Construct this before training starts. `run` and `training` must outlive this object.
   LastEpochSaver(TrainRun& run, RankedTraining& training);
 
-  /// Saves the last complete epoch unless another surviving worker has done so, and logs where it is or why there is
-  /// none. An error while saving is only a warning, because the run ends with `failure` anyway. An expelled worker
-  /// writes nothing. A worker that is cut off while others still run writes to MODEL.partial.
+  /// Saves the last complete epoch unless another surviving worker has done so, and logs where it is. An error while
+  /// saving is only a warning, because the run ends with `failure` anyway. In some cases nothing is saved, for example
+  /// if this worker was expelled or training diverged. A worker that is cut off while others still run writes to
+  /// MODEL.partial.
   void save(const std::exception& failure, WorkerResults achieved);
 
  private:

@@ -64,8 +64,8 @@ class DistributedPublisher {
   TrainReport report_;
   Model model_;
   TrainingOutcome outcome_;
-  /// The final model, if its factors differ from those of `model_`. It is rebuilt after a worker is lost, because this
-  /// worker may then own other users.
+  /// A copy of `model_` that becomes the final model, if finalizing may change the factors or gather the items. It is
+  /// rebuilt after a worker is lost, because this worker may then own other users.
   std::optional<Model> adjusted_model_;
   WritingFacts written_;
   std::vector<RowRange> held_rows_;  ///< The rows of the partitioned matrix that this worker holds, if any.

@@ -32,7 +32,8 @@ namespace concerto {
 namespace {
 
 /// Sets `replication.leases_between_epochs`. With leased placement at the fixed consistency level "strong", leases move
-/// between epochs if the layout is partitioned and the solver solves whole rows. Otherwise they move within epochs.
+/// between epochs if the layout is partitioned, the solver solves whole rows, and no setting calls for asynchronous
+/// training. Otherwise they move within epochs.
 void choose_lease_timing(TrainingSetup& setup, const Dataset& train, Rank founders) {
   ReplicationConfig& replication = setup.config.replication;
   if (replication.placement != "leased" || replication.level != "strong" || replication.control != "fixed") return;
@@ -219,7 +220,7 @@ WorkerLinks WorkerStart::links() const {
                     : job_store_.make_network({.handshake = store_patience(job_.world_size)});
   };
   std::optional<PortRange> ports = parse_port_range(original_config_.cluster.ports);
-  // Use only the lower half of the port range. The upper half is for exchanging factors.
+  // Use only the lower half of the port range, which leaves the upper half free for exchanging factors.
   if (ports) ports->last = static_cast<std::uint16_t>(ports->first + ports->size() / 2);
   const bool may_listen = group_ && group_->has_spare_ports();
   return {self, make_network, may_listen ? group_->links(group_->roster()).addresses.at(job_.rank) : "", ports,
@@ -263,8 +264,8 @@ void WorkerStart::load_job_datasets(const data::Team& team, const std::stop_toke
   load_seconds_ = run_.elapsed_seconds();
 }
 
-/// Gives all workers the same settings. Only one worker inspects the checkpoints and keeps the choices of `model.auto`.
-/// After a membership change, any worker that already has the result passes it on.
+/// Gives all workers the same settings. One worker inspects the checkpoints, and then sends its settings and the
+/// choices of `model.auto` to the others. After a membership change, a worker that already has the result passes it on.
 void WorkerStart::agree_on_settings(RankSteps& steps, const data::Team& team, const std::stop_token& stop) {
   const std::vector<int> are_settled = team.gather(is_settled_ ? 1 : 0);
   const auto leader = static_cast<std::size_t>(std::ranges::max_element(are_settled) - are_settled.begin());
