@@ -165,8 +165,8 @@ void JobRecovery::claim_late_ranks(Tick now) {
       refuse(ErrorCode::kIo, "--join: the job did not start training within --join-limit");
     }
   } else if (!proposal_) {
-    // Prefer numbers above the initial ones, because the lowest rank writes the model and the report, using its own
-    // command line and working directory.
+    // Unless this launcher replaces a lost one, prefer numbers above the initial ones, because the lowest rank writes
+    // the model and the report, using its own command line and working directory.
     const Rank from = options_.is_successor ? 0 : options_.policy.world_size();
     const std::vector<Rank> free = view_.free_ranks(options_.joining_workers, from);
     if (free.size() == options_.joining_workers) {

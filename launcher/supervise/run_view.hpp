@@ -65,7 +65,8 @@ class RunView {
   /// Returns the newest membership view. Returns nullopt before the rendezvous is complete, or if the launched program
   /// is not a training run.
   [[nodiscard]] const std::optional<Roster>& roster() const noexcept { return roster_; }
-  /// Returns true once the workers have completed the rendezvous. From then on, a loss can be survived.
+  /// Returns true once the workers have completed the rendezvous. From then on, a loss can be survived if the job's
+  /// policy allows it.
   [[nodiscard]] bool has_begun() const noexcept { return roster_.has_value(); }
   /// Whether the workers have loaded their data and begun to train.
   [[nodiscard]] bool has_started_training() const noexcept { return roster_ && !roster_->is_first_start(); }

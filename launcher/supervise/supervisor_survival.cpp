@@ -1,4 +1,4 @@
-// The supervisor's operations for a job that survives losses. `JobRecovery` (recovery.hpp) decides when to call them.
+// The supervisor's operations for a job that survives losses. `JobRecovery` (recovery.hpp) is their main caller.
 #include <algorithm>
 #include <csignal>
 #include <utility>

@@ -1,5 +1,5 @@
-// Implements the Python bindings for tabular inputs. `Cells` holds no Python objects, so the engine's threads need the
-// GIL only while they fetch cells.
+// Implements the Python bindings for tabular inputs. `Cells` holds no Python objects, so the engine's threads can use
+// it without the GIL.
 #include "concerto/data/dataset.hpp"
 
 #include "arrays.hpp"

@@ -1,4 +1,4 @@
-// Suggests a command or an option only if it is a likely misspelling or a common synonym.
+// Suggests a command or an option for a likely misspelling, an abbreviation or a common synonym.
 #include "app/cli_suggestions.hpp"
 
 #include <algorithm>

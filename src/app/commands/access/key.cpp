@@ -26,7 +26,7 @@ namespace concerto {
 namespace {
 
 /// Lists the data files of the models, versions, checkpoints or prepared data under a folder. Skips pointer files, and
-/// hidden files, which are being written or deleted.
+/// hidden entries other than ".parts", because those are being written or deleted.
 std::vector<std::filesystem::path> stored_files_under(const std::string& folder) {
   if (!storage::is_folder(folder)) {
     throw Error(ErrorCode::kBadInput, "not a directory; pass a model, a prepared directory or a checkpoint directory",

@@ -1,5 +1,5 @@
-// `concerto serve MODEL | JOB`: serves recommendations, scores and factors over HTTP. Invalid options are reported
-// before the model is loaded.
+// `concerto serve MODEL | JOB`: serves recommendations, scores and factors over HTTP. Options that do not depend on the
+// model are checked before it is loaded.
 #include <algorithm>
 #include <array>
 #include <atomic>
@@ -54,8 +54,8 @@ serve::HttpOptions make_http_options(const ServeArguments& arguments) {
           .transfer_limit = parse_wait(arguments.time_limit, "--time-limit")};
 }
 
-/// Returns whether the source is a running job rather than a model. An existing path is taken as a model, unless the
-/// options specify how to reach a job.
+/// Returns whether the source is a running job rather than a model. If a model and a job have the same name, the model
+/// is chosen, unless the options specify how to reach a job.
 bool is_job_source(const ServeArguments& arguments) {
   if (arguments.job.is_given()) return true;
   if (arguments.source.empty())

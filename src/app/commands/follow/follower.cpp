@@ -310,7 +310,7 @@ class Follower {
   std::optional<EventStore> store_;
   std::map<std::string, std::string> inputs_;
   bool has_trained_ = false;
-  std::string tested_data_;  // The fingerprint of the training data on which a candidate model last passed its test.
+  std::string tested_data_;  // The fingerprint of the training data that is being tested, or that was last accepted.
   double retrain_due_ = 0.0;
   double retry_pause_ = 0.0;
   double expiry_due_ = 0.0;

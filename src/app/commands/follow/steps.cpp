@@ -97,7 +97,7 @@ int run_training(TrainArguments arguments, const FollowPlan& plan, Console& cons
 }
 
 /// Returns the users to expire: those who are not in the training or validation data (`customers`), were never the
-/// target of a merge, and have no recent events.
+/// target of a merge, and have no recent events. Cold users are kept.
 std::vector<std::string> idle_visitors(const Model& model, const std::vector<IdMap>& customers,
                                        const FollowPlan& plan) {
   std::vector<bool> stays(model.user_ids.size());
@@ -160,8 +160,8 @@ int run_follow_step(const TrainArguments& arguments, const FollowPlan& plan, Con
     update.skips_if_unchanged = true;
     run_update(update, console);
   } else {
-    // Remove idle visitors (users who are not in the data files) only if a candidate model trained on these files has
-    // passed its test. With incomplete files, real customers would be mistaken for visitors.
+    // If retraining is scheduled, remove idle visitors (users who are not in the data files) only if a candidate model
+    // trained on these files has passed its test. With incomplete files, real customers would be mistaken for visitors.
     const bool trusts_data = !plan.retrains() || arguments.follow.tested_data == fingerprint_files(data.train);
     if (plan.kept_visitors && trusts_data) expire_visitors(plan, tag, console.log);
     std::vector<std::string> models{plan.model()};

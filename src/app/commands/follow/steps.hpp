@@ -17,8 +17,8 @@ inline constexpr std::array<std::string_view, 6> kFollowSteps{"add", "update", "
 /// Performs `arguments.follow.step`, and returns the exit status.
 [[nodiscard]] int run_follow_step(const TrainArguments& arguments, const FollowPlan& plan, Console& console);
 
-/// Removes old model versions that `train --follow` wrote. Keeps the versions that were current most recently, and the
-/// most recently retrained ones.
+/// Removes old model versions that `train --follow` wrote, and the version "untagged" once it is old. Keeps the
+/// versions that were current most recently and, if retraining is scheduled, the most recently retrained ones.
 void remove_old_versions(const FollowPlan& plan, const Log& log);
 
 }  // namespace concerto
