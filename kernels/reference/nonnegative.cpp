@@ -50,7 +50,7 @@ std::vector<double> solve_nonnegative(std::span<const double> a, std::span<const
   const double negligible = 1e-12 * std::max(0.0, *std::ranges::max_element(b));
   std::vector<double> x(size, 0.0);
   std::vector<std::size_t> free;
-  for (std::size_t round = 0; round < 10 * size; ++round) {  // The limit can only be reached through rounding errors.
+  for (std::size_t round = 0; round < 10 * size; ++round) {  // Rounding errors could cause endless cycling.
     std::size_t steepest = size;
     double slope = negligible;
     for (std::size_t c = 0; c < size; ++c) {

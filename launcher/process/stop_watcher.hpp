@@ -1,6 +1,6 @@
 // Handles Ctrl-C while the launcher's event loop is not running: before the loop, while the launcher looks for its job,
-// and after it, while the final messages are written. Signals are blocked at these times, and a name server, a
-// connection or the store can block the main thread for a long time.
+// and after it, while the launcher cleans up. Signals are blocked at these times, and a name server, a connection or
+// the store can block the main thread for a long time.
 #pragma once
 
 #include <chrono>
@@ -24,8 +24,9 @@ class StopWatcher {
     bool fails_on_sigterm = false;  ///< If true, the exit status after SIGTERM is 143 instead of `status`.
   };
   /// Exits the process, without running destructors, `ending.delay` after a stop. A stop is SIGINT, SIGTERM, SIGHUP, or
-  /// a hang-up of `guard`, the pipe from the parent process (see `run_guarded`). The signal is not consumed, so other
-  /// code can still read it. The signals must be blocked, as `run_guarded` leaves them.
+  /// a hang-up of `guard`, the pipe from the parent process (see `run_guarded`). With `ending.is_already_requested`,
+  /// the delay begins at once. The signal is not consumed, so other code can still read it. The signals must be
+  /// blocked, as `run_guarded` leaves them.
   StopWatcher(const Descriptor& guard, ExitOptions ending);
   ~StopWatcher() { stop_watching(); }
 

@@ -30,7 +30,8 @@ class AuditWriter {
   /// Opens the log. Only the first call has an effect. Writes only to a file that already is an audit log, regardless
   /// of who supplied the path. A failure is reported to the store and to standard error, and `collect_events` retries.
   void open(const std::string& path, Store& store);
-  /// Logs a membership view, unless this launcher or its predecessor has already logged it.
+  /// Logs a membership view, unless this launcher or its predecessor has already logged it. Does nothing before `open`
+  /// is called.
   void log_roster(const Roster& roster);
   /// Logs the events that workers and operators have reported, flushes the log to disk, and publishes its head in the
   /// store.

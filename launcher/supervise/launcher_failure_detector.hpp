@@ -2,9 +2,10 @@
 // argument.
 //
 // A launcher's key disappears when its lease expires. After an etcd outage, this also happens to live launchers, which
-// then take a new lease. No launcher is therefore suspected while etcd is silent, or before all have had time to come
-// back. The built-in store is part of launcher 0, and has the same timeout as any launcher. However, a launcher that
-// was itself suspended, for example along with the whole job, does not count that time against the others.
+// then take a new lease. For a limited time, a launcher is therefore not suspected while etcd is silent, or before all
+// have had time to come back. The built-in store is part of launcher 0, and has the same timeout as any launcher.
+// However, a launcher that was itself suspended, for example along with the whole job, does not count that time against
+// the others.
 #pragma once
 
 #include <cstdint>
@@ -30,8 +31,8 @@ class LauncherFailureDetector {
   /// Records that this launcher is running, in order to detect suspensions. Call it several times a second, and before
   /// each query.
   void note_running(Tick now);
-  /// Returns true shortly after this launcher was suspended. Leases of the built-in store may then have expired only
-  /// because the whole job was suspended.
+  /// Returns true shortly after this launcher was suspended, if the store is the built-in one. Leases may then have
+  /// expired only because the whole job was suspended.
   [[nodiscard]] bool has_just_resumed(Tick now) const noexcept { return now < awake_at_; }
   /// Records that the store has renewed this launcher's lease.
   void note_store_answer(Tick now);
@@ -40,7 +41,7 @@ class LauncherFailureDetector {
   void forget(std::uint32_t node) { vanished_at_.erase(node); }
 
   [[nodiscard]] StoreHealth store_health(Tick now) const noexcept;
-  /// Returns the launchers whose absence is not explained by a store outage, in ascending order.
+  /// Returns the launchers whose absence is not explained by a store outage or a suspension, in ascending order.
   [[nodiscard]] std::vector<std::uint32_t> suspects(Tick now) const;
 
  private:

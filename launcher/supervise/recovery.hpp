@@ -3,9 +3,9 @@
 // process or store itself.
 //
 // The rules are:
-// - The loss of a process or a launcher is judged from a read of the store that began after the loss.
+// - The loss of a process or a launcher is normally judged from a read of the store that began after the loss.
 // - If a worker that had joined is killed by a signal, is lost with its launcher, or is evicted, it is restarted while
-//   the job has restarts left. Otherwise it is dropped, if the job has more than its minimum number of workers. SIGINT,
+//   the job has restarts left. Otherwise it is dropped, if --min-ranks is set and enough workers remain. SIGINT,
 //   SIGPIPE and out-of-memory kills end the job instead.
 // - The workers of a lost launcher are preferably dropped rather than crowded onto other machines.
 // - Nothing is started once training is over or a stop has been requested.
@@ -45,7 +45,9 @@ struct RecoveryOptions {
   bool leaves_on_sigterm = false;
   /// The maximum number of workers on this node, if each needs a GPU.
   std::uint32_t slots = std::numeric_limits<std::uint32_t>::max();
-  Tick join_limit{300'000};        ///< The time limit for the run to begin, and for a worker to join.
+  /// How long a late launcher waits for the run to begin. A joining worker gets this time plus an allowance for loading
+  /// the data.
+  Tick join_limit{300'000};
   Tick fencing_grace{10'000};      ///< The time that a worker that is no longer a member gets to exit by itself.
   Tick suspension_timeout{5'000};  ///< How long to tolerate a suspended process that no member monitors.
   /// The delay before a restart. It doubles after each incarnation that ends within `min_stable_uptime`.
@@ -86,7 +88,7 @@ class JobRecovery {
   /// Returns the effects produced since the last call, in order. The supervisor has its own effects.
   [[nodiscard]] std::vector<RecoveryEffect> take_effects();
 
-  // -- Events. If the supervisor has an event of the same name, call the one here instead. --
+  // -- Events. `exited`, `node_lost`, `signalled` and `abandoned` replace the supervisor's events of these names. --
   void key_written(const std::string& key, const std::string& value);
   void read_done(std::uint64_t ticket) { last_finished_read_ = ticket; }
   /// Reports that a `StartIncarnation` has succeeded. The starts of the job's initial workers are reported to the
@@ -117,12 +119,13 @@ class JobRecovery {
     IncarnationId life;
     State state = State::kRunning;
     std::uint32_t slot = 0;
-    Tick since{0};  ///< When the current state began.
+    Tick since{0};  ///< When the process started or, until then, when the backoff began.
     Tick backoff{0};
     std::optional<Tick> kill_at;
     std::optional<Tick> stopped_at;
     bool is_killed = false;
-    /// True if the last incarnation that joined was evicted while alive, which suggests a network partition.
+    /// True if the last incarnation that joined was evicted while alive or could not reach the members, which suggests
+    /// a network partition.
     bool may_be_cut_off = false;
     /// True if the process exited with status 0 before joining. It is not restarted, because it would do so again.
     bool exited_before_joining = false;
@@ -151,8 +154,8 @@ class JobRecovery {
   /// Starts a read of the store on the first call with this `reading`. Returns true once that read is over (see
   /// `is_read_finished`).
   [[nodiscard]] bool poll_store_read(std::optional<StoreRead>& reading, Tick now);
-  /// Returns true once the store has been read since the job began to shut down. A worker may have joined just before
-  /// that.
+  /// Returns true once training is over, or a final read of the store is over (see `poll_store_read`). The read is
+  /// needed because a worker may have joined just before the shutdown.
   [[nodiscard]] bool knows_final_members(Tick now);
   void add_pending_loss(PendingLoss one, Tick now);
   void judge_pending_losses(Tick now);
@@ -198,7 +201,8 @@ class JobRecovery {
   Supervisor* supervisor_;
   RunView view_;
   Tick began_at_;
-  /// How long the job took to begin training. Used to estimate how long a new incarnation needs to load the same data.
+  /// The time from this launcher's start until it saw the job training. Used to estimate how long a new incarnation
+  /// needs to load the data.
   std::optional<Tick> startup_duration_;
   std::optional<Tick> open_since_;  ///< The time since which the run has continuously accepted joining workers.
   /// The time since which the membership view has contained a dead member that no worker has evicted.

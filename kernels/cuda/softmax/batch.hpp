@@ -12,7 +12,8 @@
 
 namespace concerto::cuda {
 
-/// The approximate number of interactions in a segment of a row.
+/// The number of interactions above which a row is split into segments. A row has at most `kMostSegments` segments, so
+/// those of a very long row exceed this size.
 inline constexpr std::uint32_t kPullSegment = 512;
 
 /// The limits on the floats in `SoftmaxBatch::pulls` and the words in `SoftmaxBatch::masks`. They are exceeded only if
