@@ -40,7 +40,7 @@ constexpr std::array<std::string_view, 16> kDataDependentKeys{
 constexpr std::array<std::string_view, 4> kPlainCgKeys{"solver.cg_steps", "solver.cg_tolerance", "solver.momentum",
                                                        "solver.accelerate"};
 
-/// Setting any of these keys implies a solver that solves whole rows, such as ALS, rather than SGD.
+/// Unless solver.kind is set, each of these keys implies a solver that solves whole rows, such as ALS, rather than SGD.
 constexpr std::array<std::string_view, 7> kRowSolverKeys{
     "solver.inner",        "solver.cg_steps",        "solver.slice",       "solver.momentum",
     "solver.cg_tolerance", "replication.collective", "replication.rounds",
@@ -367,7 +367,8 @@ std::string describe_differences(const Config& config, const Config& other) {
   for (const std::string_view key : config::data_dependent_keys()) {
     const std::string own = config::toml_text(*config::find_rule(key), config);
     const std::string others = config::toml_text(*config::find_rule(key), other);
-    // A different inner solver is not worth listing, because it only changes how soon the same minimum is reached.
+    // With automatic defaults, a different inner solver is not worth listing, because it only changes how soon the same
+    // minimum is reached.
     if (key == "solver.inner" && config.model.defaults == "auto") continue;
     if (own == others || !affects_run(key, config) || !affects_run(key, other)) continue;
     text += fmt::format("{}{} = {} instead of {}", text.empty() ? "" : ", ", key, own, others);

@@ -14,10 +14,11 @@ namespace concerto::config {
 /// otherwise derive another value. For example, the softmax loss would choose its keys from the data again.
 [[nodiscard]] bool must_be_saved(std::string_view key, const Config& config);
 
-/// Adds the data-dependent keys that are not in `places` to `config.unnamed`, and chooses `solver.kind` and
-/// `model.biases`, which follow from other keys. With `model.defaults = "fixed"`, setting `model.regularization` leaves
-/// the other keys at their fixed defaults, because that value was presumably tuned with them. An unset `model.rank` is
-/// added too, because a warm start or `concerto tune` may choose it.
+/// Adds the data-dependent keys that are not in `places` to `config.unnamed`. For ratings, it also chooses
+/// `solver.kind` and `model.biases`, which follow from other keys. With `model.defaults = "fixed"`, setting
+/// `model.regularization` leaves the other keys of the squared loss at their fixed defaults, because that value was
+/// presumably tuned with them. An unset `model.rank` is added too, because a warm start or `concerto tune` may choose
+/// it.
 void record_unset_keys(Config& config, const Places& places);
 
 }  // namespace concerto::config

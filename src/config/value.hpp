@@ -11,9 +11,10 @@ namespace concerto::config {
 
 /// Marks a TOML table. Its members are separate `Entry` objects.
 struct TableMark {};
-/// A value that no key accepts: a date, a time, or something nested more deeply than a `Record`.
+/// A value that no key accepts: a time with or without a date, or something nested more deeply than a `Record`. A plain
+/// date is read as a string instead.
 struct UnsupportedValue {
-  std::string type;  ///< The name of the type for messages, such as "a date" or "a list".
+  std::string type;  ///< The name of the type for messages, such as "a date or time" or "a list".
 };
 
 using PlainValue = std::variant<bool, std::int64_t, double, std::string, UnsupportedValue>;

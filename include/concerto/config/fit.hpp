@@ -24,7 +24,9 @@ struct DataShape {
   std::uint64_t users = 0;  ///< The number of users with interactions.
   std::uint64_t items = 0;  ///< The number of items with interactions.
   std::uint64_t entries = 0;
-  double value_size = 1.0;    ///< The mean absolute value of the interactions, or 1 if they have no values.
+  /// The mean absolute value of the interactions, or 1 if they have no values. Like `value_stddev`, it is estimated
+  /// from a sample in which outliers are clamped.
+  double value_size = 1.0;
   double value_stddev = 0.0;  ///< The standard deviation of the values, or 0 if there are none.
   /// The mean popularity (number of interactions) of an item, averaged over interactions instead of items, or 0 if
   /// unknown. It is far above the plain mean if a few items are very popular.
@@ -38,8 +40,8 @@ struct DataShape {
 /// Replaces model.loss = "auto" with "squared" or "softmax", and removes the keys of the other loss.
 [[nodiscard]] Config with_loss(Config config, const std::string& loss);
 
-/// Returns `config` with each unset real-valued key set to the value that `earlier` returns for its name, if any. Such
-/// a key is removed from `config.unnamed`. `solver.epochs` and `solver.tolerance` are left unchanged.
+/// Returns `config` with each unset real-valued key set to the non-negative value that `earlier` returns for its name,
+/// if any. Such a key is removed from `config.unnamed`. `solver.epochs` and `solver.tolerance` are left unchanged.
 [[nodiscard]] Config with_earlier_values(Config config,
                                          const std::function<std::optional<double>(std::string_view key)>& earlier);
 

@@ -27,7 +27,7 @@ struct JobPreparation;
 
 struct SpillOptions {
   std::uint64_t memory_bytes = 0;  ///< The memory budget, in addition to what the process already uses.
-  /// The interactions per batch, or 0 to choose automatically. It does not affect the results.
+  /// The interactions per batch, as far as memory allows, or 0 to choose automatically. It does not affect the results.
   EntryIndex batch_entries = 0;
   std::stop_token stop;  ///< Checked for each batch. A stop request causes Error{kCancelled}.
   SharedKey key{};       ///< The encryption key of the directory. If it is set, spilled interactions are encrypted too.
@@ -43,7 +43,7 @@ class MemoryShortage : public Error {
  public:
   MemoryShortage(std::string what, std::uint64_t needed_bytes)
       : Error(ErrorCode::kOutOfMemory, std::move(what), "memory"), needed_bytes_(needed_bytes) {}
-  /// Returns the value of `memory_bytes` that would be sufficient.
+  /// Returns the value of `memory_bytes` that the failed step needs. Later steps may need more.
   [[nodiscard]] std::uint64_t needed_bytes() const noexcept { return needed_bytes_; }
 
  private:

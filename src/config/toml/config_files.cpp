@@ -76,8 +76,9 @@ void add_flag(const config::KeyFlag& flag, config::ConfigBuilder& given) {
       {.name = flag.key, .value = is_text ? flag.value : parse_flag_value(flag.value), .where = where});
 }
 
-/// Sets the objective to implicit feedback if it is unset and the data has no values. With `model.auto`, it does so
-/// also for values such as quantities and prices. Returns a line for the log, or an empty string if nothing changed.
+/// If neither the objective nor `data.events` is set and the data has no values, selects implicit feedback and makes
+/// `model.auto` default to true. If the user enabled `model.auto`, it does so also for values such as quantities and
+/// prices. Returns a line for the log, or an empty string if nothing changed.
 std::string infer_objective(config::ConfigBuilder& given, const std::function<config::ValueKind(const Config&)>& look) {
   if (given.has("model.objective") || given.has("data.events")) return {};
   config::ConfigBuilder implicit = given;
