@@ -31,8 +31,7 @@ struct SocketAddress {
   [[nodiscard]] std::string text() const;
 };
 
-/// Owns a non-blocking socket. Failures carry the operating system's error message. A call fails with kTimeout at its
-/// deadline or on a stop request.
+/// Owns a non-blocking socket. A call fails with kTimeout at its deadline or on a stop request.
 class Socket {
  public:
   Socket() = default;

@@ -1,7 +1,7 @@
 // The operations of a backend that has its own memory, such as a GPU. They let training keep its factors on the device.
 //
-// Most operations only queue work in the backend's stream and return. The host waits in `finish` and in
-// `Backend::finish_reads`, and may also wait when data is loaded. Pointers to floats and spans of floats refer to
+// Most operations only queue work in the backend's stream and return. The host waits mainly in `finish` and in
+// `Backend::finish_reads`, and may also wait when data is copied. Pointers to floats and spans of floats refer to
 // device memory unless their name or comment says otherwise.
 #pragma once
 
@@ -52,10 +52,12 @@ class DeviceEvent {
 /// The inputs for solving items in a job where each worker has only the interactions of its own users.
 struct TileProblem {
   const Buffer* ratings = nullptr;  ///< The interactions of this worker's users, ordered by item.
-  const Buffer* counts = nullptr;   ///< The items' interaction counts over all users, from `Device::load_counts`.
+  /// The items' interaction counts over all users, from `Device::load_counts`. Only valid for this worker's slices.
+  const Buffer* counts = nullptr;
   const Buffer* users = nullptr;
   Buffer* items = nullptr;
-  std::span<const float> gram;  ///< The upper triangle of the Gram matrix of all users. Empty for explicit ratings.
+  /// The upper triangle of the Gram matrix of all users. Empty if the objective needs none.
+  std::span<const float> gram;
   Objective objective;
   InnerSolver inner = InnerSolver::kCg;
   std::uint32_t cg_steps = 3;

@@ -36,7 +36,8 @@ class RankingIndex {
   struct Candidates {
     const FactorTable* table = nullptr;
     std::span<const RowIndex> tie_order;  ///< `tie_order` and `cosine` are as in `TopKQuery`.
-    /// One flag per row. A 0 excludes the row from all results. If empty, all rows are allowed.
+    /// One flag per row. A 0 excludes the row, unless `Search::is_listed` overrides these flags. If empty, all rows are
+    /// allowed.
     std::span<const std::uint8_t> is_listed;
     bool cosine = false;
     /// The number of clusters for approximate search. Ignored if `cosine` is set or the index is built without a pool.

@@ -36,7 +36,8 @@ inline constexpr float kProposalFloor = 0.3F;
 /// Exponents are capped at this value, so that sums stay finite.
 inline constexpr float kLargestExponent = 64.0F;
 
-/// Returns the number of anchors that training uses to update a matrix with `moved_rows` rows. It is at most 128.
+/// Returns the number of anchors, at most 128, for updating a matrix with `moved_rows` rows. Training uses a single
+/// anchor instead if the whole pool fits in one sample.
 [[nodiscard]] constexpr std::uint32_t anchors_for(RowIndex moved_rows) noexcept {
   constexpr RowIndex kRowsOfAnchor = 384;
   constexpr std::uint32_t kAtATime = 16;

@@ -29,7 +29,8 @@ struct MeshLink {
   /// True if the peer sent its greeting before its incarnation was expected, and is kept waiting.
   bool is_early = false;
   ConnectionNumber number = 0;
-  std::chrono::steady_clock::time_point since;  ///< When the current phase began.
+  /// When the attempt began, the channel connected, or the link opened, whichever happened last.
+  std::chrono::steady_clock::time_point since;
   std::shared_ptr<Channel> channel;
   std::optional<Failure> close_reason;  ///< The reason why this side ended the connection, if it did.
 };
@@ -43,7 +44,9 @@ struct MeshPeer {
   std::shared_ptr<MeshLink> current;
   bool is_dialing = false;  ///< True while an outgoing connection is being opened or is open.
   std::chrono::steady_clock::time_point next_attempt;
-  std::uint32_t failures = 0;   ///< The number of failed connections since the last one that stayed open for long.
+  /// The number of recent failed connections, which sets the delay before the next attempt. Reset by a long-lived
+  /// connection or a newly published `place`.
+  std::uint32_t failures = 0;
   Incarnation incarnation = 0;  ///< The highest incarnation that has connected so far.
   ConnectionNumber number = 0;
   MeshCounters counters;  ///< The peer's statistics, without the traffic of the current connection.

@@ -47,7 +47,7 @@ struct NcclWork {
   /// Starts an operation on host memory, which NCCL never sees.
   std::function<OperationHandle(Communicator& hosts)> on_hosts;
   std::vector<NcclCall> calls;
-  std::uint64_t sent = 0;  ///< The payload bytes, counted as if the operation used a ring.
+  std::uint64_t sent = 0;  ///< The payload bytes, counted as if the operation followed its `Schedule`.
   std::uint64_t received = 0;
 
   [[nodiscard]] bool is_send() const noexcept { return record->kind() == OperationKind::kSend; }
