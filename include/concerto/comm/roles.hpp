@@ -1,5 +1,5 @@
-// Role-based access control. The store, the workers' channels and `concerto serve` all use the permission table in this
-// file, and the etcd roles are derived from it. Anything that the table does not allow is rejected.
+// Role-based access control. The store, the workers' channels and `concerto serve` all use the permissions in this
+// file, and the etcd roles are derived from them. Anything that `may` does not allow is rejected.
 #pragma once
 
 #include <array>

@@ -71,13 +71,13 @@ inline constexpr std::string_view kWitnesses = "run/witnesses/";
 /// Holds the value of --min-ranks in decimal, if it was given. A request to leave is rejected if fewer workers would
 /// remain.
 inline constexpr std::string_view kMinRanks = "run/min-ranks";
-/// Exists if the job has failed and must not continue. Its value describes the reason.
+/// If this key exists, the job has failed and must not continue. Its value describes the reason.
 inline constexpr std::string_view kFailure = "run/failure";
 
 // -- Written by operators --
 inline constexpr std::string_view kRequests = "run/requests/";
-/// Returns the key of a request. Its value is "leave RANK INCARNATION", "rollback SNAPSHOT" or "level WORDS". `name` is
-/// chosen at random, and appears in the membership view that grants the request.
+/// Returns the key of a request. Its value is "leave RANK INCARNATION", "rollback SNAPSHOT" or "level WORDS". `name`
+/// identifies the request, and appears in the membership view that grants it. Launchers also write requests to leave.
 [[nodiscard]] inline std::string request(std::string_view name) {
   return std::string(kRequests).append(name);
 }

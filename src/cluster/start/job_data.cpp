@@ -42,8 +42,8 @@ std::string prepared_data_key(const Config& config, const ReadingRules& rules, c
   return checksum_text(checksum(std::as_bytes(std::span(text))));
 }
 
-/// Returns the folder in which to prepare the data. Returns nullopt if the data is small or already prepared, so that
-/// reading it directly is faster, or if this worker has no writable folder.
+/// Returns the folder in which to prepare the data. Returns nullopt if the data is small or is prepared and needs no
+/// rebuild, so that reading it directly is faster, or if this worker has no writable folder.
 std::optional<std::filesystem::path> choose_preparation_folder(const Config& config, const ReadingRules& rules,
                                                                ThreadPool& pool) {
   constexpr std::uint64_t kSmallBytes = std::uint64_t{1} << 20U;

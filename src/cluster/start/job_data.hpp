@@ -1,6 +1,6 @@
 // Loads a worker's data. The workers convert the text input to prepared data together, and each writes one part of it
-// into a directory beside the model. Each worker then reads only its own rows, from that directory or from the workers
-// that have them.
+// into a directory beside the model or the input. Each worker then reads only its own rows, from that directory or from
+// the workers that have them.
 #pragma once
 
 #include <memory>
@@ -13,8 +13,8 @@
 
 namespace concerto {
 
-/// The data that a job has prepared for itself. Both fields are null if the data was already prepared or is small, or
-/// if no folder was writable.
+/// The data that a job has prepared for itself. Both fields are null if the worker reads the input directly, for
+/// example because it is small or already prepared, or because no folder is writable.
 struct JobDirectory {
   std::unique_ptr<SharedDirectory> files;
   std::shared_ptr<PartService> parts;

@@ -366,7 +366,7 @@ class PartService::Impl {
   SharedKey key_;
   std::atomic<bool> is_open_ = false;
   std::deque<PartPeer> peers_;  // Indexed by part.
-  // The index of the part of the prepared data that this worker serves. A worker that joined later has none.
+  // This worker's index in `peers_`. It is set if the worker listens at the address stored for its rank number.
   std::optional<std::size_t> own_;
 
   std::once_flag preparing_;

@@ -1,5 +1,6 @@
 // Serves parts of the prepared data to other workers, and reads missing parts from them. Without a shared folder, each
-// part is stored on only two machines, so a machine has the parts of its own workers and those of one other machine.
+// part is normally stored on only two machines, so a machine has the parts of its own workers and those of one other
+// machine.
 //
 // When a machine is lost, the next one in the order of `PartHomes::homes_in_copy_order` copies its parts. A worker that
 // finds no copy of a part prepares all the data again.
@@ -45,7 +46,7 @@ class PartService {
   PartService& operator=(const PartService&) = delete;
 
   /// Starts serving. All members call this together. Returns false, and serves nothing, unless all of them can listen.
-  /// On success, each worker with `writes_directory` (one per directory) stores all addresses beside its directory.
+  /// On success, each worker with `is_home` (one per directory) stores all addresses beside its directory.
   [[nodiscard]] bool listen(const data::Team& team, bool is_home);
   /// Returns whether some of the directory's data must be fetched from workers that have called `listen`.
   [[nodiscard]] static bool needs_remote_parts(const std::filesystem::path& directory);

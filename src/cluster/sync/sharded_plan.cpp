@@ -25,8 +25,8 @@ ShardPlan shard_plan(const Dataset& data, const TrainOptions& options, const Sha
 }
 
 std::uint32_t best_rounds(const TrainOptions& options, const RowLengths& users, const RowLengths& items, Rank ranks) {
-  constexpr double kLeastWork = 2.5e8;  // The fewest multiply-adds per step, which take a few ms on one core.
-  constexpr double kLeastBytes = 2e6;   // The fewest bytes of rows per step, which take a few ms at 1 to 10 Gbit/s.
+  constexpr double kLeastWork = 2.5e8;  // Enough multiply-adds to justify a step. They take a few ms on one core.
+  constexpr double kLeastBytes = 2e6;   // Enough bytes of rows to justify a step. They take a few ms at 1 to 10 Gbit/s.
   constexpr double kFewest = 4;
   constexpr double kMost = 16;
   const WorkModel work = make_row_solver(options)->work_model();

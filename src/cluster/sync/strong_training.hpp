@@ -65,8 +65,8 @@ struct StrongHooks {
   /// `on_paused` of that worker must propose a membership view under which they connect again.
   std::function<bool()> should_pause;
   std::function<void()> on_paused;
-  /// If set, no further epoch is trained. Instead, every worker passes the whole state to this function, unless no
-  /// epoch is complete, and the run returns to `kStarting`.
+  /// If set, no further epoch is trained. Unless training is already over, the run returns to `kStarting`. Before that,
+  /// every worker passes the whole state to this function if at least one epoch is complete.
   std::function<void(TrainingState)> take_state;
 };
 
@@ -82,7 +82,7 @@ struct AdoptedBlocks {
   std::vector<EpochRecord> records;  ///< The records of the epochs before `epochs`.
   /// The number of completed epochs, which is the same on all workers. 0 means that nothing is worth keeping.
   std::uint32_t epochs = 0;
-  bool was_stopped = false;  ///< Whether this worker was asked to stop.
+  bool was_stopped = false;  ///< Whether some worker was asked to stop.
   bool is_closed = false;    ///< See ShardedTrainer::close_adopted.
 };
 
@@ -94,8 +94,8 @@ struct ConnectedRoster {
   GroupLink group;
 };
 
-/// Use this class from one thread only. Methods that read interactions throw Error{kCorrupt} if this worker's share of
-/// them is damaged.
+/// This class is not thread-safe. Methods that read interactions throw Error{kCorrupt} if this worker's share of them
+/// is damaged.
 class StrongTraining {
  public:
   /// Starts without any state, and reads no data yet.
