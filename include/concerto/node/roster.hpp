@@ -30,7 +30,7 @@ enum class RunStage : std::uint8_t {
 /// How a membership view differs from its predecessor.
 enum class RosterChange : std::uint8_t {
   kFounded,
-  kAdvanced,     ///< The run has entered the next stage.
+  kAdvanced,     ///< The run enters `stage`. This is usually the next stage, but a refit returns to `kStarting`.
   kLost,         ///< `subject` is evicted.
   kJoined,       ///< `subject` is a new worker, or a new incarnation of a lost one.
   kLeaving,      ///< `subject` must hand over its blocks.
@@ -62,7 +62,9 @@ struct Roster {
   RunStage stage = RunStage::kStarting;
   std::vector<RosterMember> members;  ///< Sorted by rank number, and never empty. The first member is the coordinator.
   std::string snapshot;               ///< The checkpoint that the run was last rolled back to, or empty.
-  std::string note;  ///< What a joining worker must know about the start of the run, as up to 4 KiB of arbitrary bytes.
+  /// What a joining worker must know about the start of the run, as up to 4 KiB of arbitrary bytes. In stage `kDone`,
+  /// it holds the run's exit status instead.
+  std::string note;
 
   RosterChange change = RosterChange::kFounded;
   RosterMember subject;

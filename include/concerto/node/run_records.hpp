@@ -55,7 +55,7 @@ class RunRecords {
   [[nodiscard]] const std::vector<Accusation>& accusations() const noexcept { return accusations_; }
   /// Returns the members that a launcher has reported dead.
   [[nodiscard]] const std::vector<RankLife>& deaths() const noexcept { return deaths_; }
-  /// Returns the incarnations that are waiting to join. It has the latest one for each rank that is not a member.
+  /// Returns the incarnations that are waiting to join, at most one (the latest) for each rank that is not a member.
   [[nodiscard]] const std::vector<RankLife>& applicants() const noexcept { return applicants_; }
   /// Returns the oldest request that is neither granted nor rejected, not counting level requests.
   [[nodiscard]] const std::optional<OperatorRequest>& request() const noexcept { return request_; }

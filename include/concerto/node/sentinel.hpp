@@ -98,7 +98,8 @@ class Sentinel {
   [[nodiscard]] Rank awaited() const noexcept;
   /// Returns, for each `Side`, the smoothed root mean square drift of all replicas of this worker's blocks.
   [[nodiscard]] const std::array<double, 2>& drift() const noexcept { return drift_; }
-  /// Returns the age of this worker's oldest version that some peer has not yet acknowledged.
+  /// Returns the age of this worker's oldest version that some peer has not yet acknowledged. Only blocks that all
+  /// workers read are considered.
   [[nodiscard]] double late_seconds() const noexcept { return late_seconds_; }
   [[nodiscard]] const DriftMeasures& measures() const noexcept { return measures_; }
   /// Returns the synchronizations that this worker knows of. `synchronization_count()` returns their highest number.

@@ -165,7 +165,8 @@ class AsynchronousLoop final : public ServiceHost {
   /// Events that wait until the current effects have been performed.
   std::deque<std::function<void(AsynchronousNode&, AsynchronousEffects&)>> deferred_;
   bool are_steps_allowed_ = true;  ///< The value last passed to the node's `allow_steps`.
-  /// True while services are being notified of a membership change or a finished step. No step may begin meanwhile.
+  /// True while services are being notified of a membership change or a finished step, and after the loop has ended. No
+  /// training step may begin meanwhile.
   bool is_notifying_services_ = false;
   bool is_lane_busy_ = false;      ///< True until the result of the compute thread's task has been processed.
   std::deque<SideJob> side_jobs_;  ///< The side jobs that have not started.

@@ -36,8 +36,10 @@ inline constexpr std::uint16_t kLeases = 0x520a;
 
 /// Counts the blocks that had to be recovered because no member had a copy left.
 struct BlocksWithoutCopy {
-  std::uint64_t restored = 0;    ///< Blocks restored from a checkpoint.
-  std::uint64_t recomputed = 0;  ///< Blocks recomputed from their interactions and the other factor matrix.
+  std::uint64_t restored = 0;  ///< Blocks restored from a checkpoint.
+  /// Blocks not restored from a checkpoint. Those with a single writer are recomputed from their interactions and the
+  /// other factor matrix.
+  std::uint64_t recomputed = 0;
 };
 
 /// A grow-only distributed counter of recovered blocks. Workers exchange it, because the worker that recovered a block

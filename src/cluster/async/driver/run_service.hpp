@@ -1,6 +1,6 @@
-// The interface of the services that run alongside an asynchronous node: level changes, epoch measurements, drift
-// bounds, automatic level selection and load balancing. Each service wraps a state machine. The driver notifies it of
-// events, and offers it the actions of `ServiceHost`.
+// The interface of the services that run alongside an asynchronous node, such as level changes, epoch measurements,
+// drift bounds and load balancing. The driver notifies each service of events, and offers it the actions of
+// `ServiceHost`.
 #pragma once
 
 #include <cstddef>
@@ -64,7 +64,7 @@ class ServiceHost {
   /// event.
   virtual bool send(Rank peer, std::uint16_t type, std::vector<std::byte> payload) = 0;
   /// Runs `work` on the compute thread before the next step is prepared, and then runs `done` on the node's thread.
-  /// Emulated slowdowns (pacing) do not apply to `work`.
+  /// Either may be skipped if the driver stops first. Emulated slowdowns (pacing) do not apply to `work`.
   virtual void run_between_steps(std::function<void()> work, std::function<void()> done) = 0;
   /// Returns a function that causes `RunService::poll` to be called soon. It may be called from any thread, even after
   /// the host is destroyed.
@@ -79,7 +79,7 @@ class ServiceHost {
 class RunService {
  public:
   virtual ~RunService() = default;
-  /// Returns the type of this service's messages (see `mesh_type`).
+  /// Returns the type of this service's messages (see `mesh_type`), or 0 if it has none.
   [[nodiscard]] virtual std::uint16_t message_type() const = 0;
   /// Handles a message. Returns false if it is invalid, and the driver then cuts the connection.
   [[nodiscard]] virtual bool on_message(ServiceHost& host, Rank peer, std::span<const std::byte> payload) = 0;
@@ -89,7 +89,8 @@ class RunService {
   /// host's `record()` is already the newest one. No step begins until all known views have been delivered.
   virtual void on_roster(ServiceHost& /*host*/, const Roster& /*roster*/) {}
 
-  /// Returns false to hold training back. No step begins while any service returns false. This is called very often.
+  /// Returns false to hold training back. No step begins while any service returns false, except to recover lost
+  /// blocks. This is called very often.
   [[nodiscard]] virtual bool allows_steps(const ServiceHost& /*host*/) const { return true; }
   virtual void step_begins(ServiceHost& /*host*/, const BlockStep& /*step*/) {}
   /// Called after a step's results are published and before the next step begins. `seconds` includes emulated

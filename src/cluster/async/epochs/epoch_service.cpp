@@ -63,8 +63,8 @@ class MeasuringService final : public EpochService {
     EpochFactors factors;
   };
 
-  /// An epoch record that training waits for. At level strong, the next epoch does not start before this record exists,
-  /// because the record decides whether that epoch is the last.
+  /// An epoch record that training waits for. At level strong with a convergence tolerance, the next epoch waits for
+  /// this record, because the record decides whether that epoch is the last.
   struct AwaitedRecord {
     std::uint32_t epoch = 0;
     std::uint64_t membership = 0;
@@ -111,8 +111,9 @@ class MeasuringService final : public EpochService {
   bool has_converged_ = false;
   AwaitedRecord awaited_;
   Rank coordinator_ = kNoRank;
-  std::uint32_t passed_ = epochs_.after;         ///< The last epoch that the run's progress has reached.
-  std::uint32_t last_reported_ = epochs_.after;  ///< The last epoch passed to `on_epoch_`.
+  std::uint32_t passed_ = epochs_.after;  ///< The last epoch that the run's progress has reached.
+  /// `process_new_records` does not pass epochs up to this one to `on_epoch_`, because they were already reported.
+  std::uint32_t last_reported_ = epochs_.after;
   std::uint32_t sent_ = epochs_.after;           ///< The last epoch that this worker broadcast as the coordinator.
   std::uint32_t last_measured_ = epochs_.after;  ///< The last epoch that this worker has measured.
   std::uint32_t last_disturbed_ = 0;             ///< The last epoch with missed deadlines or reused measurements.
@@ -325,8 +326,8 @@ void MeasuringService::update(ServiceHost& host) {
 }
 
 /// While a worker is stalled, its last measurement is reused for several epochs, so the loss stops falling without
-/// having converged. The convergence test tolerates a measurement that is used in two consecutive epochs, and skips any
-/// further epochs that reuse it.
+/// having converged. The convergence test tolerates the first epoch that reuses a measurement, unless one of its
+/// measurements is from an earlier epoch. It skips the other epochs that reuse one.
 bool MeasuringService::check_fresh_shares(std::uint32_t epoch, const std::vector<MeasuredShare>& shares) {
   if (2 * std::ranges::count(shares, epoch, &MeasuredShare::epoch) < std::ssize(shares)) last_substituted_ = epoch;
   if (std::ranges::find_first_of(shares, last_fresh_shares_) == shares.end()) {

@@ -28,7 +28,8 @@ struct EpochInputs {
   bool is_newcomer = false;
 };
 
-/// Returns true if the configuration asks for per-epoch metrics, or for a feature that needs them.
+/// Returns true if the configuration asks for per-epoch metrics, early stopping, level control or leased placement. A
+/// convergence tolerance also needs measurements, but the caller must check for that.
 [[nodiscard]] bool measures_from_start(const Config& config);
 
 class EpochService : public RunService {
@@ -48,8 +49,8 @@ class EpochService : public RunService {
   [[nodiscard]] virtual AdoptedCourse local_history() const = 0;
 };
 
-/// Creates the service. `history` must outlive it. `on_epoch` may be empty, and receives each record once, in order. In
-/// a measured run it does not receive the last record, which is part of the result.
+/// Creates the service. `history` must outlive it. `on_epoch` may be empty, and receives each new record once, in
+/// order. In a measured run it does not receive the record of the final epoch, which is part of the result.
 [[nodiscard]] std::unique_ptr<EpochService> make_epoch_service(const ServiceSetup& setup, const EpochInputs& inputs,
                                                                EpochHistory& history,
                                                                std::function<void(const EpochRecord&)> on_epoch);
