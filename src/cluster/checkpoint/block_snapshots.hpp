@@ -1,6 +1,6 @@
 // Checkpoints for asynchronous training, in which workers do not finish an epoch together. A checkpoint holds a
-// published state of every block, with its version and clock. Its epoch is the one that all blocks have reached. Deltas
-// in transit are not included.
+// published state of every block, with its version and clock. Its epoch is based on the slowest of the blocks that all
+// workers replicate. Deltas in transit are not included.
 //
 // The first member decides when to take a checkpoint. If all workers can access the checkpoint folder, it asks each of
 // them to write its own blocks, and repeats the request until the worker confirms. Otherwise it writes its own

@@ -44,8 +44,8 @@ class RunSnapshots final : public StateTaker {
   RunSnapshots(const Config& config, const TrainOptions& options, const Dataset& train, bool resumes, ThreadPool& pool,
                const Log& log, Rank rank = 0, const AuditSink& audit = {});
 
-  /// If `spared` has a value, the existing checkpoints are removed when the run locks the checkpoint folder. The
-  /// checkpoint named `spared` is set aside instead.
+  /// If `spared` has a value, the existing checkpoints are removed when the run locks the checkpoint folder, except
+  /// those that are already set aside. The checkpoint named `spared` is set aside instead.
   void replace_earlier_run(std::optional<std::string> spared) { spared_of_earlier_run_ = std::move(spared); }
   /// Sets the model that the run started from, which checkpoints then record.
   void set_lineage(std::shared_ptr<const Lineage> lineage) { lineage_ = std::move(lineage); }
@@ -92,8 +92,8 @@ class RunSnapshots final : public StateTaker {
   /// whole checkpoint. Thread-safe.
   [[nodiscard]] std::optional<TrainingState> last_state(std::span<const RowRange> users) const;
 
-  /// If checkpoints are scheduled by epochs, waits for the previous checkpoint, but not so long that the worker appears
-  /// stalled.
+  /// If a checkpoint is scheduled by epochs for `epoch`, waits for the previous one, but not so long that the worker
+  /// appears stalled.
   [[nodiscard]] StateWish wish(std::uint32_t epoch) override;
   void take(const StateView& state) override;
   /// Returns the next batch of rows that rank 0 must gather after the last `take`. Either all workers or none get a
@@ -212,9 +212,10 @@ class RunSnapshots final : public StateTaker {
   std::uint64_t spilled_sequence_ = 0;
   Rank spilled_parts_ = 0;  ///< The number of parts written early for `spilled_sequence_`.
 
-  mutable std::mutex mutex_;  ///< Held to change the members below, and by other threads to read them.
-  std::string path_;          ///< The path at which this process last found the folder.
-  std::string spared_;        ///< The checkpoint that is protected for a rollback.
+  /// Once the run has begun, held to change the members below, and by other threads to read them.
+  mutable std::mutex mutex_;
+  std::string path_;    ///< The path at which this process last found the folder.
+  std::string spared_;  ///< The checkpoint that is protected for a rollback.
   /// One element for each set of members, with the current one last. Earlier elements stay until their writers are
   /// idle, so that a membership change never waits for the disk.
   std::list<FolderTerm> terms_{1};

@@ -121,7 +121,8 @@ TableLevel AsynchronousNode::permission(const BlockStep& step, BlockId block) co
   // reads must not change until it is complete.
   const TableLevel before = level_of_reads(history_.at(need(step)).setting, reads(step));
   if (before.level == Level::kStrong && !planted(LevelChangeBug::kLeaveStrongAtOnce)) return before;
-  // Hold back an SGD worker without users. Its sweeps take no time, and would end the run prematurely.
+  // Hold back an SGD worker that has joined and owns no users. Its sweeps take no time, and would end the run
+  // prematurely.
   if (is_idle_writer_ && level(step).level == Level::kEventual && replicator_.written(block) == need(step)) {
     return {Level::kBounded, 0};
   }

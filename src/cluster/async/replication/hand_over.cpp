@@ -79,9 +79,10 @@ bool Replicator::Impl::is_backed_up() const noexcept {
   return true;
 }
 
-/// Returns true if this worker's copy of the block is out of date. A member stops receiving a block's versions only
-/// when a new ownership term begins, so a copy from the last established term (`served`) is current. A copy that still
-/// has the initial values does not count as current, because any initial worker may hold one.
+/// Returns true if this worker's copy of the block is missing or out of date. A member stops receiving a block's
+/// versions only when a new ownership term begins, so a copy from the last established term (`served`) is current.
+/// Unless all workers replicate the block, a copy that still has the initial values does not count as current, because
+/// any initial worker may hold one.
 bool Replicator::Impl::is_outdated(const Block& block) const noexcept {
   if (block.version.term == 0) return true;
   if (options_.founders.empty() || block.what.is_read_by_all || planted(Bug::kTakeOutdatedCopy)) return false;

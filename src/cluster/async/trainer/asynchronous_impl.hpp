@@ -63,7 +63,7 @@ class AsynchronousTrainer::Impl {
     std::unique_ptr<BlockStates> states;
     std::vector<RowRange> loaded;  ///< The rows whose interactions are loaded. With SGD, only users.
     CompressedMatrix entries;
-    std::unique_ptr<Buffer> ratings;  ///< `entries` in the backend, loaded on demand.
+    std::unique_ptr<Buffer> ratings;  ///< `entries` in the backend. With SGD, loaded on demand.
     std::vector<EntryIndex> counts;   ///< The interaction count of every row in the whole dataset, for SGD.
     FactorTable returned_table;       ///< The copy that `table` returns.
     std::shared_ptr<RowPriors> priors;

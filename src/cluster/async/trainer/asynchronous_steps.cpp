@@ -17,8 +17,8 @@
 namespace concerto {
 namespace {
 
-/// The number of solver calls per step if the backend can download rows while it computes. The step then waits only for
-/// the rows of the last call. More calls would give a GPU too few rows at a time.
+/// The maximum number of solver calls per step if the backend can download rows while it computes. The step then waits
+/// only for the rows of the last call. More calls would give a GPU too few rows at a time.
 constexpr std::size_t kSolverCallsPerStep = 4;
 
 }  // namespace

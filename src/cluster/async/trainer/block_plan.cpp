@@ -18,7 +18,7 @@ namespace concerto {
 namespace {
 
 /// A hot block is limited to a worker's share of the work divided by this number, so that the load can still be
-/// balanced.
+/// balanced. The limit is never below the work of an average ordinary block.
 constexpr double kHotBlocksPerWorker = 16.0;
 /// This bit is set in a block's placement key if the key is the block's id instead of its first chunk's number. No
 /// chunk number has this bit set.
@@ -152,8 +152,8 @@ BlockPlan plan_blocks(const RowLengths& by_user, const RowLengths& by_item, cons
           ? RowDeltaCodec(options.rank, options.objective, options.nonnegative).row_bytes()
           : QuantizedRows(options.rank, options.objective.biases).row_bytes();
   BlockPlan plan;
-  // Receivers infer the precision from a payload's length. With one factor, the lengths would be equal, and rounding
-  // would save nothing.
+  // Receivers infer the precision from a payload's length, so rows are rounded only if that makes them shorter. With
+  // one factor, 16-bit rows would be as long as exact ones.
   plan.precision = rounded_bytes < exact_bytes ? precision : Precision::kFp32;
   const auto row_bytes = static_cast<std::uint32_t>(plan.precision == Precision::kFp32 ? exact_bytes : rounded_bytes);
   std::size_t most = 0;  // The largest number of blocks in a matrix that steps write.
