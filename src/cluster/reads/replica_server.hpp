@@ -75,7 +75,7 @@ class ReplicaServer {
   const Dataset* train_ = &inputs_.data.train;
   std::atomic<bool> has_readers_{false};
   std::optional<ReservedPort> port_;
-  std::mutex mutex_;  // Guards the following fields.
+  std::mutex mutex_;  // Guards `train_` and the fields from `origin_` to `own_keyring_`.
   RunOrigin origin_;
   ReaderList reader_list_;
   std::shared_ptr<SourceRegistration> registration_;

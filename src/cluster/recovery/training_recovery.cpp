@@ -81,7 +81,7 @@ void Training::abandon_epoch() {
   for (const Side side : {Side::kUsers, Side::kItems}) {
     if (run_.is_partitioned(side)) continue;
     run_.table(side).kept_clocks = start_->kept_clocks(side);
-    // Whether, on a CPU, `ShardedTrainer::save_epoch()` would have saved these blocks for a recovery.
+    // Whether a recovery needs these blocks, because lost user factors are solved from them.
     const bool is_held = is_epoch_complete_ && side == Side::kItems && run_.are_users_apart;
     if (!sets_aside && !is_held) continue;
     TableState state = start_->read(side);
@@ -109,7 +109,7 @@ void Training::suspend() {
 }
 
 /// Moves the blocks of `side` into the store of block versions (`Holdings`). Rows are moved rather than copied, so that
-/// a recovery takes no more memory than training.
+/// they are not in memory twice.
 void Training::suspend(Side side) {
   TrainedTable& mine = run_.table(side);
   Holdings& holdings = *run_.holdings;
@@ -194,7 +194,7 @@ void Training::restore(Side side, std::span<const std::uint32_t> clocks) {
   Holdings& holdings = *run_.holdings;
   FactorTable& table = mine.store.factors();
   const bool is_training = phase_ == Phase::kTraining;
-  // Afterwards, `holdings` contains only what `ShardedTrainer::save_epoch()` would have saved, and the replicas.
+  // Whether `holdings` keeps this side's blocks of completed epochs, for the next recovery.
   const bool is_saved =
       is_training && run_.are_users_apart && (side == Side::kItems || !run_.options.traits().solves_rows);
   if (has_kept_copy(side)) kept_.factors(side) = run_.blank_table(side);

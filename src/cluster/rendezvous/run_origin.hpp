@@ -14,7 +14,7 @@ struct SnapshotOrigin {
   std::uint64_t run = 0;          ///< The `SnapshotFolder::run()` of the run's first coordinator.
   std::string data{};             ///< Identifies the training data (see `SnapshotHead::data`).
   std::int64_t began = 0;         ///< The start time in seconds since 1970.
-  std::uint64_t last_number = 0;  ///< The highest checkpoint number in the folder when the run began.
+  std::uint64_t last_number = 0;  ///< The highest checkpoint number in the folder when the run resumed, or 0.
   std::string resumed_from{};     ///< The checkpoint that the run resumed from, or empty.
   std::uint32_t resumed_epoch = 0;
   bool operator==(const SnapshotOrigin&) const = default;
@@ -42,7 +42,8 @@ struct LevelControlOrigin {
 
 struct RunOrigin {
   double mean = 0.0;  ///< The mean rating of the objective.
-  /// The completed epochs in the state that the run began with, or was last rolled back to.
+  /// The completed epochs in the state that the run began with, or was last rolled back to. If that state had stopped
+  /// early, all epochs count as completed.
   std::uint32_t epochs_before = 0;
   std::string data_facts{};  ///< The statistics of the training data, encoded for `ShardedTrainer::take_facts`.
   SnapshotOrigin snapshots{};
@@ -52,7 +53,8 @@ struct RunOrigin {
   bool measures_epochs = false;
   double training_began = 0.0;  ///< When training first began, in seconds since 1970.
   LevelControlOrigin level_control{};
-  bool lacks_memory = false;  ///< Whether some initial worker lacks the memory for the replicated layout.
+  /// Whether the job is partitioned only because some initial worker lacks the memory for the replicated layout.
+  bool lacks_memory = false;
   /// With fewer workers, some initial worker would lack the memory for its part of the job.
   std::uint32_t least_workers = 1;
   std::uint32_t refit_epochs = 0;  ///< Positive once the run has begun its refit.

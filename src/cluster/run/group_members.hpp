@@ -28,7 +28,7 @@ class GroupMembers final : public RunMembers {
   /// Begins at the view `start`, whose stage is `kStarting`. `setup` and `plan` must outlive this object.
   GroupMembers(const AsynchronousSetup& setup, const BlockPlan& plan, const Roster& start);
 
-  /// Makes `follow()` pass every view that contains this worker on to `snapshots`. Call this before `follow()`.
+  /// Makes `follow()` pass the training views that contain this worker on to `snapshots`. Call this before `follow()`.
   void attach_snapshots(BlockSnapshots& snapshots) noexcept { snapshots_ = &snapshots; }
   [[nodiscard]] const BlockOwners& owners() const noexcept { return owners_; }
   /// Returns the last view that `follow()` has processed.

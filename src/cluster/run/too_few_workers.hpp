@@ -14,8 +14,8 @@ namespace concerto {
 
 /// Returns whether `roster` is in stage `kTraining` and fewer than `least` of its members would train.
 [[nodiscard]] bool has_too_few_workers(const Roster& roster, Rank least);
-/// Throws Error{kOutOfMemory} if there are too few workers while a run starts or concludes, because no worker can join
-/// then.
+/// Throws Error{kOutOfMemory} if there are too few workers while a run starts or concludes. Only a run that is training
+/// waits for more workers.
 void require_enough_workers(const Roster& roster, Rank least);
 
 /// A time-limited wait for another worker, under a membership view that is too small.

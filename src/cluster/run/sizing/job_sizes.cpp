@@ -1,4 +1,4 @@
-// Implements the predictions of job_sizes.hpp. docs/sizing.md has the same formulas.
+// Implements the predictions of job_sizes.hpp. docs/sizing.md has simplified versions of the formulas.
 #include "cluster/run/sizing/job_sizes.hpp"
 
 #include <algorithm>

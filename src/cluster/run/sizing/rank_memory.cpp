@@ -155,7 +155,8 @@ class WorkerSizes {
     sum += is_sgd_ ? 2 * per_worker(users_) + 3 * items_ : per_worker(users_ + items_) + users_ / 2;
     // Each owner keeps the last 8-bit changes of its blocks.
     if (replication.precision == "int8") sum += per_worker(users_ + items_) / 4;
-    // Early stopping keeps the best epoch, three epochs that wait for their metrics, and one that is being evaluated.
+    // Early stopping keeps the best epoch, three epochs that wait for their metrics (more if they are small), and one
+    // that is being evaluated.
     if (keeps_best_) sum += 5 * (items_ + per_worker(users_));
     return sum + (replication.sample_seconds > 0.0 ? predict_sampling_bytes(shape_) : 0);
   }

@@ -52,9 +52,10 @@ struct WorkerMemory {
 struct MemoryCheckResult {
   std::optional<WorkerMemory> predictor{};
   std::uint64_t held_bytes = 0;  ///< The resident memory when the prediction was made.
-  bool lacks_memory = false;     ///< Whether the replicated layout does not fit.
+  bool lacks_memory = false;     ///< Whether the layout is partitioned only because the replicated one does not fit.
   Rank least_workers = 1;        ///< With fewer workers, this worker's part of the job would not fit in memory.
-  /// A partitioned job needs this many workers to change to the replicated layout. It is kNoRank if that does not fit.
+  /// A partitioned job needs this many workers to change to the replicated layout. It is kNoRank if the job cannot
+  /// change its layout, or if the replicated one does not fit.
   Rank least_to_replicate = kNoRank;
 };
 
