@@ -159,8 +159,8 @@ void RunSnapshots::broadcast_state(Rank root, const std::string& name, const Nee
   restart_interval(sequence_number(state ? state->course.epoch : 0, true));
 }
 
-/// Gives each worker the user rows that it needs. Workers that share the checkpoint directory read their own rows.
-/// Otherwise `root` sends all rows, and each worker keeps its own.
+/// Gives each worker the user rows that it needs. If `root` is 0 and all workers share the checkpoint directory, each
+/// reads its own rows. Otherwise `root` sends all rows, and each worker keeps its own.
 void RunSnapshots::distribute_users(Rank root, const std::string& name, std::span<const RowRange> needed,
                                     TrainingState& state, RankSteps& steps) {
   const bool do_all_read = do_all_write_ && root == 0;

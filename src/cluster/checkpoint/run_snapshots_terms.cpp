@@ -71,8 +71,9 @@ void RunSnapshots::forget_past_terms() {
   }
 }
 
-/// Rejects a checkpoint of a different run. If this worker is not on the machine where the run began writing
-/// checkpoints, the same path may lead to another run's folder.
+/// Rejects a checkpoint of a different run, unless this run was resumed and the checkpoint is compatible with it. If
+/// this worker is not on the machine where the run began writing checkpoints, the same path may lead to another run's
+/// folder.
 void RunSnapshots::require_same_run(const Snapshot& snapshot) const {
   if (is_same_run(snapshot.run, origin_.run)) return;
   if (origin_.resumed_from.empty()) {

@@ -1,5 +1,5 @@
-// Checks whether the checkpoints in a folder belong to this training, which requires the same data and the same model
-// and solver settings. Paths, machines, workers, the consistency level and the evaluation settings may differ.
+// Checks whether the checkpoints in a folder belong to this training. The data must be the same, and so must the
+// settings that affect the training state. Paths, machines, workers and the consistency level may differ.
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,5 @@
-// The client exchanges the control file's secret for an operator's certificate. It then reads from the store, and
-// writes one key for each request.
+// Implements `JobClient` (see job_client.hpp). Given a control file, the client first exchanges its secret for an
+// operator's certificate. It reads from the store, and writes one key for each request.
 #include "cluster/client/job_client.hpp"
 
 #include <algorithm>

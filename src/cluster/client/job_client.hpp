@@ -43,10 +43,11 @@ struct AccessStatus {
 [[nodiscard]] JobAccess grant_access(const FoundJob& found, Role role, std::chrono::seconds life);
 
 /// Methods that do not return a `Result` throw Error{kIo} if the store does not answer, and Error{kBadInput} if it
-/// denies a request.
+/// denies a request. The exceptions are `may_read_any_key()` and `audit()`, which do not report such failures.
 class JobClient {
  public:
-  /// Connects to a job's built-in store. Throws Error{kBadInput} if the control file is stale or its secret is wrong.
+  /// Connects to a job's built-in store. Throws Error{kBadInput} if the control file is stale or its secret is wrong,
+  /// and Error{kIo} if launcher 0 does not respond.
   explicit JobClient(const FoundJob& found);
   explicit JobClient(const JobAccess& access);
   /// Connects to a job in etcd. Throws the errors of `open_etcd_store`, and Error{kBadInput} if no launcher of the job

@@ -19,7 +19,9 @@ constexpr double kGainMargin = 0.1;
 /// The cost of changing to a weaker level, in sweeps, on top of the message delay.
 constexpr double kPriceOfLoosening = 0.2;
 constexpr double kPriceOfTightening = 0.5;
-constexpr double kMinSweepsBetweenChanges = 2.0;  ///< The minimum number of sweeps between changes.
+/// The minimum number of sweeps between changes. A change to a weaker level is exempt, as are changes to strong after a
+/// divergence or for the last sweeps.
+constexpr double kMinSweepsBetweenChanges = 2.0;
 /// The number of changes after which `kMinSweepsBetweenChanges` doubles with each further change.
 constexpr double kFreeChanges = 3.0;
 constexpr double kSecondsToForgetAChange = 1200.0;

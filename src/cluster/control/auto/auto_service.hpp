@@ -15,8 +15,7 @@ namespace concerto {
 
 /// Callbacks into the other services. They are called on the node's thread.
 struct AutoServiceCallbacks {
-  /// Starts a change of the setting. Returns false if another change is in progress or an operator has fixed the
-  /// setting.
+  /// Starts a change of the setting. Returns false if it cannot start now (see `LevelChangeService::request_change`).
   std::function<bool(ServiceHost&, DialWish)> request_change;
   /// Returns true if an operator has fixed the setting and has not re-enabled automatic selection.
   std::function<bool()> is_fixed_by_operator;

@@ -29,7 +29,7 @@ std::vector<std::byte> encode_rank_figures(RankFigures figures) {
   std::vector<std::byte> bytes;
   append_fields(bytes, figures.setting);
   for (const double* number : rank_figure_fields(figures)) {
-    // The drift of a diverging model is NaN, which the receiver would reject by cutting the connection.
+    // The receiver would reject a NaN or a value out of range by cutting the connection.
     append_fields(bytes, std::isnan(*number) ? kLargestFigure : std::clamp(*number, 0.0, kLargestFigure));
   }
   return bytes;

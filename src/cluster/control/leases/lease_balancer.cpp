@@ -17,8 +17,9 @@
 namespace concerto {
 namespace {
 
-/// Blocks are moved only if that pays off in this many consecutive rounds of speed reports for one matrix, or in half
-/// as many rounds for both matrices.
+/// After the start of a run, blocks are moved only if that pays off in this many consecutive rounds of speed reports
+/// for one matrix, or in half as many rounds for both matrices. The initial estimate and its correction need fewer
+/// rounds.
 constexpr std::size_t kSustainedRounds = 6;
 constexpr double kSustainedGain = 0.1;
 constexpr double kEstimatedGain = 0.3;

@@ -23,7 +23,8 @@ inline constexpr std::uint32_t kHighestMaxLag = 1'000'000;
 [[nodiscard]] DialSetting initial_level_setting(const ReplicationConfig& config);
 
 /// Returns the setting for control = "auto" in a run whose steps have deadlines. Its level is bounded if the user has
-/// set `replication.level` or `replication.max_lag` explicitly, and eventual otherwise. Per-matrix levels still apply.
+/// explicitly set `replication.level` to "bounded" or has set `replication.max_lag`, and eventual otherwise. Per-matrix
+/// levels still apply.
 [[nodiscard]] DialSetting automatic_setting(const Config& config);
 [[nodiscard]] bool is_relaxed(const DialSetting& setting);
 /// Returns whether any of these membership views has ordered a level other than strong.
