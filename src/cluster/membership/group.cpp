@@ -73,8 +73,8 @@ GroupOrigin create_run(const GroupSetup& setup) {
   if (setup.job.rank == 0 && !warning.empty()) setup.log.warn(warning);
   Roster first;
   for (Rank rank = 0; rank < founders.size(); ++rank) first.members.push_back({rank, founders[rank].incarnation});
-  // Only rank 0 writes the first view. The others need not wait for it, because no second view can be proposed before
-  // rank 0 has done its work under the first.
+  // Only rank 0 writes the first view. The others need not wait for it, because they derive the same view from the
+  // rendezvous.
   if (setup.job.rank == 0) {
     require_store_success(write_once(store, run_keys::roster(1), encode_roster(first), rendezvous_deadline(setup)),
                           "creating the run");

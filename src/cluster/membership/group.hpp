@@ -80,7 +80,7 @@ class Group {
   /// Returns the exclusive upper bound on all rank numbers that the run can ever have.
   [[nodiscard]] Rank capacity() const noexcept;
   /// Returns how the members of `roster` are connected. Addresses and hosts are indexed by rank number, up to
-  /// `capacity()`.
+  /// `capacity()`. The host list is empty for a run on one machine.
   [[nodiscard]] RankLinks links(const Roster& roster) const;
   /// Creates a network for channels to the members, including those that join later. It picks up renewed certificates.
   [[nodiscard]] std::unique_ptr<Network> make_network() const;
@@ -95,8 +95,8 @@ class Group {
   [[nodiscard]] std::optional<GroupEnd> end() const;
   /// Returns when any worker of the job last made progress. It takes no lock.
   [[nodiscard]] std::chrono::steady_clock::time_point last_progress() const noexcept;
-  /// Returns the oldest pending level request. Returns nullopt if a membership view later than `followed` is known,
-  /// because that view may have changed what needs to be done.
+  /// Returns the oldest pending level request, if the run is training and its level can change. Returns nullopt if a
+  /// membership view later than `followed` is known, because that view may have changed what needs to be done.
   [[nodiscard]] std::optional<OperatorRequest> level_request(std::uint32_t followed) const;
   /// Calls `wake` whenever the membership view, the pause state, `end()` or the level request changes, until the
   /// returned handle is destroyed. `wake` must not block, but may call the const methods.
@@ -112,8 +112,8 @@ class Group {
   void report(const Heartbeat& heartbeat, std::string place);
   /// Reports that a connection to `rank` has closed. This is only a hint of a failure.
   void report_closed_connection(Rank rank);
-  /// Reports that the data link to `peer` has carried nothing for `silence`, which is too long. One of the two workers
-  /// will be evicted, unless the report is withdrawn by a call with another peer or with none.
+  /// Reports that the data link to `peer` has carried nothing for `silence`, which is too long. This leads to an
+  /// eviction or ends the run, unless the report is withdrawn by a call with another peer or with none.
   void report_dead_link(RankLife peer, Tick silence);
   /// Reports that this leaving worker has handed over its blocks. A `kLeft` view follows.
   void depart();

@@ -116,7 +116,7 @@ void MemberDriver::update_records(const std::function<void(Member&)>& event) {
 
 void MemberDriver::handle_store_failure(const Failure& failure) {
   if (may_pass(failure)) return;
-  // The store rejects all calls of an evicted worker, except for reading the records that show its eviction.
+  // The store may reject the calls of an evicted worker, but still lets it read the records that show its eviction.
   if (const auto listing = failure.kind == FailureKind::kRefused ? store_.list(run_keys::kAll) : failure) {
     update_records([&](Member& member) { member.watched(listing.value()); });
   }

@@ -57,8 +57,8 @@ class MemberDriver {
     const std::scoped_lock lock(mutex_);
     return question(member_);
   }
-  /// Blocks until `is_so` returns true or `Member::is_over()` does. `is_so` must depend only on the member's
-  /// `RunRecords`.
+  /// Blocks until `is_so` returns true or `Member::is_over()` does. `is_so` must depend only on state that changes when
+  /// the member receives records from the store.
   void await(const std::function<bool(const Member&)>& is_so);
   /// Returns whether the lease is about to expire. This reads the clock directly, so a worker that wakes from
   /// suspension knows it before any of the driver's threads has run.

@@ -60,7 +60,7 @@ bool Member::is_anybody_missed() const {
 /// incarnation may have left some keys behind.
 std::optional<StoreCall> Member::update_suspicions() const {
   const RankLife self = options_.self;
-  // An eviction needs two observers. A worker that has stalled can be the second one by reporting itself.
+  // A suspicion needs a second observer. A worker that has stalled can be that observer by reporting itself.
   const bool is_stalled = node_.owes && since(moved_at_) > times().stalled_after;
   const auto key_of = [&](RankLife life) { return run_keys::suspicion(self.rank, life.rank, life.incarnation); };
   for (const auto& [observer, suspect] : records_.accusations()) {

@@ -16,7 +16,7 @@
 namespace concerto {
 namespace {
 
-// A worker may write only under its own rank number, so the keys are details/RANK/resumptions/EPOCH.
+// In details/, a worker may write only under its own rank number, so the keys are details/RANK/resumptions/EPOCH.
 constexpr std::string_view kDetailsOfRanks = "details/";
 constexpr std::string_view kResumptions = "/resumptions/";
 
@@ -77,7 +77,8 @@ void MembershipLog::record_resumption(const Roster& roster, Resumption resumptio
   setup.log.info(fmt::format("training continues with {} worker{} after {:.2f} s; {} of {} blocks were moved", ranks,
                              ranks == 1 ? "" : "s", resumption.seconds, resumption.moved, resumption.blocks));
   if (roster.index_of(setup.job.rank) == 0 && resumption.recomputed + resumption.restored > 0) {
-    // Suggest more replicas only for SGD, because no other solver keeps replicas of user factors.
+    // Suggest more replicas only for SGD, because synchronous training keeps no replicas of user factors with other
+    // solvers.
     const std::string remedy = setup.config.solver.kind == "sgd"
                                    ? fmt::format(
                                          "; to prevent this, set replication.replicas (currently {}) higher than the "

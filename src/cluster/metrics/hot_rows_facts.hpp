@@ -6,7 +6,8 @@
 
 namespace concerto {
 
-/// Statistics of the staleness in sweeps, over every read of a block by a step of any worker.
+/// Statistics of the staleness in sweeps of the blocks that the workers' steps read. They are collected only for a
+/// matrix that has hot rows.
 struct StalenessStats {
   std::uint64_t reads = 0;
   std::uint64_t sum = 0;

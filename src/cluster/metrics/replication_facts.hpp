@@ -48,7 +48,7 @@ struct ReplicationFacts {
   std::string schedule;          ///< "alternating", "summing", "rotating" or "asynchronous".
   std::string collective;        ///< Describes what the workers exchange, and what an alternative would cost.
   std::uint32_t ranks = 1;
-  std::uint32_t rounds = 0;   ///< The number of steps per worker and sweep.
+  std::uint32_t rounds = 0;   ///< The number of steps per worker and sweep, or 0 for an asynchronous run.
   double largest_load = 0.0;  ///< The largest predicted work of any worker, as a multiple of the mean.
   /// The fewest bytes of rows that a worker could send per epoch with this schedule, if all shares were equal.
   std::uint64_t least_bytes_per_epoch = 0;
@@ -72,7 +72,8 @@ struct ReplicationFacts {
   HotRowsFacts hot_rows{};
   bool is_partitioned = false;
   Side partitioned_side = Side::kUsers;
-  /// The reporting worker's predicted peak memory for the fewest workers that the job has trained with.
+  /// The reporting worker's predicted peak memory for the fewest workers that the job has had, but at least as many as
+  /// are needed to hold the model.
   std::uint64_t predicted_peak_bytes = 0;
 };
 

@@ -27,9 +27,9 @@ struct SentinelFacts {
   double max_drift = 0.0;       ///< The drift limit.
   std::uint32_t within_ms = 0;  ///< How long a replica may exceed `max_drift`.
 
-  double lasting_drift = 0.0;    ///< The largest drift that lasted `within_ms`, among replicas that steps could read.
-  double longest_ms = 0.0;       ///< The longest time that a replica which steps could read had exceeded `max_drift`.
-  double peak_drift = 0.0;       ///< The largest drift of any replica, however brief.
+  double lasting_drift = 0.0;  ///< The largest drift that lasted `within_ms`, among replicas that steps could read.
+  double longest_ms = 0.0;     ///< An upper bound on how long a replica that steps could read had exceeded `max_drift`.
+  double peak_drift = 0.0;     ///< The largest drift of any replica, however brief.
   double longest_held_ms = 0.0;  ///< The longest time that any replica exceeded `max_drift`, even on a paused worker.
 
   double stopped_seconds = 0.0;  ///< The total pause time of the worker that was paused longest.

@@ -65,7 +65,7 @@ enum class NodeBug : std::uint8_t {
   kLeaveAfterLoss,     ///< A worker leaves although a loss has made it indispensable.
   kGrantAgain,         ///< A granted request is served again.
   kLeaseBeyondMemory,  ///< A fast worker gets more users than it has memory for.
-  kLeaseOnOneEpoch,    ///< Every slow epoch moves blocks.
+  kLeaseOnOneEpoch,    ///< Blocks are moved without waiting for a second slow epoch.
   kFailWhileLoading,   ///< The loss of a worker ends a run that has not begun to train.
   kAssumeItemsFirst,   ///< A recovery ignores that the partitioned side is solved first.
   kCount
