@@ -11,7 +11,8 @@
 
 namespace concerto::prepared {
 
-/// The value that is stored for an input line without a value. Such lines are skipped only if training uses values.
+/// Marks a stored line whose value is missing and that `--missing skip` let pass. Such lines are skipped only if
+/// training uses values.
 inline constexpr float kMissingValue = std::numeric_limits<float>::min();
 
 /// Writes a `.lines` file. The caller writes the user labels, the item labels, and then the arrays of users, items,

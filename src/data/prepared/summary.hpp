@@ -60,8 +60,10 @@ struct BuildResults {
   std::vector<VisitEntry> test_visits;
   std::vector<VisitEntry> validation_visits;
   std::optional<double> reference_time;  ///< With a half-life, the time in seconds from which ages were measured.
-  bool has_undated_lines = false;   ///< Whether some input line has no timestamp. Set only if the lines are stored.
-  bool has_missing_values = false;  ///< Whether some input line has no value. Set only if the lines are stored.
+  /// Whether some input line has a missing value in its time column. Set only if the lines are stored.
+  bool has_undated_lines = false;
+  /// Whether some input line is marked with `kMissingValue`. Set only if the lines are stored.
+  bool has_missing_values = false;
   /// Whether the dropped and held-out pairs with an unknown user or item were omitted because they did not fit in
   /// memory.
   bool lacks_unknown_left_out = false;

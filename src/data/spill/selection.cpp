@@ -19,8 +19,8 @@
 namespace concerto::spill {
 namespace {
 
-/// Removes the interactions that newer ones replace. For each remaining one, returns whether it is kept
-/// (`Part::kTrain`) or dropped, as it is if its value is outside the limits (`Part::kDropped`).
+/// Removes the interactions that newer ones replace, if `options` asks for that. Returns the part of each remaining
+/// one, which is `Part::kTrain` unless its value is outside the limits or it is a dislike that a later event overrides.
 std::vector<Part> filter_batch(RawRatings& batch, const DatasetOptions& options, BuildCounts& counts,
                                ThreadPool& pool) {
   if (is_newest_kept(batch, options)) counts.merged_duplicates += keep_newest(batch, pool);

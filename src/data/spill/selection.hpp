@@ -35,8 +35,8 @@ struct HeldOutSplit {
 /// Returns the timestamps of the interactions of all workers. The arguments must outlive the result.
 [[nodiscard]] data::TimeBatches times_of(const EntryFile& entries, const Workspace& space);
 
-/// Moves the interactions out of `ratings`, and filters and splits them. Values and times are kept only if `options`
-/// needs them.
+/// Moves the interactions out of `ratings`, and filters and splits them. Values and times that are not needed are
+/// discarded.
 [[nodiscard]] Selection select_entries(SpilledRatings& ratings, const DatasetOptions& options,
                                        std::span<const HeldOutSplit> splits, const Workspace& space,
                                        bool is_training = true);

@@ -1,6 +1,6 @@
 // Maps the user or item ids of training data on disk to rows. It plays the role of an `IdMap`, but keeps string ids on
-// disk. Each worker of a team holds only its own users, so for users all workers must call the functions together,
-// except for the inline accessors.
+// disk. All workers of a team must call the constructor and `look_up` together. Each worker holds only its own users,
+// so for users this also applies to the other functions, except for the inline accessors.
 #pragma once
 
 #include <cstdint>
@@ -44,8 +44,8 @@ class SpilledIds {
   /// Finds the rows of the ids in another file, as `concerto::look_up` does.
   [[nodiscard]] FoundIds look_up(const SpilledRatings& other) const;
 
-  /// The number of sections in a stored id map. Each section is the concatenation of what `write_section` produces on
-  /// all workers, in worker order.
+  /// The number of sections in a stored id map. For users, each section is the concatenation of what `write_section`
+  /// produces on all workers, in worker order. For items, each worker produces the whole section.
   static constexpr std::size_t kSections = 3;
   void write_section(std::size_t section, const prepared::IdSink& write) const;
   /// Builds the complete id map in memory, with the ids of all workers.

@@ -29,8 +29,8 @@ struct SpilledRatings {
   [[nodiscard]] data::ColumnHashes hashes(Side side) const;
 };
 
-/// Calls `space.plan` for a file with `entries` interactions whose id tables need the memory `tables`. Also allows for
-/// the file `other`, which may be null.
+/// Calls `space.plan_memory` for a file with `entries` interactions whose id tables need the memory `tables`. Also
+/// allows for the file `other`, which may be null.
 void plan_memory_for_files(const IdMemory& tables, EntryIndex entries, const SpilledRatings* other, Workspace& space);
 
 /// Reads a file to disk, and plans the memory of `space` for it together with `other`, which is a file that was read

@@ -31,8 +31,8 @@ void split_known_and_unknown(const EntryFile& entries, const FileRows& rows, Ent
                              const Workspace& space, bool skips_shown = false);
 
 /// Merges the duplicates in `entries` and writes the result to `files`, one bucket of users at a time. Returns the
-/// number of remaining interactions across all workers. Fills `visits` with the interactions of a sample of the unknown
-/// users, which is the same on all workers.
+/// number of remaining interactions across all workers. If there are timestamps, fills `visits` with the interactions
+/// of a sample of the unknown users, which is the same on all workers.
 EntryIndex merge_unknown_entries(const EntryFile& entries, const FileRows& rows, const DatasetOptions& options,
                                  prepared::HeldOutWriter& files, std::vector<VisitEntry>& visits,
                                  const Workspace& space);

@@ -49,7 +49,7 @@ class Workspace {
   /// Returns the number of interactions in a batch, according to the last call of `plan_memory`.
   [[nodiscard]] EntryIndex batch_size() const noexcept { return batch_; }
 
-  /// Returns the number of users and items, according to the last call of `plan_memory`.
+  /// Returns the number of users and items that one worker holds, according to the last call of `plan_memory`.
   [[nodiscard]] std::uint64_t ids() const noexcept { return tables_.ids; }
   /// Returns the memory budget for the string ids that are sorted together.
   [[nodiscard]] std::uint64_t label_bytes() const noexcept;

@@ -27,7 +27,7 @@ class LabelSorter {
   [[nodiscard]] data::LabelTable& table() noexcept { return table_; }
   [[nodiscard]] std::size_t current_run() const noexcept { return runs_.size(); }
   void end_run(ThreadPool& pool);
-  /// Adds a run of sorted labels that no interaction refers to.
+  /// Adds a run of sorted labels that have no provisional numbers.
   void add_run(const LabelBlock& block);
   /// Records that `count` interactions, starting at position `first` of the column, got their numbers from the table of
   /// `run`. By default they follow the interactions of the previous call.
