@@ -30,15 +30,16 @@ struct EarlierTime {
 [[nodiscard]] double latest_fraction_start(const RowLengths& by_user, std::span<const double> seconds, double fraction,
                                            const OwnUsers& own);
 
-/// Returns a weighted count of each item's interactions. The weights halve with every `half_life` of age, and are
-/// scaled to a mean of 1. A small constant is added to each weight, so that no item's count vanishes. The half-life is
-/// doubled until the unscaled weights add up to at least `least_weight`, or until it reaches ten years.
+/// Returns a weighted count of each item's interactions. The weights halve with every `half_life` of age, are 0 for
+/// values that are not positive, and are scaled to a mean of 1. A small constant is added to each weight, so that no
+/// item's count vanishes. The half-life is doubled until the unscaled weights add up to at least `least_weight`, or
+/// until it reaches ten years.
 [[nodiscard]] std::vector<float> trend_counts(const CompressedRows& by_user, std::span<const double> seconds,
                                               double end, double half_life, const Team& team = {},
                                               double least_weight = 0.0);
 
-/// Counts the interactions of each item in the last week. The period is extended or shortened to cover between 1 % and
-/// 25 % of all interactions. Earlier interactions only break ties.
+/// Counts each item's interactions with a positive value in the last week. The period is extended or shortened to cover
+/// between 1 % and 25 % of all interactions. Earlier interactions only break ties.
 [[nodiscard]] std::vector<float> recent_counts(const CompressedRows& by_user, std::span<const double> seconds,
                                                double end, const OwnUsers& own = {});
 
@@ -52,7 +53,8 @@ struct RepeatCountRule {
   /// Returns what an interaction at `seconds` adds to the count of its user-item pair. `before` is the time of the
   /// pair's previous interaction, or `kUndated` if there is none.
   [[nodiscard]] float increment(double before, double seconds) const;
-  /// Returns the weighted number of days for each entry of `by_user`. `earlier` must be sorted by entry and time.
+  /// Returns the weighted number of days for each entry of `by_user`, or 0 for an entry with a negative value.
+  /// `earlier` must be sorted by entry and time.
   [[nodiscard]] std::vector<float> counts(const CompressedRows& by_user, std::span<const double> seconds,
                                           std::span<const EarlierTime> earlier) const;
 };

@@ -130,7 +130,7 @@ LateTimes::LateTimes(const TimeBatches& times, IdFormatter id_text, const LateLi
     if (counts.empty()) return;
     end_ = counts.last_non_late_hour(late);
     last_ = counts.last().seconds;
-  } catch (const Error& error) {  // The unit is unclear. Code that needs the unit reports this error.
+  } catch (const Error& error) {  // A compact date is invalid. Code that needs the dates reports this error.
     if (error.code() != ErrorCode::kBadInput) throw;
   }
 }

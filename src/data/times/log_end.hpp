@@ -3,8 +3,8 @@
 //
 // Up to 1 % of the lines can be late, or up to three lines in a small log. They must reach more than a week beyond the
 // end (three days in a short log), and follow either a long gap or a sudden drop to a twentieth of the activity. A log
-// that thins out gradually has neither. If at least a typical day's activity follows, the log has only resumed after a
-// pause, and these lines are not late.
+// that thins out gradually has neither. If at least a typical day's activity follows, and it averages at least a
+// twentieth of the earlier rate, the log has only resumed after a pause, and these lines are not late.
 #pragma once
 
 #include <cstdint>
@@ -64,8 +64,8 @@ class HourlyCounts {
   std::vector<std::uint64_t> cumulative_lines_;  // The cumulative number of lines up to and including each hour.
 };
 
-/// Replaces late timestamps by the end of the log, a batch at a time. Does nothing if the unit of the timestamps is
-/// unclear.
+/// Replaces late timestamps by the end of the log, a batch at a time. Does nothing if `TimeScale` cannot convert one of
+/// the timestamps.
 class LateTimes {
  public:
   LateTimes(const TimeBatches& times, IdFormatter id_text, const LateLineLimits& late = {});

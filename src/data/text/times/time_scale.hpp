@@ -1,5 +1,5 @@
-// Detects the unit of a column of times. The unit matters only for computing ages, because splits and duplicate
-// handling need only the order.
+// Detects the unit of a column of times. The unit is needed to compute ages and periods, or to show times as dates, but
+// not to order them.
 #pragma once
 
 #include <cstdint>
@@ -19,7 +19,7 @@ class TimeScale {
   explicit TimeScale(std::span<const std::int64_t> times) : TimeScale(times, 0.0, "data.columns.time") {}
 
   /// Converts a time to seconds since an origin that is the same for the whole column. A missing time is earlier than
-  /// all others. Throws Error{kBadInput} if the column has compact dates and `time` is not a valid one.
+  /// all others. Throws Error{kBadInput} if the column has compact dates and `time` is positive but not a valid date.
   [[nodiscard]] double seconds(std::int64_t time) const;
   /// Formats a result of `seconds` as a date, or as a day number if the column has day numbers.
   [[nodiscard]] std::string text(double seconds) const;
