@@ -24,8 +24,8 @@ namespace concerto {
 class EventStore {
  public:
   static constexpr EventPosition kEnd = std::numeric_limits<std::int64_t>::max();
-  /// The count that `append` returns for a skipped merge. A merge is skipped if events that its model was not trained
-  /// on have been pruned.
+  /// The count that `append` returns for a skipped merge. A merge is skipped if its model was trained on this store,
+  /// but later events have been pruned.
   static constexpr std::size_t kNotMerged = std::numeric_limits<std::size_t>::max();
   using Connect = std::function<std::unique_ptr<Database>()>;
   using Clock = std::function<double()>;
@@ -47,7 +47,8 @@ class EventStore {
   [[nodiscard]] EventCursor model_cursor(const EventCursorsByStore& mark) const {
     return mark.contains(name()) ? mark.at(name()) : EventCursor();
   }
-  /// Warns if the model was trained only on other stores, or may lack events that were pruned.
+  /// Checks a model that was never trained on this store. Warns if it was trained on other stores, or if this store has
+  /// pruned events.
   void warn_of_gaps(const EventCursorsByStore& mark, const Log& log);
 
   // The following functions are defined in event_reads.cpp.

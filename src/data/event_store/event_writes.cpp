@@ -304,7 +304,7 @@ void EventStore::skip_to(EventPosition position) {
 }
 
 void EventStore::prune(EventPosition last) {
-  // The first transaction advances `pruned`, which hides all these events from readers at once.
+  // The first transaction advances `pruned`, so that `read` skips all the events to be deleted from then on.
   std::string done = "0";
   for (bool has_more = true; has_more;) {
     transact(kWriting, {}, [&](EventState& state) {

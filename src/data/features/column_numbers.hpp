@@ -24,7 +24,8 @@ struct DetectedNumberStyle {
 };
 
 /// Parses the texts of `column` into `column.numbers`, and returns the format that was used. `trained` is the format
-/// that a model has stored for the column, or null to detect the format. For `is_first_version`, see `FeatureEncoding`.
+/// that a model has stored for the column, or null to detect the format. Unambiguous cells can override its decimal
+/// mark and date order. For `is_first_version`, see `FeatureEncoding`.
 DetectedNumberStyle read_column_numbers(FeatureColumn& column, const NumberStyle* trained,
                                         bool is_first_version = false);
 

@@ -22,7 +22,7 @@ inline constexpr std::size_t kMaxFeatureColumns = 100'000;
 /// The memory needed for each encoded value, which is stored with its index both by row and by feature.
 inline constexpr std::uint64_t kBytesOfFeatureValue = 16;
 
-/// The non-missing cells of one column. A row may have several cells.
+/// The cells of one column. A row may have no cell or several cells.
 struct FeatureColumn {
   std::string name;
   Vocabulary texts{};
@@ -50,8 +50,8 @@ struct FeatureColumn {
   }
 };
 
-/// A numeric column is encoded by interpolating between reference values, called knots. If it has at most this many
-/// distinct numbers, each of them becomes a knot.
+/// A numeric column is usually encoded by interpolating between reference values, called knots. If it has at most this
+/// many distinct numbers, each of them becomes a knot.
 inline constexpr std::size_t kMaxExactKnots = 32;
 
 /// Returns whether `numbers` are continuous measurements rather than ids, codes or dates, which means that there are
@@ -99,7 +99,7 @@ struct FeatureFileOptions {
 
 /// Reads a feature file in delimited text, JSON lines, Parquet, .npy or .npz format. The rows of a matrix in NAME.npy
 /// or NAME.npz get the ids in NAME.ids.txt, or 0, 1, 2 and so on if that file does not exist. Throws Error{kBadInput}
-/// with the file and line if the input is invalid.
+/// if the input is invalid.
 [[nodiscard]] FeatureTable read_feature_table(const std::filesystem::path& path, const FeatureFileOptions& options);
 
 /// Whether a cell stands for a missing value.

@@ -37,10 +37,10 @@ void link_variants(const FeatureColumn& references, const FeatureColumn& keys, s
   }
 }
 
-/// Online shops export the fields of a product once, and leave them empty for its variants.
-/// Fills the empty cells of each variant from its parent line. The parent is the first line with the same "Handle"
-/// (Shopify), or the line that the "Parent" column names (WooCommerce). The `rows` of each column must hold ascending
-/// line numbers less than `lines`.
+/// Online shops export the fields of a product once, and leave them empty for its variants. Fills the empty cells of
+/// each variant from its parent line, except in the id column and in columns named "Variant ...". The parent is the
+/// first line with the same "Handle" (Shopify), or the line that the "Parent" column names (WooCommerce). The `rows` of
+/// each column must hold ascending line numbers less than `lines`.
 void inherit_product_fields(std::vector<FeatureColumn>& columns, std::size_t id_column, RowIndex lines) {
   const auto named = [&columns](std::string_view names) {
     const auto has_name = [names](const FeatureColumn& one) {

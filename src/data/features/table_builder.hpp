@@ -26,8 +26,8 @@ class FeatureTableBuilder {
 
   /// Starts a line, to which the following cells belong. Line numbers must be ascending.
   void begin_line(std::uint64_t number);
-  /// Adds a cell to the current line. A cell that holds a nested object is flattened into one column for each field.
-  /// For `is_typed`, see `FeatureColumn`.
+  /// Adds a cell to the current line. A cell that holds a nested object is flattened into one column for each field,
+  /// unless `FeatureFileOptions::is_first_version` is set. For `is_typed`, see `FeatureColumn`.
   void add_cell(std::size_t column, std::string_view text, bool is_typed = false);
   /// Flattens the object or array in `text` into columns whose names start with `name`. `name` is empty if the object
   /// is a whole line. Returns false if `text` is malformed.

@@ -316,7 +316,7 @@ struct NumericColumnStats {
 
 /// Encodes numeric columns linearly instead of with knots if a file has many of them. If they are mostly filled, they
 /// are treated as the dimensions of an embedding and are centered. Otherwise they are treated as tag weights, for which
-/// an empty cell means 0.
+/// an empty cell means 0. Columns that do not fit the chosen pattern keep their knots.
 void make_many_numbers_linear(const std::vector<NumericColumnStats>& numbers) {
   constexpr std::size_t kMany = 16;
   if (numbers.size() < kMany) return;

@@ -8,8 +8,9 @@
 namespace concerto {
 
 /// Returns an initial encoding for each column, with its role, its tokens or knots, and weights that have not been
-/// learned yet. `is_trained` marks the rows that have interactions. Also parses the numeric columns of `table` and adds
-/// warnings to it. Throws Error{kBadInput} if a column has no values for the role that `roles` assigns to it.
+/// learned yet. `is_trained` marks the rows that have interactions, and a column that is empty in these rows is
+/// ignored. Also parses the numeric columns of `table` and adds warnings to it. Throws Error{kBadInput} if the values
+/// of a column give no features in the role that `roles` assigns to it.
 [[nodiscard]] std::vector<ColumnEncoding> survey_columns(FeatureTable& table, const std::vector<bool>& is_trained,
                                                          const std::vector<RoleOverride>& roles);
 
