@@ -1,7 +1,7 @@
 // The extra data of a model whose factors were adjusted after training (see recommend/adjust/adjust.hpp).
 //
-// Scores always come from `Model::users` and `Model::items`. Fold-in, similarity, warm starts and updates use the
-// unadjusted factors, which are stored here.
+// Scoring uses the adjusted factors in `Model::users` and `Model::items`. Fold-in, similarity, warm starts and updates
+// use the unadjusted factors, which are stored here.
 #pragma once
 
 #include <functional>

@@ -20,7 +20,7 @@ struct FeatureMap {
   float length = 1.0F;
   float pull = 0.0F;
   float scale = 1.0F;
-  float strength = 1.0F;     ///< The value of `model.feature_strength`.
+  float strength = 1.0F;  ///< The value of `model.feature_strength`, or 1 if the solver does not support that setting.
   float last_factor = 1.0F;  ///< The last factor of a cold row in a softmax model.
 };
 

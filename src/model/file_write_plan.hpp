@@ -1,4 +1,4 @@
-// Lists the model files that have data for each user or item, with the tasks that write one worker's share of each.
+// Lists the model files that the workers write together, with the tasks that write one worker's share of each.
 #pragma once
 
 #include <cstdint>

@@ -16,7 +16,7 @@ std::string lineage_key(const std::filesystem::path& directory) {
       .string();
 }
 
-/// Returns the checksum of the current model's manifest, or nothing if there is no model or only a damaged one.
+/// Returns the checksum of the current model's manifest, or nothing if there is no model or its manifest is damaged.
 std::optional<std::uint64_t> current_digest(const std::filesystem::path& directory) {
   try {
     const std::string text = read_manifest(directory);

@@ -21,7 +21,7 @@ class Lineage {
   using Digests = std::map<std::string, std::uint64_t>;  ///< Manifest checksums by absolute directory.
   struct State {
     Digests digests;
-    bool is_derived = false;  ///< If false, the model is a copy or newly trained, and may replace any model.
+    bool is_derived = false;  ///< If false, the model is a copy or was trained from scratch, and may replace any model.
   };
 
   /// Returns the lineage of a model that is computed from another. `parent` may be null.
@@ -31,11 +31,11 @@ class Lineage {
   void assign(State state);
   [[nodiscard]] std::optional<std::uint64_t> digest_at(const std::filesystem::path& directory) const;
   void record_digest(const std::filesystem::path& directory, std::uint64_t digest);
-  /// Records the checksum of the current model in the directory of `reference` (MODEL or MODEL@NAME), if it is
-  /// readable.
+  /// Records the checksum of the current model in the directory of `reference` (MODEL or MODEL@NAME). Records nothing
+  /// if there is no model or its manifest is damaged.
   void record_current_digest(const std::filesystem::path& reference);
-  /// Throws Error{kIo} with `ErrorReason::kSuperseded` if the model is derived and the model in `directory` has changed
-  /// since its checksum was recorded.
+  /// Throws Error{kIo} with `ErrorReason::kSuperseded` if the model is derived and the model in `directory` has been
+  /// replaced by another since its checksum was recorded.
   void require_current(const std::filesystem::path& directory) const;
 
  private:

@@ -21,7 +21,8 @@ struct LossInfo {
   std::span<const LossParameter> parameters{};
   std::string_view stabilizing_key;  ///< Raising this setting prevents divergence.
   std::uint32_t min_factors = 1;
-  /// The number of trailing factors that have a special meaning. If it is positive, the others form a unit vector.
+  /// The number of trailing factors that have a special meaning. If it is positive, the other factors of a trained row
+  /// form a unit vector.
   std::uint32_t reserved_factors = 0;
   bool is_annealed = false;  ///< The loss changes over the planned epochs, so only finished runs can be compared.
   bool is_sampled = false;   ///< Rows depend on random samples, which differ slightly between backends.

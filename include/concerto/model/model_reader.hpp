@@ -12,14 +12,14 @@
 
 namespace concerto {
 
-/// Keeps all of a model's files open, so it reads the same model even if the directory is replaced or removed. It may
-/// be used from several threads at once. All methods throw the same errors as `load_model`.
+/// Keeps all of a model's files open, so on a disk it reads the same model even if the directory is replaced or
+/// removed. It may be used from several threads at once. All methods throw the same errors as `load_model`.
 class ModelReader {
  public:
   /// Opens a folder that holds a model's files (see `model_folder`), and verifies the manifest and all file lengths.
   explicit ModelReader(const std::filesystem::path& folder);
-  /// With `kMapped`, ids and seen items are memory-mapped, unless their files are small or encrypted. The files must
-  /// then not be modified in place. Replacing the directory is safe.
+  /// With `kMapped`, the ids and `SeenItems::trained` are memory-mapped, unless their files are small or encrypted. The
+  /// files must then not be modified in place. Replacing the directory is safe.
   enum class Arrays : std::uint8_t { kInMemory, kMapped };
   ModelReader(const std::filesystem::path& folder, Arrays arrays);
   ~ModelReader();
@@ -36,8 +36,8 @@ class ModelReader {
   [[nodiscard]] Model without_factors() const;
   /// Returns the seen items, or null if `part` is `kNone` or the model does not store them.
   [[nodiscard]] std::shared_ptr<const SeenItems> seen(SeenPart part) const;
-  /// Adds the seen items to a model from `without_factors`. With `SeenPart::kPairsAndValues`, also reads
-  /// `SideFeatures::rows`.
+  /// Adds the seen items and the repeat counts to a model from `without_factors`. With `SeenPart::kPairsAndValues`,
+  /// also reads `SideFeatures::rows` and the rest of the adjustments.
   void read_training_data(SeenPart part, Model& model) const;
   /// Returns the bytes of memory that the seen items and the adjustments take when they are loaded.
   [[nodiscard]] std::uint64_t seen_bytes(SeenPart part) const;

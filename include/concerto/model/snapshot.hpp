@@ -81,8 +81,9 @@ struct Snapshot {
 /// A directory whose name is that of a checkpoint. Its contents have not been read.
 struct SnapshotEntry {
   std::filesystem::path path;
-  std::string name;          ///< For example "000007-epoch-12".
-  std::uint64_t number = 0;  ///< The sequence number in the folder. It keeps increasing from run to run.
+  std::string name;  ///< For example "000007-epoch-12".
+  /// The sequence number, which is one more than the highest in the folder when it was written.
+  std::uint64_t number = 0;
   /// Whether it was set aside, as by a rollback. It is then neither resumed from nor removed.
   bool is_set_aside = false;
 };
@@ -121,9 +122,10 @@ void load_snapshot_rows(const Snapshot& snapshot, std::span<const SnapshotTarget
 /// run.
 using SnapshotTargets = std::function<std::vector<SnapshotTarget>(const Snapshot&)>;
 
-/// Loads the newest intact checkpoint that is not set aside, with a warning for each newer one that fails. Returns
-/// nothing if the folder has no checkpoints. If none can be loaded, throws Error{kIo} if one of them had an I/O error,
-/// and otherwise Error{kCorrupt}. An exception from `targets_of` ends the search.
+/// Loads the newest intact checkpoint that is not set aside, with a warning for each newer one that is corrupt or has
+/// an I/O error. Returns nothing if the folder has no checkpoints. If none can be loaded, throws Error{kIo} if one of
+/// them had an I/O error, and otherwise Error{kCorrupt}. Any other error, or an exception from `targets_of`, ends the
+/// search.
 [[nodiscard]] std::optional<Snapshot> restore_snapshot(const std::filesystem::path& folder,
                                                        const SnapshotTargets& targets_of, ThreadPool& pool,
                                                        const Log& log);

@@ -3,9 +3,9 @@
 //   MODEL/versions/NAME/     a plain model directory (see model.hpp), which never changes
 //   MODEL/current_version    a text file with the current name, the previously current names, and a checksum
 //
-// Wherever a model is read, MODEL means the current version and MODEL@NAME a specific one. Each change is a single
-// rename, so readers need no lock, and a killed writer leaves either the old or the new state. A lock file serializes
-// the writers.
+// Wherever a model is read, MODEL means the current version and MODEL@NAME a specific one. Each step of a change is
+// atomic, so readers need no lock, and a killed writer leaves a valid state. On a disk, a lock file serializes the
+// writers.
 #pragma once
 
 #include <algorithm>
