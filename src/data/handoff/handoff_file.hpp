@@ -1,6 +1,6 @@
 // Reads and writes the temporary file through which a program passes its in-memory interactions to worker processes.
-// The file is an exact copy of a `RawRatings`, so the workers build the same data set as the program would. Only the
-// version of Concerto that wrote the file reads it.
+// The file holds the ids, values, times and shape of a `RawRatings` unchanged, so the workers build the same data set
+// as the program would. Only the version of Concerto that wrote the file reads it.
 #pragma once
 
 #include <cstdint>

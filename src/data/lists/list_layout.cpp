@@ -415,7 +415,8 @@ void ListLayoutDetector::detect_text_layout() {
   const std::string_view first = whole.front();
   start_at_first_line();
   const std::string_view line = lines_.text.front();
-  // Decide whether the file is one list in brackets. A first line such as "[deleted]" above plain ids is just an id.
+  // Decide whether the file consists of lists in brackets. A first line such as "[deleted]" above plain ids is just an
+  // id.
   const bool is_open = first.find(']') == std::string_view::npos;
   const bool is_closed = first.ends_with(']') && (whole.size() == 1 || whole[1].starts_with('['));
   const bool has_bracket = line[line.find_first_not_of(" \t")] == '[';

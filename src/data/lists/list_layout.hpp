@@ -22,7 +22,7 @@ enum class ListShape : std::uint8_t {
   kLines,     ///< Each line is an id, even if it contains separators.
   kColumn,    ///< One column of a table has the ids.
   kFields,    ///< All fields from `column` on are ids.
-  kBrackets,  ///< The file is one list in brackets, which may span lines.
+  kBrackets,  ///< The ids are in lists in brackets, which may span lines.
 };
 
 struct ListLayout {
@@ -39,7 +39,7 @@ struct ListLayout {
   std::string warning;  ///< A warning if the layout is ambiguous, and otherwise empty.
 };
 
-/// Returns the row of `id`, or nullopt if the id is unknown or has no training interactions.
+/// Returns the row of `id`, or nullopt if the id is unknown or `IdMap::is_used` is false for its row.
 [[nodiscard]] std::optional<RowIndex> find_trained_row(std::string_view id, const IdMap& known);
 
 /// Whether the line is a comment, or a rule or footer of an SQL client, such as "---+---" and "(3 rows)".

@@ -31,7 +31,7 @@ struct ListReadResult {
 };
 
 /// Reads a list of ids like the public overload of `read_id_list`, but with `options`. Also throws Error{kBadInput} if
-/// a table lacks the column that `options.given` selects, unless `options.is_shared` is set.
+/// a table with several columns lacks the one that `options.given` selects, unless `options.is_shared` is set.
 [[nodiscard]] ListReadResult read_id_list(const std::filesystem::path& path, const IdMap& known, Side side,
                                           const ListOptions& options);
 

@@ -35,8 +35,8 @@ struct Outliers {
   [[nodiscard]] std::string describe() const;
 };
 
-/// Records capped outliers and a warning in `counts`. If `action` is `OutlierAction::kError` and there are outliers,
-/// throws Error{kBadInput} instead.
+/// Records the outliers and a warning in `counts` for `OutlierAction::kCap`, or throws Error{kBadInput} for
+/// `OutlierAction::kError`. Does nothing for `OutlierAction::kKeep` or if there are no outliers.
 void report_outliers(const Outliers& outliers, OutlierAction action, BuildCounts& counts);
 
 /// Clamps outlying values to the range of the ordinary ones, in two passes. First pass all values to `survey`. If

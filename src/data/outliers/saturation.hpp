@@ -1,9 +1,10 @@
 // Caps the summed weight of a user-item pair, so that a bot that reloads one page all day does not distort the
 // recommendations of all users.
 //
-// A sum is extreme if it exceeds three limits: ten times the 99th percentile of the users' largest sums, 50 times the
-// smallest weight of an input line, and the largest weight of an input line. It is replaced with the largest sum that
-// is not extreme. Each user counts once, so a bot cannot raise the limit by having many pairs.
+// A sum is extreme if it exceeds three limits: ten times a high percentile (usually the 99th) of the users' largest
+// sums, 50 times the smallest positive weight of an input line, and the largest weight of an input line. It is replaced
+// with about the largest sum of the users that have no extreme sum. Each user counts once, so a bot cannot raise the
+// limit by having many pairs.
 //
 // A crawler spreads its events over many pairs instead. If there are at least 100 users, up to three count as crawlers
 // if each has more than 5% of the total weight, and four times as much as any other user. A crawler's sums are capped

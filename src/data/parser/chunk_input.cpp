@@ -191,8 +191,8 @@ class TableChunks final : public ChunkInput {
     return positions;
   }
 
-  /// Returns the columns to sample for layout detection. List and text columns may be large, so they are skipped if the
-  /// column names show that they will get no role.
+  /// Returns the columns to sample for layout detection. List and text columns may be large, so they may be skipped if
+  /// the column names show that they will get no role.
   [[nodiscard]] std::vector<std::size_t> columns_to_sample(const ReadOptions& options) const {
     const ColumnNames& given = options.columns;
     const auto is_named = [&](ColumnRole role, const std::string& setting) {

@@ -52,8 +52,8 @@ TextLayout table_layout(const DetectLayout& detect, const std::vector<JsonField>
   return layout;
 }
 
-// Detects the layout of fields that may include arrays. Arrays are read only if they hold the users or the items.
-// Otherwise they are removed from `fields`.
+// Detects the layout of fields that may include arrays. Arrays are read only if one of them holds the users or the
+// items. Otherwise they are removed from `fields`.
 TextLayout layout_with_array_fields(const DetectLayout& detect, std::vector<JsonField>& fields,
                                     const ReadOptions& options) {
   std::vector<JsonField> scalars = fields;

@@ -1,10 +1,10 @@
 // Encodes the columns of a feature file as a sparse numeric matrix.
 //
-// Each column produces a block of features. Categories and lists get tf-idf weights. A number is interpolated between
-// the two nearest of a few reference values (knots), which needs no scaling, limits the effect of outliers and lets the
-// map from features to factors be non-linear. An embedding is centered. Each block is then scaled to unit length, so
-// that all columns have equal influence. A numeric column without knots is standardized instead. The encoding is
-// learned only from the rows that have interactions.
+// Each column produces a block of features. Categories and lists get tf-idf weights if their values are counts. A
+// number is interpolated between the two nearest of a few reference values (knots), which needs no scaling, limits the
+// effect of outliers and lets the map from features to factors be non-linear. An embedding is centered. Each block is
+// then scaled to unit length, so that all columns have equal influence. A numeric column without knots is standardized
+// instead. Tokens, knots and weights are learned only from the rows that have interactions.
 #pragma once
 
 #include <cstdint>
@@ -73,7 +73,8 @@ void match_columns(FeatureTable& table, const FeatureEncoding& encoding, const L
 [[nodiscard]] CompressedMatrix encode_rows(const FeatureTable& table, const FeatureEncoding& encoding,
                                            std::span<const RowIndex> rows);
 
-/// Logs the table's warnings, and a warning for each numeric column in which some cells could not be parsed.
+/// Logs the table's warnings, and a warning for each numeric column in which some cells could not be parsed. If there
+/// are many warnings, only the first 20 are shown.
 void log_warnings(const FeatureTable& table, const Log& log);
 
 /// Returns a one-line summary of the columns, their roles and the ignored columns.
