@@ -69,8 +69,8 @@ class Cells {
   [[nodiscard]] bool is_text() const noexcept { return type_ == Type::kText || type_ == Type::kNested; }
   [[nodiscard]] bool is_list() const noexcept { return type_ == Type::kList; }
   [[nodiscard]] bool is_real() const noexcept { return type_ == Type::kFloat || type_ == Type::kDouble; }
-  /// Returns whether the source column is numeric. This can be true for text, because integers beyond 64 bits arrive as
-  /// text.
+  /// Returns whether the source column is numeric. This can be true for text, because some numbers, such as very large
+  /// integers, arrive as text.
   [[nodiscard]] bool holds_numbers() const noexcept { return holds_numbers_; }
 
   /// Returns whether a cell is null. Always returns false for text, in which a null is an empty string.

@@ -41,7 +41,7 @@ class ParquetPart : public std::enable_shared_from_this<ParquetPart> {
 
  private:
   struct Column {
-    std::shared_ptr<arrow::Stream> stream;  // Released after its last batch.
+    std::shared_ptr<arrow::Stream> stream;  // Reset after its last batch.
     std::shared_ptr<arrow::Schema> schema;
     const TableColumn* stored = nullptr;
     std::uint64_t next_row = 0;

@@ -12,8 +12,8 @@ namespace concerto::data {
 [[noreturn]] void throw_missing_column(std::string_view column, const PartFile& part);
 
 /// A table whose columns are those of its first part, followed by the partition columns that this part lacks. Other
-/// parts may have the columns in another order or with other types. Reading a column fails at the first part that has
-/// rows but lacks the column.
+/// parts may have the columns in another order or with other types. Reading a required column fails at the first part
+/// that has rows but lacks the column.
 class ParquetTable final : public Table {
  public:
   explicit ParquetTable(std::vector<PartFile> parts, storage::ParquetTypes types = storage::ParquetTypes::kFlat);

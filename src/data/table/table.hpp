@@ -73,8 +73,8 @@ struct TableSchema {
   std::vector<TableColumn> columns{};
   std::vector<PartFile> files{};  ///< The part files. Empty for a table in memory.
   PandasIndex index{};
-  /// Set if the table is a data frame from Python. The ids of such a table are not normalized, and any string is a
-  /// valid id unless bad lines are being skipped.
+  /// Set if the table comes from Python, as a data frame or as the path of Parquet files. The ids of such a table are
+  /// not normalized, and any non-empty string is a valid id unless bad lines are being skipped.
   std::optional<FrameRoles> frame{};
 };
 

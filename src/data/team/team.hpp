@@ -94,8 +94,8 @@ class Team {
     return std::ranges::max(gather(own));
   }
 
-  /// Combines the arrays of all workers element by element, in place (an all-reduce). The work per worker does not grow
-  /// with the number of workers.
+  /// Combines the arrays of all workers element by element, in place (an all-reduce). Each worker sends about twice its
+  /// array, regardless of the number of workers.
   template <class T, class Combine = std::plus<>>
   void reduce(std::span<T> values, Combine combine = {}) const {
     constexpr std::size_t kWindow = std::size_t{1} << 16U;

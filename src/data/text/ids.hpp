@@ -34,13 +34,13 @@ namespace concerto::data {
 /// Programs that store ids as floating-point numbers write them in this way.
 [[nodiscard]] std::string_view whole_number(std::string_view text) noexcept;
 
-/// Returns whether `text` is a number in scientific notation, such as "1e+05", "9.78014E+12" or "1.5E7". "1e5" does not
-/// count, because it may be part of a hash.
+/// Returns whether `text` is an unsigned number in scientific notation with a non-negative exponent, such as "1e+05",
+/// "9.78014E+12" or "1.5E7". "1e5" does not count, because it may be part of a hash.
 [[nodiscard]] bool has_exponent(std::string_view text) noexcept;
 
-/// Returns the integer that a number in scientific notation stands for, if no digits were lost in writing it. This
-/// holds for R's "1e+05", NumPy's "1.700000000000000000e+01" and Java's "1.2345678E7". Spreadsheets and printf, in
-/// contrast, round to six digits or fewer.
+/// Returns the integer that a number in scientific notation stands for, if it has at most 15 digits and none were lost
+/// in writing it. This holds for R's "1e+05", NumPy's "1.700000000000000000e+01" and Java's "1.2345678E7". Spreadsheets
+/// and printf, in contrast, round to six digits or fewer.
 [[nodiscard]] std::optional<std::uint64_t> exact_integer(std::string_view text) noexcept;
 
 /// Returns the normalized form in which ids are compared. Applies Unicode composition (NFC), replaces line breaks and
@@ -56,7 +56,8 @@ namespace concerto::data {
 /// Returns whether `text` is a rounded number such as "9.78014E+12", which is how a spreadsheet mangles a long id.
 [[nodiscard]] bool is_rounded_number(std::string_view text) noexcept;
 
-/// Returns the plain integer spelling of an id such as "15.0" or "1e+05", or an empty string if it is not an integer.
+/// Returns the plain integer spelling of an id such as "15.0" or "1e+05", or an empty string if neither `whole_number`
+/// nor `exact_integer` accepts it.
 [[nodiscard]] std::string integer_text(std::string_view id);
 
 /// Returns the number that an id such as "17", "017" or "17.0" stands for, or nullopt if it is not an unsigned 64-bit

@@ -53,8 +53,8 @@ std::size_t append_unescaped(std::string_view text, std::string& into);
 [[nodiscard]] bool is_list_column(const std::vector<Fields>& lines, unsigned column);
 
 /// Decides from the first lines of a table whether a column holds lists of numbers without brackets, as SQL's
-/// GROUP_CONCAT writes them. Their lengths must vary. Spaces count as separators only if the column's `name` is a
-/// plural, because telephone numbers contain spaces too.
+/// GROUP_CONCAT writes them. Their lengths must vary. Spaces count as separators only if the column's `name` suggests a
+/// list, as "items" or "history" does, because telephone numbers contain spaces too.
 [[nodiscard]] bool is_unbracketed_list_column(const std::vector<Fields>& lines, unsigned column, std::string_view name);
 
 /// Copies `line` to `masked`, with the contents of unquoted lists in square or curly brackets overwritten by letters,

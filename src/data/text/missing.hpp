@@ -15,7 +15,7 @@ inline constexpr const char* kSkipMissingHint = "; to skip such lines, use data.
 
 enum class CellKind : std::uint8_t {
   kData,
-  kMissing,              ///< Always missing, such as "", "NULL", "nan" or "#N/A".
+  kMissing,              ///< Missing among both numbers and strings, such as "", "NULL", "nan" or "#N/A".
   kMissingAmongNumbers,  ///< Missing among numbers but valid among strings, such as "None", "NA" or "Total".
 };
 [[nodiscard]] CellKind cell_kind(std::string_view text) noexcept;

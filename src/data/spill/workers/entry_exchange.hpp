@@ -1,5 +1,4 @@
-// Sends interactions on disk to the workers that own them. Every other step of the preparation works on one worker's
-// own files.
+// Sends interactions on disk to the workers that own them.
 #pragma once
 
 #include <cstdint>

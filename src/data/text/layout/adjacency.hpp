@@ -18,8 +18,8 @@ struct FieldCounts {
 };
 [[nodiscard]] FieldCounts count_fields(std::span<const Fields> lines);
 
-/// Returns true if the lines are lists of ids that cannot be tabular data. Set `is_expected` if sibling files are
-/// adjacency lists. The lines then need not differ in length.
+/// Returns true if the lines are lists of ids that do not look like tabular data. Set `is_expected` if the training
+/// data had this format. The lines then need not differ in length.
 [[nodiscard]] bool are_adjacency_lines(const std::vector<Fields>& lines, const FieldCounts& counts, Delimiter delimiter,
                                        bool is_expected);
 

@@ -51,7 +51,8 @@ constexpr auto kLabelWords = std::to_array<std::string_view>(
 
 using Words = std::vector<std::string>;
 
-/// Splits a name into lower-case words at punctuation, at digits, before capitals, and between ASCII and other scripts.
+/// Splits a name into lower-case words at punctuation, at digits, before each run of capitals, and between ASCII and
+/// other scripts.
 Words words_of_name(std::string_view name) {
   if (has_type_suffix(name)) name = name.substr(0, name.find(':'));
   const auto kind_of = [](unsigned char letter) {

@@ -30,7 +30,7 @@ enum class ColumnRole : std::uint8_t { kUser, kItem, kValue, kTime };
 inline constexpr int kKnownNameScore = 1000;
 /// The minimum `name_score` of a name whose words leave little doubt, such as "CustomerKey" or "transaction_date".
 inline constexpr int kClearNameScore = 200;
-/// The `name_score` of a name that consists only of a noun for its role and a word such as "key".
+/// The `name_score` of a non-standard name that consists only of a typical noun for its role and a word such as "key".
 inline constexpr int kPlainIdNameScore = kClearNameScore + 40;
 
 /// Returns how strongly a name suggests a role. The score is 0 if the name gives no hint, and negative if it rules the

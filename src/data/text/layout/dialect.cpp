@@ -23,9 +23,9 @@ constexpr std::array<std::pair<std::string_view, Delimiter>, 6> kSeparators = {{
                                                                                 {"pipe", Delimiter::kPipe},
                                                                                 {"space", Delimiter::kSpace}}};
 
-// Scores how well `lines` were split. Returns 2 if at least 90% of them have the same number of fields, 3 if their
-// first two fields are also integers, and otherwise the fraction of lines with more than one field. The first line may
-// be a header, which may lack a name for the column of row names.
+// Scores how well `lines` were split. Returns 2 if the first line and at least 90% of the others have the same number
+// of fields (two or more), 3 if their first two fields are also integers, and otherwise the fraction of lines with more
+// than one field. The first line may be a header, which may lack a name for the column of row names.
 double delimiter_score(std::vector<Fields> lines) {
   lines.erase(lines.begin(), lines.begin() + static_cast<std::ptrdiff_t>(count_title_lines(lines)));
   const std::size_t first = lines.size() > 1 ? 1 : 0;
@@ -87,7 +87,8 @@ std::vector<Fields> split_lines(const std::vector<std::string_view>& lines, Deli
   return all;
 }
 
-/// Returns whether every comma is between two digits, as in "alice matrix 3,5".
+/// Returns whether every comma is between two digits, as in "alice matrix 3,5". Skips the first of several lines, which
+/// may be a header.
 bool are_commas_decimal(const std::vector<std::string_view>& lines) {
   const auto is_digit = [](char character) { return character >= '0' && character <= '9'; };
   return std::all_of(lines.begin() + (lines.size() > 1 ? 1 : 0), lines.end(), [&](std::string_view line) {

@@ -31,12 +31,13 @@ bool has_id_column_name(const std::vector<Fields>& lines) {
   return false;
 }
 
-// The first line is a header if it names an id column, or if it is above a column of numbers or dates. There are two
-// exceptions:
+// The first line is a header if it names an id column, if it is above a column of numbers or dates, or if all its
+// fields have type suffixes. There are three exceptions:
+// - A line with only one field is data.
 // - A line that contains a number is data, unless another field names an id column (pandas calls a column of counts
 //   "0").
-// - A line with an empty field above a filled column is data with a missing value. This does not apply to the first
-//   field (above row names), or if the line also names id columns.
+// - A line with a missing value above a filled column is data. This does not apply to the first field (above row
+//   names), or if the line clearly names id columns.
 bool is_header(const std::vector<Fields>& lines) {
   const Fields& top = lines.front();
   if (top.size() < 2) return false;
