@@ -153,7 +153,7 @@ unsigned ColumnChooser::column_of_setting(const char* role, const std::string& w
 
 /// If `setting` is "none", which means that the role has no column, clears it and returns true.
 bool ColumnChooser::clear_if_none(std::string& setting) const {
-  // The settings for a data frame refer to its columns by position, so "none" is never a name there.
+  // For a table from Python, "none" is never a name. A column with that name is selected by its position.
   const bool is_name = !table_.is_in_memory && std::ranges::count(table_.names, kNoValueColumn, name_key) > 0;
   if (setting != kNoValueColumn || is_name) return false;
   setting.clear();
@@ -450,7 +450,7 @@ void ColumnChooser::choose_time_column() {
   const unsigned rival = best_column([&](unsigned column) { return is_partition(column) ? 0 : usable_score(column); });
   if (rival == kNoColumn || time_score(rival) < std::min(kClearNameScore / 2, std::max(time_score(chosen), 1))) {
     // A date that is constant for each user may be a user attribute. However, the "users" may be sessions, which also
-    // have one date each. Reject such a column only if its name does not suggest a time.
+    // have one date each. Reject such a column only if its name hardly suggests a time.
     const int score = table_.names.empty() ? 0 : time_score(chosen);
     const bool is_of_users = score < kClearNameScore / 2 && is_attribute_of(chosen, places_.user);
     if (score > 1 && score < kClearNameScore && (is_of_users || is_attribute_of(chosen, places_.item))) {

@@ -23,7 +23,7 @@ struct ColumnAssignment {
   unsigned time = kNoColumn;
   bool is_by_position = false;  ///< Whether the user and item were chosen by position alone.
   bool has_events = false;      ///< Whether the column `value` holds event types.
-  /// Whether the choice depended on the cells and not only on the names, so that another file with the same header
+  /// Whether the cells may have decided between rival item or time columns, so that another file with the same header
   /// might get different columns.
   bool is_by_contents = false;
   std::vector<std::string> warnings{};  ///< Warnings about guesses, and about columns that are not used.
@@ -36,16 +36,17 @@ struct ColumnAssignment {
 
 /// The first lines of a table, from which the columns are chosen.
 struct TableSample {
-  unsigned columns = 0;              ///< The number of fields that most lines have.
+  unsigned columns = 0;              ///< The number of columns, not counting empty ones at the end of a text table.
   std::vector<std::string> names;    ///< The names of all columns, or empty if there is no header.
   const std::vector<Fields>& lines;  ///< The data lines, without the header. There is at least one.
-  std::string where;                 ///< "FILE:LINE" of the first line, for errors.
+  std::string where;                 ///< The location for errors, such as "FILE:LINE" of the first line.
   bool may_be_adjacency = false;     ///< Whether the lines could also be adjacency lists (`user item item ...`).
-  /// Whether the table is a data frame. Messages then suggest Python arguments instead of command-line options.
+  /// Whether the table is a data frame or a Parquet table opened from Python. Messages then suggest Python arguments
+  /// instead of command-line options.
   bool is_in_memory = false;
   std::vector<unsigned> lists{};  ///< The columns that hold lists. `lines` has only their first elements.
-  /// The columns that come from partition folder names. They have lower priority than the table's own columns, and
-  /// normally get no role by position.
+  /// The columns that come from partition folder names or a pandas index. They have lower priority than the table's own
+  /// columns, and normally get no role by position.
   std::span<const std::string> partitions{};
   /// The weights of event types. If there are any, a column of event types replaces the value column.
   EventWeights events{};
@@ -59,14 +60,16 @@ struct TableSample {
 /// identified. The message lists the available columns.
 [[nodiscard]] ColumnAssignment find_columns(const TableSample& table, const ColumnNames& settings);
 
-/// The setting that means "no column for this role", unless a column actually has this name.
+/// The setting that means "no column for this role". For the value or time in a file, it may instead select a column
+/// with this name.
 inline constexpr std::string_view kNoValueColumn = "none";
 
 /// Returns whether `settings` select any column. A setting of "none" (`kNoValueColumn`) does not count.
 [[nodiscard]] bool selects_columns(const ColumnNames& settings);
 
-/// Returns whether `line` is the header according to `settings`. The line must contain at least one column name from
-/// `settings`. It must also contain every name that `settings` gives for the user, item, value or time column.
+/// Returns whether `line` is the header according to `settings`. The line must contain every name that `settings` gives
+/// for the user, item, value or time column, and at least one name from `settings`. If the value or time is "none", the
+/// usual user and item names also count as such a name.
 [[nodiscard]] bool contains_configured_names(const Fields& line, const ColumnNames& settings);
 
 /// Returns the name of a column, or its one-based number if it has no name.

@@ -44,8 +44,9 @@ struct IdKindChoice {
 };
 
 /// Decides whether the ids are indices, other integers or labels. `column` must contain every id of the `entries`
-/// training interactions at least once. Throws Error{kBadInput} if the ids do not fit a declared count, or if the count
-/// is implausible (see `is_implausible_row_count`).
+/// training interactions at least once. Throws Error{kBadInput} if the ids do not fit a declared count or `role.rule`,
+/// or if indices would need implausibly many rows (see `is_implausible_row_count`) and the configuration does not
+/// declare that count.
 [[nodiscard]] IdKindChoice choose_id_kind(const IdColumn& column, EntryIndex entries, const IdColumnSettings& role,
                                           ThreadPool& pool);
 /// Decides the kind of numeric ids that lie in `range`, like `choose_id_kind`. `are_dense_below(count)` must return the

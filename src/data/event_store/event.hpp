@@ -52,7 +52,7 @@ struct StoredEvent {
 using EventVisitor = std::function<void(StoredEvent)>;
 
 /// Summarizes the older events of a very active user, which are no longer cached individually. It keeps the last event
-/// for each item and type.
+/// for each item and type, up to a size limit.
 struct OlderEvents {
   struct LastEvent {
     EventPosition position = 0;

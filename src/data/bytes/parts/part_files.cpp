@@ -246,7 +246,8 @@ class PartFinder {
 
   std::string where_;
   bool takes_any_;
-  /// Whether the path is named like NAME.parquet. All files below it are then parts, whatever their names.
+  /// Whether the path is named like NAME.parquet. Its parts then need not have similar names, and its subfolders need
+  /// not be partitions.
   bool is_one_table_;
   std::vector<PartFile> files_;
 };

@@ -24,13 +24,14 @@ struct PartFile {
   std::vector<Partition> partitions{};  ///< All parts have the same partition names, except with `PartCheck::kAny`.
 };
 
-/// How strictly the parts are checked. `kAlike` requires at least one part, similar file names and equal partition
-/// columns. `kAny`, which is used for Parquet in Python, requires none of these.
+/// How strictly the parts are checked. `kAlike` requires at least one part and equal partition columns, and normally
+/// also similar file names in a folder without subfolders. `kAny`, which is used for Parquet in Python, requires none
+/// of these.
 enum class PartCheck : std::uint8_t { kAlike, kAny };
 
 /// Returns the files to read for `path`: the file itself, or its parts sorted by name. Numeric partition values are
 /// sorted numerically. Hidden files, checksum files and markers such as _SUCCESS are skipped. Throws Error{kBadInput}
-/// if there are no parts, or if a folder contains anything else.
+/// if the parts fail the check `names`, or if a folder contains something other than parts and partitions.
 [[nodiscard]] std::vector<PartFile> list_part_files(const std::filesystem::path& path,
                                                     PartCheck names = PartCheck::kAlike);
 

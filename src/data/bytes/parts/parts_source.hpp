@@ -47,7 +47,8 @@ class PartsSource final : public ByteSource {
  public:
   using Open = std::function<std::unique_ptr<PeekedSource>(const std::filesystem::path&)>;
 
-  /// `origins` must outlive the source. Reading throws Error{kBadInput} if a part has a different header.
+  /// `origins` must outlive the source. Reading throws Error{kBadInput} if a later part begins with a line that
+  /// resembles the header but differs from it.
   PartsSource(std::vector<std::filesystem::path> files, Open open, TablePreamble top, LineOrigins& origins);
 
   /// Declares that another worker reads the table's header. `is_within_file` says whether this source starts in the
