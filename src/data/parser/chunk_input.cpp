@@ -68,7 +68,7 @@ class TableChunks final : public ChunkInput {
     add_later_part_columns(options);
     const std::vector<std::vector<std::string>> sample = table_.first_rows(sampled);
     if (sample.empty()) throw Error(ErrorCode::kBadInput, "file contains no interactions", file());
-    // Partition columns and pandas index columns never get a role based on their position.
+    // Partition columns and pandas index columns normally get no role based on their position.
     std::vector<std::string> secondary =
         table_.files.empty() ? std::vector<std::string>() : partition_column_names(table_.files.front().partitions);
     secondary.insert(secondary.end(), table_.index.columns.begin(), table_.index.columns.end());
