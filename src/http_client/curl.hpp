@@ -91,8 +91,7 @@ class CurlHandle {
     headers_.reset();
     error_.front() = '\0';
   }
-  /// Sets an option. Ignores a failure, which means that memory ran out or libcurl lacks a feature. The request itself
-  /// then reports an error.
+  /// Sets an option. Ignores a failure, such as when memory ran out or libcurl lacks a feature.
   void set(CURLoption option, auto value) { (void)curl_->curl_easy_setopt(easy_.get(), option, value); }
   template <class Value = long>
   [[nodiscard]] Value info(CURLINFO what) const {

@@ -63,7 +63,7 @@ Recommender Recommender::open(const std::filesystem::path& model, const ComputeC
 
 Recommender Recommender::open_lazily(const std::filesystem::path& model, const ComputeConfig& compute) {
   const char* const what = "Recommender::open_lazily";
-  // Load a remote model completely. Lazy loading would read it twice from S3, and save little if it is small.
+  // Let `open_model` load a small remote model completely. Lazy loading would read it twice from S3, and save little.
   if (storage::is_remote(model))
     return State::make_recommender(open_model(model, what, 2, SeenPart::kPairsAndValues), compute);
   require_model(model, what);

@@ -85,7 +85,7 @@ struct Recommender::State {
   /// A second model whose items are this model's users, for finding similar users. The first such search creates it.
   std::optional<Catalog> user_catalog;
   std::optional<ModelFactors> user_factors;
-  std::optional<Run> run;  ///< Empty for a model that was opened, imported or updated.
+  std::optional<Run> run;  ///< Set by training and by `attach_test_set`. Otherwise empty.
   UserItems excluded;
   std::uint64_t excluded_version = 0;
   bool has_checked_rare_items = false;

@@ -44,8 +44,8 @@ class SettingSearch {
   /// if the first trial fails.
   [[nodiscard]] tune::Outcome run(const std::function<void(const tune::Trial&)>& on_trial);
 
-  /// Returns a sentence on how much the features help at this trial's settings, or an empty string without features. It
-  /// may train once more, without them.
+  /// Returns a sentence on how much the features help at this trial's settings, or an empty string if there are no
+  /// features or the search is stopped. It may train once more, without them.
   [[nodiscard]] std::string describe_feature_gain(const tune::Trial& trial);
 
  private:

@@ -54,8 +54,9 @@ class Ratings {
   [[nodiscard]] static Ratings read(const std::filesystem::path& file, const DataConfig& layout = {},
                                     std::uint32_t threads = 0);
 
-  /// Reads the training data for a configuration, exactly as `concerto train` does. Unlike read(), it accepts missing
-  /// values and unreadable timestamps if the model does not need them. The errors are those of read().
+  /// Reads the training data for a configuration, as `concerto train` does. Unlike read(), it accepts missing values if
+  /// the model does not need them, and reads timestamps only if the configuration can use them. The errors are those of
+  /// read().
   [[nodiscard]] static Ratings read_for(const std::filesystem::path& file, const Config& config);
 
   /// Creates interactions from parallel arrays, with one element for each interaction.
@@ -70,7 +71,7 @@ class Ratings {
                                     std::vector<std::int64_t> times = {});
 
   /// Sets the timestamps of interactions that were created by from(), converting them like those in a file. If a
-  /// timestamp cannot be read, train() throws an error or warns, depending on whether it needs timestamps.
+  /// timestamp cannot be read, all are dropped, and train() throws an error if it needs them.
   ///
   /// @throws Error{kBadInput} if there is not one timestamp for each interaction
   void set_times(const TimeColumn& times);
@@ -92,7 +93,7 @@ class Ratings {
   /// @throws Error{kBadInput} if the split is invalid, or if it is by time and timestamps are missing
   [[nodiscard]] std::vector<bool> held_out(const SplitConfig& split) const;
 
-  /// Returns the type that from() was given for the user ids or the item ids.
+  /// Returns the type of the user ids or the item ids, as given to from() or as read_for() found it in a data frame.
   [[nodiscard]] IdType id_type(Side side) const noexcept;
 
   /// Returns a warning for the user about how the file was read, for example that event weights could not be applied.

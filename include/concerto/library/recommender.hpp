@@ -63,7 +63,7 @@ struct RecommendOptions {
   bool popular_fallback = false;      ///< Whether unknown ids get the most popular items, instead of causing an error.
   Log log{};                          ///< Gets the warnings that `concerto recommend` would print.
   /// Interactions that are newer than the model, oldest first. They are blended into their users' factors, and their
-  /// items are not recommended. The model need not know these users.
+  /// items count as seen. The model need not know these users.
   const Ratings* recent = nullptr;
   CatalogRules catalog{};
   double overlap = 1.0;    ///< Below 1, a CPU searches approximately, and finds about this fraction of each exact list.
@@ -139,7 +139,7 @@ struct UpdateOptions {
   /// The event store of a server. Its new events are learned too, and its erased users are removed. The interactions
   /// that are passed may then be empty.
   std::string event_store{};
-  /// Whether to learn timestamped interactions that the model has already learned. Otherwise they are skipped.
+  /// Whether to learn a timestamped input that the model has already learned as a whole. Otherwise it is skipped.
   bool again = false;
   /// The backend for the update, or empty for that of this Recommender. With "auto", only a large update uses a GPU.
   std::string backend{};
@@ -171,7 +171,7 @@ class Recommender {
 
   /// Opens a model like open(), but leaves the user factors in their file, also in the results of updated() and
   /// without(). This suits a program that changes a large model and saves it. Read the user factors with user_rows(),
-  /// because model().users is then empty. A model in an object store is loaded completely.
+  /// because model().users is then empty. A small model in an object store is loaded completely.
   [[nodiscard]] static Recommender open_lazily(const std::filesystem::path& model, const ComputeConfig& compute = {});
 
   /// Creates a Recommender from a model in memory, such as the result of load_model().
@@ -200,9 +200,9 @@ class Recommender {
   /// @throws Error{kBadInput} if no user or no item would remain
   [[nodiscard]] Recommender without(const RemoveOptions& options) const;
 
-  /// Returns a copy with more users or items, whose factors are computed from their features. No other score changes. A
-  /// cold id gets new factors, as does an item that had no features and has fewer than five interactions. Other ids
-  /// keep their factors.
+  /// Returns a copy with more users or items, whose factors are computed from their features. A cold id in the files
+  /// gets new factors, as does an item that had no features and has fewer than five interactions. Other ids keep their
+  /// factors and scores.
   ///
   /// @throws Error{kBadInput} if the model was trained without such features, or if a file does not match them
   [[nodiscard]] Recommender with_added(const AddOptions& options) const;
@@ -240,7 +240,8 @@ class Recommender {
   /// Reads a file for EvaluateOptions::other_lists. Each line has a user, an item and optionally a rank or a score.
   [[nodiscard]] Ratings read_lists(const std::filesystem::path& file) const;
 
-  /// Recommends items to a batch of users as `concerto recommend` does, leaving out the items that they have seen.
+  /// Recommends items to a batch of users as `concerto recommend` does. By default, it leaves out the items that they
+  /// have seen, unless the model recommends repeats.
   ///
   /// @return one list for each user, in the order of `users`. Items are sorted by descending score.
   /// @throws Error{kBadInput} for an unknown user without `popular_fallback` or `recent` interactions. Also if there is
@@ -271,7 +272,7 @@ class Recommender {
 
   /// Recommends items to users who need not be in the training data (fold-in).
   ///
-  /// @param histories  the interactions of these users. Their items are not recommended; unknown items are ignored.
+  /// @param histories  the interactions of these users. Their items count as seen; unknown items are ignored.
   /// @param count      the maximum number of items to return for each user
   /// @return           one (user, items) pair for each user, sorted by user id. Items are sorted by descending score.
   ///                   The list is empty if the model knows none of the user's items.
@@ -385,7 +386,8 @@ class Recommender {
   [[nodiscard]] std::vector<std::string> choices() const;
 
   /// Lists the hyperparameters that the other value of model.defaults would have changed, as "model.biases = true
-  /// instead of false, ...". Empty if there are none, and for a model from open().
+  /// instead of false, ...". This is checked only if the configuration sets the regularization or the learning rate.
+  /// Empty if there are none, and for a model from open().
   [[nodiscard]] std::string effect_of_defaults() const;
 
   /// Returns (name, value) for each metric on the test set that config.data.split held out, or nothing without one.

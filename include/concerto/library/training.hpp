@@ -94,8 +94,8 @@ struct SearchTrial {
 
 /// Searches for the hyperparameters that score best on a validation set, as `concerto tune` does.
 ///
-/// The regularization and the implicit feedback weight are always searched, starting from their values in `config`. The
-/// rank and the solver are searched only if `config` leaves them unset.
+/// The search varies the regularization and the implicit feedback weight, or the parameters of the softmax loss,
+/// starting from their values in `config`. The rank and the solver are searched only if `config` leaves them unset.
 ///
 /// @param ratings   the training data, from which the validation set is split
 /// @param config    the starting configuration, as for train()
