@@ -1,4 +1,4 @@
-// Divides a factor matrix into blocks. A single process and the workers of a job use the same division.
+// Divides a factor matrix into blocks, for a single process or for the workers of a job.
 #pragma once
 
 #include "concerto/train/shards.hpp"

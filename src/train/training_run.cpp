@@ -58,7 +58,8 @@ void TrainingRun::create_tables(const std::optional<WarmStart>& warm_start,
   starts_warm = warm_start.has_value();
   for (const Side side : {Side::kUsers, Side::kItems}) {
     TrainedTable& mine = table(side);
-    // Items are always initialized on the host, because the CPUs and GPUs of a job must start with bit-identical items.
+    // The matrix `items` is always initialized on the host, because the CPUs and GPUs of a job must start with
+    // bit-identical copies of it.
     if (device != nullptr && side == Side::kUsers && !starts_warm && can_start_on_device(options)) {
       create_store(side, RowStore::HostCopyMode::kSeparate);
       mine.store.assign(is_partitioned(side) ? FactorTable::partial(shape(side)) : FactorTable(shape(side)));

@@ -10,7 +10,8 @@ namespace concerto {
 
 struct Salvage {
   TrainResult result;  ///< Has metrics only if they were computed on exactly these factors.
-  /// The number of users that only other workers had, and that are recomputed from the items and the data.
+  /// The number of lost or outdated users that are recomputed from the items and the data. If items are partitioned,
+  /// this counts items instead.
   RowIndex remade_users = 0;
   // If users are partitioned, `result.users` is partial, and the missing users have yet to be solved.
 };

@@ -25,7 +25,8 @@ struct TrainingCourse {
   std::uint32_t best_epoch = 0;  ///< Equals `epoch` unless early stopping is enabled.
   double best_score = 0.0;       ///< The early stopping metric of the best epoch.
   std::optional<double> last_loss;
-  bool loss_rose = false;     ///< True if the loss rose in the last epoch, which disables momentum in the next.
+  /// True if the loss rose in the last epoch, which disables `TrainOptions::momentum` in the next.
+  bool loss_rose = false;
   bool is_unsettled = false;  ///< True if the users of the best epoch must be solved once more before they are final.
   std::vector<EpochRecord> epochs;
 };
@@ -72,7 +73,8 @@ struct TrainingState {
   TableState items;
 };
 
-/// Returns the newest checkpoint, if there is one, with all items but only the given users.
+/// Returns the newest checkpoint if one can be read, with all items but only the given users. If items are partitioned,
+/// the two sides swap roles.
 using ReadState = std::function<std::optional<TrainingState>(std::span<const RowRange> users)>;
 
 /// A view of the state of a running training, with the arrays in the order of `TrainingState::arrays`. It is valid only

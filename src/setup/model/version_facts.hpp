@@ -30,7 +30,7 @@ struct VersionList {
 /// versions.
 [[nodiscard]] VersionList list_versions(const std::filesystem::path& directory);
 
-/// The ids that have training interactions in only one of two versions.
+/// The ids that are in use (`IdMap::is_used`) in only one of two versions.
 struct ExclusiveIds {
   std::uint64_t count = 0;
   std::vector<std::string> first;  ///< The first few of these ids, in ascending order.
