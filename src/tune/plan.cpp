@@ -1,5 +1,5 @@
-// The greedy selection of settings (see plan.hpp). Changes that need no training are tried first, so that all later
-// models are compared with their benefit included.
+// The greedy selection of settings (see plan.hpp). The repeat weight, the trend and recency need no training and are
+// tried first, so that all later models are compared with their benefit included.
 #include "tune/plan.hpp"
 
 #include <cmath>

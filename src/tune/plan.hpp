@@ -63,7 +63,7 @@ struct TriedChange {
 };
 
 /// Tries the changes in `plan`, and returns the best candidate. Calls `tell` for the first model and then for each
-/// change.
+/// change, except for adding the cold items, which is always kept.
 [[nodiscard]] Candidate select_greedily(const Config& config, const Plan& plan, const ScoreCandidate& score,
                                         const std::function<void(const TriedChange&)>& tell);
 

@@ -6,7 +6,8 @@
 // specific to each row.
 //
 // The map B of a side is refitted at the start of the side's sweep. It is only a cache of the regression of the rows on
-// their features, so checkpoints and recovery do not carry it. A worker that has no map yet fits it with more steps.
+// their features, so checkpoints and recovery do not carry it. A worker that has no map yet fits it with more steps,
+// except in epoch 2, when training from scratch fits its first map.
 #pragma once
 
 #include <span>

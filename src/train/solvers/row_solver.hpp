@@ -39,7 +39,8 @@ struct PartialGram {
 struct FixedSide {
   const Buffer* table = nullptr;
   Side side = Side::kItems;
-  RowLengths lengths;       ///< The number of interactions of each row, indexed by the backend's row numbers.
+  /// The number of interactions of each row of `table`, or of the original matrix if `row_slots` is set.
+  RowLengths lengths;
   RowIndex moved_rows = 0;  ///< The number of rows in the matrix that the sweep writes.
   RowIndex cold_rows = 0;   ///< The number of cold rows. They are zero, and do not count in the penalties.
   /// An optional cache in which the solver may keep work that it has prepared for later epochs. A cache must always be
@@ -102,7 +103,8 @@ struct FixedItems {
   /// The cold items, in ascending order. They are left out of sums and samples over all items.
   std::span<const RowIndex> cold_rows{};
   std::function<FactorTable(std::span<const RowIndex>)> read{};
-  /// Returns the items' Gram matrix in the layout of `gram_of_items`. The function is not stored for later calls.
+  /// Returns the items' Gram matrix in the layout of `gram_of_items`. It is not called after `RowSolver::fold_in()` has
+  /// returned.
   std::function<std::vector<double>()> gram{};
   const FactorTable* scored = nullptr;  ///< The item factors whose scores are explained, if they differ from `table`.
   /// An optional cache that keeps the items on the GPU between calls. All calls must then come from one thread and use
@@ -113,7 +115,8 @@ struct FixedItems {
 };
 
 /// Computes the factors of a user from each row of `histories`, independently of the other rows. `prior` may be null.
-/// It is thread-safe if `FixedItems::read` is thread-safe and each thread has its own backend.
+/// It is thread-safe if `FixedItems::read` is thread-safe, `FixedItems::loaded` is null, and each thread has its own
+/// backend.
 using FoldIn = std::function<FactorTable(Backend& backend, const CompressedRows& histories, const FactorTable* prior)>;
 
 /// How an incremental update of a model applies `SolveMode::kRefine`. The solvers' values were chosen with

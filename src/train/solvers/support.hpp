@@ -43,7 +43,7 @@ struct SettingSupport {
   }
 };
 
-/// Every solver supports the settings that are not listed.
+/// `supports()` returns true for the settings that are not listed.
 inline constexpr auto kSupportTable = [] {
   using enum Support;
   return std::to_array<SettingSupport>({

@@ -1,8 +1,8 @@
 // The per-epoch schedule of the softmax loss (learning rate, temperature and sample size), and the random choices for
 // sampling negatives.
 //
-// Everything here is a function of the options, the epoch and the lengths of the rows. A model therefore does not
-// depend on the number of threads, or on which worker owns a row.
+// Everything here is a function of the options, the epoch and the lengths of the rows. The results therefore do not
+// depend on the number of threads, or on which worker computes them.
 #pragma once
 
 #include <cstdint>
@@ -13,7 +13,7 @@
 
 namespace concerto {
 
-/// Returns the parameters of the steps in an epoch, which counts from 1. The learning rate falls linearly, which
+/// Returns the parameters of the steps in an epoch, which counts from 1. The learning rate falls over the epochs, which
 /// averages out the sampling noise. Unless training is warm-started, the temperature starts high, so that coarse
 /// structure forms first.
 [[nodiscard]] SoftmaxTerms softmax_terms(const TrainOptions& options, Side side, std::uint32_t epoch);

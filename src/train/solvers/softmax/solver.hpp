@@ -39,7 +39,7 @@ class SoftmaxSolver final : public RowSolver {
 };
 
 /// Samples the negatives of an epoch. If `fixed` is one of several `parts` of a matrix, samples only that part's share
-/// of them.
+/// of them, subject to a minimum per part.
 [[nodiscard]] std::unique_ptr<Buffer> draw_negatives(Backend& backend, const TrainOptions& options,
                                                      const FixedSide& fixed, std::uint32_t epoch,
                                                      std::uint32_t part = 0, std::uint32_t parts = 1);

@@ -33,7 +33,7 @@ class SquaredSolver final : public RowSolver {
 
  private:
   /// Returns the objective, with the non-negativity constraint added if it is only set in the options, as it is for
-  /// SGD.
+  /// SGD. The constraint is not added if the rank exceeds `kMaxCholeskyRank`.
   [[nodiscard]] Objective constrained_objective() const;
   [[nodiscard]] CgVariant cg_variant_for_epoch(std::uint32_t epoch, RowIndex fixed_rows) const;
 
