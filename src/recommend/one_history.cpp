@@ -21,8 +21,8 @@
 namespace concerto {
 namespace {
 
-/// Returns the timestamps of a history. The result is empty if it has none, or if neither the model nor the caller
-/// (`are_wanted`) needs them.
+/// Returns the timestamps of a history if the model needs them, or if the caller does (`are_wanted`) and every entry
+/// has one. The result is empty otherwise, and for a history without timestamps.
 std::vector<std::int64_t> times_of_history(const Model& model, std::span<const HistoryEntry> history, bool are_wanted) {
   const auto undated = std::ranges::count(history, "", &HistoryEntry::time);
   if (undated == std::ssize(history) || !(weighs_times(model) || (are_wanted && undated == 0))) return {};
@@ -32,7 +32,7 @@ std::vector<std::int64_t> times_of_history(const Model& model, std::span<const H
   return read_times(std::span<const std::string_view>(texts), "history");
 }
 
-/// Returns the time-decay weight of each interaction, or an empty vector if the model has no half-life.
+/// Returns the time-decay weight of each interaction, or an empty vector if there are no times or no half-life.
 std::vector<float> age_weights_of(const Model& model, const std::vector<std::int64_t>& times) {
   std::vector<float> weights;
   const double half_life = times.empty() ? 0.0 : history_rules(model, {}).half_life_seconds;

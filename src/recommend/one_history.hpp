@@ -20,7 +20,7 @@ struct HistoryEntry {
 };
 
 struct FoldedUser {
-  FactorTable factors;          ///< One row, which is zero if no interaction is usable.
+  FactorTable factors;          ///< One row. Without a prior or features, it is zero if no interaction is usable.
   std::vector<RowIndex> items;  ///< The sorted items of the history that must not be recommended.
   std::size_t unknown_items = 0;
   CompressedMatrix row{};              ///< The usable interactions, with their weights.

@@ -15,7 +15,7 @@ namespace concerto {
 struct RareItem {
   RowIndex row;
   float coldness;         ///< Falls from 1 to 0 as the item gets interactions.
-  bool is_cold;           ///< Whether the item has no trained factors.
+  bool is_cold;           ///< Whether the item has no trained factors. False if `is_fixed` is set.
   bool is_counted;        ///< Whether its appearances in lists count toward the share of new items.
   bool is_fixed = false;  ///< Whether it is a cold item that keeps its current factors.
 };

@@ -19,8 +19,9 @@ void calibrate_cold_items(Model& model, const Config& config, const DatedRows& d
 /// Moves the items that have few interactions towards their cold factors, if the model is calibrated.
 void blend_rare_items(Model& model);
 
-/// Scales down the cold items that are new or changed compared with `before`, until all cold items together fill little
-/// more than the model's target fraction of list positions. The other items keep their scores.
+/// Scales down the cold items that are new or changed compared with `before`, so that all cold items together fill
+/// little more than the model's target fraction of list positions. A model.cold_scale above 1 allows more. The other
+/// items keep their scores.
 void limit_added_items(Model& model, const Model& before);
 
 }  // namespace concerto

@@ -213,8 +213,8 @@ const ColumnValues::Numbers& ColumnValues::numbers() const {
   return numbers_;
 }
 
-/// Parses a value from a filter. A plain number with a decimal point is accepted regardless of the column's style,
-/// because programs write numbers that way.
+/// Parses a value from a filter. Unless the column holds dates, a plain number with a decimal point is accepted
+/// regardless of the column's style, because programs write numbers that way.
 std::optional<double> ColumnValues::parse_filter_number(const std::string& value) const {
   const NumberStyle& style = numbers().reading.style;
   std::optional<double> number = style.has_dates ? std::nullopt : parse_plain_number(value);

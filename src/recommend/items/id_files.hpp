@@ -23,7 +23,7 @@ class IdFiles {
   [[nodiscard]] IdList read(const std::string& file, Side side, bool has_sibling = false, bool must_be_certain = false);
 
   /// Returns the interaction files to pass to `file_rules`, which requires that one of them matches the input file
-  /// options. Returns none if the id lists read so far had all the columns that these options name.
+  /// options. Returns none if these options name columns and the id lists read so far had all of them.
   [[nodiscard]] std::vector<std::string> files_to_check() const;
 
  private:

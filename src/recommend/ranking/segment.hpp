@@ -31,7 +31,8 @@ class Segment final : public Candidates {
   void build_index(ThreadPool& pool, bool cosine) const;
   /// Clusters the items for approximate search (an inverted file). Then finds the smallest search effort at which the
   /// lists of `top` items for sampled users of `source` share the fraction `overlap` with their exact lists. Returns
-  /// the overlap measured on other users. Not thread-safe.
+  /// the overlap measured on other users, or 1 if the search stays exact, as it does for a small model. Not
+  /// thread-safe.
   double calibrate_approximation(const FactorSource& source, double overlap, std::uint32_t top, ThreadPool& pool,
                                  const Log& log);
   /// Returns the Gram matrix of the items without `cold_items`, as `gram_of_items` does. The first call computes it.
@@ -41,7 +42,7 @@ class Segment final : public Candidates {
   struct Ranking {
     std::mutex mutex;
     std::shared_ptr<const RankingIndex> index;
-    std::uint64_t queries = 0;  ///< The number of queries so far.
+    std::uint64_t queries = 0;  ///< Counts queries toward building the quantized index.
   };
   [[nodiscard]] TopKResult rank(const CandidateQuery& task) const override;
   [[nodiscard]] std::shared_ptr<const RankingIndex> make_index(bool cosine, ThreadPool* pool) const;

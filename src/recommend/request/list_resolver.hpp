@@ -17,7 +17,8 @@ namespace concerto {
 
 /// The inputs that a front end supplies for many queries at once. Each pointer may be null.
 struct ListInputs {
-  FoldIn solve{};  ///< Runs on `backend`. Both are needed only for queries with a history or recent events.
+  /// Runs on `backend`. Both are needed only for queries with a history, user features or recent events.
+  FoldIn solve{};
   Backend* backend = nullptr;
   const LiveUsers* live = nullptr;
   const FoldedUsers* histories = nullptr;  ///< Folded-in users that replace the stored ones.
@@ -35,7 +36,7 @@ struct ResolvedList {
   BlendedUser recent;
   std::vector<RowIndex> excluded;
   std::vector<WeightedItem> counts;
-  std::size_t unknown_items = 0;  ///< The number of ids in the query that the model does not know.
+  std::size_t unknown_items = 0;  ///< The number of item ids in the query that the model does not know.
 };
 
 /// Returns whether a stored event with this value keeps its item out of the user's list, like a seen item of the model.

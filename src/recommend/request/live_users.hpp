@@ -33,7 +33,7 @@ using SharedItems = std::shared_ptr<const std::vector<RowIndex>>;
 
 struct LiveUsers {
   std::set<std::string> erased;  ///< The users whose data in the model must be ignored.
-  /// Keyed by the query's id, which is an item id if the query asks for an item's best users.
+  /// Keyed by the user id as the query gives it, or by the item id if the query asks for an item's best users.
   std::map<std::string, LiveUser> users;
   const EventValues* values = nullptr;  ///< Converts events to the model's values. Set if `users` is not empty.
   /// A cached version of `hidden_items_of`, so that a list stays cheap however many events its user has.

@@ -43,8 +43,8 @@ data::LogEnd end_of_new_interactions(const data::LogEnd& log, std::vector<double
 }
 
 /// Returns whether new interactions that end at `added`, long after the end of `log`, are ordinary activity after a
-/// pause rather than pre-orders. They count as pre-orders if they are too few, have few users or items, or come with
-/// more interactions from before the pause.
+/// pause rather than pre-orders. They count as pre-orders if they are too few or have few users or items. Unless they
+/// are about as frequent as usual, they must also outnumber the new interactions from before the pause.
 bool resumes_after_pause(const data::LogEnd& log, const data::LogEnd& added, const RawRatings& lines,
                          std::vector<double> seconds) {
   constexpr std::uint64_t kEnoughLines = 10;

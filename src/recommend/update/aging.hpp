@@ -16,7 +16,7 @@ struct UpdatedLogEnd {
   data::LogEnd end;
   /// The number of consecutive updates whose timestamps were far after `end` and did not advance it.
   unsigned far_updates = 0;
-  /// If some new interactions lie after `end`, a copy with their timestamps capped.
+  /// If the model uses times and some new interactions lie after `end`, a copy with their timestamps capped.
   std::optional<RawRatings> capped{};
 };
 

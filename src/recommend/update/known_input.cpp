@@ -16,8 +16,8 @@
 namespace concerto {
 namespace {
 
-/// Returns whether `data.added` is the model's whole log, such as its training file. Otherwise warns if the two
-/// overlap.
+/// Returns whether `data.added` is the model's whole log, such as its training file. Otherwise warns if the two overlap
+/// by more than chance.
 bool repeats_whole_history(const Model& model, const UpdateData& data, ThreadPool& pool, const Log& log) {
   constexpr std::size_t kMoreThanChance = 10;
   const double end = history_end_time(model).seconds;

@@ -12,7 +12,7 @@ namespace concerto {
 [[nodiscard]] std::string digest_of_input(const RawRatings& lines);
 
 /// Returns true, with a warning, if `data.added` should be skipped because the model was trained or updated with the
-/// same interactions. Also warns if the model seems to have some of them.
+/// same interactions. Also warns if the model seems to have many of them. Returns false if `data.learns_again` is set.
 [[nodiscard]] bool skips_known_input(const Model& model, const UpdateData& data, const std::string& digest,
                                      ThreadPool& pool, const Log& log);
 
