@@ -18,8 +18,8 @@ struct DataRecord;
 /// last step whenever data is loaded or prepared.
 void check_data(const DataRecord& record, const DataConfig& data, const ReadingRules& rules, const Log& log);
 
-/// Warns of outliers that cannot be capped, or throws for OutlierAction::kError. `name` begins the message, and
-/// `remedy` ends it.
+/// Warns of outliers that cannot be capped. Throws instead for OutlierAction::kError, and does nothing for
+/// OutlierAction::kKeep. `name` begins the message, and `remedy` ends it.
 void log_outliers(const CompressedRows& matrix, const IdMap& users, const IdMap& items, const DatasetOptions& options,
                   const std::string& name, const std::string& remedy, const Log& log);
 

@@ -34,7 +34,8 @@ namespace concerto {
 [[nodiscard]] Config with_inner_solver_from(Config config, const std::string& json);
 
 /// Returns `config` with its unset hyperparameters, and its loss if that is "auto", taken from `json`, an earlier
-/// configuration of the same run. The hyperparameters are not taken if `json` is empty or has another objective or
+/// configuration of the same run. `solver.epochs` and `solver.tolerance` are never taken. Nothing is taken if `json` is
+/// empty or has another objective, and the hyperparameters that depend on the loss are not taken if it has another
 /// loss.
 [[nodiscard]] Config with_settings_from(Config config, const std::string& json);
 

@@ -13,10 +13,10 @@
 
 namespace concerto {
 
-/// Loads the model at `path` after checking that it fits in memory. `what` names the argument in error messages.
-/// `tables` is the number of copies of the factors that the caller will hold. The users of a large model are read on
-/// demand (see `Model::read_users`). Throws Error{kBadInput} if there is no model, Error{kOutOfMemory} if it does not
-/// fit, and the errors of `load_model`.
+/// Loads the model at `path`. The users of a large model are read on demand (see `Model::read_users`). A small model is
+/// loaded whole, after a check that `tables` copies of its factors fit in memory. `what` names the argument in error
+/// messages. Throws Error{kBadInput} if there is no model, Error{kOutOfMemory} if the check fails, and the errors of
+/// `load_model`.
 [[nodiscard]] Model open_model(const std::filesystem::path& path, const std::string& what, unsigned tables,
                                SeenPart seen = SeenPart::kNone);
 
@@ -36,8 +36,8 @@ struct WarmStartFactors {
   std::shared_ptr<Lineage> lineage;
 };
 /// Opens the warm-start model at `path`, or returns nothing if `path` is empty. Unless `log` is null, logs how many
-/// users and items the model knows, and warns if it knows none or has another objective. Throws Error{kBadInput} if its
-/// rank or its use of biases differs from `options`.
+/// users and items the model knows, and warns if either number is 0 or if only one of the model and the run uses
+/// implicit feedback. Throws Error{kBadInput} if its rank or its use of biases differs from `options`.
 [[nodiscard]] std::optional<WarmStartFactors> load_warm_start(const std::filesystem::path& path, const Dataset& data,
                                                               const TrainOptions& options, const Log* log);
 /// Converts `warm` to the form that `train` takes. `warm` must outlive the result.

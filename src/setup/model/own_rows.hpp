@@ -9,7 +9,8 @@
 
 namespace concerto {
 
-/// Divides the worker's users into ranges for `user_rows`. The factors of each range take at most a few megabytes.
+/// Divides the worker's users into ranges for `user_rows`. The factors of each range take at most 8 MiB, or one chunk
+/// of rows if that is larger.
 [[nodiscard]] std::vector<RowRange> own_user_batches(const Model& model, const data::OwnUsers& own);
 
 /// Returns batches with the size limit of `own_user_batches`, but in the worker's local row numbering. One batch may

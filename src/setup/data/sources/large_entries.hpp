@@ -13,8 +13,8 @@ namespace concerto {
 /// Returns true if the file should be spilled to disk. The estimate assumes that it has no more users than `users`.
 [[nodiscard]] bool is_large_text(const std::filesystem::path& path, const IdMap& users, const FileRules& rules);
 
-/// Returns the same result as `load_with_id_maps`, but goes through a prepared directory in the system's temporary
-/// directory. Besides the result, it needs only as much memory as `prepare`.
+/// Does the work of `load_with_id_maps` through a prepared directory in the system's temporary directory, and leaves
+/// `HeldOut::visits` empty. Besides the result, it needs only as much memory as `prepare`.
 [[nodiscard]] HeldOut load_large_text(const std::filesystem::path& path, const IdMap& users, const IdMap& items,
                                       const FileRules& rules, ThreadPool& pool);
 

@@ -41,8 +41,8 @@ struct PreparedSource {
   /// this object.
   [[nodiscard]] spill::StoredSource worker_shard(const ReadOptions& options, data::Share share) const;
   /// Returns the raw training interactions for use with an existing model, as in an update. The lines that `prepare`
-  /// dropped are included if the model's filters drop the same ones, so that they count as seen. `name` is the path of
-  /// the directory.
+  /// dropped are included, so that they count as seen, if no test set was split off and either `rules.only_pairs` is
+  /// set or the model's filters drop the same lines. `name` is the path of the directory.
   [[nodiscard]] RawRatings load_interactions(const std::string& name, const FileRules& rules, ThreadPool& pool) const;
 
   [[nodiscard]] EntryIndex line_count() const { return std::max(record.counts.read, files->header().entries); }
@@ -57,7 +57,8 @@ struct PreparedSource {
   [[nodiscard]] bool has_separate_test() const { return files->header().has_test && !record.settings.splits_test(); }
 
   std::shared_ptr<const PreparedDirectory> files;
-  /// Whether the directory stores a `DataRecord`. False for formats 3 to 5, and for directories from `Dataset::write`.
+  /// Whether the directory stores a `DataRecord`. False for formats 3 to 5, and for directories that were written
+  /// directly with `Dataset::write` or `SpilledPreparation`.
   bool has_record;
   DataRecord record;  ///< Default-constructed if `has_record` is false.
 };

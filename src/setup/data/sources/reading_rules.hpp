@@ -16,15 +16,17 @@ namespace concerto {
 struct ReadingRules {
   bool is_implicit = false;
   bool use_values = true;  ///< If false, every interaction has the value 1, regardless of the file.
-  /// If true, a file without values is an error. If false, its interactions have the value 1.
+  /// Whether the model requires values. Where a file without values is accepted, its interactions have the value 1.
   bool need_values = true;
   /// Whether the timestamps of training interactions are stored. If so, a file without them is an error.
   bool keep_times = false;
   double half_life_seconds = 0.0;     ///< The half-life for weighting interactions by age, or 0. See `DatasetOptions`.
   bool keep_left_out = false;         ///< Whether to keep the pairs that are not trained on but count as seen.
   bool trains_on_validation = false;  ///< Whether `data.validation` is part of the training set, as for `solver.refit`.
-  bool wants_times = false;           ///< Whether to keep timestamps if the data has valid ones and they fit in memory.
-  bool is_automatic = false;          ///< The value of `model.auto`.
+  /// Whether to keep timestamps if the data has valid ones. They are dropped if memory is short, unless `is_automatic`
+  /// or `is_for_any_run` is set.
+  bool wants_times = false;
+  bool is_automatic = false;  ///< The value of `model.auto`.
   /// The name of a key that requires timestamps, for error messages, or null.
   const char* key_requiring_times = nullptr;
   bool keeps_repeats = false;  ///< The value of `model.repeats`.
@@ -100,8 +102,8 @@ struct Splits {
   std::optional<SplitOptions> test;
   std::optional<SplitOptions> validation;
 };
-/// Returns the splits that `data` asks for. The validation set is split by the same method as the test set, because it
-/// is meant to predict the test metrics.
+/// Returns the splits that `data` asks for. Unless it is given as a period, the validation set is split by the method
+/// in `data.split.by`, because it is meant to predict the test metrics.
 [[nodiscard]] Splits held_out_splits(const DataConfig& data);
 
 /// These two functions return the options for reading and for building a file that is named in the `[data]` table.
