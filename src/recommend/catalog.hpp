@@ -27,20 +27,20 @@
 
 namespace concerto {
 
-/// The item options of `recommend` and `similar`.
+/// The options that select which items may be listed.
 struct ItemChoice {
   std::string items_file;          ///< A file of the allowed items. If empty, all items with factors are allowed.
   std::string exclude_items_file;  ///< A file of items to leave out, or empty.
   std::uint32_t min_count = 1;     ///< The minimum number of training interactions of an item.
 };
 
-/// The options of `recommend` and `serve` that apply to every list. Copies share `has_warned`, so that a server warns
-/// only once that no seen items are excluded.
+/// The options that apply to every list of a command or server. Copies share `has_warned`, so that a server warns only
+/// once that no seen items are excluded.
 struct ListRules {
   ItemChoice items{};
   std::string exclude{};       ///< A file of user-item pairs that are never recommended, or empty.
   DataConfig layout{};         ///< The format options for `exclude` and the item files.
-  unsigned threads = 1;        ///< The number of threads for loading a model and these files.
+  unsigned threads = 1;        ///< The number of threads for reading `exclude` and for preparing a server's model.
   bool include_seen = false;   ///< Whether the seen items that a model stores may be recommended.
   bool is_strict = false;      ///< Whether it is an error if the `exclude` file does not match the model.
   bool has_histories = false;  ///< Whether the users come from a history file instead of the model.
@@ -64,9 +64,9 @@ class Catalog {
   /// Constructs the catalog of `model`, and calls `apply` with `rules`.
   Catalog(Model model, std::uint32_t rank, const ListRules& rules, const Log& log, const Catalog* before = nullptr);
 
-  /// Reads the files that `rules` names, and applies the rules. Throws Error{kBadInput} if no item is left, and
-  /// the errors of `load_with_id_maps`. If `before` is given, it must have the same model and rules, and large files
-  /// that are unchanged are not read again.
+  /// Reads the files that `rules` names, and applies the rules. Throws Error{kBadInput} if no item is left, and the
+  /// errors of `load_with_id_maps`. If `before` is given, it must have the same model and rules, and the `catalog` and
+  /// `exclude` files are not read again if they are unchanged.
   void apply(const ListRules& rules, IdFiles& files, const Log& log, const Catalog* before = nullptr);
   /// Sets the table of item attributes. `table` may be null.
   void set_table(std::shared_ptr<const ItemTable> table);
@@ -138,7 +138,7 @@ class Catalog {
 };
 
 /// Logs how well the excluded `pairs` match the model, using `name` in the messages. If the model stores no seen items
-/// and relies on `pairs` instead, warns unless they are its training data.
+/// and relies on `pairs` instead, warns if they have almost nothing in common with its training data.
 void check_excluded(const std::string& name, const HeldOut& pairs, const Model& model, bool include_seen,
                     ThreadPool& pool, const MismatchReporter& log);
 

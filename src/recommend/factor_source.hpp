@@ -87,7 +87,8 @@ class FactorSource {
   [[nodiscard]] std::shared_ptr<const ItemSubset> subset(Side side, const ItemFilter& filter,
                                                          const std::vector<RowIndex>* allow) const;
   void clear_subset_cache() { subsets_.clear(); }
-  /// Returns whether a subset of this many items gets its own copy of their factors.
+  /// Returns whether a subset of this many items gets its own copy of their factors. It is not consulted for a subset
+  /// with an allow list, whose factors are copied anyway.
   [[nodiscard]] virtual bool copies_subset_factors(std::size_t items) const noexcept = 0;
   /// Returns the maximum number of queries to rank at a time.
   [[nodiscard]] virtual std::size_t batch_size() const noexcept = 0;
@@ -102,7 +103,7 @@ class FactorSource {
   bool keeps_allowed_;
 };
 
-/// Returns a cache size in bytes that holds the subsets for all values of one catalog column.
+/// Returns a cache size in bytes that is meant to hold the subsets for all values of a single-valued catalog column.
 [[nodiscard]] std::uint64_t bytes_for_subsets(const TableShape& items) noexcept;
 
 }  // namespace concerto

@@ -248,7 +248,8 @@ SubjectFactors gather_subject_factors(const FactorSource& source, Side side, std
   }
   const FactorTable known = source.factors(side, rows);
   for (RowIndex k = 0; k < known.rows(); ++k) copy_factors(known, k, subjects.factors, places[k]);
-  // A user with all-zero factors counts as having none, because the scores would be all equal or just the item biases.
+  // A user whose factors and bias are all zero counts as having no factors, because the scores would be all equal or
+  // just the item biases.
   for (RowIndex place = 0; place < requests.size() && side == Side::kUsers; ++place) {
     const auto is_zero = [](float value) { return value == 0.0F; };
     const bool has_none =

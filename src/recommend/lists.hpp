@@ -64,7 +64,9 @@ struct ItemList {
   MissingFactors missing_factors = MissingFactors::kNone;
   std::vector<RowIndex> items;  ///< Best first. Equal scores are ordered by id.
   std::vector<float> scores;
-  double offset = 0.0;  ///< The mean plus the user's bias, which must be added to every score.
+  /// Must be added to every score. It is the mean plus the user's bias if the scores come from a user's factors alone,
+  /// and 0 otherwise.
+  double offset = 0.0;
 
   /// Merges the results at the indices [next, end) of `best` into the list, and keeps the `top` best. `order` breaks
   /// ties.

@@ -39,7 +39,8 @@ class ItemToItem {
                                                     const std::stop_token& stop = {}) const;
 
  private:
-  /// Calls `visit` for each item of each user of `item`, so an item that shares n users with it is visited n times.
+  /// Calls `visit` for each item of each user of `item`, so an item that shares n users with it is visited n times. If
+  /// there are many items, very active users are skipped.
   template <class Visit>
   void for_each_cooccurrence(RowIndex item, const Visit& visit) const;
   void make_ease(ThreadPool& pool);

@@ -35,8 +35,8 @@ struct EvaluationResult {
 struct EvaluationTask {
   const HeldOut& test;
   std::string test_name;  ///< The name of the test set in messages.
-  /// The training set, which rankings exclude and the baselines learn from. Without it, there are no baselines, and
-  /// rankings exclude only `excluded`.
+  /// The training set, which rankings exclude and the baselines learn from. Without it, `evaluate_baselines` returns no
+  /// baselines, and rankings exclude only `excluded`.
   std::optional<CompressedRows> trained;
   std::string trained_name;
   std::vector<Metric> metrics;
@@ -47,8 +47,8 @@ struct EvaluationTask {
   const Model* stored = nullptr;            ///< The model before users were folded in, for its ids and seen items.
   std::optional<SharedRows> excluded{};     ///< The pairs that rankings exclude, if they differ from `trained`.
   const RawRatings* other_lists = nullptr;  ///< Another system's recommendations, as a further baseline.
-  /// In a distributed job, the matrices hold only these users of this worker. Only the popularity baselines and
-  /// `evaluate_parts` support such partial matrices.
+  /// In a distributed job, the matrices hold only these users of this worker. `evaluate_parts` and `evaluate_baselines`
+  /// without `item_to_item` support such partial matrices, but `evaluate_model` does not.
   data::OwnUsers own{};
   /// An optional function that computes the metrics in place of the usual rankings. It is called after the test set has
   /// been checked. See list_evaluation.hpp.
@@ -61,9 +61,9 @@ struct EvaluationTask {
 [[nodiscard]] bool has_ranking(const std::vector<Metric>& metrics);
 [[nodiscard]] bool has_rating_metric(const std::vector<Metric>& metrics);
 
-/// Sets the pairs that the rankings of `task` exclude. By default they exclude the training set, unless the model
-/// recommends repeats. If `include_seen` has a value, they exclude what `recommend` would with that option, and also
-/// the `given` pairs. The baselines then learn from `given` if the task has no training set.
+/// Sets the pairs that the rankings of `task` exclude. By default they exclude the training set, except for the pairs
+/// that the model may recommend again. If `include_seen` has a value, they exclude what `recommend` would with that
+/// option, and also the `given` pairs. The baselines then learn from `given` if the task has no training set.
 void set_exclusions(EvaluationTask& task, const Model& model, std::optional<bool> include_seen,
                     const CompressedMatrix* given);
 
@@ -95,7 +95,7 @@ void check_training_set(const std::string& name, const HeldOut& given, const Mod
 [[nodiscard]] EvaluationResult evaluate_model(const Model& model, const EvaluationTask& task, Engine& engine,
                                               const MismatchReporter& log);
 
-/// Evaluates only the baselines. The item-to-item baseline is missing if a stop was requested.
+/// Evaluates the baselines other than `other_lists`. The item-to-item baseline is missing if a stop was requested.
 [[nodiscard]] Baselines evaluate_baselines(const Model& model, const EvaluationTask& task, const MemoryBudget& budget,
                                            ThreadPool& pool, const Log& log, const std::stop_token& stop = {});
 

@@ -101,7 +101,8 @@ void BatchEvaluator::add(FactorTable users, const HeldOut& part, const Compresse
   scorer.users = &store.buffer();
   scorer.host_users = &store.factors();
   sums_.measure_ratings(scorer, part);
-  // The global row numbers only determine which users are sampled. They do not index `host_users`.
+  // Set the global row numbers only now. The rankings use them to sample and identify users, but `measure_ratings`
+  // would index `host_users` with them.
   scorer.user_numbers = LocalRows(std::move(rows));
   if (merger_) {
     scorer.top_k = [&, &merger = *merger_](const TopKQuery& query) {

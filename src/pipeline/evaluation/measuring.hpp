@@ -1,6 +1,6 @@
-// Computes the metrics of a finished model, whose user factors may be in memory or be read in batches. The workers of a
-// team call these functions together, each with the interactions of its own users, and all get the metrics of all
-// users.
+// Computes the metrics of a finished model, whose user factors may be in memory or be read in batches. If a function
+// takes a team or `OwnUsers`, the workers call it together, each with the interactions of its own users, and all get
+// the metrics of all users.
 #pragma once
 
 #include <memory>
