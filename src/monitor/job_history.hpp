@@ -47,7 +47,8 @@ struct TimelinePoint {
 };
 
 struct JobEvent {
-  std::optional<double> time;  ///< Unset if the event happened before monitoring began.
+  /// Unset if the event was not seen as it happened, such as one from before monitoring began.
+  std::optional<double> time;
   RosterChange change = RosterChange::kFounded;
   std::string description;
 };
@@ -72,7 +73,7 @@ class JobHistory {
   [[nodiscard]] const std::map<WorkerIncarnation, std::vector<TimelinePoint>>& timelines() const noexcept {
     return timelines_;
   }
-  /// Returns each change of the consistency level, with the time at which it was first reported.
+  /// Returns the most recent changes of the consistency level, each with the time at which it was first reported.
   [[nodiscard]] const std::deque<std::pair<double, std::string>>& levels() const noexcept { return levels_; }
   [[nodiscard]] const std::deque<JobEvent>& events() const noexcept { return events_; }
 

@@ -1,5 +1,4 @@
-// Serves the /metrics endpoint of a run and, on a loopback address, its live progress page. Both the launcher and
-// single-process training use it.
+// Serves the /metrics endpoint of a process and, on a loopback address, the live progress page of a training run.
 #pragma once
 
 #include <functional>

@@ -38,7 +38,7 @@ struct RunProgress {
   double checkpoint_time = 0.0;
   std::string level{};  ///< The consistency level, or empty for a single process.
   bool is_synchronous = true;
-  /// Some of the epochs evaluated since the last report, always including the latest.
+  /// Some recently evaluated epochs, always including the latest, even if it was reported before.
   std::vector<EpochPoint> points{};
   bool operator==(const RunProgress&) const = default;
 };

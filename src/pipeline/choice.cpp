@@ -71,6 +71,7 @@ double time_span_in_days(std::span<const double> seconds) {
 }
 
 /// Returns a trend half-life that suits an interaction log of this many `days`, followed by a longer and a shorter one.
+/// Returns none if the log is too short.
 std::vector<std::string> trends_to_try(double days, const Log& log) {
   if (days > 28.0) return {"7d", "28d", "2d"};
   if (days > 4.0) return {"1d", "4d", "6h"};
@@ -202,7 +203,7 @@ class CandidateScorer {
 
  private:
   /// Trains a candidate. Solvers that solve linear systems adapt to a new penalty within a few epochs, so they start
-  /// from the factors of a `similar` model if there is one.
+  /// from the factors of a `similar` model if there is one, unless the loss is annealed.
   [[nodiscard]] std::shared_ptr<const Model> train_candidate(const Config& config, const Model* similar) const {
     TrainOptions options = trial_options(config);
     set_feature_priors(features_, options);

@@ -35,9 +35,9 @@ struct SelectionWorkers {
 /// Returns a line such as "trend of 7d: 0.1200 (gain +0.0359, standard error 0.0041), chosen".
 [[nodiscard]] std::string describe(const tune::TriedChange& choice);
 
-/// Compares the candidates, and writes the chosen settings into `config`. A warm start keeps the loss of its model. On
-/// large data, only a sample of the users is used. Throws Error{kCancelled} after a stop request. All `workers` call
-/// this together.
+/// Compares the candidates, and writes the chosen settings into `config`. If the loss is to be chosen, a warm start
+/// keeps that of its model. On large data, only a sample of the users is used. Throws Error{kCancelled} after a stop
+/// request. All `workers` call this together.
 SelectionReport choose_settings(Config& config, const Dataset& train, const SharedHeldOut& validation,
                                 const TrainingFeatures& features, Engine& engine, const Log& log,
                                 const std::stop_token& stop, const SelectionWorkers& workers = {});

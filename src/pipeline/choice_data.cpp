@@ -106,8 +106,8 @@ std::vector<VisitEntry> visits_after_cut(const DatedSample& sample, const HeldOu
   return visits;
 }
 
-/// Moves the time cutoff so that it holds out `share` of the interactions of ordinary users. A single bot can otherwise
-/// account for most of the latest interactions.
+/// If one user, such as a bot, has over a quarter of the held-out interactions, moves the time cutoff so that it holds
+/// out `share` of the other users' interactions. Does nothing if there are few users.
 void cut_without_bots(const RawRatings& events, RowIndex users, double share, std::vector<Part>& parts) {
   constexpr RowIndex kLeastUsers = 100;
   constexpr int kMostBots = 3;

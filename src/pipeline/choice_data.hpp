@@ -19,7 +19,7 @@ struct ModelSelectionData {
   Dataset train;
   HeldOut validation;
   std::string description;  ///< A human-readable description of the validation set.
-  /// The timestamp of each interaction in `train`. Null after a random split.
+  /// The timestamp of each interaction in `train`. Null if timestamps are not used, as in a random split.
   std::shared_ptr<const std::vector<double>> seconds;
   std::vector<data::EarlierTime> earlier{};  ///< The earlier timestamps of repeated pairs, with model.repeats.
   /// The interactions of users who first appear after the time cutoff. Empty unless these users far outnumber those of
@@ -29,8 +29,9 @@ struct ModelSelectionData {
 
 /// Builds the sample and its validation set. With model.auto, it uses `validation` and its `visits` if that set exists,
 /// and otherwise holds out interactions in the manner of data.split, by default by time. Without model.auto or usable
-/// timestamps, it holds them out at random. The result does not depend on the number of threads. The sample and its
-/// models take at most about `room` bytes. For `stored`, see `LoadedData::stored`.
+/// timestamps, it holds them out at random. The result does not depend on the number of threads. `room` is the memory
+/// budget in bytes for the sample and its models, which large item factors can exceed. For `stored`, see
+/// `LoadedData::stored`.
 [[nodiscard]] ModelSelectionData make_selection_data(const Config& config, const Dataset& data,
                                                      const PreparedDirectory* stored, const SharedHeldOut& validation,
                                                      std::span<const VisitEntry> visits, std::uint64_t room,

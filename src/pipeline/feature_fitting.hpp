@@ -33,8 +33,8 @@ void add_features(Model& model, const TrainingFeatures& features, const Dataset&
 /// Sets `TrainOptions::features`, or clears it if the feature strength is zero.
 void set_feature_priors(const TrainingFeatures& features, TrainOptions& options);
 
-/// Returns the features for a `sample` that consists of the first users of `all`. Items without interactions in the
-/// sample become cold.
+/// Returns the features for a `sample` that consists of the first users of `all`. Items that have features but no
+/// interactions in the sample become cold.
 [[nodiscard]] TrainingFeatures features_of_sample(TrainingFeatures features, const Dataset& all, const Dataset& sample,
                                                   ThreadPool& pool);
 

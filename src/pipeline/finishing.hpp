@@ -9,7 +9,7 @@
 
 namespace concerto {
 
-/// Returns whether `finish_model` changes or adds factors.
+/// Returns whether `finish_model` may add factors or change the model's scores.
 [[nodiscard]] bool finishing_alters_rows(const Config& config, const TrainingFeatures& features);
 [[nodiscard]] bool finishing_alters_rows(const Config& config, const LoadedData& data);
 
@@ -24,10 +24,10 @@ namespace concerto {
 void finalize_factors(Model& model, const Config& config, const Dataset& train, const TrainingFeatures& features,
                       DatedRows& data, Engine& engine, const Log& log);
 
-/// Calls `finalize_factors`, evaluates the held-out sets again if that changed any factors, and evaluates the
-/// recent-popularity baseline. With `keeps_seen`, it sets `Model::seen`, which may refer to `data`. The seen items and
-/// `outcome->test` cover only the users of `own`. If `outcome` is null, it evaluates nothing and reads only the data
-/// that the model needs.
+/// If the run uses features or timestamps, calls `finalize_factors`, evaluates the recent-popularity baseline where it
+/// applies, and evaluates the held-out sets again if the scores may have changed. With `keeps_seen`, it sets
+/// `Model::seen`, which may refer to `data`. The seen items and `outcome->test` cover only the users of `own`. If
+/// `outcome` is null, it evaluates nothing and reads only the data that the model needs.
 void finish_model(Model& model, const TrainingSetup& setup, const LoadedData& data, bool keeps_seen,
                   TrainingOutcome* outcome, Engine& engine, const Log& log, const data::OwnUsers& own = {});
 

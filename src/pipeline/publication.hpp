@@ -23,13 +23,14 @@ enum class PublicationStatus : std::uint8_t {
   kPublished,
   /// The model failed the checks of output.publish_if. It is discarded, or saved as a version that is not current.
   kRefused,
-  kPartial,  ///< SIGTERM ended the run and a model already exists, so the new one is saved next to it.
+  /// SIGTERM ended the run, or a job's refit was stopped. A model already exists, so the new one is saved next to it.
+  kPartial,
 };
 
 struct JudgedCondition {
   std::string text;
-  /// The new model's value. For a comparison with the previous model, it is measured on the users that both models
-  /// know.
+  /// The new model's value. For a comparison with the previous model, it may cover only part of the test set, such as
+  /// the users that both models know.
   double value = 0.0;
   std::optional<double> limit;  ///< The threshold, or nothing if there is no value to compare with.
   bool holds = true;
@@ -76,14 +77,15 @@ using CompareWithPrevious = std::function<Comparison(const Log& log)>;
 [[nodiscard]] std::vector<std::string> find_training_problems(const PublicationInputs& facts,
                                                               const TrainOptions& options, double errors = 0.0);
 
-/// Decides whether to publish a model. `was_terminated` says that SIGTERM ended the run.
+/// Decides whether to publish a model. `was_terminated` says that SIGTERM ended the run, or that a job's refit was
+/// stopped. If a model already exists in that case, the result is `kPartial` and no conditions are checked.
 ///
-/// Each problem from `find_training_problems` is logged as a warning. If output.publish_if has conditions, a problem
-/// that is larger than noise rejects the model instead.
+/// Each problem from `find_training_problems` is logged as a warning. If the conditions of output.publish_if are
+/// checked, a problem that is larger than noise rejects the model.
 ///
 /// A condition that refers to the previous model holds if there is no previous model. If that model is damaged or
-/// cannot be evaluated fairly, the better popularity baseline takes its place. `compare` is called only if a condition
-/// needs it.
+/// cannot be evaluated fairly, the better popularity baseline takes its place in conditions on metrics. `compare` is
+/// called only if a condition needs it.
 [[nodiscard]] Publication decide_publication(const OutputConfig& output, const PublicationInputs& facts,
                                              const TrainOptions& options, bool was_terminated,
                                              const CompareWithPrevious& compare, const Log& log);

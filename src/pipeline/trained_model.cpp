@@ -69,7 +69,7 @@ void add_training_facts(const DataSource& source, const Dataset& train, std::uin
 
 void TrainingOutcome::mark_as_refit(TrainResult first, EntryIndex entries) {
   refit = {result.epochs, entries};
-  if (!first.epochs.empty()) result.epochs = std::move(first.epochs);  // A worker that joined late has no history.
+  if (!first.epochs.empty()) result.epochs = std::move(first.epochs);  // A worker that joined late may have no history.
   result.stopped_early = first.stopped_early;
   result.converged = first.converged;
   if (!result.was_stopped) result.final_validation = std::move(first.final_validation);

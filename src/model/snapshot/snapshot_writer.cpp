@@ -206,7 +206,7 @@ class SnapshotWriter::Impl {
 
   // Only the background thread uses these two members.
   std::map<std::uint64_t, FinishRequest> waiting_;
-  /// The turns in which this writer's part failed. The failure has already been reported.
+  /// The turns in which this writer's part failed, if it holds the folder. The failure has already been reported.
   std::set<std::uint64_t> failed_turns_;
 
   mutable std::mutex mutex_;  ///< Guards the members below.
