@@ -165,7 +165,7 @@ class Service final : public HttpHandler {
         return finish(*call, builtin_response(call->route->path));
       reserve_client_slot(*call);
       const bool is_small = call->request.target.size() + call->request.body.size() <= kMaxSmallRequestBytes;
-      if (is_small && !call->route->kind) return submit_write(call);  // Queuing a write does not block this thread.
+      if (is_small && !call->route->kind) return submit_write(call);  // A write does not wait for the database here.
       if (is_small && in_flight_ == 1 && fast_list_latency_.is_short() && !is_audited(*call))
         return call->request.defer([this, call] { answer_inline_if_idle(call); });
       (is_small ? small_ : large_).workers.push(call->client, call);
@@ -185,7 +185,7 @@ class Service final : public HttpHandler {
     std::string challenge{};       ///< The WWW-Authenticate header if access is denied.
     Query query{};
     bool is_parsed = false;
-    std::optional<Reading> reading{};  ///< The data to answer from. Once it is set, only the computation remains.
+    std::optional<Reading> reading{};  ///< The data to answer from. The users' recent events are added after it is set.
 
     [[nodiscard]] std::string_view path() const {
       return std::string_view(request.target).substr(0, request.target.find('?'));
@@ -219,8 +219,8 @@ class Service final : public HttpHandler {
     call.has_client_slot = true;
   }
 
-  /// Sets the route of the call. Throws Refusal for an unknown path, a wrong method, a missing privilege or an exceeded
-  /// rate limit.
+  /// Sets the route of the call. Throws Refusal for an unknown path, a write to a read-only server, a wrong method, a
+  /// missing privilege or an exceeded rate limit.
   void admit(Call& call) {
     const HttpRequest& request = call.request;
     const bool is_of_user = call.path().starts_with(kUsersPrefix) && call.path().rfind('/') < kUsersPrefix.size();
@@ -314,8 +314,8 @@ class Service final : public HttpHandler {
     return !call->respond;
   }
 
-  /// Answers a simple recommendation on the server's own thread if no other request is pending, because the handoff to
-  /// a pool and back would take longer than the ranking. All other requests go to the pools.
+  /// Answers a query for which `is_fast_list` holds on the server's own thread if no other request is pending, because
+  /// the handoff to a pool and back would take longer than the ranking. All other requests go to the pools.
   void answer_inline_if_idle(const SharedCall& call) {
     run_or_reject(*call, [&] {
       if (in_flight_ > 1 || !is_simple_query(parsed_query(*call))) return small_.workers.push(call->client, call);
@@ -375,7 +375,8 @@ class Service final : public HttpHandler {
       options_.audit({"read", call->audited_as,
                       fmt::format("{} from {}: {}", call->route->path, call->request.client, describe_query(query))});
     if (std::optional<Reading> reading = source_.try_read(query)) return add_events(call, *std::move(reading));
-    // The consistency levels use separate queues, so that requests blocked at one level do not delay those at another.
+    // There is a queue for `eventual`, one for `at`, and one for `strong` and `bounded`, so that requests blocked in
+    // one do not delay those in another.
     const ReadLevel::Kind kind = query.level.kind;
     (kind == ReadLevel::Kind::kEventual ? fetching_
      : kind == ReadLevel::Kind::kAt     ? loading_

@@ -15,8 +15,8 @@ namespace concerto {
 void zero_cold_rows(const Model& model, Side side, FactorTable& table, RowIndex first);
 /// Returns the value for `FixedSide::cold_rows`, which is the number of rows that were added for cold ids.
 [[nodiscard]] RowIndex appended_cold_rows(const Model& model, Side side);
-/// Gives the updated `model` the features of `old`. A changed cold row becomes warm if it has enough interactions, and
-/// is otherwise dropped from `changed`. Warns if `lacks_priors()` is true.
+/// Gives the updated `model` the features of `old`. A changed cold row becomes warm if it has enough interactions and
+/// nonzero factors, and is otherwise dropped from `changed`. Warns if `lacks_priors()` is true.
 void carry_over_features(const Model& old, const RowLengths& lengths, Side side, ChangedRows& changed, Model& model,
                          const Log& log);
 

@@ -30,7 +30,7 @@ namespace {
 
 /// The interactions of the touched rows, indexed like `TouchedRows::rows`.
 struct TouchedEntries {
-  CompressedRows source;  ///< All interactions, by user.
+  CompressedRows source;  ///< The matrix, by user, from which `held` and `absent` are built.
   CompressedMatrix held{};
   std::optional<UnloadedRowSums> absent{};
   mutable std::unique_ptr<Buffer> loaded{};  ///< A copy of `held` in the backend, made on first use.

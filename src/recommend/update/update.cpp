@@ -111,8 +111,8 @@ void require_updatable(const Model& model, const UpdateData& data, ThreadPool& p
   }
 }
 
-/// Warns if a new id is a known id without its leading zeros. Spreadsheets and pandas read "00034" as 34, which is a
-/// different id.
+/// Warns if the known ids are padded with zeros and a new id is one of them without its padding. Spreadsheets and
+/// pandas read "00034" as 34, which is a different id.
 void warn_of_stripped_zeros(const IdMap& before, const IdMap& after, const char* noun, const std::string& name,
                             const Log& log) {
   const std::string first = before.size() > 0 ? before.text_at(0) : "";
@@ -314,7 +314,7 @@ UserItems updated_untrained_pairs(const Model& old, const Model& model, const Co
   return pairs;
 }
 
-/// Returns a model with the extended ids, and with all fields of `old` that do not depend on the interactions.
+/// Returns a model with the extended ids and the settings of `old`, but without factors, features or interactions.
 Model model_with_extended_ids(const Model& old, const RawRatings& added) {
   Model model;
   model.objective = old.objective;
@@ -333,8 +333,8 @@ Model model_with_extended_ids(const Model& old, const RawRatings& added) {
   return model;
 }
 
-/// Returns the GPU backend for an update if `name` requests one or the update is large enough for one, and `cpu`
-/// otherwise. A GPU takes about a second to start.
+/// Returns the backend for an update. Tries a GPU if `name` requests one, or if it is "auto" and the update is large
+/// enough, because a GPU takes about a second to start. Returns `cpu` if no GPU is used.
 std::shared_ptr<Backend> choose_update_backend(const std::string& name, const std::shared_ptr<Backend>& cpu,
                                                const Objective& objective, const MemoryShape& shape, double work,
                                                const Log& log) {

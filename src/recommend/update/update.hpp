@@ -26,7 +26,8 @@ struct UpdateData {
   std::string backend = "cpu";
 };
 
-/// Returns the updated model, which stores the earlier and the new interactions as seen.
+/// Returns the updated model, which stores the earlier and the new interactions as seen. Returns a plain copy if the
+/// input is skipped because the model has already learned it.
 ///
 /// Throws Error{kBadInput} if the earlier interactions are missing or the new ones are invalid, and Error{kUnsupported}
 /// for a non-negative model with more than 1,024 factors.
@@ -39,8 +40,8 @@ struct UpdateData {
 
 /// Updates a model from the event store at `address`. Removes the erased users, and learns the events that the model
 /// lacks together with `data.added`, which may be empty. The result records how far the store was read, and is a plain
-/// copy if there was nothing to do. The content of an event never causes a failure. Throws Error{kBadInput} if events
-/// that the model lacks were pruned.
+/// copy if there was nothing to do. Unusable events are skipped, and if `data.added` is empty, duplicates and outliers
+/// cause no failure either. Throws Error{kBadInput} if events after the model's position in the store were pruned.
 [[nodiscard]] Model updated_from_events(const Model& old, const std::string& address, const UpdateData& data,
                                         ThreadPool& pool, const Log& log);
 

@@ -73,7 +73,7 @@ class ResponseBuilder {
     return fmt::format(R"("results":[{}]{})", results, warnings);
   }
 
-  std::vector<ListRequest> requests;  ///< This and `lists` have one element for each of `Query::subqueries`.
+  std::vector<ListRequest> requests;  ///< This and `lists` are either empty or indexed like `Query::subqueries`.
   std::vector<ItemList> lists;
 
  private:
@@ -193,7 +193,7 @@ class ResponseBuilder {
   Deadline deadline_;
   Side side_;
   ListResolver resolver_;
-  std::vector<const ResolvedList*> resolved_;  ///< One for each of `Query::subqueries`.
+  std::vector<const ResolvedList*> resolved_;  ///< Indexed like `requests`.
   SubjectFactors subjects_;                    ///< The users' factors, for queries that score given items.
   std::vector<std::vector<RowIndex>> excluded_users_;
 };

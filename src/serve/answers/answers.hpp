@@ -23,7 +23,8 @@ struct Question {
 };
 
 /// Returns one answer for each question, and ranks their lists together. `backend` must belong to the calling thread.
-/// An answer's `error` is a Refusal if its deadline has passed, or if it is a single query that cannot be answered.
+/// An answer's `error` is a Refusal if the query is invalid, runs out of time, or is a single query that cannot be
+/// answered.
 [[nodiscard]] std::vector<Answer> answer_questions(std::span<const Question> questions, Backend& backend);
 
 /// Returns the JSON member `"error":{"code":...,"message":...}`.

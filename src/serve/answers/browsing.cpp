@@ -112,7 +112,7 @@ std::string history_members(const Reading& reading, const std::string& id, std::
     if (time_of(e) > data::kUndated) members += fmt::format(R"(,"time":{})", time_of(e));
     add_element(text, '{' + members + '}');
   }
-  std::vector<std::string> untrained;  // These are dislikes and the interactions that a split held out.
+  std::vector<std::string> untrained;  // For example, dislikes and the interactions that a split held out.
   if (model.seen && !is_erased) {
     const RowIndex row = model.user_ids.find(id).value_or(kNoRow);
     for (const RowIndex item : items_of(model.seen->untrained, model.user_ids, row, id)) {

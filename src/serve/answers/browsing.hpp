@@ -25,7 +25,7 @@ class ScoreExplainer {
                  Backend& backend);
 
   /// Returns the JSON member "because", preceded by a comma. It lists the `top` interactions that contribute most to
-  /// the score of `item`.
+  /// the score of `item` or, if the loss has no additive explanations, that are most similar to `item`.
   [[nodiscard]] std::string explanation_member(RowIndex item, std::uint32_t top, Deadline deadline) const;
 
  private:

@@ -1,5 +1,5 @@
 // Implements the source for a model directory. A background thread loads new models. Reads at the levels `strong` and
-// `bounded` check the directory themselves, and wait for that thread if the model has changed.
+// `bounded` check a local directory themselves, and wait for that thread if the model has changed or is on S3.
 #include "serve/sources/model_source.hpp"
 
 #include <condition_variable>

@@ -92,8 +92,8 @@ class Replica {
   class CopyView;
 
   [[nodiscard]] std::shared_ptr<const Copy> complete_copy() const;
-  /// Returns a copy whose item factors satisfy the consistency level of `query`. They are checked against block
-  /// versions that were requested from the workers after this call began.
+  /// Returns a copy in which the item factors that `query` reads satisfy its consistency level. They are checked
+  /// against block versions that were requested from the workers after this call began.
   [[nodiscard]] std::shared_ptr<const Copy> sync_items(const Query& query, Deadline deadline);
   void poll_block_versions(Deadline deadline);
   [[nodiscard]] std::shared_ptr<const JobLayout> fetch_layout(Rank rank, std::uint64_t layout);

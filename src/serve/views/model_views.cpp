@@ -228,8 +228,8 @@ class FilteredView final : public View {
   Catalog catalog_;
 };
 
-/// Throws if the smallest readable piece of a factor matrix exceeds the cache. A model in format 1 has a single
-/// checksum for each matrix, so it cannot be read in smaller pieces.
+/// Throws if the smallest readable piece of a factor matrix is unusually large and exceeds the cache. A model in format
+/// 1 has a single checksum for each matrix, so it cannot be read in smaller pieces.
 void require_small_pieces(const ModelReader& reader, std::uint64_t cache_bytes) {
   constexpr RowIndex kUsualPiece = 1024;
   for (const Side side : {Side::kUsers, Side::kItems}) {
