@@ -39,7 +39,8 @@ void require_readable(const fs::path& path, const std::string& what) {
   }
 }
 
-/// Returns true if `path` is `place` or lies below it, even if they are spelled differently or use symbolic links.
+/// Returns true if `path` or one of the parent directories named in it is `place`. Local paths are compared by file
+/// identity, so they may be spelled differently.
 bool is_within_path(const fs::path& path, const fs::path& place) {
   if (storage::is_remote(path) || storage::is_remote(place))
     return (storage::normalize_path(path) / "").native().starts_with((storage::normalize_path(place) / "").native());

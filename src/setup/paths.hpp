@@ -27,9 +27,9 @@ void require_output_parent(const std::filesystem::path& path, const std::string&
 /// is missing or not writable.
 void require_file_target(const std::filesystem::path& path, const std::string& what);
 
-/// Throws Error{kBadInput} if a model cannot be written to `path`. The parent directory must be writable, anything
-/// already at `path` must be a model or a directory of versions, and `tag` must be compatible with it. `tag` is the
-/// version name, or empty.
+/// Throws Error{kBadInput} if a model cannot be written to `path`. The directory that will hold it must be writable,
+/// anything already at `path` must be a model, an empty directory or a directory of versions, and `tag` must be
+/// compatible with it. `tag` is the version name, or empty.
 void require_model_target(const std::filesystem::path& path, const std::string& tag, const std::string& what);
 
 /// Removes and logs the temporary files that killed runs left while writing `target` or its versions. See

@@ -42,7 +42,8 @@ struct DataSource {
 struct Model;
 [[nodiscard]] bool was_updated(const Model& model);
 
-/// Returns the provenance `before` with "at" set to the current time, to mark a model as changed after training.
+/// Returns the provenance `before` with "at" set to SOURCE_DATE_EPOCH or else the current time, to mark a model as
+/// changed after training.
 [[nodiscard]] std::string provenance_of_change(const std::string& before);
 
 /// Returns the provenance `before`, marked as changed and with the counts that remain after users or items were
@@ -57,7 +58,7 @@ struct Model;
 /// no recorded end, no timestamps and no reference time.
 [[nodiscard]] data::LogEnd history_end_time(const Model& model);
 /// Returns `provenance` with `end`, the time at which the interaction history ends, recorded in it. `doubts` counts the
-/// consecutive updates whose timestamps were too far in the future to be accepted as the new end.
+/// recent updates whose timestamps were too far past that time to be accepted as the new end.
 [[nodiscard]] std::string with_history_end(const std::string& provenance, const data::LogEnd& end, unsigned doubts = 0);
 
 /// Returns the digests of the inputs of the most recent updates. Only inputs with timestamps have a digest.

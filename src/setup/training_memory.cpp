@@ -42,7 +42,7 @@ std::uint64_t base_training_bytes(const Config& config, MemoryShape shape, std::
   return keeps_first_data ? bytes + shape.entries * (shape.values ? 8 : 4) : bytes;
 }
 
-/// Returns true if a distributed job would partition the users, so that each worker needs less memory.
+/// Returns true if a distributed job could partition the users, so that each worker needs less memory.
 bool benefits_from_partitioning(const Config& config, const MemoryShape& shape) {
   const bool can_partition =
       config.solver.kind == "sgd" || (config.solver.kind == "als" && !config.compute.deterministic);

@@ -37,8 +37,9 @@ struct PreviousModelSizes {
 [[nodiscard]] std::uint64_t predict_host_bytes(const Config& config, const MemoryShape& shape, std::string_view backend,
                                                std::uint64_t feature_bytes);
 
-/// Throws Error{kOutOfMemory} if training does not fit in memory. The message says how much memory is needed and which
-/// `model.rank` would fit. GPU memory is checked before host memory, because a lack of it may move the work to the CPU.
+/// Throws Error{kOutOfMemory} if training does not fit in memory. The message says how much memory is needed and
+/// suggests a remedy, such as a lower `model.rank`. GPU memory is checked before host memory, because a lack of it may
+/// move the work to the CPU.
 void require_training_memory(const Config& config, const MemoryShape& shape, Engine& engine, bool streams = false,
                              std::uint64_t feature_bytes = 0, const TrainOptions& options = {});
 

@@ -1,4 +1,5 @@
-// The view of a model from which a request is answered. A view is immutable, so no response mixes two models.
+// The view of a model from which a request is answered. A view is immutable, so its factors do not change during a
+// request.
 #pragma once
 
 #include <cstdint>
@@ -25,8 +26,8 @@ class View : public FactorSource {
   /// Calls `visit` for each segment of item factors. Every item is in exactly one segment.
   virtual void for_each_segment(const std::function<void(const Segment&)>& visit) const = 0;
 
-  /// Checks the files that are read on demand. If they are damaged, throws the Error that a request would get. With
-  /// `only_failed`, it only repeats the last read that failed, if there is one.
+  /// Spot-checks the files that are read on demand, and throws the Error that a request would get if it finds damage.
+  /// With `only_failed`, it only repeats the last read that failed, if there is one.
   virtual void check_files(bool /*only_failed*/) const {}
 
   void for_each_part(const std::function<void(const Candidates&)>& visit) const final { for_each_segment(visit); }
@@ -72,8 +73,8 @@ class View : public FactorSource {
 struct Reading {
   std::shared_ptr<const View> view;
   std::string version;
-  /// The staleness relative to the newest known version. For a job, it is in epochs. For a saved model, it is 1 if a
-  /// newer model exists.
+  /// The staleness relative to the newest known version. For a job, it is in epochs. For a saved model, it is 1 while a
+  /// reload of the model or its rules is running or has failed.
   std::uint32_t lag = 0;
   double age_seconds = 0.0;  ///< The time since the last check for a newer version.
   LiveUsers live{};

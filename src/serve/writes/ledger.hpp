@@ -39,7 +39,8 @@ class Ledger {
   struct Outcome {
     Ticket ticket = 0;
     Verdict verdict = Verdict::kDone;
-    /// For a write, the number of events dropped as duplicates, deleted by an erasure, or moved by a merge.
+    /// For a write, the number of events dropped as duplicates, deleted by an erasure, or moved by a merge. It is
+    /// `EventStore::kNotMerged` if a merge was refused.
     std::size_t count = 0;
   };
   struct Round {

@@ -28,8 +28,8 @@ class LiveEvents {
   /// Connects to the store, and creates it if it does not exist. Throws the errors of `EventStore`.
   LiveEvents(const std::string& address, const SharedKey& key, std::size_t cache_bytes, Log log);
 
-  /// Reads the erasures and starts the background threads. `first` is the initial model. Call it before all other
-  /// methods.
+  /// Reads the erasures and starts the background threads. `first` is the initial model. Call it before `write` and
+  /// `attach_events`.
   void start(const View& first);
   /// Schedules a lookup of the served model's position in the store, which the metrics need even if there are no reads.
   void track_model(const View& served);

@@ -53,9 +53,9 @@ void warn_of_trained_entries(const std::string& part, const Overlap& shared, con
 /// Combines the overlaps that the workers of `team` computed for their own users.
 [[nodiscard]] Overlap overlap_of_team(Overlap own, const data::Team& team);
 
-/// Checks that `seen`, which uses the model's rows, contains the model's training interactions. If `needs_all`, missing
-/// interactions cause a warning, because ranking metrics must exclude all of them. Otherwise it warns only if `seen`
-/// looks like unrelated data.
+/// Checks that `seen`, which uses the model's rows, contains nearly all of the model's training interactions. If it
+/// does not and `needs_all` is set, it warns, because ranking metrics must exclude all of them. Without `needs_all`, it
+/// warns only if `seen` looks like unrelated data.
 void check_covers_training_data(const std::filesystem::path& path, const CompressedRows& seen, const Model& model,
                                 bool needs_all, ThreadPool& pool, const MismatchReporter& log);
 

@@ -163,8 +163,8 @@ bool can_spill(const Preparation& task) {
   return is_text_file(task.data.train, task) && can_spill_validation(task);
 }
 
-/// Returns true if the validation file is stored in the directory. Otherwise each worker reads the file itself, and
-/// omits the users who have been erased by then.
+/// Returns true if the validation file is stored in the directory as a held-out set. With an event store it is not, so
+/// that each worker reads the file itself and omits the users who have been erased by then.
 bool stores_validation_file(const Preparation& task) {
   return task.role != LoaderRole::kSingleProcess && !task.rules.trains_on_validation && task.data.event_store.empty() &&
          is_text_file(task.data.validation_file, task);
@@ -194,8 +194,8 @@ std::string test_file_of(const Preparation& task, const PreparedSource* source) 
   return data.test.empty() && source->has_separate_test() ? data.train : data.test;
 }
 
-/// Estimates the memory for string ids if every line had a new id, judging by the first line. Returns 0 for numeric
-/// ids.
+/// Estimates the memory for string ids if every line had a new id, judging by the first line. Returns 0 if the ids are
+/// short numbers.
 std::uint64_t max_string_id_bytes(const Preparation& task) {
   constexpr std::size_t kLongestNumber = 9;
   if (!is_text_file(task.data.train, task)) return 0;

@@ -13,7 +13,8 @@ namespace concerto {
 struct Preparation : Loader {
   std::filesystem::path directory{};
   SharedKey key{};  ///< The encryption key, or null to write unencrypted files.
-  /// Called once a stop request can no longer prevent the directory from being created.
+  /// Called once a stop request can no longer prevent the directory from being created. Not called if the data is
+  /// spilled to disk.
   std::function<void()> on_last_step{};
 };
 

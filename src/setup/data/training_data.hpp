@@ -46,7 +46,7 @@ struct LoadedHeldOut : SharedHeldOut {
 
 /// A fingerprint of one input file as a worker loaded it. Workers compare these to detect different data.
 struct DataPart {
-  std::string key;           ///< The key that names the file: "data.train", "data.test" or "data.validation".
+  std::string key;           ///< The configuration key that names the file, such as "data.train".
   std::uint64_t digest = 0;  ///< Equal on workers that have the same file and the same training data.
   std::string words;         ///< A description for messages, such as "1000 entries".
   friend bool operator==(const DataPart&, const DataPart&) = default;
@@ -61,7 +61,8 @@ struct LoadedData : DataRecord {
   /// has no row are in `unknown_left_out`.
   std::vector<LoadedHeldOut> left_out;
   RawRatings unknown_left_out;
-  /// Set only in a distributed job. The first element covers `data.train` and the sets split from it.
+  /// The fingerprints that the workers of a distributed job compare. On a worker, the first element covers `data.train`
+  /// and the sets split from it.
   std::vector<DataPart> parts;
 
   TrainingFeatures features;
