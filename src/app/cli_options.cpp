@@ -12,8 +12,8 @@
 
 #include "concerto/data/reader.hpp"
 
+#include "base/codec/decimal.hpp"
 #include "data/event_store/event_store.hpp"
-#include "data/text/parse_number.hpp"
 
 namespace concerto::cli {
 namespace {
@@ -60,7 +60,7 @@ void add_column_options(CLI::App& command, const std::function<void(const Column
 
 CLI::Validator integer_validator(std::uint64_t lowest, std::uint64_t highest) {
   const auto problem = [lowest, highest](const std::string& text) -> std::string {
-    const std::optional<std::uint64_t> number = data::digits_value(text);
+    const std::optional<std::uint64_t> number = parse_exactly<std::uint64_t>(text);
     if (number && *number >= lowest && *number <= highest) return {};
     return fmt::format("must be an integer from {} to {}, not {}", lowest, highest, text);
   };

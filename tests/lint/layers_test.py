@@ -157,8 +157,9 @@ FOLDERS = {
                           "src/data/bytes", "src/data/event_store", "src/data/parser", "src/data/table",
                           "src/data/text"]),
     "src/app/commands/follow": (ORDER, ["fmt", "posix"],
-                                ["src/app", "src/app/commands", "src/base", "src/data/event_store", "src/http",
-                                 "src/model", "src/recommend", "src/recommend/update", "src/setup"]),
+                                ["src/app", "src/app/commands", "src/base", "src/cluster/rendezvous",
+                                 "src/data/event_store", "src/http", "src/model", "src/monitor",
+                                 "src/recommend", "src/recommend/update", "src/setup"]),
     "launcher": (ORDER, EVERYTHING, ["src/base/help", "src/monitor", "src/monitor/log", "src/http"]),
 }
 

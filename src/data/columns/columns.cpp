@@ -9,6 +9,7 @@
 #include "data/columns/column_errors.hpp"
 #include "data/columns/contents.hpp"
 #include "data/columns/events.hpp"
+#include "data/text/layout/column_names.hpp"
 #include "data/text/layout/header.hpp"
 #include "data/text/times/times.hpp"
 #include "data/text/values.hpp"
@@ -32,28 +33,6 @@ constexpr std::array<RoleSetting, 4> kRoles = {
      {ColumnRole::kItem, "item", &ColumnNames::item, &ColumnAssignment::item},
      {ColumnRole::kValue, "value", &ColumnNames::value, &ColumnAssignment::value},
      {ColumnRole::kTime, "time", &ColumnNames::time, &ColumnAssignment::time}}};
-
-/// Returns whether the name of a list column matches `known`, the name of one element. For example, "item_ids",
-/// "item_id_list" and "events.item_id" match "itemid", and "items.id" matches "item".
-bool matches_list_name(std::string_view name, std::string_view known) {
-  if (name.ends_with(".id")) name.remove_suffix(3);
-  std::string key = name_key(name.substr(name.rfind('.') + 1));
-  for (const std::string_view suffix : {"list", "seq", "sequence", "array", "s"}) {
-    if (key != known && key.ends_with(suffix)) key.resize(key.size() - suffix.size());
-  }
-  return key == known;
-}
-
-/// Scores the name of a list column for `role`. Some names, such as "basket", mean items only for a list column.
-int list_name_score(std::string_view name, ColumnRole role) {
-  std::vector<std::string_view> known(known_names(role).begin(), known_names(role).end());
-  if (role == ColumnRole::kItem) {
-    known.insert(known.end(),
-                 {"aid", "history", "sequence", "basket", "cart", "event", "interaction", "click", "view", "purchase"});
-  }
-  const auto found = std::ranges::find_if(known, [name](std::string_view one) { return matches_list_name(name, one); });
-  return static_cast<int>(known.end() - found);
-}
 
 bool is_long_number(std::string_view cell) {
   return cell.size() > 2 && is_digits(cell);

@@ -150,6 +150,17 @@ int time_score(std::string_view name) {
   return is_of_event ? kClearNameScore : kClearNameScore / 2;
 }
 
+/// Returns whether the name of a list column matches `known`, the name of one element. For example, "item_ids",
+/// "item_id_list" and "events.item_id" match "itemid", and "items.id" matches "item".
+bool matches_list_name(std::string_view name, std::string_view known) {
+  if (name.ends_with(".id")) name.remove_suffix(3);
+  std::string key = name_key(name.substr(name.rfind('.') + 1));
+  for (const std::string_view suffix : {"list", "seq", "sequence", "array", "s"}) {
+    if (key != known && key.ends_with(suffix)) key.resize(key.size() - suffix.size());
+  }
+  return key == known;
+}
+
 }  // namespace
 
 std::span<const std::string_view> known_names(ColumnRole role) {
@@ -203,6 +214,16 @@ int name_score(std::string_view name, ColumnRole role) {
   if (role == ColumnRole::kUser) return id_score(name, kUserNouns, kOtherUserNouns);
   if (role == ColumnRole::kItem) return id_score(name, kItemNouns, kOtherItemNouns);
   return role == ColumnRole::kValue ? value_score(name) : time_score(name);
+}
+
+int list_name_score(std::string_view name, ColumnRole role) {
+  std::vector<std::string_view> known(known_names(role).begin(), known_names(role).end());
+  if (role == ColumnRole::kItem) {
+    known.insert(known.end(),
+                 {"aid", "history", "sequence", "basket", "cart", "event", "interaction", "click", "view", "purchase"});
+  }
+  const auto found = std::ranges::find_if(known, [name](std::string_view one) { return matches_list_name(name, one); });
+  return static_cast<int>(known.end() - found);
 }
 
 }  // namespace concerto::data

@@ -38,5 +38,7 @@ inline constexpr int kPlainIdNameScore = kClearNameScore + 40;
 [[nodiscard]] int name_score(std::string_view name, ColumnRole role);
 /// Returns how strongly a name suggests a column of order or basket ids, on the scale of `name_score`.
 [[nodiscard]] int basket_name_score(std::string_view name);
+/// Scores the name of a list column for `role`. Some names, such as "basket", mean items only for a list column.
+[[nodiscard]] int list_name_score(std::string_view name, ColumnRole role);
 
 }  // namespace concerto::data

@@ -1,6 +1,5 @@
 // Solves items from the sums of the workers' partial linear systems (see tile_solver.hpp).
 #include "compute/row_copies.hpp"
-#include "train/row_store.hpp"
 #include "train/solvers/squared/solver.hpp"
 #include "train/solvers/tile_solver.hpp"
 
@@ -16,7 +15,7 @@ class SystemSolver final : public TileSolver {
     return SystemLayout{shape_.rank, shape_.biases}.floats();
   }
   [[nodiscard]] std::size_t result_floats(std::uint32_t /*pass*/) const override {
-    return packed_floats(shape_, false);
+    return shape_.rank + (shape_.biases ? 1 : 0);
   }
 
   void sum(std::uint32_t /*pass*/, RowRange tile, std::span<float> sums) override {
@@ -43,7 +42,11 @@ class SystemSolver final : public TileSolver {
                                      .cg_tolerance = problem.cg_tolerance,
                                      .variant = problem.variant});
     inputs_->backend->read_rows(*target, all, rows);
-    pack_rows(rows, {}, all, results.data());
+    auto next = results.begin();
+    for (RowIndex row = 0; row < all.end; ++row) {
+      next = std::ranges::copy(rows.row(row), next).out;
+      if (shape_.biases) *next++ = rows.bias(row);
+    }
   }
 
  private:
