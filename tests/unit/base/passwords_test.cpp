@@ -1,0 +1,19 @@
+// Removes the passwords of database URLs, and nothing else.
+#include "base/storage/passwords.hpp"
+
+#include <gtest/gtest.h>
+
+namespace concerto {
+namespace {
+
+TEST(WithoutPasswords, KeepsTheRestOfTheUrl) {
+  EXPECT_EQ(without_passwords("postgresql://ann:secret@host:5432/db"), "postgresql://ann@host:5432/db");
+  EXPECT_EQ(without_passwords("postgresql://ann:s@e/c?r@host/db"), "postgresql://ann@host/db");
+  EXPECT_EQ(without_passwords("postgresql://ann:se?c=t@host/db"), "postgresql://ann@host/db");
+  EXPECT_EQ(without_passwords("postgres://host/db?password=a@b&user=c"), "postgres://host/db?password=&user=c");
+  EXPECT_EQ(without_passwords("postgresql://host:5432/db?user=a@b"), "postgresql://host:5432/db?user=a@b");
+  EXPECT_EQ(without_passwords("postgresql://ann:secret@host/db?options=a@b"), "postgresql://ann@host/db?options=a@b");
+}
+
+}  // namespace
+}  // namespace concerto
