@@ -51,13 +51,13 @@ class FittedModel:
     device: str | None
     # Pickles of earlier versions lack most of the following attributes.
     defaults: str | None = "fixed"
-    # Whether the user ids and the item ids are integers. Only old pickles set this; None defers to the model.
+    # Whether the user ids and the item ids are integers. Only old pickles set this. If None, the engine is asked.
     _has_numbers: tuple[bool | None, bool | None] = (None, None)
     _layout: Mapping[str, Any] = {}  # The parsing settings that the model remembers.
     _restored_columns: Mapping[str, Any] | None = None
     _history: tuple[dict[str, Any], ...] = ()
     _choices: tuple[str, ...] = ()
-    # The test metrics from the workers' report, or from before `add` or `remove`. None defers to the model.
+    # The test metrics from the workers' report, or from before `add` or `remove`. If None, the engine is asked.
     _metrics: Metrics | None = None
     _frame_library: str | None = None
 
@@ -203,7 +203,8 @@ class FittedModel:
         return other
 
     def __deepcopy__(self: Self, memo: dict[int, Any]) -> Self:
-        other = memo[id(self)] = self.__copy__()  # The engine's model never changes, so copies can share it.
+        # Copies share the engine's model, because updates replace it. They also share what `set_catalog` stores in it.
+        other = memo[id(self)] = self.__copy__()
         other.__dict__.update({name: copy.deepcopy(value, memo) for name, value in self.__dict__.items()
                                if name not in ("_model", "_known_ids")})
         return other
@@ -251,7 +252,7 @@ class FittedModel:
         return by_row[rows] if len(rows) and len(by_row) else by_row
 
     def _learned_array(self, name: str, of_users: bool, by_row: npt.NDArray[Any]) -> npt.NDArray[Any]:
-        """Returns a read-only view of `by_row` in public order. The array is cached in `_known_ids` under `name`."""
+        """Returns a read-only view of `_in_public_order(of_users, by_row)`, which is cached in `_known_ids`."""
         if (name, of_users) not in self._known_ids:
             self._known_ids[name, of_users] = self._in_public_order(of_users, by_row)
             self._known_ids[name, of_users].setflags(write=False)

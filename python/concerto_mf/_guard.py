@@ -3,7 +3,8 @@
 Its arguments are the parent's process id, the directory in which to create the folder, and the folder's prefix. It
 prints the folder's path, and then reads lines: a JSON list is a command to start, and "stop" interrupts that command.
 The command's log goes to the guard's output, followed by a line with a zero byte and the exit status. The guard ends
-when its input is closed or its parent is gone. It runs as a script and imports only the standard library.
+when its input is closed, when its parent is gone, or on SIGINT, SIGTERM or SIGHUP. It runs as a script and imports only
+the standard library.
 """
 
 from __future__ import annotations

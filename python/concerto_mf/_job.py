@@ -23,10 +23,10 @@ _NOT_MEASURED: dict[str, Any] = {"loss": None, "test": {}, "validation": {}}
 
 
 class Workspace:
-    """A temporary folder, and at most one running command. Neither outlives this object or the interpreter."""
+    """A temporary folder, and at most one running command. Both end with the `with` block or the interpreter."""
 
     def __init__(self) -> None:
-        # In a session of its own, the guard does not get the terminal's Ctrl-C.
+        # The guard process (_guard.py) has a session of its own, so that it does not get the terminal's Ctrl-C.
         self._guard = subprocess.Popen(
             [sys.executable, "-I", "-S", os.path.join(os.path.dirname(__file__), "_guard.py"), str(os.getpid()),
              tempfile.gettempdir(), _PREFIX],
@@ -70,7 +70,7 @@ class Workspace:
 
     def stop(self) -> None:
         """Asks the command to end after its current epoch, and to save that epoch."""
-        if not self.is_stopping:  # A second signal would kill it.
+        if not self.is_stopping:  # A second signal would kill the command.
             self.is_stopping = True
             self._send("stop")
 
@@ -142,8 +142,8 @@ def error_from_log(log: Iterable[str], status: int) -> Exception:
     """Finds the cause of a failure in a log, and returns the exception that the engine would raise in this process."""
     events = [parse_event(parse_event(line).get("quoted", line)) for line in log if line]
     last = events[-1]["message"] if events else "no message"
-    # Prefer a worker's error, because the launcher reports only its consequences. Errors with these codes may also be
-    # consequences, so they come last, in this order.
+    # Prefer a worker's error, because the launcher reports only its consequences. Errors with the codes in `doubt` may
+    # also be consequences, so they come last, in that order.
     doubt = {"bad_input": 1, "io": 2, "cancelled": 3}
     cause = min((event for event in events if event["level"] == "error"),
                 key=lambda one: (one["program"] != "concerto", doubt.get(one.get("code", ""), 0)),

@@ -16,14 +16,14 @@ class ConflictError(OSError):
 
 
 def exception(kind: type[Exception], message: bytes, reason: str) -> Exception:
-    """Returns the exception for an engine error, with the attribute `reason`. The engine looks this up by name."""
+    """Returns the exception for an engine error, with the attribute `reason`. The engine calls this by name."""
     error = (ConflictError if reason == "superseded" else kind)(message.decode(errors="replace"))
     vars(error)["reason"] = reason
     return error
 
 
 def warn(message: str) -> None:
-    """Issues a ConcertoWarning that is attributed to the first caller outside this package."""
+    """Issues a ConcertoWarning that is attributed to the first caller outside the package's top-level modules."""
     frame, level = inspect.currentframe(), 1
     while frame is not None and frame.f_globals.get("__package__") == __package__:
         frame, level = frame.f_back, level + 1

@@ -20,7 +20,7 @@ _PAIRS_PER_BATCH = 1 << 18  # The number of user-item pairs that `predict_scores
 
 
 class ListOptions(NamedTuple):
-    """The engine reads these fields by name. See RecommendOptions in concerto/library/recommender.hpp."""
+    """The options of a query, which the engine reads by name. See RecommendOptions in library/recommender.hpp."""
 
     top: int
     offset: int
@@ -52,7 +52,7 @@ def id_strings(ids: Any) -> list[str]:
 
 
 def user_rows(model: Recommender, users: Any, allows_unknown: bool) -> tuple[npt.NDArray[np.uint32], list[str]]:
-    """Returns the row of each user, and the ids of the unknown users. Raises ValueError unless those are allowed."""
+    """Returns the row of each user, and the unknown ids. An unknown id raises ValueError unless `allows_unknown`."""
     rows = rows_of(model, True, users)
     if allows_unknown:
         return rows, [str(one) for one in np.asarray(users).ravel()[rows == NO_ROW].tolist()]
@@ -74,7 +74,7 @@ def rows_to_ids(ids: npt.NDArray[Any], rows: npt.NDArray[np.int64], scores: npt.
 
 
 def known_rows(model: Recommender, of_users: bool, ids: Any) -> npt.NDArray[np.uint32]:
-    """Returns the row of each id. Raises ValueError for an id without training interactions."""
+    """Returns the row of each id. Raises ValueError for an unknown id, or if `model.unused` lists its row."""
     rows = rows_of(model, of_users, ids)
     is_unknown = (rows == NO_ROW) | np.isin(rows, model.unused(of_users))
     if is_unknown.any():

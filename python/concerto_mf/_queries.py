@@ -505,7 +505,7 @@ class ModelQueries(FittedModel):
         """Returns the settings for reading data. They pass validation even without the arguments of `fit`."""
         settings = dict(self._settings())
         if settings.keys() & {"solver.stop_after", "solver.refit", "data.split.by"}:
-            # These keys need a validation set, which may be passed to `fit` later, so any name will do.
+            # These keys need a validation set, which may be passed to `fit` later. Any fraction satisfies the check.
             settings.setdefault("data.validation", 1e-6)
         return settings
 
@@ -533,7 +533,7 @@ class ModelQueries(FittedModel):
             bool(only_in_catalog), float(overlap), histories)
 
     def _read_user_items(self, data: Any, users: Any, name: str, only_pairs: bool = False) -> _engine.Ratings | None:
-        """Reads interactions, or a list of the items of a single user. Returns None if there are none."""
+        """Reads interactions, or a list of the items of a single user. Returns None for None or an empty list."""
         data = list(data) if isinstance(data, (set, frozenset)) else data
         is_sequence = isinstance(data, (list, tuple, np.ndarray)) or len(getattr(data, "shape", ())) == 1
         if data is None or ((is_sequence or hasattr(data, "iloc")) and len(data) == 0):

@@ -42,7 +42,7 @@ def current_key(key: str) -> str:
 
 def engine_settings(parameters: Mapping[str, Any], settings: Mapping[str, Any] | None,
                     has_ratings: bool = True) -> list[tuple[str, _engine.SettingValue]]:
-    """Returns (key, value) for each of the parameters in `KEYS` and each of `settings` that is not None."""
+    """Converts the parameters in `KEYS` and `settings` to (key, value) pairs, without None and with a few defaults."""
     found = {key: parameters[name] for name, key in KEYS.items() if parameters[name] is not None}
     if not found.get("model.auto", True):
         del found["model.auto"]
@@ -179,7 +179,7 @@ def tuned_parameters(found: list[tuple[str, _engine.SettingValue]],
             others.pop(key, None)
     for name in (*parameters, "defaults", "auto"):
         others.pop(KEYS[name], None)
-    # The result leaves out the keys that have their fixed defaults.
+    # `found` leaves out the keys that have their fixed defaults, so `fit` must use those defaults.
     return {**parameters, "defaults": "fixed", "auto": False, "settings": others or None}
 
 

@@ -117,7 +117,7 @@ class AlternatingLeastSquares:
         self.fit_callback: Callback | None = None
         self.user_factors: Any = None
         self.item_factors: Any = None
-        self._XtX: Any = None  # The Gram matrices, cached until the factors change. They are named as in `implicit`.
+        self._XtX: Any = None  # The Gram matrices, cached until a method changes the factors. Named as in `implicit`.
         self._YtY: Any = None
 
     # -- training --
@@ -542,8 +542,7 @@ class AlternatingLeastSquares:
         return solved[0] if np.ndim(ids) == 0 else solved
 
     def _solve_with_numpy(self, rows: Any, side: str, name: str) -> Any:
-        """Solves a few rows with NumPy. Returns None if a system is singular; the engine then finds a small solution.
-        """
+        """Solves a few rows with NumPy. Returns None if a system is singular or a solution is not finite."""
         to_engine(rows, name)  # Called only to validate the indices.
         table = getattr(self, side)
         solved = np.zeros((rows.shape[0], table.shape[1]))

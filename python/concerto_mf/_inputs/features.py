@@ -66,7 +66,7 @@ def _table_arguments(columns: Mapping[str, Any]) -> tuple[list[str], int, Any]:
     Each column is converted as a whole, so that all of its rows have the same type.
     """
     cells = [_column_cells(column) for column in columns.values()]
-    return ([f"column {label}" if label.isdigit() else label for label in columns],  # A number would mean a position.
+    return ([f"column {label}" if label.isdigit() else label for label in columns],  # A number is read as a position.
             min(map(len, columns.values()), default=0), lambda column, first, _: cells[column].starting_at(first))
 
 

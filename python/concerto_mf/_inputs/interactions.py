@@ -87,11 +87,11 @@ def has_ratings(data: Any, values: Any, columns: Mapping[str, Any]) -> bool:
 
 
 def detect_columns(data: Any, columns: Mapping[str, Any], layout: Mapping[str, Any]) -> dict[str, str]:
-    """Returns the column for each role if detection chose by contents against the column names, and otherwise {}.
+    """Returns the column for each role if the cells, and not just the names, decided the detection. Otherwise {}.
 
     A smaller table, such as a validation set, may have too few rows to give the same choice.
     """
-    with contextlib.suppress(ValueError, OSError):  # ReadOptions the data reports what is wrong with it.
+    with contextlib.suppress(ValueError, OSError):  # Errors are reported later, when the data is read.
         if is_text_file(data):
             found = _engine.columns_by_contents(os.fsdecode(data), list(layout.items()))
         elif column_labels(data):

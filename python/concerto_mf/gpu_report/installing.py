@@ -24,7 +24,7 @@ def visible_gpus(listing: str) -> int:
 
 
 def wheel_for(wheel: pathlib.Path, driver_cuda: int) -> pathlib.Path:
-    """Return the CUDA 12 wheel of the same release if the driver needs it and it is in the same folder."""
+    """Return the CUDA 12 wheel of the same release if the driver needs it and it is beside `wheel`, else `wheel`."""
     other = wheel.with_name(re.sub(r"^(concerto_mf-[\d.]+)-", r"\1+cu12-", wheel.name))
     return other if driver_cuda == 12 and other.exists() else wheel
 

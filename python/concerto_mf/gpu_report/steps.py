@@ -62,7 +62,7 @@ class Step:
     notes: list[str] = dataclasses.field(default_factory=list)
 
     def attempt(self, action: Callable[["Step"], None]) -> None:
-        """Run the step. Only an interruption is passed on to the caller."""
+        """Run the step, and record expected errors as its problems. An interruption is passed on to the caller."""
         self.begin = time.monotonic()
         self._change("running")
         status = "interrupted"

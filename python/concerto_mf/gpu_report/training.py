@@ -135,7 +135,7 @@ class Training:
             self.step.problems.append(f"{name}: the loss is {expected} on {first}, but {actual} on {second}")
 
     def _generate(self, shape: Sequence[int], objective: str) -> pathlib.Path:
-        """Write synthetic interactions as text, and in binary form for `train`. Return the text file."""
+        """Write synthetic interactions as text, and in binary form for `concerto train`. Return the text file."""
         users, items, entries = TINY_DATA if self.tiny else shape
         text = self.work / f"{objective}-text/train.txt"
         self._run(self.concerto, "synth", "--users", users, "--items", items, "--entries", entries, "--test-share", 0,

@@ -40,7 +40,7 @@ def with_encoded_ids(interactions: DataFrame) -> DataFrame:
 
 def prepare(names: tuple[str, str, str], settings: dict[str, Any], threads: int,
             interactions: Iterable[Piece]) -> Iterator[pa.RecordBatch]:
-    """Runs `concerto prepare`, and yields the files of the folder "prepared" as pieces.
+    """Runs `concerto prepare`, and yields the files of the folder "prepared" as `Piece` rows.
 
     On failure, it yields one piece named "error" with the pickled exception. Large data is sorted on disk.
     """

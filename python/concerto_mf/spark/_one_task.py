@@ -75,7 +75,8 @@ def _fit(columns: tuple[Any, Any, Any], settings: dict[str, Any], threads: int) 
         if (gpu := task_gpu()) is not None:
             stack.enter_context(_visible_gpu(gpu))
             others.setdefault("compute.backend", "cuda")
-            # With checkpoints, `fit` trains in a new process. Spark reuses this one for tasks with other GPUs.
+            # Spark reuses this process for tasks with other GPUs, so it must not be bound to this GPU. Setting
+            # checkpoints makes `fit` train in a new process.
             others.setdefault("output.checkpoints", stack.enter_context(Workspace()).path("checkpoints"))
         return Factorization(objective, rank=rank, seed=seed, threads=threads, settings=others).fit(columns)
 

@@ -127,7 +127,7 @@ def _launcher(job: _Job, node: int, address: str, folder: str = "", gpu: str | N
                "--rendezvous", address, "--join-limit", str(job.join_limit), "--devices", gpu or "none",
                "--fail-on-sigterm", "--", *train, f"--set=compute.backend=\"{'cuda' if gpu else 'cpu'}\"",
                f"--set=compute.threads={threads}", *job.arguments]
-    # The launcher holds both ends of its log. If this process is killed, SIGPIPE would otherwise end the whole job.
+    # The launcher inherits both ends of its log pipe. Otherwise, if this process is killed, SIGPIPE would end the job.
     reading, writing = os.pipe()
     with open(reading, encoding="utf-8", errors="replace") as output:
         try:
@@ -222,7 +222,7 @@ def _has_ended(address: str) -> bool:
 
 
 def _train(job: _Job, address: str, space: Workspace) -> Iterator[pa.RecordBatch]:
-    """Runs the launcher of one task, and yields the pieces "error", "warning" and "batch". It logs to the executor."""
+    """Runs the launcher of one task, and yields `Piece` rows named "error", "warning" or "batch". Logs to stderr."""
     log: collections.deque[str] = collections.deque(maxlen=_MAX_LOG_LINES)
     warnings, has_model = [], False
     with _launcher(job, TaskContext.get().partitionId() + 1, address, space.path(""), task_gpu(),

@@ -8,7 +8,7 @@ function send(method, path, body) {
   return fetch(`.${path}`, {method, body, headers: token ? {Authorization: `Bearer ${token}`} : {}});
 }
 
-// Posts `parameters` as JSON and returns the parsed response. Throws an Error with the HTTP `status` on failure.
+// Posts `parameters` as JSON and returns the parsed response. An error response throws an Error with its `status`.
 async function ask(path, parameters = {}) {
   const response = await send("POST", path, JSON.stringify(parameters));
   const answer = await response.json();

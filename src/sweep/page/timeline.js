@@ -5,7 +5,7 @@
 const LEVELS = ["strong", "bounded", "eventual"];
 const MATRICES = ["items", "users"];
 const MARKS = {change: "\u25bc", lease: "\u25c6", synchronization: "\u25cf", target: "\u2713"};
-/// Further events are shown in a collapsed section.
+/// The events after this many are listed in a collapsed section.
 const MAX_VISIBLE_EVENTS = 14;
 
 const timed = (value) => list(value).map(object).filter(({seconds}) => number(seconds) !== null);
@@ -72,8 +72,8 @@ function decisionEvents(run) {
   ];
 }
 
-/// Returns [name, bands] for the network and the stragglers of the case `one`, unless they never slow the run. A band
-/// is {seconds, words, look}, and lasts from `seconds` until the next band starts.
+/// Returns [name, bands] for the network and the stragglers of the case `one`, each only if it ever slows the run. A
+/// band is {seconds, words, look}, and lasts from `seconds` until the next band starts.
 function conditionRows(one) {
   return [["network", networkPhases(one)], ["stragglers", stragglerPhases(one)]]
       .filter(([, phases]) => phases.some(({isCalm}) => !isCalm))
