@@ -23,9 +23,9 @@ def exception(kind: type[Exception], message: bytes, reason: str) -> Exception:
 
 
 def warn(message: str) -> None:
-    """Issues a ConcertoWarning that is attributed to the first caller outside the package's top-level modules."""
+    """Issues a ConcertoWarning that is attributed to the first caller outside the package, or in `spark`."""
     frame, level = inspect.currentframe(), 1
-    while frame is not None and frame.f_globals.get("__package__") == __package__:
+    while frame is not None and frame.f_globals.get("__package__") in (__package__, f"{__package__}._inputs"):
         frame, level = frame.f_back, level + 1
     warnings.warn(message, ConcertoWarning, stacklevel=level)
 

@@ -90,6 +90,13 @@ def test_refit_trains_on_the_validation_set_too():
     assert len(model.explain(1, 2)) == (tastes().user == 1).sum()
 
 
+def test_a_warning_about_the_data_is_named_at_the_callers_line(tmp_path):
+    (tmp_path / "clicks.csv").write_text("user,item\n" + "".join(f"u{k % 9},i{k % 7}\n" for k in range(60)) + ",i1\n")
+    with pytest.warns(ConcertoWarning) as caught:
+        Factorization("implicit", rank=2, settings={"data.missing": "skip"}).fit(tmp_path / "clicks.csv")
+    assert {one.filename for one in caught} == {__file__}
+
+
 @pytest.mark.parametrize(("key", "value"), [
     ("output.model", "m"), ("output.report", "r.json"), ("replication.level", "eventual"), ("data.train", "a.csv"),
     ("cluster.heartbeat_ms", 50), ("solver.learning_rate", 0.5), ("data.separator", ";")])

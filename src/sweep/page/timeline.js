@@ -8,7 +8,7 @@ const MARKS = {change: "\u25bc", lease: "\u25c6", synchronization: "\u25cf", tar
 /// The events after this many are listed in a collapsed section.
 const MAX_VISIBLE_EVENTS = 14;
 
-const timed = (value) => list(value).map(object).filter(({seconds}) => number(seconds) !== null);
+const timedRecords = (value) => list(value).map(object).filter(({seconds}) => number(seconds) !== null);
 const decisionsOf = (run) => object(run.decisions);
 const secondsText = (value) => (value < 1 ? `${Number((1e3 * value).toPrecision(3))} ms` : `${threeDigits(value)} s`);
 const sentence = (words) => words.charAt(0).toUpperCase() + words.slice(1) + (/^$|[.!?]$/.test(words) ? "" : ".");
@@ -67,8 +67,8 @@ function synchronizationEvent(forced) {
 function decisionEvents(run) {
   const {changes, leases, sentinel} = decisionsOf(run);
   return [
-    ...timed(changes).map(changeEvent), ...timed(object(leases).moves).map(leaseEvent),
-    ...timed(object(sentinel).synchronizations).map(synchronizationEvent)
+    ...timedRecords(changes).map(changeEvent), ...timedRecords(object(leases).moves).map(leaseEvent),
+    ...timedRecords(object(sentinel).synchronizations).map(synchronizationEvent)
   ];
 }
 
@@ -81,7 +81,7 @@ function conditionRows(one) {
 }
 
 function levelBands(level, run, table) {
-  return [{...level, seconds: 0}, ...timed(decisionsOf(run).changes)]
+  return [{...level, seconds: 0}, ...timedRecords(decisionsOf(run).changes)]
       .map((from) => {
         const setting = object(from[table]);
         const look = LEVELS.includes(setting.level) ? setting.level : "calm";
