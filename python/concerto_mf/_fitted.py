@@ -203,14 +203,16 @@ class FittedModel:
         return other
 
     def __deepcopy__(self: Self, memo: dict[int, Any]) -> Self:
-        # Copies share the engine's model, because updates replace it. They also share what `set_catalog` stores in it.
+        # Copies share the engine's model, because updates replace it. Only `_unshared_model` may be changed in place.
+        self.__dict__["_shared_model_id"] = id(self.__dict__.get("_model"))
         other = memo[id(self)] = self.__copy__()
         other.__dict__.update({name: copy.deepcopy(value, memo) for name, value in self.__dict__.items()
                                if name not in ("_model", "_known_ids")})
         return other
 
     def __getstate__(self) -> dict[str, Any]:
-        state = {name: value for name, value in self.__dict__.items() if name not in ("_model", "_known_ids")}
+        state = {name: value for name, value in self.__dict__.items()
+                 if name not in ("_model", "_known_ids", "_shared_model_id")}
         if hasattr(self, "_model"):
             state["_files"] = _model_helpers.dump_files(self._model)
             state["_lineage"] = self._model.lineage()
@@ -236,6 +238,12 @@ class FittedModel:
         if model is None:
             raise _not_fitted_type()("this model is not fitted yet; call fit first")
         return model
+
+    def _unshared_model(self) -> _engine.Recommender:
+        """Returns the engine's model. If a deep copy shares it, it is first replaced by a copy, as pickling does."""
+        if self.__dict__.pop("_shared_model_id", None) == id(self._fitted()):
+            self.__setstate__(self.__getstate__())
+        return self._fitted()
 
     def _ids(self, of_users: bool) -> npt.NDArray[Any]:
         model = self._fitted()

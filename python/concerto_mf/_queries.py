@@ -167,7 +167,7 @@ class ModelQueries(FittedModel):
             The ids of the items and their other columns, as for `item_features`.
         """
         with feature_files(None, None, catalog=catalog) as files:
-            self._fitted().set_catalog(files.get("data.catalog", ""))
+            self._unshared_model().set_catalog(files.get("data.catalog", ""))
 
     def titles(self, items: Any) -> list[str]:
         """Look up the titles of items in the catalog.

@@ -1,4 +1,5 @@
 """What generated tables do not cover: spellings after training, the order of a matrix, and large or numeric tables."""
+import copy
 import pickle
 
 import numpy as np
@@ -229,6 +230,16 @@ def test_the_words_of_a_name_choose_the_ids_of_a_catalog(recwarn, name, other, w
                                     "title": [f"title {item}" for item in range(1, 21)]}))
     assert model.titles([3]) == ["title 3"]
     assert any("could be the id column too" in str(one.message) for one in recwarn) == warns
+
+
+def test_a_deep_copy_has_a_catalog_of_its_own():
+    model = fitted([(user, item) for user in range(9) for item in range(1 + user % 3, 21, 3)])
+    model.set_catalog(pd.DataFrame({"item": range(1, 21), "title": [f"old {item}" for item in range(1, 21)]}))
+    first, second = copy.deepcopy(model), copy.deepcopy(model)
+    for one, word in ((first, "first"), (model, "new")):
+        one.set_catalog(pd.DataFrame({"item": range(1, 21), "title": [f"{word} {item}" for item in range(1, 21)]}))
+    assert [one.titles([3]) for one in (model, first, second)] == [["new 3"], ["first 3"], ["old 3"]]
+    np.testing.assert_array_equal(first.item_factors_, second.item_factors_)
 
 
 @pytest.mark.parametrize("width", [1, 3, 20])
