@@ -39,18 +39,17 @@ void require_readable(const fs::path& path, const std::string& what) {
   }
 }
 
-/// Returns true if `path` or one of the parent directories named in it is `place`. Local paths are compared by file
-/// identity, so they may be spelled differently.
+/// Returns true if `place` is `path` or one of its parent directories, before or after following symbolic links. Local
+/// paths are compared by file identity, so they may be spelled differently.
 bool is_within_path(const fs::path& path, const fs::path& place) {
   if (storage::is_remote(path) || storage::is_remote(place))
     return (storage::normalize_path(path) / "").native().starts_with((storage::normalize_path(place) / "").native());
   std::error_code ignored;
-  fs::path step = fs::absolute(path).lexically_normal();
-  while (!fs::equivalent(step, place, ignored)) {
-    if (step == step.parent_path()) return false;
-    step = step.parent_path();
+  for (fs::path step : {fs::absolute(path).lexically_normal(), fs::weakly_canonical(path, ignored)}) {
+    while (!fs::equivalent(step, place, ignored) && step != step.parent_path()) step = step.parent_path();
+    if (fs::equivalent(step, place, ignored)) return true;
   }
-  return true;
+  return false;
 }
 
 void require_remote_target(const fs::path& path, storage::Kind kind, const std::string& what) {

@@ -350,6 +350,8 @@ TEST_F(CliTest, NoInputIsOverwritten) {
   };
   refused(with(arguments, "--report", path("run.toml")), "output.report", "CONFIG");
   refused(with(arguments, "--report", path("link.txt")), "output.report", "data.test");
+  std::filesystem::create_symlink(std::filesystem::directory_iterator(path("prepared"))->path(), path("into.json"));
+  refused(with(arguments, "--report", path("into.json")), "output.report", "data.train");
   refused(with(arguments, "--report", path("prepared/report.json")), "output.report", "data.train");
   refused(with(arguments, "--set", "output.model=" + path("prepared/model")), "output.model", "data.train");
   expect_refused(with(arguments, "--report", path("model/report.json")), "is inside output.model");
