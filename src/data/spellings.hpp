@@ -9,8 +9,8 @@
 
 namespace concerto::data {
 
-/// Normalizes the labels of `column`, which gives the column that reading a text file would produce. Returns the most
-/// frequent spelling of each id for which that spelling differs from the normalized form.
+/// Normalizes the labels of `column` as the text reader would. Returns the most frequent original spelling of each id,
+/// but omits spellings that equal the normalized form.
 [[nodiscard]] std::vector<std::string> normalize_ids(IdColumn& column);
 
 /// Replaces all spellings of an id with the most frequent one, for data that will be matched against `known`. Spellings

@@ -36,8 +36,9 @@ namespace model {
 /// Serializes the feature map of the users or items, and passes the bytes to `write` in pieces.
 void write_feature_image(const SideFeatures& features, const std::function<void(std::span<const std::byte>)>& write);
 
-/// Parses the output of `write_feature_image`. Throws Error{kCorrupt} if it does not match `shape`, the shape of the
-/// corresponding factor matrix. `where` is the error's location.
+/// Parses the output of `write_feature_image`. Throws Error{kUnsupported} for an unknown format version, and
+/// Error{kCorrupt} if the image is invalid or does not match `shape`, the shape of the corresponding factor matrix.
+/// `where` is the error's location.
 [[nodiscard]] SideFeatures read_feature_image(std::span<const std::byte> image, const TableShape& shape,
                                               const std::string& where);
 /// Parses the encoded features of `rows` rows. Throws Error{kCorrupt} if they are invalid. `where` is the error's

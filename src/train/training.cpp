@@ -229,8 +229,8 @@ void Training::publish_state() {
 }
 
 bool Training::can_defer_checkpoint() const {
-  // Deferring is not possible if only their owners have the current users, because those are gathered right after
-  // `conclude_epoch`. It is not needed with early stopping, which has already copied the matrices.
+  // Deferring is not possible if each worker has the current factors of only its own users, because these are gathered
+  // right after `conclude_epoch`. It is not needed with early stopping, which has already copied the matrices.
   if (run_.device == nullptr || taker_ == nullptr || run_.are_users_apart || stops_early()) return false;
   return next_epoch() <= max_epochs_ && !is_pause_requested() && (is_distributed() || EpochStartCopy::fits(run_));
 }

@@ -54,7 +54,7 @@ class ShareSchedule {
   /// Returns the user blocks to evaluate before the next step, if any, with `sums` left empty. Call this between steps.
   /// Takes O(blocks) time while users are being solved.
   [[nodiscard]] std::optional<MeasuredShare> take_due(const AsynchronousNode& node);
-  /// Returns whether the last step ran at level strong.
+  /// Returns whether the last step, other than a recovery step, ran at level strong.
   [[nodiscard]] bool is_in_lockstep() const noexcept { return is_in_lockstep_; }
 
  private:

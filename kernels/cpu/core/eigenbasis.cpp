@@ -24,9 +24,9 @@ HWY_INLINE void combine_rows(const double* v, const double* m, std::size_t step,
   }
 }
 
-/// Computes A = Q T Q^T with a tridiagonal T. The matrices are `rank` x `rank`, with a row stride of `step`. On return,
-/// the diagonal of `a` is the diagonal of T, below[j] is T(j, j - 1), and `q`, which must be zero on entry, is Q. Row n
-/// of `a` stores the vector v of the reflection I - v v^T that eliminated this row.
+/// Computes A = Q T Q^T with a tridiagonal T. The matrices are `rank` x `rank`, with a row stride of `step`. `below`
+/// and `q` must be zero on entry. On return, the diagonal of `a` is the diagonal of T, below[j] is T(j, j - 1), and `q`
+/// is Q. Row n of `a` stores the vector v of the reflection I - v v^T that eliminated this row.
 void tridiagonalize(double* a, std::size_t rank, std::size_t step, double* below, double* q) {
   std::vector<double> room(rank);
   double* w = room.data();

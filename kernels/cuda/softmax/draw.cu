@@ -115,7 +115,8 @@ __global__ void __launch_bounds__(kSampleBlock) sample_candidates(DrawArguments 
     a.lengths[anchor] = static_cast<std::uint32_t>(running >> 32U < longest ? running >> 32U : longest);
 }
 
-/// Allocates a device array of `size` elements, and queues the upload of `values` into it without waiting.
+/// Allocates a device array of `size` elements, and queues the upload of `values` into it. Waits only if all staging
+/// buffers are in use.
 template <class T>
 DeviceArray<T> upload_array_async(MemoryPool& pool, const Stream& stream, Uploads& uploads, std::span<const T> values,
                                   std::size_t size) {

@@ -45,7 +45,8 @@ class GroupConnector {
   /// membership has ended. For the first view, the wait has a time limit, and the errors of `RankConnections` are
   /// thrown too. For later views, the group's failure detection handles members that do not connect.
   Communicator& communicator_for(const Roster& roster);
-  /// Returns whether an exchange has failed, as opposed to some worker's own work.
+  /// Returns whether an exchange has failed, as opposed to some worker's own work, and `await_verdict` has not yet
+  /// reported it.
   [[nodiscard]] bool has_failed() const;
   /// Passes the communicator's failure to `Group::await_verdict`. Call this if `has_failed()` is true.
   void await_verdict();

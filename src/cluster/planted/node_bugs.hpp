@@ -62,12 +62,12 @@ enum class NodeBug : std::uint8_t {
   kJoinAtAnyStage,     ///< A worker joins a run that is not training.
   kJoinUnheard,        ///< A worker joins members that it cannot reach.
   kCountLeavers,       ///< Leaving workers count as staying when another is asked to leave.
-  kLeaveAfterLoss,     ///< A worker leaves although a loss has made it indispensable.
+  kLeaveAfterLoss,     ///< A worker leaves although another has failed and too few would remain.
   kGrantAgain,         ///< A granted request is served again.
   kLeaseBeyondMemory,  ///< A fast worker gets more users than it has memory for.
   kLeaseOnOneEpoch,    ///< Blocks are moved without waiting for a second slow epoch.
   kFailWhileLoading,   ///< The loss of a worker ends a run that has not begun to train.
-  kAssumeItemsFirst,   ///< A recovery ignores that the partitioned side is solved first.
+  kAssumeItemsFirst,   ///< A recovery solves the items first, even if the layout begins with the users.
   kCount
 };
 

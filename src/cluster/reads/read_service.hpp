@@ -1,5 +1,5 @@
 // Serves the blocks that an asynchronous worker owns to readers of the running job. Rows are copied when they are
-// requested, and are sent once that version or a later one is stable.
+// requested. They are sent once their version of the block, or a later one, has enough replicas to be stable.
 #pragma once
 
 #include <cstdint>

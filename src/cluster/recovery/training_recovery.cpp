@@ -1,4 +1,5 @@
-// Splits a `Training` into versions of blocks for a recovery, and rebuilds it from them (see training.hpp).
+// Moves the factor matrices of a `Training` into versioned blocks (`Holdings`) for a recovery, and rebuilds the
+// matrices from them (see training.hpp).
 #include <algorithm>
 #include <cstdint>
 #include <span>

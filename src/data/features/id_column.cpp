@@ -29,7 +29,7 @@ data::ColumnRole id_column_role(const FeatureFileOptions& options) {
   return options.side == Side::kUsers ? data::ColumnRole::kUser : data::ColumnRole::kItem;
 }
 
-/// The `prior_weight` of a column whose name is not a standard one but contains words that suggest an id, as in
+/// The `prior_weight` of a column without repeated values whose name is not a standard one but suggests an id, as in
 /// "ProductKey".
 constexpr double kIdLikeNameWeight = 1.45;
 

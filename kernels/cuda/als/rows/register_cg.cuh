@@ -86,8 +86,8 @@ class GramSystem {
   using Shape = TileShape<Width, Element>;
   using Vector = RowVector<Width, Shape::kWarps>;
 
-  /// Adds the dense term base * Y^T Y to `sums`. `store_vectors` must have filled `view`, whose matrix is used as
-  /// scratch space.
+  /// Scales `sums` by `a.scale`, adds the dense term base * Y^T Y, and prepares them in place for the products.
+  /// `store_vectors` must have filled `view`, whose matrix is used as scratch space.
   __device__ GramSystem(const SystemArguments& a, Accumulators<Shape>& sums, const RowSystemView& view)
       : sums_(sums), view_(view), width_(a.width) {
     // Explicit ratings have no dense term, and their `a.scale` is 1, so `sums` needs no change.

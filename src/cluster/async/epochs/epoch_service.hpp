@@ -34,7 +34,8 @@ struct EpochInputs {
 
 class EpochService : public RunService {
  public:
-  /// Reports that this worker has finished a sweep. If the run is not being measured, the sweep counts as an epoch.
+  /// Reports that this worker has finished a sweep. If the run computes no loss or metrics per epoch, the sweep is
+  /// recorded as an epoch.
   virtual void sweep_finished(SweepClock sweep, double seconds) = 0;
   /// Returns the loss of the last epoch that has one, or nullopt if no epoch has.
   [[nodiscard]] virtual std::optional<double> last_loss() const = 0;

@@ -177,8 +177,8 @@ void AsynchronousNode::begin_if_allowed(AsynchronousEffects& out) {
   align_turns();
   auto step = next_step();
   if (!step) return;
-  // Lock-step training stops after the last sweep, like a serial run. Other levels continue until all workers together
-  // have done enough.
+  // Lock-step training (level strong, deadlines or turns) stops after the last sweep, like a serial run. Otherwise the
+  // workers continue until together they have done enough.
   if (is_lock_step(step->clock) && step->clock > last_sweep()) return;
   if (options_.has_deadlines && half_sweep_of(step->clock, step->table) > position_.half_sweep) {
     waits_for_ = open_.first_late;

@@ -156,7 +156,7 @@ BlockPlan plan_blocks(const RowLengths& by_user, const RowLengths& by_item, cons
   // one factor, 16-bit rows would be as long as exact ones.
   plan.precision = rounded_bytes < exact_bytes ? precision : Precision::kFp32;
   const auto row_bytes = static_cast<std::uint32_t>(plan.precision == Precision::kFp32 ? exact_bytes : rounded_bytes);
-  std::size_t most = 0;  // The largest number of blocks in a matrix that steps write.
+  std::size_t most = 0;  // The largest number of blocks in a matrix that all workers read.
   for (const Side side : {Side::kItems, Side::kUsers}) {
     const bool is_item = side == Side::kItems;
     const RowLengths& lengths = is_item ? by_item : by_user;

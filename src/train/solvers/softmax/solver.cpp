@@ -26,7 +26,7 @@ class SoftmaxSweep final : public RowSweep {
         terms_(softmax_terms(options, fixed.side == Side::kUsers ? Side::kItems : Side::kUsers, epoch)),
         negatives_(draw_negatives(backend, options, fixed, epoch)) {}
 
-  /// The sampled negatives are kept for the whole epoch, even if their factors change.
+  /// A sweep keeps its sampled negatives even if their factors change, so there is nothing to adjust.
   [[nodiscard]] bool update(RowRange /*fixed_rows*/, float /*sign*/) override { return true; }
 
   void solve(const MovedSide& moved, std::span<const RowRange> ranges) override {
