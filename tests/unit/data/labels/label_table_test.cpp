@@ -31,7 +31,7 @@ void expect_sorted(const std::vector<std::string>& texts, unsigned threads) {
   const std::set<std::string> expected(texts.begin(), texts.end());
   EXPECT_TRUE(std::equal(sorted.begin(), sorted.end(), expected.begin(), expected.end()));
   std::size_t wrong = 0;
-  for (std::size_t k = 0; k < texts.size(); ++k) wrong += sorted.at(ranks.at(numbers[k])) != texts[k];
+  for (std::size_t k = 0; k < texts.size(); ++k) wrong += sorted.at(ranks.at(numbers[k])) == texts[k] ? 0 : 1;
   EXPECT_EQ(wrong, 0U);
 }
 

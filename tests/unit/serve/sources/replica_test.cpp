@@ -39,7 +39,7 @@ class SimulatedRanks final : public ReaderLinks {
   }
 
   void go_on() {
-    const std::uint32_t block = static_cast<std::uint32_t>(draw() % kBlocksOfJob);
+    const auto block = static_cast<std::uint32_t>(draw() % kBlocksOfJob);
     const unsigned lot = is_calm ? 100 : static_cast<unsigned>(draw() % 100);
     if (lot < 50) {
       ++stamps[block].serial;
@@ -82,7 +82,7 @@ class SimulatedRanks final : public ReaderLinks {
 /// Reads one row, and holds it against the state that its block had when the read began.
 void read_and_judge(Replica& replica, SimulatedRanks& job, const ReadLevel& level) {
   const Side side = job.draw() % 2 == 0 ? Side::kUsers : Side::kItems;
-  const RowIndex row = static_cast<RowIndex>(job.draw() % kRowsOfTable);
+  const auto row = static_cast<RowIndex>(job.draw() % kRowsOfTable);
   const BlockStamp before = job.stamps[(side == Side::kItems ? 2 : 0) + row / 3];
   Query query{Query::Kind::kFactors, level};
   (side == Side::kUsers ? query.users : query.items).push_back(job.description.model.user_ids.text(row));
@@ -107,7 +107,8 @@ TEST(Replica, EveryAnswerKeepsItsLevelAndAllAreGivenOnceOwnersAnswer) {
   for (unsigned seed = 0; seed < 200 && !HasFailure(); ++seed) {
     SCOPED_TRACE(seed);
     SimulatedRanks job(seed);
-    Replica replica(job, {.cache_bytes = seed % 2 * 1'000'000, .user_ttl = std::chrono::hours(seed % 3)});
+    Replica replica(job,
+                    {.cache_bytes = std::uint64_t{seed % 2} * 1'000'000, .user_ttl = std::chrono::hours(seed % 3)});
     const auto refresh = [&] { replica.refresh(Deadline::clock::now() + std::chrono::hours(1)); };
     for (int step = 0; step < 100; ++step) try {
         job.go_on();
