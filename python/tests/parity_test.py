@@ -90,10 +90,10 @@ def test_refit_trains_on_the_validation_set_too():
     assert len(model.explain(1, 2)) == (tastes().user == 1).sum()
 
 
-def test_a_warning_about_the_data_is_named_at_the_callers_line(tmp_path):
-    (tmp_path / "clicks.csv").write_text("user,item\n" + "".join(f"u{k % 9},i{k % 7}\n" for k in range(60)) + ",i1\n")
-    with pytest.warns(ConcertoWarning) as caught:
-        Factorization("implicit", rank=2, settings={"data.missing": "skip"}).fit(tmp_path / "clicks.csv")
+def test_a_warning_about_the_data_is_named_at_the_callers_line():
+    data = tastes().assign(item=lambda frame: [("[0, 50, 1]", "[50, 99, 1]")[item % 2] for item in frame.item])
+    with pytest.warns(ConcertoWarning, match="look like lists") as caught:
+        Factorization("implicit", rank=2).fit(data)
     assert {one.filename for one in caught} == {__file__}
 
 
