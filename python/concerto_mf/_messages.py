@@ -23,7 +23,7 @@ def exception(kind: type[Exception], message: bytes, reason: str) -> Exception:
 
 
 def warn(message: str) -> None:
-    """Issues a ConcertoWarning that is attributed to the first caller outside the package, or in `spark`."""
+    """Issues a ConcertoWarning attributed to the first caller outside the package. `spark` counts as outside."""
     frame, level = inspect.currentframe(), 1
     while frame is not None and frame.f_globals.get("__package__") in (__package__, f"{__package__}._inputs"):
         frame, level = frame.f_back, level + 1

@@ -99,8 +99,8 @@ Side side_from_flag(bool of_users) {
   return of_users ? Side::kUsers : Side::kItems;
 }
 
-/// Opens the model at `path`. `settings` supplies the `compute` options and the key for encryption at rest. If a
-/// distributed job has just trained the model, `trained_on` supplies the original types and spellings of the ids.
+/// Opens the model at `path`. `settings` supplies the `compute` options and the key for encryption at rest. If the
+/// `concerto` command has just trained the model, `trained_on` supplies the original types and spellings of the ids.
 Recommender open_recommender(const std::string& path, const concerto::Settings& settings,
                              const std::optional<const Ratings*>& trained_on) {
   const Config config = make_config(settings);

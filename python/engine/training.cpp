@@ -123,7 +123,7 @@ nb::dict trial_dict(const SearchTrial& trial) {
   return told;
 }
 
-/// Searches for hyperparameters, and returns the complete settings with the best values filled in.
+/// Searches for hyperparameters, and returns the settings with the best values, as `config_to_settings` lists them.
 concerto::Settings tune_ratings(const Ratings& ratings, const concerto::Settings& settings, std::uint64_t epochs,
                                 double seconds, const std::string& metric, const Callback& on_trial) {
   const Config config = make_config(settings);

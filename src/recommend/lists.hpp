@@ -65,7 +65,7 @@ struct ItemList {
   std::vector<RowIndex> items;  ///< Best first. Equal scores are ordered by id.
   std::vector<float> scores;
   /// Must be added to every score. It is the mean plus the user's bias if the scores come from a user's factors alone,
-  /// and 0 otherwise.
+  /// the mean plus the item's bias for an audience, and 0 otherwise.
   double offset = 0.0;
 
   /// Merges the results at the indices [next, end) of `best` into the list, and keeps the `top` best. `order` breaks

@@ -30,7 +30,7 @@
 namespace concerto::serve {
 namespace {
 
-// Estimates the cost of a request, which decides the thread that answers it.
+// The following helpers estimate the cost of a request, which decides the thread that answers it.
 
 /// Returns whether a query is expensive. Such queries run on a separate pool, so that they do not delay small ones.
 [[nodiscard]] inline bool is_large_query(const Query& query) {

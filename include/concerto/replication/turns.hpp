@@ -41,8 +41,8 @@ class Turns {
   [[nodiscard]] Rank next_writer(std::uint32_t place, std::span<const FrontierEntry> frontier) const noexcept;
   /// Returns true if all current writers have contributed the same number of sweeps.
   [[nodiscard]] bool is_between_sweeps(std::span<const FrontierEntry> frontier) const noexcept;
-  /// Returns the maximum number of blocks in a step. This is half the distance between writers, so that one step's
-  /// blocks can be transferred during the next step.
+  /// Returns the maximum number of blocks in a step. This is half the distance between writers, rounded up, so that one
+  /// step's blocks can be transferred during the next step. A single writer may take all blocks.
   [[nodiscard]] std::uint32_t longest_step(Rank writers) const noexcept;
 
  private:

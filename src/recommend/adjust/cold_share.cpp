@@ -138,7 +138,7 @@ void record_new_items(Model& model, std::span<const RowIndex> items) {
   mutable_adjustments(model).new_items = std::move(all);
 }
 
-/// Returns the multiplier of the cold item factors that brings new items closest to the target fraction of list
+/// Returns the largest multiplier of the cold item factors at which new items fill at most the target fraction of list
 /// positions. It exceeds 1 only if model.cold_share is set.
 float find_cold_scale(Model& model, const Config& config, const DatedRows& data, const Log& log) {
   constexpr float kLargestScale = 16.0F;

@@ -29,7 +29,7 @@ class ModelFactors final : public FactorSource {
 
   /// Reads the factors of `users` ahead of time, replacing the previous preload. They should then be requested in the
   /// same order. This only matters if the model reads its users on demand, because each read is a pass over its file.
-  /// `users_at_a_time()` users take a few hundred megabytes.
+  /// `users_at_a_time()` users take about 200 MB.
   void preload(std::span<const RowIndex> users);
   [[nodiscard]] std::size_t users_at_a_time() const noexcept;
 
