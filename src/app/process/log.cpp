@@ -1,4 +1,4 @@
-// Log lines by spdlog; the only file that sees it.
+// Writes log lines with spdlog. No other file includes that library.
 #include "app/process/log.hpp"
 
 #include <csignal>
