@@ -196,8 +196,8 @@ std::string region_from_response(Response response) {
   return is_host_label(region) ? region : "";
 }
 
-/// Returns whether a redirect is safe to follow. Its target receives the session token and the data, so it must belong
-/// to the same store and must not drop TLS.
+/// Returns whether a redirect is safe to follow. Its target receives the session token and the data, so it must stay on
+/// the same host or within the AWS domain, and must not drop TLS.
 bool is_safe_redirect(const std::string& url, const std::string& location) {
   if (!location.starts_with("https://") && !(location.starts_with("http://") && url.starts_with("http:"))) return false;
   const std::string from = linked_curl().host_of(url);

@@ -1,5 +1,5 @@
-// AES, SHA-256 and random bytes from OpenSSL 3's libcrypto. The library is loaded on first use, so Concerto and its
-// Python package can be built and run without it.
+// AES, SHA-256 and random bytes from OpenSSL 3's libcrypto. The library is loaded on first use, so the single-machine
+// library can be built and run without it.
 #pragma once
 
 #include <array>

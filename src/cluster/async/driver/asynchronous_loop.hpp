@@ -101,7 +101,7 @@ class AsynchronousLoop final : public ServiceHost {
   // Defined in asynchronous_lane.cpp.
   [[nodiscard]] bool may_step() const;
   /// Lets the node start steps again if nothing prevents it. This is the only function that re-enables steps, and it is
-  /// called at the end of each iteration of the loop.
+  /// called in each iteration of the loop, after the services are polled.
   void resume_steps();
   /// Gives the compute thread its next task if it is idle.
   void start_next_task();
