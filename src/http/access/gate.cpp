@@ -10,8 +10,8 @@
 namespace concerto::serve {
 namespace {
 
-/// Returns whether a Host header names this machine. The check defeats DNS rebinding: any site can point its own name
-/// at 127.0.0.1, but the browser then sends that name as the host.
+/// Returns whether a Host header is empty or a loopback name. The check defeats DNS rebinding: any site can point its
+/// own name at 127.0.0.1, but the browser then sends that name as the host.
 bool is_loopback_host(std::string_view name) {
   const bool is_number = name.starts_with("127.") && name.find_first_not_of("0123456789.") == std::string_view::npos;
   return name.empty() || is_number || name == "[::1]" || name == "localhost";

@@ -40,8 +40,8 @@ struct SampleLines {
 /// npos if `text` does not contain that many whole records. `is_whole` says that no more text follows.
 [[nodiscard]] std::size_t end_of_first_records(std::string_view text, bool is_whole);
 
-/// Returns `lines` after joining those whose line break is inside a quoted field. The lines must be consecutive views
-/// into the same text.
+/// Returns `lines` after joining those whose line break is inside a quoted field. The lines must be views into the
+/// same text, in order.
 [[nodiscard]] std::vector<std::string_view> join_quoted(const std::vector<std::string_view>& lines,
                                                         Delimiter delimiter);
 /// Joins, in place, the lines whose line break is inside a quoted field. Returns false if there are none.
