@@ -1,4 +1,4 @@
-// How many summed row systems a step keeps on the device at a time: systems.cu works by it, memory.cpp predicts by it.
+// Helpers for rows whose linear systems are summed first and solved afterwards (systems.cu).
 #pragma once
 
 #include <cstdint>
@@ -9,12 +9,12 @@
 
 namespace concerto::cuda {
 
-/// `widest`: the device's widest_system().
+/// Returns how many summed systems a step keeps on the device at a time. `widest` is the device's `widest_system()`.
 [[nodiscard]] std::uint32_t systems_at_a_time(std::uint32_t rank, std::uint32_t widest) noexcept;
 
-/// What solving summed systems needs to know of a step's rows, apart from their systems.
+/// The information about a step's rows, other than their systems, that is needed to solve them.
 struct SystemRows {
-  /// The rows begin with `first` in their table, whose other side has `fixed_rows`.
+  /// `first` is the index of the first row in its matrix, and `fixed_rows` is the number of rows of the other matrix.
   SystemRows(MemoryPool& pool, const Stream& stream, RowIndex first, std::span<const EntryIndex> its_counts,
              RowIndex fixed_rows, const Objective& objective);
 
@@ -24,7 +24,8 @@ struct SystemRows {
   DeviceArray<GiantRow> with_entries;  ///< Rows and segments are counted from `first`.
 };
 
-/// Adds the `partials` of the segments of each row of a sum_plan() in order. Each row has as many of the `sums`.
+/// Adds up, in order, the `partials` of the segments of each row of a `sum_plan()`. `sums` is divided equally among the
+/// rows.
 void add_segments(const Stream& stream, const DeviceRowPlan& plan, const float* partials, std::span<float> sums);
 
 }  // namespace concerto::cuda
