@@ -1,5 +1,6 @@
-// The first launcher's access control thread. It watches the run's keys and records changes in the audit log. With the
-// built-in store, it also revokes workers that are no longer members, and certificates that have expired.
+// The access control thread of launcher 0, or of the launcher that takes over its duties. It watches the run's keys and
+// records changes in the audit log. With the built-in store, it also revokes workers that are no longer members, and
+// certificates that have expired.
 #pragma once
 
 #include <atomic>
