@@ -96,8 +96,8 @@ class RunSnapshots final : public StateTaker {
   /// appears stalled.
   [[nodiscard]] StateWish wish(std::uint32_t epoch) override;
   void take(const StateView& state) override;
-  /// Returns the next batch of rows that rank 0 must gather after the last `take`. Either all workers or none get a
-  /// batch. Call `finish_gather_batch` once it has arrived.
+  /// Returns the next batch of rows that the first member must gather after the last `take`. Either all workers or none
+  /// get a batch. Call `finish_gather_batch` once it has arrived.
   [[nodiscard]] std::optional<PartialGather> next_gather_batch();
   [[nodiscard]] bool is_last_batch() const noexcept { return gather_.batches.size() <= 1; }
   void finish_gather_batch();

@@ -19,8 +19,8 @@ constexpr double kGainMargin = 0.1;
 /// The cost of changing to a weaker level, in sweeps, on top of the message delay.
 constexpr double kPriceOfLoosening = 0.2;
 constexpr double kPriceOfTightening = 0.5;
-/// The minimum number of sweeps between changes. A change from strong to bounded or to eventual is exempt, as are one
-/// from bounded to eventual and changes to strong after a divergence or for the last sweeps.
+/// The minimum number of sweeps between changes. Changes to a weaker level are exempt, as are changes to strong after a
+/// divergence or for the last sweeps.
 constexpr double kMinSweepsBetweenChanges = 2.0;
 /// The number of changes after which `kMinSweepsBetweenChanges` doubles with each further change.
 constexpr double kFreeChanges = 3.0;
