@@ -1,4 +1,4 @@
-// Gloo, channels, or NCCL.
+// Connects the workers through Gloo, channels or NCCL (see connections.hpp).
 #include "cluster/membership/connections.hpp"
 
 #include <algorithm>
@@ -19,7 +19,7 @@
 namespace concerto {
 namespace {
 
-/// The address `by` ports further; the configuration has been checked.
+/// Returns `address` with `by` added to its port. The address must already have been validated.
 std::string further(const std::string& address, Rank by) {
   const std::size_t colon = address.rfind(':');
   return address.substr(0, colon + 1) + std::to_string(std::stoul(address.substr(colon + 1)) + by);
@@ -29,18 +29,18 @@ Rank founders_of(const Group& group) {
   return static_cast<Rank>(group.rosters_after(0).front().members.size());
 }
 
-/// Where a rank listens, counted from cluster.channel_port.
+/// The ports on which a worker listens, as offsets from `cluster.channel_port`.
 struct PortOffsets {
   Rank collectives = 0;
   Rank mesh = 0;
 };
 
-/// First the founders' collectives, then their mesh, then both of each later rank.
+/// The initial workers' ports for collectives come first, then their mesh ports, then both ports of each higher rank.
 PortOffsets port_offsets(Rank rank, Rank founders) {
   return rank < founders ? PortOffsets{rank, founders + rank} : PortOffsets{2 * rank, 2 * rank + 1};
 }
 
-/// Of ChannelOptions or MeshOptions.
+/// Sets the addresses in `ChannelOptions` or `MeshOptions`.
 template <class Options>
 void set_addresses(Options& options, const ClusterConfig& cluster, const std::string& host, const ReservedPort& port,
                    Rank offset) {
@@ -53,9 +53,10 @@ CommLimits comm_limits(const ClusterConfig& cluster, bool is_first) {
   using std::chrono::milliseconds;
   CommLimits limits{milliseconds(cluster.operation_limit_ms), milliseconds(cluster.meet_limit_ms)};
   if (is_first) return limits;
-  // Members come when their step or epoch is over, and the group tells of those that never will.
+  // Wait almost without limit. Members connect only after their current step or epoch, and the group detects those that
+  // never will.
   limits.arrival = std::chrono::hours(24 * 365);
-  constexpr milliseconds kTwoAttempts{1'500};  // of the system, to connect
+  constexpr milliseconds kTwoAttempts{1'500};  // Time for the operating system to try connecting twice.
   limits.reach = std::clamp(milliseconds(cluster.dead_after_ms), kTwoAttempts, limits.reach);
   return limits;
 }
@@ -92,7 +93,7 @@ MeshOptions mesh_options(const Group& group, const Roster& roster, const Reserve
   set_addresses(options, cluster, group.links(roster).addresses.at(job.rank), port,
                 port_offsets(job.rank, founders_of(group)).mesh);
   if (!job.store.starts_with("embedded://")) options.store_limit = std::chrono::milliseconds(cluster.store_silence_ms);
-  // An attempt that meets nothing ends early enough to be told of.
+  // An unanswered attempt must time out well before `meet_limit_ms`, so that its error can be reported.
   options.connect_limit =
       std::min(store_patience(job.world_size), std::chrono::milliseconds(cluster.meet_limit_ms / 3 + 1));
   return options;

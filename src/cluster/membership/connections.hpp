@@ -1,4 +1,4 @@
-// The communicator of a rank, and the network under it where it has one of its own.
+// Creates a worker's communicator, and the network and options for its channels.
 #pragma once
 
 #include <cstdint>
@@ -27,27 +27,28 @@ namespace concerto {
 
 class Group;
 
-/// The network of this rank's channels: TLS, or plain where the configuration says so and choose_links has let it
-/// pass. A thread of its own, so that signs of life to the store do not wait behind factors.
+/// Creates the network for this worker's channels. It uses TLS unless `security.plain_channel` is set. It has its own
+/// thread, so that heartbeats to the store do not queue behind factors.
 [[nodiscard]] std::unique_ptr<Network> make_rank_network(const JobEnvironment& job, const JobStore& meeting_place,
                                                          const Config& config, const RankLinks& links);
 
-/// How many ports of cluster.ports a rank takes at most, however many ranks there are.
+/// Returns how many ports of `cluster.ports` a worker needs for exchanging factors, whatever the number of workers.
 [[nodiscard]] std::uint32_t ports_of_rank(const Config& config);
 
-/// What follows the message that a port was not reached.
+/// Returns the advice to append to an error about an unreachable port. It is empty for a run on one machine.
 [[nodiscard]] std::string firewall_remedy(const ClusterConfig& cluster, const RankLinks& links);
 
-/// The members of a roster, for meshes and communicators.
+/// Returns the rank and incarnation of each member of `roster`.
 [[nodiscard]] std::vector<RankLife> lives_of(const Roster& roster);
 
-/// The mesh of levels but strong among the members of `roster`, at `port` unless cluster.channel_port says where.
+/// Returns the options for the mesh of asynchronous training among the members of `roster`. The mesh listens on `port`,
+/// unless `cluster.channel_port` is set.
 [[nodiscard]] MeshOptions mesh_options(const Group& group, const Roster& roster, const ReservedPort& port);
 
-/// Members meet in the store below this and the epoch at which their roster was formed.
+/// The prefix of the store keys through which members connect. It is followed by `Roster::formed`.
 inline constexpr std::string_view kFormations = "collectives/";
 
-/// Ranks did not come or were not reached, as opposed to what is wrong with this one.
+/// Thrown if the communicator could not be connected, for example because a worker is missing or unreachable.
 class NotConnected : public Error {
  public:
   NotConnected(FailureKind kind, std::string message)
@@ -60,13 +61,13 @@ class NotConnected : public Error {
 
 class RankConnections {
  public:
-  /// Connects this rank with all others, which are called with the same `links` and `prefix` (as in GlooOptions);
-  /// blocks for at most cluster.meet_limit_ms. NotConnected naming the ranks that did not come. What is given outlives
-  /// this.
+  /// Connects this worker to all others, which must pass the same `links` and `prefix` (see `GlooOptions`). Waits up to
+  /// `cluster.meet_limit_ms` for them, and throws `NotConnected` if some are missing. The arguments must outlive this
+  /// object.
   RankConnections(const JobEnvironment& job, const JobStore& meeting_place, const Config& config,
                   const RankLinks& links, const std::string& prefix);
-  /// The same with the members of `roster`; those of any but the first may come as late as they like. `stop` ends
-  /// connecting; afterwards it spares the destructor all waiting for peers.
+  /// Connects the members of `roster`. Except under the first view, they may arrive arbitrarily late. `stop` cancels
+  /// connecting. If it is requested later, the destructor does not wait for peers.
   RankConnections(const Group& group, const Roster& roster, const std::stop_token& stop);
   [[nodiscard]] Communicator& communicator() const noexcept { return *communicator_; }
 
@@ -77,7 +78,7 @@ class RankConnections {
   std::optional<ReservedPort> port_;
   std::unique_ptr<Network> network_;
   std::optional<NcclAttempt> nccl_attempt_;
-  std::string nccl_failure_;  ///< why all workers use Gloo instead of NCCL; empty if they do not
+  std::string nccl_failure_;  ///< Why the workers fell back from NCCL to Gloo, or empty if they did not.
   std::unique_ptr<Communicator> communicator_;
 };
 

@@ -134,7 +134,7 @@ class Group {
   /// Proposes a view with `stage` as the successor of `from`, with `note` unless that is empty. Returns the actual
   /// successor, which differs if another proposal was written first.
   Roster advance(const Roster& from, RunStage stage, const std::string& note = {});
-  /// Waits for the successor of `from` without a time limit, and returns it.
+  /// Waits for the successor of `from` without a time limit, and returns it. Returns `from` if its stage is `kDone`.
   Roster await_next(const Roster& from);
   /// Reports that the collectives of `from` have failed or could not be connected. `suspects` are rank numbers, not
   /// positions in the view. Returns when a later view calls for new connections (see `Roster::formed`), or the run is

@@ -22,7 +22,7 @@
 
 namespace concerto {
 
-/// Callbacks that are called from the driver's threads, which `start()` launches.
+/// Callbacks that are called from the driver's threads. `start()` itself makes the first call of `on_records`.
 struct MemberHooks {
   /// Creates the mesh for heartbeats, with no peers yet. It is called once, and throws an `Error` if no mesh can be
   /// created. If it is unset or throws, heartbeats go through the store.
