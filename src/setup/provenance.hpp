@@ -58,7 +58,8 @@ struct Model;
 /// no recorded end, no timestamps and no reference time.
 [[nodiscard]] data::LogEnd history_end_time(const Model& model);
 /// Returns `provenance` with `end`, the time at which the interaction history ends, recorded in it. `doubts` counts the
-/// recent updates whose timestamps were too far past that time to be accepted as the new end.
+/// recent updates whose timestamps were too far past that time to be accepted as the new end. An undated `end` is not
+/// recorded.
 [[nodiscard]] std::string with_history_end(const std::string& provenance, const data::LogEnd& end, unsigned doubts = 0);
 
 /// Returns the digests of the inputs of the most recent updates. Only inputs with timestamps have a digest.

@@ -1,4 +1,4 @@
-// What a configuration asks of training, as the train and compute layers take it.
+// Translates a configuration into the options of the training and compute layers.
 #pragma once
 
 #include <string>
@@ -11,12 +11,13 @@
 
 namespace concerto {
 
-/// The metrics that are named, or where none are, those that suit the objective. Error{kBadInput} for what is none.
+/// Parses `names`, or returns the objective's default metrics if it is empty. Throws Error{kBadInput} for an unknown
+/// metric.
 [[nodiscard]] std::vector<Metric> parse_metrics(const std::vector<std::string>& names, bool is_implicit);
 
-/// `given` with its defaults resolved. Error{kBadInput} for metrics that are none.
+/// Returns the training options for `given`, with its defaults resolved. Throws Error{kBadInput} for an unknown metric.
 [[nodiscard]] TrainOptions train_options(const Config& given);
-/// The same for a trial of a search, which is evaluated only after its last epoch.
+/// Returns the training options for a trial of a search, which is evaluated only after its last epoch.
 [[nodiscard]] TrainOptions trial_options(const Config& config);
 
 /// Returns the part of the shape that does not depend on the data.
