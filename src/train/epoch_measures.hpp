@@ -1,6 +1,6 @@
-// What is measured of an epoch: the loss, metrics, requests to stop, whether factors are finite and all copies equal.
-// Each rank measures its share, all of it goes in one exchange, and everybody adds the shares up alike. One process has
-// the only share.
+// Measures an epoch: its loss and metrics, requests to stop, and whether the factors are finite and their replicas
+// equal. Each worker measures its share, all shares are sent in one exchange, and every worker adds them up in the same
+// order. A single process has the only share.
 #pragma once
 
 #include <cstdint>
@@ -16,45 +16,45 @@
 
 namespace concerto {
 
-/// What an epoch measures: the same on all ranks.
+/// What to measure in an epoch. It must be the same on all workers.
 struct MeasurePlan {
   bool has_loss = false;
   bool has_digests = false;
   std::vector<Metric> test;
-  RowIndex test_one_in = 1;  ///< rankings of the test part look at one user in so many
+  RowIndex test_one_in = 1;  ///< The ranking metrics of the test set sample one in this many users.
   std::vector<Metric> validation;
 };
 
 [[nodiscard]] bool is_evaluated_epoch(const TrainOptions& options, std::uint32_t epoch);
-/// Loss and metrics of an epoch, of all users.
+/// Returns the plan for an epoch's loss and metrics, with `test_one_in` left at 1.
 [[nodiscard]] MeasurePlan plan_measures(const TrainOptions& options, bool is_evaluated, bool has_test,
                                         bool has_validation);
-/// Of the test part's users, one in how many is ranked for between epochs.
+/// Returns `MeasurePlan::test_one_in` for the evaluations before the last epoch.
 [[nodiscard]] RowIndex sampled_one_in(const TrainOptions& options, const HeldOutFacts& test);
-/// Scorer::item_order; empty where nothing is ranked.
+/// Returns `Scorer::item_order`, which is empty if there is no ranking metric.
 [[nodiscard]] std::span<const RowIndex> order_of_ties(const TrainOptions& options, const Dataset& data);
 
 class EpochMeasures {
  public:
   explicit EpochMeasures(TrainingRun& run);
 
-  /// Fills in this rank's share; `stop`: it has been asked to stop.
+  /// Computes this worker's share. `stop` says that this worker has been asked to stop.
   void measure(MeasurePlan plan, bool stop, StateWish wish = {}, bool adjourn = false);
   [[nodiscard]] Exchange exchange() { return {sums_, blocks()}; }
 
-  // After the exchange.
-  /// Error naming table, rows and ranks where copies differ.
+  // The following functions are called after the exchange.
+  /// Throws Error{kCorrupt}, naming the matrix, the rows and the workers, if replicas differ.
   void compare_digests(std::uint32_t epoch) const;
-  /// What the plan has; nothing for what it has not.
+  /// These three return nullopt if the plan did not include the value.
   [[nodiscard]] std::optional<double> loss();
   [[nodiscard]] std::optional<MetricValues> test() const;
   [[nodiscard]] std::optional<MetricValues> validation() const;
   [[nodiscard]] bool does_anyone_stop() const;
   [[nodiscard]] bool does_anyone_adjourn() const;
   [[nodiscard]] bool is_state_wanted() const;
-  /// All rows of all ranks.
+  /// Returns true if the rows of all workers are finite.
   [[nodiscard]] bool is_finite() const;
-  /// What the loss has taken here.
+  /// Returns the time that this worker spent on computing the loss.
   [[nodiscard]] double loss_seconds() const noexcept { return loss_seconds_; }
 
  private:
@@ -63,7 +63,7 @@ class EpochMeasures {
   [[nodiscard]] bool can_use_swept_loss();
   void add_priors_to_loss();
   void measure_loss_on_device();
-  /// The own rows of each of the sums that this worker adds to the loss.
+  /// Returns the rows of each partial sum that this worker contributes to the loss.
   [[nodiscard]] std::vector<RowRange> summed_rows(const TrainedTable& table) const;
   [[nodiscard]] double entry_loss(RowRange users);
   [[nodiscard]] bool are_own_finite() const noexcept { return run_.users.is_finite && run_.items.is_finite; }
@@ -78,12 +78,12 @@ class EpochMeasures {
   [[nodiscard]] std::vector<GatherBlock> blocks() const;
 
   TrainingRun& run_;
-  std::span<const RowIndex> item_order_;  ///< breaks ties in rankings
+  std::span<const RowIndex> item_order_;  ///< Breaks ties in rankings.
   MeasurePlan plan_;
   SumsLayout layout_;
   std::vector<std::byte> sums_;
   double loss_seconds_ = 0.0;
-  bool is_swept_ = false;  ///< whether the loss of own users comes from their sweep
+  bool is_swept_ = false;  ///< Whether the loss of this worker's users comes from their sweep.
   // What a GPU has measured for squared_scores(), together with the rest of the loss.
   std::vector<float> items_gram_;
   double gram_product_ = 0.0;

@@ -72,8 +72,8 @@ class Training {
   /// passes `stop`, all stop after this epoch. If any passes `adjourn`, all pause for a change of membership.
   void measure(std::uint32_t epoch, bool stop, bool adjourn = false);
   [[nodiscard]] Exchange sums() { return measures_.exchange(); }
-  /// Processes the exchanged sums, and returns true if training continues after this epoch. Throws Error if training
-  /// has diverged or if replicas differ.
+  /// Processes the exchanged sums. Returns false if a stop request, early stopping or convergence ends training, but
+  /// not merely because `epoch` is the last. Throws Error if training has diverged or if replicas differ.
   [[nodiscard]] bool conclude_epoch(std::uint32_t epoch);
   [[nodiscard]] bool is_pause_requested() const { return measures_.does_anyone_adjourn(); }
   [[nodiscard]] std::span<const EpochRecord> epochs() const noexcept { return course_.epochs; }

@@ -1,4 +1,4 @@
-// Ranking metrics over ranked lists (see ranking.hpp). Definitions: the comment of metrics.hpp.
+// Computes ranking metrics from ranked lists (see ranking.hpp). The metrics are defined in metrics.hpp.
 #include "train/metrics/ranking.hpp"
 
 #include <algorithm>

@@ -120,8 +120,7 @@ struct FixedItems {
 using FoldIn = std::function<FactorTable(Backend& backend, const CompressedRows& histories, const FactorTable* prior)>;
 
 /// How an incremental update of a model applies `SolveMode::kRefine`. The solvers' values were chosen with
-/// `bench/updates
-/// --validate`.
+/// `bench/updates --validate`.
 struct UpdatePlan {
   std::uint32_t epochs = 1;
   /// Items with at most this many interactions would keep their users from moving, so they are solved together with the

@@ -41,7 +41,8 @@ CgVariant SquaredSolver::cg_variant_for_epoch(std::uint32_t epoch, RowIndex fixe
       kGramMultiple * objective.base_weight() / std::max(objective.penalty(1.0, fixed_rows), kLeastPenalty);
   if (!options_.accelerate || epoch >= options_.epochs) return variant;
   // The systems of rows with many interactions are closest to the Gram matrix, so one conjugate gradient step suffices
-  // for them. This shortcut is used only in every second epoch, because these rows would otherwise zigzag.
+  // for them. This shortcut is used only in every second epoch, because these rows would otherwise zigzag. In the first
+  // epoch from a random start, all rows take one step.
   if (epoch % 2 == 0) variant.single_step_entries = kLongRow;
   if (epoch == 1 && !options_.is_warm) variant.single_step_entries = 0;
   return variant;
