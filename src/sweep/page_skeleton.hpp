@@ -1,5 +1,4 @@
-// The HTML template of the results page of a hyperparameter sweep, without data. cmake/embed.cmake generates the
-// definition.
+// The HTML template of the results page of `concerto bench`, without data. cmake/embed.cmake generates the definition.
 #pragma once
 
 #include <string_view>
