@@ -33,7 +33,7 @@ struct SpillOptions {
   SharedKey key{};       ///< The encryption key of the directory. If it is set, spilled interactions are encrypted too.
   /// Whether `read` loads all string ids into memory, which `memory_bytes` does not cover.
   bool returns_labels = true;
-  /// Extra settings for a directory that a training job prepares. For internal use only, so leave it null.
+  /// Extra settings with which Concerto itself prepares a directory. For internal use only, so leave it null.
   spill::JobPreparation* job = nullptr;
 };
 
@@ -102,10 +102,10 @@ class SpilledPreparation {
   /// in memory, which `memory_bytes` does not cover.
   void take_test_from(MakeTest make);
 
-  /// Builds the data set and writes the directory, consuming the inputs. `options` may have a half-life only within a
-  /// job, and `split` cannot be combined with another test set. If `stops_at_repeat` is set and the training input
-  /// contains a duplicate pair, writes nothing and returns nothing. Throws the same errors as `build_dataset`,
-  /// `build_held_out` and `Dataset::write`.
+  /// Builds the data set and writes the directory, consuming the inputs. `options` may have a half-life only if
+  /// `SpillOptions::job` is set, and `split` cannot be combined with another test set. If `stops_at_repeat` is set and
+  /// the training input contains a duplicate pair, writes nothing and returns nothing. Throws the same errors as
+  /// `build_dataset`, `build_held_out` and `Dataset::write`.
   [[nodiscard]] std::optional<PreparedFacts> write(const DatasetOptions& options,
                                                    const std::optional<SplitOptions>& split, bool stops_at_repeat);
 

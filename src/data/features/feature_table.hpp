@@ -86,8 +86,8 @@ struct FeatureFileOptions {
   std::vector<std::string> id_names{};      ///< Likely names of the id column, the most likely first.
   std::vector<std::string> column_names{};  ///< Column names that a header is likely to contain.
   std::string encoding{};                   ///< The character encoding of a text file that is not UTF-8.
-  /// Whether the feature file that the model was trained with had a header. If this is set, `id_names[0]` is the name
-  /// of that file's id column.
+  /// Whether the feature file that the model was trained with had a header. If this has a value, `id_names[0]` is the
+  /// name of that file's id column.
   std::optional<bool> had_header{};
   /// Whether the model uses the first version of the feature encoding (see `FeatureEncoding::is_first_version`).
   bool is_first_version = false;

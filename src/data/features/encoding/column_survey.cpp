@@ -38,7 +38,7 @@ bool is_named_like_a_code(std::string_view name) {
          is_in_word_list(word, "id ids no nr token zip brand category department ean gtin upc isbn mpn sku");
 }
 
-/// Returns nine evenly spaced quantiles from 1% to 99%, without duplicates. Reorders `numbers`.
+/// Returns the distinct values among nine evenly spaced quantiles from 1% to 99%. Reorders `numbers`.
 std::vector<float> quantile_knots(std::vector<double>& numbers) {
   constexpr std::size_t kIntervals = 8;
   std::vector<float> knots;

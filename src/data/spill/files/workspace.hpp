@@ -16,7 +16,7 @@
 namespace concerto::spill {
 
 /// The peak memory per id in bytes. While the ids are collected, each takes 12 bytes. Afterwards it takes 4 bytes each
-/// for its sorted position, its row, its counts in the training and held-out sets, and a temporary copy.
+/// for its sorted position, its row and a temporary copy, and 2 each for its counts in the training and held-out sets.
 inline constexpr std::uint64_t kBytesOfId = 16;
 
 /// The number of user and item ids of a file, and the peak memory of the tables that are indexed by them.
