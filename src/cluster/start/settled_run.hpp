@@ -39,8 +39,9 @@ void record_final_settings(Store& store, Rank rank, const ClusterConfig& cluster
 [[nodiscard]] bool replaces_loading_founder(Store& store, const JobEnvironment& job, const ClusterConfig& cluster,
                                             const std::stop_token& stop);
 
-/// Waits for as long as the run is loading, and returns its settings. Returns nullopt if there is no run or it has
-/// failed, which the attempt to join then reports. Throws Error{kCancelled} if a stop is requested.
+/// Waits for as long as the run is loading, and returns its settings. Returns nullopt if there is no run, or it has
+/// failed or recorded no settings, which the attempt to join then reports. Throws Error{kCancelled} if a stop is
+/// requested.
 [[nodiscard]] std::optional<FinalRunSettings> await_final_settings(Store& store, const ClusterConfig& cluster,
                                                                    const std::stop_token& stop);
 
