@@ -40,7 +40,8 @@ class DeviceCollectives {
 };
 
 /// Creates a communicator for workers that all compute on GPUs. Its `Communicator` operations take host memory and go
-/// over Gloo. Creation fails unless a test transfer between the GPUs succeeds.
+/// over Gloo, or over plain channels in its place. With several workers, creation fails unless a test transfer between
+/// the GPUs succeeds.
 [[nodiscard]] Result<std::unique_ptr<Communicator>> make_in_place_nccl_communicator(Store& store, Rank rank, Rank size,
                                                                                     const NcclOptions& options,
                                                                                     const CommLimits& limits);

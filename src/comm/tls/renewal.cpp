@@ -47,8 +47,8 @@ void sign_request(const JobAuthority& authority, const std::string& job, Store& 
   try {
     const Result<std::string> certificate = authority.sign(request.value, *identity);
     if (certificate) (void)store.put(grant_key(*identity), certificate.value()).ok();
-    // Memory may be temporarily short. Do not crash, because this process also serves the job's store.
   } catch (const std::exception&) {
+    // Memory may be temporarily short. Do not crash, because this process also serves the job's store.
     return;
   }
 }
