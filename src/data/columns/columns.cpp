@@ -378,8 +378,8 @@ void ColumnChooser::replace_row_key_item() {
   if ((is_counter && may_be_key) || (never_repeats && are_synonyms)) {
     places_.item = rival;
     places_.is_by_contents = true;
-    // Only warn, because the items of a large catalog may start to repeat after the sampled lines.
   } else if (never_repeats) {
+    // Only warn, because the items of a large catalog may start to repeat after the sampled lines.
     warn_unused_column(rival, kRoles[1], "items");
   }
 }

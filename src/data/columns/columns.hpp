@@ -64,7 +64,7 @@ struct TableSample {
 /// with this name.
 inline constexpr std::string_view kNoValueColumn = "none";
 
-/// Returns whether `settings` select any column. A setting of "none" (`kNoValueColumn`) does not count.
+/// Returns whether `settings` select any column. "none" (`kNoValueColumn`) does not count for the value, time or event.
 [[nodiscard]] bool selects_columns(const ColumnNames& settings);
 
 /// Returns whether `line` is the header according to `settings`. The line must contain every name that `settings` gives

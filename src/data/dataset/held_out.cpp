@@ -1,4 +1,4 @@
-// Held-out entries: those whose user and item training knows become a matrix, the others a list.
+// Builds held-out sets. Entries whose user and item both have training rows form a matrix, and the others a list.
 #include "data/dataset/held_out.hpp"
 
 #include <algorithm>

@@ -36,8 +36,8 @@ class TextInput {
   /// values.
   TextInput(const std::filesystem::path& path, std::vector<PartFile> files, const ReadOptions& options);
   /// `encoding` is an iconv name, or empty to detect the encoding. If `prefers_utf8` is set, `encoding` applies only if
-  /// the text has no byte order mark and is not valid UTF-8. Throws Error{kBadInput} if a folder contains anything but
-  /// part files.
+  /// the text is neither UTF-16, UTF-32 nor valid UTF-8. Throws Error{kBadInput} if a folder contains anything but part
+  /// files.
   TextInput(const std::filesystem::path& path, std::string encoding, bool prefers_utf8 = false);
 
   /// Returns about the first `bytes` bytes of the text. Leading lines that a part shares with the first part are
@@ -52,8 +52,9 @@ class TextInput {
   /// `format_location`.
   [[nodiscard]] std::unique_ptr<ByteSource> open_lookahead() { return open(origins_ahead_); }
 
-  /// Switches to a fallback encoding for text without a byte order mark. This is the encoding given by the caller, if
-  /// any. Otherwise it is Windows-1252, or UTF-8 mixed with Windows-1252, depending on the content.
+  /// Switches to a fallback encoding after `NotUtf8`. This is the encoding given by the caller, if any. Otherwise it is
+  /// Windows-1252, or UTF-8 mixed with Windows-1252, depending on the content. Throws Error{kBadInput} if neither is
+  /// plausible.
   void use_fallback_encoding();
   /// Returns `read()`, which is called again if the text turns out not to be UTF-8.
   template <class Read>
