@@ -1,4 +1,4 @@
-// A lease, a watch, and a queue of things to write.
+// Implements `PeerLink`. One thread renews the lease and writes the queued keys, and another watches the launchers.
 #include "rendezvous/peer_link.hpp"
 
 #include <algorithm>
@@ -26,10 +26,10 @@ namespace {
 
 constexpr std::string_view kPrefix = "launchers/";
 constexpr const char* kFailureKey = "launchers/failure";
-/// How often a watching thread looks whether launchers are late.
+/// The longest wait of the watching thread before it checks for late or lost launchers and for a silent store.
 constexpr std::chrono::milliseconds kWatchStep{200};
 constexpr std::chrono::milliseconds kBetweenTries{100};
-/// For the last words of a job that has failed: those who miss them see the lease end.
+/// How long the final writes may take if the job has failed. Launchers that miss them see the lease expire instead.
 constexpr std::chrono::milliseconds kLastWords{1'000};
 
 std::string key_of(std::uint32_t node, std::string_view what) {
@@ -53,7 +53,7 @@ std::string to_json(const JobFailure& failure) {
                         {"message", failure.message},
                         {"is_join_timeout", failure.is_join_timeout},
                         {"last_lines", failure.last_lines}}
-      // Lines are bytes that ranks wrote: what is not UTF-8 is replaced.
+      // The lines are the workers' raw output, so replace invalid UTF-8.
       .dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
 }
 
@@ -98,17 +98,17 @@ class PeerLink::Impl {
       : store_(store),
         options_(options),
         wake_(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)),
-        // Numbers of processes repeat in containers.
+        // Add a random number, because process ids repeat across containers.
         occupant_(fmt::format("process {} on {}\n{}", ::getpid(), options.host, std::random_device()())),
         judge_(options.lost_after, options.store_silence, link_time()) {
     CONCERTO_CHECK(static_cast<bool>(wake_), "no descriptor for events");
-    // While a thousand launchers join, the first is slow and not gone.
+    // Give the built-in store the whole join limit, because launcher 0 is slow while many launchers join.
     const Tick patience = options_.store_silence.value_or(options_.join_limit);
     const auto required = [&](const char* doing, const auto& call) {
       return retry_store_call(doing, patience, options_.pause, call);
     };
     take_seat(patience);
-    // Those that have no key any more are not waited for.
+    // A late launcher counts each initial launcher as missing until the listing below shows its key.
     for (std::uint32_t node = 0; options_.is_late && node < options_.nodes; ++node) take_presence(node, nullptr);
     take_presence(options_.node, &options_.host);
     Store::Listing listing = required("listing launchers", [&] { return store_.list(kPrefix); });
@@ -177,7 +177,8 @@ class PeerLink::Impl {
     }
   }
 
-  /// A launcher that has started its job alone leaves it to the ranks to judge the store, until others depend on it.
+  /// Returns true if this launcher started the job alone and, with etcd, no late launcher has joined. It then leaves it
+  /// to the workers to detect the loss of the store.
   [[nodiscard]] bool is_alone() const {
     return options_.nodes == 1 && options_.node == 0 && (is_embedded() || !has_late_peers_);
   }
@@ -190,7 +191,7 @@ class PeerLink::Impl {
 
   [[nodiscard]] bool is_embedded() const { return !options_.store_silence; }
 
-  /// Each call would take its time limit to say so again. With the mutex held.
+  /// Marks the store as gone, and makes further calls fail at once. The caller must hold `mutex_`.
   void give_store_up() {
     is_gone_ = true;
     store_.limit_calls(Tick{1});
@@ -215,7 +216,7 @@ class PeerLink::Impl {
                        in_seconds(options_.lost_after));
   }
 
-  // -- the writing thread: the lease in time, and words until the store has taken them --
+  // -- The writing thread, which renews the lease and retries each queued write until the store accepts it --
 
   void write() {
     std::unique_lock lock(mutex_);
@@ -242,7 +243,7 @@ class PeerLink::Impl {
       }
     }
     lock.unlock();
-    if (!is_gone_ && lease_ != 0) (void)store_.revoke(lease_);  // else it ends by itself
+    if (!is_gone_ && lease_ != 0) (void)store_.revoke(lease_);  // Otherwise the lease expires by itself.
     lock.lock();
     is_gone_ = true;
     changed_.notify_all();
@@ -250,10 +251,10 @@ class PeerLink::Impl {
 
   using Word = std::pair<std::string, std::string>;
 
-  /// Each key is written once, so a repetition does no harm, and the first failure stays.
+  /// Writes a key unless it exists, so that a retry is harmless and the job's first failure is kept.
   Result<void> put(const Word& word) {
     const auto written = store_.compare_and_swap(word.first, 0, word.second);
-    // The first launcher may end on this word, and its store with it: nothing more is asked of that.
+    // Make no calls after "left", because launcher 0 may then exit and take the built-in store with it.
     if (word.first == key_of(options_.node, "left")) is_gone_ = true;
     return written ? Result<void>() : written.failure();
   }
@@ -280,7 +281,7 @@ class PeerLink::Impl {
       if (left.failure().kind != FailureKind::kLost || !may_take_another) return left.failure();
       lease_ = 0;
     }
-    // The job may have ended meanwhile, and another may have its name.
+    // The job may have ended meanwhile, and another job may have taken its name.
     const auto seat = store_.get(seat_);
     if (!seat) return seat.failure();
     if (!seat.value() || seat.value()->value != occupant_) {
@@ -291,7 +292,7 @@ class PeerLink::Impl {
     return lease ? Result<void>() : lease.failure();
   }
 
-  // -- the watching thread --
+  // -- The watching thread --
 
   void watch() {
     const Tick late_at = link_time() + options_.join_limit;
@@ -309,8 +310,8 @@ class PeerLink::Impl {
       judge_peers();
       if (!have_all_joined_ && !is_late_ && link_time() > late_at) report_late();
       if (is_embedded() && options_.node > 0 && !batch.value().events.empty()) {
-        // Changes gather meanwhile: else launcher 0 would send each of N words in N messages. Longer while it
-        // needs its time for handshakes.
+        // Pause so that changes are batched. Otherwise launcher 0 would send each of N writes in N messages. Pause
+        // longer while it is busy with handshakes.
         const Tick pause(std::min(options_.nodes, 1'000U) * (have_all_joined_ ? 1 : 4));
         std::unique_lock lock(mutex_);
         changed_.wait_for(lock, pause, [this] { return is_gone_.load(); });
@@ -318,7 +319,7 @@ class PeerLink::Impl {
     }
   }
 
-  /// A key that has this value now, or (null) is gone.
+  /// Handles a change of `key`. `value` is null if the key was deleted.
   void take(const std::string& key, const std::string* value) {
     if (key == kFailureKey) {
       if (value == nullptr) return;
@@ -367,7 +368,7 @@ class PeerLink::Impl {
           true, fmt::format("waiting for {}, which is not responding (timeout {} s)", store_.description(), limit)});
     } else {
       tell(StoreWavers{false, store_.description() + " is responding again"});
-      // The old connection may be dead without knowing it.
+      // Restart the watch, because its connection may have died unnoticed.
       auto anew = store_.watch(kPrefix, seen_);
       lock.lock();
       if (anew) watch_.swap(anew.value());
@@ -380,7 +381,7 @@ class PeerLink::Impl {
     judge_.note_running(link_time());
     for (const std::uint32_t node : judge_.suspects(link_time())) {
       lock.unlock();
-      // A watch of etcd may be behind, and show the end of a lease before the new one.
+      // With etcd, read the key again, because a lagging watch may show an expired lease but not yet the new one.
       const auto present = is_embedded() ? std::optional<StoreEntry>() : store_.get(key_of(node, "alive"));
       if (!present) return;
       if (!present.value()) tell(PeerLost{node, unheard() + (is_embedded() ? ", or its access was revoked" : "")});
@@ -405,13 +406,13 @@ class PeerLink::Impl {
   std::atomic<bool> have_all_joined_{false};
   std::atomic<bool> has_late_peers_{false};
   std::atomic<bool> has_failed_{false};
-  std::atomic<bool> is_gone_{false};  ///< the store, or this launcher from it
-  LeaseId lease_ = 0;                 ///< the writing thread's
+  std::atomic<bool> is_gone_{false};  ///< True once the store is lost or this launcher has finished with it.
+  LeaseId lease_ = 0;                 ///< Belongs to the writing thread.
 
-  // The watching thread's.
+  // These members belong to the watching thread.
   std::set<std::uint32_t> joined_;
   std::set<std::uint32_t> left_;
-  std::uint32_t founders_ = 0;  ///< among those that have joined
+  std::uint32_t founders_ = 0;  ///< The number of initial launchers that have joined.
   Revision seen_ = 0;
   StoreHealth health_ = StoreHealth::kAnswering;
   bool is_late_ = false;
@@ -419,7 +420,7 @@ class PeerLink::Impl {
   std::mutex mutex_;
   std::condition_variable changed_;
   LauncherFailureDetector judge_;
-  std::unique_ptr<StoreWatch> watch_;  ///< exchanged by the watching thread alone
+  std::unique_ptr<StoreWatch> watch_;  ///< Only the watching thread replaces it.
   std::deque<Word> words_;
   std::vector<PeerEvent> events_;
   bool is_ending_ = false;

@@ -99,7 +99,7 @@ class RunView {
   [[nodiscard]] Rank expected_worker_count() const;
   /// Returns up to `count` unused rank numbers. The search starts at `from` and wraps around at the policy's limit.
   [[nodiscard]] std::vector<Rank> free_ranks(std::uint32_t count, Rank from = 0) const;
-  /// Returns true if this launcher is an initial one, or if a worker that it added has joined.
+  /// Returns true if launcher `node` is an initial one, or if a worker that it added has joined.
   [[nodiscard]] bool has_taken_part(std::uint32_t node) const;
 
  private:
