@@ -366,8 +366,8 @@ Config find_settings(const Ratings& ratings, const Config& config, const SearchB
 Config implied_by_named_keys(const Config& config) {
   try {
     return as_given(config, config);
-    // The keys in `config.named` are valid only together with a field that the program set directly.
   } catch (const Error&) {
+    // The keys in `config.named` are valid only together with a field that the program set directly.
     return default_config(config.model.objective);
   }
 }

@@ -81,7 +81,7 @@ using CompareWithPrevious = std::function<Comparison(const Log& log)>;
 /// stopped. If a model already exists in that case, the result is `kPartial` and no conditions are checked.
 ///
 /// Each problem from `find_training_problems` is logged as a warning. If the conditions of output.publish_if are
-/// checked, a problem that is larger than noise rejects the model.
+/// checked, a problem that is larger than noise rejects the model instead.
 ///
 /// A condition that refers to the previous model holds if there is no previous model. If that model is damaged or
 /// cannot be evaluated fairly, the better popularity baseline takes its place in conditions on metrics. `compare` is

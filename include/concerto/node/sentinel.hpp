@@ -3,10 +3,10 @@
 // machine that runs alongside a node, without a clock, thread or socket.
 //
 // Permits enforce the guarantee. A reader asks every other member about its replicas of that member's blocks. Each
-// owner answers from its ledgers (drift_ledger.hpp) when the replicas were last within D. The permit lasts for T from
-// the earliest of these times. Like a lease (Gray and Cheriton, SOSP 1989), it is counted from the request on the
-// reader's own clock, so no delay or frozen process can extend it. Clocks need not agree, and their rates may differ by
-// 1 %.
+// owner replies with the last time at which its ledgers (drift_ledger.hpp) show the replicas within D. The permit lasts
+// for slightly less than T from the earliest of these times. Like a lease (Gray and Cheriton, SOSP 1989), it is counted
+// from the request on the reader's own clock, so no delay or frozen process can extend it. Clocks need not agree, and
+// their rates may differ by 1 %.
 //
 // The watcher, which is the member with the lowest rank number, repairs drift. An alarm is raised by an owner whose
 // replicas have exceeded D for half of T, or by the watcher's own samples. The watcher then forces a synchronization,

@@ -11,8 +11,8 @@ namespace concerto {
 /// factors are returned unchanged.
 [[nodiscard]] FactorTable index_vectors(const Model& model, Side side, const FactorTable& factors);
 
-/// Returns a model without biases whose factors are the `index_vectors` of `model`. Users that are read on demand
-/// remain so.
+/// Returns a model without biases whose factors are the `index_vectors` of `model`. If `model` has biases, the users
+/// of the result are read on demand.
 [[nodiscard]] Model with_index_vectors(Model model);
 
 }  // namespace concerto
