@@ -1,4 +1,4 @@
-// Parses the command line. This is the only file of the launcher that includes CLI11.
+// The command line by CLI11; the only file of the launcher that sees it.
 #include "options/options.hpp"
 
 #include <algorithm>
@@ -85,7 +85,7 @@ void add_seconds(CLI::App& program, const char* name, Time& value, const char* h
   program.add_option_function<std::string>(name, parse, help)->type_name("SECONDS");
 }
 
-/// Validates an etcd address, or "HOST:PORT" with an optional "concerto://", and returns it without that prefix.
+/// "HOST:PORT", also behind "concerto://"; or the address of etcd.
 std::string checked_rendezvous(std::string text) {
   constexpr std::string_view kScheme = "concerto://";
   if (is_etcd(text) && is_store_address(text)) return text;
@@ -236,7 +236,7 @@ void declare(CLI::App& program, LauncherOptions& options) {
 }  // namespace
 
 std::optional<LauncherOptions> parse_options(const std::vector<std::string>& words, std::ostream& out) {
-  // The words after "--" are the workers' command, and are not parsed.
+  // What is behind "--" is the ranks' and is not looked at.
   const auto dashes = std::ranges::find(words, "--");
   LauncherOptions options;
   CLI::App program{kAbout, "concerto-launch"};

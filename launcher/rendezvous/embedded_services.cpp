@@ -1,4 +1,4 @@
-// Runs the built-in store and the certificate authority in launcher 0, and connects the other launchers to them.
+// The first launcher's own store, its authority, and the way to them for the others.
 #include <algorithm>
 #include <atomic>
 #include <functional>
@@ -30,9 +30,9 @@
 namespace concerto {
 namespace {
 
-/// Starts the store on the rendezvous port. The host name is not resolved, because in a cluster it may be registered
-/// only after this process has started. The store therefore listens on all interfaces, unless the host is a loopback
-/// address. Its clients need a certificate of the job in either case.
+/// Serves where the rendezvous leads, without looking its name up: in a cluster a name may appear later than the
+/// process that it names. So the store listens at every interface; but where only this machine is meant, nowhere else.
+/// Who connects has to show a certificate of the job either way.
 std::unique_ptr<StoreServer> serve(Network& network, const std::string& rendezvous, const std::string& job,
                                    const AuditSink& audit) {
   const std::size_t colon = rendezvous.rfind(':');
@@ -43,24 +43,24 @@ std::unique_ptr<StoreServer> serve(Network& network, const std::string& rendezvo
   const std::string port = rendezvous.substr(colon);
   const bool is_number = host.find_first_not_of("0123456789.") == std::string::npos;
   try {
-    // Listen on both IPv6 and IPv4, because a name may resolve to either.
+    // Both kinds of addresses: a name may stand for either.
     if (!is_number) return make_embedded_store_server(network, "[::]" + port, job, {}, audit);
   } catch (const Error&) {
-    if (host.starts_with('[')) throw;  // For a name, fall back to IPv4.
+    if (host.starts_with('[')) throw;  // a name does without IPv6 where there is none
   }
   return make_embedded_store_server(network, "0.0.0.0" + port, job, {}, audit);
 }
 
-/// Returns the address at which this machine reaches a server that listens at `address`.
+/// How this machine reaches a server that listens at `address`.
 std::string local_address(const std::string& address) {
   const std::size_t colon = address.rfind(':');
   const std::string host = address.substr(0, colon);
   return host == "0.0.0.0" || host == "[::]" ? "127.0.0.1" + address.substr(colon) : address;
 }
 
-/// Returns the token made in advance that launcher 0 was given, or nullopt if it must create its own token.
+/// The token made in advance that launcher 0 is given; nothing where it is to write one of its own.
 std::optional<AdvanceToken> advance_token_of(const ServiceOptions& options) {
-  // A sole launcher needs no token. It accepts one for late launchers if it has a rendezvous address.
+  // A lone launcher takes one for those who join, if they can find it; it needs none.
   const bool is_alone = options.assignment.nodes == 1;
   if (is_alone && options.assignment.rendezvous.empty()) return std::nullopt;
   if (is_advance_token(options.join_token) || (options.join_file.empty() && !is_alone)) {
@@ -74,14 +74,14 @@ std::optional<AdvanceToken> advance_token_of(const ServiceOptions& options) {
   return token != nullptr ? std::optional(*token) : std::nullopt;
 }
 
-/// Returns whether the join file already names this rendezvous. It is then left over, or belongs to a live launcher 0.
+/// Whether the join file names this rendezvous already: left over, or that of a launcher 0 that lives.
 bool is_announced(const ServiceOptions& options) {
   const Result<AnyToken> present = read_join_file(options.join_file);
   const auto* token = present ? std::get_if<JoinToken>(&present.value()) : nullptr;
   return token != nullptr && token->address == options.assignment.rendezvous;
 }
 
-/// Returns limits that let all processes connect at once, and that keep a dead machine from delaying the exit.
+/// All may connect at once; and a machine that is gone does not hold up the launcher's end.
 NetworkLimits limits_for(const Assignment& assignment) {
   NetworkLimits limits;
   limits.handshake = store_patience(assignment.nodes + assignment.world_size());
@@ -91,7 +91,7 @@ NetworkLimits limits_for(const Assignment& assignment) {
 
 class EmbeddedServices : public StoreServices {
  public:
-  ~EmbeddedServices() override { leave(); }  // The store client must be destroyed before the network.
+  ~EmbeddedServices() override { leave(); }  // the client stands on the network
   [[nodiscard]] std::string store() const final { return "embedded://" + address_; }
 
  protected:
@@ -118,7 +118,7 @@ class FirstServices final : public EmbeddedServices {
             authority_, token_for(options, advance),
             {options.assignment.nodes, options.assignment.ranks_per_node, options.assignment.has_coordinator},
             [this](const std::string& what) { refuse_job(ErrorCode::kBadInput, what); },
-            // An ending job tells joining launchers to retry only if their token will be valid for its restart.
+            // Only a token made in advance is good for the next try.
             [this, is_lasting = advance.has_value()] { return is_lasting && is_ending_; }) {
     const Assignment& assignment = options.assignment;
     const bool writes_token = assignment.nodes > 1 && !advance;
@@ -158,7 +158,7 @@ class FirstServices final : public EmbeddedServices {
   [[nodiscard]] std::string rendezvous() const override { return invitation_.address; }
 
  private:
-  /// Returns the join token. It expires after `join_limit`, because no launcher is waited for any longer.
+  /// Nobody who comes later is waited for.
   [[nodiscard]] JoinToken token_for(const ServiceOptions& options, const std::optional<AdvanceToken>& advance) const {
     const auto expires = std::chrono::system_clock::now() + options.join_limit;
     return {options.assignment.job, options.assignment.rendezvous, authority_.fingerprint(),
@@ -184,8 +184,7 @@ class FirstServices final : public EmbeddedServices {
 
   [[nodiscard]] AuditSink audit() { return std::bind_front(&AccessMonitor::audit, &keeper_); }
 
-  /// Starts the store, and returns the address at which others reach it. A sole launcher falls back to a free loopback
-  /// port if it has no rendezvous address or cannot listen there.
+  /// Returns where others find it. A lone launcher does without a rendezvous, also where its port is taken.
   [[nodiscard]] std::string listen(const Assignment& assignment) {
     const auto on_refusal = [this](const std::string& why) { keeper_.audit({"refused", "launcher 0", why}); };
     serving_ = make_keyring_network(keyring_, limits_for(assignment), std::bind_front(&JoinDesk::accept, &desk_),
@@ -194,7 +193,7 @@ class FirstServices final : public EmbeddedServices {
       if (!assignment.rendezvous.empty()) server_ = serve(*serving_, assignment.rendezvous, assignment.job, audit());
     } catch (const Error&) {
       if (assignment.nodes > 1) {
-        require_to_be_the_only(assignment);  // Gives a better error if another launcher 0 has the port.
+        require_to_be_the_only(assignment);  // the better answer to a port that is taken
         throw;
       }
     }
@@ -211,7 +210,7 @@ class FirstServices final : public EmbeddedServices {
     return in_memory(to_text(authority_.issue({job_, Role::kRank, rank, incarnation})));
   }
 
-  /// Fails a job that cannot start. May be called from any thread, even before `peers_` exists to publish the failure.
+  /// The job cannot come together. From any thread, also before there is a link to say it by.
   void refuse_job(ErrorCode code, const std::string& why) {
     const std::lock_guard lock(mutex_);
     refusal_ = JobFailure{0, kNoRank, exit_status(code), why, {}};
@@ -230,7 +229,7 @@ class FirstServices final : public EmbeddedServices {
     if (lookout_) lookout_->stop();
     if (!join_file_.empty()) remove_join_file(std::exchange(join_file_, {}), invitation_);
   }
-  /// Shuts down the store's users. Must be called while the store is still running.
+  /// While the store still serves.
   void close() {
     is_ending_ = true;
     stop_inviting();
@@ -246,12 +245,12 @@ class FirstServices final : public EmbeddedServices {
   std::mutex mutex_;
   bool is_linked_ = false;
   std::optional<JobFailure> refusal_;
-  std::optional<DuplicateLeaderCheck> lookout_;  ///< Destroyed after `server_`, so that the port is freed first.
-  AccessMonitor keeper_;                         ///< Outlives the network and the store, which report events to it.
+  std::optional<DuplicateLeaderCheck> lookout_;  ///< is waited for only when the port is free again
+  AccessMonitor keeper_;                         ///< outlives the network and the store, which tell it of events
   JobAuthority authority_;
-  JoinDesk desk_;                    ///< Outlives the network, which passes it clients without a certificate.
-  JoinToken invitation_;             ///< The token of `desk_`, with the store's actual address.
-  std::filesystem::path join_file_;  ///< The join file that still has to be removed, or empty.
+  JoinDesk desk_;                    ///< outlives the network, whose strangers come to it
+  JoinToken invitation_;             ///< the desk's token, with the address that the store has got
+  std::filesystem::path join_file_;  ///< while it is to be removed
   std::unique_ptr<Network> serving_;
   std::unique_ptr<StoreServer> server_;
   std::optional<CertificateRenewer> renewer_;
@@ -261,7 +260,7 @@ class FirstServices final : public EmbeddedServices {
 
 class JoinedServices final : public EmbeddedServices {
  public:
-  /// Throws Error{kIo} if the store does not answer.
+  /// Error{kIo} where the store does not answer.
   JoinedServices(ServiceOptions options, JoinedJob joined)
       : first_lives_(std::move(joined.credentials.ranks)),
         fresh_until_(renewal_time(validity_of(joined.credentials.launcher.certificate, "credentials"),
@@ -275,7 +274,7 @@ class JoinedServices final : public EmbeddedServices {
       options.is_late = true;
     }
     meet_peers(options);
-    // Record the node for `concerto job access`, because the number in the certificate may differ from the node's.
+    // For `concerto job access`: the number by which it is revoked need not be that of its node.
     (void)repeat_until(std::chrono::steady_clock::now() + patience_, [&] {
       return client_->put(std::string(run_keys::kGranted) + name_in_keys(holder_of(joined.credentials.launcher)),
                           fmt::format("0 node {} on {}", seat().node, machine_name()));
@@ -303,7 +302,7 @@ class JoinedServices final : public EmbeddedServices {
   }
 
   std::map<Rank, Credentials> first_lives_;
-  WallTime fresh_until_;  ///< After this time, the certificates in `first_lives_` are too old to hand out.
+  WallTime fresh_until_;  ///< those grow old while other launchers are waited for
   std::chrono::milliseconds patience_;
   std::stop_source ending_;
   std::optional<CertificateRenewer> renewer_;

@@ -1,4 +1,4 @@
-// The services of a job whose store is etcd. No launcher runs a server, and etcd's own accounts control access.
+// A job whose store is etcd: no launcher serves anything, and etcd's own users are who may do what.
 #include "concerto/base/error.hpp"
 #include "concerto/comm/stores.hpp"
 
@@ -63,7 +63,7 @@ class EtcdServices final : public StoreServices {
     throw Error(ErrorCode::kBadInput,
                 "no job " + job_ + " is running at " + address_ + "; check --job, or start the job first", "--join");
   }
-  /// Issues no credentials. Workers use the etcd credentials from the configuration or the launcher's options.
+  /// Ranks show etcd what the configuration or the launcher's options name.
   Descriptor credentials_of(Rank /*rank*/, Incarnation /*incarnation*/) override { return {}; }
   void overhear(const PeerEvent& event) override {
     if (!std::holds_alternative<StoreGone>(event)) return;
@@ -76,8 +76,7 @@ class EtcdServices final : public StoreServices {
 
   std::string address_;
   ClaimLimits limits_;
-  /// A separate client, because `PeerLink` disables `client_` if its final writes are slow.
-  std::unique_ptr<Store> claim_client_;
+  std::unique_ptr<Store> claim_client_;  ///< of its own: the link gives its client up when last words are slow
   std::unique_ptr<JobClaim> claim_;
   std::optional<AccessMonitor> keeper_;
 };

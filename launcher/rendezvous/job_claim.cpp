@@ -1,4 +1,4 @@
-// Reserves a job's name with a lease and two keys, which a background thread refreshes.
+// A lease, two keys, and a thread that keeps them.
 #include "rendezvous/job_claim.hpp"
 
 #include <algorithm>
@@ -28,12 +28,12 @@ std::string shape_of(const Assignment& assignment) {
   return fmt::format("{} launchers and {} ranks", assignment.nodes, assignment.world_size());
 }
 
-/// Describes this process. The second line is random, because containers may have equal host names and process ids.
+/// The second line tells apart containers of one name, whose processes have the same numbers.
 std::string this_process() {
   return fmt::format("process {} on {}\n{}", ::getpid(), machine_name(), std::random_device()());
 }
 
-/// Fails the job and throws if the numbers of launchers and ranks in `announced` differ from this launcher's.
+/// Throws, and ends the job, where `announced` is not what shape_of() says of this launcher.
 void require_shape(Store& store, const std::string& announced, const Assignment& assignment) {
   std::uint32_t nodes = 0;
   std::uint32_t ranks = 0;
@@ -75,7 +75,7 @@ JobClaim::JobClaim(Store& store, Revision job_revision, const ClaimLimits& limit
 
 JobClaim::~JobClaim() {
   keeper_.request_stop();
-  // Do not wait long for a silent store. The lease expires by itself, and the next job with this name cleans up.
+  // A store that is silent is not waited for: the lease ends by itself, and the next run of this name clears up.
   auto asked = std::async(std::launch::async, [this] {
     keeper_.join();
     return store_.get(kHolder);
@@ -84,17 +84,17 @@ JobClaim::~JobClaim() {
     store_.limit_calls(std::chrono::milliseconds(1));
   const auto present = asked.get();
   if (!present) return;
-  // Erase the keys only if this launcher still holds the name. Its lease may have expired while it was suspended.
+  // Whoever slept through the end of its lease has nothing to clear away any more.
   if (!is_bequeathed_ && present.value() && present.value()->value == holder_ && !erase_all()) return;
   (void)store_.revoke(lease_);
 }
 
-/// Renews the claim on the name, or tries to take it, with a new lease if the old one has expired. Returns the holder.
+/// Keeps the name or takes it, also anew after a silence of the store has ended the lease. Returns who has it.
 Result<std::string> JobClaim::hold() {
   if (lease_ != 0) {
     const auto left = store_.keep_alive(lease_);
     if (!left && left.failure().kind != FailureKind::kLost) return left.failure();
-    // A launcher that inherited the job always checks the key, because a lost predecessor may have woken and taken it.
+    // An heir looks each time: one that was given up in its turn may have woken and taken the name for a moment.
     if (left && has_name_ && inherited_job_ == 0) return holder_;
     if (!left) lease_ = 0;
   }
@@ -114,8 +114,7 @@ Result<std::string> JobClaim::hold() {
   return present ? present->value.substr(0, present->value.find('\n')) : std::string("another process");
 }
 
-/// Returns the revision of `kHolder` to overwrite, or 0 if the key must not exist. A launcher that inherited the job
-/// does not wait for its predecessor's lease to expire, because the job may end sooner.
+/// An heir does not wait for the lease of the launcher before it, as the job may end sooner.
 Result<Revision> JobClaim::revision_to_replace() {
   if (inherited_job_ == 0) return Revision{0};
   const auto holder = store_.get(kHolder);
@@ -144,8 +143,7 @@ void JobClaim::take_name(const Assignment& assignment) {
   }
 }
 
-/// Erases all keys except `kHolder`, and returns how many keys there were. A large job has thousands, so several
-/// threads erase them, which lets etcd batch the writes.
+/// Returns how many keys there were. A large job has thousands, and etcd writes those together that come together.
 Result<std::size_t> JobClaim::erase_all() {
   const auto left = store_.list("");
   if (!left) return left.failure();
@@ -184,7 +182,7 @@ void JobClaim::keep(const std::stop_token& stop) {
       changed_.wait_for(lock, stop, pause, [] { return false; });
     }
     if (stop.stop_requested()) return;
-    // Ignore failures, because workers and launchers detect the loss of the store themselves.
+    // Ranks and launchers notice for themselves that the store is gone.
     if (hold() && has_name_ && is_announcing()) (void)store_.put(kOpen, shape_, lease_);
   }
 }

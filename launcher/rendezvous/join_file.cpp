@@ -1,4 +1,4 @@
-// Reads and writes the join file, a private file with one line.
+// One line in a private file.
 #include "rendezvous/join_file.hpp"
 
 #include <cerrno>
@@ -18,7 +18,7 @@
 namespace concerto {
 namespace {
 
-/// The most bytes that are read from a join file. Every token is shorter.
+/// More than a token takes: whatever else lies there is not read.
 constexpr off_t kMostBytes = 4'096;
 constexpr std::string_view kOtherWay =
     "give every launcher a token from concerto-launch --new-join-token, in CONCERTO_JOIN_TOKEN or on a read-only mount";
@@ -39,8 +39,7 @@ std::optional<std::string> objection_to_open(const Descriptor& file, const struc
   return objection_to({facts.st_uid, facts.st_mode, is_read_only}, ::geteuid());
 }
 
-/// Returns the first bytes of a file, or an empty string if it cannot be read. The owner is not checked, so use the
-/// result only to recognize a token, and never to join with it.
+/// Whoever owns it, so to recognize and not to believe; empty where there is nothing to read.
 std::string beginning_of(const std::filesystem::path& path) {
   std::error_code ignored;
   if (!std::filesystem::is_regular_file(path, ignored)) return {};
@@ -49,11 +48,11 @@ std::string beginning_of(const std::filesystem::path& path) {
   return text;
 }
 
-/// Returns whether the file may be overwritten, because it is absent, empty, or a token that a launcher 0 wrote.
+/// Whether nothing is lost with what lies there: it is absent, empty, or the token that a launcher 0 wrote.
 bool is_replaceable(const std::filesystem::path& path) {
-  const std::string text = beginning_of(path);  // Read first, because its job may remove the file meanwhile.
+  const std::string text = beginning_of(path);  // first, as its job may remove it meanwhile
   struct stat facts {};
-  if (::lstat(path.c_str(), &facts) != 0) return true;  // If the path is unusable, writing reports that.
+  if (::lstat(path.c_str(), &facts) != 0) return true;  // writing tells what is wrong with the place
   if (!S_ISREG(facts.st_mode) || facts.st_size > kMostBytes) return false;
   try {
     if (facts.st_size > 0) (void)parse_join_token(text, path.string());
@@ -63,7 +62,7 @@ bool is_replaceable(const std::filesystem::path& path) {
   }
 }
 
-/// Converts `errno` to the failure of opening `path`.
+/// By errno.
 Failure unopened(const std::filesystem::path& path) {
   const int error = errno;
   if (error == ELOOP) return refused(path, "the file is a symbolic link, which is allowed only on a read-only mount");
@@ -104,7 +103,7 @@ void write_join_file(const std::filesystem::path& path, const JoinToken& token) 
                             path.string()),
                 "--join-file");
   }
-  // The temporary name uses the fingerprint, because process ids repeat across containers.
+  // Not by the number of the process, which is the same in every container.
   const std::string temporary = fmt::format("{}.new-{:.12}", path.string(), token.fingerprint);
   Descriptor out(::open(temporary.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600));
   if (!out) {
@@ -112,7 +111,7 @@ void write_join_file(const std::filesystem::path& path, const JoinToken& token) 
                 fmt::format("cannot write: {}; choose another location, or {}", std::strerror(errno), kOtherWay),
                 path.string());
   }
-  // Check the mode before writing the secret. A different owner is allowed, because the token can still be copied.
+  // Before the secret is in it. Another owner does no harm to whoever copies the line.
   struct stat facts {};
   if (::fstat(out.get(), &facts) == 0 && (facts.st_mode & 077U) != 0) {
     ::unlink(temporary.c_str());
@@ -134,7 +133,7 @@ void write_join_file(const std::filesystem::path& path, const JoinToken& token) 
 }
 
 Result<AnyToken> read_join_file(const std::filesystem::path& path) {
-  // Follow symbolic links on a read-only mount, because Kubernetes mounts a Secret as such links.
+  // Kubernetes mounts a Secret as links into a folder that it can exchange.
   const int links = is_on_read_only_mount(path.parent_path()) ? 0 : O_NOFOLLOW;
   const Descriptor in(::open(path.c_str(), O_RDONLY | links | O_NONBLOCK | O_CLOEXEC));
   struct stat facts {};

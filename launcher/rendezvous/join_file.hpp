@@ -1,9 +1,9 @@
-// The file with the token that the other launchers need to join a job (concerto/comm/join.hpp). Anyone who can read it
-// can take the place of a launcher that has not joined yet. Only its owner may therefore read it, and launcher 0
-// removes it once all launchers have joined.
+// The file with the token by which the other launchers of a job join it (concerto/comm/join.hpp). Whoever can read it
+// can join in the place of a launcher that has not come yet; so it is readable by its user alone, and the first
+// launcher removes it when all have come.
 //
-// The launchers get the token from a shared file system, from a copy of the file, or from CONCERTO_JOIN_TOKEN. A file
-// with a token made in advance is never written or removed.
+// It travels by a file system that the launchers share, or by whoever copies it or puts its line into
+// CONCERTO_JOIN_TOKEN. A file with a token made in advance is only ever read.
 #pragma once
 
 #include <filesystem>
@@ -19,30 +19,29 @@
 namespace concerto {
 
 using AnyToken = std::variant<JoinToken, AdvanceToken>;
-/// Parses either kind of token. Throws Error{kBadInput}, with `where` as the location, if it is invalid.
+/// Error{kBadInput} naming `where`.
 [[nodiscard]] AnyToken parse_any_token(const std::string& text, const std::string& where);
 
-/// The properties of a file that decide whether its token is trusted.
+/// What the system says of a file.
 struct JoinFileFacts {
   uid_t owner = 0;
   mode_t mode = 0;
   bool is_mounted_read_only = false;
 };
-/// Returns why `user` must not take a token from the file, or nullopt if it is private to that user. On a read-only
-/// mount, the file may also belong to root and be readable by others, because the mount decides who sees it.
+/// Why `user` must not take a token from it; nothing for a private file, and for a secret that root or the user has
+/// mounted read-only: who sees that is decided by the mount, not by the mode.
 [[nodiscard]] std::optional<std::string> objection_to(const JoinFileFacts& facts, uid_t user);
 
-/// Writes the file atomically with mode 600. Throws Error{kIo} if writing fails or the file system does not support
-/// that mode, and Error{kBadInput} if `path` holds anything but an empty file or a token that a launcher 0 wrote.
+/// Whole or not at all, in the place of an older one, readable by its user alone. Error{kIo}, also where the file
+/// system does not keep the mode; kBadInput where anything but an empty file or a job's token lies there.
 void write_join_file(const std::filesystem::path& path, const JoinToken& token);
-/// Reads the token. Fails with kUnreachable if the file does not exist, and with kCorrupt if it holds no token. Fails
-/// with kRefused if it cannot be opened, is not a regular file, or is rejected by `objection_to`. Symbolic links are
-/// followed only on read-only mounts. No message contains a secret.
+/// kUnreachable: there is none yet. kRefused: it is no regular file, or as objection_to() says; links are followed on
+/// read-only mounts alone. kCorrupt: it holds no token. No message tells a secret.
 [[nodiscard]] Result<AnyToken> read_join_file(const std::filesystem::path& path);
-/// Returns whether the file is given to launcher 0 rather than written by it, because it is on a read-only mount or
-/// begins like a token made in advance.
+/// Whether the file is given to launcher 0 rather than written by it: it lies on a read-only mount, or begins like a
+/// token made in advance.
 [[nodiscard]] bool is_given_join_file(const std::filesystem::path& path);
-/// Removes the file if it still holds `token`, so that the file of a later job is kept.
+/// Removes it if it still holds `token`, and not that of a later job.
 void remove_join_file(const std::filesystem::path& path, const JoinToken& token);
 
 }  // namespace concerto

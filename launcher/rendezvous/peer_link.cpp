@@ -1,4 +1,4 @@
-// Implements `PeerLink`. One thread renews the lease and writes the queued keys, and another watches the launchers.
+// A lease, a watch, and a queue of things to write.
 #include "rendezvous/peer_link.hpp"
 
 #include <algorithm>
@@ -26,10 +26,10 @@ namespace {
 
 constexpr std::string_view kPrefix = "launchers/";
 constexpr const char* kFailureKey = "launchers/failure";
-/// The longest wait of the watching thread before it checks for late or lost launchers and for a silent store.
+/// How often a watching thread looks whether launchers are late.
 constexpr std::chrono::milliseconds kWatchStep{200};
 constexpr std::chrono::milliseconds kBetweenTries{100};
-/// How long the final writes may take if the job has failed. Launchers that miss them see the lease expire instead.
+/// For the last words of a job that has failed: those who miss them see the lease end.
 constexpr std::chrono::milliseconds kLastWords{1'000};
 
 std::string key_of(std::uint32_t node, std::string_view what) {
@@ -53,7 +53,7 @@ std::string to_json(const JobFailure& failure) {
                         {"message", failure.message},
                         {"is_join_timeout", failure.is_join_timeout},
                         {"last_lines", failure.last_lines}}
-      // The lines are the workers' raw output, so replace invalid UTF-8.
+      // Lines are bytes that ranks wrote: what is not UTF-8 is replaced.
       .dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
 }
 
@@ -98,17 +98,17 @@ class PeerLink::Impl {
       : store_(store),
         options_(options),
         wake_(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)),
-        // Add a random number, because process ids repeat across containers.
+        // Numbers of processes repeat in containers.
         occupant_(fmt::format("process {} on {}\n{}", ::getpid(), options.host, std::random_device()())),
         judge_(options.lost_after, options.store_silence, link_time()) {
     CONCERTO_CHECK(static_cast<bool>(wake_), "no descriptor for events");
-    // Give the built-in store the whole join limit, because launcher 0 is slow while many launchers join.
+    // While a thousand launchers join, the first is slow and not gone.
     const Tick patience = options_.store_silence.value_or(options_.join_limit);
     const auto required = [&](const char* doing, const auto& call) {
       return retry_store_call(doing, patience, options_.pause, call);
     };
     take_seat(patience);
-    // A late launcher counts each initial launcher as missing until the listing below shows its key.
+    // Those that have no key any more are not waited for.
     for (std::uint32_t node = 0; options_.is_late && node < options_.nodes; ++node) take_presence(node, nullptr);
     take_presence(options_.node, &options_.host);
     Store::Listing listing = required("listing launchers", [&] { return store_.list(kPrefix); });
@@ -177,8 +177,7 @@ class PeerLink::Impl {
     }
   }
 
-  /// Returns true if this launcher started the job alone and, with etcd, no late launcher has joined. It then leaves it
-  /// to the workers to detect the loss of the store.
+  /// A launcher that has started its job alone leaves it to the ranks to judge the store, until others depend on it.
   [[nodiscard]] bool is_alone() const {
     return options_.nodes == 1 && options_.node == 0 && (is_embedded() || !has_late_peers_);
   }
@@ -191,7 +190,7 @@ class PeerLink::Impl {
 
   [[nodiscard]] bool is_embedded() const { return !options_.store_silence; }
 
-  /// Marks the store as gone, and makes further calls fail at once. The caller must hold `mutex_`.
+  /// Each call would take its time limit to say so again. With the mutex held.
   void give_store_up() {
     is_gone_ = true;
     store_.limit_calls(Tick{1});
@@ -216,7 +215,7 @@ class PeerLink::Impl {
                        in_seconds(options_.lost_after));
   }
 
-  // -- The writing thread, which renews the lease and retries each queued write until the store accepts it --
+  // -- the writing thread: the lease in time, and words until the store has taken them --
 
   void write() {
     std::unique_lock lock(mutex_);
@@ -243,7 +242,7 @@ class PeerLink::Impl {
       }
     }
     lock.unlock();
-    if (!is_gone_ && lease_ != 0) (void)store_.revoke(lease_);  // Otherwise the lease expires by itself.
+    if (!is_gone_ && lease_ != 0) (void)store_.revoke(lease_);  // else it ends by itself
     lock.lock();
     is_gone_ = true;
     changed_.notify_all();
@@ -251,10 +250,10 @@ class PeerLink::Impl {
 
   using Word = std::pair<std::string, std::string>;
 
-  /// Writes a key unless it exists, so that a retry is harmless and the job's first failure is kept.
+  /// Each key is written once, so a repetition does no harm, and the first failure stays.
   Result<void> put(const Word& word) {
     const auto written = store_.compare_and_swap(word.first, 0, word.second);
-    // Make no calls after "left", because launcher 0 may then exit and take the built-in store with it.
+    // The first launcher may end on this word, and its store with it: nothing more is asked of that.
     if (word.first == key_of(options_.node, "left")) is_gone_ = true;
     return written ? Result<void>() : written.failure();
   }
@@ -281,7 +280,7 @@ class PeerLink::Impl {
       if (left.failure().kind != FailureKind::kLost || !may_take_another) return left.failure();
       lease_ = 0;
     }
-    // The job may have ended meanwhile, and another job may have taken its name.
+    // The job may have ended meanwhile, and another may have its name.
     const auto seat = store_.get(seat_);
     if (!seat) return seat.failure();
     if (!seat.value() || seat.value()->value != occupant_) {
@@ -292,7 +291,7 @@ class PeerLink::Impl {
     return lease ? Result<void>() : lease.failure();
   }
 
-  // -- The watching thread --
+  // -- the watching thread --
 
   void watch() {
     const Tick late_at = link_time() + options_.join_limit;
@@ -310,8 +309,8 @@ class PeerLink::Impl {
       judge_peers();
       if (!have_all_joined_ && !is_late_ && link_time() > late_at) report_late();
       if (is_embedded() && options_.node > 0 && !batch.value().events.empty()) {
-        // Pause so that changes are batched. Otherwise launcher 0 would send each of N writes in N messages. Pause
-        // longer while it is busy with handshakes.
+        // Changes gather meanwhile: else launcher 0 would send each of N words in N messages. Longer while it
+        // needs its time for handshakes.
         const Tick pause(std::min(options_.nodes, 1'000U) * (have_all_joined_ ? 1 : 4));
         std::unique_lock lock(mutex_);
         changed_.wait_for(lock, pause, [this] { return is_gone_.load(); });
@@ -319,7 +318,7 @@ class PeerLink::Impl {
     }
   }
 
-  /// Handles a change of `key`. `value` is null if the key was deleted.
+  /// A key that has this value now, or (null) is gone.
   void take(const std::string& key, const std::string* value) {
     if (key == kFailureKey) {
       if (value == nullptr) return;
@@ -368,7 +367,7 @@ class PeerLink::Impl {
           true, fmt::format("waiting for {}, which is not responding (timeout {} s)", store_.description(), limit)});
     } else {
       tell(StoreWavers{false, store_.description() + " is responding again"});
-      // Restart the watch, because its connection may have died unnoticed.
+      // The old connection may be dead without knowing it.
       auto anew = store_.watch(kPrefix, seen_);
       lock.lock();
       if (anew) watch_.swap(anew.value());
@@ -381,7 +380,7 @@ class PeerLink::Impl {
     judge_.note_running(link_time());
     for (const std::uint32_t node : judge_.suspects(link_time())) {
       lock.unlock();
-      // With etcd, read the key again, because a lagging watch may show an expired lease but not yet the new one.
+      // A watch of etcd may be behind, and show the end of a lease before the new one.
       const auto present = is_embedded() ? std::optional<StoreEntry>() : store_.get(key_of(node, "alive"));
       if (!present) return;
       if (!present.value()) tell(PeerLost{node, unheard() + (is_embedded() ? ", or its access was revoked" : "")});
@@ -406,13 +405,13 @@ class PeerLink::Impl {
   std::atomic<bool> have_all_joined_{false};
   std::atomic<bool> has_late_peers_{false};
   std::atomic<bool> has_failed_{false};
-  std::atomic<bool> is_gone_{false};  ///< True once the store is lost or this launcher has finished with it.
-  LeaseId lease_ = 0;                 ///< Belongs to the writing thread.
+  std::atomic<bool> is_gone_{false};  ///< the store, or this launcher from it
+  LeaseId lease_ = 0;                 ///< the writing thread's
 
-  // These members belong to the watching thread.
+  // The watching thread's.
   std::set<std::uint32_t> joined_;
   std::set<std::uint32_t> left_;
-  std::uint32_t founders_ = 0;  ///< The number of initial launchers that have joined.
+  std::uint32_t founders_ = 0;  ///< among those that have joined
   Revision seen_ = 0;
   StoreHealth health_ = StoreHealth::kAnswering;
   bool is_late_ = false;
@@ -420,7 +419,7 @@ class PeerLink::Impl {
   std::mutex mutex_;
   std::condition_variable changed_;
   LauncherFailureDetector judge_;
-  std::unique_ptr<StoreWatch> watch_;  ///< Only the watching thread replaces it.
+  std::unique_ptr<StoreWatch> watch_;  ///< exchanged by the watching thread alone
   std::deque<Word> words_;
   std::vector<PeerEvent> events_;
   bool is_ending_ = false;

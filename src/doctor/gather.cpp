@@ -1,4 +1,4 @@
-// Collects the facts about this machine and the data that `concerto doctor` judges.
+// Asking the system.
 #include "doctor/gather.hpp"
 
 #include <algorithm>
@@ -78,8 +78,7 @@ std::vector<std::string> addresses_of(const std::string& name) {
   return found;
 }
 
-/// Reserves ports as the workers would, releases them, and returns how many of the `needed` ones were not free. No
-/// worker of the job holds a port before all have met.
+/// Takes ports as ranks would, and gives them back. No rank of the job holds one before all have met.
 std::uint32_t ports_lacking(const std::string& range, std::uint32_t needed) {
   std::list<ReservedPort> taken;
   try {
@@ -90,7 +89,7 @@ std::uint32_t ports_lacking(const std::string& range, std::uint32_t needed) {
   return 0;
 }
 
-/// Returns the version number that `function` of a shared library reports, or nullopt if it is missing or fails.
+/// What a library says of its version by a function that writes it as one number; nothing where it is not there.
 std::optional<int> version_of(const char* library, const char* function, const char* package = "cuda_runtime") {
   const auto ask = SharedLibrary::search({library}, package).find<int (*)(int*)>(function);
   int version = 0;
@@ -120,8 +119,8 @@ void look_for_gpu(const Config& config, Facts& facts) {
   facts.nccl_obstacle = nccl_obstacle({});
 }
 
-/// Records how many workers are enough if each has `total` bytes, and how much memory jobs of several sizes need. A
-/// worker holds `held` bytes before it trains.
+/// How many workers are enough if each has `total` bytes, and how much memory jobs of some sizes take. A worker holds
+/// `held` bytes before it trains.
 void describe_sizing(const WorkerMemory& job, Rank ranks, std::uint64_t total, std::uint64_t held, bool fits_alone,
                      Facts& facts) {
   const std::uint64_t room = total - std::min(total, limit_that_fits(held, 0));
@@ -165,9 +164,8 @@ void describe_gpu_memory(WorkerMemory job, Rank ranks, Facts& facts) {
                          : fmt::format("start {} workers with concerto-launch, or lower model.rank", enough);
 }
 
-/// Predicts the memory and disk space for training, with the code that `train` uses to reject a run. This needs the
-/// data, so it is loaded, unless it is text and reading alone would not fit in memory. `ranks` is 0 for a single
-/// process. Sets `shape` if the data was loaded.
+/// What memory and disk training takes, by the code that `train` refuses it with: once the data is there, so text is
+/// read for it, unless reading alone does not fit. `ranks`: 0 for one process. Sets `shape` if the data was read.
 void predict_needs(const Config& config, Rank ranks, Facts& facts, std::optional<MemoryShape>& shape) {
   const ReadingRules rules = reading_rules(config.model);
   const std::uint64_t loading =
@@ -207,7 +205,7 @@ void predict_needs(const Config& config, Rank ranks, Facts& facts, std::optional
                   is_prepared ? before + held : before + side_data, ranks == 0 && fits, facts);
 }
 
-/// Runs `check`, and returns the message of its exception, or an empty string if it succeeds.
+/// What `check` throws, as text.
 template <class Check>
 std::string problem_of(const Check& check) {
   try {
@@ -218,7 +216,7 @@ std::string problem_of(const Check& check) {
   }
 }
 
-/// Runs the GPU self-check. Without data, it checks the configured solver, including the kernels for long rows.
+/// Without data, checks the configured solver with the kernels for long rows too.
 void run_gpu_check(const Config& config, Rank ranks, std::optional<MemoryShape> shape, Facts& facts) {
   if (!would_use_gpu(config, facts)) return;
   facts.is_gpu_checked = true;

@@ -1,4 +1,4 @@
-// Turns the facts of all workers into findings, with one function per check. Most checks also report success.
+// One function a check. Each says something of every rank, if only that all is well.
 #include "doctor/judge.hpp"
 
 #include <algorithm>
@@ -23,12 +23,12 @@ namespace {
 
 constexpr double kHoursOfADay = 24.0;
 
-/// Removes the remedy from the end of an error message, because a finding shows its remedy on a separate line.
+/// Errors end with their remedy; the page has a line of its own for that.
 std::string without_advice(const std::string& error) {
   return error.substr(0, error.find(';'));
 }
 
-/// Collects findings, and merges equal findings of several workers into one.
+/// Collects findings; equal ones of several ranks become one.
 class Findings {
  public:
   void ok(std::string check, Rank rank, std::string what) { add(Level::kOk, std::move(check), rank, std::move(what)); }
@@ -53,8 +53,7 @@ class Findings {
 
  private:
   void add(Level level, std::string check, Rank rank, std::string what, std::string mend = "") {
-    // Successes of a check are merged under the first worker's text, except for checks whose text says what each worker
-    // will use.
+    // Where all is well the words of the first do for all, unless they say what each will do.
     const bool is_any_word_good = level == Level::kOk && check != "name" && check != "ports" && check != "threads";
     const auto same = std::ranges::find_if(all_, [&](const Finding& one) {
       return one.level == level && one.check == check && (is_any_word_good || (one.what == what && one.mend == mend));
@@ -141,7 +140,7 @@ class Judge {
     }
   }
 
-  /// Returns the address at which other machines reach a worker, or an empty string if there is none.
+  /// Where other machines reach a rank; empty: nowhere.
   std::string reached_at(const RankPlace& place) const {
     if (!place.address.empty() && !is_loopback(place.address)) return place.address;
     const auto guest = std::ranges::find_if(places_, [](const RankPlace& one) { return !one.store_at.empty(); });
@@ -241,7 +240,7 @@ class Judge {
       found_.problem("links", facts.rank, without_advice(facts.links_problem), way_to_connect());
     }
     for (const LinkFacts& link : facts.links) {
-      constexpr double kShare = 0.25;  // A link below this fraction of the median speed gets a warning.
+      constexpr double kShare = 0.25;  // of the usual speed
       // Within a machine the speed tells only how busy its processors were.
       if (!leaves(facts, link) || link.megabytes_per_second >= kShare * usual_speed()) continue;
       found_.warn("links", facts.rank,
@@ -251,8 +250,7 @@ class Judge {
     }
   }
 
-  /// Reports the number of links and the slowest one. With several machines, the slowest is chosen among the links
-  /// between them.
+  /// That they are there, and the slowest of them: of those between machines, where there are several.
   void all_links() {
     const Facts* of = nullptr;
     const LinkFacts* slowest = nullptr;
@@ -275,7 +273,7 @@ class Judge {
     return fmt::format("{:.2f} ms, {:.0f} MB/s", link.round_trip_ms, link.megabytes_per_second);
   }
 
-  /// Returns the median speed of the links between machines. There must be at least one such link.
+  /// The median of the links between machines, of which there is one at least.
   double usual_speed() const {
     std::vector<double> speeds;
     for (const Facts& one : ranks_) {
@@ -304,7 +302,7 @@ class Judge {
                      "synchronize the clocks with NTP");
     } else if (least >= kLogs_ms) {
       found_.warn("clock", facts.rank, what + "; log timestamps are not comparable", "synchronize the clocks with NTP");
-    } else if (is_one_network_ || facts.place.network != places_.front().network) {  // Else it shares rank 0's clock.
+    } else if (is_one_network_ || facts.place.network != places_.front().network) {  // else it is rank 0's own
       found_.ok("clock", facts.rank, what);
     }
   }
@@ -424,7 +422,7 @@ class Judge {
     }
   }
 
-  /// Checks the output folder. Rank 0 writes to it, so for the other workers it only matters whether they see it.
+  /// One finding for all ranks: the folder is rank 0's, and the others only see it or not.
   void output() {
     const Facts& first = ranks_.front();
     if (first.rank != 0) return;
@@ -467,7 +465,7 @@ class Judge {
     try {
       between = links_between_machines(places_, addresses_used(places_, expected_.config.cluster)).size();
     } catch (const Error&) {
-      return;  // An address is wrong, which the "links" check reports.
+      return;  // an address is wrong: "links" says so
     }
     try {
       const RankLinks links = choose_links(places_, without_nccl(expected_.config));
@@ -483,7 +481,7 @@ class Judge {
     }
   }
 
-  /// Returns the changes to the configuration that encrypted channels need, or an empty string if there are none.
+  /// All that stands between this job and encrypted channels.
   std::string way_to_encrypt() const {
     const Config& config = expected_.config;
     std::vector<std::string_view> steps;

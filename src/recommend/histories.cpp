@@ -1,4 +1,4 @@
-// Builds users' histories from files or from memory (see histories.hpp). A `RowSolver` computes their factors.
+// Folding in from files: which users there are is decided here, their factors come from the train layer.
 #include "recommend/histories.hpp"
 
 #include <algorithm>
@@ -52,7 +52,7 @@ std::vector<std::string> outliers_among(const RawRatings& raw, const DatasetOpti
   return found;
 }
 
-/// Returns the own counts of the pairs that `seen` has with a non-negative weight.
+/// Counts the days of the pairs that `seen` has with a positive weight.
 CompressedMatrix counts_of_histories(std::vector<data::DatedPair> dated, const CompressedRows& seen,
                                      const data::RepeatCountRule& days) {
   std::ranges::sort(dated, {}, &data::DatedPair::user);
@@ -74,7 +74,7 @@ CompressedMatrix counts_of_histories(std::vector<data::DatedPair> dated, const C
   return counts;
 }
 
-/// Returns the users `ids` with their histories. `build` maps the interactions to their rows. Errors name `where`.
+/// `build` puts the interactions into the rows of `ids`. Errors name `where`.
 template <class Build>
 FoldedUsers users_with(IdMap ids, const RawRatings& raw, const DatasetOptions& rules, const Model& model,
                        const std::string& where, ThreadPool& pool, const Build& build) {

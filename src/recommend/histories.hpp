@@ -1,4 +1,4 @@
-// Reads users' histories by the rules that a model was trained with, and computes factors from them (fold-in).
+// Users that a model does not know, folded in from their histories, for `evaluate` and `recommend`.
 #pragma once
 
 #include <filesystem>
@@ -18,32 +18,33 @@
 
 namespace concerto {
 
-/// Returns the rules for reading interaction files for a model, which include its `entry_rules`. `layout` holds the
-/// format options of the command line, which must fit one of the text files in `files`. Other options are as in
-/// training.
+/// How the files of a model's users are read: values taken or ignored and pairs merged as in training, and entries left
+/// out below `min_value`, or, where it is not given, below the data.min_value of training. `layout` is what the command
+/// line says of the text among `files`; the rest is as in training.
 [[nodiscard]] FileRules file_rules(const Model& model, const DataConfig& layout, const std::vector<std::string>& files,
                                    std::optional<double> min_value, const Log& log);
 
-/// Extends `rules` to read the timestamps of the file `history` and to apply the model's time decay, where needed.
+/// These rules for a file of users' entries: where training made older ones count less, so does this, if the file has
+/// times.
 [[nodiscard]] FileRules with_ages(const Model& model, FileRules rules, const std::filesystem::path& history);
 
 /// Reads a file of recent interactions, with their times if it has any.
 [[nodiscard]] RawRatings read_recent(const std::string& file, FileRules rules, ThreadPool& pool);
 
-/// Adapts `rules` to a file of which only the user-item pairs matter, regardless of their values and times.
+/// These rules for a file of which only the pairs matter, whatever their values and times.
 [[nodiscard]] FileRules of_pairs(FileRules rules);
 
-/// A set of users with their histories and their folded-in factors.
+/// Users with their factors and what they have seen.
 struct FoldedUsers {
   IdMap ids;
   FactorTable factors;
-  CompressedMatrix seen;                   ///< The usable interactions, by row of `ids` and model item row.
-  IdMatch item_ids;                        ///< How many of the histories' item ids the model knows.
+  CompressedMatrix seen;                   ///< rows = `ids`, columns = item rows of the model
+  IdMatch item_ids;                        ///< of the file
   CompressedMatrix hidden = {};            ///< The rows of history(), if they differ from those of `seen`.
-  std::vector<std::string> outliers = {};  ///< Descriptions of outlying timestamps and ratings.
+  std::vector<std::string> outliers = {};  ///< descriptions of odd timestamps and ratings
   CompressedMatrix counts = {};            ///< The users' own counts, if the model's lists have such counts.
 
-  /// Returns, in ascending order, the items of a user's history that must not be recommended.
+  /// The ascending items of a user's history that are not to be recommended.
   [[nodiscard]] std::span<const RowIndex> history(RowIndex user) const {
     return (hidden.rows > 0 ? hidden : seen).view().row_columns(user);
   }
@@ -63,28 +64,28 @@ void log_histories(const FoldedUsers& users, const std::string& name, const Log&
 /// Returns the stored interactions of a user as one row, with the weights that the user's factors came from.
 [[nodiscard]] CompressedMatrix stored_history(const Model& model, RowIndex user);
 
-/// Returns the rules by which training filtered and merged interactions. `min_value`, if set, replaces data.min_value.
+/// How the entries of a model's users count: as in training, or with another minimum.
 [[nodiscard]] DatasetOptions entry_rules(const Model& model, std::optional<double> min_value);
 
-/// Returns the `entry_rules` for interactions in memory, with the model's time decay.
+/// The same for interactions in memory, whose ages count too.
 [[nodiscard]] DatasetOptions history_rules(const Model& model, const RawRatings& entries);
 
-/// Returns the users of `entries` with their histories, but without factors.
+/// The users of entries in memory and what they have met, without factors.
 [[nodiscard]] FoldedUsers histories_of(const Model& model, const RawRatings& entries, ThreadPool& pool);
-/// Folds in the users of `entries`. A user whose features the model has loaded (SeenPart::kPairsAndValues) keeps their
-/// prior. With `only_unknown`, the users who have training interactions are left out.
+/// The same, folded in. A user whose features the model has loaded (SeenPart::kPairsAndValues) keeps their prior.
+/// With `only_unknown`, the users who have training interactions are left out.
 [[nodiscard]] FoldedUsers fold_in(const Model& model, const RawRatings& entries, bool only_unknown, Backend& backend,
                                   ThreadPool& pool);
 
-/// Folds in the users of a history file. With `only_unknown`, the users who have training interactions are left out.
+/// Every user of the history file, folded in; with `only_unknown` those that the model does not know.
 [[nodiscard]] FoldedUsers fold_in_file(const Model& model, const std::filesystem::path& history, const FileRules& rules,
                                        bool only_unknown, Backend& backend, ThreadPool& pool);
 
-/// Returns the model with the `added` users. Unless there are none, the users are renumbered, and the unused user rows,
-/// the seen items and the stored user features are dropped. Item rows do not change.
+/// The model with these users added, and without users that have no entries. Row numbers of users change; item rows do
+/// not.
 [[nodiscard]] Model with_users(Model model, const FoldedUsers& added);
 
-/// Renumbers the rows of `seen` from `trained_ids` to the users of `extended`, and inserts the histories of `added`.
+/// `seen` (rows = `trained_ids`) in the rows of the extended model, with the histories of the added users put in.
 /// Values are left out, unless they are ratings or mark the events that do not hide their items.
 [[nodiscard]] CompressedMatrix with_seen(const CompressedRows& seen, const IdMap& trained_ids, const Model& extended,
                                          const FoldedUsers& added);

@@ -1,4 +1,4 @@
-// Creates backends by name, and decides whether "auto" uses the GPU or the CPU.
+// Backends by name, and what "auto" is here.
 #include "setup/engine.hpp"
 
 #include <utility>
@@ -17,7 +17,7 @@
 namespace concerto {
 namespace {
 
-/// Parses `compute.gather` for a GPU, where "auto" means bf16.
+/// For a GPU.
 Gather parse_gather(const std::string& name) {
   if (name == "auto" || name == "bf16") return Gather::kBf16;
   if (name == "fp32") return Gather::kFp32;
@@ -28,7 +28,7 @@ std::unique_ptr<Backend> make_cpu(const ComputeConfig& compute, ThreadPool& pool
   return make_cpu_backend(pool, gathers_bf16_on_cpu(compute) ? Gather::kBf16 : Gather::kFp32);
 }
 
-/// `compute.memory_limit_bytes` limits only host memory, so it is not passed on.
+/// compute.memory_limit_bytes is of host memory; the GPU's is bounded by what it has.
 CudaOptions cuda_options(const ComputeConfig& compute) {
   CudaOptions options;
   options.gather = parse_gather(compute.gather);
@@ -37,7 +37,7 @@ CudaOptions cuda_options(const ComputeConfig& compute) {
   return options;
 }
 
-/// Also falls back to the CPU if the GPU cannot be opened, for example because another process has exclusive use of it.
+/// A GPU that refuses, such as one that another process keeps to itself, is an obstacle too.
 ChosenBackend choose_automatically(const ComputeConfig& compute, const CudaOptions& options, ThreadPool& pool) {
   try {
     const std::string obstacle = cuda_obstacle();
@@ -51,7 +51,7 @@ ChosenBackend choose_automatically(const ComputeConfig& compute, const CudaOptio
 }  // namespace
 
 ChosenBackend choose_backend(const ComputeConfig& compute, ThreadPool& pool) {
-  const CudaOptions options = cuda_options(compute);  // An invalid `compute.gather` is an error on any backend.
+  const CudaOptions options = cuda_options(compute);  // a wrong word is an error whatever runs
   if (compute.backend == "auto") return choose_automatically(compute, options, pool);
   if (compute.backend == "cpu") return {make_cpu(compute, pool), ""};
   if (compute.backend == "reference") return {make_reference_backend(), ""};
@@ -164,7 +164,7 @@ std::shared_ptr<Backend> Engine::solving_backend(MemoryShape rows, const Objecti
                                                 : Solver::kCg;
   const bool is_update = rows.users > 0;
   rows.sums_systems = is_update;
-  // The GPU also needs room for a batch of users, and for a second copy of the items to rank them afterwards.
+  // A batch of users comes on top, and the lists that follow need the items once more.
   constexpr std::uint64_t kBatchBytes = std::uint64_t{32} << 20U;
   const std::uint64_t values = (std::uint64_t{rows.users} + rows.items) * rows.rank;
   if (values > std::exchange(measured_values_, std::max(values, measured_values_))) {

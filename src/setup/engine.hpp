@@ -1,4 +1,5 @@
-// Creates the thread pool and the backend that a command's configuration asks for.
+// The machine part of a command: threads and the backend that the configuration asks for. The only place that names
+// concrete backends.
 #pragma once
 
 #include <cstdint>
@@ -17,55 +18,51 @@
 
 namespace concerto {
 
-/// Returns true if the CPU reads factors in bf16. Unlike a GPU, it does not do so with `compute.gather = "auto"`.
+/// A CPU rounds only on request.
 [[nodiscard]] inline bool gathers_bf16_on_cpu(const ComputeConfig& compute) {
   return compute.gather == "bf16";
 }
 
 class Engine {
  public:
-  /// Starts the threads, and logs which backend runs and, with "auto", why. Throws Error{kUnsupported} if a backend
-  /// that was named explicitly cannot run. A GPU must first pass the self-check of its ranking kernels
-  /// (self_check.hpp). If it fails, "auto" warns and uses the CPU, and "cuda" throws Error{kIo} with the report.
-  ///
-  /// Unless `compute.threads` is set, `choose_threads` divides the processors among the `local_ranks` workers on this
-  /// machine. Its choice is logged if there is a CPU quota, or if there are fewer threads than processors.
+  /// Starts the threads and says in one log line what runs, and, with "auto", why the GPU does or does not. A backend
+  /// that was asked for by its name and cannot run is Error{kUnsupported} with the reason; nothing else runs instead.
+  /// A GPU must first pass the self-check of its ranking kernels (self_check.hpp). If it fails, "auto" warns and uses
+  /// the CPU, and "cuda" is Error{kIo} with the check's report.
+  /// Unless `compute` names a number, the threads are those of one of `local_ranks` on this machine (choose_threads);
+  /// where there is a quota, or they are fewer than the machine's processors, a second line says why.
   Engine(ComputeConfig compute, const Log& log, unsigned local_ranks = 1);
   [[nodiscard]] ThreadPool& pool() noexcept { return pool_; }
   [[nodiscard]] Backend& backend() noexcept { return *backend_; }
-  /// Returns why "auto" uses the CPU, or an empty string if it does not or if the backend was named explicitly.
+  /// Why "auto" uses the CPU; empty if it does not, or if the backend was named.
   [[nodiscard]] const std::string& why_not_gpu() const noexcept { return why_not_gpu_; }
-  /// Returns the backend for fold-in with this model. Fold-in reads the item factors in fp32, so that the lists of new
-  /// users are the same everywhere. A GPU's solver is self-checked first. Does not change `backend()`.
+  /// Returns the backend for fold-in with this model. It reads the item factors in fp32, so that the lists of new
+  /// users are the same everywhere. The solver of a GPU is self-checked first. `backend()` stays as it is.
   [[nodiscard]] Backend& fold_in_backend(const TableShape& items, const Objective& objective);
-  /// Returns the backend for recency and updates, which solve `rows`. Unlike fold-in, they may use the GPU for the
-  /// softmax loss. With "auto", the CPU replaces a GPU that lacks memory or fails the self-check. `what` names the work
-  /// in the warning about memory.
+  /// The same for recency and updates, which solve `rows`: the GPU if it has room and passes the self-check, also for
+  /// the softmax loss. `what` names the work in a warning.
   [[nodiscard]] std::shared_ptr<Backend> solving_backend(MemoryShape rows, const Objective& objective,
                                                          const std::string& what);
 
-  /// Returns false if the backend is a GPU whose free memory cannot hold this training plus `more_bytes`.
+  /// False if a GPU runs and this training does not fit in its free memory with `more_bytes` beside it.
   [[nodiscard]] bool has_room_for(const MemoryShape& shape, std::uint64_t more_bytes) const;
-  /// Checks a GPU before training, and must be called before anything is stored in the backend. If the GPU has too
-  /// little free memory, throws Error{kOutOfMemory}, or with "auto" warns and switches to the CPU. Otherwise runs the
-  /// self-check, and handles a failure like the constructor. `what` begins the message, as in "training 3 users".
+  /// Where a GPU runs and this training does not fit in what it has free: Error{kOutOfMemory} saying by how much, or,
+  /// with "auto", the cpu from here on, with a warning. `what` opens the sentence: "training 3 users ...". To be
+  /// called before anything is kept in the backend. A training that fits is then self-checked, as in the constructor.
   void settle_for(const MemoryShape& shape, const std::string& what, std::uint64_t more_bytes = 0,
                   const GpuKernelNeeds& uses = {});
 
-  /// Checks a GPU that has not been used yet before a model is evaluated or used for lists. It works like `settle_for`,
-  /// except that an explicitly named GPU is tried even if it seems too small. `users` is the number of users that are
-  /// in the backend at once.
+  /// Does the same before a model is evaluated or used for lists. `users` are in the backend at the same time.
   void settle_for_model(const TableShape& items, RowIndex users = kUsersOfLists);
 
  private:
-  /// Runs a self-check, and returns why the GPU must not be used, or an empty string. Warns or throws if it fails.
+  /// Runs a self-check, and returns why the GPU must not be used, or nothing. Warns or throws if the check fails.
   [[nodiscard]] std::string objection_to_gpu(const std::function<std::string()>& check) const;
-  /// Returns a message on how much GPU memory is missing, or an empty string. Memory that the backend only keeps for
-  /// reuse counts as free.
+  /// Says by how much the GPU is too small, or nothing. Memory that the backend only keeps for reuse counts as free.
   [[nodiscard]] std::string gpu_shortage(std::uint64_t bytes, const std::string& what) const;
   [[nodiscard]] const std::shared_ptr<Backend>& exact_cpu();
   void leave_gpu(std::string why);
-  /// Warns and returns true if the backend is "auto" and the GPU has less than `bytes` free.
+  /// Under "auto", warns and returns true if the GPU does not have so many bytes free.
   [[nodiscard]] bool lacks_room(std::uint64_t bytes, const std::string& what) const;
 
   static constexpr RowIndex kUsersOfLists = 65'536;
@@ -76,28 +73,27 @@ class Engine {
   ThreadPool pool_;
   std::shared_ptr<Backend> backend_;
   std::shared_ptr<Backend> exact_cpu_;
-  std::uint64_t measured_values_ = 0;  ///< The largest rows * rank for which `solving_backend` has checked the memory.
-  bool has_left_fold_in_ = false;      ///< Whether `solving_backend` has rejected the GPU.
+  std::uint64_t measured_values_ = 0;  ///< The most factors for which solving_backend() has checked the memory.
+  bool has_left_fold_in_ = false;      ///< The GPU had too little memory for it, or failed its self-check.
   std::string why_not_gpu_;
 };
 
-/// A backend, and why "auto" chose it, such as "no GPU: this machine has no NVIDIA driver". `reason` is empty if the
-/// backend was named explicitly.
+/// A backend, and in a few words why "auto" is this one: "no GPU: this machine has no NVIDIA driver"; else empty.
 struct ChosenBackend {
   std::unique_ptr<Backend> backend;
   std::string reason;
   std::string idle_gpu{};  ///< If the machine has a GPU that "auto" cannot use, this says why.
 };
-/// Creates the configured backend. "auto" selects the GPU if there is a usable one, and otherwise the CPU.
+/// The backend that is asked for: "auto" is the GPU where there is one that can run, else the cpu.
 [[nodiscard]] ChosenBackend choose_backend(const ComputeConfig& compute, ThreadPool& pool);
 
-/// Throws if updates do not support the backend `name`, or if it names a GPU that cannot be used. Starts no backend.
+/// Rejects a backend that an update cannot have, and a named GPU that cannot be used. It starts no backend.
 void require_update_backend(const std::string& name, const std::string& where);
 
-/// Runs all self-checks that a training run would, and returns the report of the first failure, or an empty string.
+/// Runs all self-checks that a training run would, and returns the report of the first that fails, or nothing.
 [[nodiscard]] std::string check_gpu(const ComputeConfig& compute, const MemoryShape& shape, const GpuKernelNeeds& uses);
 
-/// These return the memory that training needs on the configured GPU, and the memory that is free on it.
+/// What training takes of the configured GPU, and what that has free.
 [[nodiscard]] std::uint64_t gpu_training_bytes(const ComputeConfig& compute, const MemoryShape& shape);
 [[nodiscard]] std::uint64_t gpu_free_bytes(const ComputeConfig& compute);
 

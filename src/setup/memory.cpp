@@ -1,4 +1,4 @@
-// Predicts memory use from file sizes and matrix shapes.
+// Prediction of memory from entries and shapes.
 #include "setup/memory.hpp"
 
 #include <algorithm>
@@ -21,7 +21,7 @@
 namespace concerto {
 namespace {
 
-/// Returns the total size of the files in `directory` whose names start with `names`.
+/// Of the files whose names begin so.
 std::uint64_t directory_bytes(const std::filesystem::path& directory, std::string_view names = "") {
   std::uint64_t bytes = 0;
   try {
@@ -29,7 +29,7 @@ std::uint64_t directory_bytes(const std::filesystem::path& directory, std::strin
       if (entry.kind == storage::Kind::kFile && entry.name.starts_with(names)) bytes += entry.size;
     }
   } catch (const Error&) {
-    return 0;  // The directory is being replaced, or else the code that reads it will report the error.
+    return 0;  // the directory is being replaced, or whoever reads it will say what is wrong
   }
   return bytes;
 }
@@ -46,9 +46,9 @@ std::uint64_t predict_mapped_bytes(const std::filesystem::path& directory, bool 
 std::uint64_t predict_loading_bytes(const std::filesystem::path& file, bool use_values, std::uint64_t declared_rows) {
   if (Dataset::is_prepared(file)) return predict_mapped_bytes(file, true);
   const std::uint64_t entries = estimate_entries(file);
-  // The peak holds the (user, item, value) triples and one sparse matrix. Each index and each value takes 4 bytes.
+  // Triples and one orientation live together at the peak; afterwards both orientations: 4 bytes a column, 4 a value.
   const std::uint64_t bytes_per_entry = use_values ? 20 : 12;
-  constexpr std::uint64_t kBytesPerRow = 20;  // A declared row's entries in the id map, and its offset.
+  constexpr std::uint64_t kBytesPerRow = 20;  // of a declared row: its id both ways, its place, its offset
   return entries * bytes_per_entry + declared_rows * kBytesPerRow;
 }
 
@@ -90,7 +90,7 @@ void require_memory(std::uint64_t more_bytes, const MemoryBudget& budget, const 
 std::uint64_t memory_left(const MemoryBudget& budget) {
   if (budget.configured_bytes > 0) return budget.configured_bytes - std::min(budget.configured_bytes, resident_bytes());
   if (budget.ranks <= 1) return available_memory_bytes();
-  // Divide the total memory, not the available memory, because a worker that is ahead has already taken its share.
+  // A share of the whole, not of what is available: a rank that is ahead has taken its own part of that already.
   const std::uint64_t share =
       (has_own_control_group() ? physical_memory_bytes() : memory_capacity_bytes()) / budget.ranks;
   return std::min(available_memory_bytes(), share - std::min(share, private_bytes()));

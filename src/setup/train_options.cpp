@@ -1,4 +1,4 @@
-// Translates a configuration into training options (see train_options.hpp).
+// From the configuration to what training takes (see train_options.hpp).
 #include "setup/train_options.hpp"
 
 #include <algorithm>
@@ -12,7 +12,7 @@
 namespace concerto {
 namespace {
 
-/// The defaults of `model` must already be resolved.
+/// `model` with its defaults filled in.
 Objective make_objective(const ModelConfig& model) {
   Objective objective;
   if (model.loss == "softmax") {
@@ -84,7 +84,7 @@ TrainOptions train_options(const Config& given) {
   options.value_scale = config.solver.value_scale;
   options.stop_after = config.solver.stop_after;
   options.metrics = parse_metrics(config.evaluate.metrics, options.objective.is_implicit());
-  for (const std::string& text : config.output.publish_if) {  // The conditions' metrics are measured too.
+  for (const std::string& text : config.output.publish_if) {  // what a condition is about is measured too
     const Condition condition = parse_condition(text);
     const bool is_measured =
         std::ranges::find(options.metrics, condition.metric, &Metric::name) != options.metrics.end();

@@ -1,4 +1,4 @@
-// Translates a configuration into the options of the training and compute layers.
+// What a configuration asks of training, as the train and compute layers take it.
 #pragma once
 
 #include <string>
@@ -11,13 +11,12 @@
 
 namespace concerto {
 
-/// Parses `names`, or returns the objective's default metrics if it is empty. Throws Error{kBadInput} for an unknown
-/// metric.
+/// The metrics that are named, or where none are, those that suit the objective. Error{kBadInput} for what is none.
 [[nodiscard]] std::vector<Metric> parse_metrics(const std::vector<std::string>& names, bool is_implicit);
 
-/// Returns the training options for `given`, with its defaults resolved. Throws Error{kBadInput} for an unknown metric.
+/// `given` with its defaults resolved. Error{kBadInput} for metrics that are none.
 [[nodiscard]] TrainOptions train_options(const Config& given);
-/// Returns the training options for a trial of a search, which is evaluated only after its last epoch.
+/// The same for a trial of a search, which is evaluated only after its last epoch.
 [[nodiscard]] TrainOptions trial_options(const Config& config);
 
 /// Returns the part of the shape that does not depend on the data.

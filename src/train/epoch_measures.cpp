@@ -1,4 +1,4 @@
-// Computes each worker's share of an epoch's measurements, and adds the shares up (see epoch_measures.hpp).
+// Measuring by shares (see epoch_measures.hpp).
 #include "train/epoch_measures.hpp"
 
 #include <algorithm>
@@ -21,7 +21,7 @@
 namespace concerto {
 namespace {
 
-/// The flags in the first word of a worker's segment.
+/// What the first word of a rank's segment says.
 constexpr std::uint64_t kStops = 1;
 constexpr std::uint64_t kNotFinite = 2;
 constexpr std::uint64_t kStateIsDue = 4;
@@ -65,8 +65,7 @@ std::span<const RowIndex> order_of_ties(const TrainOptions& options, const Datas
 
 EpochMeasures::EpochMeasures(TrainingRun& run) : run_(run), item_order_(order_of_ties(run.options, run.data)) {}
 
-/// A single process sums a whole matrix at once. Several workers sum it by chunks, which they add up along the same
-/// tree as a backend does.
+/// One process has a table summed at once; several add up its chunks, along the same tree as a backend does.
 RowIndex EpochMeasures::rows_of_sum(const TableShards& shards) const noexcept {
   return run_.sharding.ranks == 1 ? std::max<RowIndex>(shards.rows, 1) : chunk_rows(shards.rows);
 }
@@ -129,7 +128,7 @@ bool EpochMeasures::can_use_swept_loss() {
   return is_swept_loss_accurate(sum, *run_.loss_of_zeros);
 }
 
-/// Data is streamed only in single-process training, where `users` covers all rows.
+/// Only one process streams its data, and it measures all rows at once.
 double EpochMeasures::entry_loss(RowRange users) {
   double sum = 0.0;
   const auto add = [&](RowRange rows) {
@@ -187,10 +186,10 @@ void EpochMeasures::measure_loss_on_device() {
   run_.advance(1);
 }
 
-/// Computes the losses of this worker's interactions, and the penalties of its rows.
+/// The entries' losses and the penalties of own rows.
 void EpochMeasures::measure_loss() {
   const Stopwatch watch(loss_seconds_);
-  if (run_.grid != nullptr) {  // The loss of a grid includes the penalties.
+  if (run_.grid != nullptr) {  // which has both
     put_double(
         sums_, layout_.losses(),
         run_.backend.grid_loss(*run_.grid, run_.users.store.buffer(), run_.items.store.buffer(), run_.objective));
@@ -257,14 +256,14 @@ MetricSums EpochMeasures::measure_metrics(MeasuredPart& part, const std::vector<
   return sums;
 }
 
-/// Returns the matrices that are replicated on all workers.
+/// The tables of which all ranks have the same.
 std::vector<TrainedTable*> EpochMeasures::compared() const {
   if (run_.are_users_apart) return {&run_.items};
   return {&run_.users, &run_.items};
 }
 
-/// Writes a checksum of each block of this worker's replicas, as the backend holds it. GPUs use a checksum of their
-/// own, but only if NCCL exchanges the factors in device memory, because no worker is then a CPU.
+/// Of every block of this rank's copies, as the backend has it. GPUs use a checksum of their own, but only in place,
+/// where no worker is a CPU.
 void EpochMeasures::write_digests(std::size_t at) {
   if (run_.is_in_place()) {
     std::vector<std::uint64_t> digests(layout_.digests);

@@ -12,7 +12,7 @@
 namespace concerto::cpu {
 namespace {
 
-/// Returns whether a step gains from rotating the fixed matrix. The exact solver gains only if it has a short row.
+/// Whether a step gains from a turned table. For the exact solver, that takes a short row.
 bool wants_turned_table(const SolveStep& step, const RowStep& view) {
   if (view.gram == nullptr || !step.is_of_half_sweep || step.objective.nonnegative) return false;
   if (step.inner == InnerSolver::kCg) {
@@ -25,7 +25,7 @@ bool wants_turned_table(const SolveStep& step, const RowStep& view) {
   return row < step.rows.end;
 }
 
-/// Returns the rotated fixed matrix, which is computed once per sweep and cached with the Gram matrix.
+/// The turned table is made once in a sweep, and kept with the Gram matrix.
 const RotatedFactors& turned_table(ThreadPool& pool, const SolveStep& step, const RowStep& view,
                                    FloatBufferPool& memory) {
   const bool is_rounded = view.rounded != nullptr && step.inner == InnerSolver::kCg;
@@ -79,8 +79,7 @@ void CpuBackend::solve_rows(const SolveStep& step) {
     view.preconditioner = turned != nullptr
                               ? &diagonal.emplace(step.variant, std::span(turned->eigenvalues(), view.width))
                               : &dense_preconditioner(pool_, step);
-    // Losses are recorded only with fp32 fixed rows, which define the loss, and without a prior, which the caller
-    // accounts for.
+    // The loss is defined by the rows in fp32, and the caller accounts for a prior.
     if (view.rounded == nullptr && step.prior == nullptr) view.losses = step.losses;
     view.first_row = step.rows.begin;
   }

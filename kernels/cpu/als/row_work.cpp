@@ -1,4 +1,4 @@
-// Divides rows into ranges of similar work for threads (see row_work.hpp).
+// Runs of rows for threads: see row_work.hpp.
 #include "als/row_work.hpp"
 
 #include <algorithm>

@@ -1,5 +1,5 @@
-// The vectorized norm of a row, for SGD, the loss and ranking. Compiled once for each instruction set. A row has
-// `stride` floats (`FactorTable::stride()`), is aligned to a cache line, and is zero beyond the rank.
+// Small vectorized loops over rows of tables, shared by SGD, the measures and ranking; compiled once
+// for each instruction set. Rows are `stride` floats (FactorTable::stride()), cache-line aligned, zero beyond the rank.
 #pragma once
 
 #include <cstddef>

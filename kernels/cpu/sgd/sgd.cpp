@@ -1,6 +1,6 @@
-// SGD over a grid of blocks. Builds the grid, and manages the states of the rows during a pass.
+// SGD over a grid of blocks: how the grid is made, and the states of rows during a pass.
 //
-// Sources: Gemulla et al. 2011 (strata of independent blocks); Chin et al. 2015 (one adaptive rate per row).
+// Sources: Gemulla et al. 2011 (strata of independent blocks); Chin et al. 2015 (one adaptive rate a row).
 #include <algorithm>
 #include <cmath>
 
@@ -18,7 +18,7 @@ namespace {
 
 constexpr std::uint32_t kMostTilesOfSide = 256;
 
-/// Fills the blocks of one range of users. `block_of` gives the grid column of each item.
+/// Makes the blocks of one range of users. `block_of`: each item's column of blocks.
 void fill_blocks(const CompressedRows& by_user, RowRange users, std::span<const RowRange> item_blocks,
                  std::span<const std::uint8_t> block_of, std::span<SgdBlock> blocks) {
   std::vector<std::size_t> counts(blocks.size());
@@ -33,10 +33,10 @@ void fill_blocks(const CompressedRows& by_user, RowRange users, std::span<const 
   for (std::size_t q = 0; q < blocks.size(); ++q) blocks[q].waves = order_in_waves(blocks[q].entries, item_blocks[q]);
 }
 
-/// Indexed by row. Only the rows that have interactions in the grid are written, so untouched pages take no memory.
+/// By row. Only the rows that have entries in the grid are written, so only these take memory.
 using RowStates = std::vector<SgdRowState, UninitializedAllocator<SgdRowState>>;
 
-/// Returns the states of the rows at the start of a pass.
+/// The states at the start of a pass.
 RowStates load_states(ThreadPool& pool, const TableBuffer& table, const GridBuffer& grid, Side side,
                       const Objective& objective) {
   RowStates states(table.factors.rows());
@@ -49,7 +49,7 @@ RowStates load_states(ThreadPool& pool, const TableBuffer& table, const GridBuff
   return states;
 }
 
-/// Writes the accumulators and biases of the grid's rows back to `table`.
+/// Puts accumulators and biases of the same rows back.
 void store_states(ThreadPool& pool, const RowStates& states, const GridBuffer& grid, Side side, TableBuffer& table) {
   grid.for_each_row(pool, side, [&](RowIndex row) {
     table.accumulators[row] = states[row].accumulator;
@@ -57,8 +57,7 @@ void store_states(ThreadPool& pool, const RowStates& states, const GridBuffer& g
   });
 }
 
-/// Returns the number of tiles per side of a block. It aims to occupy all threads, as long as an average tile has a few
-/// thousand interactions.
+/// The tiles on a side of a block: enough to occupy all threads, as long as a tile has a few thousand entries.
 std::uint32_t tiles_of_block(EntryIndex entries, std::uint32_t blocks, unsigned threads) {
   constexpr EntryIndex kFewestEntries = 4096;
   std::uint32_t tiles = 1;

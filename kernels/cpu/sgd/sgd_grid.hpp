@@ -1,4 +1,4 @@
-// The interactions in the order in which SGD visits them: B x B blocks (compute/sgd_order.hpp), each ordered in waves.
+// The ratings as SGD walks them: B x B blocks (compute/sgd_order.hpp), each with its entries in waves.
 #pragma once
 
 #include <array>
@@ -13,11 +13,11 @@ namespace concerto::cpu {
 
 struct SgdBlock {
   std::vector<SgdEntry> entries;
-  std::vector<std::uint8_t> waves;  ///< The size of each wave.
+  std::vector<std::uint8_t> waves;  ///< their sizes
 };
 
-/// The block of user range p and item range q has the index p * side + q. The grid takes 12 bytes per interaction and
-/// one per wave. It refers to the caller's matrices, which must stay alive unless it is detached.
+/// Block (p, q) of user block p and item block q is number p * side + q. 12 bytes an entry and one a wave. What it
+/// was made of stays in the caller's memory.
 struct GridBuffer final : Buffer {
   GridBuffer(const CompressedRows& users, const CompressedRows& items) : by_user(users), by_item(items) {}
   [[nodiscard]] std::uint64_t bytes() const noexcept override {
@@ -29,7 +29,7 @@ struct GridBuffer final : Buffer {
   [[nodiscard]] const CompressedRows& orientation(Side which) const noexcept {
     return which == Side::kUsers ? by_user.view : by_item.view;
   }
-  /// Returns the number of interactions that determines a row's regularization.
+  /// n of a row of one side.
   [[nodiscard]] EntryIndex count(Side which, RowIndex row) const noexcept {
     const std::span<const EntryIndex> of_side = which == Side::kUsers ? counts.users : counts.items;
     return of_side.empty() ? orientation(which).count(row) : of_side[row];
@@ -48,14 +48,14 @@ struct GridBuffer final : Buffer {
                       });
   }
 
-  bool is_detached = false;                            ///< If set, only the shapes of the two matrices are valid.
-  std::array<std::vector<RowIndex>, 2> detached_rows;  ///< For each `Side`, the rows that have interactions.
-  std::uint32_t side = 1;                              ///< `tiles` times the B of compute/sgd_order.hpp.
-  std::uint32_t tiles = 1;  ///< The tiles per side of a block (see sgd_queue.hpp). `blocks` holds the tiles.
+  bool is_detached = false;                            ///< Then only the shapes of the orientations are valid.
+  std::array<std::vector<RowIndex>, 2> detached_rows;  ///< by Side: the rows that have entries
+  std::uint32_t side = 1;                              ///< `tiles` times the B of compute/sgd_order.hpp
+  std::uint32_t tiles = 1;  ///< on a side of one of those blocks (sgd_queue.hpp); `blocks` holds the tiles
   std::vector<SgdBlock> blocks;
   RatingsBuffer by_user;
   RatingsBuffer by_item;
-  RowCounts counts;  ///< Each row's interaction count in the whole data set. If empty, the grid's counts are used.
+  RowCounts counts;  ///< n of each row, of the whole matrix; empty: as the orientations have it
 };
 
 }  // namespace concerto::cpu

@@ -16,19 +16,19 @@ namespace concerto::cpu::HWY_NAMESPACE {
 /// One lane for each of four updates.
 using Tag4 = hn::CappedTag<float, 4>;
 using Vec4 = hn::Vec<Tag4>;
-/// How many interactions ahead the rows are prefetched. Users come from memory, and items from the L2 cache.
+/// Entries ahead of the present one whose rows are prefetched. Users come from memory, and items from the L2 cache.
 constexpr std::size_t kUsersAhead = 32;
 constexpr std::size_t kItemsAhead = 8;
 static_assert(kSgdWave == kGroup && sizeof(SgdRowState) == 4 * sizeof(float));
 
-/// The updates of a wave's users or of its items. Each computes new = keep * own + pull * other.
+/// One side of a wave's updates. Each is: new = keep * own + pull * other.
 struct WaveSide {
-  HWY_ALIGN float states[kSgdWave * 4];  ///< One `SgdRowState` per update.
+  HWY_ALIGN float states[kSgdWave * 4];  ///< of SgdRowState
   HWY_ALIGN float keep[kSgdWave];
   HWY_ALIGN float pull[kSgdWave];
 };
 
-/// The `SgdRowState` of several rows, one in each lane.
+/// SgdRowState of several rows.
 struct StateLanes {
   Vec4 accumulator;
   Vec4 bias;
@@ -42,8 +42,7 @@ HWY_INLINE StateLanes load_lanes(const WaveSide& side, std::size_t k) {
   return lanes;
 }
 
-/// Computes `keep` and `pull` from the error, the dot product and the other row's squared norm, and advances the rows'
-/// states by the same step.
+/// The factors that move rows, given e, x.y and the other vector's norm; advances their states by the same step.
 HWY_INLINE void advance(const SgdPass& pass, const StateLanes& state, Vec4 error, Vec4 dot, Vec4 other_norm,
                         WaveSide& side, std::size_t k) {
   const Tag4 d;
@@ -64,7 +63,7 @@ HWY_INLINE void advance(const SgdPass& pass, const StateLanes& state, Vec4 error
                         d, side.states + 4 * k);
 }
 
-/// Returns a vector whose lanes add up to the dot product of `a` and `b`.
+/// What the lanes of a . b add up from.
 HWY_INLINE Vec products(const float* a, const float* b, std::size_t stride) {
   const Tag d;
   Vec even = hn::Mul(hn::Load(d, a), hn::Load(d, b));
@@ -97,7 +96,7 @@ HWY_INLINE void move_rows(const WaveSide& users, const WaveSide& items, std::siz
   }
 }
 
-/// `kStride` is the stride if it is known at compile time, and 0 otherwise.
+/// kStride is the stride where the compiler knows it, else 0.
 template <std::size_t kStride, bool kNonnegative>
 HWY_NOINLINE void run_waves(const SgdPass pass, std::span<const std::uint8_t> waves, const SgdEntry* entry,
                             const SgdEntry* end) {

@@ -1,8 +1,8 @@
-// Top-k ranking. Candidates are scored exactly, a few at a time, and each query keeps its best k. Either all candidates
-// are scored, or only those that pass an 8-bit prefilter, the "screen" (candidate_strips.hpp).
+// Ranking: candidates that may enter a query's list, all of them or those that a screen lets through
+// (candidate_strips.hpp), are scored a few at a time, and each query keeps its best k, exactly.
 //
-// A score is summed in the same order in every batch, so the lists do not depend on the number of threads. The screen
-// takes about a quarter of the candidates' memory, and each thread holds one batch, however many queries there are.
+// A score is summed in one order whatever the batch, so the lists do not depend on the number of threads. Memory is
+// that of the screen, a quarter of the candidates', and of one batch a thread, whatever the number of queries.
 #include <algorithm>
 #include <array>
 #include <bit>
@@ -24,21 +24,21 @@
 namespace concerto::cpu {
 namespace {
 
-/// Building a screen pays off for at least this many queries.
+/// So many queries are worth a screen.
 constexpr std::size_t kFewestScreened = 128;
-/// The limits on the queries in a batch. Larger batches share more reads, because each strip is read once per batch.
+/// A strip is read once for a batch.
 constexpr std::size_t kMostQueries = 512;
 constexpr std::size_t kFewestQueries = 64;
-/// Approximate searches use larger batches, because only a few queries of a batch probe the same cluster.
+/// Only a few queries of a batch probe the same cluster.
 constexpr std::size_t kMostApproximateQueries = 1024;
 constexpr std::size_t kRowsOfTask = 2048;
-/// The number of strips between two checks for finished queries.
+/// Strips after which it is seen whether queries are done.
 constexpr std::size_t kStripsBetween = 8;
 constexpr std::ptrdiff_t kFirstProbes = 4;
-/// The limit on the total capacity of a batch's lists, in elements of 8 bytes.
+/// Places in the lists of a batch, 8 bytes each.
 constexpr std::size_t kMostPlaces = std::size_t{1} << 21;
 
-/// Returns whether `row` is in the sorted `rows`. The binary search avoids branches, which would be unpredictable.
+/// Whether `row` is one of `rows`, which ascend. Without branches, which nobody could foresee.
 bool is_among(std::span<const RowIndex> rows, RowIndex row) {
   if (rows.empty()) return false;
   const RowIndex* first = rows.data();
@@ -55,7 +55,7 @@ float inverse_norm(const FactorTable& table, RowIndex row) {
   return square > 0.0F ? 1.0F / std::sqrt(square) : 0.0F;
 }
 
-/// Returns the score adjustments for a screen and its rescoring. A scan without a screen computes its own.
+/// The terms that a screen and its rescoring need. A scan finds its own.
 ScoreAdjustments candidate_terms(const CandidateRows& candidates, bool cosine, ThreadPool& pool) {
   if (!cosine) return {{}, candidates.biases()};
   ScoreAdjustments terms{std::vector<float>(candidates.rows()), {}};
@@ -88,7 +88,7 @@ struct Ranking {
   float margin = RankingIndex::kExact;
 };
 
-/// Returns a batch size that gives all threads work and keeps the lists within their memory limit.
+/// So many that threads have work to share, and lists fit.
 std::size_t queries_of_batch(const Ranking& ranking, unsigned threads) {
   const TopKQuery& query = ranking.query;
   const std::size_t fitting = std::max<std::size_t>(kMostPlaces / (2 * std::size_t{query.k} + 64), kQueryGroup);
@@ -97,8 +97,7 @@ std::size_t queries_of_batch(const Ranking& ranking, unsigned threads) {
   return std::min(std::clamp(shared, kFewestQueries, kMostQueries), fitting);
 }
 
-/// Ranks batches of queries on one thread. A query's "place" is its index in the batch. While it is being screened, it
-/// also has a "slot", which is its index in the screen's input arrays.
+/// One thread's memory for a batch. Queries have a place in it; those that the screen still works for, a slot.
 class BatchRanker {
  public:
   BatchRanker(const Ranking& ranking, std::size_t most)
@@ -163,7 +162,7 @@ class BatchRanker {
   }
 
  private:
-  using Probes = std::vector<std::pair<RowIndex, RowIndex>>;  ///< Pairs of a cluster and a query's place.
+  using Probes = std::vector<std::pair<RowIndex, RowIndex>>;  ///< Each has a cluster and a place.
 
   void load(std::size_t place, RowIndex row) {
     const float scale = query_.cosine ? inverse_norm(queries_, row) : 1.0F;
@@ -275,7 +274,7 @@ class BatchRanker {
     }
   }
 
-  /// Screens a cluster for the queries that have slots, and then frees the slots.
+  /// Works for the queries that have slots, and frees the slots.
   void screen_cluster(RowIndex cluster) {
     const RowRange strips = screen_->strips.cluster_strips(cluster);
     for (std::size_t strip = strips.begin; strip < strips.end; ++strip) {
@@ -303,7 +302,7 @@ class BatchRanker {
     places_[slots_++] = place;
   }
 
-  /// Ranks for a query whose scores are all equal, so that the first eligible rows are the best.
+  /// Where all scores are equal, the first rows are the best.
   void rank_equal(std::size_t place) {
     for (RowIndex first = 0; first < candidates_.rows() && lists_[place].threshold() == kLowest;
          first += kScoredTogether) {
@@ -311,7 +310,7 @@ class BatchRanker {
     }
   }
 
-  /// Frees the slots of the queries whose lists no later candidate can enter, and compacts the rest.
+  /// Gives the slots of queries whose lists no later candidate can enter to others.
   void drop_done(std::size_t strip) {
     std::size_t kept = 0;
     for (std::size_t slot = 0; slot < slots_; ++slot) {
@@ -327,7 +326,7 @@ class BatchRanker {
       ++kept;
     }
     slots_ = kept;
-    for (; kept < grouped(slots_); ++kept) {  // Pad the last group. The bytes of the padding are arbitrary.
+    for (; kept < grouped(slots_); ++kept) {  // whose bytes may be anything
       thresholds_[kept] = std::numeric_limits<float>::infinity();
       scales_[kept] = lengths_[kept] = losses_[kept] = 0.0F;
     }
@@ -361,7 +360,7 @@ class BatchRanker {
   std::vector<Quantization> ranges_;
   std::vector<std::span<const RowIndex>> excluded_;
   std::vector<BestList> lists_;
-  std::vector<RowIndex> waiting_;  ///< Up to `kScoredTogether` candidates per query that await exact scoring.
+  std::vector<RowIndex> waiting_;  ///< to be scored, kScoredTogether of each
   std::vector<std::size_t> waiting_counts_;
   // By slot:
   std::size_t slots_ = 0;

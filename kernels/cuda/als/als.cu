@@ -1,5 +1,5 @@
-// One ALS step, which solves rows of the target against the fixed matrix. If a row's system fits in shared memory, it
-// is built and solved in one fused pass (row_solver.cuh). Larger systems are solved in batches (als_large.cu).
+// One ALS step: rows of the target against the fixed side. Ranks whose systems fit shared memory in one fused pass a
+// row (row_solver.cuh), larger ones in batches (als_large.cu).
 #include <algorithm>
 
 #include "concerto/base/error.hpp"

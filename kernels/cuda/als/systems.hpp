@@ -1,4 +1,4 @@
-// Helpers for rows whose linear systems are summed first and solved afterwards (systems.cu).
+// How many summed row systems a step keeps on the device at a time: systems.cu works by it, memory.cpp predicts by it.
 #pragma once
 
 #include <cstdint>
@@ -9,12 +9,12 @@
 
 namespace concerto::cuda {
 
-/// Returns how many summed systems a step keeps on the device at a time. `widest` is the device's `widest_system()`.
+/// `widest`: the device's widest_system().
 [[nodiscard]] std::uint32_t systems_at_a_time(std::uint32_t rank, std::uint32_t widest) noexcept;
 
-/// The information about a step's rows, other than their systems, that is needed to solve them.
+/// What solving summed systems needs to know of a step's rows, apart from their systems.
 struct SystemRows {
-  /// `first` is the index of the first row in its matrix, and `fixed_rows` is the number of rows of the other matrix.
+  /// The rows begin with `first` in their table, whose other side has `fixed_rows`.
   SystemRows(MemoryPool& pool, const Stream& stream, RowIndex first, std::span<const EntryIndex> its_counts,
              RowIndex fixed_rows, const Objective& objective);
 
@@ -24,8 +24,7 @@ struct SystemRows {
   DeviceArray<GiantRow> with_entries;  ///< Rows and segments are counted from `first`.
 };
 
-/// Adds up, in order, the `partials` of the segments of each row of a `sum_plan()`. `sums` is divided equally among the
-/// rows.
+/// Adds the `partials` of the segments of each row of a sum_plan() in order. Each row has as many of the `sums`.
 void add_segments(const Stream& stream, const DeviceRowPlan& plan, const float* partials, std::span<float> sums);
 
 }  // namespace concerto::cuda

@@ -1,4 +1,4 @@
-// Converts bf16 values to fp32 in kernels. A bf16 value is the upper half of an fp32 value.
+// bf16 in kernels: a bf16 is the upper half of an fp32.
 #pragma once
 
 #include <cstdint>
@@ -24,7 +24,7 @@ __device__ __forceinline__ float element_value(std::uint16_t element) {
   return bf16_value(element);
 }
 
-/// Converts 16 bytes of bf16 or fp32 elements to floats.
+/// The 16 bytes of a row's elements as floats.
 template <class Value>
 __device__ __forceinline__ void widen(const uint4& bits, float (&values)[16 / sizeof(Value)]) {
   if constexpr (sizeof(Value) == 2) {

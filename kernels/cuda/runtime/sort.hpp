@@ -1,4 +1,5 @@
-// Sorts on the device with CUB. The emulator uses the standard library instead.
+// Sorting on the device, through CUB (the host machine of the tests has the standard library's). Stable, ascending,
+// by some bits of unsigned keys; the result is in `keys`. Scratch comes from the pool.
 #pragma once
 
 #include <cstddef>
@@ -8,8 +9,7 @@
 
 namespace concerto::cuda {
 
-/// Sorts `keys` in ascending order of their lowest `bits` bits. The sort is stable and takes linear time. It takes a
-/// little more scratch memory from the pool than `keys` occupies.
+/// Sorts 64-bit keys alone. O(size); needs as much again and a little more.
 void sort_keys(const Stream& stream, MemoryPool& pool, std::uint64_t* keys, std::size_t size, int bits);
 
 }  // namespace concerto::cuda

@@ -1,4 +1,4 @@
-// Copies between the device and ordinary host memory, both blocking (runtime.hpp) and staged through pinned memory
+// Copies of ordinary host memory: those that are waited for (runtime.hpp), and those through pinned memory
 // (transfers.hpp).
 #include "runtime/transfers.hpp"
 
@@ -21,8 +21,8 @@ void copy_to_host(const Stream& stream, void* host, const void* device, std::siz
   stream.wait();
 }
 
-// Pinned memory may be freed only after all copies into it have ended. Device errors are ignored, because they were
-// reported earlier or no longer matter.
+// Pinned memory is freed only when nothing copies there any more. Errors of the device were met before, or do not
+// matter now.
 Downloads::~Downloads() {
   forget();
 }

@@ -10,28 +10,24 @@
 //     atomically. No update is lost, but an update does not see those that are in progress (sgd_parts_used bounds their
 //     number for a popular item), so results depend on timing. With `nonnegative`, the additions can leave an item
 //     slightly below 0 during the epoch. Its next update, or the pass at the end, projects it.
-// Besides its factors, an update needs a row's 16-byte state: the accumulator, the bias and the decays. States are
-// gathered before an epoch and written back after it. Updates read and write the fp32 factors, because a bf16 copy
-// would save no memory traffic (see kernels/cuda/README.md).
+// What an update needs of a row beside its vector is one 16-byte state: accumulator, bias, decays. States are gathered
+// before an epoch and put back after it. The fp32 master is what is read and updated; a bf16 copy would save no bytes
+// (see kernels/cuda/README.md).
 //
-// As an example of the memory traffic, take 99,072,112 interactions of 480,189 users and 17,770 items with f factors.
-// The grid has 132 blocks per side, and 34 million runs if the users' interaction counts are log-normal. An interaction
-// reads and adds to an item's row, which moves 8 f + 64 bytes (a state takes a 32-byte sector). The second-level cache
-// serves them, since all items take 4.6 MB at f = 64. A run reads and writes a user's row, which moves 8 f + 64 bytes
-// of device memory, since all users take 123 MB. That makes 57 GB of cache traffic and 20 GB of memory traffic at f =
-// 64, and 108 GB and 37 GB at f = 128.
+// Bytes, for 99,072,112 entries of 480,189 users and 17,770 items at rank f: 132 blocks a side and, for a log-normal
+// spread of entries over users, 34 million runs. An entry reads and adds to an item's row: 8 f + 64 bytes (a state is
+// a sector of 32 bytes), served by the second-level cache, since all items take 4.6 MB at f = 64. A run reads and
+// writes a user's row: 8 f + 64 bytes of device memory, since all users take 123 MB. So f = 64: 57 GB of cache traffic,
+// 20 GB of memory traffic; f = 128: 108 GB and 37 GB. Predicted for an H200, not yet run on a device: 20 ms an epoch at
+// f = 64, 35 ms at f = 128, from 5.5 TB/s of cache reads and half of it for additions, with memory traffic and
+// arithmetic overlapped. A tile of the item block in shared memory (134 rows, 34 KB at f = 64) would take nearly all of
+// the cache traffic away, but additions to shared memory have no vector form, and the blocks of large catalogues do not
+// fit: it is left to measurements. The limit that no bytes show is the chain: an update needs the one before it of the
+// same user (about 250 cycles of dot product and reduction). One user with a large share of a block, or one item with a
+// large share of the matrix, makes a chain that the other warps wait for.
 //
-// The predicted epoch time on an H200 is 20 ms at f = 64 and 35 ms at f = 128. It has not been measured. It assumes 5.5
-// TB/s for cache reads and half of that for additions, overlapped with memory traffic and arithmetic. Keeping the item
-// block in shared memory (134 rows, 34 KB at f = 64) would remove nearly all cache traffic, but additions to shared
-// memory have no vector form, and the blocks of large catalogs do not fit.
-//
-// Latency is a further limit, because an update waits for the previous one of the same user (about 250 cycles for the
-// dot product and its reduction). A user with a large share of a block, or an item with a large share of the matrix,
-// forms a chain of updates that the other warps wait for.
-//
-// Sources: Gemulla et al. 2011 (strata); Chin et al. 2015 (one adaptive rate per row); Xie et al. 2017 (SGD on a GPU,
-// with one warp per update).
+// Sources: Gemulla et al. 2011 (strata); Chin et al. 2015 (one adaptive rate a row); Xie et al. 2017 (SGD on a GPU, a
+// warp an update).
 #include <algorithm>
 #include <limits>
 
@@ -44,7 +40,7 @@
 namespace concerto::cuda {
 namespace {
 
-/// How many runs ahead a user's row is prefetched into the second-level cache.
+/// Runs from the present one to that whose user is brought to the second-level cache.
 constexpr unsigned kRunsAhead = 4;
 
 // -- ranks whose rows fit registers --
@@ -151,7 +147,7 @@ class LaneColumns {
   unsigned row_bytes_;
 };
 
-/// Applies the update for one interaction to the user's row `x` and the item's row `y`.
+/// Leaves in x and y what the update by an entry makes of them.
 template <unsigned kLanes, unsigned kPieces>
 __device__ __forceinline__ void update_rows(const SgdArguments& a, float value, Row<kPieces>& x, Row<kPieces>& y) {
   using AnyRow = Row<kPieces>;
@@ -238,7 +234,7 @@ __global__ void __launch_bounds__(kLanes* kSgdMostParts, 1) sgd_block(SgdArgumen
 
 // -- any rank --
 
-/// Like `update_rows`, but with both rows in memory. Makes two passes over the columns, 128 columns at a time.
+/// The same with both rows in memory: two passes over the columns an entry, 128 columns at a time.
 template <bool kIsSerial>
 __device__ __forceinline__ void update_in_memory(const SgdArguments& a, float value, float* x_row, float* y_row,
                                                  SgdRowState& x, SgdRowState& y) {
@@ -362,7 +358,7 @@ const DecayWeights& decay_weights(MemoryPool& pool, const Stream& stream, const 
     if (known.exponent == exponent) return known;
   }
   const auto upload = [&](std::vector<EntryIndex> counts, const std::vector<bool>& is_in_grid) {
-    for (std::size_t r = 0; r < counts.size(); ++r) counts[r] = is_in_grid[r] ? counts[r] : 0;  // A 0 skips std::pow.
+    for (std::size_t r = 0; r < counts.size(); ++r) counts[r] = is_in_grid[r] ? counts[r] : 0;  // These take no power.
     std::vector<float> weights = sgd_decay_weights(counts, exponent);
     for (std::size_t r = 0; r < weights.size(); ++r) {
       weights[r] = is_in_grid[r] ? std::max(weights[r], std::numeric_limits<float>::min()) : 0.0F;

@@ -1,4 +1,4 @@
-// Computes the sizes and the decay weights of the SGD grid, which grid_cutting.cu builds on the device.
+// The sizes of the grid of SGD, which grid_cutting.cu builds on the device.
 #include "sgd/sgd_grid.hpp"
 
 #include <algorithm>
@@ -10,7 +10,7 @@
 namespace concerto::cuda {
 namespace {
 
-/// The limit on the average number of concurrent updates of one item in a block.
+/// Updates of one item that may be under way at a time in a block, on average.
 constexpr EntryIndex kUpdatesOfAnItem = 4;
 
 }  // namespace

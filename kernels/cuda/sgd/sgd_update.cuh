@@ -1,6 +1,6 @@
-// The parts of an SGD update that do not depend on where the rows are stored: the interactions that a team of lanes
-// processes, the sums over its lanes, the rates and errors, and the change of a row's state. The kernels in sgd.cu load
-// and store the factors.
+// What an update of SGD is, whatever holds the rows: which entries a team of lanes walks, the sums over its lanes,
+// rates and errors, and what becomes of a row's state. The kernels in sgd.cu add where vectors are kept and how they
+// are written.
 #pragma once
 
 #include <cstdint>
@@ -18,17 +18,17 @@ struct SgdArguments {
   float* items = nullptr;
   SgdRowState* user_states = nullptr;
   SgdRowState* item_states = nullptr;
-  const uint2* entries = nullptr;  ///< Each is an `SgdEntry`: the item and the bits of the value.
-  const uint2* runs = nullptr;     ///< Each is an `SgdRun`: the user and the number of interactions.
+  const uint2* entries = nullptr;  ///< SgdEntry: item, bits of the value
+  const uint2* runs = nullptr;     ///< SgdRun: user, number of entries
   const SgdPart* parts = nullptr;
   unsigned side = 1;
   unsigned parts_per_block = 1;
   unsigned stride = 0;
   float inverse_rank = 1.0F;
-  float rate = 0.0F;  ///< The learning rate of the factors.
+  float rate = 0.0F;  ///< of vectors
   float mean = 0.0F;
-  float bias_rate = 0.0F;  ///< The learning rate of the biases, or 0 if there are none.
-  float floor = 0.0F;      ///< The lower bound of the factors, or minus infinity if there is none.
+  float bias_rate = 0.0F;  ///< of biases; 0 where there are none
+  float floor = 0.0F;      ///< what values are projected on or above; minus infinity without projection
 };
 
 // -- walking a part --
@@ -67,7 +67,7 @@ class PairStream {
     return {from_team_lane<kLanes>(present_.x, index), from_team_lane<kLanes>(present_.y, index)};
   }
 
-  /// Returns the first element of a pair that is at most kLanes after the one that `at` returned last.
+  /// Returns the first half of a pair that is at most kLanes after the one that `at` returned last.
   [[nodiscard]] __device__ __forceinline__ unsigned first_ahead(unsigned index) const {
     return from_team_lane<kLanes>(index < batch_end_ ? present_.x : next_.x, index);
   }
@@ -123,7 +123,7 @@ __device__ __forceinline__ void sum_over_team(float& a, float& b, float& c) {
   c = from_team_lane<kLanes>(sum, kLaneOfC);
 }
 
-/// The error of an interaction before its update, and the learning rates of its two rows.
+/// The error of an entry before its update, and the rates at which its rows move.
 struct SgdRates {
   float error;
   float x_rate;
@@ -135,12 +135,12 @@ __device__ __forceinline__ SgdRates update_of(const SgdArguments& a, float value
           a.rate * reciprocal_root(y.accumulator)};
 }
 
-/// Returns `own` after a step against its gradient, decay * own - error * other, but at least `floor`. NaN stays NaN.
+/// A value moved against its gradient, decay * own - error * other, and projected. NaN stays NaN.
 __device__ __forceinline__ float moved(float own, float other, float decay, float error, float rate, float floor) {
   return at_least(own - rate * (decay * own - error * other), floor);
 }
 
-/// Updates the bias, and adds the mean square of the gradient, decay * own - error * other, to the accumulator.
+/// Moves the bias and lets the accumulator grow by the mean square of decay * own - error * other.
 __device__ __forceinline__ void move_state(const SgdArguments& a, SgdRowState& state, float error, float own_square,
                                            float product, float other_square) {
   const float square =
@@ -156,8 +156,7 @@ __device__ __forceinline__ SgdRowState load_state(const SgdRowState* state) {
   return state_of(load_relaxed(reinterpret_cast<const float4*>(state)));
 }
 
-/// Writes an item's accumulator and bias. In the serial mode, all lanes see them afterwards. Otherwise, their changes
-/// are added atomically.
+/// Puts the changed half of an item's state in place. Serially, the lanes see it afterwards.
 template <unsigned kLanes, bool kIsSerial>
 __device__ __forceinline__ void write_state(SgdRowState* place, const SgdRowState& before, const SgdRowState& after) {
   static_assert(kLanes == 32 || !kIsSerial, "the serial mode synchronizes the whole warp");

@@ -1,5 +1,5 @@
-// The arguments and entry points of the commands. The cli*.cpp files fill these structs from the command line. Each
-// command throws Error on failure.
+// The commands of the program: what each is given, and the function that runs it. cli.cpp fills these structs from the
+// command line; each function lives in a file of its own and throws Error when it cannot do its job.
 #pragma once
 
 #include <cstdint>
@@ -17,7 +17,7 @@
 
 namespace concerto {
 
-/// Returns an argument for --set that sets `key` to `text`. The text is quoted if it would otherwise be read as TOML.
+/// A word for --set, whatever characters the text has.
 [[nodiscard]] std::string text_override(const std::string& key, const std::string& text);
 
 struct FollowArguments {
@@ -27,7 +27,7 @@ struct FollowArguments {
   std::uint32_t kept_versions = 0;  ///< 0 keeps all.
   std::string kept_events;
   std::string kept_visitors;
-  std::string step;  ///< The follower passes this and the next two fields to its child processes.
+  std::string step;  ///< The follower passes this and the rest to its own processes.
   std::string tag;
   std::string tested_data;
 };
@@ -35,29 +35,29 @@ struct FollowArguments {
 struct TrainArguments {
   config::RunSettings settings;
   bool lists_keys = false;  ///< Call run_list_keys instead of training.
-  std::string report;       ///< Overrides output.report.
+  std::string report;       ///< overrides output.report
   std::string page;
   monitor::MetricsOptions metrics;
-  bool refit = false;        ///< Sets solver.refit.
-  bool resume = false;       ///< Resumes from the newest intact checkpoint.
-  bool auto_resume = false;  ///< Resumes only an unfinished run with the same data and settings.
+  bool refit = false;        ///< sets solver.refit
+  bool resume = false;       ///< goes on from the newest snapshot
+  bool auto_resume = false;  ///< does so only if it is of an unfinished run with the same data and settings
   FollowArguments follow{};
 };
-/// Returns the exit status. It is 3 if a condition of output.publish_if fails, and 4 if SIGTERM ended the run and the
-/// existing model was left in place.
+/// Returns the exit status: 3 where the conditions of output.publish_if do not hold, 4 where SIGTERM ended the run and
+/// a model that stood there was left.
 [[nodiscard]] int run_train(const TrainArguments& arguments, Console& console);
 void run_list_keys(Console& console);
 
 struct TuneArguments {
   config::RunSettings settings;
-  std::string budget = "10 minutes";  ///< A duration, or a number of epochs such as "60 epochs".
-  std::string metric;                 ///< The metric to optimize, or empty for the first of evaluate.metrics.
-  std::string out;                    ///< If empty, it is named after the input and ends in .tuned.toml.
-  std::string page;                   ///< If empty, it is named after the tuned configuration and ends in .html.
+  std::string budget = "10 minutes";  ///< a length of time, or "60 epochs"
+  std::string metric;                 ///< to choose by; empty: the first of evaluate.metrics
+  std::string out;                    ///< empty: named after the input, with .tuned.toml
+  std::string page;                   ///< empty: likewise with .html
 };
 void run_tune(const TuneArguments& arguments, Console& console);
 
-/// Returns the default options for files that are read for a model. They leave the model's stored settings in effect.
+/// Of files that are read for a model: nothing is said that the model may remember.
 [[nodiscard]] inline DataConfig as_in_training() {
   DataConfig files;
   files.missing.clear();
@@ -102,42 +102,42 @@ struct EvaluateArguments : ListOptions {
   std::string data;
   std::string exclude;
   std::string history;
-  std::string item_features;  ///< The features for the content-only baseline.
+  std::string item_features;  ///< for the content-only baseline
   std::string lists;
   std::string per_user;
   std::optional<bool> include_seen;
   std::vector<std::string> metrics;
-  DataConfig files = as_in_training();  ///< The layout of the input files.
-  std::optional<double> min_value;      ///< If unset, the value from training applies.
+  DataConfig files = as_in_training();  ///< how they are laid out: format, columns, separator, header, missing
+  std::optional<double> min_value;      ///< absent: as in training
   std::string clip = "none";
   std::string report;
-  bool item_to_item = false;  ///< Also evaluates the item-to-item baseline.
-  bool is_strict = false;     ///< Makes a file that does not match the model an error.
+  bool item_to_item = false;  ///< measure that baseline too
+  bool is_strict = false;     ///< files that do not fit the model are errors, not warnings
   ComputeConfig compute;
 };
 void run_evaluate(const EvaluateArguments& arguments, Console& console);
 
-/// The arguments that `recommend`, `similar` and `audience` share.
+/// What `recommend` and `similar` have in common.
 struct ItemListArguments : ListOptions {
   std::string model;
   std::string history;
   std::string exclude;
-  std::optional<double> min_value;  ///< Filters `history`. If unset, the value from training applies.
+  std::optional<double> min_value;  ///< of the history; absent: as in training
   std::uint32_t top = 10;
-  DataConfig files = as_in_training();  ///< The layout of the input files.
+  DataConfig files = as_in_training();  ///< how they are laid out
   ComputeConfig compute;
-  std::string fallback = "none";  ///< With "popular", ids without factors get the most popular items.
-  bool is_strict = false;         ///< Makes a file that does not match the model an error.
+  std::string fallback = "none";  ///< "popular": what ids get of which the model has nothing
+  bool is_strict = false;         ///< as in EvaluateArguments
   bool include_seen = false;
   ListArguments list;
 };
 
 struct RecommendArguments : ItemListArguments {
-  std::vector<std::string> users;  ///< Comma-separated ids, or the single word "all" for every user.
-  std::string users_file;          ///< A file with user ids.
-  std::string scores;              ///< "rating", "share", or empty for the model's own scores.
-  std::string clip = "none";       ///< "range" clips scores to the range of the training ratings.
-  std::string part = "1/1";        ///< "K/N" selects part K of N equal parts of the users.
+  std::vector<std::string> users;  ///< lists of ids; one word "all" means every user
+  std::string users_file;          ///< a list of ids
+  std::string scores;              ///< "rating", "share"; empty: as the model has them
+  std::string clip = "none";       ///< "range": scores as ratings within the range of training values
+  std::string part = "1/1";        ///< of the users
 };
 void run_recommend(const RecommendArguments& arguments, Console& console);
 
@@ -145,8 +145,7 @@ struct ExplainArguments {
   std::string model;
   std::string user;
   std::string item;
-  /// The user's interactions. If empty, they come from the model if it stores them, or else from its training file.
-  std::string history;
+  std::string history;  ///< the user's entries; empty: the training file that the model remembers
   std::uint32_t top = 10;
   ListArguments list;
   DataConfig files = as_in_training();
@@ -156,8 +155,7 @@ struct ExplainArguments {
 void run_explain(const ExplainArguments& arguments, Console& console);
 
 struct SimilarArguments : ItemListArguments {
-  /// Comma-separated ids. The single word "all" means every item, unless an item has that id.
-  std::vector<std::string> items;
+  std::vector<std::string> items;   ///< lists of ids; one word "all" means every item
   std::optional<std::string> user;  ///< The items that this user has seen are left out.
 };
 void run_similar(const SimilarArguments& arguments, Console& console);
@@ -176,7 +174,7 @@ void run_prune(const PruneArguments& arguments, Console& console);
 
 struct InspectArguments {
   std::string path;
-  DataConfig files;  ///< The layout of a data file.
+  DataConfig files;  ///< how a data file is laid out
   bool is_json = false;
   ComputeConfig compute;
 };
@@ -209,14 +207,14 @@ struct UpdateArguments {
   Ids remove_items;
   std::string model;
   std::string data;
-  std::string history;  ///< If empty, the interactions that the model stores are used.
+  std::string history;  ///< empty: the interactions that the model stores
   bool learns_again = false;
   std::string out;
   std::string tag;
   DataConfig files = as_in_training();
   ComputeConfig compute;
   std::string event_store;
-  bool skips_if_unchanged = false;  ///< Writes nothing if there is nothing to learn or remove, even with a tag.
+  bool skips_if_unchanged = false;  ///< Whether it then writes nothing in spite of a tag.
 };
 void run_update(const UpdateArguments& arguments, Console& console);
 
@@ -224,7 +222,7 @@ struct AddArguments {
   std::string model;
   std::string item_features;
   std::string user_features;
-  std::string out;  ///< If empty, the directory of `model` is used.
+  std::string out;  ///< empty: `model`
   std::string tag;
   bool skips_if_unchanged = false;  ///< Whether it writes nothing unless there are new cold items.
 };
@@ -232,30 +230,30 @@ void run_add(const AddArguments& arguments, Console& console);
 
 struct VersionsArguments {
   std::string model;
-  std::string action = "list";  ///< One of "list", "diff", "use", "back" and "remove".
+  std::string action = "list";  ///< "diff", "use", "back", "remove"
   std::vector<std::string> names;
-  std::uint32_t ids = 5;  ///< How many added ids, and how many removed ids, `diff` shows.
+  std::uint32_t ids = 5;  ///< diff names so many of those gained, and of those lost
   bool is_json = false;
 };
 void run_versions(const VersionsArguments& arguments, Console& console);
 
 struct DoctorArguments {
-  std::string config;  ///< A data file or a configuration. If empty, only the checks that need neither run.
+  std::string config;  ///< empty: what needs no configuration
   std::vector<std::string> overrides;
   bool is_json = false;
 };
-/// Returns the exit status, which is 1 if there is a problem.
+/// Returns the exit status: 1 where there is a problem.
 [[nodiscard]] int run_doctor(const DoctorArguments& arguments, Console& console);
 
 struct BenchArguments {
   std::string sweep;
-  std::string out;                 ///< If empty, it is the sweep's name followed by .bench.
-  std::vector<std::string> cases;  ///< The cases to run, or empty for all.
+  std::string out;                 ///< empty: NAME.bench, of the sweep's name
+  std::vector<std::string> cases;  ///< empty: all
   std::optional<std::uint32_t> repeats;
   std::vector<std::string> overrides;
-  std::vector<std::string> levels{};  ///< The levels to run in addition to the baseline, or empty for all.
+  std::vector<std::string> levels{};  ///< beside the baseline; empty: all
 };
-/// Returns the exit status, which is 1 if a run failed.
+/// Returns the exit status: 1 where a run failed.
 [[nodiscard]] int run_bench(const BenchArguments& arguments, Console& console);
 
 struct BenchPageArguments {
@@ -265,9 +263,9 @@ struct BenchPageArguments {
 void run_bench_page(const BenchPageArguments& arguments, Console& console);
 
 struct PrepareArguments {
-  DataConfig data;  ///< `data.train` is the file to prepare.
+  DataConfig data;  ///< `train` is what is prepared
   bool is_implicit = false;
-  std::string values;  ///< "ignore", "weight", or empty to keep the values if they can be read.
+  std::string values;  ///< empty: they are kept if they can be read
   bool keep_times = false;
   bool is_automatic = false;
   bool keeps_repeats = false;
@@ -275,7 +273,7 @@ struct PrepareArguments {
   bool names_split_by = false;
   std::string out;
   ComputeConfig compute;
-  std::string at_rest_key;  ///< The source of the encryption key.
+  std::string at_rest_key;  ///< its source
 };
 void run_prepare(const PrepareArguments& arguments, Console& console);
 

@@ -1,4 +1,4 @@
-// `concerto evaluate MODEL --data FILE --exclude TRAIN`: measures a model and its baselines on a test set.
+// `concerto evaluate MODEL --data FILE --exclude TRAIN`: the metrics of a model on held-out entries, beside popularity.
 #include <optional>
 #include <utility>
 
@@ -76,7 +76,7 @@ void show_results(const EvaluateReport& report, const Model& model, const Evalua
     write_file(arguments.per_user, per_user_table(model.user_ids, report.values, baselines));
 }
 
-/// Throws the error for a required training set that neither --exclude nor the model supplies.
+/// The training set is needed, and neither --exclude nor the model has it.
 [[noreturn]] void reject_without_training_set(const EvaluateArguments& arguments) {
   if (arguments.item_to_item) {
     throw Error(ErrorCode::kBadInput,
@@ -133,7 +133,7 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
   const FileRules rules =
       file_rules(model, arguments.files, {arguments.data, arguments.exclude, arguments.history, arguments.recent},
                  arguments.min_value, console.log);
-  FileRules measured = rules;  // Ranking metrics need no values.
+  FileRules measured = rules;  // rankings look at pairs alone
   if (!has_rating_metric(metrics)) measured.reading.need_values = arguments.min_value.has_value();
   std::optional<SharedRows> trained = model.seen ? std::optional(model.seen->trained) : std::nullopt;
   std::string trained_name = "the training set";

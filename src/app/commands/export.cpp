@@ -1,4 +1,4 @@
-// `concerto export MODEL --output-format F --out PATH`: writes the factors in a format for other programs.
+// `concerto export MODEL --format F --out PATH`: the factors for other programs.
 #include <utility>
 
 #include "concerto/base/error.hpp"

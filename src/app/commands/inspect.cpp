@@ -1,4 +1,4 @@
-// `concerto inspect MODEL|DATA`: describes a model directory, a prepared directory or a data file.
+// `concerto inspect MODEL|DATA`: what a model directory, a prepared directory or a data file is, for people.
 #include <algorithm>
 #include <numeric>
 
@@ -60,7 +60,7 @@ void inspect_model(const std::string& path, bool is_json, std::ostream& out) {
   Model model;
   std::filesystem::path folder;
   require_model(path, "PATH");
-  do {  // Repeat if the model was replaced while it was being read.
+  do {  // until both are of one model, should it be replaced meanwhile
     folder = model_folder(path);
     manifest = is_json ? read_manifest(path) : "";
     model = open_model(path, "PATH", 1, SeenPart::kPairsAndValues);
@@ -112,7 +112,7 @@ void inspect_model(const std::string& path, bool is_json, std::ostream& out) {
   for (const auto& [name, value] : json_leaves(model.config_json, path)) print_setting(out, name, value);
 }
 
-/// Describes the lengths of the rows. The percentiles cover only the non-empty rows.
+/// "0 empty; 10th percentile 3, median 17, 90th percentile 96, maximum 2314". Percentiles are of the non-empty rows.
 std::string distribution_text(const CompressedRows& ratings) {
   std::vector<EntryIndex> counts;
   for (RowIndex row = 0; row < ratings.rows; ++row) {

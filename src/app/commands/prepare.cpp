@@ -1,4 +1,4 @@
-// `concerto prepare DATA --out DIR`: stores the interactions by user and by item, in files that `train` memory-maps.
+// `concerto prepare DATA --out DIR`: reads once, keeps both orientations in the form that `train` maps.
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"

@@ -28,8 +28,7 @@ std::string lower(std::string text) {
   return text;
 }
 
-/// Returns the id that is closest to `unknown`, ignoring case, or an empty string if none is similar. Compares only the
-/// first `kMostCompared` ids.
+/// The id that may have been meant: the one that differs least, whatever the case of letters. Empty: none is like it.
 std::string similar_id(const std::string& unknown, const IdMap& map) {
   constexpr RowIndex kMostCompared = 1U << 20;  // takes about a second
   const std::string wanted = lower(unknown);

@@ -87,7 +87,7 @@ Json condition_json(const JudgedCondition& condition) {
           {"holds", condition.holds}};
 }
 
-/// Adds whether the model was published, the previous model's metrics, and the results of the conditions.
+/// What became of the model, and what it was held against.
 void add_publication(const Publication& publication, Json& json) {
   json["published"] = publication.status == PublicationStatus::kPublished;
   json["model"] = publication.model.empty() ? Json(nullptr) : Json(publication.model.string());
@@ -153,7 +153,7 @@ Json common_replication_json(const ReplicationFacts& facts) {
           {"rounds", facts.rounds},
           {"collectives", facts.collectives},
           {"collective", facts.collective},
-          {"encrypted", facts.links_in_the_clear.empty()},  // Links within a machine do not count.
+          {"encrypted", facts.links_in_the_clear.empty()},  // what stays in a machine needs no encryption
           {"links_in_the_clear", facts.links_in_the_clear},
           {"largest_load", facts.largest_load},
           {"least_bytes_per_epoch", facts.least_bytes_per_epoch},
@@ -164,7 +164,7 @@ Json common_replication_json(const ReplicationFacts& facts) {
           {"waiting_share", facts.seconds > 0.0 ? 1.0 - facts.compute_seconds / facts.seconds : 0.0}};
 }
 
-/// `lags[k]` is the number of reads with lag k. "at_most" lists the fraction of reads with a lag of at most k.
+/// "max" and "at_most": the share of reads with a lag of at most 0, 1, 2, ...
 Json lag_json(const std::vector<std::uint64_t>& lags) {
   return {{"histogram", lags}, {"max", lags.empty() ? 0 : lags.size() - 1}, {"at_most", shares_at_most(lags)}};
 }
@@ -189,7 +189,7 @@ void add_consistency(const ConsistencyMetrics& metrics, Json& json) {
   json["consistency_skew_ms"] = optional_json(metrics.consistency_skew_ms);
 }
 
-/// "error" is the largest pacing error of any worker. Above 0.05, the run's times are not meaningful.
+/// "error": the largest of the ranks'; above 0.05 the run says nothing of time.
 Json pacing_json(const PacingFacts& pacing) {
   const auto largest = std::ranges::max_element(pacing.errors);
   return {{"error", largest == pacing.errors.end() ? 0.0 : *largest},

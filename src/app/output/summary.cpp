@@ -1,4 +1,4 @@
-// Formats metrics and other results as human-readable tables.
+// Summaries for people: fixed columns, four digits.
 #include "app/output/summary.hpp"
 
 #include <algorithm>
@@ -21,7 +21,7 @@ const double* value_of(const MetricValues& values, const std::string& name) {
   return found == values.values.end() ? nullptr : &found->second;
 }
 
-/// Suggests tuning if `baseline` asks for that and beats the model on the first metric that both have.
+/// Says that a simple model does better, which a table may hide.
 void print_better(std::ostream& out, const MetricValues& model, const Baseline& baseline) {
   for (const auto& [name, value] : model.values) {
     const double* const simple = value_of(*baseline.values, name);
@@ -37,7 +37,7 @@ void print_better(std::ostream& out, const MetricValues& model, const Baseline& 
   }
 }
 
-/// Prints the table of metrics, and returns the baselines that were measured.
+/// Returns the baselines that were measured.
 std::vector<Baseline> print_table(std::ostream& out, const MetricValues& model,
                                   const std::vector<Baseline>& baselines) {
   std::vector<Baseline> measured;

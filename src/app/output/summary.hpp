@@ -1,4 +1,4 @@
-// Prints human-readable summaries.
+// Summaries for people, on standard output.
 #pragma once
 
 #include <ostream>
@@ -9,29 +9,29 @@
 
 namespace concerto {
 
-/// A baseline to compare the model with. It may have fewer metrics than the model.
+/// A simple model beside ours. It may have fewer metrics.
 struct Baseline {
   std::string name;
-  const MetricValues* values = nullptr;  ///< Null if the baseline was not measured.
-  bool suggests_tuning = true;           ///< Whether to suggest tuning if it beats the model.
+  const MetricValues* values = nullptr;  ///< null: it was not measured
+  bool suggests_tuning = true;           ///< if it beats the model
 };
 
-/// Prints a table of metrics, with a column for the model and one for each baseline that was measured. Adds a line for
-/// each baseline with `suggests_tuning` that beats the model on the first metric that both have.
+/// A table of metrics with a column for the model and one for each baseline that was measured, and a line where one of
+/// them is better by the first metric that both have.
 void print_metrics(std::ostream& out, const MetricValues& model, const std::vector<Baseline>& baselines,
                    bool may_be_sampled = false);
 
-/// Prints the difference between the model and other lists for each per-user metric, and whether it may be chance.
+/// A line for each metric with the difference between the model and other lists, and whether it is more than noise.
 void print_differences(std::ostream& out, const MetricValues& model, const MetricValues& other);
 
 /// Returns a CSV table with the metrics of each user, for the model and for each baseline that was measured.
 [[nodiscard]] std::string per_user_table(const IdMap& users, const MetricValues& model,
                                          const std::vector<Baseline>& baselines);
 
-/// Prints a table for each part of a test set, and a line if the features do not help there.
+/// A table for each part of a test set, and a line if the features do not help there.
 void print_parts(std::ostream& out, const std::vector<PartMetrics>& parts);
 
-/// Prints a name and a value, with the values aligned in one column. At least two spaces follow the name.
+/// "name    value" with the values in one column. At least two spaces follow a name that is too long for it.
 void print_row(std::ostream& out, const std::string& name, const std::string& value);
 
 /// Prints an indented row of a configuration, as print_row does but with a wider column for the key.

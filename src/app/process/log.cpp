@@ -1,4 +1,4 @@
-// Writes log lines with spdlog. No other file includes that library.
+// Log lines by spdlog; the only file that sees it.
 #include "app/process/log.hpp"
 
 #include <csignal>

@@ -1,4 +1,4 @@
-// Implements the joint operations of all workers (see rank_steps.hpp).
+// Steps that all ranks take together (see rank_steps.hpp).
 #include "cluster/exchange/rank_steps.hpp"
 
 #include <algorithm>
@@ -23,7 +23,7 @@ constexpr std::chrono::milliseconds kBetweenRounds{500};
 
 enum class StepStatus : std::uint8_t { kWorking, kDone, kFailed };
 
-/// The status of one worker's work, which is exchanged as raw bytes.
+/// How far a rank's work is, as it is exchanged.
 struct State {
   ErrorReason reason = ErrorReason::kOther;
   StepStatus progress = StepStatus::kWorking;
@@ -91,7 +91,7 @@ void RankSteps::fail_together(const Error& error) {
 
 void RankSteps::work_together(const std::function<void()>& work) {
   std::exception_ptr error;
-  // The future's destructor waits for the work, because unwinding may destroy objects that the work uses.
+  // Ends before this returns, also by an exception: whoever unwinds may take away what the work uses.
   std::future<void> running = std::async(std::launch::async, [&work] {
     const AwaitedWork owed;
     work();

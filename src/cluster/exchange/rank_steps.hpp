@@ -1,5 +1,5 @@
-// Operations outside of training in which every worker waits for all others. These are collectives, and work whose
-// outcome all workers must learn.
+// Steps that all ranks of a run take together outside of training, where each waits for all: exchanges, and work of
+// which all must know whether it is done.
 #pragma once
 
 #include <cstddef>
@@ -16,14 +16,13 @@
 
 namespace concerto {
 
-/// Returns whether a failure has exit status 2. Workers pass this on, so that the job's exit status does not depend on
-/// which worker exits first.
+/// Whether a failure has exit status 2. Workers pass this on, so that a job's status is the same whichever ends first.
 [[nodiscard]] bool is_bad_input(const std::exception& failure);
 
-/// The epoch of the first membership view.
+/// Of the ranks that a run begins with.
 inline constexpr std::uint32_t kFirstMembership = 1;
 
-/// An error in one worker's work that all workers know of.
+/// An error of some rank's work, of which all ranks know.
 class SharedError : public Error {
  public:
   explicit SharedError(const Error& error) : Error(error) {}
@@ -34,8 +33,8 @@ class SharedError : public Error {
   return error != nullptr ? error->reason() : ErrorReason::kOther;
 }
 
-/// Runs the operations of one `Purpose`. Use it from one thread. Every worker must use one object for each purpose, and
-/// call the same methods in the same order.
+/// The operations of one purpose, outside of training. From one thread. Every rank calls the same members in the same
+/// order, of one object for each purpose.
 class RankSteps {
  public:
   RankSteps(Communicator& communicator, std::uint32_t membership, Purpose purpose)
@@ -43,34 +42,32 @@ class RankSteps {
 
   [[nodiscard]] Rank rank() const noexcept { return communicator_.rank(); }
   [[nodiscard]] Rank ranks() const noexcept { return communicator_.size(); }
-  /// Returns the rank number of the worker at position `place`.
+  /// As Communicator::rank_at.
   [[nodiscard]] Rank rank_at(Rank place) const noexcept { return communicator_.rank_at(place); }
 
-  /// The collectives block until they are done. On failure they throw Error{kIo}, which names the purpose and the
-  /// suspected workers. These may include workers that gave up because of the one that was lost.
+  /// Each waits until it is done. Error{kIo} naming the purpose and the ranks that are suspected: the
+  /// one that was lost, and possibly those that gave up before for the same reason.
   void all_gather(std::span<std::byte> buffer, std::span<const GatherBlock> blocks);
   void broadcast(Rank root, std::span<std::byte> buffer);
-  /// See `Communicator::all_to_all`.
+  /// As Communicator::all_to_all.
   void all_to_all(std::span<const std::byte> given, std::span<std::byte> received, std::span<const std::size_t> sizes);
-  /// Returns the first member's `mine` on all workers.
+  /// All get what the first gives.
   [[nodiscard]] std::string text_of_first(std::string mine);
 
-  /// Runs `work` on a separate thread, and returns when all workers have finished theirs. Failures are thrown once all
-  /// have stopped. A worker whose work failed throws its own error. The others throw an error with that worker's rank
-  /// and message, whose code is kBadInput if `is_bad_input` holds and kIo otherwise. A lost worker causes Error{kIo},
-  /// but a live one may take any time as long as it makes progress.
+  /// Does `work` on a thread of its own; returns when every rank's is done. An Error of this rank's work is thrown once
+  /// all have stopped; where another's failed, Error{kIo} naming that rank with its message. A rank that dies meanwhile
+  /// is an error as above; a living one may take any time, as long as it makes progress.
   void work_together(const std::function<void()>& work);
-  /// Like `work_together`, but runs on the calling thread, and `work` may exchange messages. If `work` fails on any
-  /// worker, all workers throw the same error.
+  /// Like work_together, but on the calling thread, and `work` may exchange messages. All workers throw the same error.
   void work_as_team(const std::function<void(const data::Team&)>& work);
-  /// Throws an error that all workers know of as a `SharedError`, after a barrier. Without the barrier, the first
-  /// worker to give up would abort the others' exchanges, and the errors that they report would depend on a race.
+  /// Where all have learnt of an error, as in work_together(): throws it as a SharedError once none can miss it. The
+  /// first rank to give up ends the exchanges of all, and what the others say of it would else depend on a race.
   [[noreturn]] void fail_together(const Error& error);
 
  private:
   [[nodiscard]] OperationTag next_tag();
   void wait(const OperationHandle& operation, bool synchronizes = true);
-  /// Waits until all workers have called this, or one is lost.
+  /// Until all have come here, or one is gone.
   void meet_for_the_last_time();
 
   Communicator& communicator_;

@@ -1,4 +1,4 @@
-// Connects the workers through Gloo, channels or NCCL (see connections.hpp).
+// Gloo, channels, or NCCL.
 #include "cluster/membership/connections.hpp"
 
 #include <algorithm>
@@ -19,7 +19,7 @@
 namespace concerto {
 namespace {
 
-/// Returns `address` with `by` added to its port. The address must already have been validated.
+/// The address `by` ports further; the configuration has been checked.
 std::string further(const std::string& address, Rank by) {
   const std::size_t colon = address.rfind(':');
   return address.substr(0, colon + 1) + std::to_string(std::stoul(address.substr(colon + 1)) + by);
@@ -29,18 +29,18 @@ Rank founders_of(const Group& group) {
   return static_cast<Rank>(group.rosters_after(0).front().members.size());
 }
 
-/// The ports on which a worker listens, as offsets from `cluster.channel_port`.
+/// Where a rank listens, counted from cluster.channel_port.
 struct PortOffsets {
   Rank collectives = 0;
   Rank mesh = 0;
 };
 
-/// The initial workers' ports for collectives come first, then their mesh ports, then both ports of each higher rank.
+/// First the founders' collectives, then their mesh, then both of each later rank.
 PortOffsets port_offsets(Rank rank, Rank founders) {
   return rank < founders ? PortOffsets{rank, founders + rank} : PortOffsets{2 * rank, 2 * rank + 1};
 }
 
-/// Sets the addresses in `ChannelOptions` or `MeshOptions`.
+/// Of ChannelOptions or MeshOptions.
 template <class Options>
 void set_addresses(Options& options, const ClusterConfig& cluster, const std::string& host, const ReservedPort& port,
                    Rank offset) {
@@ -53,10 +53,9 @@ CommLimits comm_limits(const ClusterConfig& cluster, bool is_first) {
   using std::chrono::milliseconds;
   CommLimits limits{milliseconds(cluster.operation_limit_ms), milliseconds(cluster.meet_limit_ms)};
   if (is_first) return limits;
-  // Wait almost without limit. Members connect only after their current step or epoch, and the group detects those that
-  // never will.
+  // Members come when their step or epoch is over, and the group tells of those that never will.
   limits.arrival = std::chrono::hours(24 * 365);
-  constexpr milliseconds kTwoAttempts{1'500};  // Time for the operating system to try connecting twice.
+  constexpr milliseconds kTwoAttempts{1'500};  // of the system, to connect
   limits.reach = std::clamp(milliseconds(cluster.dead_after_ms), kTwoAttempts, limits.reach);
   return limits;
 }
@@ -93,7 +92,7 @@ MeshOptions mesh_options(const Group& group, const Roster& roster, const Reserve
   set_addresses(options, cluster, group.links(roster).addresses.at(job.rank), port,
                 port_offsets(job.rank, founders_of(group)).mesh);
   if (!job.store.starts_with("embedded://")) options.store_limit = std::chrono::milliseconds(cluster.store_silence_ms);
-  // An unanswered attempt must time out well before `meet_limit_ms`, so that its error can be reported.
+  // An attempt that meets nothing ends early enough to be told of.
   options.connect_limit =
       std::min(store_patience(job.world_size), std::chrono::milliseconds(cluster.meet_limit_ms / 3 + 1));
   return options;

@@ -1,4 +1,4 @@
-// Creates a worker's communicator, and the network and options for its channels.
+// The communicator of a rank, and the network under it where it has one of its own.
 #pragma once
 
 #include <cstdint>
@@ -27,28 +27,27 @@ namespace concerto {
 
 class Group;
 
-/// Creates the network for this worker's channels. It uses TLS unless `security.plain_channel` is set. It has its own
-/// thread, so that heartbeats to the store do not queue behind factors.
+/// The network of this rank's channels: TLS, or plain where the configuration says so and choose_links has let it
+/// pass. A thread of its own, so that signs of life to the store do not wait behind factors.
 [[nodiscard]] std::unique_ptr<Network> make_rank_network(const JobEnvironment& job, const JobStore& meeting_place,
                                                          const Config& config, const RankLinks& links);
 
-/// Returns how many ports of `cluster.ports` a worker needs for exchanging factors, whatever the number of workers.
+/// How many ports of cluster.ports a rank takes at most, however many ranks there are.
 [[nodiscard]] std::uint32_t ports_of_rank(const Config& config);
 
-/// Returns the advice to append to an error about an unreachable port. It is empty for a run on one machine.
+/// What follows the message that a port was not reached.
 [[nodiscard]] std::string firewall_remedy(const ClusterConfig& cluster, const RankLinks& links);
 
-/// Returns the rank and incarnation of each member of `roster`.
+/// The members of a roster, for meshes and communicators.
 [[nodiscard]] std::vector<RankLife> lives_of(const Roster& roster);
 
-/// Returns the options for the mesh of asynchronous training among the members of `roster`. The mesh listens on `port`,
-/// unless `cluster.channel_port` is set.
+/// The mesh of levels but strong among the members of `roster`, at `port` unless cluster.channel_port says where.
 [[nodiscard]] MeshOptions mesh_options(const Group& group, const Roster& roster, const ReservedPort& port);
 
-/// The prefix of the store keys through which members connect. It is followed by `Roster::formed`.
+/// Members meet in the store below this and the epoch at which their roster was formed.
 inline constexpr std::string_view kFormations = "collectives/";
 
-/// Thrown if the communicator could not be connected, for example because a worker is missing or unreachable.
+/// Ranks did not come or were not reached, as opposed to what is wrong with this one.
 class NotConnected : public Error {
  public:
   NotConnected(FailureKind kind, std::string message)
@@ -61,13 +60,13 @@ class NotConnected : public Error {
 
 class RankConnections {
  public:
-  /// Connects this worker to all others, which must pass the same `links` and `prefix` (see `GlooOptions`). Waits up to
-  /// `cluster.meet_limit_ms` for them, and throws `NotConnected` if some are missing. The arguments must outlive this
-  /// object.
+  /// Connects this rank with all others, which are called with the same `links` and `prefix` (as in GlooOptions);
+  /// blocks for at most cluster.meet_limit_ms. NotConnected naming the ranks that did not come. What is given outlives
+  /// this.
   RankConnections(const JobEnvironment& job, const JobStore& meeting_place, const Config& config,
                   const RankLinks& links, const std::string& prefix);
-  /// Connects the members of `roster`. Except under the first view, they may arrive arbitrarily late. `stop` cancels
-  /// connecting. If it is requested later, the destructor does not wait for peers.
+  /// The same with the members of `roster`; those of any but the first may come as late as they like. `stop` ends
+  /// connecting; afterwards it spares the destructor all waiting for peers.
   RankConnections(const Group& group, const Roster& roster, const std::stop_token& stop);
   [[nodiscard]] Communicator& communicator() const noexcept { return *communicator_; }
 
@@ -78,7 +77,7 @@ class RankConnections {
   std::optional<ReservedPort> port_;
   std::unique_ptr<Network> network_;
   std::optional<NcclAttempt> nccl_attempt_;
-  std::string nccl_failure_;  ///< Why the workers fell back from NCCL to Gloo, or empty if they did not.
+  std::string nccl_failure_;  ///< why all workers use Gloo instead of NCCL; empty if they do not
   std::unique_ptr<Communicator> communicator_;
 };
 

@@ -1,4 +1,4 @@
-// Connects to the job's store (see job_store.hpp).
+// Reaching the job's store.
 #include "cluster/rendezvous/job_store.hpp"
 
 #include <charconv>
@@ -37,7 +37,7 @@ constexpr const char* kStoreVariable = "CONCERTO_STORE";
   throw Error(ErrorCode::kBadInput, what, where);
 }
 
-/// Returns the address of the store. Launchers and workers must use the same one, because they read each other's keys.
+/// One store a job: what launchers know of their ranks and what ranks know of each other belongs together.
 std::string store_of(const JobEnvironment& job, const ClusterConfig& cluster) {
   const bool is_configured = cluster.store != "embedded";
   if (job.store.empty() && !is_configured) {
@@ -56,7 +56,7 @@ std::string store_of(const JobEnvironment& job, const ClusterConfig& cluster) {
   return job.store;
 }
 
-/// Connects to etcd with the credential files that the configuration names, or else with those of the launcher.
+/// The configuration's files where it names any, else those of the launcher.
 std::unique_ptr<Store> open_etcd(const std::string& address, const JobEnvironment& job, const Config& config) {
   const SecurityConfig& security = config.security;
   StoreFiles files = job.store_files;
@@ -72,7 +72,7 @@ std::unique_ptr<Store> open_etcd(const std::string& address, const JobEnvironmen
   places.credentials = is_launchers ? "CONCERTO_STORE_CREDENTIALS" : "security.credentials";
   EtcdConfig etcd = etcd_config(address, job.job, files, security.trusted_fabric);
   etcd.limits.call = store_patience(job.world_size);
-  // If the launcher has reached etcd with the same settings, assume that a silent etcd is restarting, and wait for it.
+  // What the launcher has reached in the same way is restarting, if it does not answer.
   const bool is_proven = !job.store.empty() && files == job.store_files &&
                          etcd_config(address, job.job, files, true).endpoints == etcd.endpoints;
   if (is_proven) {
@@ -129,7 +129,7 @@ void JobStore::connect(const JobEnvironment& job, const Config& config) {
 }
 
 JobStore::~JobStore() {
-  store_->limit_calls(std::chrono::milliseconds(1));  // A certificate renewal may be waiting for the store.
+  store_->limit_calls(std::chrono::milliseconds(1));  // a renewal may be waiting for it
 }
 
 std::unique_ptr<Network> JobStore::make_network(const NetworkLimits& limits, Privilege purpose) const {

@@ -1,4 +1,5 @@
-// Gives a worker access to its job's store, with the address and the credentials that the launcher has provided.
+// The store of the job that this process is a rank of: where the launcher says it is, with the credentials that it
+// gave.
 #pragma once
 
 #include <memory>
@@ -20,34 +21,33 @@
 
 namespace concerto {
 
-/// Reads this worker's identity from the environment. Returns nullopt if no launcher started the process. Throws
-/// Error{kBadInput}, naming the variable, if one is missing or invalid.
+/// Who this process is, from its environment; nothing for a process that no launcher started. Error{kBadInput} that
+/// names the variable.
 [[nodiscard]] std::optional<JobEnvironment> job_of_this_process();
 
-/// Owns the client of the store, its network, and this worker's certificate, which it renews. Thread-safe.
+/// A client of the store, the network under it, and this rank's certificate, which it renews. Thread-safe.
 class JobStore {
  public:
-  /// Connects to the store that the launcher names, or else to `cluster.store`. Throws Error{kBadInput}, naming the
-  /// variable or key, if the two conflict, if neither is set, or if credentials are missing or wrong. Throws Error{kIo}
-  /// if etcd does not answer.
+  /// The store that the launcher names, else cluster.store. Error{kBadInput} naming the variable or key where they
+  /// contradict each other, or neither names one, or what it takes is missing or wrong; Error{kIo} where etcd does not
+  /// answer.
   JobStore(const JobEnvironment& job, const Config& config);
   ~JobStore();
   [[nodiscard]] Store& store() const noexcept { return *store_; }
-  /// Returns the credentials that this worker presents to the built-in store and to other workers.
+  /// What this rank shows an embedded store, and the other ranks.
   [[nodiscard]] Credentials credentials() const { return keyring_->credentials(); }
-  /// Returns the fingerprint of this worker's own certificate authority, or an empty string if the launcher is the
-  /// authority. With etcd, each incarnation is its own authority, which the others trust once they have read its
-  /// fingerprint there. Access to etcd thus proves that a worker belongs to the job, even if no launcher is alive.
+  /// With etcd each life of a rank is its own authority, which the others trust once they have read this fingerprint
+  /// there. So whom etcd lets in is of the job, and no launcher must live to say it. Empty: the launcher's authority.
   [[nodiscard]] const std::string& own_authority() const noexcept { return own_authority_; }
-  /// Creates a network for encrypted channels. It picks up renewed certificates and later calls of `trust()`.
+  /// For encrypted channels with other ranks. It follows renewals and trust().
   [[nodiscard]] std::unique_ptr<Network> make_network(const NetworkLimits& limits = {},
                                                       Privilege purpose = Privilege::kExchangeFactors) const;
-  /// Returns the guard that `make_network()` uses, which reports rejected peers to the audit log.
+  /// That of make_network().
   [[nodiscard]] NetworkGuard guard(Privilege purpose) const;
-  /// These call `AuditTrail::add` and `flush_and_read_head`. They do nothing unless `security.audit_log` is set.
+  /// For the job's audit log; they do nothing where the configuration names none.
   void audit(const AuditEvent& event) const;
   [[nodiscard]] std::optional<AuditHead> audit_head() const;
-  /// With etcd, makes this object's networks trust only `authorities` and this worker's own. Otherwise does nothing.
+  /// Where ranks are their own authorities: from now on all its networks trust these and no others.
   void trust(std::vector<std::string> authorities) const;
 
  private:
@@ -62,9 +62,8 @@ class JobStore {
   std::unique_ptr<AuditTrail> trail_;
 };
 
-/// Returns `job` with the worker limits of the policy that the launcher has written to the store, if there is one.
-/// Throws Error{kIo} if the store does not answer within `cluster.meet_limit_ms`, and Error{kCorrupt} if the policy
-/// cannot be parsed.
+/// `job` with the limits of the policy that its launcher has put into the store; as it is where there is none.
+/// Error{kIo} where the store does not answer within cluster.meet_limit_ms; Error{kCorrupt} for another version's.
 [[nodiscard]] JobEnvironment with_policy(JobEnvironment job, Store& store, const ClusterConfig& cluster);
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// Registers workers in the store, and checks that they match (see rendezvous.hpp).
+// Meeting in the store.
 #include "cluster/rendezvous/rendezvous.hpp"
 
 #include <algorithm>
@@ -35,7 +35,7 @@ std::string list_of(const std::vector<Rank>& ranks) {
   return text;
 }
 
-/// How an error message names the two workers that are compared, and its advice if their data differs.
+/// What a message calls the two ranks that are compared, and what it advises where their data differ.
 struct ComparisonWords {
   std::string first;
   std::string other;
@@ -46,7 +46,7 @@ ComparisonWords words_for_founder(Rank rank) {
   return {"rank 0", fmt::format("rank {}", rank), "use the same file on every machine"};
 }
 
-/// A joining worker is compared with the original rank 0, and may itself have rank 0.
+/// A joiner is compared with what rank 0 said at the start, and may have that number itself.
 ComparisonWords words_for_joiner(Rank rank) {
   ComparisonWords words = words_for_founder(rank);
   if (rank == 0) {
@@ -58,7 +58,7 @@ ComparisonWords words_for_joiner(Rank rank) {
   return words;
 }
 
-/// Describes the first key that differs, such as "solver.epochs is 3 on rank 0 and 5 on rank 2".
+/// What differs between two configurations, the first key of it: "solver.epochs is 3 on rank 0 and 5 on rank 2".
 std::string config_difference(const std::string& a, const std::string& b, const ComparisonWords& words) {
   const auto left = json_leaves(a, "configuration of " + words.first);
   const auto right = json_leaves(b, "configuration of " + words.other);
@@ -74,8 +74,8 @@ std::string config_key(Rank rank) {
   return fmt::format("details/{}/config", rank);
 }
 
-/// Every worker reads the facts of all others, so they hold only a digest of the configuration. The configuration
-/// itself is read only if the digests differ.
+/// All ranks read the facts of all. So these have a digest in place of the configuration, which is read where it
+/// differs.
 std::string config_digest(const std::string& config_json) {
   return fmt::format("{:016x}", checksum(std::as_bytes(std::span(config_json))));
 }
@@ -93,7 +93,7 @@ void introduce(Store& store, const JobEnvironment& job, const std::string& key, 
               "CONCERTO_RANK");
 }
 
-/// Returns the facts of the workers that have registered by `end`.
+/// The facts of the ranks that have come by `end`.
 std::map<Rank, RankFacts> await_ranks(Store& store, Rank world_size, Clock::time_point end) {
   std::map<std::string, Rank> writers;
   for (Rank r = 0; r < world_size; ++r) writers[facts_key(r)] = r;
@@ -110,7 +110,7 @@ std::map<Rank, RankFacts> await_ranks(Store& store, Rank world_size, Clock::time
   return come;
 }
 
-/// Replaces the digests in `ranks` with the configurations.
+/// Puts configurations in place of their digests.
 void fetch_configs(Store& store, const std::string& mine, std::vector<RankFacts>& ranks) {
   std::map<std::string, std::string> known{{config_digest(mine), mine}};
   for (Rank r = 0; r < ranks.size(); ++r) {
@@ -124,7 +124,7 @@ void fetch_configs(Store& store, const std::string& mine, std::vector<RankFacts>
   }
 }
 
-/// Returns the configuration key of the first part of the data that differs, and a description of the difference.
+/// The key of the first part of the data that differs, and how.
 std::pair<std::string, std::string> data_difference(const RankFacts& first, const RankFacts& other,
                                                     const ComparisonWords& words) {
   const auto [here, there] = std::ranges::mismatch(first.data, other.data);
@@ -238,7 +238,7 @@ void require_alike(const std::vector<RankFacts>& ranks) {
 }
 
 void require_like_founder(const RankFacts& founder, Rank rank, RankFacts joiner) {
-  joiner.world_size = founder.world_size;  // A joining worker's own world size only bounds its rank.
+  joiner.world_size = founder.world_size;  // its own only bounds its rank
   require_like_first(founder, joiner, words_for_joiner(rank));
 }
 

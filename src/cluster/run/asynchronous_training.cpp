@@ -1,4 +1,4 @@
-// Assembles the asynchronous node, its trainer and its services, and runs them over the network.
+// The asynchronous node and its services over real components.
 #include "cluster/run/asynchronous_training.hpp"
 
 #include <algorithm>
@@ -27,7 +27,7 @@
 namespace concerto {
 namespace {
 
-/// Returns the level state before the view `start`. A rollback restores the factors, but not the level.
+/// A rollback takes back factors, not the level.
 LevelState dial_at(const AsynchronousSetup& setup, const Roster& start) {
   LevelState position{setup.first_setting};
   for (const Roster& each : setup.group.rosters_after(0)) {
@@ -36,8 +36,7 @@ LevelState dial_at(const AsynchronousSetup& setup, const Roster& start) {
   return position;
 }
 
-/// Chooses the precision of transfers. SGD's deltas are never rounded, because they are added up. With 16 bits, steps
-/// at level strong send exact rows, so that they match a single process.
+/// Factors may be rounded on their way unless what travels is added up, or must be what one process computes.
 Precision precision_of(const ReplicationConfig& config, SolverTraits solver, const DialSetting& setting) {
   if (config.precision == "fp32" || !solver.solves_rows) return Precision::kFp32;
   if (config.precision == "int8") return Precision::kInt8Changes;
@@ -45,14 +44,14 @@ Precision precision_of(const ReplicationConfig& config, SolverTraits solver, con
                                                                        : Precision::kInt16;
 }
 
-/// Returns the most bytes of block state that fit into a `kPut` message.
+/// What a put has room for beside its head.
 std::size_t most_block_bytes(Rank ranks) {
   ReplicaMessage put;
   put.kind = ReplicaMessageKind::kPut;
   return kMaxPayload - encode(put, std::vector<FrontierEntry>(ranks), 0).size();
 }
 
-/// Limits `--max-ranks`, because every block keeps state for every potential worker.
+/// Every block has bookkeeping for every rank that may come, so room "for any number" would take all memory.
 void require_modest_capacity(Rank capacity, std::size_t founders) {
   const std::size_t most = std::max<std::size_t>(4096, 2 * founders);
   if (capacity <= most) return;
@@ -66,7 +65,7 @@ void require_modest_capacity(Rank capacity, std::size_t founders) {
 BlockPlan plan_of(const AsynchronousSetup& setup, const Roster& start, const DialSetting& setting) {
   if (start.epoch == 1) require_modest_capacity(setup.group.capacity(), start.members.size());
   const ReplicationConfig& config = setup.group.setup().config.replication;
-  // Plan for at least the default number of steps. With fewer steps, each one covers more blocks.
+  // Fewer steps take several blocks each; blocks stay small enough to be moved.
   const std::uint32_t steps = std::max(config.rounds, DialSetting{}.steps.front());
   BlockPlan plan =
       plan_blocks(setup.data.lengths(Side::kUsers), setup.data.lengths(Side::kItems), setup.options,
@@ -77,7 +76,7 @@ BlockPlan plan_of(const AsynchronousSetup& setup, const Roster& start, const Dia
   return plan;
 }
 
-/// The node only checks that its first connections are established. The group detects all other failures.
+/// The node judges its first connections; all else is the group's.
 JudgeOptions judge_of_connections(const Group& group, const RankLinks& links, bool is_founder) {
   const ClusterConfig& cluster = group.setup().config.cluster;
   JudgeOptions judge = group.judge_options();
@@ -85,7 +84,7 @@ JudgeOptions judge_of_connections(const Group& group, const RankLinks& links, bo
   if (!judge.hosts.empty()) judge.hosts.resize(group.capacity());
   if (is_founder) judge.connect_within = Tick(cluster.meet_limit_ms);
   judge.retry_for = Tick{3'000};
-  // An unreachable worker may have died, so leave time for its eviction, after which the run may continue.
+  // Who is not reached may have died, and the run may go on after the verdict.
   if (group.setup().job.min_ranks > 0) judge.retry_for += Tick(cluster.dead_after_ms);
   judge.connect_remedy = firewall_remedy(cluster, links);
   return judge;
@@ -101,7 +100,7 @@ AsynchronousOptions node_options(const AsynchronousSetup& setup, const BlockPlan
   node.replicator.has_turns = node.replicator.has_ordered_links = true;
   node.replicator.defers_puts = config.control != "sentinel";
   node.is_adding = !setup.options.traits().solves_rows;
-  node.epochs = setup.options.epochs - setup.epochs_before;  // Clocks are relative to `epochs_before`.
+  node.epochs = setup.options.epochs - setup.epochs_before;  // clocks count from there
   node.blocks_per_step = blocks.blocks_per_step;
   node.levels = setting.levels;
   node.steps = setting.steps;
@@ -182,7 +181,7 @@ class AsynchronousTraining::Impl {
 
   AsynchronousSetup setup_;
   Roster start_;
-  LevelState dial_;  ///< The level state at `start_`.
+  LevelState dial_;  ///< then
   BlockPlan plan_;
   AsynchronousOptions node_;
   GroupMembers members_;
@@ -195,7 +194,7 @@ class AsynchronousTraining::Impl {
   ServiceSetup for_services_{config(), setup_.group.setup().log, setup_.options, setup_.data, plan_, trainer_,
                              node_,    setup_.epochs_before};
   std::vector<std::unique_ptr<RunService>> services_;
-  EpochService* epoch_service_ = nullptr;  ///< Points to an element of `services_`.
+  EpochService* epoch_service_ = nullptr;  ///< one of them
 };
 
 AsynchronousTraining::Impl::Impl(AsynchronousSetup setup, const Roster& roster, std::optional<TrainingState> from)
@@ -218,8 +217,7 @@ AsynchronousTraining::Impl::Impl(AsynchronousSetup setup, const Roster& roster, 
   make_services();
 }
 
-/// The level change service comes first, so that the node has applied a view's setting before the other services see
-/// that view.
+/// The dial comes first: the others find the node under the setting of the roster that they are told of.
 void AsynchronousTraining::Impl::make_services() {
   LevelRequests requests{std::bind_front(&GroupMembers::level_request, &members_),
                          std::bind_front(&Group::answer_level_request, &setup_.group)};
@@ -276,9 +274,9 @@ void AsynchronousTraining::Impl::drive_over_mesh(AsynchronousRun run) {
   const ReservedPort port(links.addresses.at(job().rank), parse_port_range(cluster.ports));
   const auto network = group.make_network();
   MeshOptions mesh = mesh_options(group, members_.roster(), port);
-  mesh.prefix = fmt::format("mesh-{}", start_.epoch);  // Messages from before a rollback must not arrive after it.
+  mesh.prefix = fmt::format("mesh-{}", start_.epoch);  // what was sent before a rollback must not arrive after it
   run.node.judge = judge_of_connections(group, links, is_founder());
-  // Leave time for the group to evict a dead worker first, and for several attempts to reconnect.
+  // Long enough for a verdict to come first, and for several attempts to connect anew.
   run.link_silence = std::max(Tick(cluster.stalled_after_ms), 2 * (Tick(cluster.dead_after_ms) + mesh.longest_pause));
   run.first_message_within = run.link_silence + Tick(cluster.meet_limit_ms);
   run.reached_at = mesh.reached_at;
@@ -324,7 +322,7 @@ BlocksWithoutCopy AsynchronousTraining::Impl::gather_metrics(RankSteps& steps, c
   std::vector<double> shares;
   for (const Rank rank : roster.ranks()) shares.push_back(by_rank[rank]);
   SampledOwners owners;
-  // If a worker was lost after training, its samples are gone, so the other workers' cannot be compared with them.
+  // Of a rank that was lost since, the samples are gone with which the others' are to be compared.
   if (roster.ranks() == members_.roster().ranks()) {
     for (const SampledRow& row : sampled_)
       owners.push_back(roster.index_of(record.places[row.block].owner).value_or(0));

@@ -1,5 +1,5 @@
-// One worker's asynchronous training. It uses no collectives, and continues through membership changes. While some
-// blocks change owners, work on the others goes on.
+// A rank's training by the asynchronous node, put together. It uses no collectives, and follows the rosters in place:
+// while blocks change hands, work on all others goes on.
 #pragma once
 
 #include <cstddef>
@@ -26,86 +26,84 @@ class LevelChangeMeter;
 class ReplicaServer;
 class RunSnapshots;
 
-/// The effect of a membership view on the blocks of both matrices. It is the same on all workers.
+/// What a roster has done to the blocks of both tables; the same on all ranks.
 struct BlockMoves {
-  std::uint32_t roster = 0;  ///< The epoch of the view.
+  std::uint32_t roster = 0;  ///< its epoch
   std::size_t blocks = 0;
-  std::size_t moved = 0;  ///< The number of blocks that changed owners.
+  std::size_t moved = 0;  ///< have another owner
 };
 
-/// The referenced objects must outlive the training.
+/// What is referred to outlives the training.
 struct AsynchronousSetup {
   Group& group;
   Backend& backend;
   const Dataset& data;
-  TrainOptions options;  ///< Its objective must already have the mean rating.
+  TrainOptions options;  ///< with the mean in its objective
   const std::optional<WarmStart>& warm_start;
   LevelChangeMeter& dial_meter;
-  DialSetting first_setting;        ///< The setting before any level change.
-  std::uint32_t epochs_before = 0;  ///< The completed epochs of the starting state. Less than `options.epochs`.
+  DialSetting first_setting;        ///< before any change
+  std::uint32_t epochs_before = 0;  ///< of the state that the last kStarting gave out; fewer than the options'
   StepWatch watch{};
-  RunSnapshots* snapshots = nullptr;  ///< Null if no checkpoints are taken.
-  /// Reads the newest checkpoint of this run that this worker can access. Called on the compute thread. May be empty.
+  RunSnapshots* snapshots = nullptr;  ///< nullptr: none are taken
+  /// The newest snapshot of this run that can be read here, if any. From the thread that computes. May be empty.
   ReadState last_snapshot{};
-  /// Called once for each view that changes the members and contains this worker. The call comes when the worker begins
-  /// its first step under that view or a later one, or has no step to do. May be empty.
+  /// Once for each roster that changes the members, from the one by which this rank joined on: when its first step
+  /// under that roster or a later one begins, or it has none to do. May be empty.
   std::function<void(const Roster&, const BlockMoves&)> on_resumed{};
   EpochInputs epochs{};
-  /// Returns the seconds since the run first began to train.
+  /// Since the run first began to train.
   std::function<double()> seconds{};
-  ReplicaServer* readers = nullptr;  ///< Null if readers are not served.
+  ReplicaServer* readers = nullptr;  ///< nullptr: nobody reads
   bool is_partitioned = false;
   Rank least_workers = 1;  ///< With fewer, training pauses until another worker joins.
 };
 
-/// The state that a worker holds when training is over.
+/// What a rank holds when training is over.
 struct TrainedBlocks {
-  std::uint32_t epoch = 0;   ///< The completed epochs, at most `options.epochs`. With 0, there is nothing to keep.
-  bool was_stopped = false;  ///< Whether some worker was asked to stop.
+  std::uint32_t epoch = 0;   ///< that every block is in, at most the options'; 0: there is nothing to keep
+  bool was_stopped = false;  ///< some rank was asked to stop
   TableState users;
   TableState items;
-  bool are_users_apart = false;         ///< True with SGD, where a worker has only some of the users.
-  std::vector<RowRange> current_users;  ///< The user rows that are up to date on this worker, in ascending order.
+  bool are_users_apart = false;         ///< sgd
+  std::vector<RowRange> current_users;  ///< that are here as their owners have them, in order; all unless apart
 };
 
-/// Throws Error{kBadInput} if a block does not fit into a message.
+/// Error{kBadInput} where a block is longer than a message may be.
 void require_messages_that_pass(const BlockPlan& plan, Rank ranks);
 
-/// Returns the users that this worker owns or backs up at the start of the training that `roster` belongs to.
+/// The users of which this worker is the owner or keeps a replica when the training that `roster` belongs to begins.
 [[nodiscard]] std::vector<RowRange> users_at_start(const AsynchronousSetup& setup, const Roster& roster);
 
-/// Covers the training from one stage `kStarting` to the next, or to the end of the run. Use it from one thread.
+/// From one kStarting to the next, or to the end. From one thread.
 class AsynchronousTraining {
  public:
-  /// If `roster` is in stage `kStarting`, reads this worker's interactions and begins with `from`, or else with initial
-  /// values. A worker that joins in stage `kTraining` needs no `from`, because it receives its blocks from the others.
-  /// Does not wait for other workers. Throws the errors of `require_messages_that_pass`, and Error{kCorrupt} if the
-  /// interactions are damaged.
+  /// In kStarting, of which `roster` is one, this reads the rank's entries; `from` is the state to begin with, nothing:
+  /// initial values. In kTraining, for a rank that has joined, the blocks come from the others and `from` is not
+  /// needed. Waits for nobody. The errors of require_messages_that_pass(); Error{kCorrupt} for damaged entries.
   AsynchronousTraining(AsynchronousSetup setup, const Roster& roster, std::optional<TrainingState> from);
   ~AsynchronousTraining();
   AsynchronousTraining(const AsynchronousTraining&) = delete;
   AsynchronousTraining& operator=(const AsynchronousTraining&) = delete;
 
-  /// Trains, and returns the first view of another stage, which is `kConcluding`, or `kStarting` after a rollback. Call
-  /// this once, in stage `kTraining`. Every worker reports the epochs to its `observer`. Throws the group's error if
-  /// this worker's membership ends, after reporting a failure of its own to the group. Throws Error{kCancelled} on all
-  /// workers if they were stopped before the first epoch was complete, and Error{kOutOfMemory} if too few workers
-  /// remain and no other joins in time.
+  /// Once, in kTraining. Returns the first roster of another stage: kConcluding, or kStarting after a rollback. Every
+  /// rank tells `observer` of the epochs. Throws the group's end, of which it has told the group where it began
+  /// here; Error{kCancelled}, on all ranks, where they were stopped before every block was in one sweep;
+  /// Error{kOutOfMemory} if too few workers remain and no other joins in time.
   Roster train(const TrainObserver& observer, const std::stop_token& stop);
 
-  /// Moves both matrices out. Call this once after `train()`, even if that has thrown. In stage `kConcluding`, `epoch`,
-  /// `was_stopped` and the items are the same on all workers, and every user is up to date on some worker.
+  /// After train(), also where that has thrown. In kConcluding `epoch`, `was_stopped` and the items are the same on all
+  /// ranks, and every user is current on some. Once: it moves both tables out.
   [[nodiscard]] TrainedBlocks blocks();
   [[nodiscard]] EpochService& epochs();
-  /// Returns the epoch records that this worker knows, from epoch 1 and without gaps.
+  /// From epoch 1 without a gap, as far as they are known here.
   [[nodiscard]] const std::vector<EpochRecord>& records() const;
 
-  /// Fills in the schedule, seconds, bytes, `consistency` and the services' parts of `facts`, and returns how many
-  /// blocks were recovered since the start. All members of `roster` must call this, and again if a worker is lost. The
-  /// ranks of `steps` are positions in `roster`. Throws Error{kIo} as `RankSteps` does.
+  /// Fills in what was measured: schedule, seconds, bytes, `consistency` and the services' parts. All members of
+  /// `roster` call it, whose places are the ranks of `steps`; again after a loss. Returns the count since the start.
+  /// Error{kIo} as of RankSteps.
   BlocksWithoutCopy gather_metrics(RankSteps& steps, const Roster& roster, ReplicationFacts& facts) const;
 
-  /// Returns an element for each view that has changed the members since the start, even before this worker joined.
+  /// Of every roster since the start, also those before this rank joined.
   [[nodiscard]] std::vector<BlockMoves> moves() const;
 
  private:

@@ -1,4 +1,4 @@
-// Lets the workers of a run write a model together (see model_writing.hpp).
+// The writing of a model by the ranks of a run (see model_writing.hpp).
 #include "cluster/run/model_writing.hpp"
 
 #include <algorithm>
@@ -32,8 +32,7 @@ namespace fs = std::filesystem;
 
 constexpr const char* kTokenName = "token";
 
-/// The path of the staging folder, and a token by which a worker verifies that it sees the same folder. Both are
-/// null-terminated.
+/// Where the directory is, and what proves that it is the same one. Zero-terminated texts.
 struct Announcement {
   std::array<char, 4096> folder{};
   std::array<char, 64> token{};
@@ -47,7 +46,7 @@ std::string random_token() {
   return token;
 }
 
-/// One worker's part in writing the model.
+/// One rank's part.
 class Writing {
  public:
   Writing(const Model& model, RankSteps& steps) : model_(model), steps_(steps) {}
@@ -73,16 +72,15 @@ class Writing {
   std::optional<StagedModel> staged_;
   std::optional<DistributedUpload> upload_;
   std::vector<model::FileRecord> records_;
-  std::vector<DistributedFiles::Store> stores_;  ///< Indexed like `records_`.
-  std::map<std::size_t, StoredPlaces> places_;   ///< The files in the staging folder, by index in `records_`.
+  std::vector<DistributedFiles::Store> stores_;  ///< by record
+  std::map<std::size_t, StoredPlaces> places_;   ///< by record, for those in the staged folder
 };
 
 std::uint64_t bytes_of_piece(const model::FileRecord& file) {
   return file.piece_bytes > 0 ? file.piece_bytes : file.bytes;
 }
 
-/// Creates the staging folder on the first member. Its path is made absolute, because other workers may have different
-/// working directories.
+/// Rank 0's. The path is absolute: others may work elsewhere.
 void Writing::stage(const ModelTarget& target) {
   require_key_to_follow(target.directory, model_.key);
   staged_.emplace(target);
@@ -139,7 +137,7 @@ void Writing::write_rows(const ShardPlan& plan, const ModelTarget& target) {
   });
   const fs::path directory = steps_.text_of_first(
       (target.tag.empty() ? target.directory : target.directory / model::kVersionsFolder / target.tag).string());
-  std::array<std::vector<std::function<void()>>, 2> tasks;  // For the staging folder and for the upload.
+  std::array<std::vector<std::function<void()>>, 2> tasks;  // for the staged folder, and for the upload
   stores_.resize(files.size());
   for (std::size_t k = 0; k < files.size(); ++k) {
     model::FileRecord& record = records_.emplace_back(files[k].record);

@@ -1,4 +1,4 @@
-// Takes one worker through the stages of a distributed run (see ranked_training.hpp).
+// A rank's run, put together.
 #include "cluster/run/ranked_training.hpp"
 
 #include <algorithm>
@@ -36,8 +36,8 @@ LevelControlOrigin dial_origin_of(Rank founders, const WorkerInputs& inputs, boo
     for (TableLevel& table : setting.levels) table.level = Level::kStrong;
     return {config.control, "leased", began_partitioned ? setting : automatic_setting(inputs.config)};
   }
-  // Short steps add more overhead than the delay that they hide, so level strong uses as many steps as it would with
-  // collectives. Leased placement with an alternating solver keeps short steps, to measure speeds early.
+  // Short steps cost more than they hide, so strong takes as many as it does by collectives.
+  // Leases that alternate need short ones, to tell speeds early.
   const bool descends = !inputs.options.traits().solves_rows;
   if (config.rounds == 0 && (config.placement == "ring" ? config.level == "strong" : descends)) {
     const Dataset& train = inputs.data.train;
@@ -48,7 +48,7 @@ LevelControlOrigin dial_origin_of(Rank founders, const WorkerInputs& inputs, boo
   return {config.control, config.placement, setting};
 }
 
-/// Warns of settings that are valid, but do not have the expected effect in this run.
+/// Settings that are allowed, but do not do in this run what they seem to.
 void warn_of_idle_settings(const Config& config, Rank founders, const Log& log) {
   const ReplicationConfig& run = config.replication;
   if (founders == 1 && (run.control != "fixed" || run.placement != "ring")) {
@@ -86,7 +86,7 @@ std::uint32_t refit_epochs_of(const Roster& roster) {
   return roster.note.empty() ? 0 : parse_origin(roster.note).refit_epochs;
 }
 
-/// Returns whether a rollback began the stage that `roster` belongs to.
+/// Whether a rollback began the stage that `roster` belongs to.
 bool is_rolling_back(const Group& group, const Roster& roster) {
   const std::vector<Roster> history = group.rosters_after(0);
   std::size_t first = roster.epoch - 1;
@@ -135,7 +135,7 @@ void RankedTraining::join() {
   });
 }
 
-/// The layout affects the factors, so it is derived from the number of initial workers, not from the current members.
+/// All that shapes the factors follows from the number of founders, whoever trains later.
 void RankedTraining::make_strong_training() {
   const ReplicationConfig& config = inputs().config.replication;
   const LoadedData& data = inputs().data;
@@ -292,7 +292,7 @@ void RankedTraining::start(const Roster& roster) {
   if (is_first_start && roster.epoch > 1) steps.work_together([&] { strong_->update_plan(*group_, roster); });
   RunSnapshots* const snapshots = inputs().snapshots;
   std::optional<TrainingState> state;
-  // Read the new state before dropping the current one, so that the current one survives a failed read.
+  // The state is read before anything is dropped, which is kept should this fail.
   if (snapshots != nullptr && (is_first_start || is_rolling_back(*group_, roster))) {
     gathered_.reset();
     const RunSnapshots::NeededUsers needed = needed_users(roster);
@@ -310,10 +310,10 @@ void RankedTraining::start(const Roster& roster) {
   if (state && has_stopped_early(state->course, inputs().options)) origin_.epochs_before = inputs().options.epochs;
   origin_.level_control = dial_origin_of(founders_, inputs(), layout_.is_partitioned || has_changed_layout_);
   if (is_first_start && founders_ > 1 && steps.rank() == 0) log_level(inputs(), origin_.level_control, layout_, log_);
-  // Use the first member's setting, because workers may differ in which configuration keys they set explicitly.
+  // Workers may differ in which keys they name.
   if (origin_.level_control.control == "auto")
     origin_.level_control = parse_origin(steps.text_of_first(encode_origin(origin_))).level_control;
-  // When this returns, all workers have the state.
+  // Whoever is through this knows that all have the state.
   steps.work_together([&] {
     if (is_asynchronous()) {
       strong_->trainer().release_entries();
@@ -328,7 +328,7 @@ void RankedTraining::start(const Roster& roster) {
   changes_->record_resumption(roster, {.blocks = plan.users.blocks.size() + plan.items.blocks.size()});
 }
 
-/// Makes the workers agree on a layout that fits the one with the least memory.
+/// Machines differ in memory, and the smallest decides.
 void RankedTraining::agree_on_layout(RankSteps& steps) {
   const bool did_lack = origin_.lacks_memory;
   for (const auto& [lacks, least] :
@@ -350,8 +350,7 @@ void RankedTraining::agree_on_layout(RankSteps& steps) {
   if (steps.rank() == 0 && founders_ > 1 && !line.empty()) log_.info(line);
 }
 
-/// Returns the users that this worker needs from a checkpoint. An asynchronous run includes those for both kinds of
-/// training, because only the checkpoint shows whether any epoch is left to train asynchronously.
+/// Whether any epoch is left to train asynchronously is known only once the state has been read.
 std::optional<std::vector<RowRange>> RankedTraining::needed_users(const Roster& roster) {
   if (!layout_.is_partitioned) return std::nullopt;
   std::vector<RowRange> users = strong_->own_users(*group_, roster);
@@ -407,15 +406,14 @@ void RankedTraining::train_asynchronously(const Roster& roster, const TrainObser
   adopt_blocks(next.stage == RunStage::kConcluding ? next : roster);
 }
 
-/// Passes the asynchronously trained blocks to the synchronous trainer, to become the result or to be saved if the run
-/// fails.
+/// For the result, or to be kept should the run fail.
 void RankedTraining::adopt_blocks(const Roster& roster) {
   TrainedBlocks blocks = asynchronous_->blocks();
   if (blocks.epoch == 0) return;
   strong_->update_plan(*group_, roster);
   if (job_.joins) strong_->trainer().take_facts(origin_.data_facts);
   const bool concludes = roster.stage == RunStage::kConcluding;
-  // With measured epochs, an epoch stands for the mean progress, so a run that was not stopped has done all epochs.
+  // Epochs are then the run's mean progress, which has come to its end.
   const bool is_complete = concludes && !blocks.was_stopped;
   const bool is_closed = is_complete && has_deadlines(inputs().options);
   if (is_complete && !is_closed && are_epochs_measured()) blocks.epoch = inputs().options.epochs;
@@ -425,7 +423,7 @@ void RankedTraining::adopt_blocks(const Roster& roster) {
                          blocks.items.rates,
                          blocks.are_users_apart ? std::optional(std::move(blocks.current_users)) : std::nullopt,
                          history.history_until(blocks.epoch - 1).epochs, blocks.epoch, blocks.was_stopped, is_closed});
-  // If the run fails before the members have agreed on the best epoch, this worker's own best epoch is saved.
+  // What is salvaged until members have agreed.
   if (inputs().options.stop_after > 0) strong_->trainer().adopt_measured(asynchronous_->epochs().local_history());
 }
 
@@ -510,7 +508,7 @@ double RankedTraining::seconds() const {
 }
 
 double RankedTraining::seconds_of_training() const {
-  return std::max(0.0, wall_clock_seconds() - origin_.training_began);  // A joining worker's clock may be behind.
+  return std::max(0.0, wall_clock_seconds() - origin_.training_began);  // a joiner's clock may be behind
 }
 
 }  // namespace concerto

@@ -1,5 +1,5 @@
-// Runs one worker's part of a job. The main loop performs the stage of the newest membership view, and repeats it under
-// the next view if the members change meanwhile.
+// Training as one rank of a job: the loop that does what the newest roster's stage asks for, and does it anew under
+// the next roster where members have changed meanwhile.
 #pragma once
 
 #include <cstdint>
@@ -29,37 +29,36 @@
 
 namespace concerto {
 
-/// One worker's part of a run. It must be used from one thread, unless a method says otherwise.
+/// A rank's part of a run. From one thread.
 class RankedTraining {
  public:
-  /// The inputs and the backend must outlive this object. Call `found` or `join` first.
+  /// The inputs and the backend outlive this. One of the next two functions must be called first.
   RankedTraining(std::shared_ptr<Group> group, std::shared_ptr<GroupConnector> assembly, const WorkerInputs& inputs,
                  Backend& backend);
   /// Loads this worker's rows and the first state, and proposes to train. It belongs within attempt_stage, and if the
   /// members change before they agree, they start again with new objects.
   void found(const Roster& roster);
-  /// Takes the place of `found` on a worker that has joined a run which is already training.
+  /// For a worker that has joined a run which is already training.
   void join();
-  /// See `GroupSetup::rollback_refusal`. It may be called from another thread.
+  /// See GroupSetup::refuse_rollback.
   [[nodiscard]] std::string refuse_rollback(const std::string& snapshot) const;
 
-  /// Publishes the result. All members call it, and call it again if a worker is lost. It returns the run's exit
-  /// status, and must not return on any member before everything is written.
+  /// What all members of a roster do with the result; called again after a loss. Returns the run's exit status, and on
+  /// no member before all is written.
   using Publish = std::function<int(const Roster&, Communicator&)>;
-  /// Returns when the run is done. Otherwise throws the reason why the run has ended for this worker, which the others
-  /// know by then.
+  /// Until the run is done. Else throws why it is over for this rank, which the others know by then.
   void run(const TrainObserver& shown, const Publish& publish);
 
-  /// Returns the inputs of the refit once it has begun, and the first inputs until then.
+  /// Those of the refit, once it has begun.
   [[nodiscard]] const WorkerInputs& inputs() const noexcept { return refit_inputs_ ? *refit_inputs_ : first_inputs_; }
   [[nodiscard]] const WorkerInputs& first_inputs() const noexcept { return first_inputs_; }
   [[nodiscard]] bool is_refitting() const noexcept { return refit_inputs_.has_value(); }
   /// The result from before the refit, without factors. It is empty on a worker that joined later.
   [[nodiscard]] const TrainResult& first_result() const noexcept { return first_result_; }
   [[nodiscard]] const FounderOrigin& founder() const noexcept { return origin_.founder; }
-  /// Returns the time since the process of the first rank 0 started. This compares the wall clocks of two machines.
+  /// Since the founder's process began, by the clocks of its machine and of this one.
   [[nodiscard]] double seconds() const;
-  /// Returns `Group::roster()`. It may be called from any thread.
+  /// As of Group; from any thread.
   [[nodiscard]] Roster roster() const { return group_->roster(); }
   [[nodiscard]] const std::string& mark() const noexcept { return group_->run_id(); }
   [[nodiscard]] const JobStore& meeting_place() const noexcept { return group_->setup().meeting_place; }
@@ -67,30 +66,29 @@ class RankedTraining {
   [[nodiscard]] Side partitioned_side() const noexcept { return layout_.partitioned_side(); }
   [[nodiscard]] bool has_ended(GroupEnd::Kind kind) const;
 
-  // The following methods may be used from the first call of `publish` on.
-  /// Returns the result, which is the same on all members, except that each has only its part of a partitioned matrix.
+  // From the first call of `publish` on.
+  /// The same on all members, except that partitioned users are a partial table.
   [[nodiscard]] TrainResult& result() noexcept { return result_; }
-  /// Returns the trainer, which has the plan and this worker's interactions under the current view.
+  /// With the plan and the share of the roster.
   [[nodiscard]] const ShardedTrainer& trainer() const { return strong_->trainer(); }
-  /// Frees this worker's interactions. They are read again if `publish` is called again.
+  /// Frees that share. It is read again if `publish` is called again.
   void release_share() { strong_->trainer().release_entries(); }
   /// The roster under which publishing began.
   [[nodiscard]] Roster first_of_publishing() const;
-  /// Returns the position in `roster` of the member that has been in the run the longest. The report uses its bytes and
-  /// seconds.
+  /// The place in `roster` of the member that has seen most of the run: the report has its bytes and seconds.
   [[nodiscard]] Rank eldest(const Roster& roster) const;
   [[nodiscard]] const ReplicationFacts& replication() const noexcept { return facts_; }
   [[nodiscard]] MembershipFacts membership() const;
   /// All members call this after the model is written.
   void measure_critical_path(RankSteps& steps);
   [[nodiscard]] monitor::JobWatch* watch() { return reporter_.job_watch(); }
-  /// Throws if the run may have continued without this worker. Call this before an irreversible action.
+  /// Before what cannot be taken back: throws if the run may have gone on without this rank.
   void confirm();
 
-  // The following methods are for use after `run()` has thrown. They do not involve other workers.
-  /// Returns whether the cause was the loss of a worker or the store, rather than an error in some worker's own work.
+  // After run() has thrown; each rank by itself.
+  /// Was a rank or the store lost, rather than some rank's own work in vain?
   [[nodiscard]] bool has_lost_touch() const noexcept { return has_lost_touch_; }
-  /// See `ShardedTrainer::kept_epoch()`.
+  /// As of ShardedTrainer.
   [[nodiscard]] std::uint32_t kept_epoch() const noexcept;
   [[nodiscard]] Salvage salvage();
 
@@ -144,7 +142,7 @@ class RankedTraining {
   ShardedOptions layout_;
   RunOrigin origin_;
   bool has_changed_layout_ = false;
-  Rank least_to_replicate_ = 1;            ///< The largest `MemoryCheckResult::least_to_replicate` of any member.
+  Rank least_to_replicate_ = 1;            ///< This is the largest value in the MemoryCheckResult of any member.
   std::optional<TrainingState> gathered_;  ///< It is kept until the new layout trains, because a start may be repeated.
 
   std::unique_ptr<Pace> pace_;

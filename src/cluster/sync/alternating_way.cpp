@@ -1,5 +1,5 @@
-// The alternating schedule. Each worker solves its own rows against its copy of the other matrix, and the rows of each
-// round are then gathered by all workers.
+// Alternating sweeps over ranks: a rank solves its own rows against its copy of the other side, and all rows of a round
+// go to all.
 #include <algorithm>
 #include <span>
 #include <utility>
@@ -68,7 +68,7 @@ class AlternatingWay : public ShardedWay {
 
   void install(const StepId& step) override {
     Slot& slot = slots_[step.round];
-    if (slot.buffer == nullptr) return;  // After a failure, a round may be installed twice.
+    if (slot.buffer == nullptr) return;  // After a failure, a round may come twice.
     TrainedTable& mine = run_.table(step.side);
     ExchangeBuffer& buffer = *spare_.emplace_back(std::move(slot.buffer));
     buffer.acquire_from_transfer({0, slot.size});
@@ -105,7 +105,7 @@ class AlternatingWay : public ShardedWay {
   std::unique_ptr<RowSweep> sweep_;
 
  private:
-  /// The state of a round, from its step until it is installed.
+  /// A round, from its step until it is installed.
   struct Slot {
     std::unique_ptr<ExchangeBuffer> buffer;
     std::vector<GatherBlock> blocks;
@@ -164,8 +164,7 @@ class RoundingWay final : public AlternatingWay {
   Exchange rows(const StepId& step) override { return {rounds_[step.round].changes, rounds_[step.round].blocks}; }
 
   void install(const StepId& step) override {
-    // After a failure, a round may be installed twice.
-    Round round = std::exchange(rounds_[step.round], {});
+    Round round = std::exchange(rounds_[step.round], {});  // After a failure, a round may come twice.
     TrainedTable& mine = run_.table(step.side);
     for (const RowRun& run : round.others) {
       rewrite(mine.store, run, round, [&](std::size_t, std::span<float> row, std::span<std::byte>) {

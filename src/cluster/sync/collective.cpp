@@ -1,4 +1,4 @@
-// Chooses between exchanging factors and exchanging partial sums (see train/collective.hpp).
+// The choice between gathering factors and gathering partials (see train/collective.hpp).
 #include "concerto/train/collective.hpp"
 
 #include <algorithm>
@@ -15,7 +15,7 @@
 namespace concerto {
 namespace {
 
-/// Returns why partial Gram matrices cannot be exchanged, or an empty string if they can.
+/// Why partials cannot be had; empty where they can.
 std::string obstacle(const TrainOptions& options, const CollectiveWish& wish) {
   if (!supports(options.solver, "replication.collective", "grams"))
     return "exchanging partial Gram matrices requires solver.kind = \"als\"";

@@ -1,4 +1,4 @@
-// The event loop around a node. Threads put their events into one queue, and the loop dispatches the node's effects.
+// The loop around a node: events from threads into one queue, effects out of the node to whoever performs them.
 #include "cluster/sync/collective_driver.hpp"
 
 #include <algorithm>
@@ -29,11 +29,10 @@ namespace {
 
 using Clock = std::chrono::steady_clock;
 
-/// The interval between reports to the group. The driver also polls the group at this interval if nothing wakes it.
+/// Between two reports to the group, and two looks at it where nothing else wakes the driver.
 constexpr Tick kLookEvery{20};
 
-/// Which work of this worker others may be waiting for: none, whatever the node reports, or a step that is still
-/// running.
+/// What others wait for of this rank.
 enum class Debt : std::uint8_t { kNone, kOfNode, kOfStep };
 
 /// Ends work on the compute lane that waits for other workers, after the driver has failed.
@@ -81,9 +80,9 @@ class Driver {
   void gather_snapshot(std::uint32_t epoch, const std::function<void()>& go_on);
   void exchange_replicas(std::uint32_t epoch);
   void hold_replicas();
-  /// Waits on the compute lane while the group is paused. Returns false if the run has failed.
+  /// On the compute lane, before a step. False: the run has failed meanwhile.
   [[nodiscard]] bool sit_out_pause() const;
-  /// Implements `Team::AllToAll` on the compute lane.
+  /// On the compute lane, as Team::AllToAll.
   void exchange_for_team(std::span<const std::byte> given, std::span<std::byte> received,
                          std::span<const std::size_t> sizes);
 
@@ -178,7 +177,7 @@ class Driver {
     const OperationTag tag{run_.membership, Purpose::kEndOfTraining, e.operation, 0};
     await(communicator_.barrier(tag), [this] { node_.met_at_end(); });
   }
-  // The driver ignores these effects, because the group detects failures and `loop()` checks for the end of the run.
+  // Of the node's own judge, which is given no evidence here.
   static void perform(const PublishHeartbeat&) {}
   static void perform(const AbortCollectives&) {}
   static void perform(const FailRun&) {}
@@ -186,7 +185,7 @@ class Driver {
 
   /// Does `work` on the compute lane, then `finished` on this thread.
   void compute(std::function<void()> work, std::function<void()> finished);
-  /// Returns whether the step's rows exist only after `SolveSystems`.
+  /// The step's rows are there only when its systems are solved.
   [[nodiscard]] bool has_systems(const StepId& step) const {
     return run_.node.schedule == ScheduleKind::kSumming && step.side == Side::kItems;
   }
@@ -198,7 +197,7 @@ class Driver {
   void exchange(const Exchange& what, std::uint64_t operation, Purpose purpose, std::function<void()> done);
   /// Does `done` on this thread when the operation is done.
   void await(OperationHandle operation, std::function<void()> done);
-  /// Returns the tag for passing a block. It is the same on the sender and the receiver, whatever else they do.
+  /// Of a block's way: the same on both ranks, whatever else they do.
   [[nodiscard]] OperationTag pass_tag(const BlockPass& pass) const {
     return {run_.membership, Purpose::kItemParts, std::uint64_t{pass.epoch} << 32 | pass.stratum, pass.part};
   }
@@ -206,7 +205,7 @@ class Driver {
   ShardedTrainer& trainer_;
   Communicator& communicator_;
   const RankRun& run_;
-  DeviceCollectives* in_place_;  ///< Null if steps exchange host memory.
+  DeviceCollectives* in_place_;  ///< null: steps exchange host memory
   NodeOptions schedule_;
   const ShardedWay& way_;
   Clock::time_point origin_ = Clock::now();
@@ -214,20 +213,21 @@ class Driver {
   Doorbell bell_{events_};
   Node node_;
   std::deque<PendingExchange> exchanges_;
-  std::vector<StepId> uninstalled_;  ///< The steps whose rows have arrived but are not installed yet.
+  std::vector<StepId> uninstalled_;  ///< whose rows have come
   ReplicaExchange replicas_;
-  std::vector<OperationHandle> replica_receipts_;  ///< One for each of `replicas_.others`.
+  std::vector<OperationHandle> replica_receipts_;  ///< of replicas_.others
   std::size_t replicas_under_way_ = 0;
-  std::atomic<bool> awaits_peers_ = false;  ///< Whether the epoch's measurement waits for other workers.
-  bool awaits_replicas_ = false;            ///< Whether the measured epoch waits for its replicas.
-  std::atomic<bool> has_failed_{false};     ///< Once set, the compute lane starts no more work.
-  std::optional<FailRun> failed_work_;      ///< The compute lane writes it before setting `has_failed_`.
-  bool is_own_failure_ = false;             ///< Whether the driver's thread has seen `failed_work_`.
+  std::atomic<bool> awaits_peers_ = false;  ///< the steps of the epoch have ended here
+  bool awaits_replicas_ = false;            ///< the epoch is measured
+  std::atomic<bool> has_failed_{false};     ///< the compute lane begins nothing more
+  std::optional<FailRun> failed_work_;      ///< written by the compute lane before it sets that
+  bool is_own_failure_ = false;             ///< this thread knows of that
   Tick next_report_{0};
   std::uint64_t bytes_before_ = communicator_.counters().bytes_sent;  ///< Preparing the data belongs to no epoch.
   double computed_before_epoch_ = computed_seconds();
   std::vector<double> epoch_seconds_;  ///< by worker
-  // Copies of the compute lane's buffers, because a failed exchange may use its buffers until it is aborted.
+                                       // A failed exchange may use its buffers until it is aborted, so it has copies of
+                                       // those of the compute lane.
   std::vector<std::byte> team_given_;
   std::vector<std::byte> team_received_;
   std::uint64_t team_exchanges_ = 0;
@@ -329,8 +329,8 @@ void Driver::perform(const MeasureEpoch& e) {
           });
 }
 
-/// Replicas are exchanged while the epoch is measured. A worker contributes its sums only once its replicas have
-/// arrived, so an epoch that any worker has decided survives the loss of a worker.
+/// Replicas travel while the epoch is measured. A rank gives its sums only when it has them, so that an epoch which
+/// anyone has decided outlives any rank.
 void Driver::measure(const MeasureEpoch& e) {
   if (run_.successors) {
     compute(
@@ -440,7 +440,7 @@ void Driver::await(OperationHandle operation, std::function<void()> done) {
 
 /// Collectives complete in order, and so do the passes between two ranks; the first that failed ends them all.
 void Driver::look_at_exchanges() {
-  // Read the states from last to first, so that a later operation is never seen to end before an earlier one.
+  // Read from the last to the first: where two end meanwhile, the later is not seen without the earlier.
   std::vector<OperationState> states(exchanges_.size());
   for (std::size_t at = states.size(); at-- > 0;) states[at] = exchanges_[at].handle->state();
   std::size_t next = 0;
@@ -493,7 +493,7 @@ void Driver::loop() {
   }
 }
 
-/// Keeps the rows and replicas that have arrived, because they may be all that is left of a lost worker's work.
+/// Rows that have come may be all that is left of a lost rank's work.
 void Driver::keep_what_came() {
   hold_replicas();
   if (failed_work_ || in_place_ != nullptr) return;
@@ -523,8 +523,7 @@ RankOutcome Driver::run() {
     lane_->drop_waiting();
     // The compute lane may be waiting for a GPU that waits for a lost worker.
     if (in_place_ != nullptr && !is_own_failure_) communicator_.abort(outcome_.failure->message);
-    // Keep reporting, so that a step that hangs is detected.
-    lane_->await_idle(kLookEvery, [this] { report(Debt::kOfStep); });
+    lane_->await_idle(kLookEvery, [this] { report(Debt::kOfStep); });  // a step that hangs must be found
     lane_.reset();
     report(Debt::kNone);
     if (failed_work_) run_.group.give_up(failed_work_->failure, failed_work_->reason);

@@ -1,8 +1,8 @@
-// Distributed SGD by rotation (node/rotation.hpp). A worker trains on the interactions of its own users with one part
-// of the items at a time. It then passes on that part's factors, biases and adaptive rates.
+// SGD over ranks by rotation (node/rotation.hpp): a rank trains on the entries of its own users, a part of the items at
+// a time, and passes the part on with all that its rows are: factors, biases and adaptive rates.
 //
-// The interactions with each part form one grid in the backend. A grid uses the counts of whole rows, so each update is
-// the same as in a single process.
+// The entries of own users and one part are a grid of the backend, with the counts of whole rows, so that an entry's
+// update is what it is in one process.
 #include <fmt/format.h>
 
 #include "concerto/base/check.hpp"
@@ -16,8 +16,7 @@
 namespace concerto {
 namespace {
 
-/// Returns the interaction count of each local row. If the side is partitioned, other workers' rows count 0 and take no
-/// memory.
+/// By local row. The users of other workers count 0 and take no memory.
 std::vector<EntryIndex> counts_of(TrainingRun& run, Side side) {
   const TrainedTable& table = run.table(side);
   const RowLengths lengths = run.lengths(side);
@@ -29,7 +28,7 @@ std::vector<EntryIndex> counts_of(TrainingRun& run, Side side) {
   return counts;
 }
 
-/// With at least this many users, the steps leave megabytes of freed memory behind.
+/// The steps over so many users leave megabytes of freed memory behind.
 constexpr RowIndex kManyUsers = 1U << 18U;
 
 class RotatingWay final : public ShardedWay {
@@ -83,7 +82,7 @@ class RotatingWay final : public ShardedWay {
     run_.pace(kWorkOfFactor * run_.options.rank * static_cast<double>(grids_[part].entries));
   }
 
-  /// Returns the all-gather of a step in the last stratum.
+  /// Of the last stratum.
   Exchange rows(const StepId& step) override {
     GatherLayout layout = layout_of(step.epoch, step.round);
     return {travelling_.bytes({place_of(step.epoch, part_at(0, step)).first, layout.size}), std::move(layout.blocks)};
@@ -124,8 +123,8 @@ class RotatingWay final : public ShardedWay {
   void solve_final_users() override { CONCERTO_CHECK(false, "sgd has no momentum to settle"); }
 
   [[nodiscard]] MoveFacts facts() const override {
-    // The passes before the last stratum and the ring all-gather each send (ranks - 1) / ranks of the items, if the
-    // parts are equal.
+    // Passing on all but the last stratum's parts, and a ring all-gather: each (ranks - 1) / ranks of the items for
+    // equal parts.
     const std::uint64_t all = run_.plan.items.rows * row_floats_ * sizeof(float);
     const Rank ranks = run_.sharding.ranks;
     return {"rotating",
@@ -137,7 +136,7 @@ class RotatingWay final : public ShardedWay {
   }
 
  private:
-  /// The interactions of this worker's users with one part of the items.
+  /// The entries of own users and one part.
   struct Grid {
     CompressedMatrix by_user;
     CompressedMatrix by_item;
@@ -170,7 +169,7 @@ class RotatingWay final : public ShardedWay {
     }
   }
 
-  /// Stamps all rows that an epoch changes on this worker.
+  /// All that an epoch changes here.
   void stamp(std::uint32_t clock) {
     run_.items.stamp(run_.items.all_rows(), clock);
     for (const RowRange rows : run_.users.own) run_.users.stamp(rows, clock);
@@ -184,12 +183,12 @@ class RotatingWay final : public ShardedWay {
   }
 
   Rotation rotation_;
-  std::uint32_t epoch_ = 0;  ///< The epoch of the last step.
+  std::uint32_t epoch_ = 0;  ///< of the last step
   std::vector<RowRange> parts_;
   std::vector<EntryIndex> user_counts_;
   std::vector<EntryIndex> item_counts_;
   std::size_t row_floats_;
-  ExchangeBuffer travelling_;  ///< It has room for all items, because every part is in flight.
+  ExchangeBuffer travelling_;  ///< all items, since every part is in flight
   std::vector<Grid> grids_;
 };
 

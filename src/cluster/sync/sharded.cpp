@@ -1,5 +1,5 @@
-// Implements one worker's part of distributed training (see sharded.hpp): which interactions it loads, and what it
-// exchanges. The decisions and the kept state are in training.hpp, and the movement of factors is in sharded_way.hpp.
+// A rank's part of a training by many (see sharded.hpp): which entries it takes, and what it gives to the others and
+// takes from them. What is decided and kept is in training.hpp, how factors move in sharded_way.hpp.
 #include "concerto/train/sharded.hpp"
 
 #include <algorithm>
@@ -18,7 +18,7 @@
 namespace concerto {
 namespace {
 
-/// Returns the blocks of `owner`, or all blocks if it is `kNoRank`.
+/// kNoRank: of all owners.
 std::vector<EpochBlock> blocks_of_owner(const ShardPlan& plan, Side side, Rank owner, std::uint32_t epoch) {
   const std::vector<Rank>& owners = plan.of(side).owners;
   std::vector<EpochBlock> blocks;
@@ -28,7 +28,7 @@ std::vector<EpochBlock> blocks_of_owner(const ShardPlan& plan, Side side, Rank o
   return blocks;
 }
 
-/// Returns the user blocks of the worker that is `distance` positions before this one.
+/// Those of the rank that is `distance` places before this one.
 std::vector<EpochBlock> users_before(const TrainingRun& run, Rank distance, std::uint32_t epoch) {
   const Rank ranks = run.sharding.ranks;
   return blocks_of_owner(run.plan, Side::kUsers, (run.sharding.rank + ranks - distance) % ranks, epoch);
@@ -42,7 +42,7 @@ class ShardedTrainer::Impl {
        const TrainOptions& options, const std::optional<WarmStart>& warm_start, const ShardedOptions& sharding);
 
   void adopt(FactorTable users, FactorTable items, bool are_users_apart);
-  /// Creates the factor matrices that do not exist yet, filled with zeros.
+  /// Those that are missing, of zeros.
   void make_tables();
   void release_entries();
   void prepare_result();
@@ -56,8 +56,8 @@ class ShardedTrainer::Impl {
   void restore(const ShardedOptions& sharding, const RecoveryPlan& plan, Rank place, std::string_view progress);
   void measure(std::uint32_t epoch, bool stop, bool adjourn);
 
-  /// Returns whether the kept items are those of the last decided epoch, from which lost users are solved. The holdings
-  /// then need a copy of the items only until the next decision.
+  /// The items of the last decided epoch, which lost users are solved from, are then the kept ones. The holdings need
+  /// them only until the next decision.
   [[nodiscard]] bool keeps_last_items() const {
     return run_.options.traits().solves_rows && run_.options.stop_after == 0;
   }
@@ -73,19 +73,19 @@ class ShardedTrainer::Impl {
   std::unique_ptr<ShardedWay> way_;
   std::optional<Training> training_;
   double compute_seconds_ = 0.0;
-  MoveFacts last_moves_;  ///< Used while `way_` is null.
+  MoveFacts last_moves_;  ///< for a share that has no way
 
  private:
   void take_entries(const ShardPlan& plan, Rank place);
-  /// Saves the initial factors of these user blocks in the holdings.
+  /// Holds the start values of these blocks of users.
   void save_initial(std::vector<EpochBlock> users);
   [[nodiscard]] std::unique_ptr<ShardedWay> make_way();
 
   SharedHeldOut test_;
   SharedHeldOut validation_;
-  std::optional<WarmStart> warm_start_;  ///< If members may change, its matrices must outlive the trainer.
-  std::vector<float> gathered_users_;    ///< The users of the result, if not all workers have them.
-  bool is_amid_epoch_ = false;           ///< Whether rounds skip the blocks solved before a recovery.
+  std::optional<WarmStart> warm_start_;  ///< Where members change, its tables outlive the trainer.
+  std::vector<float> gathered_users_;    ///< for the result, if not all workers have them
+  bool is_amid_epoch_ = false;           ///< rounds leave out what was solved before a recovery
 };
 
 ShardedTrainer::Impl::Impl(Backend& backend, const Dataset& data, const SharedHeldOut& test,
@@ -132,8 +132,7 @@ void ShardedTrainer::Impl::release_entries() {
   release_freed_memory();
 }
 
-/// If reading fails, this worker's users stay as they were, for `salvage()`. The held-out interactions of unknown users
-/// go to the first worker.
+/// Where reading fails, own users stay as they were, for salvage(). Unknown users' entries go to the first rank.
 void ShardedTrainer::Impl::take_entries(const ShardPlan& plan, Rank place) {
   run_.items.ratings.reset();
   run_.items.entries = {};
@@ -197,7 +196,7 @@ void ShardedTrainer::Impl::save_initial(std::vector<EpochBlock> users) {
       start_values(run_.options, run_.model_side(Side::kUsers), run_.lengths(Side::kUsers), warm_start_, rows), {});
 }
 
-/// Blocks of epoch 0 were not solved from any items, so their initial values are drawn again.
+/// Initial values are the solution for no items: they are drawn again.
 void ShardedTrainer::Impl::recompute(std::span<const EpochBlock> users) {
   std::vector<EpochBlock> initial;
   std::vector<EpochBlock> solved;
@@ -259,7 +258,7 @@ ReplicaExchange ShardedTrainer::Impl::save_epoch(std::uint32_t epoch, std::span<
   const std::uint32_t best = training_->kept_epoch();
   holdings.recycle([&](const EpochBlock& block) { return block.epoch + 1 < epoch && block.epoch != best; });
   if (keeps_last_items()) return {};
-  if (run_.device == nullptr) {  // A GPU has the items in its table, and then in EpochStartCopy.
+  if (run_.device == nullptr) {  // A GPU has them in its table, and then in EpochStartCopy.
     holdings.save(blocks_of_owner(run_.plan, Side::kItems, kNoRank, epoch), run_.items.store.factors(),
                   run_.items.store.rates());
   }
@@ -272,8 +271,7 @@ ReplicaExchange ShardedTrainer::Impl::save_epoch(std::uint32_t epoch, std::span<
 }
 
 std::unique_ptr<ShardedWay> ShardedTrainer::Impl::make_way() {
-  // The alternating way allocates nothing in advance, and can solve the final users.
-  if (run_.sharding.only_concludes) return make_alternating_way(run_);
+  if (run_.sharding.only_concludes) return make_alternating_way(run_);  // which holds nothing, and can settle users
   switch (node_options(run_.options, run_.sharding).schedule) {
     case ScheduleKind::kRotating:
       return make_rotating_way(run_);
@@ -300,8 +298,7 @@ void ShardedTrainer::Impl::adopt(FactorTable users, FactorTable items, bool are_
 void ShardedTrainer::Impl::prepare_result() {
   const bool is_partitioned = run_.sharding.is_partitioned;
   const bool is_solved_anew = training_->restore_best_epoch([&] {
-    // Solving the users a second time would give different bits, so save them. Partitioned users are not worth the
-    // copy.
+    // Solving them twice would give other bytes. Partitioned users are not worth a second copy for that.
     if (run_.sharding.is_elastic && !is_partitioned) training_->save_best_blocks(Side::kUsers);
     if (run_.sharding.is_elastic && run_.sharding.is_transposed) training_->save_best_blocks(Side::kItems);
   });

@@ -1,4 +1,4 @@
-// The code that several schedules share, mainly the solving of a worker's own rows.
+// What several ways share: solving own rows.
 #include "cluster/sync/sharded_way.hpp"
 
 #include <algorithm>

@@ -1,5 +1,5 @@
-// The numerical code ("way") of each synchronous schedule: alternating sweeps, sums of partial systems, and rotation. A
-// new way needs a subclass of `ShardedWay` and a schedule in the node.
+// The ways of several ranks, in which factors travel during an epoch: alternating sweeps, sums of partial systems and
+// the rotation. A further way is a further class here and a further schedule of the node.
 #pragma once
 
 #include <array>
@@ -13,7 +13,7 @@
 
 namespace concerto {
 
-/// Returns the number of rounds in a sweep over `rows` rows, if the workers exchange in place.
+/// The rounds of a sweep over so many rows, if the workers exchange in place.
 [[nodiscard]] std::uint32_t rounds_in_place(RowIndex rows, Rank workers);
 inline constexpr std::uint32_t kMostRoundsInPlace = 32;
 
@@ -25,26 +25,23 @@ class ShardedWay : public TrainingStrategy {
  public:
   explicit ShardedWay(TrainingRun& run) : run_(run) {}
 
-  /// Sets the numbers of rounds. Call this before the first step, and whenever `TrainingRun::is_in_place()` may have
-  /// changed.
+  /// Before the first step, and whenever TrainingRun::is_in_place() may have changed. Sets the numbers of rounds.
   virtual void fit_schedule(NodeOptions& /*node*/) {}
-  /// `rows` returns the all-gather of a round's rows, and `install` stores the rows received from other workers.
+  /// The rows of a round, among all ranks; and taking up the others' of them.
   [[nodiscard]] virtual Exchange rows(const StepId& step) = 0;
   virtual void install(const StepId& step) = 0;
-  /// For the summing way only. `partials` returns one gather of a round's partial systems for each worker, in order.
-  /// `solve_systems` solves this worker's rows from them.
+  /// The partial systems of a round, a gather to each rank in their order; and solving own rows from them. For ways
+  /// that have such, as the two after.
   [[nodiscard]] virtual std::vector<PartialGather> partials(const StepId& step);
   virtual void solve_systems(const StepId& step);
-  /// For the rotating way only. `block` returns the buffer of a part in transit, and `install_block` stores a received
-  /// part.
+  /// A part on its way, and taking it up.
   [[nodiscard]] virtual std::span<std::byte> block(const BlockPass& pass);
   virtual void install_block(const BlockPass& pass);
-  /// Return the GPU events of these three kinds of transfers. Call them only if the exchange is in place.
+  /// The events of these three kinds of transfers, if they are in place.
   [[nodiscard]] virtual StreamOrder rows_order(const StepId& step) const = 0;
   [[nodiscard]] virtual StreamOrder partials_order(const StepId& /*step*/) const { return {}; }
   [[nodiscard]] virtual StreamOrder block_order(const BlockPass& /*pass*/) const { return {}; }
-  /// Return the rows that this worker has changed and that are readable on the host after the step, or only after
-  /// `end_epoch()`.
+  /// Rows of this rank's making that are on the host when the step is done, and those that are with end_epoch().
   [[nodiscard]] virtual std::vector<TableRows> changed_rows(const StepId& step) const = 0;
   [[nodiscard]] virtual std::vector<TableRows> changed_rows_of_epoch() const { return {}; }
   void end_epoch() override {}  // each step has read its rows
@@ -53,10 +50,9 @@ class ShardedWay : public TrainingStrategy {
   [[nodiscard]] bool is_in_place() const noexcept { return run_.is_in_place(); }
 
  protected:
-  /// Returns the number of rounds in a sweep that solves rows. In place, they are few enough for each kernel launch to
-  /// fill the GPU.
+  /// The rounds of a sweep that solves rows. In place there are just so few that a kernel launch fills the GPU.
   [[nodiscard]] std::uint32_t rounds_of(Side side) const;
-  /// Assigns blocks to rounds if the exchange is in place. Call this at the start of such a sweep, before `shards()`.
+  /// At the beginning of such a sweep: gives the blocks their rounds, which shards() then has.
   void deal(Side side);
   [[nodiscard]] const TableShards& shards(Side side) const;
   /// Solves the own rows of a round against the other side.
@@ -71,17 +67,16 @@ class ShardedWay : public TrainingStrategy {
   std::array<TableShards, 2> in_place_;  ///< by side
 };
 
-/// Returns the number of tiles in the summing way if it exchanges in place.
+/// The tiles of the summing way if it exchanges in place.
 [[nodiscard]] std::uint32_t tiles_in_place(RowIndex items, const TrainOptions& options, Collective collective);
-/// Returns the number of rounds in the items' sweep of the summing way, unless it exchanges in place.
+/// The rounds of the items' sweep in the summing way.
 [[nodiscard]] std::uint32_t summing_rounds(const TrainOptions& options, const ShardedOptions& sharding);
 
-/// For ALS, iALS++ and softmax. The solved rows are gathered by all workers.
+/// als and subspace: each half-sweep's rows are gathered by all.
 [[nodiscard]] std::unique_ptr<ShardedWay> make_alternating_way(TrainingRun& run);
-/// For ALS and softmax with Collective::kGrams or kProducts. Users stay on their owners, and items are solved from the
-/// sums of all workers.
+/// als with Collective::kGrams or kProducts: users stay apart, and items are solved from the sums of all workers.
 [[nodiscard]] std::unique_ptr<ShardedWay> make_summing_way(TrainingRun& run);
-/// For SGD. Users stay on their owners, and parts of the items pass from worker to worker.
+/// sgd: users stay apart, parts of the items pass from rank to rank.
 [[nodiscard]] std::unique_ptr<ShardedWay> make_rotating_way(TrainingRun& run);
 
 }  // namespace concerto

@@ -1,10 +1,11 @@
-// The summing schedule, for ALS and softmax. A worker solves its users against its copy of the items, and does not send
-// them during training. Items are solved from sums over all workers, a tile at a time (tile_solver.hpp).
+// ALS over workers that keep their users to themselves. A worker solves its users against its copy of the items, and
+// nothing of them travels during training. Items are solved from sums over all workers, a tile at a time
+// (tile_solver.hpp).
 //
 // Round 0 of the items' sweep adds up the Gram matrices of the users, and the sums to which the map of their features
-// is fitted. Each later round is one pass over one tile. kRoundsInFlight tiles take turns, so that one is computed
-// while the sums and results of the others travel. Sums are added in the order of the workers, so they do not depend on
-// timing.
+// is fitted. Each later round is one pass over one tile.
+// kRoundsInFlight tiles take turns, so that one is computed while the sums and results of the others travel.
+// Sums are added in the order of the workers, so they depend on the number of workers and on nothing else.
 #include <algorithm>
 #include <vector>
 
@@ -201,7 +202,7 @@ class SummingWay final : public ShardedWay {
     bool is_awaited = false;  ///< After a failure, a round may be handed in twice.
     ExchangeBuffer buffer;
     BufferPart sums;
-    BufferPart received;  ///< Each worker's sums for this worker's slice.
+    BufferPart received;  ///< of the own slice, by worker
     BufferPart results;
   };
 
@@ -276,8 +277,7 @@ class SummingWay final : public ShardedWay {
     };
     return {border(rank), border(std::size_t{rank} + 1)};
   }
-  /// Returns the part of `values` for the slice of `rank`. `values` has `floats` numbers for each item of the slot's
-  /// tile.
+  /// Of values that have `floats` for each item of the slot's tile, those of the slice of `rank`.
   [[nodiscard]] BufferPart part_of(const Slot& slot, BufferPart values, std::size_t floats, Rank rank) const {
     const RowRange slice = slice_of(slot.tile, rank);
     return {values.first + (slice.begin - slot.tile.begin) * floats, slice.size() * floats};
@@ -363,14 +363,14 @@ class SummingWay final : public ShardedWay {
 
   std::uint32_t passes_;
   std::uint32_t tiles_ = 0;
-  bool is_in_place_ = false;  ///< Whether the exchange was in place when the tiles were cut.
+  bool is_in_place_ = false;  ///< when the tiles were cut
   CompressedMatrix own_users_by_item_;
   std::unique_ptr<Buffer> ratings_;
   TileInputs inputs_;
   std::vector<Slot> slots_;
-  ExchangeBuffer gram_;              ///< The total of round 0 over all workers. It is never sent.
-  std::vector<RowRange> unsolved_;   ///< The items that this sweep must solve.
-  std::unique_ptr<RowSweep> sweep_;  ///< The sweep over the users.
+  ExchangeBuffer gram_;              ///< of all users; it is never sent
+  std::vector<RowRange> unsolved_;   ///< the items of this sweep
+  std::unique_ptr<RowSweep> sweep_;  ///< of the users
   std::unique_ptr<Buffer> counts_on_device_;
   std::any ahead_;
 };

@@ -1,4 +1,4 @@
-// Connects the workers in a mesh of channels, and builds a communicator on it.
+// Ranks meet in a mesh and become a communicator.
 #include <algorithm>
 #include <chrono>
 #include <memory>
@@ -39,7 +39,7 @@ Result<std::unique_ptr<Transport>> connect_channels(Network& network, Store& sto
   mesh.reached_at = options.reached_at;
   mesh.prefix = options.prefix;
   mesh.seed = checksum(std::as_bytes(std::span(options.prefix)));
-  mesh.connect_limit = store_patience(options.size);  // All connect to rank 0 at once, as to a store.
+  mesh.connect_limit = store_patience(options.size);  // all come to rank 0 at once, as they do to a store
   mesh.store_limit = limits.connect;
   auto opened = ChannelTransport::open(network, store, mesh);
   if (const Result<void> met = opened->await_all(deadline, options.hosts); !met) return met.failure();

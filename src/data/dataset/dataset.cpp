@@ -1,5 +1,5 @@
-// Builds a data set from the interactions that were read: filters and splits them, assigns rows, and builds CSR and
-// CSC. To keep the peak memory low, each step frees what the next does not need.
+// Building training data from what was read: filter, split, rows, both orientations. The steps are functions of their
+// own, each freeing what the next does not need, because peak memory is the point.
 #include "concerto/data/dataset.hpp"
 
 #include <algorithm>
@@ -55,7 +55,7 @@ namespace {
   return ids;
 }
 
-/// The parts that are split off, still with the ids of the file. The training part remains in `raw`.
+/// The entries of each part, still in the ids of the file; what is left of `raw` is the training part.
 struct SplitRatings {
   std::optional<Triples> test;
   std::optional<Triples> validation;
@@ -176,7 +176,7 @@ BuiltDataset build_dataset(RawRatings raw, const DatasetOptions& options, const 
       saturation.report(saturation.cap(by_user.view(), by_user.values), id_text, split.counts);
   }
   if (!options.keep_times) grouped.times = {};
-  // Free the spare arrays if the held-out parts need the memory, or if merging has made them too long to reuse.
+  // Held-out parts are built in their room; where entries were taken out, they are larger than they seem.
   if (is_split || split.counts.merged_duplicates > 0) grouped.spare = {};
 
   const auto finish_held_out = [&](std::optional<Triples>& source, const char* key) -> std::optional<HeldOut> {

@@ -1,5 +1,5 @@
-// Groups entries by row with a stable parallel counting sort. Large inputs without values or times are partitioned in
-// place instead. Neither method needs a second copy of all entries.
+// Grouping entries by row: a stable parallel counting sort where entries carry values or times, a partition in place
+// where many do not, so that neither needs a second copy of all entries.
 #include "data/dataset/grouping.hpp"
 
 #include <algorithm>
@@ -96,7 +96,7 @@ void group_in_order(RowEntries& entries, GroupedEntries& grouped, ThreadPool& po
 
 /// Runs of whole rows, each of at most about 1/128 of all entries or a single row.
 struct Buckets {
-  std::vector<RowIndex> first_row;  // The last element is the number of rows.
+  std::vector<RowIndex> first_row;  // and one past the last
   std::vector<std::uint16_t> of_row;
 };
 

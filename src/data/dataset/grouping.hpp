@@ -1,5 +1,5 @@
-// Converts entries in file order to compressed rows: groups them by row, sorts them by column, and merges duplicates.
-// The ids have already been replaced by row numbers.
+// From entries in file order to compressed rows: grouped by row, columns ascending, duplicates merged. Ids are no
+// longer known here: everything is rows.
 #pragma once
 
 #include <algorithm>
@@ -18,8 +18,8 @@
 
 namespace concerto {
 
-/// Entries as parallel arrays in file order. `values` is empty if every entry counts as 1, and `times` is empty if only
-/// the file order matters.
+/// Entries as parallel arrays in file order; `values` is empty when every entry counts as 1, `times` when that order is
+/// all that counts.
 struct RowEntries {
   std::vector<RowIndex> rows;
   std::vector<RowIndex> columns;
@@ -27,18 +27,18 @@ struct RowEntries {
   std::vector<std::int64_t> times;
 };
 
-/// Arrays with one element per entry whose contents are no longer needed. Reusing them avoids clearing new memory.
+/// Arrays with a number for each entry that are of no more use. Fresh ones would have to be cleared first.
 struct SpareArrays {
   std::vector<RowIndex> columns;
   std::vector<float> values;
 };
 
-/// Entries grouped by row, with their times if there are any. Sorting fills in `times.places` if the caller has
-/// allocated it.
+/// Entries grouped by row; times stay beside them where there are any. Their places in a row are filled in by sorting,
+/// if there is room for them.
 struct GroupedEntries {
   CompressedMatrix matrix;
   EntryTimes times;
-  SpareArrays spare = {};  ///< Input arrays that `group_by_row` may leave over. Merging frees them.
+  SpareArrays spare = {};  ///< what group_by_row may leave of its input; merging frees it
 };
 
 /// Cuts an array to at most `count` elements and frees the rest. A large array is not copied for that.
@@ -51,17 +51,17 @@ void truncate_array(std::vector<T>& array, std::size_t count) {
   if (count < kLarge) array.shrink_to_fit();
 }
 
-/// The rule for merging duplicate pairs. `pair_text(row, column)` names a pair in an error message.
+/// What to do with equal pairs. `pair_text(row, column)` names a pair for an error.
 struct MergeRule {
   Duplicates duplicates = Duplicates::kLast;
-  bool use_values = true;  ///< If false, summing duplicates does not create values.
+  bool use_values = true;  ///< false: merged entries stay without values even when summed
   std::function<std::string(RowIndex row, RowIndex column)> pair_text;
   bool keeps_merged = false;  ///< Whether to fill EntryTimes::merged.
   bool by_time = true;        ///< Whether times order the values of a pair. Otherwise they keep the order of the file.
   bool keeps_marks = false;   ///< Whether the values have the marks of EventWeights::is_shown.
 };
 
-/// Returns the rule for the training set, whose values may be weighted by age.
+/// Returns the rule for the training set, whose values may be weights of age.
 [[nodiscard]] inline MergeRule rule_of_training(MergeRule rule, const DatasetOptions& options) {
   rule.keeps_marks = options.shows_events();
   rule.keeps_merged = options.keep_times && options.keeps_merged;
@@ -73,32 +73,32 @@ struct MergeRule {
   return rule;
 }
 
-/// Groups entries by row. Within a row, entries keep their input order if they have values or times. Otherwise the
-/// order is unspecified, because duplicates are indistinguishable. Consumes `entries` array by array. The extra peak
-/// memory is about 4 bytes per entry with values, 8 with times, and otherwise 64 MiB or about 1 % per thread.
+/// Groups entries by row. Within a row, entries with values or times keep the order of the input (without either the
+/// order does not matter: equal ones cannot be told apart). Consumes `entries` array by array: peak memory is theirs
+/// plus 4 bytes an entry with values, 8 with times, and without either 64 MiB or about 1 %.
 [[nodiscard]] GroupedEntries group_by_row(RowEntries entries, RowIndex rows, RowIndex column_count, ThreadPool& pool);
 
-/// Like `group_by_row`, but always keeps the input order within a row, which takes at least 4 extra bytes per entry.
+/// The same, and all entries of a row keep their order: 4 bytes an entry more.
 [[nodiscard]] GroupedEntries group_stably(RowEntries entries, RowIndex rows, RowIndex column_count, ThreadPool& pool);
 
-/// Sorts every row stably by column and then by time, if there are times. Merges duplicates as `rule` says, and gives a
-/// merged entry the latest time. Returns the number of entries removed.
+/// Sorts every row by column, equal columns by time where there are times (stable), and merges duplicates; what is
+/// merged has the latest time. Returns how many entries were merged away.
 EntryIndex sort_and_merge(GroupedEntries& entries, const MergeRule& rule, ThreadPool& pool);
 
-/// Returns counts[part][key], the number of times that `key` occurs in each of `parts` equal pieces of `keys`. The low
-/// `shift` bits of each key are dropped first.
+/// counts[part][key]: how often each key occurs in the part-th of `parts` equal pieces of `keys`. The low `shift`
+/// bits of each key are dropped first.
 [[nodiscard]] std::vector<std::vector<EntryIndex>> count_keys(std::span<const RowIndex> keys, RowIndex key_count,
                                                               std::size_t parts, ThreadPool& pool, unsigned shift = 0);
-/// Returns the number of pieces to count in. With more than one, all counts take at most two bytes per counted key.
+/// How many pieces to count in, so that the counts of all pieces take at most about two bytes a key.
 [[nodiscard]] std::size_t counting_parts(std::size_t keys, RowIndex key_count, const ThreadPool& pool);
-/// Returns the `key_count + 1` prefix sums of the counts of all pieces.
+/// Offsets (key_count + 1) of the counts summed over the pieces.
 [[nodiscard]] std::vector<EntryIndex> offsets_of(const std::vector<std::vector<EntryIndex>>& counts,
                                                  RowIndex key_count);
 
-/// Replaces each count by the position of its first entry. Within a row, the entries of piece p follow those of p - 1.
+/// Turns counts into the first places: those of part p follow those of part p - 1 within each row.
 void counts_to_cursors(std::vector<std::vector<EntryIndex>>& counts, std::span<const EntryIndex> offsets);
 
-/// For each i of the piece in order, writes `value_of(i)` at the cursor of keys[i] >> shift, and advances the cursor.
+/// Puts `value_of(i)` at the cursor of keys[i] >> shift and moves that on, for each i of the piece in order.
 template <class T, class ValueOf>
 void deal_out(std::span<const RowIndex> keys, data::Share piece, std::span<EntryIndex> cursors, T* target,
               ValueOf value_of, unsigned shift = 0) {
@@ -112,7 +112,7 @@ void deal_out(std::span<const RowIndex> keys, data::Share piece, std::span<Entry
   }
 }
 
-/// Like `transpose(matrix, pool)`, but reuses the `spare` arrays that have the right size.
+/// transpose(matrix, pool), into `spare` arrays where they have the size.
 [[nodiscard]] CompressedMatrix transpose(const CompressedRows& matrix, SpareArrays spare, ThreadPool& pool);
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// Builds held-out sets. Entries whose user and item both have training rows form a matrix, and the others a list.
+// Held-out entries: those whose user and item training knows become a matrix, the others a list.
 #include "data/dataset/held_out.hpp"
 
 #include <algorithm>

@@ -1,4 +1,4 @@
-// Maps the ids of held-out entries to the rows of the training data.
+// Held-out parts in the rows of the training data, from whatever names their users and items.
 #pragma once
 
 #include <cstdint>
@@ -15,29 +15,28 @@
 
 namespace concerto {
 
-/// Held-out entries with the id numbers of their file, and the lookups from those numbers to training rows.
+/// Held-out entries as numbers of the file they come from, and the way from those numbers to training rows.
 struct HeldOutSource : Triples {
   const RowLookup* user_rows = nullptr;
   const RowLookup* item_rows = nullptr;
-  RowIndex user_count = 0;  ///< The number of users in the training data.
+  RowIndex user_count = 0;  ///< training rows
   RowIndex item_count = 0;
   std::function<std::string(Side, std::uint32_t)> id_text;  ///< Returns the id that a number of the file stands for.
   bool names_unknown = false;                               ///< Whether to fill HeldOut::named_unknown.
-  const data::ColumnHashes* user_hashes = nullptr;          ///< Optional. Saves calls of `id_text` for HeldOut::visits.
+  const data::ColumnHashes* user_hashes = nullptr;          ///< They spare HeldOut::visits the calls of `id_text`.
 };
 
 /// Sorts entries into known and unknown ones and merges duplicates in both.
 [[nodiscard]] HeldOut make_held_out(HeldOutSource source, const MergeRule& rule, ThreadPool& pool);
 
-/// Removes the entries whose pair is also in `train`, and returns their number. The rows of `train` must be sorted by
-/// column. With `keeps_shown`, a pair stays if its training value has the mark of EventWeights::is_shown.
+/// Leaves out the entries whose pair `train` has too (rows sorted by column in both); returns how many. With
+/// `keeps_shown`, a pair stays if its training value has the mark of EventWeights::is_shown.
 EntryIndex drop_known_pairs(HeldOut& part, const CompressedRows& train, bool keeps_shown = false);
 
-/// If any pairs were `dropped`, throws Error{kBadInput} if duplicates are errors or no entries are `left`. `key` is the
-/// configuration key of the held-out set.
+/// Error{kBadInput} where such pairs are refused as duplicates, or nothing is `left` of the part that `key` asks for.
 void check_dropped_pairs(EntryIndex dropped, EntryIndex left, Duplicates duplicates, const char* key);
 
-/// Returns the rows in `map` of the ids of another file. Each distinct id is looked up once.
+/// The rows of ids that another file names: each distinct one is looked up once.
 [[nodiscard]] RowLookup look_up(const IdColumn& column, const IdMap& map, ThreadPool& pool);
 [[nodiscard]] IdMatch match_of(const RowLookup& lookup, const IdMap& map);
 

@@ -47,7 +47,7 @@ void reorder(std::span<T> row, std::span<const std::uint32_t> order, std::vector
   for (std::size_t i = 0; i < row.size(); ++i) row[i] = copy[order[i]];
 }
 
-/// Sorts each run of equal columns in `order` by time.
+/// Of an order by column, puts each run of one column in the order of times.
 void order_repeats_by_time(std::span<std::uint32_t> order, const RowSpans& row) {
   for (auto first = order.begin(); first != order.end();) {
     const auto last =
@@ -58,8 +58,7 @@ void order_repeats_by_time(std::span<std::uint32_t> order, const RowSpans& row) 
   }
 }
 
-/// Sorts one row stably by column, and then by time if it has times. Unless `by_time` is set, the values of a pair keep
-/// their input order.
+/// Sorts one row by column, and by time where it has times; what is equal keeps its order.
 void sort_row(const RowSpans& row, bool by_time, Scratch& scratch) {
   if (row.times.empty() && std::ranges::is_sorted(row.columns)) return;
   const std::span<std::uint32_t> order = scratch.sorter.order(row.columns);
@@ -107,7 +106,7 @@ void sort_row(const RowSpans& row, bool by_time, Scratch& scratch) {
   std::abort();
 }
 
-/// Merges the duplicates of one sorted row in place, and returns its new length.
+/// Merges one sorted row to its front; returns what is left of it.
 [[nodiscard]] EntryIndex merge_row(const RowSpans& row, const MergeRule& rule) {
   const std::span<RowIndex> columns = row.columns;
   const std::span<float> values = row.values;
@@ -156,7 +155,7 @@ std::vector<MergedEntry> entries_to_merge(const GroupedEntries& entries, const M
   return merged;
 }
 
-/// Throws if a sum has overflowed, which is possible even though all values are finite.
+/// The sum of finite values may be none.
 void check_sums(const CompressedMatrix& matrix, RowIndex row, EntryIndex kept, const MergeRule& rule) {
   const EntryIndex first = matrix.offsets[row];
   for (EntryIndex e = first; e < first + kept; ++e) {
@@ -167,7 +166,7 @@ void check_sums(const CompressedMatrix& matrix, RowIndex row, EntryIndex kept, c
   }
 }
 
-/// Closes the gaps after merged rows. It runs on one thread, because it moves the rows in place.
+/// Closes the gaps behind merged rows. Serial: it moves memory forward in place.
 void close_gaps(GroupedEntries& entries, std::span<const EntryIndex> kept) {
   CompressedMatrix& matrix = entries.matrix;
   EntryIndex target = 0;
@@ -201,7 +200,7 @@ EntryIndex sort_and_merge(GroupedEntries& entries, const MergeRule& rule, Thread
   entries.spare = {};
   if (rule.duplicates == Duplicates::kError) refuse_first_repeat(matrix, rule);
   if (rule.duplicates == Duplicates::kSum && rule.use_values && matrix.values.empty()) {
-    matrix.values.assign(matrix.columns.size(), 1.0F);  // The sums become counts.
+    matrix.values.assign(matrix.columns.size(), 1.0F);  // from here on they count
   }
   if (rule.keeps_merged && !entries.times.empty()) entries.times.merged = entries_to_merge(entries, rule, repeats);
   std::vector<EntryIndex> kept(matrix.rows);

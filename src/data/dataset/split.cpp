@@ -1,5 +1,5 @@
-// Splits entries into training and held-out sets. Random choices depend only on the ids and the seed, and not on
-// threads, row numbers or an entry's position in the file.
+// Splits: an entry is drawn by the ids of its pair and the seed, so that a split depends neither on threads nor on
+// rows, nor on where in the file an entry stands.
 #include "data/dataset/split.hpp"
 
 #include <algorithm>
@@ -22,8 +22,7 @@ namespace {
 constexpr std::size_t kGrain = std::size_t{1} << 16;
 constexpr std::size_t kUsersOfATask = 256;
 
-/// Gives each entry a random number, which is the same for all entries of a pair. Each `Part` gets different numbers
-/// from the same seed.
+/// A drawn number for each entry, the same for all entries of a pair. Parts draw different numbers from one seed.
 class Draws {
  public:
   Draws(const RawRatings& raw, const IdHashes& hashes, std::uint64_t seed, Part part)
@@ -63,8 +62,8 @@ void split_at_random(std::vector<Part>& parts, Part target, const Draws& draws, 
   });
 }
 
-/// Holds out the floor(share * count) pairs of each user that have the lowest random numbers. Each subset is equally
-/// likely, and adding or removing a few entries changes few of the choices.
+/// Takes floor(share * count) of each user's pairs, those with the lowest draws: each subset is equally likely, and a
+/// few entries more or less change few of them.
 void split_each_user(std::vector<Part>& parts, Part target, const RawRatings& raw, const Draws& draws, double share,
                      ThreadPool& pool) {
   struct Drawn {
@@ -89,8 +88,8 @@ void split_each_user(std::vector<Part>& parts, Part target, const RawRatings& ra
   });
 }
 
-/// Holds out the last ceil(share * count) entries of each user, but leaves at least one. Equal times are ordered
-/// randomly, or stay together with `keeps_baskets`. Without times, the order of the file is used.
+/// Takes the last ceil(share * count) of each user's entries, leaving at least one. Equal times are put in order by
+/// drawing; without times the order is the file's.
 void split_last(std::vector<Part>& parts, Part target, const RawRatings& raw, const Draws& draws,
                 const SplitOptions& options, ThreadPool& pool) {
   const auto is_earlier = [&](EntryIndex a, EntryIndex b) {
@@ -234,7 +233,7 @@ void drop_by_value(std::vector<Part>& parts, const RawRatings& raw, const Datase
 }
 
 std::vector<std::uint64_t> ItemAudiences::pairs_of(const std::vector<Part>& parts, const RawRatings& raw) const {
-  std::vector<std::uint64_t> pairs;  // A user counts once for each item.
+  std::vector<std::uint64_t> pairs;  // whoever comes again counts once
   pairs.reserve(parts.size());
   for (std::size_t i = 0; i < parts.size(); ++i) {
     if (parts[i] == Part::kTrain) {

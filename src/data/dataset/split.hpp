@@ -1,4 +1,4 @@
-// Decides which part of a data set each entry belongs to. It uses the ids of the file, before rows are assigned.
+// Which part of a data set each entry that was read belongs to. Decided before rows exist, on the ids of the file.
 #pragma once
 
 #include <algorithm>
@@ -25,18 +25,17 @@ enum class Part : std::uint8_t {
   kValidation,
   kDropped,
   kForgotten,     ///< It is dropped, and does not count as seen.
-  kNeverHeldOut,  ///< Used only while splitting. It then becomes kTrain.
+  kNeverHeldOut,  ///< while parts are drawn; then kTrain
 };
 
-/// Returns the part of every entry. Drops entries for their value or because their item has too few users, then splits
-/// off `test`, and then `validation` from what is left. Throws Error{kBadInput} for a share outside (0, 1). Takes one
-/// byte per entry, and temporarily 8 more for kUser, kLast or the filter of rare items.
+/// Decides every entry's part: dropped for its value or of an item with too few entries, then `test` out of the
+/// rest, then `validation` out of what is left. Error{kBadInput} on a share outside (0, 1). Memory: one byte an entry,
+/// for kUser and kLast 8 more while it works.
 [[nodiscard]] std::vector<Part> assign_parts(const RawRatings& raw, const DatasetOptions& options, BuildCounts& counts,
                                              const std::optional<SplitOptions>& test,
                                              const std::optional<SplitOptions>& validation, ThreadPool& pool);
 
-// The steps of `assign_parts`. Except for the counts of `ItemAudiences` and the cutoff of a split by time, a step gives
-// the same result for the entries of some users alone as it gives them among all users.
+// Its steps. Each gives the same for the entries of some users as it gives them among all.
 
 /// Drops and counts the entries whose values are outside the limits of `options`. Shown events are forgotten instead.
 void drop_by_value(std::vector<Part>& parts, const RawRatings& raw, const DatasetOptions& options, BuildCounts& counts);
@@ -47,7 +46,7 @@ class ItemAudiences {
   explicit ItemAudiences(IdRanks items) : items_(std::move(items)), users_(items_.size()) {}
   /// Returns the distinct pairs among the training entries, for `add`.
   [[nodiscard]] std::vector<std::uint64_t> pairs_of(const std::vector<Part>& parts, const RawRatings& raw) const;
-  /// Counts the pairs. Their users must not have been added before.
+  /// Counts the pairs of users that were not added before.
   void add(std::span<const std::uint64_t> pairs);
   [[nodiscard]] std::span<std::uint32_t> counts() noexcept { return users_; }
   /// Drops the entries of items that fewer than `least` users have; returns how many.
@@ -58,7 +57,7 @@ class ItemAudiences {
   std::vector<std::uint32_t> users_;
 };
 
-/// The hashes of a file's ids, from which the random choices of a split are derived.
+/// What the entries of a file are drawn by.
 struct IdHashes {
   explicit IdHashes(const RawRatings& raw) : users(raw.users), items(raw.items) {}
   IdHashes(data::ColumnHashes of_users, data::ColumnHashes of_items)
@@ -70,7 +69,7 @@ struct IdHashes {
 /// Returns ceil(share * count), without the rounding errors of a decimal fraction.
 [[nodiscard]] EntryIndex ceil_share(double share, EntryIndex count);
 
-/// Moves the training entries at or after the time `first` to `target`.
+/// Moves the training entries from the time `first` on to `target`.
 void split_from(std::int64_t first, std::span<const std::int64_t> times, std::span<Part> parts, Part target);
 
 /// Moves training entries to `target`.
@@ -114,15 +113,13 @@ void keep_training_part(RawRatings& raw, std::span<const Part> parts);
 void for_each_user(const std::vector<Part>& parts, const RawRatings& raw, ThreadPool& pool,
                    const std::function<void(std::span<EntryIndex>)>& visit);
 
-/// Returns the number of accepted values that are 0 or less. Returns 0 if the values are used, unless
-/// `options.counts_not_positive` is set.
+/// Entries that are kept and count as 1, although their values say that there was nothing.
 [[nodiscard]] EntryIndex count_not_positive(const std::vector<float>& values, const DatasetOptions& options);
 
-/// Returns the error for data of which min_value, max_value or the event weights leave nothing. `what` begins the
-/// sentence.
+/// The error for data of which min_value and max_value leave nothing. `what` begins the sentence.
 [[nodiscard]] Error all_values_dropped(const std::string& what, const DatasetOptions& options);
 
-/// These two throw Error{kBadInput} if the part has no entries. The error names the setting that caused this.
+/// Error{kBadInput} naming the setting that has left a part without `entries`.
 void require_training_part(EntryIndex entries, const BuildCounts& counts, const DatasetOptions& options);
 void require_held_out_part(EntryIndex entries, Part part);
 

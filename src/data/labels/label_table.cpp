@@ -1,5 +1,5 @@
-// A sharded hash table. Each shard has its own lock, so threads rarely contend. The texts of a call are first grouped
-// by shard, so that a lock is taken once for many texts and their slots can be prefetched.
+// A hash table in shards, each with a lock of its own, so that threads rarely meet. What a chunk brings is sorted by
+// shard first: a lock is taken once for many texts, and the memory that they need is asked for before any is looked at.
 #include "data/labels/label_table.hpp"
 
 #include <algorithm>
@@ -8,7 +8,7 @@
 #include <memory>
 #include <utility>
 
-#define XXH_INLINE_ALL  // NOLINT: xxHash defines this name; a call would cost as much as hashing an id
+#define XXH_INLINE_ALL  // NOLINT: what the header wants; a call costs as much as hashing an id
 #include <numeric>
 
 #include <xxhash.h>
@@ -61,7 +61,7 @@ inline std::string_view LabelTable::Key::text(std::array<char, kLongestInline>& 
 }
 
 void LabelTable::insert(std::span<const std::string_view> texts, std::uint32_t* numbers) {
-  constexpr std::size_t kMostQueries = 8192;  // This many queries fit in the CPU cache.
+  constexpr std::size_t kMostQueries = 8192;  // They stay in the cache.
   const auto queries = std::make_unique_for_overwrite<Query[]>(std::min(texts.size(), kMostQueries));
   std::vector<std::uint16_t> positions(std::min(texts.size(), kMostQueries));
   const auto shard_of = [&](std::size_t k) { return queries[k].hash >> (64 - kShardBits); };
@@ -76,7 +76,7 @@ void LabelTable::insert(std::span<const std::string_view> texts, std::uint32_t* 
     std::partial_sum(begins.begin(), begins.end(), begins.begin());
     for (std::uint16_t k = 0; k < count; ++k) positions[begins[shard_of(k) + 1]++] = k;
 
-    // A shard that another thread has locked is postponed to the second round.
+    // A shard that another thread holds is put off until the second round.
     std::array<bool, kShards> is_done{};
     std::uint64_t added = 0;
     for (std::uint32_t turn = 0; turn < 2 * kShards; ++turn) {
@@ -95,8 +95,7 @@ void LabelTable::insert(std::span<const std::string_view> texts, std::uint32_t* 
 
 std::uint64_t LabelTable::Shard::insert(const Query* queries, std::span<const std::uint16_t> positions,
                                         std::uint32_t shard, std::uint32_t* numbers) {
-  // A label needs hash slots, two records for sorting and a string. Its text is counted three times, once for that
-  // string and twice for an arena that may be half empty.
+  // A label has slots, two records for sorting and a string. Its text is in that string and in a half-empty arena.
   constexpr std::uint64_t kBytesOfLabel = 96;
   make_room(positions.size());
   const auto probe = [this](const Query& query, const auto& has_same_tail) -> Key& {
@@ -141,8 +140,8 @@ std::uint64_t LabelTable::Shard::insert(const Query* queries, std::span<const st
   return added;
 }
 
-// Grows the table if necessary. A large table is between half and three quarters full. A small one is emptier, which
-// avoids collisions. The slots are roughly in hash order, so rehashing writes the new table almost sequentially.
+// A large table has between half and three quarters of its slots taken. A small one has fewer, which avoids collisions.
+// As the hash orders the slots, a larger table is filled from one end to the other.
 void LabelTable::Shard::make_room(std::size_t more) {
   constexpr std::size_t kSpareLabels = 1024;
   const std::size_t labels = size_ + more + std::min<std::size_t>(size_, kSpareLabels);

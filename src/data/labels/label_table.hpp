@@ -1,5 +1,5 @@
-// Collects the distinct string ids (labels) of a column. Several threads may insert at once. The labels are returned in
-// byte order, so the result does not depend on the order of insertion.
+// The distinct texts among the ids of a whole column. Threads put chunks into it at the same time; what comes out is in
+// byte order, so that it depends on the texts alone.
 #pragma once
 
 #include <array>
@@ -20,43 +20,44 @@
 
 namespace concerto::data {
 
-/// Returns the error for a column that has more distinct labels than there can be rows.
+/// The error for a column with more distinct labels than there can be rows.
 [[nodiscard]] Error too_many_labels();
 
 class LabelTable {
  public:
-  /// Sets `numbers[k]` to the number of `texts[k]`. Equal texts get equal numbers. The numbers depend on the order of
-  /// the calls, and may have gaps. Thread-safe. Throws Error{kBadInput} beyond about `kMaxRows` distinct texts.
+  /// numbers[k] becomes the number of texts[k]: equal texts have equal numbers. Which ones depends on the order of
+  /// calls, and some are left out. Safe from several threads. Error{kBadInput} beyond about kMaxRows distinct texts.
   void insert(std::span<const std::string_view> texts, std::uint32_t* numbers);
 
-  /// Returns the texts in ascending byte order, and sets `ranks[number]` to the position of each. Empties the table.
+  /// The texts in ascending byte order; `ranks[number]` is the place of each. Empties the table.
   [[nodiscard]] std::vector<std::string> take_sorted(std::vector<std::uint32_t>& ranks, ThreadPool& pool);
 
-  /// Returns how often `take_sorted` has been called. Each call invalidates all numbers.
+  /// Counts the calls of `take_sorted`, each of which ends the validity of all numbers.
   [[nodiscard]] std::uint64_t generation() const noexcept { return generation_; }
 
-  /// Returns an upper estimate of the table's memory, including what `take_sorted` will need.
+  /// An upper estimate of the memory that the table takes, up to the end of `take_sorted`.
   [[nodiscard]] std::uint64_t peak_bytes() const noexcept { return peak_bytes_.load(std::memory_order_relaxed); }
 
  private:
-  // The top bits of a text's hash select its shard. The low 32 bits select the slot at which linear probing starts.
+  // A text belongs to the shard that the upper half of its hash names, and there to the slot that the lower half names,
+  // or else to one behind it.
   static constexpr unsigned kShardBits = 5;
   static constexpr std::uint32_t kShards = std::uint32_t{1} << kShardBits;
 
-  /// A text of up to 16 bytes is stored in its key, so that a lookup touches one place in memory. `head` and `tail`
-  /// then hold its first and last bytes. For a longer text, they hold its hash and its address.
+  /// A text of up to 16 bytes is its own key, so that a lookup touches one place in memory. The words then hold its
+  /// first and its last bytes. For a longer text, they hold its hash and its address.
   struct Key {
     std::uint64_t head;
     std::uint64_t tail;
-    std::uint32_t size;    // The length of the text plus 1, or 0 for a free slot.
-    std::uint32_t number;  // The number of the text within its shard.
+    std::uint32_t size;    // of the text plus 1, or 0 for a free slot
+    std::uint32_t number;  // within the shard
 
     static constexpr std::size_t kLongestInline = 16;
 
     [[nodiscard]] static Key of(std::string_view text) noexcept;
     [[nodiscard]] bool is_inline() const noexcept { return size <= kLongestInline + 1; }
     [[nodiscard]] std::uint64_t hash() const noexcept;
-    /// Returns the text, which may point into `buffer`.
+    /// The result may lie in `buffer`.
     [[nodiscard]] std::string_view text(std::array<char, kLongestInline>& buffer) const noexcept;
   };
   struct Query {
@@ -66,11 +67,11 @@ class LabelTable {
 
   class Shard {
    public:
-    /// Looks up the queries at `positions`, and inserts those that are new. Returns the increase of `peak_bytes`.
+    /// Looks up the queries at `positions`. Returns what the new texts add to `peak_bytes`.
     std::uint64_t insert(const Query* queries, std::span<const std::uint16_t> positions, std::uint32_t shard,
                          std::uint32_t* numbers);
     [[nodiscard]] std::uint32_t size() const noexcept { return size_; }
-    /// Removes all texts and returns them unsorted. They stay valid until `clear` is called.
+    /// The texts in no order. Leaves them to the caller until `clear`.
     [[nodiscard]] std::vector<NumberedLabel> take_labels(std::uint32_t shard);
     void clear() noexcept { texts_ = TextArena(); }
 
@@ -81,7 +82,7 @@ class LabelTable {
     void make_room(std::size_t more);
 
     std::vector<Key> slots_;
-    std::size_t homes_ = 0;  // The number of usable slots.
+    std::size_t homes_ = 0;  // The number of slots.
     std::uint32_t size_ = 0;
     TextArena texts_;
   };

@@ -1,4 +1,4 @@
-// See line_chunks.hpp. Each chunk is filled and then cut after its last line end. The rest begins the next chunk.
+// Cutting at line ends: each chunk is filled, cut behind its last newline, and the rest carried over.
 #include "data/parser/line_chunks.hpp"
 
 #include <algorithm>
@@ -13,7 +13,7 @@
 namespace concerto::data {
 namespace {
 constexpr std::size_t kMaxLineBytes = std::size_t{1} << 30U;
-constexpr std::size_t kLongLineBytes = std::size_t{1} << 25U;  // A line this long is measured before it is loaded.
+constexpr std::size_t kLongLineBytes = std::size_t{1} << 25U;  // worth reading it twice
 constexpr std::size_t kPassedBytes = std::size_t{1} << 16U;
 
 [[noreturn]] void refuse_line(const std::string& name) {
@@ -36,7 +36,7 @@ LineChunks::LineChunks(std::unique_ptr<ByteSource> source, std::string name, std
   }
 }
 
-// Throws Error{kBadInput} if the line that starts at the offset `line_begin` is longer than `kMaxLineBytes`.
+// Error{kBadInput} where the line that begins there has more than kMaxLineBytes.
 void LineChunks::require_line_end(std::uint64_t line_begin) const {
   const std::unique_ptr<ByteSource> source = reopen_();
   std::vector<char> block(kPassedBytes);

@@ -1,5 +1,4 @@
-// See text_layout.hpp. The detection skips comments, finds the delimiter and the header, and then decides between an
-// adjacency list and a table.
+// The first lines of a file in steps: remarks, delimiter, header, adjacency lines or columns.
 #include "data/parser/text_layout.hpp"
 
 #include <algorithm>
@@ -35,8 +34,7 @@ bool is_movielens_name(const std::filesystem::path& file) {
   return name == "u.data" || name == "ratings.dat" || name == "ratings.csv";
 }
 
-// Returns whether the first fields are 1, 2, 3 and so on. R writes such row names, and omits their column in the
-// header.
+// R writes row names that the header does not name: 1, 2, 3 ...
 bool has_row_numbers(const std::vector<Fields>& lines) {
   for (std::size_t line = 0; line < lines.size(); ++line) {
     if (lines[line].empty() || lines[line].front() != std::to_string(line + 1)) return false;
@@ -44,15 +42,14 @@ bool has_row_numbers(const std::vector<Fields>& lines) {
   return true;
 }
 
-// Returns whether two lines have the same first field, which is then an id rather than a row name.
+// Names of rows differ; a first field that comes again is an id.
 bool has_first_twice(const std::vector<Fields>& lines) {
   std::set<std::string_view> seen;
   return !std::all_of(lines.begin(), lines.end(),
                       [&](const Fields& fields) { return seen.insert(fields.front()).second; });
 }
 
-// Returns a name for each of the `columns` columns, or no names if a space-separated header has too many words.
-// Trailing delimiters may give the header or the data lines extra empty fields.
+// One name for each of `columns`. Commas at the ends of lines make columns without names and fields.
 std::vector<std::string> names_of(Fields header, const std::vector<Fields>& lines, std::size_t columns,
                                   Delimiter delimiter, bool has_settings, const std::string& where) {
   const bool is_spaced = delimiter == Delimiter::kSpace;
@@ -64,11 +61,11 @@ std::vector<std::string> names_of(Fields header, const std::vector<Fields>& line
     });
     if (has_row_numbers(lines) || (is_from_r && !has_first_twice(lines))) {
       header.insert(header.begin(), std::string_view());
-    } else if (is_last_empty || (header.size() == 2 && has_first_twice(lines))) {  // The last name is missing.
+    } else if (is_last_empty || (header.size() == 2 && has_first_twice(lines))) {  // nobody names the value
       header.push_back({});
     }
   }
-  if (is_spaced && header.size() > columns) return {};  // Some names consist of several words.
+  if (is_spaced && header.size() > columns) return {};  // names of several words
   if (has_settings) header.resize(columns);
   if (header.size() != columns) {
     throw Error(ErrorCode::kBadInput,
@@ -95,7 +92,7 @@ void refuse_single_column(const Fields& first, std::size_t columns, const std::s
               place(file, line, first.size() + 1));
 }
 
-// Rejects the format of the Netflix Prize, which has a line "1:" before the ratings of film 1.
+// Files of the Netflix Prize have a line "1:" before the ratings of film 1.
 void refuse_sections(const std::vector<Fields>& lines, const std::string& where) {
   const Fields& first = lines.front();
   const bool is_section =
@@ -109,7 +106,7 @@ void refuse_sections(const std::vector<Fields>& lines, const std::string& where)
 
 void refuse_matrix(const std::vector<Fields>& lines, std::size_t columns, Delimiter delimiter,
                    const std::string& where) {
-  const std::size_t most_columns = delimiter == Delimiter::kSpace ? 4 : 5;  // A narrower table may be interactions.
+  const std::size_t most_columns = delimiter == Delimiter::kSpace ? 4 : 5;  // of tables that could be something else
   if (columns <= most_columns) return;
   const bool are_numbers = std::all_of(lines.begin(), lines.end(), [](const Fields& fields) {
     return std::all_of(fields.begin(), fields.end(), is_number);
@@ -134,7 +131,7 @@ TextLayout libmf_layout() {
   return layout;
 }
 
-// Describes the layout for messages, with the fields of the first interaction as an example.
+// What the layout says, and what it finds in the first entry.
 ReadAs explain(const TextLayout& layout, const std::vector<std::string>& names, const Fields& first) {
   ReadAs read_as;
   read_as.separator = delimiter_text(layout.delimiter);
@@ -169,8 +166,8 @@ bool has_dates(const std::vector<Fields>& lines, unsigned column) {
   });
 }
 
-// Detects the decimal mark of the values. One value with an unambiguous decimal comma decides for the whole file. So
-// does such a number in another column, as in "3.374;1.299,50", unless some value has a decimal point.
+// One value that can have nothing but a decimal comma decides for the file. So does one in another column, as in
+// "3.374;1.299,50", unless values have decimal points.
 DecimalMark decimal_mark(const std::vector<Fields>& lines, const TextLayout& layout) {
   const Delimiter delimiter = layout.delimiter;
   const bool may_have_commas = delimiter != Delimiter::kSpace && delimiter != Delimiter::kQuotedSpace;
@@ -188,7 +185,7 @@ DecimalMark decimal_mark(const std::vector<Fields>& lines, const TextLayout& lay
       }
     }
   }
-  if (!may_have_commas) {  // Between spaces, a comma is the decimal mark only if every value has one.
+  if (!may_have_commas) {  // but in all values
     const auto has_one = [&](const Fields& fields) {
       return layout.places.value < fields.size() && has_decimal_comma(fields[layout.places.value]);
     };
@@ -197,7 +194,7 @@ DecimalMark decimal_mark(const std::vector<Fields>& lines, const TextLayout& lay
   return has_comma || (has_other_comma && !has_point) ? DecimalMark::kComma : DecimalMark::kEither;
 }
 
-// Returns the number of columns without the trailing ones that have no name and no values, which spreadsheets write.
+// Columns at the end without names and values, as spreadsheets write them.
 unsigned filled_columns(const std::vector<std::string>& names, const std::vector<Fields>& lines, std::size_t columns) {
   const auto is_empty = [&](std::size_t column) {
     return (column >= names.size() || names[column].empty()) &&
@@ -208,7 +205,7 @@ unsigned filled_columns(const std::vector<std::string>& names, const std::vector
   return static_cast<unsigned>(columns);
 }
 
-// Returns whether a line is a rule of dashes, as terminals and Markdown have below the header.
+// Dashes below the header, as in a terminal or in Markdown.
 bool is_rule(const Fields& line) {
   const auto is_dashes = [](std::string_view field) {
     return field.size() > 1 && field.find_first_not_of("-:") == std::string_view::npos;
@@ -228,8 +225,7 @@ bool has_booleans(const std::vector<Fields>& lines, unsigned column) {
   return booleans > others;
 }
 
-// Returns the lines as one text in which unquoted lists are masked. Returns an empty string if there is no such list,
-// or if clearly fewer than half of the lines have brackets.
+// The lines as one text with their unquoted lists masked, if most lines have brackets and there is such a list.
 std::string masked_text(const std::vector<std::string_view>& lines) {
   const auto with_brackets = static_cast<std::size_t>(std::ranges::count_if(
       lines, [](std::string_view line) { return line.find_first_of("[{") != std::string_view::npos; }));
@@ -245,7 +241,7 @@ std::string masked_text(const std::vector<std::string_view>& lines) {
   return has_list ? text : std::string();
 }
 
-// Rejects a value such as "1.200" among integers between semicolons, because it could mean 1200 as well as 1.2.
+// Among whole numbers, "1.200" is more likely 1200 than 1.2.
 void refuse_grouped_values(const std::vector<Fields>& lines, const TextLayout& layout, const std::string& where) {
   if (layout.delimiter != Delimiter::kSemicolon || layout.decimal_mark != DecimalMark::kEither) return;
   std::string_view grouped;
@@ -265,7 +261,7 @@ void refuse_grouped_values(const std::vector<Fields>& lines, const TextLayout& l
               where);
 }
 
-// Returns whether the first line describes columns of numbers in words, as in "(id),(id),(1 to 5)".
+// Words above columns of numbers, below the header: "(id),(id),(1 to 5)".
 bool is_row_of_units(const std::vector<Fields>& lines, const ColumnAssignment& places) {
   if (lines.size() < 2 || places.value == kNoColumn) return false;
   const auto cell = [&](std::size_t line, unsigned column) {
@@ -276,8 +272,7 @@ bool is_row_of_units(const std::vector<Fields>& lines, const ColumnAssignment& p
          is_digits(cell(1, places.user));
 }
 
-// Rejects lines whose number of fields varies too much for a table. They were not recognized as an adjacency list
-// either.
+// Most lines have another length than the others: no table, and no lists that can be told by themselves.
 void refuse_uneven_lines(const std::vector<Fields>& lines, const FieldCounts& counts, const std::string& where) {
   constexpr std::size_t kManyLengths = 4;
   if (counts.distinct < kManyLengths || 2 * counts.modal_lines >= lines.size()) return;
@@ -298,7 +293,7 @@ void refuse_many_columns(std::size_t columns, bool is_cut, const std::string& wh
               where);
 }
 
-// Rejects column settings for a format whose columns are fixed.
+// Columns are chosen in tables alone.
 void refuse_columns_of(const ReadOptions& options, const char* kind, const std::string& file) {
   if (options.columns == ColumnNames{}) return;
   throw Error(
@@ -333,8 +328,7 @@ void describe_cells(const TableSample& table, const std::string& file, const Rea
   }
 }
 
-// Detects the layout of a table or an adjacency list. Each step removes the lines that it recognizes from the start of
-// the sample.
+// A table or adjacency lines, whose first lines are taken away one after the other.
 class TableFinder {
  public:
   TableFinder(std::string_view sample, SampleLines lines, const std::filesystem::path& file, const ReadOptions& options,
@@ -366,10 +360,10 @@ class TableFinder {
   const ReadOptions& options_;
   std::span<const std::string> partitions_;
   TextLayout layout_;
-  std::vector<Fields> fields_;          // The fields of each line in `lines_`.
-  std::deque<std::string> list_texts_;  // Stores the list elements that replace their lists in `fields_`.
+  std::vector<Fields> fields_;          // of `lines_`
+  std::deque<std::string> list_texts_;  // the elements that stand for lists in `fields_`
   Fields header_;
-  std::uint64_t header_line_ = 0;  // The 1-based line number of the header.
+  std::uint64_t header_line_ = 0;  // from 1
   std::uint64_t lines_above_ = 0;
 };
 
@@ -430,7 +424,7 @@ void TableFinder::take_header() {
     }
     return;
   }
-  Fields remark;  // NumPy writes the header as a comment, such as "# user item rating".
+  Fields remark;  // "# user item rating", as numpy writes it
   split_fields(lines_.last_comment, layout_.delimiter, remark);
   if (remark.size() == fields_.front().size() && has_user_and_item_names(remark)) {
     header_ = std::move(remark);
@@ -541,7 +535,7 @@ TextLayout detect_layout(std::string_view sample, bool is_whole, const std::file
     layout.read_as = explain(layout, sample_lines(sample, is_whole, begin));
     return layout;
   }
-  const std::size_t mark = sample.starts_with("\xef\xbb\xbf") ? 3 : 0;  // Skip a byte order mark.
+  const std::size_t mark = sample.starts_with("\xef\xbb\xbf") ? 3 : 0;  // a byte order mark
   SampleLines lines = sample_lines(sample, is_whole, mark);
   if (lines.text.empty()) throw Error(ErrorCode::kBadInput, "file contains no interactions", name);
   if (options.format != FileFormat::kLibmf) {

@@ -1,5 +1,6 @@
-// The parser's fast path for lines of the common form. At the first unexpected character, it passes the whole line to
-// `take_line` (text_line.cpp), which alone defines the validity rules and the error messages.
+// The fast walk over lines of the common form. It takes a line only if each character of it is as expected; at the
+// first surprise it goes back to the beginning of the line and hands it to `take_line` (text_line.cpp), which alone
+// decides what is right and what an error says.
 #include "data/parser/text_parser.hpp"
 
 #include <algorithm>
@@ -38,7 +39,7 @@ bool skip_delimiter(const char*& at, char delimiter) noexcept {
   return true;
 }
 
-/// Reads an integer id, which may end in ".0". Fails for an id with a leading zero, such as "007".
+/// A whole number as an id, without the ".0" of programs that hold it as a decimal. "007" is none.
 [[gnu::always_inline]] inline bool read_id(const char*& text, std::uint64_t& id) noexcept {
   const char* const begin = text;
   if (!read_digits(text, id) || (*begin == '0' && text - begin > 1)) return false;
@@ -48,7 +49,7 @@ bool skip_delimiter(const char*& at, char delimiter) noexcept {
   return text[-1] == '0';
 }
 
-/// Skips a quoted field that has no escapes or line breaks. It is not inlined, so that `skip_field` stays short.
+/// Passes over a field in quotes that stand for nothing else. Apart, so that `skip_field` stays short.
 [[gnu::noinline]] bool skip_quoted(const char*& at, char delimiter) noexcept {
   const char* text = at + 1;
   while (*text != '"' && *text != '\n') ++text;
@@ -59,8 +60,8 @@ bool skip_delimiter(const char*& at, char delimiter) noexcept {
   return true;
 }
 
-/// Skips an unused field. Returns false if the field needs the general path, because it has complex quoting or blanks
-/// that must be trimmed.
+/// Passes over a field that is not looked at. False where it may be something else than it seems: quotes may hide
+/// delimiters, and blanks around fields are taken off.
 template <bool kTwoCharacters>
 bool skip_field(const char*& at, char delimiter, bool may_quote) noexcept {
   if (*at == '"') return may_quote && skip_quoted(at, delimiter);
@@ -75,7 +76,7 @@ bool skip_field(const char*& at, char delimiter, bool may_quote) noexcept {
   return true;
 }
 
-/// Reads a run of printable ASCII, which may be in quotes. Returns an empty view if the quotes contain anything else.
+/// Takes printable ASCII, which may be in quotes. The result is empty if the quotes contain anything else.
 [[gnu::always_inline]] inline std::string_view take_plain_field(const char*& text, char delimiter,
                                                                 bool may_quote) noexcept {
   const bool is_quoted = *text == '"' && may_quote;
@@ -86,8 +87,7 @@ bool skip_field(const char*& at, char delimiter, bool may_quote) noexcept {
   return {begin, end};
 }
 
-/// Returns whether `parse_rows` can read the layout. It must have the two ids, then an optional value, then an optional
-/// numeric time, and no other columns.
+/// Can `parse_rows` read it: the ids first, the value behind them, then the time, and nothing else?
 bool is_in_order(const TextLayout& layout) noexcept {
   const ColumnAssignment& places = layout.places;
   const unsigned next = layout.has_values() ? 3 : 2;
@@ -98,21 +98,20 @@ bool is_in_order(const TextLayout& layout) noexcept {
          layout.columns == next + (has_time ? 1 : 0);
 }
 
-/// Returns the decimal mark for the fast path. In a comma-separated file, a value with a decimal comma is quoted and
-/// takes the general path.
+/// What `read_short_decimal` takes for the mark of decimals. Between commas, decimal commas stand in quotes.
 char point_of(const TextLayout& layout) noexcept {
   return layout.decimal_mark == DecimalMark::kComma && layout.delimiter != Delimiter::kComma ? ',' : '.';
 }
 
 [[gnu::always_inline]] inline bool read_value(const char*& text, const char* end, char point, float& value) noexcept {
   if (read_stars(text, value, point)) return true;
-  const char* rest = text;  // The copy lets `text` stay in a register.
+  const char* rest = text;  // `text` stays in a register
   const bool is_read = read_short_decimal(rest, value, point) || (point == '.' && read_decimal(rest, end, value));
   text = rest;
   return is_read;
 }
 
-/// Returns whether the line at `at` begins with the header.
+/// Is it the text at `at`, where a line begins?
 bool begins_with_header(const TextLayout& layout, const char* at, const char* end) noexcept {
   const std::string& header = layout.header;
   return !header.empty() && *at == header[0] &&
@@ -124,7 +123,7 @@ bool begins_with_header(const TextLayout& layout, const char* at, const char* en
 void TextParser::parse(const TextChunk& chunk) {
   parse_chunk(chunk);
   if (!rules_.events.shows_some() || rules_.layout.places.has_events || !rules_.layout.has_values()) return;
-  // Mark plain values, so that they are not mistaken for the weights of event types with the option ":show".
+  // A plain value must not pass for the weight of a shown event.
   for (float& value : std::span(values_.get(), count_)) value = EventWeights::marked(value, false);
 }
 
@@ -135,7 +134,7 @@ void TextParser::parse_chunk(const TextChunk& chunk) {
     return parse_batch(batch_);
   }
   const TextLayout& layout = rules_.layout;
-  // An interaction takes at least four characters ("1 1" and a newline), or two in an adjacency line or a list.
+  // The shortest entry is "1 1" and a newline; within an adjacency line or a list a delimiter and a digit.
   reset(chunk.size / (layout.format == FileFormat::kAdjacency || !layout.lists.empty() ? 2 : 4) + 1);
   const bool has_labels = rules_.is_label[0] || rules_.is_label[1];
   if (layout.format == FileFormat::kAdjacency) {
@@ -184,7 +183,7 @@ void TextParser::parse_rows(const char* at, const char* end) {
   const char delimiter = delimiter_text(layout.delimiter).front();
   const char point = point_of(layout);
   const std::uint64_t base = layout.index_base;
-  const std::size_t first_side = layout.places.user;  // The item may be the first column.
+  const std::size_t first_side = layout.places.user;  // the item may stand first
   const std::uint64_t first_limit = rules_.limit[first_side];
   const std::uint64_t second_limit = rules_.limit[1 - first_side];
   const bool has_time = layout.places.time != kNoColumn;
@@ -192,7 +191,7 @@ void TextParser::parse_rows(const char* at, const char* end) {
   std::uint32_t* const firsts = ids_[first_side].get();
   std::uint32_t* const seconds = ids_[1 - first_side].get();
   float* const values = values_.get();
-  // An id below `base` wraps around in the unsigned subtraction, so it fails the limit check too.
+  // Below: an id less the base, as an unsigned number, is at or above the limit also where the id is below the base.
   const auto take = [&](const char*& line) {
     const char* text = line;
     std::uint64_t first = 0;
@@ -229,7 +228,7 @@ void TextParser::parse_columns(const char* at, const char* end) {
   const char delimiter = delimiter_text(layout.delimiter).front();
   const char point = point_of(layout);
   const bool may_quote = has_quotes(layout.delimiter);
-  const bool has_labels = rules_.is_label[0] || rules_.is_label[1];  // Only then can a header parse as ids.
+  const bool has_labels = rules_.is_label[0] || rules_.is_label[1];  // else names are no ids
   std::vector<Field> fields(layout.columns, Field::kOther);
   fields[layout.places.user] = Field::kUser;
   fields[layout.places.item] = Field::kItem;

@@ -1,5 +1,5 @@
-// Parses one chunk of lines into interactions. Each thread has its own parser, whose results depend only on the chunk
-// and the rules. Line numbers are relative to the first line of the chunk.
+// Parsing one chunk of lines into entries. One parser belongs to one thread; what it says about a chunk depends on the
+// chunk and the rules alone. It knows neither files nor other chunks: line numbers count from the chunk's first line.
 #pragma once
 
 #include <array>
@@ -23,22 +23,18 @@
 
 namespace concerto::data {
 
-/// The parsing rules, which are the same for all chunks of one pass over a file. The arrays have one element for users
-/// and one for items.
+/// How lines are to be read, the same for all chunks of one pass over a file.
 struct ParseRules {
   TextLayout layout;
   bool keep_times = false;
-  bool may_lack_times = false;                    ///< See `ReadOptions`.
-  std::array<bool, 2> is_label = {false, false};  ///< Whether the ids are read as strings (labels).
-  /// The exclusive upper bound of an integer id minus the index base.
-  std::array<std::uint32_t, 2> limit = {kNoRow, kNoRow};
-  std::array<bool, 2> is_declared = {false, false};  ///< Whether `limit` was declared by the file or the options.
-  /// Whether all ids are numbers, so that "None" is a missing id.
-  std::array<bool, 2> are_numbers = {false, false};
+  bool may_lack_times = false;                            ///< see ReadOptions
+  std::array<bool, 2> is_label = {false, false};          ///< users, items
+  std::array<std::uint32_t, 2> limit = {kNoRow, kNoRow};  ///< numeric ids, less the base, stay below it
+  std::array<bool, 2> is_declared = {false, false};       ///< the limit is a count that was declared
+  std::array<bool, 2> are_numbers = {false, false};       ///< no id is a word, so "None" is a missing one
   MissingEntries missing = MissingEntries::kError;
-  /// Ids such as "None" that an earlier pass found to be missing.
-  std::array<std::vector<std::string>, 2> missing_words;
-  std::optional<float> missing_value;  ///< Replaces missing values if they are allowed.
+  std::array<std::vector<std::string>, 2> missing_words;  ///< ids such as "None" that turned out to be missing ones
+  std::optional<float> missing_value;                     ///< see ReadOptions
   EventWeights events{};
 
   /// The labels of a frame keep their spelling until all of them are known. See data/spellings.hpp.
@@ -46,7 +42,7 @@ struct ParseRules {
   [[nodiscard]] bool keeps_any_id() const noexcept { return keeps_spellings() && missing == MissingEntries::kKeep; }
 };
 
-/// An error in a line. The reader adds the file name and the number of lines before the chunk.
+/// What is wrong with a line; the reader adds the file and the lines before the chunk.
 struct LineProblem {
   std::uint64_t line = 0;
   unsigned field = 0;
@@ -57,40 +53,39 @@ class TextParser {
  public:
   explicit TextParser(const ParseRules& rules) : rules_(rules) {}
 
-  /// Parses the lines of `chunk` up to the first problem. The chunk must stay valid until its labels have been
-  /// numbered.
+  /// Parses all lines of `chunk`, up to the first problem. The chunk must stay until labels have their numbers.
   void parse(const TextChunk& chunk);
-  /// Inserts the string ids of a side into `table`. Afterwards, `ids(side)` holds their numbers in that table.
+  /// Puts the ids of a column of labels into `table`; `ids(side)` are then their numbers in it.
   void number_labels(std::size_t side, LabelTable& table);
-  /// Returns the string id of an interaction. Do not call this after `number_labels` for the same side.
+  /// Returns the label of an entry. It must not have been numbered.
   [[nodiscard]] std::string_view label(std::size_t side, std::size_t entry) const {
     return coded_[side].text(ids_[side][entry], labels_[side]);
   }
 
   [[nodiscard]] std::size_t size() const noexcept { return count_; }
   [[nodiscard]] std::uint64_t lines() const noexcept { return lines_; }
-  /// Returns the ids of a side. For string ids, the numbers are meaningful only after `number_labels`.
+  /// Numbers; in a column of labels they mean something after `number_labels`.
   [[nodiscard]] const std::uint32_t* ids(std::size_t side) const noexcept { return ids_[side].get(); }
   [[nodiscard]] const float* values() const noexcept { return values_.get(); }
   [[nodiscard]] const std::int64_t* times() const noexcept { return times_.get(); }
 
   [[nodiscard]] const std::optional<LineProblem>& problem() const noexcept { return problem_; }
-  /// Whether parsing stopped at an id that cannot be stored as an integer.
+  /// The line where parsing stopped has an id that only a column of labels can hold.
   [[nodiscard]] bool needs_labels(std::size_t side) const noexcept { return needs_labels_[side]; }
-  /// `saw_text` returns whether a column of labels had an id that is neither a number nor a word for a missing value.
-  /// `no_number` returns the error for the first such word, such as "None". It applies if the whole column has no text.
+  /// In a column of labels: an id that only text can be, and the first one that is wrong if there is none such: a word
+  /// for nothing such as "NULL".
   [[nodiscard]] bool saw_text(std::size_t side) const noexcept { return saw_text_[side]; }
   [[nodiscard]] const std::optional<LineProblem>& no_number(std::size_t side) const noexcept {
     return no_number_[side];
   }
-  /// Whether a column of labels had an id such as "15.0", which may be the same as "15".
+  /// In a column of labels: an id such as "15.0", which may be the same as "15".
   [[nodiscard]] bool saw_decimal(std::size_t side) const noexcept { return saw_decimal_[side]; }
-  /// Whether parsing stopped at a quoted field that may continue on the next line.
+  /// Parsing stopped where a quoted field may go on in the next line.
   [[nodiscard]] bool saw_line_break() const noexcept { return saw_line_break_; }
-  /// Returns the number of lines or list elements that were skipped because of a missing or unreadable field.
+  /// Lines left out because something is missing.
   [[nodiscard]] std::uint64_t skipped() const noexcept { return skipped_; }
-  /// `unreadable` returns the number of lines with an unreadable cell, and `first_unreadable` describes the first. They
-  /// are recorded only with `MissingEntries::kSkip`. Otherwise such a line is a `problem`.
+  /// The lines that had a cell which could not be read, and the first of them. They are errors unless lines are
+  /// skipped.
   [[nodiscard]] std::uint64_t unreadable() const noexcept { return unreadable_; }
   [[nodiscard]] const std::optional<LineProblem>& first_unreadable() const noexcept { return first_unreadable_; }
   /// Whether a typed batch had ids that are not numbers.
@@ -99,7 +94,7 @@ class TextParser {
   [[nodiscard]] std::uint64_t skipped_events() const noexcept { return skipped_events_; }
 
  private:
-  /// Clears the results and reserves space for `most` interactions.
+  /// Makes room for `most` entries.
   void reset(std::size_t most);
   void parse_batch(const RowBatch& batch);
   void parse_chunk(const TextChunk& chunk);
@@ -110,36 +105,36 @@ class TextParser {
   void parse_adjacency(const char* at, const char* end);
   void parse_slowly(const char* at, const char* end);
 
-  // Parses one line on the general path, and advances `at` to the next line. Returns false if parsing must stop.
+  // One line in full; moves `at` to the next line. False where parsing stops.
   bool take_line(const char*& at, const char* end);
   bool take_row(std::string_view line);
   bool take_entry();
   bool take_lists();
-  /// Begins a line with lists. `is_repeated` tells for each side whether all elements share one id.
+  /// Begins a line in which these sides have one id for all elements.
   void begin_elements(std::array<bool, 2> is_repeated);
   bool take_adjacency();
   /// Sets `keys_[side]`, which the functions for ids below look at.
   void tidy_key(std::size_t side, unsigned field);
   [[nodiscard]] bool is_missing(std::size_t side) const;
   [[nodiscard]] std::optional<unsigned> missing_field() const;
-  /// Counts the line as skipped if missing fields are skipped. Otherwise records an error and returns false.
+  /// False where it is an error, which it then describes.
   bool skip_missing(unsigned field);
   bool take_id(std::size_t side, unsigned field, std::uint32_t& id);
   bool take_index(std::size_t side, unsigned field, std::uint32_t& id);
   bool take_label(std::size_t side, unsigned field, std::uint32_t& id);
-  /// Parses up to `count` rows on the fast path, and returns their number. Stops at the first row that is not plain.
+  /// Takes up to `count` rows as long as they are plain, and returns their number.
   std::size_t take_plain_rows(const RowBatch& batch, std::size_t first, std::size_t count);
   bool take_plain_id(const Cells& cells, std::size_t row, std::size_t side, std::uint32_t& id);
   std::size_t take_plain_labels(const Cells& cells, std::size_t first, std::size_t count, std::size_t side);
-  /// Parses rows that have no lists. `lines` holds the source row of each, or is empty if no lists were expanded.
+  /// Takes rows without lists. `lines` has the line of each, or is empty if the rows are the lines.
   bool take_flat_rows(const RowBatch& batch, std::span<const std::int32_t> lines);
-  /// Converts a row to text in `fields_`, which may point into `written_`.
+  /// Sets `fields_`, which may refer to `written_`.
   bool write_row(const RowBatch& batch, std::size_t row);
-  /// Whether the fast path can store `label`, which must be printable ASCII, unchanged. The first id of a chunk that is
-  /// text or looks like "15.0" is left to `take_label`, which records it.
+  /// Whether `take_label` would take this printable ASCII as it is. The first text and the first decimal are left to
+  /// it.
   [[nodiscard, gnu::always_inline]] bool is_plain_label(std::size_t side, std::string_view label) const noexcept {
     if (label.empty() || label.front() == ' ') return false;
-    const bool ends_with_digit = label.back() >= '0' && label.back() <= '9';  // No marker of a missing value does.
+    const bool ends_with_digit = label.back() >= '0' && label.back() <= '9';  // No mark for a missing value does.
     if (!ends_with_digit && (label.back() == ' ' || cell_kind(label) != CellKind::kData)) return false;
     if (label.front() > '9') return saw_text_[side];
     return (saw_text_[side] || !whole_number(label).empty()) &&
@@ -156,7 +151,7 @@ class TextParser {
   [[nodiscard]] std::string beyond_limit(std::size_t side, std::string_view text) const;
 
   const ParseRules& rules_;
-  RowBatch batch_;  // The current batch, into which labels may point.
+  RowBatch batch_;  // which labels refer to
   std::size_t capacity_ = 0;
   std::size_t count_ = 0;
   std::uint64_t lines_ = 0;
@@ -181,7 +176,7 @@ class TextParser {
   std::array<std::string, 4> written_;  // The user, item, value and time of a row of a batch.
   std::string scratch_;
   std::string unescaped_;
-  std::array<ListSplitter, 4> lists_;  // One for each of `layout.lists`.
+  std::array<ListSplitter, 4> lists_;  // one for each of `layout.lists`
   // Within a line with lists: whether a side has one id for all elements, and its label once it has been stored.
   std::array<bool, 2> is_repeated_ = {false, false};
   std::array<std::optional<std::uint32_t>, 2> repeated_label_;

@@ -1,9 +1,9 @@
-// The reader's pipeline. Threads take chunks in turn, parse them in parallel, and append their interactions in file
-// order.
+// The pipeline: threads take chunks in turn, parse them at the same time, and append their entries in file order.
 //
-// The result is deterministic, because a chunk's interactions and errors take effect only after all earlier chunks have
-// been appended. The same holds for the shares of several workers. If an id cannot be stored as an integer, such as
-// "007", the file is read again with that column as strings.
+// Order makes everything deterministic: whatever a chunk has to say (entries, a bad line, an id that turns a column
+// into labels) counts only when all chunks before it are in. An id that no number column can hold makes the file be
+// read again with that column as labels, because what was read before may be text too ("007"). The shares of several
+// workers follow one another in the same way.
 #include "data/parser/text_reader.hpp"
 
 #include <algorithm>
@@ -87,7 +87,7 @@ ParseRules rules_of(const TextLayout& layout, const ReadOptions& options) {
   return rules;
 }
 
-// One pass over the file with fixed rules.
+// One reading of the file under fixed rules.
 class TextPass {
  public:
   TextPass(ChunkInput& input, const ParseRules& rules, const ReadOptions& options, EntrySink& sink)
@@ -101,7 +101,7 @@ class TextPass {
     sink_.begin(rules);
   }
 
-  /// Returns true if the file was read, and false if it must be read again with the rules that `widen` gives.
+  /// True when the file was read; false when it must be read again under the rules that `widen` gives.
   bool run(ThreadPool& pool) {
     pool.run_on_all([this](unsigned) { work(); });
     if (!has_every_share_ended()) return false;
@@ -121,7 +121,7 @@ class TextPass {
     }
   }
 
-  /// Returns the number of interactions, including those that were skipped.
+  /// Entries, with those that were left out.
   [[nodiscard]] std::uint64_t size() const noexcept { return entries_ + skipped_ + skipped_events_; }
 
   /// Returns nothing if the file must be read again under the rules that `widen` gives.
@@ -131,8 +131,7 @@ class TextPass {
   void work();
   [[nodiscard]] bool has_every_share_ended();
   void add_up_shares();
-  /// Throws for the side's first id that is a word for a missing value, such as "None". A non-empty `message` replaces
-  /// the default one.
+  /// Throws at the first id of the side that is no number. `message` may replace the description of that id.
   void reject_word(std::size_t side, const std::string& message = {}) const;
   void parse(TextParser& parser, const TextChunk& chunk);
   bool take_chunk(TextChunk& chunk, std::uint64_t& sequence, std::exception_ptr& failure);
@@ -152,34 +151,33 @@ class TextPass {
   const Team team_ = sink_.team();
   LongStep step_{"reading " + file_};
 
-  std::mutex source_mutex_;  // Guards the next two members, and reading from the input.
+  std::mutex source_mutex_;  // guards the next two, and reading from the input
   std::uint64_t taken_ = 0;
   bool is_exhausted_ = false;
 
-  std::mutex order_mutex_;  // Guards the members below.
+  std::mutex order_mutex_;  // guards the rest
   std::condition_variable turn_;
   std::uint64_t appended_ = 0;
-  std::atomic<bool> is_stopped_ = false;  // Also read without the lock, as a hint.
+  std::atomic<bool> is_stopped_ = false;  // also read outside the lock, as a hint
   std::exception_ptr failure_;
   std::array<bool, 2> needs_labels_ = {false, false};
-  std::array<bool, 2> are_numbers_ = {false, false};  // Set at the end if "None" turned out to be a missing id.
-  std::array<std::string, 2> missing_word_;           // The most frequent id, if it marks lines to skip.
+  std::array<bool, 2> are_numbers_ = {false, false};  // once all is read: "None" was a missing id
+  std::array<std::string, 2> missing_word_;           // the most frequent id, if it marks lines to be skipped
   bool needs_line_breaks_ = false;
   std::uint64_t lines_;
   std::uint64_t skipped_;
   std::uint64_t skipped_events_ = 0;
   std::uint64_t unreadable_ = 0;
-  std::optional<Error> first_unreadable_;  // The first one in this worker's share.
+  std::optional<Error> first_unreadable_;  // in this share
   EntryIndex entries_ = 0;
   std::array<bool, 2> saw_strings_ = {false, false};
   std::array<bool, 2> saw_text_ = {false, false};
   std::array<bool, 2> saw_decimal_ = {false, false};
   std::array<std::optional<LineProblem>, 2> no_number_;
-  std::array<std::size_t, 2> share_with_no_number_{};  // Only that worker knows the location.
+  std::array<std::size_t, 2> share_with_no_number_{};  // Only that member knows the place.
 };
 
-/// Returns whether every worker has read its whole share. Otherwise the first share that stopped decides what all
-/// workers do next, because a later share may have begun inside a quoted field.
+/// The first share that has stopped decides for all, because a later one may have begun within a quoted field.
 bool TextPass::has_every_share_ended() {
   const std::size_t first = team_.min(is_stopped_ ? team_.index() : team_.size());
   if (first == team_.size()) return true;
@@ -301,7 +299,7 @@ void TextPass::check_busiest_word(const IdColumn& column, std::size_t side) {
   const std::string word = sink_.dominant_missing_word(side, column);
   if (word.empty()) return;
   if (rules_.missing == MissingEntries::kSkip) {
-    // A word that remains after it was skipped is spelled with unusual spaces. Reading again would loop forever.
+    // A word that is still there after it was skipped is written with odd spaces, and reading again would not end.
     const std::vector<std::string>& skipped = rules_.missing_words[side];
     if (std::ranges::find(skipped, word) == skipped.end()) missing_word_[side] = word;
     return;
@@ -322,7 +320,7 @@ void TextPass::refuse_cut_number(std::string_view cut) const {
               file_);
 }
 
-/// Throws if too many lines were unreadable. That indicates a wrong column or format, which skipping would hide.
+/// So many bad lines point to a wrong column or an unknown format, and skipping them would hide that.
 void TextPass::refuse_many_unreadable() const {
   constexpr std::uint64_t kAlwaysSkipped = 10;
   if (unreadable_ == 0 || (unreadable_ < size() && unreadable_ <= std::max(kAlwaysSkipped, size() / 10))) return;
@@ -394,13 +392,13 @@ RawRatings read_input(ChunkInput& input, const ReadOptions& options, EntrySink& 
         if (std::optional<RawRatings> ratings = pass.finish()) return std::move(*ratings);
       }
       pass.widen(wider);
-      if (is_read && !has_size) wider = rules_of(input.layout(options, false), options);  // The first line is data.
+      if (is_read && !has_size) wider = rules_of(input.layout(options, false), options);  // the first line is an entry
     }
     rules = wider;
   }
 }
 
-/// Opens `path` and calls `read(input)`. Starts again from the beginning if the text turns out not to be UTF-8.
+/// `read(input)`, once more from the beginning where the text turns out not to be UTF-8.
 template <class Read>
 auto in_one_encoding(const std::filesystem::path& path, const ReadOptions& options, const Read& read) {
   const storage::ListingCache listings;

@@ -1,5 +1,5 @@
-// Writes a `Dataset` to a prepared directory, maps it whole, or opens it to read only some rows. README.md describes
-// the files.
+// Data sets to and from prepared directories: writing one, mapping it whole, opening it for shares of it. What is in
+// the files is described in README.md.
 #include <mutex>
 #include <optional>
 
@@ -16,8 +16,7 @@
 
 namespace concerto {
 
-/// The source of an opened data set. It opens the row offsets at once and loads an id map on first use. Interactions
-/// are read on every request.
+/// What an opened data set reads from: row lengths at once, id maps when they are asked for, entries each time.
 class OpenedData {
  public:
   explicit OpenedData(std::shared_ptr<const PreparedDirectory> files)
@@ -53,7 +52,7 @@ namespace fs = std::filesystem;
 
 using prepared::Header;
 
-/// A held-out set of an opened directory.
+/// The held-out part of an opened directory.
 class PreparedHeldOut : public SharedHeldOut::Source {
  public:
   PreparedHeldOut(std::shared_ptr<const PreparedDirectory> directory, const std::string& name,

@@ -32,7 +32,7 @@ constexpr const char* kWrongOffsets = "the offsets do not ascend from 0 to the n
   throw Error(ErrorCode::kCorrupt, std::move(message), path);
 }
 
-/// Checks the size of a file before it is read, so that a wrong size is not reported as some other error.
+/// The length is looked at before anything is read, so that no damage of a length reads as another error.
 void require_length(const fs::path& path, std::uint64_t bytes, const SharedKey& key) {
   if (!storage::is_file(path)) corrupt(path.string(), "file is missing");
   const StoredInput file(path);
@@ -66,8 +66,7 @@ std::vector<EntryIndex> places_of(const RowLengths& lengths, std::span<const Row
   return places;
 }
 
-/// Returns whether the columns of each row are sorted and in range. It counts all descents and subtracts those between
-/// rows, so that the long loop vectorizes.
+/// Whether columns fall only from one row to the next, and are in range. The long loop vectorizes.
 bool are_rows_sound(const RowLengths& lengths, RowRange rows, std::span<const RowIndex> columns,
                     RowIndex column_count) {
   std::size_t falls = 0;
@@ -83,7 +82,7 @@ bool are_rows_sound(const RowLengths& lengths, RowRange rows, std::span<const Ro
 
 }  // namespace
 
-/// Address space for all offsets of a matrix. Only the pieces that have been read take memory.
+/// Room for all offsets of a matrix, which takes memory only for the pieces that have been read.
 class PreparedDirectory::PartialOffsets {
  public:
   PartialOffsets(std::size_t count, std::size_t pieces)
@@ -149,7 +148,7 @@ const prepared::FileRecord& PreparedDirectory::record(const std::string& name) c
   return *found;
 }
 
-/// Verifies the size and the checksums of `bytes`, which is the whole content of a file.
+/// A file that is one piece.
 void PreparedDirectory::verify_piece(const std::string& name, std::span<const std::byte> bytes) const {
   const prepared::FileRecord& listed = record(name);
   if (bytes.size() != listed.bytes) corrupt(path(name), "file is truncated or corrupt: its size has changed");
@@ -281,7 +280,7 @@ RowIndex PreparedDirectory::rows_with_entries(const Matrix& matrix) const {
   return matrix.lengths.rows_with_entries();
 }
 
-/// Checks that a file has the right size for the interactions in `lengths`, and one checksum for each chunk.
+/// As many bytes as entries need, and a checksum a chunk.
 void PreparedDirectory::require_pieces(const RowLengths& lengths, const std::string& name,
                                        std::size_t bytes_per_entry) const {
   const prepared::FileRecord& listed = record(name);
@@ -297,8 +296,7 @@ void PreparedDirectory::require_pieces(const RowLengths& lengths, const std::str
   }
 }
 
-/// Verifies the checksums of a chunk, and that its columns are sorted and in range and its values finite. `columns` and
-/// `values` hold only this chunk.
+/// Compares checksums and checks what a row promises. `columns` and `values` are the chunk's.
 void PreparedDirectory::verify_chunk(const Matrix& matrix, RowIndex chunk, std::span<const RowIndex> columns,
                                      std::span<const float> values) const {
   const RowRange rows = chunk_range(matrix.lengths.rows, chunk);

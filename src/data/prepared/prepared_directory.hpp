@@ -1,4 +1,4 @@
-// Reads the files of a prepared directory on demand. All data is verified before it is returned.
+// The files of a prepared directory, read a piece at a time: nothing leaves here that was not verified.
 #pragma once
 
 #include <filesystem>
@@ -22,9 +22,8 @@ namespace concerto {
 
 class PreparedDirectory {
  public:
-  /// Reads the header and checks the size of each listed file that is not stored in parts. Throws Error{kCorrupt} with
-  /// the name of a file that is missing or has the wrong size. `pool` must outlive this object. `elsewhere` supplies
-  /// the parts of a job's directory that this machine lacks.
+  /// Reads the header and looks at the lengths of all files it lists: Error{kCorrupt} naming the one that is missing or
+  /// has another. `pool` outlives this. `elsewhere` supplies the parts of a job's directory that this machine lacks.
   PreparedDirectory(const std::filesystem::path& folder, ThreadPool& pool, prepared::RemoteRangeReader elsewhere = {});
 
   [[nodiscard]] const prepared::Header& header() const noexcept { return header_; }
@@ -32,39 +31,36 @@ class PreparedDirectory {
   [[nodiscard]] std::uint64_t digest() const noexcept { return digest_; }
 
   class PartialOffsets;
-  /// One orientation of the training set ("by_user" or "by_item"), or the interactions with known ids of a held-out set
-  /// (such as "test").
+  /// One orientation of training ("by_user", "by_item") or the known entries of the held-out part ("test").
   struct Matrix {
     std::string name;
     RowIndex column_count = 0;
     bool has_values = false;
     MappedFile offsets;
     RowLengths lengths;
-    /// These files stay open, because a worker may take over rows much later, when the directory may have been prepared
-    /// again. They are null if the files are stored in parts.
+    /// Held open: a rank takes rows over long after its start, when the directory may have been prepared anew. They
+    /// are null if the files are in parts.
     std::unique_ptr<StoredInput> columns;
     std::unique_ptr<StoredInput> values;
-    /// Replaces `offsets` if they are stored in parts. `lengths` then has only the total and the rows read so far.
+    /// It replaces `offsets` if these are in parts. `lengths` then has only the total and the rows that have been read.
     std::shared_ptr<PartialOffsets> partial;
   };
-  /// These functions open a matrix, and verify that its offsets ascend from 0 to the number of interactions. Offsets
-  /// that are stored in parts are verified only when they are read.
+  /// Its row lengths, verified: they ascend from 0 to the number of entries.
   [[nodiscard]] Matrix by_user() const;
   [[nodiscard]] Matrix by_item() const;
   [[nodiscard]] Matrix part(const std::string& name) const;
   [[nodiscard]] RowIndex rows_with_entries(const Matrix& matrix) const;
   [[nodiscard]] bool has_file(const std::string& name) const;
 
-  /// Reads `rows`, which must be ascending ranges of whole chunks. The other rows of the result are empty.
+  /// Entries of these rows, ascending ranges of whole chunks; the other rows are empty, and nothing is read of them.
   [[nodiscard]] CompressedMatrix rows(const Matrix& matrix, std::span<const RowRange> rows, bool with_values) const;
-  /// Reads `rows` as the function above does, but returns only these rows, renumbered from 0.
+  /// The same rows, numbered from 0.
   [[nodiscard]] CompressedMatrix local_rows(const Matrix& matrix, std::span<const RowRange> rows,
                                             bool with_values) const;
-  /// Maps and verifies the whole matrix. The mappings are appended to `mappings`, except for that of the offsets, which
-  /// `matrix` keeps. With `is_streamed`, the interactions do not stay in resident memory after they are verified.
+  /// All entries, mapped. The mappings are appended to `mappings`, except for that of the offsets, which `matrix`
+  /// keeps. With `is_streamed`, the entries do not stay in resident memory after they are verified.
   [[nodiscard]] CompressedRows map(const Matrix& matrix, bool is_streamed, std::vector<MappedFile>& mappings) const;
-  /// Reads the times and places of `rows`, which must be whole chunks, or by default of all users. The directory must
-  /// have times.
+  /// Of whole chunks of `by_user()`, by default of all, where the header has times.
   [[nodiscard]] EntryTimes times(const Matrix& by_user, std::optional<RowRange> rows = {}) const;
   /// Returns EntryTimes::times for these whole chunks of users.
   [[nodiscard]] std::vector<std::int64_t> times(const RowLengths& by_user, std::span<const RowRange> rows) const;
@@ -74,21 +70,19 @@ class PreparedDirectory {
     std::span<const UnknownEntry> entries;
   };
   [[nodiscard]] UnknownEntries unknown_of(const std::string& part) const;
-  /// Returns the entries of `unknown_of` with their ids, or none if the ids were not stored. If `is_wanted` is set, it
-  /// selects the entries by the row of their user.
+  /// Returns the same entries with their ids, or none if the ids were not stored. `is_wanted` may choose their users.
   [[nodiscard]] std::vector<NamedEntry> named_unknown_of(const std::string& part,
                                                          const std::function<bool(RowIndex)>& is_wanted = {}) const;
-  /// Visits the records of `EntryTimes::merged` for the users in `rows`, which must be ascending. The positions in the
-  /// records count only the interactions of these users.
+  /// Visits EntryTimes::merged for these ascending users, whose entries are numbered from 0.
   void for_each_merged(const RowLengths& by_user, std::span<const RowRange> rows,
                        const std::function<void(const MergedEntry&)>& visit) const;
   [[nodiscard]] IdMap ids(Side side) const;
   /// Returns the sample of the training pairs, which is empty if it was not stored.
   [[nodiscard]] PairSample pairs() const;
   [[nodiscard]] const prepared::PartTable& parts() const noexcept { return parts_.table(); }
-  /// Maps and verifies a whole file. It is not for files that have a checksum for each chunk or block.
+  /// Returns a whole file that is one piece.
   [[nodiscard]] MappedFile map_piece(const std::string& name) const;
-  /// Reads and verifies any byte range of a file that has a checksum for each block. It may outlive the directory.
+  /// Reads and verifies any bytes of a file that has a checksum for each block. It may outlive the directory.
   struct BlockReader {
     std::uint64_t size = 0;
     std::function<void(std::uint64_t offset, std::span<std::byte> bytes)> read_at;
@@ -98,9 +92,8 @@ class PreparedDirectory {
   };
   [[nodiscard]] BlockReader blocks(const std::string& name) const;
   [[nodiscard]] std::string path(const std::string& name) const { return (folder_ / name).string(); }
-  /// Returns the digest of a matrix, or of the ids of "users" or "items", from the checksums in the header. Pass false
-  /// for `with_offsets` for a held-out set, because the checksums of its offsets depend on how it is divided into
-  /// parts.
+  /// Returns the digest of a matrix, or of the ids of "users" or "items", from the checksums in the header. Those
+  /// of a held-out set's offsets depend on its parts, so they must be left out.
   [[nodiscard]] std::uint64_t digest_of(const std::string& name, bool with_offsets = true) const;
 
  private:
@@ -109,10 +102,9 @@ class PreparedDirectory {
   [[nodiscard]] std::unique_ptr<StoredInput> open_file(const std::string& name) const;
   void read_at(const StoredInput* file, const std::string& name, std::uint64_t offset,
                std::span<std::byte> bytes) const;
-  /// Opens a file, after assembling it if it is stored in parts.
+  /// Puts a file together if it is in parts.
   [[nodiscard]] StoredInput whole_file(const std::string& name) const;
-  /// Returns the length of each checksummed piece of a file. A piece is usually the whole file, or one range of a file
-  /// that is stored in parts. The ranges of `kMergedName` are divided further.
+  /// A file in parts has a checksum for each range, and any other has one.
   [[nodiscard]] std::vector<std::uint64_t> piece_lengths(const std::string& name) const;
   void verify_piece(const std::string& name, std::span<const std::byte> bytes) const;
   [[nodiscard]] Matrix open_matrix(const std::string& name, Side rows, EntryIndex entries, bool has_values) const;
@@ -132,44 +124,43 @@ class PreparedDirectory {
   std::uint64_t digest_ = 0;
   prepared::PartFiles parts_;
   std::vector<std::unique_ptr<StoredInput>>
-      ids_;  ///< The id files of users and items. They stay open, because a worker reads them after training.
+      ids_;  ///< of users and items; held open, since a rank reads them when training is over
 };
 
 namespace prepared {
 
-/// Returns the digest that `PreparedDirectory::digest_of` would return if the matrix were stored.
+/// Returns what PreparedDirectory::digest_of would, if the matrix were stored.
 [[nodiscard]] std::uint64_t digest_of(const CompressedRows& matrix, bool with_offsets = true);
 
-/// Opens the held-out set `name`. Returns an empty object if the directory does not have that set.
+/// The result is not there if the directory has no such part.
 [[nodiscard]] SharedHeldOut open_part(const std::shared_ptr<const PreparedDirectory>& files, const std::string& name,
                                       std::uint64_t unknown_users);
 
 using VisitLabel = std::function<void(std::string_view)>;
 
-/// Converts the rows of a user-major matrix to interactions with the ids that a file reader would produce. The label
-/// strings are supplied separately, by `for_each_label`.
+/// Turns entries of a matrix by user into lines with the ids that a reader gives, but without the text of labels.
 class LinesOfRows {
  public:
-  /// Prepares to convert the rows in the range `users`.
+  /// It is for the entries of these `users`.
   LinesOfRows(const PreparedDirectory& files, const RowLengths& by_user, RowRange users);
 
-  /// Returns the metadata of the interactions, without any interactions.
+  /// Describes the lines, and has none.
   [[nodiscard]] const RawRatings& about() const noexcept { return about_; }
-  /// Converts `entries`, whose row 0 is the user `first`. `times` may be empty.
+  /// `entries` has the users from row `first` on. `times` may be empty.
   [[nodiscard]] RawRatings read(RowIndex first, const CompressedRows& entries, const EntryTimes& times) const;
-  /// Calls `visit` for each label whose position is in `places`, in order. The range may extend beyond the last label.
+  /// Passes the labels at these places in ascending order. The range may go beyond the last label.
   void for_each_label(Side side, RowRange places, const VisitLabel& visit) const;
 
  private:
   IdMap users_;
   IdMap items_;
   RowIndex first_user_;
-  std::vector<std::uint32_t> user_values_;  ///< The id of each row from `first_user_` on.
+  std::vector<std::uint32_t> user_values_;  ///< by row, from `first_user_` on
   std::vector<std::uint32_t> item_values_;
   RawRatings about_;
 };
 
-/// Returns the training set with its ids, like `read_prepared`.
+/// Does what read_prepared does.
 [[nodiscard]] RawRatings training_lines(const PreparedDirectory& files);
 /// Returns the entries of a matrix with their ids. `times` may be empty.
 [[nodiscard]] RawRatings lines_of(const PreparedDirectory& files, const CompressedRows& entries,

@@ -1,5 +1,4 @@
-// Encodes and parses the header. It consists of fixed fields, a record for each file, the checksums of all files, a
-// flag for times, the event weights, and a checksum of all that.
+// The header's image: fixed fields, a record a file, all checksums of pieces, and a checksum of all before it.
 #include "data/prepared/prepared_header.hpp"
 
 #include <utility>

@@ -1,4 +1,4 @@
-// Implements the splitting of lines for each delimiter, and the handling of quotes.
+// Splitting by each delimiter, and quoting.
 #include "data/text/text_fields.hpp"
 
 #include <algorithm>
@@ -13,7 +13,7 @@ namespace {
 
 constexpr std::size_t kMostQuotedBytes = std::size_t{1} << 20U;
 
-/// Returns whether a line or a field ends at `place`.
+/// Does a line or a field end at `place`?
 bool is_end(std::string_view text, std::size_t place, char delimiter) {
   if (place >= text.size() || text[place] == delimiter || text[place] == '\n') return true;
   return text[place] == '\r' && (place + 1 == text.size() || text[place + 1] == '\n');
@@ -25,13 +25,13 @@ bool is_json_with_doubled_quotes(std::string_view content) {
   return start > 0 && start != std::string_view::npos && content.substr(start).starts_with(R"("")");
 }
 
-/// Returns the length of the quoted field at the start of `rest`, including the blanks around it, or 0 if there is none
-/// that is closed before a delimiter or the end. If the delimiter is a space, no blanks are included.
+/// The length of a quoted field at the beginning of `rest`, blanks around it included, or 0 if none is properly closed
+/// before a delimiter or the end. Between spaces a blank ends the field.
 std::size_t quoted_length(std::string_view rest, char delimiter) {
   const std::string_view blanks = delimiter == '\t' ? " " : " \t";
   const std::size_t open = delimiter == ' ' ? 0 : rest.find_first_not_of(blanks);
   if (open == std::string_view::npos || open >= rest.size() || rest[open] != '"') return 0;
-  // Returns where the field ends if the quote at `close` closes it, and 0 otherwise.
+  // Where the field ends if the quote at `close` closes it, else 0.
   const auto end_at = [&](std::size_t close) -> std::size_t {
     const std::size_t next =
         delimiter == ' ' ? close + 1 : std::min(rest.find_first_not_of(blanks, close + 1), rest.size());
@@ -119,7 +119,7 @@ QuoteFacts split_fields(std::string_view line, Delimiter delimiter, Fields& fiel
 
 void unescape_quotes(std::string_view line, Fields& fields, std::string& scratch) {
   scratch.clear();
-  scratch.reserve(line.size());  // Fields point into it, so it must not reallocate later.
+  scratch.reserve(line.size());  // the fields stay where they are written
   for (std::string_view& field : fields) {
     const bool is_quoted = field.data() > line.data() && *(field.data() - 1) == '"';
     if (!is_quoted || field.find('"') == std::string_view::npos) continue;
@@ -184,7 +184,7 @@ std::string on_one_line(std::string text) {
   }
   if (text.size() <= kMostShown) return text;
   std::size_t end = kMostShown;
-  while (end > 0 && (static_cast<unsigned char>(text[end]) & 0xc0U) == 0x80U) --end;  // Keep UTF-8 characters whole.
+  while (end > 0 && (static_cast<unsigned char>(text[end]) & 0xc0U) == 0x80U) --end;  // characters stay whole
   text.erase(end);
   text += "...";
   return text;

@@ -1,5 +1,5 @@
-// Splits lines into fields, and formats fields and locations for messages. This splitter is slow but handles every
-// case, and the fast parser must agree with it.
+// Lines taken apart into fields, and the words of messages about them. The complete and slow way: it defines what the
+// fast parser must agree with.
 #pragma once
 
 #include <cstdint>
@@ -11,13 +11,13 @@
 
 namespace concerto::data {
 
-/// The field separator. kSpace is any run of spaces and tabs. With kTab, kSpace and kDoubleColon, quotes are ordinary
-/// characters. With all others, they may enclose a field.
+/// What stands between fields. kSpace is any run of spaces and tabs. Quotes around fields are part of them between
+/// double colons, and between tabs and spaces unless the delimiter is a quoted one.
 enum class Delimiter : std::uint8_t { kTab, kSemicolon, kComma, kDoubleColon, kPipe, kSpace, kQuotedTab, kQuotedSpace };
 
 using Fields = std::vector<std::string_view>;
 
-/// Returns the field in `column`, or an empty string if the line is too short.
+/// A line that is too short has empty cells.
 [[nodiscard]] inline std::string_view cell_at(const Fields& line, std::size_t column) noexcept {
   return column < line.size() ? line[column] : std::string_view();
 }
@@ -25,40 +25,40 @@ using Fields = std::vector<std::string_view>;
 /// Removes spaces and tabs at both ends.
 [[nodiscard]] std::string_view trimmed(std::string_view text);
 
-/// Returns the characters of a delimiter, such as "," or "::". A single space stands for any run of spaces and tabs.
+/// The characters of a delimiter: ",", "::"; " " for any run of spaces and tabs.
 [[nodiscard]] std::string_view delimiter_text(Delimiter delimiter) noexcept;
 
-/// Returns whether quotes may enclose a field with this delimiter, and are then removed.
+/// Are quotes around a field no part of it?
 [[nodiscard]] bool has_quotes(Delimiter delimiter) noexcept;
 
-/// Describes the quotes in a line that need further handling.
+/// What quotes do in a line, beyond enclosing fields.
 struct QuoteFacts {
-  bool is_open = false;      ///< Whether a field's opening quote is not closed, so it may continue on the next line.
-  bool has_escapes = false;  ///< Whether a quoted field contains escaped quotes.
+  bool is_open = false;      ///< one that begins a field is not closed: the field may go on in the next line
+  bool has_escapes = false;  ///< some stand for a quote within a field
 };
 
-/// Splits a line, given without its newline, into `fields`. Removes a final carriage return, the blanks around fields
-/// and, if `has_quotes(delimiter)`, enclosing quotes. A blank line has no fields.
+/// The fields of a line without its newline; a carriage return at its end, spaces around fields and quotes that
+/// are no part of them are taken off. A line of nothing but white space has no fields.
 QuoteFacts split_fields(std::string_view line, Delimiter delimiter, Fields& fields);
 
-/// Replaces `""` and `\"` by `"` in the quoted fields of `line`. The changed fields point into `scratch`.
+/// `""` and `\"` within quoted fields of `line` become `"`. `scratch` holds the changed fields.
 void unescape_quotes(std::string_view line, Fields& fields, std::string& scratch);
 
-/// Returns the position of the newline that ends the first line of `text`, skipping line breaks in quoted fields.
-/// Returns npos if there is none, or if more text is needed to decide. `is_whole` says that no more text follows. A
-/// quoted field with line breaks may be at most 1 MiB long.
+/// Where the first line of `text` ends, if line breaks in quoted fields are text: the place of its newline. npos if
+/// there is none, or if more text must tell; `is_whole`: there is no more. A quoted field with line breaks is at
+/// most 1 MiB long.
 [[nodiscard]] std::size_t quoted_line_end(std::string_view text, Delimiter delimiter, bool is_whole);
 
-/// Quotes `text` for a message. Escapes unprintable characters, and truncates it after 40 characters.
+/// `text` between quotes for a message: printable, at most 40 characters.
 [[nodiscard]] std::string quote(std::string_view text);
 
-/// Formats a count with its noun, such as "1 field" or "2 fields".
+/// "1 field", "2 fields".
 [[nodiscard]] std::string counted(std::uint64_t count, std::string_view noun);
 
-/// Formats a location as "FILE:LINE: field N", or as "FILE:LINE" if `field` is 0.
+/// "FILE:LINE: field N"; `field` 0 leaves the field out.
 [[nodiscard]] std::string place(const std::string& file, std::uint64_t line, std::uint64_t field);
 
-/// Prepares a name or a field for a log line. Replaces control characters by '?', and truncates it after 60 bytes.
+/// A name or a field as a log line can hold it.
 [[nodiscard]] std::string on_one_line(std::string text);
 
 }  // namespace concerto::data

@@ -30,7 +30,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr std::uint64_t kBytesOfAge = 12;  // The timestamp and the age weight of one interaction.
+constexpr std::uint64_t kBytesOfAge = 12;  // An entry then has a time and a weight.
 constexpr std::uint64_t kBytesOfStoredLine = 24;
 
 void require_loading_memory(std::uint64_t bytes, const MemoryBudget& budget, const std::string& file) {
@@ -67,7 +67,7 @@ LoadedHeldOut stored_set(const Loader& loader, const PreparedSource& source, con
   return loader.role == LoaderRole::kSingleProcess ? set_in_memory(set.read()) : set;
 }
 
-/// Returns the statistics of a held-out set. With `train`, also counts the pairs that are in both sets.
+/// With `train`, this also counts the pairs that are in both.
 PreparedTestFacts facts_of_set(const LoadedHeldOut& set, const Dataset* train = nullptr) {
   PreparedTestFacts facts;
   if (set.whole) facts = {0, 0, 0, 0, set.whole->user_ids, set.whole->item_ids, set.whole->not_positive};
@@ -85,7 +85,7 @@ PreparedTestFacts facts_of_set(const LoadedHeldOut& set, const Dataset* train = 
   return facts;
 }
 
-/// Computes the statistics of the training set and the held-out sets. `by_user` may have only the offsets.
+/// `by_user` may have only the offsets.
 void summarize(LoadedData& loaded, const CompressedRows& by_user) {
   prepared::TrainingSummary& summary = loaded.summary;
   summary.add(0, by_user);
@@ -99,8 +99,7 @@ void summarize(LoadedData& loaded, const CompressedRows& by_user) {
   if (loaded.validation.whole) loaded.validation_visits = loaded.validation.whole->visits;
 }
 
-/// Adds the pairs of `lines` to those that count as seen but are not trained on. With `spares_trained`, pairs that are
-/// also in the training set are skipped.
+/// Lets the pairs of `lines` count as seen. With `spares_trained`, those of the training set do not.
 void leave_out(RawRatings lines, bool spares_trained, LoadedData& loaded, ThreadPool& pool) {
   if (lines.size() == 0) return;
   lines.values = std::vector<float>();
@@ -141,8 +140,7 @@ void add_test_file(const Loader& loader, LoadedData& loaded) {
     loaded.test = read_held_out_file(loader, file, loaded, loaded.test_facts, loaded.test_visits);
 }
 
-/// Reads the lines of the validation file, without those of erased users. Timestamps are read, and values are required,
-/// only if `like` has them.
+/// Reads the lines of the validation file, without those of erased users. They get the columns that `like` has.
 RawRatings validation_lines(const Loader& loader, const RawRatings& like, FileFormat format, const ReadAs& training) {
   const std::string& file = loader.data.validation_file;
   const FileRules rules = loader.validation_rules(!like.times.empty(), !like.values.empty(), format, training);
@@ -159,7 +157,7 @@ RawRatings validation_lines(const Loader& loader, const RawRatings& like, FileFo
   return lines;
 }
 
-/// Loads the timestamps of a prepared directory if the run uses them. Workers read them on demand instead.
+/// Gives stored data the times that the run has a use for. Workers read them when they need them.
 void add_stored_times(const Loader& loader, const PreparedDirectory& files, Dataset& train) {
   const ReadingRules& rules = loader.rules;
   if (!files.header().has_times || loader.role != LoaderRole::kSingleProcess) return;
@@ -184,7 +182,7 @@ void add_stored_times(const Loader& loader, const PreparedDirectory& files, Data
   train.set_times(std::move(times));
 }
 
-/// Computes the statistics for a directory that has no `DataRecord`. A worker knows only the lengths of the rows.
+/// Makes up for the record that a directory lacks. A worker knows only the lengths of the rows.
 void survey_stored(const Loader& loader, LoadedData& loaded) {
   const Dataset& train = loaded.train;
   const RowLengths lengths = train.lengths(Side::kUsers);
@@ -258,7 +256,7 @@ std::vector<DataPart> data_parts(const LoadedData& loaded, const DataConfig& dat
   return parts;
 }
 
-/// Reports outliers among held-out ratings. They are not capped, because that would falsify the metrics.
+/// Outliers among held-out ratings are not capped, because that would falsify the metrics.
 void check_held_out_ratings(const Loader& loader, const std::string& file, const LoadedHeldOut& set,
                             const Dataset& train) {
   if (loader.rules.is_implicit || file.empty() || !set.is_there()) return;
@@ -269,7 +267,7 @@ void check_held_out_ratings(const Loader& loader, const std::string& file, const
                "correct the file, because such a value dominates the error metrics", loader.log);
 }
 
-/// Adds the validation file and checks the data. `digest` must be given for a training set that is not in memory.
+/// Adds the validation file and checks everything. A training set that is not in memory comes with its `digest`.
 LoadedData completed_data(const Loader& loader, LoadedData loaded, std::optional<std::uint64_t> digest = {}) {
   const DataConfig& data = loader.data;
   if (!data.validation_file.empty() && !loader.rules.trains_on_validation && !loaded.validation.is_there()) {
@@ -290,7 +288,7 @@ LoadedData completed_data(const Loader& loader, LoadedData loaded, std::optional
   return loaded;
 }
 
-/// Checks that data.train can be built in memory, and logs that reading begins. `source` is null unless it is prepared.
+/// Checks that data.train can be built in memory, and says that this begins. `source` is null unless it is prepared.
 void begin_building(const Loader& loader, const PreparedSource* source, bool has_times, EntryIndex entries) {
   const DataConfig& data = loader.data;
   const ReadingRules& rules = loader.rules;
@@ -320,8 +318,7 @@ bool needs_rebuild(const PreparedSource& source, const DataConfig& data, const R
                    const MemoryBudget& budget, const Log& log) {
   const char* const key = source.rebuild_reason(data, rules);
   if (key == nullptr) return false;
-  // Half of the memory is reserved for training. All workers must decide alike, so a configured limit is used as it is,
-  // without subtracting the memory in use.
+  // Half of the memory stays for training. Workers must agree, so a configured limit counts whole.
   const std::uint64_t room = budget.configured_bytes > 0 ? budget.configured_bytes : memory_left(budget);
   const bool fits = (kBytesOfStoredLine + kBytesOfAge) * source.record.counts.read <= room / 2;
   if (fits || source.rebuild_reason(data, rules, /*only_needs=*/true) != nullptr) return true;
@@ -435,7 +432,7 @@ FileRules Loader::stored_line_rules(const PreparedSource& source, DataRecord& re
   source.check(data, rules, log);
   FileRules how = training_rules(record, source.has_times(), source.line_count(), team);
   if (!source.record.use_values) how.building.use_values = false;
-  how.reading.keep_times = source.has_times() && !source.has_record;  // Reads timestamps in the first pass.
+  how.reading.keep_times = source.has_times() && !source.has_record;  // Such lines are built in one attempt.
   if (source.record.settings.splits_test()) how.splits.test = held_out_splits(source.record.settings).test;
   return how;
 }
@@ -451,7 +448,7 @@ FileRules Loader::held_out_rules(FileFormat format, const ReadAs& training) cons
   const bool is_detectable = stored.format != FileFormat::kAdjacency && stored.format != FileFormat::kLibmf;
   if (beside.reading.format == stored.format && is_detectable) beside.reading.format = FileFormat::kAuto;
   beside.reading.expects_adjacency = format == FileFormat::kAdjacency;
-  beside.reading.declared_users = beside.reading.declared_items = 0;  // Larger ids are unknown ids, not errors.
+  beside.reading.declared_users = beside.reading.declared_items = 0;  // Further ids are unknown, and no error.
   beside.reading.need_values = beside.reading.need_values && (rules.need_values || !is_prepared);
   beside.reading.missing_value = 1.0F;
   beside.building.keep_times = false;
@@ -493,7 +490,7 @@ LoadedData Loader::build(std::optional<RawRatings> lines,
   FileRules how = source ? stored_line_rules(*source, loaded) : training_rules(loaded, has_times, entries);
   if (!lines) begin_building(*this, source.get(), has_times, entries);
   how.building.keeps_places = on_lines != nullptr;
-  if (!source) how.reading.keep_times = lines.has_value();  // Lines in memory can be read only once.
+  if (!source) how.reading.keep_times = lines.has_value();  // These are built in one attempt.
 
   const StoredInteractions events = stored_events();
   Log once = source ? Log() : how.log;
@@ -567,7 +564,7 @@ void log_reading(const ReadAs& read_as, const Log& log) {
 }
 
 bool can_fit_timestamps(EntryIndex entries, const MemoryBudget& budget) {
-  constexpr std::uint64_t kBytesOfDatedEntry = 48;  // Includes the interaction itself and the copies for sorting.
+  constexpr std::uint64_t kBytesOfDatedEntry = 48;  // with the entry itself, and the copies that sorting needs
   return 2 * kBytesOfDatedEntry * entries <= memory_left(budget);
 }
 

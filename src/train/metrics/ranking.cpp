@@ -1,4 +1,4 @@
-// Computes ranking metrics from ranked lists (see ranking.hpp). The metrics are defined in metrics.hpp.
+// Ranking metrics over ranked lists (see ranking.hpp). Definitions: the comment of metrics.hpp.
 #include "train/metrics/ranking.hpp"
 
 #include <algorithm>

@@ -1,5 +1,7 @@
-// Computes ranking metrics from ranked lists. The lists come from the model (metrics.cpp), or from popularity and other
-// scores (popularity.cpp). Per-user values are added up in the order in which the users are given.
+// Ranking metrics over ranked lists, whoever made the lists: the model (metrics.cpp), or popularity and other scores
+// (popularity.cpp);
+// and what popularity adds to the sums of metrics.
+// It adds up per-user values in the order in which users are given; it does not rank.
 #pragma once
 
 #include <array>
@@ -17,7 +19,7 @@
 
 namespace concerto {
 
-/// Returns each known user's number of held-out interactions with unknown items, or an empty vector if there are none.
+/// Held-out entries of known users whose item is unknown, counted by user row. Empty when there are none.
 [[nodiscard]] std::vector<std::uint32_t> unknown_items_by_user(const HeldOut& held_out);
 
 /// Returns the sampling ratio that leaves about `wanted` of the `users`, or 1 if `wanted` is 0.
@@ -61,13 +63,12 @@ class RankingSums {
   [[nodiscard]] bool includes_shown() const noexcept { return metrics_.front().metric.includes_shown; }
   [[nodiscard]] bool keeps_users() const noexcept { return metrics_.front().metric.keeps_users; }
 
-  /// These serialize the sums, and add serialized sums. The bytes hold the number of users, and then for each metric
-  /// its sum and sum of squares, or for coverage a bitmap of the recommended items.
+  /// The sums as bytes, and added from there: users, then of each metric its sum or its seen items.
   [[nodiscard]] std::size_t bytes() const noexcept;
   void write(std::span<std::byte> out) const;
   void add(std::span<const std::byte> sums);
 
-  /// Appends the results of one metric to `out`. `position` counts only the ranking metrics.
+  /// Appends the results of the ranking metric with this position among them.
   void append(std::size_t position, MetricValues& out) const;
   [[nodiscard]] std::uint64_t users() const noexcept { return users_; }
 
@@ -91,15 +92,15 @@ class RankingSums {
   LocalRows numbers_;
   RowIndex one_in_ = 1;
   std::vector<RowIndex> kept_users_;
-  std::vector<double> ideal_{0.0};   // The gain of k hits in the first k places. Grows on demand.
-  std::vector<std::uint32_t> hits_;  // The positions of the hits in the current list.
-  std::vector<bool> is_relevant_;    // Whether each item is held out for the current user.
+  std::vector<double> ideal_{0.0};   // gain of k hits in the first k places; grows as asked for
+  std::vector<std::uint32_t> hits_;  // the places of the present list that are hits
+  std::vector<bool> is_relevant_;    // by item, for the present user
 };
 
-/// Ranks the items by popularity for the users of `part`, and adds the lists to `sums`.
+/// Ranks by popularity for the users of a part, and its errors of prediction.
 void rank_by_popularity(const ItemPopularity& popularity, const HeldOut& part, const CompressedRows& train_by_user,
                         RankingSums& sums);
-/// Ranks the items by `score` for the users of `part`, and adds the lists to `sums`. Returns false if it was stopped.
+/// Likewise by scores.
 [[nodiscard]] bool rank_by_scores(const MetricSums::ScoreItems& score, std::span<const RowIndex> item_order,
                                   const HeldOut& part, const CompressedRows& train_by_user, RankingSums& sums,
                                   ThreadPool& pool, const std::stop_token& stop);

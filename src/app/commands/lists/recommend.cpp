@@ -20,8 +20,8 @@ namespace {
 
 /// The users to recommend to.
 struct Audience {
-  std::vector<RowIndex> rows;        // Rows of the model's users, or of the folded-in users with --history.
-  std::vector<std::string> unknown;  // They get a list only with a fallback or from --recent.
+  std::vector<RowIndex> rows;        // of the model, or of the histories
+  std::vector<std::string> unknown;  // They get a list only with a fallback.
 };
 
 /// `--part K/N`.
@@ -44,7 +44,7 @@ AudiencePart parse_part(const std::string& text) {
               "--part " + text);
 }
 
-/// Reduces `audience` to one part. Parts are consecutive, and the last one has the unknown users.
+/// Parts are consecutive, and the last one has the unknown users.
 void keep_part(Audience& audience, AudiencePart part) {
   const auto border = [&](std::uint64_t k) {
     return audience.rows.begin() + static_cast<std::ptrdiff_t>(audience.rows.size() * k / part.count);
@@ -174,7 +174,7 @@ void write_recommendations(ListSession& session, Audience audience, const Recomm
 }  // namespace
 
 void run_recommend(const RecommendArguments& arguments, Console& console) {
-  const ListFormat format = parse_list_format(arguments.list.format);  // Check the arguments before reading files.
+  const ListFormat format = parse_list_format(arguments.list.format);  // what is wrong is said before anything is read
   check_arguments(arguments);
   const AudiencePart part = parse_part(arguments.part);
   ListArguments list = arguments.list;

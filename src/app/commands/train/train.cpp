@@ -1,7 +1,7 @@
-// `concerto train DATA|CONFIG`: trains a model, and writes it and the report.
+// `concerto train DATA|CONFIG`: data in, model and report out.
 //
-// The configuration, paths, memory, disk space and data are checked before training. The model is written before the
-// report, so a model already exists when a report says that it was published.
+// Everything that can be refused is refused before training: configuration, paths, memory, disk, data. The model is
+// written before the report, so a report tells of a model that is there.
 #include <array>
 #include <filesystem>
 #include <optional>
@@ -40,8 +40,7 @@
 namespace concerto {
 namespace {
 
-/// Warns if the parent of a model with versions is not writable. Versions are written inside the model's directory, but
-/// an unfinished run saves its last epoch next to it.
+/// Versions are written inside their directory, an unfinished run's epoch beside it.
 void warn_of_no_place_beside(const std::string& model, const Log& log) {
   const std::filesystem::path partial = std::filesystem::absolute(partial_path(model));
   if (storage::is_remote(model) || !has_versions(model) || access(partial.parent_path().c_str(), W_OK) == 0) return;
@@ -96,7 +95,7 @@ int run_train(const TrainArguments& arguments, Console& console) {
   std::vector<std::string>& overrides = settings.overrides;
   if (!arguments.report.empty()) overrides.push_back(text_override("output.report", arguments.report));
   if (arguments.refit) overrides.emplace_back("solver.refit=true");
-  SharedKey key;  // Holds the encryption key for everything that the run reads and writes.
+  SharedKey key;  // held for all that the run reads and writes
   auto [config, config_file, note] =
       config::load_run_config(settings, ConfigUse::kTraining, make_value_kind_detector(key));
   if (!key) key = AtRestKey::read(config.security.at_rest_key);
@@ -112,7 +111,7 @@ int run_train(const TrainArguments& arguments, Console& console) {
                            storage::DirectoryInUse::lock_shared(config.model.warm_start)};
   if (!joins) drop_missing_warm_start(config, console.log);
   TrainingSetup setup(with_data_defaults(config));
-  // A joining worker never checks the outputs, because what it finds there was written by its own run.
+  // What a rank that joins finds at the outputs is the work of its own run.
   const bool is_first = !job || (job->rank == 0 && !joins);
   if (is_first && !note.empty()) console.log.info(note);
   check_paths(config, config_file, is_first);

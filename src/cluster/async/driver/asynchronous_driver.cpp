@@ -1,4 +1,4 @@
-// The main loop of the asynchronous driver, with its handling of membership changes and time.
+// The loop around an asynchronous node: its turns, the members, and time.
 #include "cluster/async/driver/asynchronous_driver.hpp"
 
 #include <algorithm>
@@ -20,11 +20,10 @@ constexpr std::uint64_t kTicksASignOfLife = 10;
 
 bool AsynchronousLoop::poll_membership() {
   is_notifying_services_ = has_membership_change_.exchange(false);
-  // Check this before every event, because a worker that wakes from a suspension may have lost its lease without having
-  // been told.
+  // Before every event: a rank that wakes has lost its lease before anybody has told it so.
   if (members_.is_paused() != is_paused_) {
     is_paused_ = !is_paused_;
-    is_notifying_services_ = true;  // A renewed lease covers the blocks of the newest membership view.
+    is_notifying_services_ = true;  // a renewed lease is for the blocks of the newest roster
     dispatch_event([&](AsynchronousEffects& out) {
       node_.pause(is_paused_, out);
       if (is_paused_ && run_.node.is_leased) node_.lease_changed(false, out);
@@ -82,14 +81,14 @@ void AsynchronousLoop::report_to_members() {
   }
 }
 
-/// Does the periodic work that follows each event or timeout.
+/// Time has passed, or something was heard.
 void AsynchronousLoop::poll_after_event() {
   members_.poll(run_.stop);
   if (run_.stop.stop_requested() && !std::exchange(is_stopping_, true)) {
     dispatch_event([&](AsynchronousEffects& out) { node_.end_training(out); });
   }
   const Clock::time_point before = std::exchange(watched_, Clock::now());
-  // Count at most one second, because a longer gap means that this worker itself was stalled.
+  // For longer than a second it was this rank that stood still.
   if (!is_paused_) awake_ += std::min<Clock::duration>(watched_ - before, std::chrono::seconds(1));
   if (watched_ - ticked_ >= kTickEvery) tick();
   dispatch_event([&](AsynchronousEffects& out) { node_.watch(now(), out); });
@@ -108,7 +107,7 @@ void AsynchronousLoop::tick() {
   ticked_ = watched_;
   dispatch_event([&](AsynchronousEffects& out) { node_.tick(out); });
   members_.report(heartbeat(is_lane_busy_ && !unpublished_), node_.place());
-  if (!owns_users_) sweep_done(completed_sweeps());  // This worker may be the one that shows progress.
+  if (!owns_users_) sweep_done(completed_sweeps());  // it may be the one that shows progress
   if (++ticks_ % kTicksASignOfLife != 0) return;
   for (const auto& [peer, connection] : connections_) send_keep_alive(peer);
   if (const auto dead = links_.dead_link(now())) {
@@ -118,7 +117,7 @@ void AsynchronousLoop::tick() {
   }
 }
 
-/// Requests a consistency sample only while all peers are connected, because a sample needs all of them.
+/// While all are connected: a sample that one of them lacks is of no use.
 void AsynchronousLoop::send_marker_if_due() {
   if (!node_.is_coordinator() || !node_.is_in_place() || connections_.size() < peers_) return;
   const auto number = meter_.sample_if_due();
@@ -174,13 +173,13 @@ AsynchronousOutcome AsynchronousLoop::run() {
     if (node_.is_over()) break;
   }
   is_notifying_services_ = true;
-  // Report the failure first, so that the other workers learn its cause before their connections close.
+  // The others learn why before they see connections end.
   if (outcome_.failure) members_.give_up(*outcome_.failure);
   members_.miss_link({}, {});
   finish();
   stop_compute_thread();
   for (RunService* service : run_.services) service->finish(*this);
-  mesh_->set_peers({});  // Queued messages no longer matter.
+  mesh_->set_peers({});  // nothing that is queued matters any more
   mesh_.reset();
   return std::move(outcome_);
 }

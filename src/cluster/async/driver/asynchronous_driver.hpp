@@ -1,5 +1,5 @@
 // Drives an asynchronous node with real components: a mesh for messages, a thread for steps, the members and the clock.
-// The node makes the decisions, and the driver performs their effects.
+// The node decides, the driver performs.
 #pragma once
 
 #include <array>
@@ -24,53 +24,51 @@
 
 namespace concerto {
 
-/// The results and measurements of one worker's part in an asynchronous run.
+/// What a rank's part took, and how far its steps read behind.
 struct AsynchronousOutcome {
-  std::optional<FailRun> failure;  ///< The failure that began on this worker, if any.
-  SweepClock sweeps = 0;           ///< The number of completed sweeps.
+  std::optional<FailRun> failure;  ///< that began here
+  SweepClock sweeps = 0;           ///< that every block is in; the same on all ranks
   bool was_stopped = false;
-  std::vector<std::uint64_t> lags;  ///< How many blocks were read with each lag, counted at the start of steps.
+  std::vector<std::uint64_t> lags;  ///< at the start of steps: how many blocks were read with each lag
   double seconds = 0.0;
-  double compute_seconds = 0.0;               ///< The time in steps, including emulated slowdowns.
-  double blocked_seconds = 0.0;               ///< The time for which the consistency level blocked steps.
-  std::array<std::uint64_t, 6> bytes_sent{};  ///< Indexed by `ReplicaMessageKind`.
-  DurationHistogram propagation;              ///< The propagation delays of the blocks that this worker owns.
-  std::vector<ConsistencySample> samples;     ///< Samples of the local replica since the members last changed.
-  Membership record;                          ///< The last membership record.
-  std::vector<BlockId> current;               ///< The blocks held here that their owners keep up to date.
-  /// Whether this worker holds all fully replicated blocks. A joining worker may not have received them yet.
-  bool holds_all = false;
-  RecoveryTally recovered;  ///< The blocks that all workers have recovered.
+  double compute_seconds = 0.0;               ///< in steps, paced where they are
+  double blocked_seconds = 0.0;               ///< in which the next step was not allowed yet
+  std::array<std::uint64_t, 6> bytes_sent{};  ///< by ReplicaMessageKind
+  DurationHistogram propagation;              ///< of what this rank owns
+  std::vector<ConsistencySample> samples;     ///< of this rank's replica, since the members last changed
+  Membership record;                          ///< the last
+  std::vector<BlockId> current;               ///< held here, and kept up to date by their owners
+  bool holds_all = false;                     ///< that steps read; a newcomer may not have got so far
+  RecoveryTally recovered;                    ///< by all ranks
 };
 
-/// The sampling of rows for the consistency index. The coordinator triggers a sample by sending a marker to its peers.
+/// Copies of rows for the consistency index. The coordinator says when: a marker to all, over the mesh.
 struct ConsistencySampling {
   double every_seconds = 0.0;
-  std::vector<SampledRow> rows;  ///< Must be the same on all workers. If empty, no samples are taken.
+  std::vector<SampledRow> rows;  ///< the same on all ranks; none: never
 };
 
 class BlockSnapshots;
 class RunService;
 
-/// The driver's view of the run's membership. Must be used on the driver's thread.
+/// The run's members, as a driver needs them. From its thread.
 class RunMembers {
  public:
   virtual ~RunMembers() = default;
-  /// Calls `wake`, from any thread, whenever `follow` may have a new result, until the returned handle is destroyed.
+  /// `wake` is called, from any thread, when follow() may have news; not after what is returned has been destroyed.
   [[nodiscard]] virtual std::shared_ptr<void> on_change(std::function<void()> wake) = 0;
-  /// Returns the newest record, which is valid until the next call, or null if training is over for any reason.
+  /// The newest record, valid until the next call; nullptr: training is over, for whatever reason.
   [[nodiscard]] virtual const Membership* follow() = 0;
-  /// Returns the membership views of this training that `follow` has processed since the last call, in order.
+  /// Those of the training that follow() has passed since the last call, in order.
   [[nodiscard]] virtual std::vector<Roster> take_rosters() { return {}; }
-  /// Reports that all workers have settled under the last record from `follow`. This ends training, unless the
-  /// membership has changed since.
+  /// All have settled under what follow() gave last. Training is over unless the members have changed since.
   virtual void conclude() = 0;
-  /// Reports that this worker has resumed training under the record with this number.
+  /// This rank trains under that record.
   virtual void resumed(std::uint64_t /*record*/) {}
   /// Lets the members check their time limits. Called in every turn of the driver's loop.
   virtual void poll(const std::stop_token& /*stop*/) {}
 
-  // `GroupMembers` passes these calls on to `Group`, which documents them.
+  // As of Group.
   [[nodiscard]] virtual bool is_paused() const { return false; }
   virtual void report(const Heartbeat& /*heartbeat*/, const std::string& /*place*/) {}
   virtual void lost_touch(Rank /*rank*/) {}
@@ -88,21 +86,20 @@ struct AsynchronousRun {
   StepWatch watch;
   std::function<void(SweepClock sweep, double seconds)> on_sweep;
   RunMembers* members = nullptr;
-  Tick first_message_within{60'000};  ///< This and `link_silence` are the limits of `LinkWatch`.
+  Tick first_message_within{60'000};  ///< as of LinkWatch
   Tick link_silence{30'000};
-  EpochHistory* epochs = nullptr;  ///< The history to send to joining workers, or null.
-  ReadState last_snapshot;         ///< Called on the compute thread. May be empty.
-  /// Called with a message if more than one step's work was lost. May be empty.
-  std::function<void(const std::string& line)> on_loss;
+  EpochHistory* epochs = nullptr;                        ///< to be shared with newcomers; nullptr: none
+  ReadState last_snapshot;                               ///< from the thread of steps; may be empty
+  std::function<void(const std::string& line)> on_loss;  ///< of more than a step's work; may be empty
   std::function<std::unique_ptr<Mesh>(MeshEvents)> make_mesh;
-  std::string reached_at;               ///< The address that peers connect to, or empty for the mesh's own address.
-  BlockSnapshots* snapshots = nullptr;  ///< Null if no checkpoints are taken.
-  std::vector<RunService*> services;    ///< They are notified in this order.
-  double seconds_before = 0.0;          ///< The time for which the run has already trained.
-  std::uint32_t epochs_before = 0;      ///< The epochs completed before sweep 1.
+  std::string reached_at;               ///< where others connect to the mesh; empty: where it listens
+  BlockSnapshots* snapshots = nullptr;  ///< nullptr: none are taken
+  std::vector<RunService*> services;    ///< told in this order
+  double seconds_before = 0.0;          ///< for which the run has trained already
+  std::uint32_t epochs_before = 0;      ///< sweep 1 is the epoch after these
 };
 
-/// Runs this worker's part of the training, and blocks until training is over or this worker fails.
+/// Runs this rank's part until the members say that training is over, or it fails here. Blocks.
 [[nodiscard]] AsynchronousOutcome drive_asynchronous(AsynchronousTrainer& trainer, const BlockPlan& plan,
                                                      const AsynchronousRun& run);
 

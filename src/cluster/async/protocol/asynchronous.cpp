@@ -15,7 +15,7 @@
 namespace concerto {
 namespace {
 
-/// The number of blocks whose digests are compared with their owners' in each tick.
+/// Digests that a tick asks for.
 constexpr std::uint32_t kComparedATick = 4;
 
 }  // namespace
@@ -69,8 +69,7 @@ void AsynchronousNode::room(Rank peer, AsynchronousEffects& out) {
 
 bool AsynchronousNode::received(Rank peer, const ReplicaMessage& message, std::span<const FrontierEntry> frontier,
                                 AsynchronousEffects& out) {
-  // A state from another ownership term may contain fewer sweeps. The block's clock then falls, so the next step must
-  // be chosen again.
+  // A state of another term may have less in it than the one before. Then clocks fall, and something else is next.
   const bool has_state = message.kind == ReplicaMessageKind::kPut || message.kind == ReplicaMessageKind::kState;
   if (has_state && message.block < blocks_.size() && message.version.term != replicator_.version(message.block).term) {
     waits_for_.reset();
@@ -93,7 +92,7 @@ void AsynchronousNode::received(Rank peer, const RunMessage& message, Asynchrono
   if (message.record != record_.epoch) return;
   standing.is_backed_up |= message.is_backed_up;
   standing.has_caught_up |= message.has_caught_up;
-  is_asked_to_end_ |= message.asks_for_end;  // The request survives the loss of the worker that got it.
+  is_asked_to_end_ |= message.asks_for_end;  // the request outlives the rank that got it
   if (message.is_directive) {
     if (peer == coordinator() && message.phase > phase_) {
       was_stopped_ = message.asks_for_end;
@@ -101,7 +100,7 @@ void AsynchronousNode::received(Rank peer, const RunMessage& message, Asynchrono
     }
     report(out);
   } else if (is_coordinator()) {
-    standing.completed = std::max(standing.completed, message.complete);  // Reports may arrive out of date.
+    standing.completed = std::max(standing.completed, message.complete);  // a late report says less
     if (message.phase < phase_) direct(peer, out);
   }
   go_on(out);
@@ -116,8 +115,8 @@ void AsynchronousNode::step_finished(AsynchronousEffects& out) {
   const SweepClock written_before = options_.is_adding ? written_to_all() : 0;
   for (const BlockId b : step.blocks) {
     if (blocks_[b].has_many_writers) {
-      // During the step, this worker may have learned that an earlier incarnation had already done this sweep, or that
-      // its own earlier writes were lost. The result is then out of sequence, and is dropped.
+      // While it worked, this rank may have learnt that an earlier life had done so much and more, or that what it had
+      // done before is lost; then this is not what comes next.
       if (replicator_.written(b) + 1 == step.clock || due(b) == step.clock)
         replicator_.wrote(b, step.clock, out.replica);
     } else if (replicator_.is_at_work(b)) {
@@ -183,7 +182,7 @@ void AsynchronousNode::go_on(AsynchronousEffects& out) {
   end_if_due(out);
   if (phase_ != RunPhase::kTraining) replicator_.put_deferred(out.replica);
   if (running_ || phase_ != RunPhase::kTraining || !replicator_.is_member() || !judge_.has_met_all()) return;
-  // An SGD step visits all of this worker's users, so it waits until their blocks have been taken over.
+  // A step that adds goes over all own users.
   if (is_paused_ || is_leaving() || !has_all_to_read_ || (options_.is_adding && !in_place_at_)) return;
   if (are_steps_allowed_ && replicator_.has_lease()) begin_if_allowed(out);
 }
@@ -196,8 +195,7 @@ SweepClock AsynchronousNode::written_to_all() const noexcept {
   return complete;
 }
 
-/// Publishes this worker's user blocks after a complete SGD sweep. A block's clock counts the sweeps that it has taken
-/// part in under any owner, and skips sweeps at a level change as other clocks do.
+/// A sweep is complete. Their clocks count those that they have been in, with whichever owner, and skip as others do.
 void AsynchronousNode::publish_own_users(AsynchronousEffects& out) {
   const SweepClock complete = written_to_all();
   for (BlockId b = 0; b < blocks_.size(); ++b) {
@@ -214,10 +212,9 @@ Rank AsynchronousNode::coordinator() const noexcept {
   return first == record_.members.end() ? kNoRank : static_cast<Rank>(first - record_.members.begin());
 }
 
-/// Returns true if training may end. Lock-step training needs the last sweep of every block. Otherwise the mean
-/// progress must reach the number of epochs, and no block may still have its initial values, however slow its worker
-/// is.
+/// Enough in the mean; and nothing is left as it was drawn, however slow the rank that is to work on it.
 bool AsynchronousNode::has_trained_enough() const noexcept {
+  // Strong ends with a sweep that every block has had.
   const bool ends_strong = is_lock_step(last_sweep());
   const SweepClock least = ends_strong ? last_sweep() : 1;
   for (BlockId b = 0; b < blocks_.size(); ++b) {
@@ -226,7 +223,7 @@ bool AsynchronousNode::has_trained_enough() const noexcept {
   return ends_strong ? do_all_know_last_sweep() : progress() >= options_.epochs;
 }
 
-/// Returns whether this worker has done everything that `phase` requires.
+/// Whether all that `phase` asks of this rank is done.
 bool AsynchronousNode::has_completed(RunPhase phase) const noexcept {
   switch (phase) {
     case RunPhase::kTraining:
@@ -300,7 +297,7 @@ void AsynchronousNode::enter(RunPhase phase, AsynchronousEffects& out) {
   }
 }
 
-// ---- descriptions ----
+// ---- in words ----
 
 std::string AsynchronousNode::place() const {
   if (!judge_.has_met_all()) return "connecting";

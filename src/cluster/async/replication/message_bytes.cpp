@@ -1,4 +1,4 @@
-// Encodes and parses the messages of replicators. The parser treats its input as untrusted.
+// Messages of replicators as bytes. The parser reads what a peer sends: it believes nothing.
 #include <algorithm>
 #include <utility>
 
@@ -11,7 +11,7 @@
 namespace concerto {
 namespace {
 
-/// The largest accepted frontier, which has one entry for each rank.
+/// A rank each.
 constexpr std::uint32_t kMostEntries = 1U << 16;
 
 void replica_message_fields(auto& fields, auto& message, auto& frontier, auto& digest) {

@@ -1,4 +1,4 @@
-// Maintains a worker's block states and deltas, and builds the payloads of its messages (see asynchronous.hpp).
+// States and deltas of a rank (see asynchronous.hpp).
 #include "concerto/train/asynchronous.hpp"
 
 #include <algorithm>
@@ -35,7 +35,7 @@ void add(const Floats& from, std::span<float> to) {
   for (std::size_t i = 0; i < from.size(); ++i) to[i] += from[i];
 }
 
-/// Measures how far a block has moved. Rows have `floats` elements, of which only the first `values` count.
+/// Over the first `values` of each row's `floats`.
 BlockMove move_between(const Floats& before, const Floats& after, std::size_t values, std::size_t floats) {
   const auto [distance, norm] = distance_and_norm(before, after, values, floats);
   return {distance, norm};
@@ -135,7 +135,7 @@ void AsynchronousTrainer::Impl::encode(BlockId block, bool is_of_step) {
 
 void AsynchronousTrainer::Impl::publish(BlockId block, const Version& version, bool is_in_backend) {
   BlockStates& table = states_of(block);
-  if (uses_sgd() && is_in_backend) {  // SGD steps leave this worker's users in the backend.
+  if (uses_sgd() && is_in_backend) {  // own users, which steps leave there
     if (!table.store().is_shared()) {
       const std::scoped_lock lock(inspecting_);
       if (device_of(backend_) != nullptr) return table.commit_lent_from_device(block);
@@ -174,10 +174,10 @@ bool AsynchronousTrainer::Impl::install_payload(BlockId block, std::span<const s
   return true;
 }
 
-/// Adds a writer's delta to a block. Workers that have not seen each other's deltas correct the same errors, so the sum
-/// of many deltas overshoots and SGD can diverge. A delta is therefore divided by the number of versions that its
-/// writer had not seen. Two concurrent deltas do no harm, and halving the second costs 0.05 % of RMSE (ml-1m, 64
-/// factors, 4 workers). The squared gradients for the adaptive learning rates are not scaled.
+/// Merges a contribution. Ranks that have not seen each other's correct the same errors, so that the sum of what many
+/// do goes too far, from round to round farther: where ranks that a slow one holds up all follow right behind it, sgd
+/// diverges. Two at a time do no harm (ml-1m, f = 64, 4 ranks: halving the second costs 0.05 % of RMSE), so the share
+/// of a contribution is one over the unseen, if there is more than one. Squares for adaptive rates are what they are.
 void AsynchronousTrainer::Impl::merge(const ReplicaEffect& effect, Floats delta) {
   BlockStates& table = states_of(effect.block);
   const Floats before = table.read(effect.block);
@@ -294,7 +294,7 @@ Floats AsynchronousTrainer::Impl::stored_rows(BlockId block) const {
 
 std::span<const float> AsynchronousTrainer::Impl::state(BlockId block) {
   const Floats now = copy_state(block);
-  return blocks_[block].returned_state = now;  // Reuses the memory, which earlier callers may still read.
+  return blocks_[block].returned_state = now;  // into the same memory, which earlier callers may look at
 }
 
 const FactorTable& AsynchronousTrainer::Impl::table(Side side) {

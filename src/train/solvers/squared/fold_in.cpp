@@ -1,4 +1,4 @@
-// Folds in new users by running the user sweep of ALS on their rows alone.
+// Folding in new users: the user half-sweep of ALS on their rows alone.
 #include "concerto/train/fold_in.hpp"
 
 #include <algorithm>
@@ -16,12 +16,12 @@
 namespace concerto {
 namespace {
 
-/// Above `kMaxCholeskyRank`, conjugate gradient runs in rounds until the rows converge or `kMostRounds` is reached.
+/// Above the exact solver's limit CG runs in rounds until a round no longer moves any row.
 constexpr std::uint32_t kCgStepsPerRound = 64;
 constexpr int kMostRounds = 32;
 constexpr double kConverged = 1e-5;
 
-/// Returns the largest change of a row between two matrices, relative to the row's norm in `after`.
+/// The largest change of a row between two tables, relative to the row.
 double largest_change(const FactorTable& before, const FactorTable& after) {
   double largest = 0.0;
   for (RowIndex r = 0; r < after.rows(); ++r) {
@@ -43,8 +43,8 @@ FactorTable warm_items(const FixedItems& items) {
   return warm;
 }
 
-/// Runs the training kernels, which are the fastest way to fold in many users. Cold items and priors take this path
-/// only on a GPU, except that cold items do not matter to an objective without a Gram matrix.
+/// Runs the kernels of training, which are the fastest way to fold in many users. Only those of a GPU take cold items
+/// and priors.
 FactorTable solve_against_all(Backend& backend, const FixedItems& all, const CompressedRows& histories,
                               const Objective& objective, const FactorTable* prior) {
   const FactorTable& items = *all.table;
@@ -67,7 +67,7 @@ FactorTable solve_against_all(Backend& backend, const FixedItems& all, const Com
   step.rows = {0, histories.rows};
   step.objective = objective;
   step.inner = items.rank() <= kMaxCholeskyRank ? InnerSolver::kCholesky : InnerSolver::kCg;
-  step.is_of_half_sweep = false;  // A user's factors must not depend on who else is folded in.
+  step.is_of_half_sweep = false;  // a user's factors do not depend on who else is folded in
   step.cg_steps = kCgStepsPerRound;
   step.prior = prior;
   step.cold_rows = objective.needs_gram() ? items.rows() - all.trained_rows : 0;
