@@ -64,16 +64,22 @@ def _check_indices(matrix: Any, name: str) -> None:
         raise ValueError(f"{name} is corrupt: its indices do not match its shape {matrix.shape}")
 
 
+def canonical(matrix: Any, name: str) -> Any:
+    """Returns a valid CSR matrix with sorted columns and summed duplicates. It is a copy only if that is necessary."""
+    _check_indices(matrix, name)
+    if not matrix.has_canonical_format:
+        matrix = matrix.copy()
+        matrix.sum_duplicates()
+    return matrix
+
+
 def to_engine(matrix: Any, name: str, with_values: bool = True, columns: int | None = None) -> SparseRows:
     """Converts a CSR matrix of any index and value type for the engine, with sorted columns and summed duplicates.
 
     `columns` overrides the number of columns, to make the matrix wider. The row offsets are always copied (8 bytes per
     row). The indices and values are copied only if they are unsorted, have duplicates, or are not int32 and float32.
     """
-    _check_indices(matrix, name)
-    if not matrix.has_canonical_format:
-        matrix = matrix.copy()
-        matrix.sum_duplicates()
+    matrix = canonical(matrix, name)
     indices = np.ascontiguousarray(matrix.indices, dtype=np.int32).view(np.uint32)
     values = np.ascontiguousarray(matrix.data, dtype=np.float32) if with_values else np.empty(0, dtype=np.float32)
     return SparseRows(matrix.indptr.astype(np.uint64), indices, values, matrix.shape[1] if columns is None else columns)

@@ -24,7 +24,7 @@ from . import _engine
 from ._model_helpers import list_length
 from ._progress import progress_bar
 from ._ranking import rank
-from ._sparse import ParameterWarning, as_csr, as_float32, require_csr, to_engine
+from ._sparse import ParameterWarning, as_csr, as_float32, canonical, require_csr, to_engine
 
 __all__ = ["AlternatingLeastSquares", "ModelFitError", "ParameterWarning", "calculate_loss"]
 
@@ -363,10 +363,10 @@ class AlternatingLeastSquares:
         if not 0 <= userid < matrix.shape[0]:
             raise IndexError(f"userid: user_items has no row {userid}; pass the whole matrix")
         helpers.check_ids(itemid, self.item_factors.shape[0], "itemid")
-        row = slice(matrix.indptr[userid], matrix.indptr[userid + 1])
-        liked = matrix.indices[row]
+        row = canonical(matrix[userid:userid + 1], "user_items")
+        liked = row.indices
         helpers.check_ids(liked, self.item_factors.shape[0], "user_items")
-        confidence = self.alpha * matrix.data[row].astype(np.float64)
+        confidence = self.alpha * row.data.astype(np.float64)
         factors = self.item_factors[liked].astype(np.float64)
         if user_weights is None:
             user_weights = scipy.linalg.cho_factor(self._system_matrix("item_factors", factors, confidence))
@@ -543,7 +543,7 @@ class AlternatingLeastSquares:
 
     def _solve_with_numpy(self, rows: Any, side: str, name: str) -> Any:
         """Solves a few rows with NumPy. Returns None if a system is singular or a solution is not finite."""
-        to_engine(rows, name)  # Called only to validate the indices.
+        rows = canonical(rows, name)
         table = getattr(self, side)
         solved = np.zeros((rows.shape[0], table.shape[1]))
         for row in range(rows.shape[0]):

@@ -36,6 +36,19 @@ def exact_row(row, items, regularization, alpha):
     return np.linalg.solve(system, items.T @ np.where(row > 0, alpha * row, 0.0))
 
 
+@pytest.mark.parametrize("count", [1, 40])
+def test_duplicates_in_a_row_are_summed(count):
+    model = trained(clicks(), alpha=3.0)
+    repeated = sp.csr_matrix(([1.0, 2.0, 1.0] * count, [4, 0, 4] * count, range(0, 3 * count + 1, 3)), (count, 40))
+    items = model.item_factors.astype(np.float64)
+    expected = exact_row(repeated.toarray()[0], items, model.regularization, model.alpha)
+    assert model.recalculate_user(list(range(count)), repeated)[-1] == pytest.approx(expected, rel=1e-2, abs=1e-3)
+    score, parts, _ = model.explain(count - 1, repeated, 8)
+    assert score == pytest.approx(items[8] @ expected, abs=1e-3)
+    assert sorted(item for item, _ in parts) == [0, 4]
+    assert repeated.nnz == 3 * count
+
+
 def test_rows_solve_the_normal_equations():
     matrix = clicks()
     model = trained(matrix, use_cg=False, regularization=0.5, alpha=3.0)
