@@ -218,7 +218,7 @@ class ModelQueries(FittedModel):
         Returns
         -------
         known : ndarray of bool of shape (n_queries,)
-            True for each user who has training interactions.
+            True for each user who has training interactions, or whom the model placed by their features.
         """
         rows = _model_helpers.rows_of(self._fitted(), True, as_sequence(users))
         known: npt.NDArray[np.bool_] = (rows != _model_helpers.NO_ROW) & ~np.isin(rows, self._fitted().unused(True))

@@ -94,7 +94,7 @@ class Factorization(ModelQueries, FittedModel):
         passes the self-check. None is "cpu".
     workers : int, default=1
         The number of worker processes that `fit` starts on this machine. They share the `threads`, and each gets its
-        own GPU. With 1, training runs in this process.
+        own GPU. With 1 and no `checkpoints`, training runs in this process.
     consistency : {"strong", "bounded", "eventual"} or None, default=None
         How closely the workers' copies of the factors must agree. None is "strong".
     checkpoints : str, path-like or None, default=None
