@@ -165,9 +165,9 @@ class Service final : public HttpHandler {
         return finish(*call, builtin_response(call->route->path));
       reserve_client_slot(*call);
       const bool is_small = call->request.target.size() + call->request.body.size() <= kMaxSmallRequestBytes;
-      // `submit_write` only queues the write, so it does not block this thread on the database.
-      if (is_small && !call->route->kind) return submit_write(call);
-      if (is_small && in_flight_ == 1 && fast_list_latency_.is_short() && !is_audited(*call))
+      // `submit_write` only queues the write, but a merge may first read the histories from the model's files.
+      if (is_small && !call->route->kind && call->route->path != "/merge") return submit_write(call);
+      if (is_small && call->route->kind && in_flight_ == 1 && fast_list_latency_.is_short() && !is_audited(*call))
         return call->request.defer([this, call] { answer_inline_if_idle(call); });
       (is_small ? small_ : large_).workers.push(call->client, call);
     });
