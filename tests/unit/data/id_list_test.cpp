@@ -59,6 +59,11 @@ TEST_F(ItemListTest, UsersAreNoItems) {
   EXPECT_THAT(read("5,1574,0.56\n5,346,0.49\n5,12,0.4\n"), ElementsAre("12", "1574", "346"));
 }
 
+TEST_F(ItemListTest, ThreeLinesOfSizesAreNotRows) {
+  items_ = IdMap::indices(2000, 1, 1);
+  EXPECT_THAT(read("6\n1999\n4\n5 1574 2\n5 346 1\n5 12 3\n5 346 1\n"), ElementsAre("12", "1574", "346"));
+}
+
 TEST_F(ItemListTest, AHeadingAboveIdsWithCommas) {
   EXPECT_THAT(read("sku\nGodfather, The\n\"Earl Grey\"\n"), ElementsAre("Earl Grey", "Godfather, The"));
 }
