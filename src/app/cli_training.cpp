@@ -122,7 +122,7 @@ void add_prepare(CLI::App& program, PrepareArguments& arguments) {
       ->check(CLI::IsMember({"cap", "keep", "error"}));
   command.add_option("--ids", arguments.data.ids, "Whether integer ids are labels or row numbers. The default is auto")
       ->check(CLI::IsMember({"auto", "labels", "indices"}));
-  command.add_option("--min-count", arguments.data.min_count, "Drop items with fewer interactions than this")
+  command.add_option("--min-count", arguments.data.min_count, "Drop items with fewer users than this")
       ->check(integer_validator(1, kMaxUint32));
   command.add_flag("--keep-times", arguments.keep_times,
                    "Keep the timestamps, for splits by time, half-lives, trends and recency");

@@ -165,7 +165,7 @@ const std::vector<KeyRule>& rules() {
        "them with the "
        "nearest ordinary one and warns, \"keep\" leaves values and sums unchanged, and \"error\" rejects the data."},
       {"data.min_count", CountKey{at<&Config::data, &DataConfig::min_count>, 1, kMostCount},
-       "Drops items that have fewer than this number of interactions. An item with only one or two interactions can "
+       "Drops items that fewer than this number of users have interacted with. An item with only one or two users can "
        "reach the top of the recommendations by chance."},
       {"data.ids", WordKey{at<&Config::data, &DataConfig::ids>, kIds},
        "\"labels\" gives each distinct id a row, and \"indices\" treats integer ids as row numbers. With \"auto\", "

@@ -300,7 +300,7 @@ void require_training_part(EntryIndex entries, const BuildCounts& counts, const 
     throw all_values_dropped(fmt::format("all {} interactions", dropped), options);
   }
   if (counts.of_rare_items > 0 && entries + counts.held_out == 0) {
-    throw Error(ErrorCode::kBadInput, fmt::format("no item has at least {} interactions", options.min_item_entries),
+    throw Error(ErrorCode::kBadInput, fmt::format("no item has at least {} users", options.min_item_entries),
                 "data.min_count");
   }
   if (counts.returned > 0 && entries == 0)
