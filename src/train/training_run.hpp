@@ -46,7 +46,7 @@ struct TrainedTable {
   std::vector<std::uint32_t> clocks;       ///< on ranks, by block: the epoch that left it as it is in the backend
   std::vector<std::uint32_t> kept_clocks;  ///< the same of the kept table; empty: there is none
   std::shared_ptr<RowPriors> priors;
-  std::any ahead;  ///< See FixedSide::ahead.
+  std::any ahead;  ///< See FixedSide::epoch_cache.
 
   /// Sets the clocks of the blocks within `rows`. A block that is not held has none.
   void stamp(RowRange rows, std::uint32_t clock);

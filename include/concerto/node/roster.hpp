@@ -62,8 +62,8 @@ struct Roster {
   RunStage stage = RunStage::kStarting;
   std::vector<RosterMember> members;  ///< Sorted by rank number, and never empty. The first member is the coordinator.
   std::string snapshot;               ///< The checkpoint that the run was last rolled back to, or empty.
-  /// What a joining worker must know about the start of the run, as up to 4 KiB of arbitrary bytes. In stage `kDone`,
-  /// it holds the run's exit status instead.
+  /// What a joining worker must know about the start of the run, as arbitrary bytes. In stage `kDone`, it holds the
+  /// run's exit status instead.
   std::string note;
 
   RosterChange change = RosterChange::kFounded;

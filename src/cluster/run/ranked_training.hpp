@@ -40,7 +40,7 @@ class RankedTraining {
   void found(const Roster& roster);
   /// For a worker that has joined a run which is already training.
   void join();
-  /// See GroupSetup::refuse_rollback.
+  /// See GroupSetup::rollback_refusal.
   [[nodiscard]] std::string refuse_rollback(const std::string& snapshot) const;
 
   /// What all members of a roster do with the result; called again after a loss. Returns the run's exit status, and on

@@ -336,9 +336,10 @@ SnapshotEntry find_snapshot(const std::filesystem::path& folder, std::string_vie
 std::vector<std::string> roll_back_snapshots(const std::filesystem::path& folder, std::string_view name,
                                              ThreadPool& pool) {
   (void)find_snapshot(folder, name);  // Fail early, so that no lock file is created in a wrong folder.
-  const FolderLock lock = snapshots::lock_or_throw(folder,
-                                                   "a running job is writing checkpoints to this directory; use "
-                                                   "`concerto job rollback JOB SNAPSHOT` to roll back a running job");
+  const FolderLock lock =
+      snapshots::lock_or_throw(folder,
+                               "a running job is writing checkpoints to this directory; use "
+                               "`concerto job rollback NAME CHECKPOINT` to roll back a running job");
   const SnapshotEntry chosen = find_snapshot(folder, name);
   load_snapshot(read_snapshot(chosen.path), {}, pool);
   return snapshots::set_aside_newer(folder, chosen);

@@ -134,7 +134,7 @@ void ask_worker_to_leave(const JobArguments& arguments, Console& console) {
 
 void ask_for_rollback(const JobArguments& arguments, Console& console) {
   constexpr std::size_t kLongestName = 255;
-  const std::string name = job_name_argument(arguments, "SNAPSHOT");
+  const std::string name = job_name_argument(arguments, "CHECKPOINT");
   const std::string& snapshot = arguments.positionals.back();
   if (snapshot.empty() || snapshot.size() > kLongestName || snapshot.find_first_of("/ \n") != std::string::npos) {
     reject_job_arguments(

@@ -68,7 +68,7 @@ class AsynchronousTrainer::Impl {
     FactorTable returned_table;       ///< The copy that `table` returns.
     std::shared_ptr<RowPriors> priors;
     std::uint32_t epoch_of_priors = 0;
-    std::any ahead;  ///< See FixedSide::ahead.
+    std::any ahead;  ///< See FixedSide::epoch_cache.
   };
   /// The per-block data other than the block's state.
   struct Block {
