@@ -39,7 +39,7 @@ struct RecoveryOptions {
   std::uint32_t node = 0;             ///< This launcher's number. It is `policy.nodes` or more for a late launcher.
   std::uint32_t joining_workers = 0;  ///< The number of workers that a late launcher adds.
   /// True if this launcher replaces a lost one. For each worker that it adds, one worker that another launcher had
-  /// adopted leaves.
+  /// adopted leaves, if any remains.
   bool is_successor = false;
   bool serves_store = false;
   bool leaves_on_sigterm = false;

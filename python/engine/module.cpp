@@ -1,4 +1,5 @@
-// Defines the extension module `concerto_mf._engine`. The Python code that calls its functions validates the arguments.
+// Defines the extension module `concerto_mf._engine`. The Python callers validate the arguments of the functions in
+// this file.
 #include <nanobind/stl/optional.h>
 #include <nanobind/stl/string.h>
 #include <nanobind/stl/tuple.h>

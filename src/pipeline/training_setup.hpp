@@ -31,7 +31,7 @@ struct TrainingSetup {
   }
 
   /// Adopts the settings `json` of an earlier part of this run, as `with_settings_from` does. Call this before
-  /// `resolve_defaults_from_data()`.
+  /// `resolve_defaults_from_data()`. Throws an Error with the reason `kSuperseded` if `would_undo_update(json)`.
   void continue_from(const std::string& json);
   /// Fixes the position up to which data.event_store is read. Call this before the data is loaded. The position comes
   /// from the settings `json` of an earlier part of this run, or else from data.event_position, or else is the newest

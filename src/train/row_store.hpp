@@ -133,8 +133,8 @@ class RowStore {
 
   /// Returns a checksum of the host's copy of `rows`, including their rates.
   [[nodiscard]] std::uint64_t digest(RowRange rows) const;
-  /// Splits `rows` into parts and calls `visit` for each. Uses the backend's threads if it has any and there are enough
-  /// rows.
+  /// Calls `visit` for parts of `rows` in parallel, if the backend has threads and there are enough rows. Otherwise
+  /// calls it once with all rows.
   void for_each_part(RowRange rows, const std::function<void(RowRange)>& visit) const;
 
  private:

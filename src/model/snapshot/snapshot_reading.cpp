@@ -1,5 +1,5 @@
 // Reads a checkpoint: first its manifest, and then its data in parallel. The data is read in pieces with one checksum
-// each, and each piece is verified while it is in the CPU cache.
+// each, and each piece is copied right after it is verified, while it is still in the CPU cache.
 #include <algorithm>
 #include <chrono>
 #include <cstring>

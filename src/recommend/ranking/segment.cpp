@@ -13,8 +13,8 @@
 namespace concerto {
 namespace {
 
-/// The quantized index is built after this many queries, in which it would have saved about its cost. Building it at
-/// once could be wasted, because the item blocks served from a running job may be replaced sooner.
+/// Without `build_index`, the quantized index is built after this many queries, in which it would have saved about its
+/// cost. Building it at once could be wasted, because the item blocks served from a running job may be replaced sooner.
 constexpr std::uint64_t kQueriesBeforeIndexing = 32;
 
 /// A sample of users with their exact lists.

@@ -50,7 +50,7 @@ class ResponseBuilder {
     }
   }
 
-  /// Returns the JSON members of the response. Computes `lists` first, unless the caller has already set it.
+  /// Returns the JSON members of the response. Item lists that the caller has set are not computed again.
   [[nodiscard]] std::string json_members() {
     const auto check_time = [this] { check_request_deadline(deadline_); };
     try {

@@ -42,7 +42,7 @@ bool are_titles_with_values(const std::vector<Fields>& lines) {
 }
 
 /// Returns true if the first fields look like user ids: either all contain a digit, as "u17" or 17 do, or all are
-/// distinct. Shopping baskets, whose lines have no user id, rarely pass this test over many lines.
+/// distinct. Baskets of item names without digits, whose lines have no user id, rarely pass over many lines.
 bool start_with_user_ids(const std::vector<Fields>& lines) {
   const auto has_digit = [](std::string_view field) {
     return field.find_first_of("0123456789") != std::string_view::npos;

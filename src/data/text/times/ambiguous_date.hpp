@@ -31,7 +31,7 @@ struct AmbiguousDate {
   int second = 0;
   int year = 0;
   std::int64_t time_of_day = 0;  ///< In ticks. A time zone can put it between -1 and 2 days.
-  bool is_short = false;         ///< Whether all three parts have two digits, so the year may be first after all.
+  bool is_short = false;         ///< Whether it is written like 21/01/31, so the year may be first after all.
   bool is_dotted = false;        ///< Whether the parts are separated by dots, in which case the month is never first.
 
   static constexpr std::int64_t kBegin = std::int64_t{1} << 62U;

@@ -93,7 +93,7 @@ DateOrder detect_date_order(const TimeBatchVisitor& pieces, const std::string& f
 }
 
 struct TimeColumnStats {
-  std::int64_t unit = kTicksPerSecond;  // The largest unit, in ticks, of which all times are multiples.
+  std::int64_t unit = kTicksPerSecond;  // The largest of 1 s, 1 ms and 1 tick that divides all times.
   std::int64_t latest = 0;
 
   void add(std::span<const std::int64_t> times) noexcept {

@@ -29,9 +29,9 @@ inline constexpr std::int64_t kMissingTime = -9'000'000'000'000 * kTicksPerSecon
 inline constexpr const char* kNoTimestamp =
     "is not a timestamp (an integer, or a date such as 2021-01-31 in the years 1800 to 2199)";
 
-/// Parses a numeric date into ticks since 1970, or returns nullopt. Accepts "2021-01-31", also with slashes, and dates
-/// with the year last, such as "31/01/2021" and "1/31/2021 8:26 PM". A time of day such as "10:20" or "10:20:30.5" may
-/// follow after a space or "T", with an optional zone ("Z" or "+02:00", by default UTC).
+/// Parses a numeric date into ticks since 1970, or returns nullopt. Accepts "2021-01-31", also with slashes or dots,
+/// and dates with the year last, such as "31/01/2021" and "1/31/2021 8:26 PM". A time of day such as "10:20" or
+/// "10:20:30.5" may follow after a space or "T", with an optional zone ("Z", "+02:00" or "CET", by default UTC).
 ///
 /// A date with the year last may be returned as a packed `AmbiguousDate`, for which `finalize_times` decides whether
 /// the day or the month is first.
