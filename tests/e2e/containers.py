@@ -105,6 +105,7 @@ class ImageTest(TrainingTest):
             for group in pathlib.Path("/sys/fs/cgroup").glob(f"*/libpod_parent/{pod}"):  # podman leaves some of v1
                 with contextlib.suppress(OSError):
                     group.rmdir()
+        self.podman.run("podman", "network", "rm", "podman-default-kube-network")  # `kube play` creates it.
 
     def give_to_user(self):
         for path in (self.scratch, *self.scratch.rglob("*")):
