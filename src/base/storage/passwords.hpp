@@ -3,23 +3,11 @@
 
 #include <algorithm>
 #include <string>
-#include <string_view>
 
 namespace concerto {
 
-/// Returns the position of the "?" before the parameters of a URL, which may contain an "@". Returns npos if there is
-/// none, or if it may be part of a password. `url` begins after the scheme.
-[[nodiscard]] inline std::size_t url_parameters_begin(std::string_view url) {
-  const std::size_t mark = url.find('?');
-  if (url.find('=', mark) == std::string_view::npos) return std::string_view::npos;
-  const std::string_view server = url.substr(0, std::min(mark, url.find('/', 2)));
-  const bool ends_with_port = server.find_last_not_of("0123456789") == server.rfind(':');
-  return ends_with_port || server.find('@') != std::string_view::npos || server.find(':') == std::string_view::npos
-             ? mark
-             : std::string_view::npos;
-}
-
-/// Removes the passwords of all PostgreSQL URLs in a text. The URLs stay valid.
+/// Removes the passwords of all PostgreSQL URLs in a text. Valid URLs stay valid. In others, everything up to the last
+/// "@" may belong to the password.
 [[nodiscard]] inline std::string without_passwords(std::string text) {
   for (const char* const scheme : {"postgresql:/", "postgres:/"}) {
     for (std::size_t at = text.find(scheme); at != std::string::npos; at = text.find(scheme, at + 1)) {
@@ -30,7 +18,7 @@ namespace concerto {
         const std::size_t value = url.find('=', key) + 1;
         url.erase(value, url.find('&', value) - value);
       }
-      const std::size_t host = url.rfind('@', url_parameters_begin(url));
+      const std::size_t host = url.rfind('@');
       if (const std::size_t colon = url.find(':'); host != std::string::npos && colon < host)
         url.erase(colon, host - colon);
       text.replace(begin, size, url);

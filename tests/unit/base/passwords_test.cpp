@@ -11,8 +11,12 @@ TEST(WithoutPasswords, KeepsTheRestOfTheUrl) {
   EXPECT_EQ(without_passwords("postgresql://ann:s@e/c?r@host/db"), "postgresql://ann@host/db");
   EXPECT_EQ(without_passwords("postgresql://ann:se?c=t@host/db"), "postgresql://ann@host/db");
   EXPECT_EQ(without_passwords("postgres://host/db?password=a@b&user=c"), "postgres://host/db?password=&user=c");
-  EXPECT_EQ(without_passwords("postgresql://host:5432/db?user=a@b"), "postgresql://host:5432/db?user=a@b");
-  EXPECT_EQ(without_passwords("postgresql://ann:secret@host/db?options=a@b"), "postgresql://ann@host/db?options=a@b");
+  EXPECT_EQ(without_passwords("postgresql://host:5432/db?user=a%40b"), "postgresql://host:5432/db?user=a%40b");
+}
+
+TEST(WithoutPasswords, RemovesAPasswordThatLooksLikeAPortOrAHost) {
+  EXPECT_EQ(without_passwords("postgresql://ann:2024?a=b@host/db"), "postgresql://ann@host/db");
+  EXPECT_EQ(without_passwords("postgresql://ann:p@ss?x=y@host/db"), "postgresql://ann@host/db");
 }
 
 }  // namespace
