@@ -286,7 +286,8 @@ bool ListLayoutDetector::is_heading(const Fields& cells) const {
 /// NumPy writes a header.
 bool ListLayoutDetector::find_column_names() {
   const auto size = find_size_line(fields_, lines_.is_whole);
-  const bool has_size = size && (!size->entries || lines_.is_whole) && !find_trained_row(lines_.text.front(), known_);
+  const bool has_size = size && (!size->entries || lines_.is_whole) &&
+                        (size->lines > 1 || !find_trained_row(lines_.text.front(), known_));
   const std::size_t above = has_size ? size->lines : count_title_lines(fields_);
   lines_.drop_first(above);
   fields_.erase(fields_.begin(), fields_.begin() + static_cast<std::ptrdiff_t>(above));

@@ -59,11 +59,6 @@ TEST_F(ItemListTest, UsersAreNoItems) {
   EXPECT_THAT(read("5,1574,0.56\n5,346,0.49\n5,12,0.4\n"), ElementsAre("12", "1574", "346"));
 }
 
-TEST_F(ItemListTest, ThreeLinesOfSizesAreNotRows) {
-  items_ = IdMap::indices(2000, 1, 1);
-  EXPECT_THAT(read("6\n1999\n4\n5 1574 2\n5 346 1\n5 12 3\n5 346 1\n"), ElementsAre("12", "1574", "346"));
-}
-
 TEST_F(ItemListTest, AHeadingAboveIdsWithCommas) {
   EXPECT_THAT(read("sku\nGodfather, The\n\"Earl Grey\"\n"), ElementsAre("Earl Grey", "Godfather, The"));
 }
@@ -122,6 +117,10 @@ class UserListTest : public testing::Test {
   Side side_ = Side::kUsers;
   data::ListOptions options_;
 };
+
+TEST_F(UserListTest, ThreeLinesOfSizesAreNotUsers) {
+  EXPECT_EQ(read("14\n1999\n4\n11 1574 2\n11 346 1\n12 1000 3\n12 346 1\n"), "11 12 |");
+}
 
 TEST_F(UserListTest, ANewUserInTheFirstLineIsNotAHeader) {
   EXPECT_EQ(read("99\n11\n98\n12\n"), "11 12 | 99 98");
