@@ -240,9 +240,9 @@ class FittedModel:
         return model
 
     def _unshared_model(self) -> _engine.Recommender:
-        """Returns the engine's model. If a deep copy shares it, it is first replaced by a copy, as pickling does."""
+        """Returns the engine's model. If a deep copy shares it, it is first replaced by a copy."""
         if self.__dict__.pop("_shared_model_id", None) == id(self._fitted()):
-            self.__setstate__(self.__getstate__())
+            self._model = self._fitted().clone()
         return self._fitted()
 
     def _ids(self, of_users: bool) -> npt.NDArray[Any]:

@@ -281,6 +281,7 @@ void bind_model_operations(nb::class_<Recommender>& model) {
              without_gil([&] { self.set_catalog(path, messages.log()); });
              messages.forward_to_python();
            })
+      .def("clone", [](const Recommender& self) { return without_gil([&] { return self.clone(); }); })
       .def("has_catalog", [](const Recommender& self) { return without_gil([&] { return self.has_catalog(); }); })
       .def("titles",
            [](const Recommender& self, const std::vector<std::string>& items) {

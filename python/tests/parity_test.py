@@ -71,6 +71,15 @@ def test_evaluate_leaves_out_only_what_was_trained_on():
         assert metrics.counts["users_evaluated"] == data[is_late].user.nunique()
 
 
+def test_a_deep_copy_with_a_catalog_keeps_its_conditions(tmp_path):
+    model = clicks(data__split__test=0.2, output__publish_if=["recall@5 > 1"]).fit(tastes())
+    other = copy.deepcopy(model)
+    for one in (model, other):
+        one.set_catalog(pd.DataFrame({"item": model.item_ids_, "title": "tea"}))
+        with pytest.raises(ValueError, match="recall@5"):
+            one.save(tmp_path / "m")
+
+
 def test_save_applies_the_conditions(tmp_path):
     good = clicks(data__split__test=0.2, output__publish_if=["recall@5 > popularity"]).fit(tastes())
     good.save(tmp_path / "m")

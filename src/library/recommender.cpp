@@ -106,6 +106,13 @@ Recommender Recommender::updated(const Ratings& added, const UpdateOptions& opti
                                 : updated_from_events(model(), options.event_store, data, pool, options.log));
 }
 
+Recommender Recommender::clone() const {
+  const std::scoped_lock lock(state_->lock);
+  Recommender copy = state_->with_model(model());
+  copy.state_->run = state_->run;
+  return copy;
+}
+
 Recommender Recommender::without(const RemoveOptions& options) const {
   const std::scoped_lock lock(state_->lock);
   return state_->with_model(without_ids(model(), options.users, options.items, state_->engine.pool(), options.log));

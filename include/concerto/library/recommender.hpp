@@ -195,6 +195,9 @@ class Recommender {
   /// @throws Error{kUnsupported} for a non-negative model with more than 1,024 factors
   [[nodiscard]] Recommender updated(const Ratings& added, const UpdateOptions& options = {}) const;
 
+  /// Returns a copy with its own catalog. It keeps the results of training, which save() checks against its conditions.
+  [[nodiscard]] Recommender clone() const;
+
   /// Returns a copy without some users and items, their features and their stored interactions. No other score changes.
   ///
   /// @throws Error{kBadInput} if no user or no item would remain
