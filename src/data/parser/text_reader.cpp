@@ -58,9 +58,9 @@ void check_columns(const TextLayout& layout, const ReadOptions& options, const C
                   "no value column found; " + hint + "; for implicit feedback, pass --objective implicit",
                   input.file());
     }
-    refuse(
-        "value", 3,
-        "; to train on implicit feedback without values, pass --objective implicit and no --min-value or --max-value");
+    refuse("value", 3,
+           "; to train on implicit feedback without values, pass --objective implicit and no --min-value, --max-value "
+           "or model.values");
   }
   if (options.keep_times && layout.places.time == kNoColumn) refuse("time", 4);
 }
