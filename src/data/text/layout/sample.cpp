@@ -38,7 +38,8 @@ std::size_t most_common_field_count(const std::vector<Fields>& lines) {
 
 bool has_letter(const Fields& fields) {
   return std::ranges::any_of(fields, [](std::string_view field) {
-    return std::ranges::any_of(field, [](char c) { return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c < 0; });
+    return std::ranges::any_of(
+        field, [](unsigned char c) { return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c >= 0x80; });
   });
 }
 
