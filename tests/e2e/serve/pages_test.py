@@ -134,7 +134,7 @@ class PagesTest(ProgramTest):
 
     def test_the_reports(self):
         self.run_well("tune", "train.csv", "--budget", "20 epochs", "--factors", 4, "--page", "tune.html")
-        self.run_well("bench-page", SOURCE / "bench/results/2027-01-01-consistency.json", "--out", "bench.html")
+        self.run_well("bench-page", SOURCE / "bench/results/2027-01-04-consistency.json", "--out", "bench.html")
         for name, phrases in (("train", ("1,200 users", "popularity", "model.rank = 12", "sample of the users")),
                               ("tune", ("initial settings",)), ("bench", ("Time to reach",))):
             self.browser.open((self.scratch / f"{name}.html").as_uri())
