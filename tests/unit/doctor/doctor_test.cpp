@@ -74,7 +74,11 @@ TEST(Doctor, AHealthyRankIsWell) {
 }
 
 TEST(Doctor, ChecksComeInOrderAndWhatIsCommonOnce) {
-  const auto found = judge(expecting(2), {healthy(0), healthy(1)});
+  auto found = judge(expecting(2), {healthy(0), healthy(1)});
+  if (!has_gloo()) {
+    ASSERT_EQ(found.back().check, "gloo");
+    found.pop_back();
+  }
   std::vector<std::string> checks;
   for (const Finding& one : found) {
     checks.push_back(one.check);
