@@ -59,8 +59,10 @@ class CompatibilityTest(unittest.TestCase):
                 if call in made:
                     continue
                 made.append(call)
+                # Another program on this machine may be using the server's default port.
+                free_port = ["--listen", "127.0.0.1:0"] if call[1] == "serve" and "--listen" not in call else []
                 with self.subTest(f"{release.name}: {' '.join(call)}"):
-                    self.assertEqual(answers.refusal(PROGRAMS, call, folder), "")
+                    self.assertEqual(answers.refusal(PROGRAMS, call + free_port, folder), "")
 
     def test_a_flag_or_key_that_never_was_is_noticed(self) -> None:
         with stored.workspace() as folder:
