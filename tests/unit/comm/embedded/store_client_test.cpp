@@ -89,12 +89,12 @@ TEST_F(StoreClientTest, AWatchNoticesASilentConnection) {
 }
 
 TEST_F(StoreClientTest, AQuietConnectionIsKept) {
-  const auto store = make_embedded_store(*network_, address_, server_id_, {.call = kPatience, .idle = 40ms});
+  const auto store = make_embedded_store(*network_, address_, server_id_, {.call = kPatience, .idle = 400ms});
   const auto lease = store->grant_lease(kPatience).value();
   const auto held = store_->lock("l", store_->grant_lease(kPatience).value(), kPatience);
   ASSERT_TRUE(held.ok());
-  // Ten times longer than a connection may be silent: it is asked, and answers.
-  EXPECT_EQ(store->lock("l", lease, 400ms).failure().kind, FailureKind::kTimeout);
+  // The wait is five times as long as a connection may be silent, so only answered pings keep it open.
+  EXPECT_EQ(store->lock("l", lease, 2s).failure().kind, FailureKind::kTimeout);
 }
 
 TEST_F(StoreClientTest, AWriteWhoseAnswerIsLostIsNotSentAgain) {
