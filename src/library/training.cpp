@@ -153,7 +153,7 @@ TrainingControl make_training_control(const OnEpoch& on_epoch, const std::stop_t
 }  // namespace
 
 /// Implements the training functions. It is a friend of both `Ratings` and `Recommender`.
-class Training {
+class LibraryTraining {
  public:
   /// Trains a model. `owned` is either null or points to `ratings`, in which case the interactions are moved out of it.
   static Recommender run(const Ratings& ratings, Ratings* owned, const Config& given, const TrainingControl& control) {
@@ -319,7 +319,7 @@ class Training {
 
 Recommender train(const Ratings& ratings, const Config& config, const OnEpoch& on_epoch, const std::stop_token& stop,
                   const Log& log) {
-  return Training::run(ratings, nullptr, config, make_training_control(on_epoch, stop, log));
+  return LibraryTraining::run(ratings, nullptr, config, make_training_control(on_epoch, stop, log));
 }
 
 Recommender train(Ratings&& ratings, const Config& config, const OnEpoch& on_epoch, const std::stop_token& stop,
@@ -328,25 +328,25 @@ Recommender train(Ratings&& ratings, const Config& config, const OnEpoch& on_epo
 }
 
 Recommender train_with(Ratings&& ratings, const Config& config, const TrainingControl& control) {
-  return Training::run(ratings, &ratings, config, control);
+  return LibraryTraining::run(ratings, &ratings, config, control);
 }
 
 void restore_ids(Model& model, const Ratings& ratings) {
-  Training::restore_id_types(model, ratings);
+  LibraryTraining::restore_id_types(model, ratings);
 }
 
 void attach_test_set(Recommender& model, const Config& config) {
-  Training::attach_test_data(model, config);
+  LibraryTraining::attach_test_data(model, config);
 }
 
 void write_for_workers(Ratings&& ratings, const Config& config, const std::filesystem::path& file, const Log& log) {
-  Training::write_worker_file(ratings, config, file, log);
+  LibraryTraining::write_worker_file(ratings, config, file, log);
 }
 
 Config find_settings(const Ratings& ratings, const Config& config, const SearchBudget& budget,
                      const std::string& metric, const std::function<void(const SearchTrial&)>& on_trial,
                      const std::stop_token& stop, const Log& log) {
-  return Training::search(ratings, config, budget, metric, on_trial, stop, log);
+  return LibraryTraining::search(ratings, config, budget, metric, on_trial, stop, log);
 }
 
 Recommender train(const Ratings& ratings, const Config& config, const OnEpoch& on_epoch, const std::stop_token& stop) {

@@ -108,7 +108,7 @@ class Ratings {
 
  private:
   friend class Recommender;
-  friend class Training;
+  friend class LibraryTraining;
   struct Entries;
   std::unique_ptr<Entries> entries_;
 };

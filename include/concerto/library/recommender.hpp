@@ -453,7 +453,7 @@ class Recommender {
                                              std::span<const std::string> other_ids = {}) const;
 
  private:
-  friend class Training;
+  friend class LibraryTraining;
   struct State;
   explicit Recommender(std::unique_ptr<State> state);
   std::unique_ptr<State> state_;

@@ -14,7 +14,7 @@
 
 #include "data/features/cells.hpp"
 #include "data/features/encoding/column_survey.hpp"
-#include "data/features/encoding/column_values.hpp"
+#include "data/features/encoding/raw_values.hpp"
 #include "data/features/long_rows.hpp"
 #include "data/text/missing.hpp"
 
@@ -264,7 +264,7 @@ FeatureEncoding learn_encoding(FeatureTable& table, const std::vector<bool>& is_
       throw Error(ErrorCode::kBadInput, fmt::format("two columns are named {}; rename one", quoted_name(column.name)),
                   table.source);
     if (encoding.columns[k].role == FeatureRole::kIgnore) continue;
-    const ColumnValues values = encode_raw_values(table, column, encoding.columns[k], is_trained);
+    const RawValues values = encode_raw_values(table, column, encoding.columns[k], is_trained);
     squares += learn_weights(values.matrix.view(), std::vector(values.rows.size(), true), rows, encoding.columns[k]);
   }
   if (squares == 0.0) {
@@ -338,7 +338,7 @@ CompressedMatrix encode_rows(const FeatureTable& table, const FeatureEncoding& e
     is_wanted[rows[target]] = true;
   }
   auto present = columns_by_name(table.columns);
-  std::vector<ColumnValues> blocks(encoding.columns.size());
+  std::vector<RawValues> blocks(encoding.columns.size());
   // An upper bound on the values of each row, since encoding may merge or drop some.
   std::vector<EntryIndex> most(table.ids.size());
   for (std::size_t k = 0; k < blocks.size(); ++k) {

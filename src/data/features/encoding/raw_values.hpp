@@ -7,14 +7,14 @@
 
 namespace concerto {
 
-struct ColumnValues {
+struct RawValues {
   std::vector<RowIndex> rows;  ///< The selected rows of the table that have a cell in this column.
   CompressedMatrix matrix;     ///< One row for each element of `rows`. Its features are unsorted and may repeat.
 };
 
 /// Returns the raw feature values of `column` for the table rows that `is_wanted` selects. The cost depends only on the
 /// cells of the column, not on the size of the table.
-[[nodiscard]] ColumnValues encode_raw_values(const FeatureTable& table, const FeatureColumn& column,
-                                             const ColumnEncoding& encoding, const std::vector<bool>& is_wanted);
+[[nodiscard]] RawValues encode_raw_values(const FeatureTable& table, const FeatureColumn& column,
+                                          const ColumnEncoding& encoding, const std::vector<bool>& is_wanted);
 
 }  // namespace concerto

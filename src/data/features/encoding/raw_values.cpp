@@ -1,5 +1,5 @@
-// See column_values.hpp. Each distinct text of a column is encoded only once.
-#include "data/features/encoding/column_values.hpp"
+// See raw_values.hpp. Each distinct text of a column is encoded only once.
+#include "data/features/encoding/raw_values.hpp"
 
 #include <algorithm>
 #include <cmath>
@@ -105,8 +105,8 @@ class TextEncoder {
 
 /// Implements the fast path for a typed numeric column that has no knots or tokens. The column must have at most one
 /// cell for each row, in ascending row order.
-ColumnValues copy_raw_numbers(const FeatureColumn& column, const std::vector<bool>& is_wanted) {
-  ColumnValues values{column.rows, {}};
+RawValues copy_raw_numbers(const FeatureColumn& column, const std::vector<bool>& is_wanted) {
+  RawValues values{column.rows, {}};
   CompressedMatrix& matrix = values.matrix;
   matrix.values.resize(column.cells.size());
   RowIndex kept = 0;
@@ -126,8 +126,8 @@ ColumnValues copy_raw_numbers(const FeatureColumn& column, const std::vector<boo
 
 }  // namespace
 
-ColumnValues encode_raw_values(const FeatureTable& table, const FeatureColumn& column, const ColumnEncoding& encoding,
-                               const std::vector<bool>& is_wanted) {
+RawValues encode_raw_values(const FeatureTable& table, const FeatureColumn& column, const ColumnEncoding& encoding,
+                            const std::vector<bool>& is_wanted) {
   if (!column.raw_numbers.empty() && encoding.knots.empty() && encoding.tokens.size() == 0 &&
       std::ranges::adjacent_find(column.rows, std::greater_equal()) == column.rows.end())
     return copy_raw_numbers(column, is_wanted);
@@ -150,7 +150,7 @@ ColumnValues encode_raw_values(const FeatureTable& table, const FeatureColumn& c
   }
   if (!std::ranges::is_sorted(column.rows)) std::ranges::sort(cells, {}, [&](std::size_t k) { return column.rows[k]; });
   const CompressedRows of_text = encoder.rows();
-  ColumnValues values;
+  RawValues values;
   CompressedMatrix& matrix = values.matrix;
   matrix.columns.reserve(entries);
   matrix.values.reserve(entries);
