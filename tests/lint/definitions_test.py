@@ -15,7 +15,8 @@ from repository import PlantedTree, repository
 
 PRODUCT = ("include/", "src/", "kernels/", "launcher/", "python/engine/")
 NAMESPACE = re.compile(r"(?:inline )?namespace ([\w:]*) ?\{$")
-TYPE = re.compile(r"(?:class|struct|union|enum(?: class)?) (?:\[\[\w+\]\] |alignas\(\w+\) )?([\w:]+)(?: final)?(?: :| \{|$)")
+TYPE = re.compile(r"(?:class|struct|union|enum(?: class)?) (?:\[\[\w+\]\] |alignas\(\w+\) )?"
+                  r"([\w:]+)(?: final)?(?: :| \{|$)")
 INLINE_VARIABLE = re.compile(r"inline [^(=]*?(\w+)(?:\[\w*\])?(?: =|\{|;)")
 
 
@@ -54,8 +55,9 @@ class DefinitionsTest(unittest.TestCase):
         self.assertEqual(repeated_definitions(repository()), [])
 
     def test_each_kind_of_definition_is_caught(self):
-        for code in ["struct Rows {\n};", "class [[nodiscard]] Rows final : public Base {\n};", "enum class Rows { kA };",
-                     "class Rows\n    : public Base {\n};", "inline constexpr int Rows = 1;"]:
+        for code in ["struct Rows {\n};", "class [[nodiscard]] Rows final : public Base {\n};",
+                     "enum class Rows { kA };", "class Rows\n    : public Base {\n};",
+                     "inline constexpr int Rows = 1;"]:
             with self.subTest(code):
                 found, = self.found(within("a::b", "struct Rows {};"), within("a", within("b", code)))
                 self.assertIn("src/a/x.hpp:2 and src/b/y.cpp:3: each defines a::b::Rows;", found)
