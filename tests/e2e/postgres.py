@@ -110,7 +110,8 @@ class Standby(Postgres):
         """Ends the replication. The standby has all earlier commits of the primary, and gets no later one."""
         (end,), = self.primary.query("SELECT pg_current_wal_flush_lsn()")
         wait_until(lambda: self.query(f"SELECT 1 WHERE pg_last_wal_receive_lsn() >= '{end}'"), "the standby lags")
-        assert self.query("SELECT pg_promote()") == [("t",)]
+        # A query that calls pg_promote() holds a snapshot, which can block the replay that it waits for.
+        assert self.launch(f"{PROGRAMS}pg_ctl", "promote", "--wait", "-D", "data").wait() == 0, "pg_ctl has failed"
 
     def take_over(self):
         """Kills the primary and exchanges the data of the two. `start` then shows what the former primary had."""
