@@ -10,7 +10,7 @@ import subprocess
 import sys
 
 from measure import comparison, in_turn, single, steady_median
-from programs import BenchError, Concerto, run_process, toml_value
+from programs import BASE_CONFIG, BenchError, Concerto, run_process, toml_value
 from skip import Skip
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tests" / "support"))
@@ -47,7 +47,7 @@ def launch(bench, ranks, settings, folder):
     """Trains on this machine by so many ranks of one thread; returns (Finished, report)."""
     folder.mkdir(parents=True, exist_ok=True)
     config = folder / "bench.toml"
-    config.write_text("# Every setting of this run is given on the command line.\n")
+    config.write_text(BASE_CONFIG)
     everything = {"compute.threads": 1, "output.model": str(folder / "model"), "output.report": str(folder / "report.json"),
                   **settings}
     launcher = bench.concerto.program.with_name("concerto-launch")
@@ -112,7 +112,7 @@ def launch_on_two(bench, machines, settings, folder):
     join = folder / "join"
     join.unlink(missing_ok=True)
     config = folder / "bench.toml"
-    config.write_text("# Every setting of this run is given on the command line.\n")
+    config.write_text(BASE_CONFIG)
     everything = {"compute.threads": 1, "cluster.network_interface": machines.INTERFACE,
                   "output.model": str(folder / "model"), "output.report": str(folder / "report.json"), **settings}
     launcher = bench.concerto.program.with_name("concerto-launch")

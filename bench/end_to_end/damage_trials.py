@@ -15,7 +15,7 @@ import subprocess
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 CONFIG = """
 data.train = "../data/train.txt"
-model = {{rank = 5, biases = true, regularization = 0.05}}
+model = {{defaults = "fixed", rank = 5, biases = true, regularization = 0.05}}
 solver = {{{solver}, epochs = 3}}
 compute = {{backend = "cpu", threads = 1, deterministic = true}}
 cluster = {{dead_after_ms = 120000, stalled_after_ms = 120000}}

@@ -16,7 +16,7 @@ Row = dict[str, Any]
 # The rank is that of the synthetic data. With twice that, undisturbed eventual runs differ by 0.3 % among themselves.
 CONFIG = """
 data = {train = "../prepared", test = "../prepared"}
-model = {rank = 4, regularization = 0.05, biases = true}
+model = {defaults = "fixed", rank = 4, regularization = 0.05, biases = true}
 compute = {backend = "cpu", threads = 1}
 evaluate.every = 0
 output = {model = "model", report = "report.json"}

@@ -14,6 +14,8 @@ from typing import Any
 
 Word = str | int | float | pathlib.Path
 Settings = Mapping[str, Any]
+# The suites' settings were tuned with the fixed defaults, and the peers' models do not store the interactions either.
+BASE_CONFIG = 'model.defaults = "fixed"\noutput.keep_seen = false\n'
 
 
 class BenchError(Exception):
@@ -85,7 +87,7 @@ class Concerto:
         folder.mkdir(parents=True, exist_ok=True)
         if config is None:
             config = folder / "bench.toml"
-            config.write_text("# Every setting of this run is given on the command line.\n")
+            config.write_text(BASE_CONFIG)
         report = folder / "report.json"
         report.unlink(missing_ok=True)
         everything = {"compute.threads": self.threads, "output.model": str(folder / "model"),

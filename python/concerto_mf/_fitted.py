@@ -220,9 +220,11 @@ class FittedModel:
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         files, lineage = state.pop("_files", None), state.pop("_lineage", ({}, False))
+        if state.pop("_has_ratings", True) is False and (state.get("auto") or (state["settings"] or {}).get("model.auto")):
+            state["_value_kind"] = "amounts"
         self.__dict__.update(_OLD_PICKLE_DEFAULTS | state, _known_ids={})
         if files is not None:  # The machine that loads a pickle may have no GPU.
-            backend = "auto" if str(self.device).startswith(("cuda", "auto")) else "cpu"
+            backend = "cpu" if self.device == "cpu" else "auto"
             self._model = _model_helpers.open_files(
                 files, opening_settings({"compute.threads": self.threads, "compute.backend": backend}))
             self._model.set_lineage(*lineage)

@@ -93,14 +93,14 @@ def is_temporary(path: Any) -> bool:
 
 def train(space: Workspace, data: str, settings: Mapping[str, _engine.SettingValue], workers: int, resume: bool,
           on_epoch: OnEpoch) -> dict[str, Any]:
-    """Writes the model to `space.path("model")`, and returns the report."""
+    """Writes a model in `space`, and returns the report, which says where it is."""
     report = space.path("report.json")
     own = {"output.model": space.path("model"), "output.report": report, "output.keep_seen": True}
     command = [path_of("concerto"), "train", absolute(data), *(["--resume"] if resume else [])]
     for key, value in {**settings, **own}.items():
         command += ["--set", f"{key}={json.dumps(value, ensure_ascii=False)}"]
     if workers > 1:
-        devices = "auto" if settings["compute.backend"] in ("cuda", "cuda:0", "auto") else "none"
+        devices = "auto" if settings.get("compute.backend", "auto") in ("cuda", "cuda:0", "auto") else "none"
         command = [path_of("concerto-launch"), "--nproc-per-node", str(workers), "--devices", devices,
                    "--control-file", space.path("control"), "--", *command]
     errors, last = [], ""

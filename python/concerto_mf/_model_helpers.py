@@ -149,7 +149,9 @@ def open_files(files: dict[str, bytes], settings: list[tuple[str, SettingValue]]
     """Opens a model from the result of `dump_files`."""
     import tempfile
     from pathlib import Path
-    with tempfile.TemporaryDirectory() as folder:
+    with tempfile.TemporaryDirectory() as private:
+        folder = os.path.join(private, "model")  # A model is saved no more readable than the folder that it came from.
+        os.mkdir(folder)
         for name, content in files.items():
             Path(folder, name).write_bytes(content)
         return Recommender.open(folder, settings)

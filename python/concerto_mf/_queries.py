@@ -24,7 +24,7 @@ class ModelQueries(FittedModel):
 
     objective: str
     columns: Mapping[str, Any] | None
-    _has_ratings = False  # Whether `auto` found ratings in the training data. Used only if `objective` is not given.
+    _value_kind = "ratings"  # What values the training data had. Used only if `objective` is not given.
 
     def recommend(self, users: Any, n: int = 10, *, exclude: Any = True, items: Any = None,
                   include_seen: bool = False, min_count: int = 1,
@@ -499,7 +499,7 @@ class ModelQueries(FittedModel):
         return -self.evaluate(X, y, metrics=["rmse"])["rmse"]
 
     def _settings(self) -> list[tuple[str, _engine.SettingValue]]:
-        return engine_settings({name: getattr(self, name) for name in KEYS}, self.settings, self._has_ratings)
+        return engine_settings({name: getattr(self, name) for name in KEYS}, self.settings, self._value_kind)
 
     def _reading_settings(self) -> dict[str, _engine.SettingValue]:
         """Returns the settings for reading data. They pass validation even without the arguments of `fit`."""

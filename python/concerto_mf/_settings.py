@@ -41,7 +41,7 @@ def current_key(key: str) -> str:
 
 
 def engine_settings(parameters: Mapping[str, Any], settings: Mapping[str, Any] | None,
-                    has_ratings: bool = True) -> list[tuple[str, _engine.SettingValue]]:
+                    value_kind: str = "ratings") -> list[tuple[str, _engine.SettingValue]]:
     """Converts the parameters in `KEYS` and `settings` to (key, value) pairs, without None and with a few defaults."""
     found = {key: parameters[name] for name, key in KEYS.items() if parameters[name] is not None}
     if not found.get("model.auto", True):
@@ -56,10 +56,12 @@ def engine_settings(parameters: Mapping[str, Any], settings: Mapping[str, Any] |
     if isinstance(found.get("data.events"), Mapping):
         found["data.events"] = _events_text(found["data.events"])
     if isinstance(found.get("model.objective"), DefaultText):
-        is_implicit = found.get("data.events") or (found.get("model.auto") and not has_ratings)
+        if value_kind == "none" and parameters["auto"] is None and not found.get("data.events"):
+            found.setdefault("model.auto", True)
+        is_implicit = found.get("data.events") or value_kind == "none" or (found.get("model.auto")
+                                                                           and value_kind == "amounts")
         found["model.objective"] = "implicit" if is_implicit else "explicit"
     found.setdefault("model.defaults", "auto")
-    found.setdefault("compute.backend", "cpu")
     return [(key, _engine_value(key, value)) for key, value in found.items()]
 
 
@@ -84,9 +86,8 @@ def errors_in_terms_of(parameters: Mapping[str, Any]) -> Iterator[None]:
 
 def opening_settings(settings: Mapping[str, Any]) -> list[tuple[str, _engine.SettingValue]]:
     """Returns the settings that apply to opening a model and to its queries."""
-    found = {key: _engine_value(key, value) for key, value in settings.items()
-             if value is not None and (key.startswith("compute.") or key == "security.at_rest_key")}
-    return list(({"compute.backend": "cpu"} | found).items())
+    return [(key, _engine_value(key, value)) for key, value in settings.items()
+            if value is not None and (key.startswith("compute.") or key == "security.at_rest_key")]
 
 
 def chosen_settings(config_json: str) -> dict[str, Any]:

@@ -126,7 +126,7 @@ def _train_by_command(request: Request, settings: dict[str, _engine.SettingValue
         if settings.get("output.checkpoints"):  # The run ends with a checkpoint, unless Ctrl-C is pressed again.
             space.stop_and_wait()
         raise
-    model = _engine.Recommender.open(space.path("model"), opening_settings(settings),
+    model = _engine.Recommender.open(report["final"]["model"], opening_settings(settings),
                                      _engine.Ratings() if ratings is None else ratings)
     model.set_lineage(digests, bool(start))
     if settings.get("output.publish_if"):

@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import copy
 import os
-import threading
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
@@ -16,7 +15,7 @@ from ._display import model_html
 from ._fitted import FittedModel, NotFittedError
 from ._frames import library_of
 from ._inputs.features import feature_files
-from ._inputs.interactions import detect_columns, has_ratings
+from ._inputs.interactions import detect_columns, value_kind
 from ._inputs.paths import may_exist
 from ._inputs.tables import is_text_file, resolve_input
 from ._messages import ConcertoWarning, warn
@@ -26,6 +25,7 @@ from ._queries import ModelQueries
 from ._settings import (
     DEFAULT_OBJECTIVE,
     KEYS,
+    DefaultText,
     column_settings,
     errors_in_terms_of,
     layout_settings,
@@ -35,8 +35,6 @@ from ._settings import (
 )
 
 __all__ = ["ConcertoWarning", "Factorization", "Metrics", "NotFittedError"]
-
-_warned_of_defaults = threading.Event()
 
 
 class Factorization(ModelQueries, FittedModel):
@@ -49,8 +47,8 @@ class Factorization(ModelQueries, FittedModel):
     ----------
     objective : {"explicit", "implicit"}, default="explicit"
         Use "explicit" for ratings and "implicit" for implicit feedback, such as clicks, plays or purchases.
-        With `events`, the default is "implicit". So it is with `auto`, unless the data has ratings: values without a
-        column name, or with one such as "rating" or "stars".
+        With `events` or data without values, the default is "implicit". So it is with `auto=True`, unless the data has
+        ratings: values without a column name, or with one such as "rating" or "stars".
     solver : {"als", "subspace", "sgd"} or None, default=None
         The algorithm; "subspace" is iALS++, and "sgd" supports only ratings. If None, ratings use "sgd" and
         implicit feedback uses "als". Ratings also use "als" if you set an ALS option.
@@ -79,8 +77,7 @@ class Factorization(ModelQueries, FittedModel):
         Whether `fit` and `tune` show a progress bar. Has no effect unless `tqdm` is installed.
     defaults : {"auto", "fixed"} or None, default=None
         With "auto", every hyperparameter that you do not set is chosen from the data. With "fixed", setting
-        `regularization` or `alpha` gives the others constant defaults, as in version 0.2. None is "auto", with one
-        warning if the two differ.
+        `regularization` gives the others constant defaults. None is "auto".
     loss : {"squared", "softmax", "auto"} or None, default=None
         For implicit feedback: "softmax" usually gives better recommendations on sparse data, but takes longer. "auto"
         compares the two losses on a part of the training data and trains with the better one. None is "squared".
@@ -91,7 +88,7 @@ class Factorization(ModelQueries, FittedModel):
         data.
     device : {"cpu", "cuda", "cuda:N", "auto"} or None, default=None
         Where to train and recommend. "cuda" needs an NVIDIA GPU and `concerto-mf[gpu]`, and "auto" uses a GPU if one
-        passes the self-check. None is "cpu".
+        passes the self-check. None is "auto".
     workers : int, default=1
         The number of worker processes that `fit` starts on this machine. They share the `threads`, and each gets its
         own GPU. With 1 and no `checkpoints`, training runs in this process.
@@ -103,9 +100,10 @@ class Factorization(ModelQueries, FittedModel):
         The weight of each event type, such as `{"view": 1, "purchase": 10, "dislike": 0, "search": "skip"}`. Weight 0
         only marks an item as seen, and "skip" leaves the event out. An unlisted type is an error unless "*" is listed.
         The types take the place of the values, also in `y` and in rows.
-    auto : bool, default=False
+    auto : bool or None, default=None
         Whether `fit` first chooses the loss, regularization, trend, recency and use of features on a validation set,
         which is the latest period if the data has timestamps. Whatever you set is kept. See `choices_`.
+        None is True if the data has no values and `objective` is not given.
 
     Attributes
     ----------
@@ -134,7 +132,7 @@ class Factorization(ModelQueries, FittedModel):
                  temperature: float | None = None, balance: float | None = None, device: str | None = None,
                  workers: int = 1, consistency: str | None = None,
                  checkpoints: str | os.PathLike[str] | None = None,
-                 events: Mapping[Any, float | str] | str | None = None, auto: bool = False) -> None:
+                 events: Mapping[Any, float | str] | str | None = None, auto: bool | None = None) -> None:
         self.objective = objective
         self.solver = solver
         self.rank = rank
@@ -347,9 +345,8 @@ class Factorization(ModelQueries, FittedModel):
                                                        bool(resume), callback, self.progress))
         self._set_model(result.model,
                         {key: value for key, value in layout_settings(settings).items() if key != "data.format"})
-        self._choices, self._has_ratings = tuple(result.choices), run._has_ratings
+        self._choices, self._value_kind = tuple(result.choices), run._value_kind
         self._history, self._metrics, self._frame_library = tuple(result.history), result.metrics, library_of(X)
-        self._warn_of_defaults()
         return self
 
     def partial_fit(self, X: Any = None, y: Any = None, *, history: Any = None,  # noqa: N803
@@ -496,15 +493,15 @@ class Factorization(ModelQueries, FittedModel):
         self : Factorization
             This estimator. Its parameters are set to the best values found, and `trials_` lists all trials.
         """
-        if epochs is None:
-            loss = dict(self._settings()).get("model.loss", "auto" if self.auto else "squared")
-            epochs = 60 if loss == "squared" else 600
-        if epochs < 1:
+        if epochs is not None and epochs < 1:
             raise ValueError(f"epochs must be at least 1, not {epochs}")
         trials: list[dict[str, Any]] = []
         with feature_files(item_features, user_features) as features, progress_bar(None, self.progress) as shown, \
                 self._configured_for(X, y, validation) as run:
-            ratings, _ = run._training_data(X, y)
+            ratings, given = run._training_data(X, y)
+            if epochs is None:
+                loss = given.get("model.loss", "auto" if given.get("model.auto") else "squared")
+                epochs = 60 if loss == "squared" else 600
 
             def on_trial(trial: dict[str, Any]) -> None:
                 trial["settings"] = {key: parse_number(text) for key, text in trial["settings"].items()}
@@ -533,12 +530,10 @@ class Factorization(ModelQueries, FittedModel):
     @contextlib.contextmanager
     def _configured_for(self, data: Any, values: Any, validation: Any) -> Iterator[Factorization]:
         """Yields a copy of the estimator that has the objective that suits `data`, and the validation set."""
-        run, settings = copy.copy(self), dict(self._settings())
-        if settings.get("model.auto") and is_text_file(data):
-            layout = layout_settings(settings | column_settings(self.columns))
-            run._has_ratings = may_exist(data) and _engine.has_ratings(os.fsdecode(data), list(layout.items()))
-        elif settings.get("model.auto") and not settings.get("data.events"):
-            run._has_ratings = has_ratings(data, values, self._columns(data))
+        run = copy.copy(self)
+        if isinstance(self.objective, DefaultText) and not self.events and (not is_text_file(data) or may_exist(data)):
+            layout = layout_settings(dict(self._settings()) | column_settings(self.columns))
+            run._value_kind = value_kind(data, values, {} if is_text_file(data) else self._columns(data), layout)
         with contextlib.ExitStack() as stack:
             part = period_text(validation)
             is_period = isinstance(part, str) and _engine.is_period(part)
@@ -585,11 +580,3 @@ class Factorization(ModelQueries, FittedModel):
             source = f"column {column!r}" if values is None else "y"
             warn(f"the values in {source} are ignored, so every interaction counts as 1; to use them, fit with "
                  "settings={\"model.values\": \"weight\"}")
-
-    def _warn_of_defaults(self) -> None:
-        effect = self._fitted().effect_of_defaults()
-        is_chosen = self.defaults is not None or (self.settings or {}).get("model.defaults") is not None
-        if effect and not is_chosen and not _warned_of_defaults.is_set():
-            _warned_of_defaults.set()
-            warn(f"unlike in earlier versions, the hyperparameters that you do not set are still chosen from the data: "
-                 f"{effect}; pass defaults=\"fixed\" for the earlier model, or defaults=\"auto\" to accept this one")

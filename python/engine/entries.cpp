@@ -67,10 +67,11 @@ void bind_entries(nb::module_& module) {
       .def("__len__", &Ratings::size);
   module.def("uses_values",
              [](const concerto::Settings& settings) { return used_columns(make_config(settings)).values; });
-  module.def("has_ratings", [](const std::string& path, const concerto::Settings& layout) {
+  module.def("value_kind", [](const std::string& path, const concerto::Settings& layout) {
     Config config = make_config(layout);
     config.data.train = path;
-    return without_gil([&] { return detect_value_kind(config); }) == config::ValueKind::kRatings;
+    constexpr std::array kNames{"ratings", "amounts", "none"};
+    return kNames.at(static_cast<std::size_t>(without_gil([&] { return detect_value_kind(config); })));
   });
   module.def("columns_by_contents", [](const std::string& path, const concerto::Settings& layout) {
     const DataConfig data = make_config(layout).data;

@@ -324,7 +324,6 @@ void bind_model_operations(nb::class_<Recommender>& model) {
                             const std::string& path) { return without_gil([&] { return self.read_lists(path); }); })
       .def("choices", &Recommender::choices)
       .def("test_evaluation", [](const Recommender& self) { return evaluation_to_tuple(self.test_evaluation()); })
-      .def("effect_of_defaults", &Recommender::effect_of_defaults)
       .def(
           "read",
           [](const Recommender& self, const std::string& path, const concerto::Settings& layout, bool only_pairs) {

@@ -38,7 +38,7 @@ QUESTIONS = {
     "new users": {"history": "history.csv", "top": 5},
     "similar": {"similar": "i3", "top": 5},
     "evaluation": {"test": "test.csv", "metrics": METRICS},
-    "evaluation on training data": {"test": "train.csv", "metrics": METRICS},
+    "evaluation on training data": {"test": "leaked.csv", "metrics": METRICS},
     "evaluation with new users": {"test": "later.csv", "metrics": METRICS, "history": "history.csv"},
     "rules in an evaluation with new users": {"test": "later.csv", "metrics": METRICS, "history": "history.csv",
                                               "offset": 1, "exclude_items": ["i4"]},
@@ -80,6 +80,7 @@ def write_data(more):
     is_test = (frame.index % 7 == 0) & (frame.index < len(frame) - 40)
     frame[~is_test].to_csv("train.csv", index=False)
     pd.concat([frame[is_test], frame[:1].assign(user="stranger")]).to_csv("test.csv", index=False)
+    frame[:900].to_csv("leaked.csv", index=False)
     history = frame[frame.user.isin(["u0", "u1"])].groupby("user").head(8)
     history.assign(user="new " + history.user).drop(columns="timestamp").to_csv("history.csv", index=False)
     rest = frame[frame.user.isin(["u0", "u1"])].drop(history.index)

@@ -152,28 +152,6 @@ def test_setting_the_chosen_value_changes_nothing(key, tmp_path):
     assert not np.allclose(factors["fixed"], usual.item_factors_)
 
 
-def test_the_new_defaults_are_announced_once_and_only_if_they_matter():
-    script = """if 1:
-        from concerto_mf import Factorization
-        data = [(user, item, 1 + user * item % 5) for user in range(9) for item in range(9)]
-        Factorization("implicit", rank=2, regularization=1, alpha=1).fit([row for row in data if row[2] > 2])
-        print("alpha", flush=True)
-        for value in (0.1, 0.2):
-            Factorization(rank=2, regularization=value).fit(data)"""
-    out = subprocess.run([sys.executable, "-W", "always", "-c", script], stdout=subprocess.PIPE,
-                         stderr=subprocess.STDOUT, text=True, check=True).stdout
-    assert out.startswith("alpha") and out.count('defaults="fixed"') == 1 and "biases = true instead of false" in out
-
-
-def test_alpha_keeps_its_old_regularization_under_fixed_defaults():
-    data = tastes()[["user", "item"]]
-    fixed = Factorization("implicit", rank=2, alpha=2, defaults="fixed").fit(data)
-    explicit = Factorization("implicit", rank=2, alpha=2, regularization=10, defaults="fixed").fit(data)
-    assert np.allclose(fixed.item_factors_, explicit.item_factors_)
-    automatic = Factorization("implicit", rank=2, alpha=2, defaults="auto").fit(data)
-    assert automatic._fitted().effect_of_defaults().endswith("instead of 10")
-
-
 def test_frames_get_the_checks_of_files(tmp_path):
     data = tastes()[["user", "item"]].astype(str)
     with pytest.warns(ConcertoWarning, match=r'the user "\(not set\)" has 2 interactions'):

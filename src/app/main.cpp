@@ -4,7 +4,9 @@
 #include <vector>
 
 #include "app/cli.hpp"
+#include "base/storage/readership.hpp"
 
 int main(int count, char** words) {
+  concerto::storage::derive_outputs_from_sources();
   return concerto::run_program(std::vector<std::string>(words + 1, words + count), std::cout, std::cerr);
 }

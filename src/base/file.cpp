@@ -24,6 +24,7 @@
 #include "base/pages/file_pages.hpp"
 #include "base/progress/activity.hpp"
 #include "base/storage/object_writing.hpp"
+#include "base/storage/readership.hpp"
 #include "base/storage/remote_directory.hpp"
 #include "base/storage/replacing.hpp"
 #include "base/storage/storage.hpp"
@@ -116,16 +117,12 @@ int make_staged(const fs::path& target, fs::path& path, bool (*make)(const fs::p
   }
 }
 
-bool make_directory(const fs::path& path) {
-  return ::mkdir(path.c_str(), 0777) == 0;
-}
-
 bool make_private_directory(const fs::path& path) {
   return ::mkdir(path.c_str(), 0700) == 0;
 }
 
 bool make_file(const fs::path& path) {
-  const int file = ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666);
+  const int file = storage::create_file(path, O_EXCL);
   return file >= 0 && ::close(file) == 0;
 }
 
@@ -321,7 +318,7 @@ void write_file(const fs::path& path, std::string_view content) {
 OutputFile::OutputFile(const fs::path& path)
     : path_(path),
       upload_(storage::is_remote(path) ? storage::upload_to(path) : nullptr),
-      descriptor_(upload_ ? -1 : ::open(path.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0666)) {
+      descriptor_(upload_ ? -1 : storage::create_file(path, O_TRUNC)) {
   if (!upload_ && descriptor_ < 0) throw io_error("create", path_.string());
 }
 
@@ -360,7 +357,7 @@ void OutputFile::finish() {
 }
 
 PlacedFile::PlacedFile(const fs::path& path, std::uint64_t size)
-    : path_(path), descriptor_(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666)) {
+    : path_(path), descriptor_(storage::create_file(path, O_EXCL)) {
   if (descriptor_ < 0) throw io_error("create", path_.string());
   if (::ftruncate(descriptor_, static_cast<off_t>(size)) != 0) {
     const Error error = io_error("write", path_.string());
@@ -488,7 +485,7 @@ StagedDirectory::StagedDirectory(const fs::path& target, std::span<const std::st
   const bool is_remote = storage::is_remote(target_);
   const fs::path beside = is_remote ? storage::folder_beside(target_) / "concerto-upload" : target_;
   remove_abandoned(beside);
-  lock_ = make_staged(beside, staging_, is_remote ? make_private_directory : make_directory);
+  lock_ = make_staged(beside, staging_, is_remote ? make_private_directory : storage::create_directory);
 }
 
 StagedDirectory::~StagedDirectory() {

@@ -18,6 +18,7 @@
 
 #include "base/progress/activity.hpp"
 #include "base/storage/object_writing.hpp"
+#include "base/storage/readership.hpp"
 #include "base/storage/storage.hpp"
 
 namespace concerto {
@@ -49,7 +50,7 @@ UncachedFile::UncachedFile(std::filesystem::path path, Open open)
     return;
   }
   descriptor_ =
-      ::open(path_.c_str(), O_CLOEXEC | (open == Open::kRead ? O_RDONLY : O_WRONLY | O_CREAT | O_TRUNC), 0666);
+      open == Open::kRead ? ::open(path_.c_str(), O_RDONLY | O_CLOEXEC) : storage::create_file(path_, O_TRUNC);
   if (descriptor_ < 0) throw io_error(open == Open::kRead ? "open" : "create", path_.string());
   if (open == Open::kRead && std::cmp_less(::lseek(descriptor_, 0, SEEK_END), kTransferBytes)) return;
   // Huge pages allow larger disk requests, because a request can span only a limited number of pages.

@@ -85,7 +85,7 @@ class Checker {
     }
     if (model.repeat_weight > 0.0 && (model.objective != "implicit" || !model.repeats))
       fail("model.repeat_weight", R"(model.repeat_weight needs model.objective = "implicit" and model.repeats = true)");
-    if (model.repeat_weight > 0.0 && given("output.keep_seen") && !config_.output.keep_seen)
+    if (model.repeat_weight > 0.0 && !config_.output.keep_seen)
       fail("output.keep_seen",
            "model.repeat_weight needs output.keep_seen = true, because the counts are stored with the seen items");
     if (model.bestseller_weight > 0.0 && model.repeat_weight == 0.0)
@@ -262,6 +262,11 @@ class Checker {
         fail("cluster.ports",
              "cluster.ports and cluster.channel_port both choose the ports of the workers; set only one of them");
       }
+    }
+    if (!config_.security.require_encryption && !config_.security.trusted_fabric) {
+      fail("security.require_encryption",
+           "traffic between machines is encrypted unless security.trusted_fabric = true; set that, or remove "
+           "security.require_encryption");
     }
     if (config_.security.certificate.empty() != config_.security.private_key.empty()) {
       const bool has_key = config_.security.certificate.empty();

@@ -53,20 +53,26 @@ Config make_config(const Settings& settings, ConfigUse use) {
   return given.build(use, "settings");
 }
 
-Config as_given(const Config& config, const Config& defaults) {
-  config::ConfigBuilder given;
-  for (const KeyRule& rule : config::key_rules()) {
+config::ConfigBuilder::ConfigBuilder(const Config& config, const Config& defaults) {
+  for (const KeyRule& rule : key_rules()) {
     if (rule.name.starts_with("data.split") && !config.data.split) continue;
-    std::optional<config::Value> value = config::value_of(rule, config);
+    std::optional<Value> value = value_of(rule, config);
     const bool is_named = std::ranges::find(config.named, rule.name) != config.named.end();
-    const bool differs = config::toml_text(rule, config) != config::toml_text(rule, defaults);
-    if (!value || !(is_named || differs || rule.name == "model.objective")) continue;
-    given.add_with_table({.name = std::string(rule.name), .value = std::move(*value), .where = {}});
+    const bool differs =
+        toml_text(rule, config) != toml_text(rule, rule.name == "model.objective" ? Config() : defaults);
+    if (!value || !(is_named || differs)) continue;
+    add_with_table({.name = std::string(rule.name), .value = std::move(*value), .where = {}});
   }
+}
+
+Config as_given(const Config& config, const Config& defaults) {
+  config::ConfigBuilder given(config, defaults);
+  given.add({.name = "model.objective", .value = config.model.objective, .where = {}});
   return given.build(ConfigUse::kAny, "config");
 }
 
-Settings config_to_settings(const Config& config) {
+Settings config_to_settings(const Config& given) {
+  const Config config = config::for_saving(given);
   Settings settings;
   for (const KeyRule& rule : config::key_rules()) {
     if (rule.name.starts_with("data.split") && !config.data.split) continue;

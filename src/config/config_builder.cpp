@@ -64,8 +64,6 @@ void choose_initial_level(Config& config, bool is_named) {
 
 void set_implied_keys(Config& config, const Places& places) {
   if (config.model.trend == "none") config.model.trend.clear();
-  const bool may_count = config.model.repeat_weight > 0.0 || (config.model.automatic && config.model.repeats);
-  if (may_count && !places.contains("output.keep_seen")) config.output.keep_seen = true;
   std::optional<SplitConfig>& split = config.data.split;
   const bool has_period = split && !(split->period + config.data.validation_period).empty();
   if (has_period && !places.contains("data.split.by")) split->by = "time";
@@ -115,12 +113,51 @@ void ConfigBuilder::remove(const std::string& name) {
   std::erase_if(places_, [&](const auto& place) { return is_within(place.first); });
 }
 
-Config ConfigBuilder::build(ConfigUse use, std::string_view name) const {
+std::string ConfigBuilder::infer_objective(const std::function<ValueKind(const Config&)>& look) {
+  if (has("model.objective") || has("data.events")) return {};
+  ConfigBuilder implicit = *this;
+  implicit.add({.name = "model.objective", .value = std::string("implicit"), .where = {}});
+  if (!has("model.auto")) implicit.add({.name = "model.auto", .value = true, .where = {}});
+  try {
+    const Config config = implicit.build(ConfigUse::kAny, "");
+    const ValueKind kind = look(config);
+    const bool is_asked_for = has("model.auto") && config.model.automatic;
+    if (kind == ValueKind::kRatings || (kind == ValueKind::kAmounts && !is_asked_for)) return {};
+  } catch (const Error&) {
+    // Normally the error is left for the run to report. With these keys, the run would instead reject the objective,
+    // which is misleading, so rethrow.
+    if (has("model.auto") && (has("model.trend") || has("model.cold_share"))) throw;
+    return {};
+  }
+  *this = std::move(implicit);
+  return "the data has no column of ratings, so it is trained as implicit feedback; if it has ratings, pass "
+         "--objective explicit and select them with --columns value=NAME";
+}
+
+void ConfigBuilder::require_choice_of_defaults(const ConfigBuilder& source) const {
+  for (const char* const key : {"model.regularization", "solver.learning_rate"}) {
+    if (!source.has(key) || !has(key) || has("model.defaults")) continue;
+    (void)assigned();  // An invalid value is reported first.
+    const std::string& where = source.places_.find(key)->second;
+    throw Error(ErrorCode::kBadInput,
+                fmt::format(R"({} needs model.defaults; set model.defaults = "fixed" if the value was tuned with the )"
+                            R"(fixed defaults of the other hyperparameters, or "auto" to choose those from the data)",
+                            key),
+                where.empty() ? key : where);
+  }
+}
+
+Config ConfigBuilder::assigned() const {
   Config result;
   for (const Entry& entry : entries_) {
     assign(*find_rule(entry.name), entry, result);
     result.named.emplace_back(stored_name(entry.name));
   }
+  return result;
+}
+
+Config ConfigBuilder::build(ConfigUse use, std::string_view name) const {
+  Config result = assigned();
   choose_initial_level(result, places_.contains("replication.level"));
   apply_events(result, places_);
   set_implied_keys(result, places_);

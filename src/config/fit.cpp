@@ -59,6 +59,11 @@ bool must_be_saved(std::string_view key, const Config& config) {
          std::ranges::count(config.unnamed, key) == 0;
 }
 
+Config for_saving(Config config) {
+  if (config.model.defaults.empty() && config.model.regularization) config.model.defaults = "fixed";
+  return config;
+}
+
 void record_unset_keys(Config& config, const Places& places) {
   const auto is_named = [&](std::string_view key) { return places.contains(key); };
   if (!is_named("model.rank")) config.unnamed.emplace_back("model.rank");
@@ -333,47 +338,6 @@ Config with_earlier_values(Config config, const std::function<std::optional<doub
     if (const auto* real = std::get_if<config::OptionalRealKey>(&kind)) real->at(config) = value;
   }
   return config;
-}
-
-std::optional<Config> with_other_defaults(Config config) {
-  config::Places places;
-  for (const std::string& key : config.named) places.emplace(key, "");
-  if (!places.contains("model.regularization") && !places.contains("solver.learning_rate")) return std::nullopt;
-  const Config blank;
-  const auto reset = [&](std::string_view key, auto table, auto member) {
-    if (!places.contains(key)) config.*table.*member = blank.*table.*member;
-  };
-  reset("model.biases", &Config::model, &ModelConfig::biases);
-  reset("model.regularization", &Config::model, &ModelConfig::regularization);
-  reset("model.regularization_exponent", &Config::model, &ModelConfig::regularization_exponent);
-  reset("model.bias_regularization", &Config::model, &ModelConfig::bias_regularization);
-  reset("model.unobserved_weight", &Config::model, &ModelConfig::unobserved_weight);
-  reset("model.init_stddev", &Config::model, &ModelConfig::init_stddev);
-  reset("solver.kind", &Config::solver, &SolverConfig::kind);
-  reset("solver.learning_rate", &Config::solver, &SolverConfig::learning_rate);
-  reset("solver.decay", &Config::solver, &SolverConfig::decay);
-  reset("solver.value_scale", &Config::solver, &SolverConfig::value_scale);
-  reset("solver.inner", &Config::solver, &SolverConfig::inner);
-  reset("solver.tolerance", &Config::solver, &SolverConfig::tolerance);
-  reset("solver.epochs", &Config::solver, &SolverConfig::epochs);
-  config.model.defaults = config.model.defaults == "fixed" ? "auto" : "fixed";
-  config.unnamed.clear();
-  config::record_unset_keys(config, places);
-  return resolve_defaults(std::move(config));
-}
-
-std::string describe_differences(const Config& config, const Config& other) {
-  std::string text;
-  for (const std::string_view key : config::data_dependent_keys()) {
-    const std::string own = config::toml_text(*config::find_rule(key), config);
-    const std::string others = config::toml_text(*config::find_rule(key), other);
-    // With automatic defaults, a different inner solver is not worth listing, because it only changes how soon the same
-    // minimum is reached.
-    if (key == "solver.inner" && config.model.defaults == "auto") continue;
-    if (own == others || !affects_run(key, config) || !affects_run(key, other)) continue;
-    text += fmt::format("{}{} = {} instead of {}", text.empty() ? "" : ", ", key, own, others);
-  }
-  return text;
 }
 
 std::string describe_unnamed(const Config& config) {

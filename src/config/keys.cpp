@@ -134,7 +134,7 @@ const std::vector<KeyRule>& rules() {
        "is listed. With this key, model.objective defaults to \"implicit\" and model.values to \"weight\"."},
       {"data.event_store", TextKey{at<&Config::data, &DataConfig::event_store>},
        "The event store of a server: the path of an SQLite file, or a postgresql:// URL. Its events are added to "
-       "data.train, and its erased users are left out. It turns on output.keep_seen."},
+       "data.train, and its erased users are left out. It needs output.keep_seen."},
       {"data.event_position", LongCountKey{at<&Config::data, &DataConfig::event_position>, std::uint64_t{1} << 53U},
        "Reads data.event_store only up to the position that an earlier model has recorded, to repeat that run. If 0, "
        "all events are read."},
@@ -189,8 +189,8 @@ const std::vector<KeyRule>& rules() {
        "unobserved pairs as weak negatives."},
       {"model.auto", FlagKey{at<&Config::model, &ModelConfig::automatic>},
        "Whether to choose the loss, regularization, trend, recency, own counts and use of features on a validation set "
-       "before "
-       "training. The keys that you set keep their values."},
+       "before training. The keys that you set keep their values. It is on if the data has no values and "
+       "model.objective is not set."},
       {"model.loss", WordKey{at<&Config::model, &ModelConfig::loss>, kLosses},
        "For implicit feedback: \"squared\" is the loss of ALS. \"softmax\" usually gives better recommendations on "
        "sparse data, but takes longer. \"auto\" compares the two on a part of the training data and trains with the "
@@ -200,8 +200,8 @@ const std::vector<KeyRule>& rules() {
        "take more time and memory."},
       {"model.defaults", WordKey{at<&Config::model, &ModelConfig::defaults>, kDefaults},
        "With \"auto\", every hyperparameter that you do not set is chosen from the data. With \"fixed\", setting "
-       "model.regularization or solver.learning_rate also gives related keys constant defaults. Python and training "
-       "without a configuration file default to \"auto\"."},
+       "model.regularization or solver.learning_rate also gives related keys constant defaults. The default is "
+       "\"auto\", but a file or a C++ configuration that sets one of those two keys must set this one too."},
       {"model.feature_regularization", RealKey{at<&Config::model, &ModelConfig::feature_regularization>, kPositive},
        "The L2 penalty on the map from features to factors. Higher values make rare features count less."},
       {"model.feature_strength", RealKey{at<&Config::model, &ModelConfig::feature_strength>, kUpToOne},
@@ -467,9 +467,9 @@ const std::vector<KeyRule>& rules() {
       {"cluster.ports", TextKey{at<&Config::cluster, &ClusterConfig::ports>},
        "The range of ports on which workers listen, such as \"29400-29499\". By default the system chooses the ports."},
       {"security.require_encryption", FlagKey{at<&Config::security, &SecurityConfig::require_encryption>},
-       "Whether to reject a run that would send unencrypted factors between machines."},
+       "Traffic between machines is always encrypted, so false is accepted only with security.trusted_fabric."},
       {"security.trusted_fabric", FlagKey{at<&Config::security, &SecurityConfig::trusted_fabric>},
-       "Declares the network trusted, which allows unencrypted traffic even with security.require_encryption."},
+       "Declares the network trusted, which allows unencrypted traffic between machines. NCCL needs it there."},
       {"security.plain_channel", FlagKey{at<&Config::security, &SecurityConfig::plain_channel>},
        "Turns off encryption and authentication of the channels between workers."},
       {"security.authority", TextKey{at<&Config::security, &SecurityConfig::authority>},
@@ -507,8 +507,7 @@ const std::vector<KeyRule>& rules() {
       {"output.model", TextKey{at<&Config::output, &OutputConfig::model>},
        "The directory to write the model to. Required."},
       {"output.keep_seen", FlagKey{at<&Config::output, &OutputConfig::keep_seen>},
-       "Whether to store the interactions with the model, so that seen items are left out of recommendations. Training "
-       "without a configuration file turns it on."},
+       "Whether to store the interactions with the model, so that seen items are left out of recommendations."},
       {"output.report", TextKey{at<&Config::output, &OutputConfig::report>},
        "A file to write a JSON report of the run to. By default no report is written."},
       {"output.publish_if", ConditionListKey{at<&Config::output, &OutputConfig::publish_if>},

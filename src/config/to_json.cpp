@@ -38,6 +38,7 @@ std::string table_json(std::string_view table, const Config& config) {
 
 std::string config_to_json(const Config& config) {
   Config resolved = resolve_defaults(config);
+  if (resolved.model.defaults.empty()) resolved.model.defaults = "auto";
   resolved.data.event_store = public_address(resolved.data.event_store);
   std::string tables;
   for (const std::string_view table : config::table_names()) {

@@ -9,7 +9,8 @@
 
 namespace concerto {
 
-std::string config_to_toml(const Config& config) {
+std::string config_to_toml(const Config& given) {
+  const Config config = config::for_saving(given);
   std::string text;
   for (const std::string_view table : config::table_names()) {
     std::string members;

@@ -14,6 +14,10 @@ namespace concerto::config {
 /// otherwise derive another value. For example, the softmax loss would choose its keys from the data again.
 [[nodiscard]] bool must_be_saved(std::string_view key, const Config& config);
 
+/// Returns `config` with the `model.defaults` that it needs to be loaded again. A saved configuration omits the keys
+/// that have their fixed defaults.
+[[nodiscard]] Config for_saving(Config config);
+
 /// Adds the data-dependent keys that are not in `places` to `config.unnamed`. For ratings, it also chooses
 /// `solver.kind` and `model.biases`, which follow from other keys. With `model.defaults = "fixed"`, setting
 /// `model.regularization` leaves the other keys of the squared loss at their fixed defaults, because that value was

@@ -9,8 +9,11 @@
 #include <vector>
 
 #include "concerto/base/error.hpp"
+#include "concerto/base/file.hpp"
 #include "concerto/data/reader.hpp"
 #include "concerto/library/ratings.hpp"
+
+#include "config/parsing/value_kind.hpp"
 
 namespace concerto {
 
@@ -38,6 +41,7 @@ struct RatingsOrigin {
   std::vector<std::string> item_spellings;
   /// All spellings of item ids in a data frame. They take precedence over those of a catalog.
   std::vector<std::string> item_labels;
+  Readership readership;  ///< Who may read the file.
 };
 
 struct Ratings::Entries {
@@ -54,6 +58,8 @@ struct Ratings::Entries {
   void read_file(const std::filesystem::path& file, ReadOptions options, bool wants_times, ThreadPool& pool);
   [[nodiscard]] std::string name_or(const char* role) const { return origin.name.empty() ? role : origin.name; }
 
+  /// Returns what kind of values the interactions have, if a file is read with `config`.
+  [[nodiscard]] config::ValueKind value_kind(Config config) const;
   [[nodiscard]] bool is_prepared() const;
   /// Returns whether the interactions are the training set of a prepared directory that also has a test set.
   [[nodiscard]] bool has_test_set(ThreadPool& pool) const;

@@ -219,7 +219,7 @@ std::vector<ScoredItem> Recommender::recommend(std::string_view user, std::size_
 
 std::vector<std::vector<ScoredItem>> Recommender::recommend(const std::vector<std::string>& users, std::size_t count,
                                                             const Ratings* seen) const {
-  return recommend_with(users, {.count = count, .include_seen = true, .exclude = seen});
+  return recommend_with(users, {.count = count, .include_seen = seen != nullptr || !model().seen, .exclude = seen});
 }
 
 RowLists Recommender::recommend_rows_with(std::span<const RowIndex> users, const RecommendOptions& options,

@@ -91,6 +91,7 @@ void Ratings::Entries::read_file(const std::filesystem::path& file, ReadOptions 
   origin.name = data::RegisteredTable::name_at(file).value_or(file.string());
   const ReadAs found = recognize(file, options);
   if (!found.is_frame || found.is_parquet) origin.file = origin.name;
+  origin.readership = note_inputs({{"", file}});
   options.keep_times = wants_times && !found.columns.time.empty();
   try {
     read = read_ratings(file, options, pool);
@@ -100,6 +101,12 @@ void Ratings::Entries::read_file(const std::filesystem::path& file, ReadOptions 
     read = read_ratings(file, options, pool);
     origin.time_error = error;
   }
+}
+
+config::ValueKind Ratings::Entries::value_kind(Config config) const {
+  if (read.values.empty() && values.empty()) return config::ValueKind::kNone;
+  config.data.train = origin.file;
+  return origin.file.empty() ? config::ValueKind::kRatings : detect_value_kind(config);
 }
 
 bool Ratings::Entries::is_prepared() const {

@@ -101,9 +101,15 @@ Recommender Recommender::updated(const Ratings& added, const UpdateOptions& opti
   const UpdateData data{raw, added.entries_->name_or("the new interactions"), history.size() > 0 ? &history : nullptr,
                         options.again, options.backend.empty() ? state_->compute.backend : options.backend};
   ThreadPool& pool = state_->engine.pool();
-  return state_->with_model(options.event_store.empty()
-                                ? updated_model(model(), data, pool, options.log)
-                                : updated_from_events(model(), options.event_store, data, pool, options.log));
+  Model result = options.event_store.empty()
+                     ? updated_model(model(), data, pool, options.log)
+                     : updated_from_events(model(), options.event_store, data, pool, options.log);
+  result.readership = model().readership;
+  result.readership &= Readership(options.event_store);
+  for (const Ratings* ratings : {&added, options.history}) {
+    if (ratings != nullptr) result.readership &= ratings->entries_->origin.readership;
+  }
+  return state_->with_model(std::move(result));
 }
 
 Recommender Recommender::clone() const {
@@ -122,6 +128,7 @@ Recommender Recommender::with_added(const AddOptions& options) const {
   Model more = model();
   add_feature_files(more, options.item_features, options.user_features, options.log);
   limit_added_items(more, model());
+  more.readership &= note_inputs({{"", options.item_features}, {"", options.user_features}});
   const std::scoped_lock lock(state_->lock);
   return state_->with_model(std::move(more));
 }
@@ -142,10 +149,6 @@ const Model& Recommender::model() const noexcept {
 
 CompressedRows Recommender::trained() const noexcept {
   return model().seen ? model().seen->trained.rows : CompressedRows{};
-}
-
-std::string Recommender::effect_of_defaults() const {
-  return state_->run ? state_->run->setup.effect_of_defaults : std::string();
 }
 
 Ratings Recommender::read(const std::filesystem::path& file, const DataConfig& layout, bool only_pairs) const {
@@ -169,6 +172,7 @@ Ratings Recommender::read(const std::filesystem::path& file, const DataConfig& l
   if (Dataset::is_prepared(file)) {
     const PreparedSource source(file, pool);
     const std::string& name = ratings.entries_->origin.name = ratings.entries_->origin.file = file.string();
+    ratings.entries_->origin.readership = Readership(file);
     if (!only_pairs)
       require_same_merging(source, PreparedPart::kTraining, name, rules.building.duplicates, rules.building.use_values);
     rules.reading.keep_times = !only_pairs;
@@ -259,7 +263,8 @@ void Recommender::publish(const std::filesystem::path& model, const PublishOptio
     outcome.recent_popularity = std::move(again.baselines.recent_popularity);
     outcome.own_most_frequent = std::move(again.baselines.own_most_frequent);
   }
-  const Publication publication = publish_locally(setup, own, outcome, false, state_->engine, options.log);
+  outcome.result.was_stopped = false;  // The program has seen the stop, and saves the model all the same.
+  const Publication publication = publish_locally(setup, own, outcome, state_->engine, options.log);
   if (publication.status == PublicationStatus::kRefused) {
     throw Error(ErrorCode::kBadInput, rejection_message(output.model, publication), "output.publish_if");
   }

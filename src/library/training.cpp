@@ -10,6 +10,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/train/trainer.hpp"
 
+#include "config/config_builder.hpp"
 #include "data/handoff/handoff_file.hpp"
 #include "data/spellings.hpp"
 #include "data/text/ids.hpp"
@@ -45,14 +46,6 @@ std::string why_unused_by_library(const std::string& key, const RatingsOrigin& o
   const bool is_of_files = key == "data.format" || key == "data.separator" || key == "data.header" ||
                            key == "data.encoding" || (key == "data.missing" && !is_frame);
   return is_of_files && origin.file.empty() ? "unless the interactions are read from a file" : "";
-}
-
-/// Returns the regularization that version 0.2 would have used, if it was implied by other keys such as model.alpha.
-/// That version treated such a value as set by the user.
-std::optional<double> implied_regularization(const Config& given, const Config& checked) {
-  const bool is_named = std::ranges::count(checked.named, "model.regularization") > 0;
-  if (is_named || given.model.regularization == default_config(given.model.objective).model.regularization) return {};
-  return given.model.regularization;
 }
 
 /// Warns of interactions without a timestamp, or throws if a split by time needs it. The command rejects or skips them,
@@ -164,7 +157,6 @@ class LibraryTraining {
     warn_of_unused_settings(
         setup.config,
         [&](const std::string& key) { return why_unused_by_library(key, origin, ratings.read_as().is_frame); }, log);
-    const std::optional<double> implied = implied_regularization(given, setup.config);
     setup.rules.keep_left_out = true;
     setup.id_types = {origin.user_id_type, origin.item_id_type};
     setup.source = inspect_data_source(origin.file);
@@ -199,11 +191,8 @@ class LibraryTraining {
     };
     TrainedRun trained =
         train_locally(setup, load(setup.rules, !config.solver.refit, log), hooks, engine, log, stops.get_token());
-    if (implied && config.model.regularization && implied != config.model.regularization) {
-      setup.effect_of_defaults =
-          fmt::format("model.regularization = {} instead of {:g}", *config.model.regularization, *implied);
-    }
-    auto& [model, outcome] = trained;
+    auto& [model, outcome, refit_failure] = trained;
+    if (refit_failure) std::rethrow_exception(refit_failure);
     warn_of_model_problems(model, outcome, log);
     for (const std::string& doubt :
          find_training_problems(PublicationInputs::from_outcome(outcome, model.trained_json), setup.options))
@@ -213,6 +202,8 @@ class LibraryTraining {
       const EvaluationTask task{*outcome.test, {}, model.seen->trained.rows, {}, setup.options.metrics, false, true};
       item_to_item = evaluate_baselines(model, task, setup.budget(), engine.pool(), log, stop).item_to_item;
     }
+    model.readership =
+        note_inputs(inputs_of(config.data, {{"", config.data.event_store}, {"", config.model.warm_start}}));
     restore_id_types(model, ratings);
     state->set_model(std::move(model));
     state->run = {std::move(setup), std::move(outcome), std::move(item_to_item)};
@@ -222,6 +213,7 @@ class LibraryTraining {
 
   static void restore_id_types(Model& model, const Ratings& ratings) {
     const RatingsOrigin& origin = ratings.entries_->origin;
+    model.readership &= origin.readership;
     model.user_id_type = origin.user_id_type;
     model.item_id_type = origin.item_id_type;
     if (origin.user_id_type == IdType::kString)
@@ -286,14 +278,18 @@ class LibraryTraining {
 
  private:
   static Config resolve_config(const Config& given, const Ratings& ratings) {
-    Config config = validate_config(given);
+    require_supported(given);
+    config::ConfigBuilder keys(given, implied_by_named_keys(given));
+    keys.infer_objective([&ratings](const Config& implicit) { return ratings.entries_->value_kind(implicit); });
+    keys.require_choice_of_defaults(keys);
+    Config config = keys.build(ConfigUse::kAny, "config");
     if (!ratings.entries_->is_prepared())
       return with_data_defaults(config, suits_split_by_time(ratings.entries_->read, config.data));
     config.data.train = ratings.entries_->origin.file;
     return with_data_defaults(config);
   }
 
-  static Config validate_config(const Config& config) {
+  static void require_supported(const Config& config) {
     if (!config.data.validation_file.empty()) require_data(config.data.validation_file, "data.validation");
     if (!config.data.test.empty()) {
       throw Error(ErrorCode::kUnsupported,
@@ -309,11 +305,6 @@ class LibraryTraining {
                   "the library does not write an audit log; leave this setting empty, or use `concerto train`",
                   "security.audit_log");
     }
-    Config implied = implied_by_named_keys(config);
-    if (config.model.defaults == "fixed") {  // See implied_regularization.
-      implied.model.regularization = default_config(config.model.objective).model.regularization;
-    }
-    return as_given(config, implied);
   }
 };
 
@@ -373,9 +364,7 @@ Config implied_by_named_keys(const Config& config) {
 }
 
 Config default_config(std::string_view objective) {
-  Config config = make_config({{"model.objective", std::string(objective)}});
-  config.named.clear();
-  return config;
+  return objective.empty() ? make_config({}) : make_config({{"model.objective", std::string(objective)}});
 }
 
 }  // namespace concerto

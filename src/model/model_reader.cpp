@@ -18,6 +18,7 @@
 #include "concerto/base/thread_pool.hpp"
 
 #include "base/storage/listing_cache.hpp"
+#include "base/storage/readership.hpp"
 #include "base/storage/remote_directory.hpp"
 #include "base/storage/requests.hpp"
 #include "base/storage/storage.hpp"
@@ -25,6 +26,7 @@
 #include "model/feature_map.hpp"
 #include "model/manifest.hpp"
 #include "model/model_files.hpp"
+#include "model/version_files.hpp"
 
 namespace concerto {
 
@@ -46,6 +48,12 @@ StoredInput model::open_manifest(const std::filesystem::path& folder) {
   return StoredInput(file);
 }
 
+Readership model::readership_of(const std::filesystem::path& folder) {
+  Readership all(folder);
+  if (folder.parent_path().filename() == kVersionsFolder) all &= Readership(folder / "../..");
+  return all;
+}
+
 class ModelReader::Impl {
  public:
   Impl(const std::filesystem::path& folder, Arrays arrays)
@@ -56,6 +64,7 @@ class ModelReader::Impl {
     key_ = file.key();
     digest_ = checksum(std::as_bytes(std::span(text)));
     manifest_ = model::parse_manifest(text, (folder_ / model::kManifestName).string());
+    readership_ = storage::note_source(model::readership_of(folder));
     check_file_list();
     prefetch_files();
     for (const Side side : {Side::kUsers, Side::kItems}) open_side(side);
@@ -90,6 +99,7 @@ class ModelReader::Impl {
     result.item_counts = read_array<std::uint32_t>(model::kItemCounts);
     result.trained_pairs.lowest = read_array<std::uint64_t>(model::kTrainedPairs);
     result.key = key_;
+    result.readership = readership_;
     result.user_id_type = manifest_.user_id_type;
     result.item_id_type = manifest_.item_id_type;
     result.given_keys = manifest_.given_keys;
@@ -472,6 +482,7 @@ class ModelReader::Impl {
   std::filesystem::path folder_;
   bool uses_mmap_;
   SharedKey key_;
+  Readership readership_;
   std::uint64_t digest_ = 0;
   model::Manifest manifest_;
   std::map<std::string_view, File> files_;

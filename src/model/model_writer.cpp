@@ -337,6 +337,7 @@ void StagedModel::commit(const Model& model, const std::vector<FileRecord>& writ
   const std::string text = model::manifest_text(manifest);
   file.write(text);
   file.finish();
+  model.readership.restrict(folder());
   Lineage* const lineage = target_.becomes_current ? model.lineage.get() : nullptr;
   try {
     const bool is_plain = target_.tag.empty();
@@ -371,6 +372,7 @@ void save_model(const Model& model, const fs::path& path) {
 }
 
 PieceChecksums write_all_rows(const Model& model, const fs::path& folder) {
+  model.readership.restrict(folder);
   const ModelShape shape{model.users.shape(), model.items.shape()};
   ModelRowFiles files(folder, shape, ModelRowFiles::Open::kMake, model.key);
   PieceChecksums checksums(shape);

@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include "concerto/base/file.hpp"
 #include "concerto/base/lock_file.hpp"
 #include "concerto/model/versions.hpp"
 
@@ -52,5 +53,8 @@ void require_no_versions(const std::filesystem::path& path);
 /// `ErrorReason::kSuperseded`.
 void commit_version(const std::filesystem::path& staged, const ModelTarget& target,
                     const std::function<void()>& require_current);
+
+/// Returns who may read the model in `folder`, which may be that of a version.
+[[nodiscard]] Readership readership_of(const std::filesystem::path& folder);
 
 }  // namespace concerto::model

@@ -42,7 +42,8 @@ TrainedRun train_once(TrainingSetup& setup, LoadedData data, const TrainingHooks
   if (warm) setup.check_held_out_sets(*warm, data, engine.pool(), log);
   EpochControl control = hooks.begin(data, any_validation, options, is_refit);
   TrainedRun trained;
-  auto& [model, outcome] = trained;
+  Model& model = trained.model;
+  TrainingOutcome& outcome = trained.outcome;
   outcome.result = concerto::train(engine.backend(), train, test, validation, options, to_warm_start(warm),
                                    control.observer, stop, std::move(control.continuity));
   model = trained_model(outcome.result, options, train, setup.recorded_config);
@@ -58,11 +59,6 @@ TrainedRun train_once(TrainingSetup& setup, LoadedData data, const TrainingHooks
       return evaluate_popularity(*test, train.by_user(), train.by_item(), order, options.metrics);
     };
     popularity = std::async(policy | std::launch::deferred, measure);
-  }
-  if (config.solver.refit && !outcome.result.was_stopped) {
-    outcome.refit_sizes_json =
-        fmt::format(R"({{"users":{},"items":{},"entries":{}}})", train.users().used(), train.items().used(),
-                    train.entries() + (validation != nullptr ? validation->entries() : 0));
   }
   finish_model(model, setup, data, needs_seen, &outcome, engine, log);
   if (test != nullptr) outcome.popularity = outcome.popularity.value_or(popularity.get());
@@ -98,20 +94,19 @@ TrainedRun train_locally(TrainingSetup& setup, LoadedData data, const TrainingHo
       again.outcome.mark_as_refit(std::move(result), entries);
       return again;
     }
-    result.was_stopped = true;
-  } catch (const std::exception& error) {
-    result.was_stopped = stop.stop_requested();
-    if (!result.was_stopped) log.warn(error.what());
+  } catch (const std::exception&) {
+    if (!stop.stop_requested()) first.refit_failure = std::current_exception();
   }
+  result.was_stopped = true;
   log.warn("the refit did not finish; the model from before the refit is kept");
   return first;
 }
 
-Publication publish_locally(const TrainingSetup& setup, const Model& model, TrainingOutcome& outcome,
-                            bool was_terminated, Engine& engine, const Log& log, bool keeps_on_failure) {
+Publication publish_locally(const TrainingSetup& setup, const Model& model, TrainingOutcome& outcome, Engine& engine,
+                            const Log& log, bool keeps_on_failure) {
   const OutputConfig& output = setup.config.output;
   const ModelWriteHooks writing{[&model](const ModelTarget& target) { save_model(model, target); }};
-  Publication publication = judge_model(setup, model, outcome, was_terminated, writing, engine, log);
+  Publication publication = judge_model(setup, model, outcome, writing, engine, log);
   if (!should_write_model(publication.status, output)) return publication;
   keeps_on_failure ? publish_with_fallback(model, publication.target, writing, log) : writing.write(publication.target);
   return publication;

@@ -1,10 +1,11 @@
 // A training run in one process, from loaded data to a published model. The command and the library both use it.
 //
 //   TrainedRun trained = train_locally(setup, std::move(data), hooks, engine, log, stop);
-//   const Publication publication = publish_locally(setup, trained.model, trained.outcome, false, engine, log);
+//   const Publication publication = publish_locally(setup, trained.model, trained.outcome, engine, log);
 #pragma once
 
 #include <cstdint>
+#include <exception>
 #include <functional>
 #include <optional>
 #include <stop_token>
@@ -43,18 +44,18 @@ struct TrainingHooks {
 struct TrainedRun {
   Model model;
   TrainingOutcome outcome;
+  std::exception_ptr refit_failure{};  ///< Why the refit failed, if it did.
 };
 
 /// Resolves the data-dependent settings, trains, and refits if solver.refit is set. If the refit fails or is stopped,
-/// the first model is returned with a warning. Throws the errors of `require_training_memory`, `load_warm_start` and
-/// `train()`.
+/// the first model is returned, and the run counts as stopped. Throws the errors of `require_training_memory`,
+/// `load_warm_start` and `train()`.
 [[nodiscard]] TrainedRun train_locally(TrainingSetup& setup, LoadedData data, const TrainingHooks& hooks,
                                        Engine& engine, const Log& log, const std::stop_token& stop);
 
 /// Checks the model against the setup's output settings, and writes it unless `should_write_model` says otherwise. With
 /// `keeps_on_failure`, it uses `publish_with_fallback`, which saves the model elsewhere if writing fails.
 [[nodiscard]] Publication publish_locally(const TrainingSetup& setup, const Model& model, TrainingOutcome& outcome,
-                                          bool was_terminated, Engine& engine, const Log& log,
-                                          bool keeps_on_failure = false);
+                                          Engine& engine, const Log& log, bool keeps_on_failure = false);
 
 }  // namespace concerto

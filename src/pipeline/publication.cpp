@@ -16,6 +16,8 @@
 #include "base/storage/storage.hpp"
 #include "model/losses.hpp"
 #include "pipeline/evaluation/evaluation.hpp"
+#include "setup/data/overlaps.hpp"
+#include "setup/data/sources/user_items.hpp"
 #include "setup/json_text.hpp"
 #include "setup/model/fitted_settings.hpp"
 #include "train/solvers/row_solver.hpp"
@@ -135,6 +137,7 @@ PublicationInputs PublicationInputs::from_outcome(const TrainingOutcome& outcome
   PublicationInputs facts{outcome.last_epochs(),     result.kept_epoch,        result.final_loss,
                           result.final_test,         outcome.popularity,       trained_json,
                           outcome.recent_popularity, outcome.own_most_frequent};
+  facts.was_stopped = result.was_stopped;
   const auto visits = std::ranges::find(outcome.parts, kNewUsersPart, &PartMetrics::name);
   if (visits == outcome.parts.end()) return facts;
   // In a log of anonymous visits, the few known users are those whose visit happened to span the time cutoff.
@@ -180,24 +183,18 @@ bool should_write_model(PublicationStatus fate, const OutputConfig& output) {
   return fate != PublicationStatus::kRefused || !output.tag.empty();
 }
 
-ModelTarget unfinished_target(const OutputConfig& output) {
-  if (is_model(output.model)) return partial_path(output.model);
-  return {output.model, output.tag.empty() ? "" : free_version_name(output.model, output.tag + ".partial"), true};
-}
-
 Publication decide_publication(const OutputConfig& output, const PublicationInputs& facts, const TrainOptions& options,
-                               bool was_terminated, const CompareWithPrevious& compare, const Log& log) {
+                               const CompareWithPrevious& compare, const Log& log) {
   Publication publication;
-  publication.target = was_terminated ? unfinished_target(output) : ModelTarget(output.model, output.tag, true);
+  if (facts.was_stopped) publication.status = PublicationStatus::kPartial;
+  publication.target =
+      facts.was_stopped ? ModelTarget(partial_path(output.model)) : ModelTarget(output.model, output.tag, true);
   publication.model = publication.target.reference();
   const std::vector<std::string> doubts = find_training_problems(facts, options);
-  if (output.publish_if.empty() || was_terminated)
-    std::ranges::for_each(doubts, [&](const auto& one) { log.warn(one); });
-  if (publication.target.directory != output.model) {
-    publication.status = PublicationStatus::kPartial;
+  if (output.publish_if.empty() || facts.was_stopped) {
+    for (const std::string& doubt : doubts) log.warn(doubt);
     return publication;
   }
-  if (output.publish_if.empty()) return publication;
   std::vector<Condition> conditions;
   conditions.reserve(output.publish_if.size());
   for (const std::string& text : output.publish_if) conditions.push_back(parse_condition(text));
@@ -205,7 +202,7 @@ Publication decide_publication(const OutputConfig& output, const PublicationInpu
   constexpr double kErrorsOfNoise = 1.64;
   publication.reasons = find_training_problems(facts, options, kErrorsOfNoise);
   for (const std::string& doubt : doubts) {
-    if (!was_terminated && std::ranges::count(publication.reasons, doubt) == 0) log.warn(doubt);
+    if (std::ranges::count(publication.reasons, doubt) == 0) log.warn(doubt);
   }
   for (const Condition& condition : conditions) {
     const JudgedCondition& judged =
@@ -244,23 +241,33 @@ void warn_of_model_problems(const Model& model, const TrainingOutcome& outcome, 
 
 namespace {
 
+/// Measures the model and its baseline again, if the test set has pairs that the model was trained on. Ranking metrics
+/// leave these out anyway.
+void leave_out_trained_pairs(const TrainOptions& options, const Model& model, TrainingOutcome& outcome, Engine& engine,
+                             const Log& log, const data::OwnUsers& own) {
+  HeldOut& test = *outcome.test;
+  const CompressedRows& trained = model.seen->trained.rows;
+  const EntryIndex count = own.team.sum(count_common(test.known.view(), trained));
+  if (count == 0) return;
+  log.info(fmt::format("output.publish_if is checked without the {} test interactions that were trained on", count));
+  test.known = without_pairs(test.known.view(), trained);
+  outcome.result.final_test =
+      measure_model(model, test, trained, options.metrics, options.clip_to_range, engine.backend(), own);
+  EvaluationTask task{test, {}, trained, {}, options.metrics, options.clip_to_range};
+  task.own = own;
+  outcome.popularity = evaluate_baselines(model, task, {}, engine.pool(), Log()).popularity;
+}
+
 Publication judge_model_in_team(const TrainingSetup& setup, const Model& model, TrainingOutcome& outcome,
-                                bool was_terminated, Engine& engine, const Log& log, const data::OwnUsers& own) {
+                                Engine& engine, const Log& log, const data::OwnUsers& own) {
   const OutputConfig& output = setup.config.output;
   const TrainOptions& options = setup.options;
   const data::Team& team = own.team;
   const bool is_first = team.index() == 0;  // The other workers may have no access to the model's path.
-  TrainResult& result = outcome.result;
-  const bool is_before_refit = !outcome.refit_sizes_json.empty();
-  // If SIGTERM ended only the refit, the model of the first training is complete. Unless a model already exists at the
-  // output path, the publication conditions treat the run as finished.
-  if (is_before_refit && !output.publish_if.empty() && !is_model(output.model)) was_terminated = false;
-  const bool has_conditions = is_first && !output.publish_if.empty() && !(was_terminated && is_model(output.model));
-  if (team.any(result.was_stopped && has_conditions) && outcome.test &&
-      team.any(outcome.test->facts().has_known_user)) {
-    result.final_test = measure_model(model, *outcome.test, model.seen->trained.rows, options.metrics,
-                                      options.clip_to_range, engine.backend(), own);
-  }
+  outcome.result.was_stopped = team.any(outcome.result.was_stopped);
+  if (!output.publish_if.empty() && !outcome.result.was_stopped && outcome.test && !wants_repeats(setup.config) &&
+      has_rating_metric(options.metrics))
+    leave_out_trained_pairs(options, model, outcome, engine, log, own);
   const auto compare = [&](const Log& noting) {
     Comparison comparison;
     if (!outcome.test) return comparison;
@@ -280,13 +287,12 @@ Publication judge_model_in_team(const TrainingSetup& setup, const Model& model, 
     return {};
   }
   warn_of_model_problems(model, outcome, log);
-  const auto facts =
-      PublicationInputs::from_outcome(outcome, is_before_refit ? outcome.refit_sizes_json : model.trained_json);
+  const auto facts = PublicationInputs::from_outcome(outcome, model.trained_json);
   const auto ask_to_compare = [&](const Log& noting) {
     (void)team.any(true);
     return compare(noting);
   };
-  Publication publication = decide_publication(output, facts, options, was_terminated, ask_to_compare, log);
+  Publication publication = decide_publication(output, facts, options, ask_to_compare, log);
   (void)team.any(false);
   publication.target.keeps_seen = output.keep_seen;
   return publication;
@@ -294,12 +300,11 @@ Publication judge_model_in_team(const TrainingSetup& setup, const Model& model, 
 
 }  // namespace
 
-Publication judge_model(const TrainingSetup& setup, const Model& model, TrainingOutcome& outcome, bool was_terminated,
+Publication judge_model(const TrainingSetup& setup, const Model& model, TrainingOutcome& outcome,
                         const ModelWriteHooks& writing, Engine& engine, const Log& log, const data::OwnUsers& own) try {
   const storage::ExtendedRetryScope patience;
   Publication publication;
-  own.team.run_together(
-      [&] { publication = judge_model_in_team(setup, model, outcome, was_terminated, engine, log, own); });
+  own.team.run_together([&] { publication = judge_model_in_team(setup, model, outcome, engine, log, own); });
   return publication;
 } catch (const Error& error) {
   const OutputConfig& output = setup.config.output;

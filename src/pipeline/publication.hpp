@@ -23,7 +23,7 @@ enum class PublicationStatus : std::uint8_t {
   kPublished,
   /// The model failed the checks of output.publish_if. It is discarded, or saved as a version that is not current.
   kRefused,
-  /// SIGTERM ended the run, or a job's refit was stopped. A model already exists, so the new one is saved next to it.
+  /// The run was stopped, or its refit failed. Its last complete epoch is saved as MODEL.partial.
   kPartial,
 };
 
@@ -48,10 +48,6 @@ struct Publication {
 /// Returns whether the model is saved. A tagged version is saved even if it is rejected.
 [[nodiscard]] bool should_write_model(PublicationStatus fate, const OutputConfig& output);
 
-/// Returns where to save the model of an unfinished run: MODEL.partial if a model already exists, and MODEL otherwise.
-/// In the second case, a version is named TAG.partial, which leaves the tag free for the run that finishes.
-[[nodiscard]] ModelTarget unfinished_target(const OutputConfig& output);
-
 /// The results of a run on which the decision to publish is based.
 struct PublicationInputs {
   const std::vector<EpochRecord>& epochs;
@@ -63,6 +59,7 @@ struct PublicationInputs {
   std::optional<MetricValues> recent_popularity;
   std::optional<MetricValues> own_most_frequent;
   bool is_of_new_users = false;
+  bool was_stopped = false;
 
   /// Collects the results from `outcome`. If the test set has hardly any known users, the metrics of its new users are
   /// used instead.
@@ -77,8 +74,8 @@ using CompareWithPrevious = std::function<Comparison(const Log& log)>;
 [[nodiscard]] std::vector<std::string> find_training_problems(const PublicationInputs& facts,
                                                               const TrainOptions& options, double errors = 0.0);
 
-/// Decides whether to publish a model. `was_terminated` says that SIGTERM ended the run, or that a job's refit was
-/// stopped. If a model already exists in that case, the result is `kPartial` and no conditions are checked.
+/// Decides whether to publish a model. If the run did not finish, the result is `kPartial` and no conditions are
+/// checked.
 ///
 /// Each problem from `find_training_problems` is logged as a warning. If the conditions of output.publish_if are
 /// checked, a problem that is larger than noise rejects the model instead.
@@ -87,19 +84,19 @@ using CompareWithPrevious = std::function<Comparison(const Log& log)>;
 /// cannot be evaluated fairly, the better popularity baseline takes its place in conditions on metrics. `compare` is
 /// called only if a condition needs it.
 [[nodiscard]] Publication decide_publication(const OutputConfig& output, const PublicationInputs& facts,
-                                             const TrainOptions& options, bool was_terminated,
-                                             const CompareWithPrevious& compare, const Log& log);
+                                             const TrainOptions& options, const CompareWithPrevious& compare,
+                                             const Log& log);
 
 /// Warns of problems that the finished model and its test metrics show, whether or not it is published.
 void warn_of_model_problems(const Model& model, const TrainingOutcome& outcome, const Log& log);
 
-/// Calls `decide_publication` for a finished run. If a stop left `outcome` with the metrics of a sample of users, and
-/// conditions depend on them, all users are evaluated first. Conditions on metrics need `Model::seen` and
+/// Calls `decide_publication` at the end of a run. If there are conditions, test pairs that were trained on are first
+/// removed from `outcome` and its metrics, unless repeats are wanted. Conditions on metrics need `Model::seen` and
 /// `outcome.test`. If the object store fails, the model is saved elsewhere with `writing`, and an error that names the
 /// place is thrown. All workers of a team call this together, and only the first gets the result.
 [[nodiscard]] Publication judge_model(const TrainingSetup& setup, const Model& model, TrainingOutcome& outcome,
-                                      bool was_terminated, const ModelWriteHooks& writing, Engine& engine,
-                                      const Log& log, const data::OwnUsers& own = {});
+                                      const ModelWriteHooks& writing, Engine& engine, const Log& log,
+                                      const data::OwnUsers& own = {});
 
 /// Returns the message for a rejected model, such as "my.model was not replaced: " or "my.model@b was saved but not
 /// made current: ", followed by the reasons.

@@ -31,9 +31,6 @@ struct TrainingOutcome {
   std::optional<HeldOut> test;
   std::optional<MetricValues> popularity;
   std::optional<RefitFacts> refit;
-  /// If the refit of a single-process run did not finish, the data sizes that its model would have had. Publication
-  /// conditions on sizes apply to these.
-  std::string refit_sizes_json;
   std::vector<PartMetrics> parts;  ///< The metrics of the test set's parts, if it has cold or new users, or cold items.
   std::optional<MetricValues> recent_popularity;
   std::optional<MetricValues> own_most_frequent;

@@ -14,6 +14,7 @@
 #include "config/losses.hpp"
 #include "data/event_store/event_store.hpp"
 #include "model/lineage.hpp"
+#include "pipeline/evaluation/evaluation.hpp"
 #include "pipeline/feature_fitting.hpp"
 #include "pipeline/finishing.hpp"
 #include "setup/data/overlaps.hpp"
@@ -71,7 +72,26 @@ void sample_large_evaluation(Config& config, const Dataset& train, const Log& lo
                   kEnoughUsers));
 }
 
+/// Throws if the run needs the metrics of a held-out file, but was trained on all of its pairs that could be scored.
+/// Without conditions, error metrics on the training data are allowed, because they show how well the model fits.
+void require_something_to_score(const TrainingSetup& setup, const PreparedTestFacts& set, bool has_visits,
+                                const char* key) {
+  const Config& config = setup.config;
+  if (wants_repeats(config) || (config.output.publish_if.empty() && has_rating_metric(setup.options.metrics))) return;
+  const bool scores_unknown = has_visits || expects_cold_ids(config.data);
+  if (set.trained == 0 || set.trained < (scores_unknown ? set.entries : set.known)) return;
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("there is nothing to score, because all {} interactions of known users and items are also in "
+                          "the training data; remove them from it, or set model.repeats = true to score repeats",
+                          set.trained),
+              key);
+}
+
 }  // namespace
+
+bool wants_repeats(const Config& config) {
+  return config.model.repeats || (config.data.duplicates == "keep" && config.model.objective == "explicit");
+}
 
 TrainingSetup::TrainingSetup(const Config& given)
     : config(given),
@@ -119,6 +139,9 @@ void TrainingSetup::prepare_data(LoadedData& data, Engine& engine, const Log& lo
   recorded_config.data = data_config_to_store(recorded_config.data, data.format, data.read_as);
   if (!rules.use_values) log_ignored_weights(config.data, R"(set model.values = "weight")", log);
   require_test_set_for_conditions(config.output, data.test.is_there());
+  require_something_to_learn(data.summary, data.train, config);
+  require_something_to_score(*this, data.test_facts, !data.test_visits.empty(), "data.test");
+  require_something_to_score(*this, data.validation_facts, !data.validation_visits.empty(), "data.validation");
   load_run_features(config, data, engine.pool(), log);
   set_feature_priors(data.features, options);
 }
@@ -169,7 +192,6 @@ void TrainingSetup::choose_auto_settings(const LoadedData& data, Engine& engine,
 
 void TrainingSetup::resolve_defaults_from_data(const Dataset& train, const Log& log, std::span<const float> values) {
   const DataShape shape = measure_data_shape(train, config.model, values);
-  const std::optional<Config> other = with_other_defaults(config);
   config = fit_to_data(with_warm_start_shape(std::move(config)), shape);
   sample_large_evaluation(config, train, log);
   recorded_config.evaluate.final_users = config.evaluate.final_users;
@@ -180,11 +202,6 @@ void TrainingSetup::resolve_defaults_from_data(const Dataset& train, const Log& 
   options.is_warm = began_warm.value_or(options.is_warm);
   const std::string chosen = describe_unnamed(config);
   if (!chosen.empty()) log.info("hyperparameters chosen from the data: " + chosen);
-  if (other) effect_of_defaults = describe_differences(config, fit_to_data(with_warm_start_shape(*other), shape));
-  if (!effect_of_defaults.empty() && config.model.defaults == "fixed") {
-    log.info(fmt::format(R"(fixed defaults give {}; set model.defaults = "auto" to choose these from the data)",
-                         effect_of_defaults));
-  }
   warn_of_unused_settings(
       config, [this](const std::string& key) { return why_unused_by_solver(key, config, is_on_gpu, multiplies_bf16); },
       log);

@@ -37,7 +37,7 @@ struct TrainingSetup {
   /// from the settings `json` of an earlier part of this run, or else from data.event_position, or else is the newest
   /// one.
   void pin_events(const std::string& json = {});
-  /// Adds the side features to loaded data, and checks that it has the held-out sets that the settings need.
+  /// Adds the side features to loaded data, and checks that there is something to learn and to score.
   void prepare_data(LoadedData& data, Engine& engine, const Log& log);
   /// Throws the errors of `training_times` now instead of after training. All workers of a team call this together.
   void check_times(const LoadedData& data, const data::Team& team = {}) const;
@@ -67,8 +67,6 @@ struct TrainingSetup {
   TrainOptions options;
   ReadingRules rules;
   DataSource source;
-  /// The settings that the other value of model.defaults would have changed, as listed by `describe_differences`.
-  std::string effect_of_defaults;
   std::optional<bool> began_warm;  ///< Whether the resumed run began with a warm start. Set by `continue_from`.
   bool is_on_gpu = false;
   bool multiplies_bf16 = false;  ///< Whether the CPU backend multiplies in bf16, which depends on the processor.
@@ -77,6 +75,9 @@ struct TrainingSetup {
   bool is_choice_open = config.model.needs_trials();
   SelectionReport choices;
 };
+
+/// Returns whether a held-out pair counts although it is also in the training set.
+[[nodiscard]] bool wants_repeats(const Config& config);
 
 /// Throws Error{kBadInput} if a condition of output.publish_if needs a test set and there is none.
 void require_test_set_for_conditions(const OutputConfig& output, bool is_there);

@@ -16,10 +16,12 @@
 
 #include "base/storage/listing_cache.hpp"
 #include "base/storage/object_writing.hpp"
+#include "base/storage/readership.hpp"
 #include "base/storage/replacing.hpp"
 #include "base/storage/storage.hpp"
 #include "data/bytes/parts/part_files.hpp"
 #include "data/table/table.hpp"
+#include "model/version_files.hpp"
 
 namespace concerto {
 namespace {
@@ -65,11 +67,27 @@ bool overlaps(const fs::path& output, const fs::path& input) {
                              [&](const data::PartFile& part) { return is_within_path(part.path, output); });
 }
 
+Readership readership_of_input(const fs::path& path) {
+  if (path.empty() || storage::is_remote(path)) return {};
+  if (is_model(path)) return model::readership_of(model_folder(path));
+  Readership all(path);
+  if (!why_no_parts(path).empty()) return all;
+  for (const data::PartFile& part : data::list_part_files(path)) all &= Readership(part.path);
+  return all;
+}
+
 }  // namespace
+
+Readership note_inputs(const std::vector<NamedPath>& inputs) {
+  Readership all;
+  for (const NamedPath& input : inputs) all &= readership_of_input(input.path);
+  return storage::note_source(all);
+}
 
 void require_data(const fs::path& path, const std::string& what) {
   if (data::RegisteredTable::name_at(path)) return;
   const storage::ListingCache listings;
+  note_inputs({{what, path}});
   if (is_glob(path)) {
     if (const std::string problem = why_no_parts(path); !problem.empty())
       throw Error(ErrorCode::kBadInput, fmt::format("{}: {}", path.string(), problem), what);

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "concerto/base/file.hpp"
 #include "concerto/base/log.hpp"
 #include "concerto/config/config.hpp"
 
@@ -41,6 +42,10 @@ struct NamedPath {
   std::string what;
   std::filesystem::path path;
 };
+
+/// Returns who may read all of these data files and models, and keeps the outputs of a command from then on no more
+/// readable. Missing paths exclude nobody. `require_data` and opening a model have the same effect.
+Readership note_inputs(const std::vector<NamedPath>& inputs);
 
 /// Returns `path` as an absolute path without "." or ".." components or a trailing slash. The path need not exist.
 [[nodiscard]] std::filesystem::path normalized_absolute_path(const std::filesystem::path& path);

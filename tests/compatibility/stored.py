@@ -35,6 +35,10 @@ def workspace(release: pathlib.Path | None = None) -> Iterator[pathlib.Path]:
         ratings.write(folder / "data")
         shop.write(folder / "data")
         shutil.copytree(HERE / "runs", folder / "runs")
+        for config in folder.glob("runs/*.toml"):  # The changelog's upgrade step for tuned configurations.
+            text = config.read_text()
+            if "\nregularization = " in text:
+                config.write_text(text.replace("[model]\n", '[model]\ndefaults = "fixed"\n'))
         if release is not None:
             copy_files(release, folder)
         for secret in folder.glob("access/*"):

@@ -12,6 +12,7 @@ CONFIG = f"""
 train = "data"
 
 [model]
+defaults = "fixed"
 rank = 12
 regularization = 0.05
 

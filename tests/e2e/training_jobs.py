@@ -8,7 +8,7 @@ from launching import PROGRAM, SECONDS, LaunchingTest, clean_environment
 
 CONFIG = """
 data = {train = "data", test = "data"}
-model = {rank = 6, regularization = 0.05, biases = true}
+model = {defaults = "fixed", rank = 6, regularization = 0.05, biases = true}
 solver = {epochs = 1000000}
 compute = {backend = "cpu", threads = 1}
 output = {model = "out/model", report = "report.json"}

@@ -7,6 +7,7 @@
 #include <filesystem>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -19,6 +20,27 @@ namespace storage {
 class Readable;
 class Upload;
 }  // namespace storage
+
+/// Who may read some files besides their owner: everybody, one group, or nobody.
+class Readership {
+ public:
+  /// Everybody.
+  Readership() = default;
+  /// Those who may read a regular file, or a directory and the files directly in it. Anything else, such as a pipe or
+  /// an S3 address, excludes nobody.
+  explicit Readership(const std::filesystem::path& source);
+
+  /// Keeps only those who are also in `other`.
+  Readership& operator&=(const Readership& other) noexcept;
+  /// Takes away the access of all others to a new file, or to a new directory and the files directly in it.
+  void restrict(const std::filesystem::path& made) const;
+  /// Returns the permission bits that a new file may have at most.
+  [[nodiscard]] unsigned mask() const noexcept;
+
+ private:
+  bool is_public_ = true;
+  std::optional<std::uint32_t> group_;  ///< The group that may read, unless `is_public_` is set.
+};
 
 /// A read-only memory mapping of a whole file. Move-only; the mapping lives as long as the object.
 class MappedFile {

@@ -82,7 +82,8 @@ struct ModelConfig {
   std::string warm_start;    ///< a model directory
   std::string half_life;     ///< implicit: as parse_duration takes it; empty: age does not matter
   /// "auto": every unset hyperparameter is chosen from the data. "fixed": the same, unless `regularization` is set.
-  std::string defaults = "fixed";
+  /// Empty means "auto", but then `regularization` and `solver.learning_rate` may not be set.
+  std::string defaults;
   std::string loss = "squared";         ///< implicit: "squared", "softmax", or "auto" until one of them is chosen
   std::optional<double> temperature{};  ///< softmax only, like the next two
   std::optional<double> balance{};
@@ -197,7 +198,7 @@ struct ClusterConfig {
 };
 
 struct SecurityConfig {
-  bool require_encryption = false;
+  bool require_encryption = true;
   bool trusted_fabric = false;  ///< whoever runs the network says that nobody listens there
   bool plain_channel = false;   ///< channels among ranks are not encrypted
   // Files by which ranks show etcd who they are (comm/stores.hpp); empty: as the launcher says, or none.
@@ -227,7 +228,7 @@ struct OutputConfig {
   std::string snapshots{};              ///< a folder; empty: none are taken
   std::string snapshot_every = "10m";   ///< a number of epochs, or a time as parse_duration reads it
   std::uint32_t snapshot_keep = 3;      ///< the newest so many stay
-  bool keep_seen = false;               ///< whether the model stores the items that each user has seen
+  bool keep_seen = true;                ///< whether the model stores the items that each user has seen
 };
 
 /// How ranks of one machine are made to take the time of machines of their own, fast and slow.
@@ -317,10 +318,10 @@ struct ConfigKey {
 [[nodiscard]] const std::vector<ConfigKey>& config_keys();
 
 /// The keys that differ from a default Config, as a TOML file that gives `config` again.
-[[nodiscard]] std::string config_to_toml(const Config& config);
+[[nodiscard]] std::string config_to_toml(const Config& given);
 
 /// The same keys as settings from which make_config makes `config` again.
-[[nodiscard]] Settings config_to_settings(const Config& config);
+[[nodiscard]] Settings config_to_settings(const Config& given);
 
 /// The configuration in full, defaults filled in, as a JSON object of tables.
 [[nodiscard]] std::string config_to_json(const Config& config);

@@ -45,14 +45,6 @@ struct DataShape {
 [[nodiscard]] Config with_earlier_values(Config config,
                                          const std::function<std::optional<double>(std::string_view key)>& earlier);
 
-/// Returns the configuration that the same explicitly set keys would give with the other value of `model.defaults`,
-/// before `fit_to_data`. Returns nothing unless `model.regularization` or `solver.learning_rate` is set, because the
-/// two modes differ only then.
-[[nodiscard]] std::optional<Config> with_other_defaults(Config config);
-
-/// Lists the data-dependent keys in which two configurations differ, as "model.biases = false instead of true, ...".
-[[nodiscard]] std::string describe_differences(const Config& config, const Config& other);
-
 /// Lists the keys in `config.unnamed` that affect this run, except `model.rank`, as "model.biases = true,
 /// model.regularization = 0.41, ...". Returns an empty string if there are none.
 [[nodiscard]] std::string describe_unnamed(const Config& config);

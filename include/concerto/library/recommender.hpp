@@ -257,7 +257,7 @@ class Recommender {
   ///
   /// @param user   the user id
   /// @param count  the maximum number of items to return
-  /// @param seen   interactions to exclude, usually the training data. If null, nothing is excluded.
+  /// @param seen   interactions to exclude. If null, the seen items that the model stores are excluded, if any.
   /// @return       the items, sorted by descending score
   /// @throws Error{kBadInput} if the model does not know the user
   [[nodiscard]] std::vector<ScoredItem> recommend(std::string_view user, std::size_t count,
@@ -267,7 +267,7 @@ class Recommender {
   ///
   /// @param users  the user ids
   /// @param count  the maximum number of items to return for each user
-  /// @param seen   interactions to exclude, usually the training data. If null, nothing is excluded.
+  /// @param seen   interactions to exclude. If null, the seen items that the model stores are excluded, if any.
   /// @return       one list for each user, in the order of `users`. Items are sorted by descending score.
   /// @throws Error{kBadInput} if the model does not know one of the users
   [[nodiscard]] std::vector<std::vector<ScoredItem>> recommend(const std::vector<std::string>& users, std::size_t count,
@@ -387,11 +387,6 @@ class Recommender {
 
   /// Returns a line for each change that model.auto tried, with its gain. Empty for a model from open().
   [[nodiscard]] std::vector<std::string> choices() const;
-
-  /// Lists the hyperparameters that the other value of model.defaults would have changed, as "model.biases = true
-  /// instead of false, ...". This is checked only if the configuration sets the regularization or the learning rate.
-  /// Empty if there are none, and for a model from open().
-  [[nodiscard]] std::string effect_of_defaults() const;
 
   /// Returns (name, value) for each metric on the test set that config.data.split held out, or nothing without one.
   [[nodiscard]] std::vector<std::pair<std::string, double>> metrics() const;

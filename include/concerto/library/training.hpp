@@ -30,7 +30,8 @@ using OnEpoch = std::function<bool(std::uint32_t epoch, std::uint32_t epochs)>;
 ///                  keys that filter or merge interactions apply, as do split, validation and solver.refit.
 /// @param on_epoch  called after each epoch; may be empty
 /// @param stop      ends training without waiting for the current epoch, and keeps the last complete epoch
-/// @throws Error{kBadInput} if the data or the configuration is invalid, or if training diverges
+/// @throws Error{kBadInput} if the data or the configuration is invalid, if training diverges, or if the regularization
+///         or the learning rate is set without model.defaults
 /// @throws Error{kUnsupported} for a setting that the library does not support, such as a test file,
 ///         checkpoints or an audit log
 /// @throws Error{kOutOfMemory} if training does not fit in memory
@@ -71,9 +72,10 @@ void write_for_workers(Ratings&& ratings, const Config& config, const std::files
 /// Returns the default configuration for an objective. Data-dependent hyperparameters that the caller leaves unchanged
 /// are chosen during training.
 ///
-/// @param objective  "explicit" for ratings or "implicit" for implicit feedback
+/// @param objective  "explicit" for ratings or "implicit" for implicit feedback. If it is empty, data without values is
+///                   trained as implicit feedback with model.auto, and other data as ratings.
 /// @throws Error{kBadInput} for any other objective
-[[nodiscard]] Config default_config(std::string_view objective = "explicit");
+[[nodiscard]] Config default_config(std::string_view objective = {});
 
 /// The limits of a hyperparameter search. The search ends at the first limit that it reaches.
 struct SearchBudget {

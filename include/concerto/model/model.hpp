@@ -25,6 +25,7 @@
 #include <vector>
 
 #include "concerto/base/at_rest_key.hpp"
+#include "concerto/base/file.hpp"
 #include "concerto/data/id_map.hpp"
 #include "concerto/data/pair_sample.hpp"
 #include "concerto/model/factors.hpp"
@@ -105,6 +106,8 @@ struct Model {
   /// As `read_users`, on the workers of a job that partitions the items. Such a model can only be saved; see
   /// load_items.
   RowReader read_items{};
+  /// Who may read the files that this model came from. A new model directory is no more readable.
+  Readership readership{};
 
   [[nodiscard]] const RowReader& reader_of(Side side) const noexcept {
     return side == Side::kUsers ? read_users : read_items;

@@ -76,14 +76,17 @@ def _read_table(data: Any, values: Any, reading: ReadOptions, name: str, only_pa
     return ratings
 
 
-def has_ratings(data: Any, values: Any, columns: Mapping[str, Any]) -> bool:
-    """Whether the data has ratings: unnamed values, or a column with a name such as "rating". Not for text files."""
-    if values is not None or hasattr(data, "tocoo"):
-        return True
-    table = Table(data, "X", columns)
-    if not column_labels(data):
-        return "values" in table.names
-    return not table.is_empty and _engine.has_ratings(table.path, [])
+def value_kind(data: Any, values: Any, columns: Mapping[str, Any], layout: Mapping[str, Any]) -> str:
+    """Returns "ratings" for unnamed values or a column with a name such as "rating", or else "amounts" or "none"."""
+    with contextlib.suppress(ValueError, OSError):  # Errors are reported later, when the data is read.
+        if is_text_file(data):
+            return _engine.value_kind(os.fsdecode(data), list(layout.items()))
+        if values is None and not hasattr(data, "tocoo"):
+            table = Table(data, "X", columns)
+            if column_labels(data):
+                return _engine.value_kind(table.path, [])
+            return "ratings" if "values" in table.names else "none"
+    return "ratings"
 
 
 def detect_columns(data: Any, columns: Mapping[str, Any], layout: Mapping[str, Any]) -> dict[str, str]:

@@ -78,6 +78,7 @@ def _fit(columns: tuple[Any, Any, Any], settings: dict[str, Any], threads: int) 
             # Spark reuses this process for tasks with other GPUs, so it must not be bound to this GPU. Setting
             # checkpoints makes `fit` train in a new process.
             others.setdefault("output.checkpoints", stack.enter_context(Workspace()).path("checkpoints"))
+        others.setdefault("compute.backend", "cpu")  # A task uses only the GPU that Spark has assigned to it.
         return Factorization(objective, rank=rank, seed=seed, threads=threads, settings=others).fit(columns)
 
 

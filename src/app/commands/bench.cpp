@@ -158,7 +158,8 @@ int run_bench(const BenchArguments& arguments, Console& console) {
   console.out << fmt::format("\nresults  {}\npage     {}\n", (folder / "results.json").string(),
                              (folder / "index.html").string());
   console.out << std::flush;
-  return failed == 0 ? 0 : 1;
+  if (failed > 0) return 1;
+  return signals.token().stop_requested() ? StopSignals::kStoppedStatus : 0;
 }
 
 }  // namespace concerto

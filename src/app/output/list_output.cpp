@@ -197,6 +197,7 @@ ListOutput::ListOutput(const ListArguments& arguments, const std::vector<std::st
       header_ = fmt::format("{}\n", fmt::join(columns, format_ == ListFormat::kCsv ? "," : "\t"));
     }
   }
+  note_inputs(inputs);
   const std::string& path = arguments.out;
   if (path.empty() && format_ == ListFormat::kExcel && console.is_terminal) {
     throw Error(ErrorCode::kBadInput, "a workbook cannot be shown in a terminal; pass --out FILE.xlsx",

@@ -36,7 +36,7 @@ std::string one_line_summary(const Config& config, const TrainReport& report) {
   }
   line += ", " + duration_text(report.total_seconds);
   if (publication.status == PublicationStatus::kPartial) {
-    line += fmt::format("; SIGTERM ended the run, and {} is unchanged", config.output.model);
+    line += fmt::format("; the run did not finish, and {} is unchanged", config.output.model);
   }
   return line;
 }

@@ -47,6 +47,8 @@ class StopSignals {
   /// still goes on kPatience after a stop was requested, the process ends with this error and status 130. Null: that
   /// work is over. `error` must outlive this object.
   void cuts_short(const char* error) { cut_short_ = error; }
+  /// The exit status of a command that was stopped, and has saved a part of its work.
+  static constexpr int kStoppedStatus = 4;
   /// Time to end by itself, for a rank that is about to say what is wrong.
   static constexpr std::chrono::milliseconds kPatience{1000};
   [[nodiscard]] std::stop_token token() const { return source_.get_token(); }

@@ -58,14 +58,13 @@ std::vector<fs::path> list_displaced_directories(const fs::path& directory) {
 void inherit_access(const fs::path& old, const fs::path& made) noexcept {
   struct stat before {};
   if (::stat(old.c_str(), &before) != 0) return;
-  if (::chown(made.c_str(), before.st_uid, before.st_gid) != 0 &&
-      ::chown(made.c_str(), static_cast<uid_t>(-1), before.st_gid) != 0) {
-    return;
-  }
+  const bool has_group = ::chown(made.c_str(), before.st_uid, before.st_gid) == 0 ||
+                         ::chown(made.c_str(), static_cast<uid_t>(-1), before.st_gid) == 0;
+  if (!has_group) before.st_mode &= ~S_IRWXG | ((before.st_mode & S_IRWXO) << 3U);
   for (const char* name : {"system.posix_acl_access", "system.posix_acl_default"}) {
     std::array<char, 4096> list{};
     const ssize_t size = ::getxattr(old.c_str(), name, list.data(), list.size());
-    if (size > 0) (void)::setxattr(made.c_str(), name, list.data(), static_cast<std::size_t>(size), 0);
+    if (size > 0 && has_group) (void)::setxattr(made.c_str(), name, list.data(), static_cast<std::size_t>(size), 0);
   }
   constexpr mode_t kPermissions = 0777;
   const mode_t own = S_ISDIR(before.st_mode) ? (S_IRWXU | (before.st_mode & S_ISGID)) : (S_IRUSR | S_IWUSR);

@@ -7,7 +7,7 @@
 namespace concerto::storage {
 
 /// Copies the owner, group, mode and access control lists of `old` to `made`, as far as this process is permitted. If
-/// the group cannot be set, `made` keeps its own mode, so that no other group gains access. The owner can always write.
+/// the group cannot be set, the group of `made` gets no more access than everybody has. The owner can always write.
 /// Does nothing if `old` is missing.
 void inherit_access(const std::filesystem::path& old, const std::filesystem::path& made) noexcept;
 /// Applies `inherit_access` to the directory `made` and its files. A file with no counterpart in `old` inherits from an

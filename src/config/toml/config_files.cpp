@@ -76,30 +76,6 @@ void add_flag(const config::KeyFlag& flag, config::ConfigBuilder& given) {
       {.name = flag.key, .value = is_text ? flag.value : parse_flag_value(flag.value), .where = where});
 }
 
-/// If neither the objective nor `data.events` is set and the data has no values, selects implicit feedback and makes
-/// `model.auto` default to true. If the user enabled `model.auto`, it does so also for values such as quantities and
-/// prices. Returns a line for the log, or an empty string if nothing changed.
-std::string infer_objective(config::ConfigBuilder& given, const std::function<config::ValueKind(const Config&)>& look) {
-  if (given.has("model.objective") || given.has("data.events")) return {};
-  config::ConfigBuilder implicit = given;
-  implicit.add({.name = "model.objective", .value = std::string("implicit"), .where = {}});
-  if (!given.has("model.auto")) implicit.add({.name = "model.auto", .value = true, .where = {}});
-  try {
-    const Config config = implicit.build(ConfigUse::kAny, "");
-    const config::ValueKind kind = look(config);
-    const bool is_asked_for = given.has("model.auto") && config.model.automatic;
-    if (kind == config::ValueKind::kRatings || (kind == config::ValueKind::kAmounts && !is_asked_for)) return {};
-  } catch (const Error&) {
-    // Normally the error is left for the run to report. With these keys, the run would instead reject the objective,
-    // which is misleading, so rethrow.
-    if (given.has("model.auto") && (given.has("model.trend") || given.has("model.cold_share"))) throw;
-    return {};
-  }
-  given = std::move(implicit);
-  return "the data has no column of ratings, so it is trained as implicit feedback; if it has ratings, pass "
-         "--objective explicit and select them with --columns value=NAME";
-}
-
 /// Returns true if `line` starts one of Concerto's tables or sets one of its keys. No line of a data file does.
 bool is_line_of_configuration(std::string_view line) {
   constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
@@ -161,17 +137,16 @@ config::RunConfig config::load_run_config(const RunSettings& settings, ConfigUse
   } else if (!input.empty()) {
     given.add({.name = "data.train", .value = input, .where = one_line(input)});
   }
-  // These newer defaults apply only without a configuration file, so that existing files keep their meaning.
-  if (file.empty()) {
-    given.add({.name = "model.defaults", .value = std::string("auto"), .where = {}});
-    given.add({.name = "output.keep_seen", .value = true, .where = {}});
-  }
+  const ConfigBuilder of_file = given;
   std::vector<KeyFlag> flags = settings.flags;  // --test comes first, because it resets data.split.
   std::ranges::stable_partition(flags, [](const KeyFlag& flag) { return flag.key == "data.test"; });
   for (const KeyFlag& flag : flags) add_flag(flag, given);
   for (const std::string& one : settings.overrides) add_override(one, given);
-  const std::string note = look ? infer_objective(given, look) : "";
+  if (settings.resumed_defaults && !given.has("model.defaults"))
+    add_override("model.defaults=" + settings.resumed_defaults(given.assigned()), given);
+  const std::string note = look ? given.infer_objective(look) : "";
   if (!file.empty()) {
+    given.require_choice_of_defaults(of_file);
     RunConfig run{given.build(use, file), file, note};
     if (run.config.data.train.empty()) check_complete(run.config, file);
     return run;
@@ -194,7 +169,9 @@ Config parse_config(std::string_view text, std::string_view name, const std::vec
                     ConfigUse use) {
   config::ConfigBuilder given;
   for (const config::Entry& entry : config::read_document(text, name)) given.add(entry);
+  const config::ConfigBuilder of_text = given;
   for (const std::string& one : overrides) add_override(one, given);
+  given.require_choice_of_defaults(of_text);
   return given.build(use, name);
 }
 

@@ -23,6 +23,9 @@ struct RunSettings {
   std::string input;                   ///< The path of a configuration file or of the training data. May be empty.
   std::vector<KeyFlag> flags;          ///< Flags that override the file.
   std::vector<std::string> overrides;  ///< Strings "table.key=value" that override the file and the flags.
+  /// If set, returns the model.defaults of the run that is resumed, or an empty string. It applies unless the key is
+  /// set. The argument has only the given keys.
+  std::function<std::string(const Config&)> resumed_defaults{};
 };
 
 struct RunConfig {

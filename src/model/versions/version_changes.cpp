@@ -19,6 +19,7 @@
 
 #include "base/storage/listing_cache.hpp"
 #include "base/storage/remote_directory.hpp"
+#include "base/storage/replacing.hpp"
 #include "base/storage/storage.hpp"
 #include "model/model_files.hpp"
 #include "model/version_files.hpp"
@@ -293,6 +294,9 @@ void model::commit_version(const fs::path& staged, const ModelTarget& target,
                            const std::function<void()>& require_current) {
   const fs::path& directory = target.directory;
   const fs::path versions = directory / kVersionsFolder;
+  // A new version takes the place of the current one, so it keeps that one's mode.
+  if (!storage::is_remote(directory) && is_model(directory))
+    storage::inherit_access_of_directory(model_folder(directory), staged);
   sync_directory(staged);
   std::string name;
   do {

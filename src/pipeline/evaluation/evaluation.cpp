@@ -148,11 +148,15 @@ MetricValues popularity_baseline(const HeldOut& test, const CompressedRows& trai
                          own);
 }
 
+/// Removes ranking metrics that cover no user. Throws if no other metric remains.
 EvaluationResult without_empty_rankings(EvaluationResult evaluated, const EvaluationTask& task, const Log& log) {
   if (!drop_empty_rankings(evaluated.values)) return evaluated;
-  log.warn(task.test_name +
-           ": there are no ranking metrics, because the model has seen all pairs of its users; pass later "
-           "interactions, or score repeats with --include-seen");
+  const std::string problem =
+      "there is nothing to rank, because the model has seen all pairs of its users; pass later interactions, or score "
+      "repeats with --include-seen";
+  if (evaluated.values.values.empty() && std::ranges::count(evaluated.parts, kNewUsersPart, &PartMetrics::name) == 0)
+    throw Error(ErrorCode::kBadInput, problem, task.test_name);
+  log.warn(task.test_name + ": " + problem);
   std::optional<MetricValues> popularity = std::exchange(evaluated.baselines, {}).popularity;
   if (popularity) drop_empty_rankings(*popularity);
   evaluated.baselines.popularity = std::move(popularity);

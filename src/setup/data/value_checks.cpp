@@ -20,6 +20,9 @@ namespace {
 
 using prepared::TrainingSummary;
 
+/// Smaller data is taken to be an example, whose shape means nothing.
+constexpr RowIndex kMoreThanAnExample = 100;
+
 void log_counts(const BuildCounts& counts, const Log& log) {
   if (counts.merged_duplicates > 0) {
     log.info(fmt::format("merged {} duplicate interactions", counts.merged_duplicates));
@@ -45,19 +48,15 @@ void log_counts(const BuildCounts& counts, const Log& log) {
   }
 }
 
-void log_equal_values(const TrainingSummary& train, const ReadingRules& rules, const Log& log) {
-  const std::vector<float>& values = train.extremes;
-  // False with `model.alpha`, where values matter even if they are all equal.
-  const bool is_weighted = rules.is_implicit && rules.need_values;
-  if (train.entries < 2 || values.front() != values.back() || (rules.is_implicit && !is_weighted)) return;
-  if (is_weighted) {
-    log.info(fmt::format("all interactions have the weight {:g}, so the weights carry no information", values.front()));
-    return;
-  }
-  log.warn(
-      fmt::format("all ratings are {:g}, so there is nothing to learn from them; for implicit feedback such as clicks, "
-                  "set model.objective = \"implicit\" (or use `concerto prepare --implicit`)",
-                  values.front()));
+bool has_equal_values(const TrainingSummary& train) {
+  return train.entries > 1 && !train.extremes.empty() && train.extremes.front() == train.extremes.back();
+}
+
+void log_equal_weights(const TrainingSummary& train, const ReadingRules& rules, const Log& log) {
+  // With `model.alpha`, values matter even if they are all equal.
+  if (rules.is_implicit && rules.need_values && has_equal_values(train))
+    log.info(fmt::format("all interactions have the weight {:g}, so the weights carry no information",
+                         train.extremes.front()));
 }
 
 void log_large_rating(float largest, const Log& log) {
@@ -99,14 +98,8 @@ void log_unrated_marks(const TrainingSummary& train, const Log& log) {
       100.0 * marked / sampled, has_both ? "-1 or 0" : fmt::format("{:g}", mark), lowest, lowest));
 }
 
-void warn_of_suspicious_users(const TrainingSummary& train, const Log& log) {
-  constexpr RowIndex kEnoughUsers = 100;
-  if (train.users < kEnoughUsers) return;
-  if (train.largest_user_count == 1) {
-    log.warn(
-        "every user has only one interaction, so there is nothing to learn; check that data.columns.user names the "
-        "user and not the event");
-  } else if (train.has_dominant_user()) {
+void warn_of_dominant_user(const TrainingSummary& train, const Log& log) {
+  if (train.users >= kMoreThanAnExample && train.has_dominant_user()) {
     log.warn(
         fmt::format("user {:.100} has {} of the {} interactions, and no other user has more than {}; if this is a "
                     "bot or a guest account, remove its interactions",
@@ -153,16 +146,38 @@ void check_data(const DataRecord& record, const DataConfig& data, const ReadingR
   log_counts(record.counts, log);
   for (const std::string& line : record.counts.outliers) log.warn(line);
   if (!rules.use_values) log_not_positive(record.counts.not_positive, data.train, log);
-  if (!train.extremes.empty()) log_equal_values(train, rules, log);
+  log_equal_weights(train, rules, log);
   if (!train.extremes.empty() && !rules.is_implicit) {
     log_large_rating(train.extremes.back(), log);
     log_unrated_marks(train, log);
   }
-  warn_of_suspicious_users(train, log);
+  warn_of_dominant_user(train, log);
   if (rules.keep_left_out && record.lacks_unknown_left_out) {
     log.warn(
         "the data exceeds the memory, so dropped and held-out interactions of unknown users or items are not stored as "
         "seen; to leave them out of recommendations, pass the original file as --exclude");
+  }
+}
+
+void require_something_to_learn(const TrainingSummary& summary, const Dataset& train, const Config& config) {
+  const DataConfig& data = config.data;
+  if (train.entries() < kMoreThanAnExample) return;
+  if (config.model.objective == "explicit" && config.model.center && has_equal_values(summary)) {
+    throw Error(ErrorCode::kBadInput,
+                fmt::format(R"(all ratings are {:g}, so there is nothing to learn from them; for implicit feedback )"
+                            R"(such as clicks, set model.objective = "implicit")",
+                            summary.extremes.front()),
+                data.train);
+  }
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    const bool is_users = side == Side::kUsers;
+    const bool has_features = !(is_users ? data.user_features : data.item_features).empty();
+    if (has_features || train.lengths(side).rows_with_entries() < train.entries()) continue;
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("every {0} has only one interaction, so there is nothing to learn; check that "
+                            "data.columns.{0} names the {0} and not the event",
+                            is_users ? "user" : "item"),
+                data.train);
   }
 }
 

@@ -19,6 +19,7 @@ train = "data/train"
 test = "data/train"
 
 [model]
+defaults = "fixed"
 objective = "{objective}"
 rank = 12
 regularization = 0.05

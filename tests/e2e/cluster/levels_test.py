@@ -20,6 +20,7 @@ train = "data/train"
 test = "data/train"
 
 [model]
+defaults = "fixed"
 rank = 6
 biases = true
 regularization = 0.05

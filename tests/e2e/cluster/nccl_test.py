@@ -16,6 +16,7 @@ CONFIG = """
 train = "data"
 
 [model]
+defaults = "fixed"
 rank = 12
 regularization = 0.05
 

@@ -11,7 +11,7 @@ from spill_test import IS_SANITIZED, THROUGH_DISK
 
 CONFIG = """
 data = {train = "data", test = "data"}
-model = {rank = 6, regularization = 0.05, biases = true}
+model = {defaults = "fixed", rank = 6, regularization = 0.05, biases = true}
 solver = {epochs = 4, inner = "cholesky"}
 compute = {backend = "cpu", threads = 1, deterministic = true}
 output = {model = "model", snapshots = "snaps", snapshot_every = 1, snapshot_keep = 10}

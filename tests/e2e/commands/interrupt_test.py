@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """Ctrl-C keeps the last complete epoch, twice ends at once, and a killed process leaves no half model."""
 import json
-import shutil
 import signal
 import unittest
 
@@ -41,11 +40,11 @@ class InterruptTest(ProgramTest):
 
     def test_interrupt_keeps_the_last_complete_epoch(self):
         for number in (signal.SIGINT, signal.SIGTERM):
-            shutil.rmtree(self.scratch / "model", ignore_errors=True)  # SIGTERM replaces none
             process = self.start_and_await_epoch(3)
             process.send_signal(number)
             out, err = process.communicate(timeout=120)
-            self.assertEqual(process.returncode, 0, err)
+            self.assertEqual(process.returncode, 4, err)
+            self.assertFalse((self.scratch / "model").exists())
             self.assertIn("stopping; the last complete epoch will be saved", err)
             self.assertIn("stopped on request", out)
             report = json.loads((self.scratch / "report.json").read_text())
@@ -55,9 +54,20 @@ class InterruptTest(ProgramTest):
             self.assertEqual(len(report["epochs"]), kept)
             # The same model as a run of that many epochs.
             self.run_well("train", "run.toml", *settings(solver={"epochs": kept}, output={"model": "whole"}))
-            self.assertEqual(self.digests("model"), self.digests("whole"))
+            self.assertEqual(self.digests("model.partial"), self.digests("whole"))
             again = json.loads((self.scratch / "report.json").read_text())["final"]["metrics"]
             self.assertAlmostEqual(report["final"]["metrics"]["rmse"], again["rmse"], places=9)
+
+    def test_no_signal_replaces_a_model(self):
+        self.run_well("train", "run.toml", *settings(solver={"epochs": 1}))
+        before = self.digests("model", leave_out=())
+        for number in (signal.SIGINT, signal.SIGTERM):
+            process = self.start_and_await_epoch(2)
+            process.send_signal(number)
+            self.assertIn("the run did not finish; model is unchanged", process.communicate(timeout=120)[1])
+            self.assertEqual((process.returncode, self.digests("model", leave_out=())), (4, before))
+        self.run_well("train", "run.toml", *settings(solver={"epochs": 1}))
+        self.assertFalse((self.scratch / "model.partial").exists())
 
     def test_killed_in_the_middle_nothing_half_written(self):
         process = self.start_and_await_epoch(2)
@@ -94,7 +104,7 @@ class InterruptTest(ProgramTest):
                 break
         process.send_signal(signal.SIGINT)
         _, err = process.communicate(timeout=240)
-        if process.returncode == 0:
+        if process.returncode == 4:
             self.assertGreaterEqual(json.loads((self.scratch / "report.json").read_text())["final"]["kept_epoch"], 1)
             return
         self.assertEqual(process.returncode, 130, err)

@@ -11,6 +11,7 @@ CONFIG = """# A small run.
 train = "data/train.txt"
 test = "data/test.txt"
 [model]
+defaults = "fixed"
 rank = 12
 biases = true
 regularization = 0.03

@@ -33,7 +33,7 @@ class PublicationTest : public testing::Test {
     options_.objective.kind = ObjectiveKind::kImplicitUnobserved;
   }
 
-  Publication decide(const std::vector<std::string>& conditions, double recall, bool was_terminated = false) {
+  Publication decide(const std::vector<std::string>& conditions, double recall, bool was_stopped = false) {
     output_.publish_if = conditions;
     MetricValues test = metrics(recall);
     test.standard_errors = {{"recall@20", 0.01}};
@@ -42,7 +42,8 @@ class PublicationTest : public testing::Test {
       if (level == LogLevel::kWarning) warnings_.push_back(line);
     });
     return decide_publication(
-        output_, {epochs_, 2, epochs_.back().loss, test, popularity, trained_, recent_, {}}, options_, was_terminated,
+        output_, {epochs_, 2, epochs_.back().loss, test, popularity, trained_, recent_, {}, false, was_stopped},
+        options_,
         [this](const Log& noting) {
           ++asked_;
           if (!caveat_.empty()) noting.warn(caveat_);
@@ -153,8 +154,8 @@ TEST_F(PublicationTest, WithConditionsADoubtRefusesToo) {
   EXPECT_EQ(decide({}, 0.3).status, PublicationStatus::kPublished);
 }
 
-TEST_F(PublicationTest, ARunThatWasTerminatedReplacesNoModel) {
-  EXPECT_EQ(decide({}, 0.3, true).status, PublicationStatus::kPublished) << "nothing stands there";
+TEST_F(PublicationTest, AStoppedRunIsNeverPublished) {
+  EXPECT_EQ(decide({}, 0.3, true).status, PublicationStatus::kPartial) << "nothing stands there";
   put_model();
   const Publication partial = decide({"recall@20 > 0.9"}, 0.3, true);
   EXPECT_EQ(partial.status, PublicationStatus::kPartial);

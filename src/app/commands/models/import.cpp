@@ -217,6 +217,7 @@ void run_import(const ImportArguments& arguments, Console& console) {
         folder);
   require_model_target(arguments.out, arguments.tag, "--out");
   require_no_overlap({"--out", arguments.out}, {{"FACTORS", folder}});
+  note_inputs({{"FACTORS", folder}});
   const auto [users, items, mean, may_have_lost_mean] =
       is_folder ? read_imported_folder(folder) : read_imported_table(data::ParquetTable(data::list_part_files(folder)));
   const bool has_biases = !users.biases.values.empty() || !items.biases.values.empty();

@@ -120,19 +120,10 @@ void LastEpochSaver::write_under_lock(WorkerResults achieved, bool may_go_on) {
   if (finishing_alters_rows(run_.config, data)) load_items(model);
   finish_model(model, run_, data, output.keep_seen, nullptr, run_.engine, Log());
   mark_as_salvaged(model, mark);
-  const bool is_unjudged = !output.publish_if.empty() && achieved.publication_status != PublicationStatus::kPublished;
-  std::string beside;
-  if (is_unjudged) beside = ", because output.publish_if has not been checked";
-  if (is_model(output.model)) beside = fmt::format("; {} is unchanged", output.model);
-  ModelTarget target = is_unjudged ? ModelTarget(partial) : unfinished_target(output);
-  if (may_go_on) {
-    target = partial;
-    beside = ", because other workers may continue without this one";
-  } else if (achieved.publication_status == PublicationStatus::kRefused) {
-    target = {output.model, free_version_name(output.model, output.tag + ".partial"), false};
-    beside = ", but is not current because output.publish_if rejected it";
-  }
+  std::string beside = may_go_on ? "; other workers may continue without this one" : "";
+  if (!may_go_on && is_model(output.model)) beside = fmt::format("; {} is unchanged", output.model);
   if (!output.snapshots.empty()) beside += "; use --resume to continue from the latest checkpoint";
+  ModelTarget target(partial);
   target.keeps_seen = output.keep_seen;
   save_model(model, target);
   log.warn(fmt::format("training failed: epoch {}, the {} epoch, was saved to {}{}", training_.kept_epoch(),

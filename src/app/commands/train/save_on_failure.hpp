@@ -35,10 +35,9 @@ class LastEpochSaver {
   /// Construct this before training starts. `run` and `training` must outlive this object.
   LastEpochSaver(TrainRun& run, RankedTraining& training);
 
-  /// Saves the last complete epoch unless another surviving worker has done so, and logs where it is. An error while
+  /// Saves the last complete epoch as MODEL.partial, unless another surviving worker has done so. An error while
   /// saving is only a warning, because the run ends with `failure` anyway. In some cases nothing is saved, for example
-  /// if this worker was expelled or training diverged. A worker that is cut off while others still run writes to
-  /// MODEL.partial.
+  /// if this worker was expelled or training diverged.
   void save(const std::exception& failure, WorkerResults achieved);
 
  private:

@@ -44,7 +44,7 @@ namespace {
 void warn_of_no_place_beside(const std::string& model, const Log& log) {
   const std::filesystem::path partial = std::filesystem::absolute(partial_path(model));
   if (storage::is_remote(model) || !has_versions(model) || access(partial.parent_path().c_str(), W_OK) == 0) return;
-  log.warn(fmt::format("after SIGTERM or a worker failure, the last epoch could not be saved in {}; make {} writable",
+  log.warn(fmt::format("after a stop or a worker failure, the last epoch could not be saved in {}; make {} writable",
                        partial.string(), partial.parent_path().string()));
 }
 
@@ -96,11 +96,17 @@ int run_train(const TrainArguments& arguments, Console& console) {
   if (!arguments.report.empty()) overrides.push_back(text_override("output.report", arguments.report));
   if (arguments.refit) overrides.emplace_back("solver.refit=true");
   SharedKey key;  // held for all that the run reads and writes
+  settings.resumed_defaults = [&](const Config& given) -> std::string {
+    const std::string& checkpoints = given.output.snapshots;
+    if (checkpoints.empty() || (!arguments.resume && !arguments.auto_resume)) return {};
+    key = AtRestKey::read(given.security.at_rest_key);
+    const std::string stored = settings_of_checkpoint(checkpoints);
+    if (stored.empty() || (!arguments.resume && !has_unfinished_run(checkpoints))) return {};
+    return json_string_at(stored, "/model/defaults").value_or("fixed");
+  };
   auto [config, config_file, note] =
       config::load_run_config(settings, ConfigUse::kTraining, make_value_kind_detector(key));
   if (!key) key = AtRestKey::read(config.security.at_rest_key);
-  if (!config.data.event_store.empty() && std::ranges::count(config.named, "output.keep_seen") == 0)
-    config.output.keep_seen = true;
   const std::optional<JobEnvironment> job = job_of_this_process();
   const bool joins = job && job->joins;
   const bool is_automatic = arguments.auto_resume && !arguments.resume && !config.output.snapshots.empty();

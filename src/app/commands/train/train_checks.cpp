@@ -51,6 +51,8 @@ void check_item_to_item(const Config& config, const TrainOptions& options, bool 
 void check_paths(const Config& config, const std::string& config_file, bool is_first) {
   const storage::ListingCache listings;
   require_inputs(config.data);
+  // MODEL.partial and the checkpoints hold what the model holds, so a private model keeps them private too.
+  note_inputs({{"output.model", config.output.model}, {"data.event_store", config.data.event_store}});
   if (is_first) require_model_target(config.output.model, config.output.tag, "output.model");
   if (is_first && !config.output.report.empty()) require_file_target(config.output.report, "output.report");
   if (is_first && storage::is_remote(config.output.snapshots))

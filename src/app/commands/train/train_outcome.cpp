@@ -87,9 +87,8 @@ std::string end_reason(const TrainResult& result) {
 
 int exit_status(PublicationStatus fate) {
   constexpr int kNotGoodEnough = 3;
-  constexpr int kTerminated = 4;
   if (fate == PublicationStatus::kRefused) return kNotGoodEnough;
-  return fate == PublicationStatus::kPartial ? kTerminated : 0;
+  return fate == PublicationStatus::kPartial ? StopSignals::kStoppedStatus : 0;
 }
 
 void log_publication(const std::string& model, const Publication& publication, const Log& log,
@@ -102,7 +101,7 @@ void log_publication(const std::string& model, const Publication& publication, c
   if (publication.status == PublicationStatus::kPublished) {
     remove_partial(model, log);
   } else {
-    log.warn(fmt::format("SIGTERM ended the run; {} is unchanged, and the last complete epoch is in {}", model,
+    log.warn(fmt::format("the run did not finish; {} is unchanged, and the last complete epoch is in {}", model,
                          publication.model.string()));
   }
 }

@@ -70,7 +70,7 @@ std::string describe_model_location(const std::string& target, const Publication
     return fmt::format("no model was written to {}: {}", placed(target), fmt::join(publication.reasons, "; "));
   }
   if (publication.status == PublicationStatus::kPublished) return "the model is at " + placed(publication.model);
-  return "the previous model is unchanged; the last complete epoch is at " + placed(publication.model);
+  return "the run did not finish; the last complete epoch is at " + placed(publication.model);
 }
 
 /// Creates the parent directories of the outputs. At startup they were checked only on the machine of the initial rank
@@ -190,13 +190,9 @@ void DistributedPublisher::finalize_and_judge(const data::Team& team, const Mode
   finish_model(model, run_, data(), output.keep_seen || has_conditions, &outcome_, run_.engine, log, own);
   if (has_conditions && !outcome_.test && data().test.is_there()) outcome_.test = data().test.read(own);
 
-  // A stopped refit counts as terminated, so that it does not replace an existing model. Its result is worse than that
-  // of the first training, whose progress the user has seen.
-  const bool was_terminated =
-      team.any(result.was_stopped && (run_.signals.was_terminated() || training_.is_refitting()));
   ModelVerdict verdict = verdict_;
   if (team.any(is_first_ && !has_verdict_)) {
-    Publication publication = judge_model(run_, model, outcome_, was_terminated, writing, run_.engine, log, own);
+    Publication publication = judge_model(run_, model, outcome_, writing, run_.engine, log, own);
     verdict = {std::move(publication), result.final_test, model.trained_json};
   }
   outcome_.test.reset();

@@ -152,13 +152,13 @@ int train_single_process(TrainRun& run) {
     });
     return load_data(config.data, run.for_refit(0).rules, run.budget(), run.engine.pool(), without_warnings, stop);
   };
-  auto [model, outcome] = train_locally(run, std::move(loaded), hooks, run.engine, log, stop);
+  auto [model, outcome, refit_failure] = train_locally(run, std::move(loaded), hooks, run.engine, log, stop);
   enter_stage("publishing");
   const storage::ExtendedRetryScope patience;
 
-  const bool was_terminated = outcome.result.was_stopped && run.signals.was_terminated();
-  report.publication = publish_locally(run, model, outcome, was_terminated, run.engine, log, true);
+  report.publication = publish_locally(run, model, outcome, run.engine, log, true);
   log_publication(config.output.model, report.publication, log);
+  if (refit_failure) std::rethrow_exception(refit_failure);
   report.trained_json = model.trained_json;
   if (config.evaluate.item_to_item) {
     const EvaluationTask task{*outcome.test, {}, model.seen->trained.rows, {}, run.options.metrics, false, true};
