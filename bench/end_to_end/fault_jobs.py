@@ -76,12 +76,12 @@ class Job:
         self.reader.join(max(seconds, 0.0))
         return not self.reader.is_alive()
 
-    def report(self) -> dict[str, Any]:
+    def report(self, status: int = 0) -> dict[str, Any]:
         """Waits for the end, which must be a good one that leaves no process."""
         while not self.ends_within(1.0):
             if time.monotonic() > self.lines[-1][0] + PATIENCE:
                 raise self.failure("it hangs")
-        if self.process.wait() != 0:
+        if self.process.wait() != status:
             raise self.failure(f"status {self.process.returncode}")
         until = time.monotonic() + 10  # for a launcher that has joined
         while orphans := processes_in(self.folder):
@@ -93,7 +93,7 @@ class Job:
 
     def stop(self) -> dict[str, Any]:
         self.process.terminate()
-        return self.report()
+        return self.report(status=4)
 
 
 @contextlib.contextmanager

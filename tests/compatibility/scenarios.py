@@ -180,7 +180,8 @@ class Player:
         status = process.wait(answers.SECONDS)
         self.started.pop()
         self.errors = (self.folder / f"started-{len(self.started)}.log").read_text(encoding="utf-8")
-        return {"status": status}
+        # The releases ended a stopped training with status 0 if it wrote the first model. The changelog says so.
+        return {"status": 0 if status == 4 and "the run did not finish" in self.errors else status}
 
 
 def first_mismatch(programs: answers.Programs, recorded: list[list[Json]], folder: pathlib.Path) -> str:

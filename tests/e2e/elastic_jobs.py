@@ -80,9 +80,9 @@ class Launcher:
         return "".join(self.lines)
 
     def stop(self):
-        """Ends an endless training as a scheduler would; the last epoch becomes the model."""
+        """Ends an endless training as a scheduler would; the last epoch is saved as MODEL.partial."""
         self.process.terminate()
-        return self.await_end(0)
+        return self.await_end(4)
 
 
 class ElasticJobsTest(TrainingJobsTest):

@@ -298,7 +298,7 @@ class BenchSweepTest(ProgramTest):
                 break
         process.send_signal(signal.SIGINT)
         out, err = process.communicate(timeout=60)
-        self.assertEqual(process.returncode, 0, err)
+        self.assertEqual(process.returncode, 4, err)
         self.assertIn("stopped on request", out)
         [case] = self.results("tiny.bench")["cases"]
         self.assertGreaterEqual(case["levels"][0]["summary"]["runs"], 1)

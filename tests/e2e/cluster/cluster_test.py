@@ -379,7 +379,7 @@ class ClusterTest(LaunchingTest):
         process, _ = self.start_long_run(2)
         process.send_signal(signal.SIGINT)
         _, err = process.communicate(timeout=60)
-        self.assertTrue((self.scratch / "model" / "manifest.json").exists(), err)
+        self.assertTrue((self.scratch / "model.partial" / "manifest.json").exists(), err)
         self.assertEqual(json.loads((self.scratch / "report.json").read_text())["final"]["ended"], "stopped")
 
 

@@ -85,7 +85,7 @@ class DeadlinesTest(ElasticJobsTest):
             pass
         self.signal_rank(0, signal.SIGTERM)
         self.signal_rank(1, signal.SIGCONT)
-        job.await_end(0)
+        job.await_end(4)
         self.assertGreater(self.read_json("report.json")["final"]["kept_epoch"], before / 2)
 
     def train_with_a_pause(self, *settings):

@@ -61,7 +61,6 @@ class LeasesTest(ElasticJobsTest):
         job.stop()
         report = self.read_json("report.json")
         self.assertEqual(report["replication"]["leases"]["moves"][0]["reason"], moved)
-        self.take_factors()
         self.train(0, *SGD, "solver.epochs=12")
         self.assertLess(report["final"]["metrics"]["rmse"],
                         1.04 * self.read_json("report.json")["final"]["metrics"]["rmse"])

@@ -70,8 +70,8 @@ class LevelsTest(LaunchingTest):
     def report(self):
         return json.loads((self.scratch / "report.json").read_text())
 
-    def rmse_of_the_written_model(self):
-        shown = self.run_well("evaluate", "model", "--data", "synthetic/test.txt", "--exclude", "data/train",
+    def rmse_of_the_written_model(self, model="model"):
+        shown = self.run_well("evaluate", model, "--data", "synthetic/test.txt", "--exclude", "data/train",
                               "--metrics", "rmse")
         return float(re.search(r"^rmse\s+([0-9.]+)", shown, re.M)[1])
 
@@ -202,9 +202,9 @@ class LevelsTest(LaunchingTest):
                 break
         process.send_signal(signal.SIGINT)
         out, err = process.communicate(timeout=60)
-        self.assertEqual(process.returncode, 0, err)
+        self.assertEqual(process.returncode, 4, err)
         self.assertRegex(out, r"stopped on request; epoch \d+ is kept")
-        self.assertGreater(self.rmse_of_the_written_model(), 0.0)
+        self.assertGreater(self.rmse_of_the_written_model("model.partial"), 0.0)
 
     def take_ports(self, count):
         """The first of so many ports in a row at which nobody listens: they are held until the test ends."""

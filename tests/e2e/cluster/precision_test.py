@@ -94,7 +94,7 @@ class PrecisionTest(ElasticJobsTest):
                 for _ in range(5):
                     job.await_epoch()
                 job.process.send_signal(signal.SIGINT)
-                job.await_end(0)
+                job.await_end(4)
                 joiner.await_end(0)
                 self.assertAlmostEqual(self.read_json("report.json")["final"]["loss"] / exact_loss, 1, delta=0.05)
 

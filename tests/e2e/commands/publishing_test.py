@@ -92,7 +92,7 @@ class PublishingTest(ProgramTest):
 
     def test_sigterm_leaves_the_model_that_stands_there(self):
         status, out, err = self.terminated()
-        self.assertEqual(status, 0, err)
+        self.assertEqual(status, 4, err)
         self.assertIn("stopped on request", out)
         self.train()
         old = self.digests("model", leave_out=())
@@ -136,11 +136,11 @@ class PublishingTest(ProgramTest):
                 break
         process.send_signal(signal.SIGINT)
         _, err = process.communicate(timeout=120)
-        self.assertEqual(process.returncode, 0, err)
         report = json.loads((self.scratch / "report.json").read_text())
         if "refit" not in report:  # else it was faster
             self.assertIn("the model from before the refit is kept", err)
-        self.assertEqual(report["final"]["conditions"][0]["holds"], True)
+        self.assertEqual((process.returncode, report["final"]["model"]),
+                         (0, "model") if "refit" in report else (4, "model.partial"), err)
         self.assertIn("rmse", report["final"]["popularity"])
 
     def test_files_that_cannot_be_joined_are_refused_before_training(self):

@@ -94,7 +94,7 @@ class QualityTest(ProgramTest):
             self.assertIsNone(running.poll())
         time.sleep(0.1)
         running.send_signal(signal.SIGINT)
-        self.assertEqual(running.wait(60), 0)
+        self.assertEqual(running.wait(60), 4)
         self.assertIn("run.tuned.toml", running.stdout.read())
         self.assertTrue((self.scratch / "run.tuned.toml").exists())
 

@@ -64,9 +64,9 @@ class ResumeTest(TrainingJobsTest):
                     process = self.start_ranks(ranks, *settings, f"replication.level={level}")
                 self.await_words(process, "epoch 6/")
                 process.send_signal(signal.SIGINT)
-                self.await_end(process, 0)
+                self.await_end(process, 4)
                 self.assertEqual(self.newest_epoch(), self.read_json("report.json")["final"]["kept_epoch"])
-                kept = self.factors()
+                kept = self.factors("out/model.partial")
                 self.resume(ranks, *settings, f"replication.level={level}", more=0)
                 self.assertTrue(self.factors() == kept)
                 if level == "strong":

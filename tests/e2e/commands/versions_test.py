@@ -143,17 +143,18 @@ class VersionsTest(ProgramTest):
         self.assertRegex(self.run_well("versions", "m", "diff", "untagged"), r"data +- +ratings.csv")
         self.assertEqual(self.state("back"), ("untagged", ["a", "untagged"]))
 
-    def test_sigterm_leaves_the_tag_to_a_run_that_finishes(self):
-        for status in (0, 4):
+    def test_a_signal_leaves_the_tag_to_a_run_that_finishes(self):
+        self.train("old")
+        for number in (signal.SIGTERM, signal.SIGINT):
             process = self.start(*tagged("a"), *settings(solver={"epochs": 1000000}, evaluate={"every": 0}))
             next(line for line in process.stderr if "epoch 2/" in line)
-            process.send_signal(signal.SIGTERM)
+            process.send_signal(number)
             _, err = process.communicate(timeout=SECONDS)
-            self.assertEqual(process.returncode, status, err)
-            self.assertEqual(self.state(), ("a.partial", ["a.partial"]))
+            self.assertEqual(process.returncode, 4, err)
+            self.assertEqual(self.state(), ("old", ["old"]))
         self.run_well("inspect", "m.partial")
         self.train("a")
-        self.assertEqual(self.state(), ("a", ["a", "a.partial"]))
+        self.assertEqual(self.state(), ("a", ["a", "old"]))
         self.assertNotIn("m.partial", self.names())
 
     def test_several_ranks_write_a_version_whether_it_is_refused_or_not(self):

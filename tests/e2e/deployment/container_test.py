@@ -129,10 +129,10 @@ class ContainerTest(ImageTest):
                          "80000 true\n" * 2)
         process.send_signal(signal.SIGINT)
         status, said = finish()
-        self.assertEqual(status, 0, said)
-        self.assertEqual(said.splitlines()[-1], f"run-job: the last complete epoch is saved in {self.scratch}/model")
+        self.assertEqual(status, 4, said)
+        self.assertIn(f"the last complete epoch is saved in {self.scratch}/model.partial", said.splitlines()[-1])
         self.assertRegex(said, r"1 thread: .*quota")
-        self.assert_is_of_the_reported_epoch("model")
+        self.assert_is_of_the_reported_epoch("model.partial")
         self.assert_nothing_is_left()
 
     def test_a_stopped_container_leaves_and_the_first_one_stops_the_job(self):
@@ -143,8 +143,8 @@ class ContainerTest(ImageTest):
         self.podman.output("podman", "stop", "job-0")
         status, said = finish()
         self.assertEqual((status, said.splitlines()[-1]),
-                         (4, "run-job: error: container job-0 (ranks 0 to 1) was stopped by SIGTERM; the old model is "
-                             f"unchanged, and the last complete epoch is saved in {self.scratch}/model.partial"), said)
+                         (4, "run-job: error: container job-0 (ranks 0 to 1) was stopped by SIGTERM; no model was "
+                             f"replaced, and the last complete epoch is saved in {self.scratch}/model.partial"), said)
         self.assertEqual(self.report()["membership"]["ranks_left"], 2)
         self.assertTrue(self.files_of("model") == older)
         self.assert_is_of_the_reported_epoch("model.partial")
@@ -178,7 +178,7 @@ class ContainerTest(ImageTest):
         self.podman.run("podman", "kill", "job-1")
         process.send_signal(signal.SIGINT)  # the survivor cannot write the model before it has got over the loss
         status, said = finish()
-        self.assertEqual(status, 0, said)
+        self.assertEqual(status, 4, said)
         self.assertIn("run-job: container job-1 (rank 1) was lost during the job\n", said)
         self.assertEqual(self.report()["membership"]["ranks_lost"], 1)
         self.assert_nothing_is_left()

@@ -175,9 +175,9 @@ class SlurmTest(LaunchingTest):
         os.kill(lost, signal.SIGKILL)
         self.await_that(lambda: "the job continues without it" in log.read_text(), "the verdict")
         os.kill(survivor, signal.SIGINT)
-        self.await_that(lambda: "JobState=COMPLETED" in self.cluster.call("scontrol", "show", "job", job).stdout,
-                        "the job's success")
-        self.assertTrue((self.scratch / "model/manifest.json").exists())
+        self.await_that(lambda: "ExitCode=4:" in self.cluster.call("scontrol", "show", "job", job).stdout,
+                        "the job's end")
+        self.assertTrue((self.scratch / "model.partial/manifest.json").exists())
 
     def test_a_job_without_gpus_trains_is_requeued_and_trains_again(self):
         subprocess.run([PROGRAM, "synth", "--users=600", "--items=300", "--entries=20000", "--out=data"],

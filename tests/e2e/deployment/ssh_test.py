@@ -89,9 +89,9 @@ class SshTest(TrainingTest):
         finish = self.follow(process)
         process.send_signal(signal.SIGINT)
         status, said = finish()
-        self.assertEqual(status, 0, said)
+        self.assertEqual(status, 4, said)
         self.assertEqual(self.report()["replication"]["ranks"], 4)
-        self.assert_is_of_the_reported_epoch("model")
+        self.assert_is_of_the_reported_epoch("model.partial")
 
     def test_words_arrive_as_they_are_and_the_status_comes_back(self):
         word = "a 'b' $HOME; \"c\""

@@ -139,7 +139,7 @@ class OneMachineTest(RanksByHand):
         self.assertEqual(self.outputs(), [])
         first.stop()
         second.await_end(0)
-        self.assertEqual(self.outputs(), ["model"])
+        self.assertEqual(self.outputs(), ["model.partial"])
 
     def test_a_loss_that_leaves_too_few_is_named(self):
         *survivors, victim = self.start_run(3, min_ranks=3)

@@ -123,7 +123,7 @@ class LateRanksTest(ElasticJobsTest):
         self.assertEqual(self.await_files("status"), [0], (self.scratch / "said").read_text())
         self.assertIn("training ended before this worker joined", (self.scratch / "said").read_text())
         self.assertEqual(self.read_json("report.json")["membership"]["members"], [0])
-        job.await_end(0)
+        job.await_end(4)
 
     def test_a_model_that_lands_elsewhere_is_a_warning(self):
         other = self.scratch / "other"
@@ -134,7 +134,7 @@ class LateRanksTest(ElasticJobsTest):
         self.signal_rank(0)
         job.await_line("training continues")
         self.assertRegex(job.stop(), f"warning: .*/other/out/model.*{self.scratch.name}/out/model is NOT updated")
-        self.assertTrue(self.factors("other/out/model"))
+        self.assertTrue(self.factors("other/out/model.partial"))
 
 
 if __name__ == "__main__":

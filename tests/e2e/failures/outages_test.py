@@ -33,9 +33,9 @@ class OutagesTest(TwoMachineTest):
         job.start_etcd()
         self.assertRaises(subprocess.TimeoutExpired, job.launchers[0].wait, 11)  # launchers withhold blame for 10 s
         job.launchers[0].send_signal(signal.SIGTERM)
-        job.expect_end(0)
+        job.expect_end(4)
         self.assertNotRegex(job.said(0) + job.said(1), "is dead|store was lost|is gone|is lost|lost the |disappeared")
-        self.assertTrue((job.folder / "model" / "manifest.json").exists(), job.said(0)[-3000:])
+        self.assertTrue((job.folder / "model.partial" / "manifest.json").exists(), job.said(0)[-3000:])
 
     @unittest.skipIf(why_no_etcd(), why_no_etcd())
     def test_an_etcd_that_stays_away_is_named_and_no_rank(self):

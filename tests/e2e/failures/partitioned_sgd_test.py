@@ -111,7 +111,7 @@ class TooFewWorkersTest(PartitionedSgdTest):
         job.await_line(WAITING)
         self.signal_rank(0, signal.SIGTERM)
         self.assertIn("no other worker has joined", job.await_end(2))
-        self.assertTrue(self.read_json("out/model/manifest.json")["trained"]["failed_run"])
+        self.assertTrue(self.read_json("out/model.partial/manifest.json")["trained"]["failed_run"])
 
     @long_only
     def test_a_worker_may_leave_only_after_another_has_joined(self):

@@ -69,7 +69,7 @@ class PartitionsTest(ElasticJobsTest):
         near.await_epoch()
         self.assertNotIn("model", self.outputs())
         near.stop()
-        self.assertEqual(self.outputs(), ["model"])
+        self.assertEqual(self.outputs(), ["model.partial"])
         changes = self.read_json("report.json")["membership"]["changes"]
         self.assertEqual(sorted(one["rank"] for one in changes if one["change"] == "lost"), lost)
 

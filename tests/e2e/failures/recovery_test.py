@@ -23,7 +23,8 @@ class RecoveryTest(ElasticJobsTest):
 
     def compare_with_undisturbed(self, settings, tolerance=None):
         """By bytes, or by test RMSE within a share of it. Returns what the report has said of members."""
-        report, factors = self.read_json("report.json"), self.factors()
+        report = self.read_json("report.json")
+        factors = self.factors(report["final"]["model"])
         epochs = [record["epoch"] for record in report["epochs"]]
         self.assertEqual(epochs, list(range(1, len(epochs) + 1)))
         self.train(2, *settings, f"solver.epochs={len(epochs)}", "output.model=out/undisturbed")
@@ -81,8 +82,8 @@ class RecoveryTest(ElasticJobsTest):
         self.control("leave", 0)
         self.await_ranks(joiner, 1)
         self.signal_rank(1, signal.SIGTERM)
-        joiner.await_end(0)
-        job.await_end(0)
+        joiner.await_end(4)
+        job.await_end(4)
         membership = self.compare_with_undisturbed(SUMMED, 1e-4)
         self.assertEqual([membership[key] for key in ("ranks_joined", "ranks_left", "blocks_recomputed")], [1, 1, 0])
 
