@@ -2,8 +2,8 @@
 #include "arrow_module/s3/client.hpp"
 
 #include <algorithm>
-#include <cctype>
 #include <cstring>
+#include <regex>
 #include <utility>
 #include <vector>
 
@@ -71,9 +71,12 @@ bool is_host_label(const std::string& name) {
 
 std::string url_of_service(const std::string& service, const AwsSettings& settings) {
   std::string url = settings.endpoint.substr(0, settings.endpoint.find_last_not_of('/') + 1);
-  if (url.empty())
-    url =
-        service + '.' + settings.region + (settings.region.starts_with("cn-") ? ".amazonaws.com.cn" : ".amazonaws.com");
+  // In GovCloud, the ordinary endpoint of STS is the FIPS endpoint.
+  const bool is_fips_name = settings.uses_fips && !(service == "sts" && settings.region.starts_with("us-gov-"));
+  if (url.empty()) {
+    url = service + (is_fips_name ? "-fips." : ".") + settings.region +
+          (settings.region.starts_with("cn-") ? ".amazonaws.com.cn" : ".amazonaws.com");
+  }
   return (url.find("://") == std::string::npos ? "https://" : "") + url;
 }
 
@@ -87,6 +90,10 @@ std::string request_url(const Request& request, const std::string& bucket, const
   return request.is_for_bucket ? url : url + '/' + url_encoded(object_key(request.address), true);
 }
 
+std::size_t path_offset(const std::string& url) {
+  return std::min(url.find('/', url.find("://") + 3), url.size());
+}
+
 struct Transfer {
   const CurlHandle& curl;
   std::span<std::byte> into;
@@ -94,8 +101,7 @@ struct Transfer {
 
   static std::size_t on_header(const char* data, std::size_t /*one*/, std::size_t size, void* self) {
     const std::string_view line(data, size);
-    std::string name(line.substr(0, line.find(':')));
-    for (char& letter : name) letter = static_cast<char>(std::tolower(static_cast<unsigned char>(letter)));
+    const std::string name = lower_case(std::string(line.substr(0, line.find(':'))));
     if (const std::size_t begin = line.find_first_not_of(" \t\r\n", name.size() + 1); begin < size)
       static_cast<Transfer*>(self)->response.headers[name] =
           line.substr(begin, line.find_last_not_of(" \r\n") + 1 - begin);
@@ -137,7 +143,7 @@ struct Transfer {
 Response perform_request(const Request& request, std::string url, const std::string& service,
                          const AwsSettings& settings, const Credentials& credentials) {
   const std::size_t host = url.find("://") + 3;
-  const std::size_t path = std::min(url.find('/', host), url.size());
+  const std::size_t path = path_offset(url);
   if (path == url.size()) url += '/';
   const std::string query = format_query(request.query);
 
@@ -196,14 +202,23 @@ std::string region_from_response(Response response) {
   return is_host_label(region) ? region : "";
 }
 
-/// Returns whether a redirect is safe to follow. Its target receives the session token and the data, so it must stay on
-/// the same host or within the AWS domain, and must not drop TLS.
+/// Returns the host and the path of a URL without a query. An object of AWS gets the same result in every region, and
+/// whether its bucket is in the host or in the path. Other names in AWS's domain may belong to any customer.
+std::string resource_of(const std::string& url) {
+  const std::regex s3_host(R"((?:(.+)\.)?s3(-fips)?(?:[.-][a-z]{2}(?:-[a-z]+)+-\d+)?(\.amazonaws\.com(?:\.cn)?))");
+  std::string host = linked_curl().host_of(url);
+  if (std::smatch parts; std::regex_match(host, parts, s3_host))
+    host = parts.format(parts[1].matched ? "s3$2$3/$1" : "s3$2$3");
+  const std::string resource = host + url_decoded(url.substr(path_offset(url)));
+  return resource.ends_with('/') ? resource : resource + '/';
+}
+
+/// Returns whether a redirect is safe to follow. Its target receives the session token and the data, so it must be the
+/// same object in the same bucket, and must not drop TLS.
 bool is_safe_redirect(const std::string& url, const std::string& location) {
-  if (!location.starts_with("https://") && !(location.starts_with("http://") && url.starts_with("http:"))) return false;
-  const std::string from = linked_curl().host_of(url);
-  const std::string to = linked_curl().host_of(location);
-  const auto are_in = [&](const char* domain) { return from.ends_with(domain) && to.ends_with(domain); };
-  return from == to || are_in(".amazonaws.com") || are_in(".amazonaws.com.cn");
+  const bool keeps_tls =
+      location.starts_with("https://") || (location.starts_with("http://") && url.starts_with("http:"));
+  return keeps_tls && resource_of(location) == resource_of(url);
 }
 
 }  // namespace
@@ -250,7 +265,8 @@ Response send(const Request& request) {
       region = region_from_response(
           perform_request(question, request_url(question, bucket, settings), "s3", settings, credentials));
     }
-    const std::string& location = response.headers["location"];
+    const std::string& target = response.headers["location"];
+    const std::string location = target.substr(0, target.find('?'));
     if (response.has_expired_token() || response.reason().starts_with("InvalidToken") ||
         response.reason() == "InvalidAccessKeyId") {
       if (std::exchange(is_renewed, true)) return response;
@@ -258,10 +274,12 @@ Response send(const Request& request) {
       if (credentials == rejected) return response;
     } else if (!region.empty() && region != settings.region && response.status <= 400) {
       settings.region = region;
-      url = request_url(request, bucket, settings);
+      const std::string moved = request_url(request, bucket, settings);
+      if (!is_safe_redirect(url, moved)) return response;
+      url = moved;
       has_moved = true;
     } else if ((response.status == 307 || response.status == 308) && is_safe_redirect(url, location)) {
-      url = location.substr(0, location.find('?'));
+      url = location;
     } else {
       return response;
     }

@@ -1,13 +1,18 @@
-// Finds and caches AWS credentials, mostly through the AWS SDK inside Arrow. A profile that assumes a role with source
-// credentials is handled here, because the SDK would skip it and continue under a different identity.
+// Finds and caches AWS credentials. Keys, commands and roles of profiles are handled here, because the AWS SDK inside
+// Arrow skips what it cannot use and continues under a different identity. The SDK supplies the other sources.
 #include "arrow_module/s3/credentials.hpp"
 
+#include <cstdio>
 #include <cstdlib>
 #include <ctime>
 #include <fstream>
+#include <limits>
 #include <memory>
+#include <sstream>
 
 #include <arrow/filesystem/s3fs.h>
+#define BOOST_BIND_GLOBAL_PLACEHOLDERS  // Boost 1.74 otherwise prints a note about its own JSON parser.
+#include <boost/property_tree/json_parser.hpp>
 
 #include "arrow_module/s3/client.hpp"
 #include "arrow_module/s3/process_wide.hpp"
@@ -43,24 +48,63 @@ Credentials credentials_from_sdk(CredentialsCache& cache) {
   return {};
 }
 
+/// Throws if only one of the two keys is given, so that no other source takes their place.
+Credentials complete_keys(Credentials keys, const std::string& place) {
+  if (keys.id.empty() == keys.secret.empty()) return keys;
+  throw Error(ErrorCode::kBadInput, "only one of the access key id and the secret access key is set; set both", place);
+}
+
+Credentials keys_of_environment() {
+  return complete_keys(
+      {first_nonempty_env({"AWS_ACCESS_KEY_ID"}, ""), first_nonempty_env({"AWS_SECRET_ACCESS_KEY"}, ""),
+       first_nonempty_env({"AWS_SESSION_TOKEN", "AWS_SECURITY_TOKEN"}, "")},
+      "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY");
+}
+
+/// Runs a profile's `credential_process`. Returns no keys if it fails.
+Credentials keys_of_command(const std::string& command) {
+  std::string output;
+  if (FILE* const pipe = popen(command.c_str(), "re")) {  // NOLINT(cert-env33-c): the user's own command
+    for (int letter = 0; (letter = std::fgetc(pipe)) != EOF;) output += static_cast<char>(letter);
+    if (pclose(pipe) > 0) output.clear();
+  }
+  try {
+    std::istringstream text(output);
+    boost::property_tree::ptree fields;
+    boost::property_tree::read_json(text, fields);
+    const std::string token = fields.get("SessionToken", "");
+    return {fields.get<std::string>("AccessKeyId"), fields.get<std::string>("SecretAccessKey"),
+            token == "null" ? "" : token};
+  } catch (const boost::property_tree::ptree_error&) {
+    return {};
+  }
+}
+
+/// Returns the keys that a profile states or gets from its command, or no keys if it has neither.
+Credentials keys_of_profile(const std::string& name, Fields profile) {
+  profile.emplace("aws_session_token", profile["aws_security_token"]);
+  if (!profile.contains("aws_access_key_id") && profile.contains("credential_process"))
+    return keys_of_command(profile["credential_process"]);
+  return complete_keys({profile["aws_access_key_id"], profile["aws_secret_access_key"], profile["aws_session_token"]},
+                       "the AWS profile " + name);
+}
+
 /// Returns the variable or profile key that shows that the user expects signed requests, or an empty string.
 std::string configured_source(const CredentialsCache& cache) {
-  if (!first_nonempty_env({"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"}, "").empty())
-    return "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
+  for (const std::string key :
+       {"aws_access_key_id", "credential_process", "sso_session", "sso_start_url", "login_session"}) {
+    if (cache.profile.contains(key)) return key + " in the profile " + cache.name;
+  }
   for (const char* variable : {"AWS_ROLE_ARN", "AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
                                "AWS_CONTAINER_CREDENTIALS_FULL_URI"}) {
     if (!first_nonempty_env({variable}, "").empty()) return variable;
   }
-  for (const std::string key : {"aws_access_key_id", "aws_secret_access_key", "credential_process", "sso_session",
-                                "sso_start_url", "login_session", "role_arn"}) {
-    if (cache.profile.contains(key)) return key + " in the profile " + cache.name;
-  }
-  return cache.profile.empty() && cache.name != "default" ? "AWS_PROFILE" : "";
+  return "";
 }
 
 Credentials assume_role(const std::string& name, CredentialsCache& cache, int depth) {
   constexpr int kLongestChain = 8;
-  Fields profile = read_profile(name);
+  Fields profile = read_profile(name).value_or(Fields());
   Fields form{{"Action", "AssumeRole"},
               {"Version", "2011-06-15"},
               {"RoleArn", profile["role_arn"]},
@@ -68,12 +112,12 @@ Credentials assume_role(const std::string& name, CredentialsCache& cache, int de
               {"DurationSeconds", profile.emplace("duration_seconds", "3600").first->second}};
   Credentials caller;
   if (profile.contains("source_profile")) {
-    Fields source = read_profile(profile["source_profile"]);
-    caller = {source["aws_access_key_id"], source["aws_secret_access_key"], source["aws_session_token"]};
+    const Fields source = read_profile(profile["source_profile"]).value_or(Fields());
+    caller = keys_of_profile(profile["source_profile"], source);
     if (caller.id.empty() && source.contains("role_arn") && depth < kLongestChain)
       caller = assume_role(profile["source_profile"], cache, depth + 1);
   } else if (profile.contains("credential_source")) {
-    caller = credentials_from_sdk(cache);
+    caller = profile["credential_source"] == "Environment" ? keys_of_environment() : credentials_from_sdk(cache);
   } else {
     std::ifstream(profile["web_identity_token_file"]) >> form["WebIdentityToken"];
     form["Action"] = "AssumeRoleWithWebIdentity";
@@ -98,15 +142,18 @@ Credentials assume_role(const std::string& name, CredentialsCache& cache, int de
   throw Error(ErrorCode::kBadInput, answer + "; check the profile and the role's trust policy", place);
 }
 
+Credentials find_credentials(CredentialsCache& cache) {
+  if (cache.profile.contains("role_arn")) return assume_role(cache.name, cache, 0);
+  Credentials keys = keys_of_profile(cache.name, cache.profile);
+  if (keys.id.empty() && !cache.profile.contains("credential_process")) return credentials_from_sdk(cache);
+  cache.valid_until = std::numeric_limits<std::time_t>::max();  // These keys are kept until the store rejects them.
+  return keys;
+}
+
 void renew(CredentialsCache& cache, bool had_credentials) {
-  const bool has_source = cache.profile.contains("source_profile") || cache.profile.contains("credential_source") ||
-                          cache.profile.contains("web_identity_token_file");
-  cache.credentials = has_source && cache.profile.contains("role_arn") ? assume_role(cache.name, cache, 0)
-                                                                       : credentials_from_sdk(cache);
+  cache.credentials = find_credentials(cache);
   if (!cache.credentials.id.empty()) return;
   if (had_credentials) throw storage::TemporaryRejection(ErrorCode::kIo, "cannot renew the AWS credentials", "S3");
-  if (const std::string file = unreadable_credentials_file(); !file.empty())
-    throw Error(ErrorCode::kBadInput, "cannot read the AWS credentials; make this a readable file, or remove it", file);
   if (const std::string source = configured_source(cache); !source.empty())
     throw Error(ErrorCode::kBadInput, "no AWS credentials were found; correct this setting, or log in again", source);
   cache.valid_until = std::time(nullptr) + 60;  // Cache the empty result, because a failed search is slow.
@@ -131,11 +178,10 @@ Credentials current_credentials(const Credentials* rejected) {
   const bool had_credentials = !cache.credentials.id.empty();
   if (const std::string name = name_of_profile();
       name != cache.name || (rejected != nullptr && *rejected == cache.credentials))
-    cache = {name, read_profile(name)};
-  Credentials found{first_nonempty_env({"AWS_ACCESS_KEY_ID"}, ""), first_nonempty_env({"AWS_SECRET_ACCESS_KEY"}, ""),
-                    first_nonempty_env({"AWS_SESSION_TOKEN"}, "")};
+    cache = {name, read_profile(name).value_or(Fields())};
+  Credentials found = keys_of_environment();
   const auto source = cache.profile.find("credential_source");
-  if (found.id.empty() || found.secret.empty() || (source != cache.profile.end() && source->second == "Environment")) {
+  if (found.id.empty() || (source != cache.profile.end() && source->second == "Environment")) {
     if (std::time(nullptr) >= cache.valid_until) renew_or_keep(cache, had_credentials);
     found = cache.credentials;
   }

@@ -5,10 +5,12 @@ import re
 import shutil
 import ssl
 import subprocess
+import textwrap
 import unittest
 import urllib.parse
 from collections.abc import Callable
 
+from launching import PROGRAM, SECONDS
 from object_store import CREDENTIALS, KMS_KEY, Answer, Exchange, Gateway
 from s3_test import BucketTest
 
@@ -73,8 +75,103 @@ class S3SettingsTest(BucketTest):
         away = self.gateway(lambda request: (307, {"Location": other_host + request.path}, b""))
         self.assertIn("status 307", self.publish(away, status=1))
         self.assertEqual(target.seen, [])
+        other_bucket = self.gateway(lambda request: (307, {"Location": f"{target.url}/other{request.path}"}, b""))
+        self.assertIn("status 307", self.publish(other_bucket, status=1))
+        self.assertEqual(target.seen, [])
         loop = self.gateway(lambda request: (307, {"Location": request.server.url + request.path}, b""))
         self.assertIn("status 307", self.publish(loop, status=1))
+
+    def hosts_asked(self, judge: Callable[[Exchange], Answer], **variables: str | None) -> list[str]:
+        """Plays AWS in a proxy. Returns the hosts to which tunnels were requested."""
+        proxy = self.gateway(judge)
+        proxy.tls = self.tls_for("DNS:shop.s3.us-east-1.amazonaws.com,DNS:shop.s3-fips.us-east-1.amazonaws.com,"
+                                 "DNS:*.s3.eu-west-1.amazonaws.com,DNS:*.s3-eu-west-1.amazonaws.com,"
+                                 "DNS:s3.eu-west-1.amazonaws.com,DNS:sts-fips.us-east-1.amazonaws.com")
+        subprocess.run([PROGRAM, "inspect", "s3://shop/log.csv"], cwd=self.scratch, capture_output=True, check=False,
+                       timeout=SECONDS, env=self.environment(AWS_ENDPOINT_URL=None, AWS_CA_BUNDLE="certificate",
+                                                             HTTPS_PROXY=proxy.url, **variables))
+        return [path.removesuffix(":443") for method, path, _, _ in proxy.seen if method == "CONNECT"]
+
+    def tls_for(self, names: str) -> ssl.SSLContext:
+        certificate, key = self.scratch / "certificate", self.scratch / "key"
+        subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
+                        "-subj", "/CN=store", "-addext", f"subjectAltName={names}", "-out", certificate, "-keyout", key],
+                       check=True, capture_output=True)
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(certificate, key)
+        return context
+
+    @unittest.skipUnless(shutil.which("openssl"), "SKIPPED: openssl is not installed")
+    def test_within_aws_a_redirect_is_followed_only_to_the_same_bucket(self) -> None:
+        for host, folder, is_followed in (
+                ("shop.s3.eu-west-1", "", True), ("shop.s3-eu-west-1", "", True), ("s3.eu-west-1", "/shop", True),
+                ("other.s3.eu-west-1", "", False), ("other.s3.eu-west-1", "/shop", False), ("shop.s3.s3", "", False),
+                ("s3.eu-west-1", "/other", False), ("shop.execute-api.eu-west-1", "", False)):
+            def redirect(request: Exchange, place: str = f"https://{host}.amazonaws.com{folder}") -> Answer:
+                return 307, {"Location": place + request.path}, b""
+
+            with self.subTest(host + folder):
+                self.assertEqual(f"{host}.amazonaws.com" in self.hosts_asked(redirect), is_followed)
+        for region, is_followed in (("eu-west-1", True), ("s3", False)):
+            moved = refusal(301, "PermanentRedirect", headers={"x-amz-bucket-region": region})
+            self.assertEqual(f"shop.s3.{region}.amazonaws.com" in self.hosts_asked(lambda _, moved=moved: moved),
+                             is_followed)
+
+    @unittest.skipUnless(shutil.which("openssl"), "SKIPPED: openssl is not installed")
+    def test_fips_endpoints_are_used_and_not_left(self) -> None:
+        def leave(request: Exchange) -> Answer:
+            return 307, {"Location": "https://shop.s3.us-east-1.amazonaws.com" + request.path}, b""
+
+        work = "[profile work]\nuse_fips_endpoint = True\n"
+        for config, variables, host in ((work + KEYS, {}, "shop.s3-fips"),
+                                        (work + KEYS, {"AWS_USE_FIPS_ENDPOINT": "false"}, "shop.s3"),
+                                        (f"[profile work]\n{KEYS}", {"AWS_USE_FIPS_ENDPOINT": "true"}, "shop.s3-fips"),
+                                        (f"{work}{ROLE}a\nsource_profile = work\n{KEYS}", {}, "sts-fips")):
+            with self.subTest(config, **variables):
+                self.assertEqual(set(self.hosts_asked(leave, **self.profiles(config), **variables)),
+                                 {f"{host}.us-east-1.amazonaws.com"})
+
+    def test_the_files_are_read_as_botocore_reads_them(self) -> None:
+        other = "aws_access_key_id = other\naws_secret_access_key = x\naws_session_token = x\n"
+        (self.scratch / "keys").write_text(json.dumps({"Version": 1, "AccessKeyId": KEY_ID, "SecretAccessKey": SECRET,
+                                                       "SessionToken": None}))
+        for config, credentials, variables in (
+                ("", f"[work]\nAWS_ACCESS_KEY_ID={KEY_ID}\nAws_Secret_Access_Key\t= {SECRET}", {}),
+                ("", f"; old\n[work] # mine\n# aws_session_token = x\n{KEYS.replace(' =', ':')}", {}),
+                ("", f"[work]\n\n{KEYS}".replace("\n", "\r\n"), {}),
+                ("", "[work]\n" + textwrap.indent(KEYS, "  "), {}),
+                ("", f"[DEFAULT]\n{KEYS}[work]\n", {}),
+                ("", f"[work]\n{KEYS}", {"HOME": str(self.scratch), "AWS_SHARED_CREDENTIALS_FILE": "~/credentials"}),
+                (f"[profile work]\ns3 =\n  aws_access_key_id = nested\n{KEYS}", "", {}),
+                (f"[profile  'my work']\n{KEYS}", "", {"AWS_PROFILE": "my work"}),
+                (f"[profile work]\n{other}", f"[work]\n{KEYS}", {}),
+                (f"[profile work]\nCREDENTIAL_PROCESS = cat\n  keys\n{other}", "", {}),
+                (f"[profile work]\n{ROLE}a\nsource_profile = me\n", "[me]\ncredential_process = cat keys\n", {})):
+            with self.subTest(config + credentials):
+                self.call("inspect", f"{self.s3}/data.csv", **{**self.profiles(config, credentials), **variables})
+
+    def test_faulty_credentials_are_not_replaced_by_those_of_the_machine(self) -> None:
+        store = self.gateway()
+        machine = self.gateway(lambda _: (200, {}, json.dumps({"AccessKeyId": KEY_ID, "SecretAccessKey": SECRET,
+                                                               "Expiration": "2100-01-01T00:00:00Z"}).encode()))
+        work, half = "[profile work]\n", f"aws_access_key_id = {KEY_ID}\n"
+        for config, credentials, variables, words in (
+                ("", "", {}, "profile work: this profile does not exist"),
+                ("", "", CREDENTIALS, "profile work: this profile does not exist"),
+                ("", f"[work]\n{KEYS}", {"AWS_ACCESS_KEY_ID": KEY_ID}, "AWS_SECRET_ACCESS_KEY: only one"),
+                (work + KEYS, f"[work]\n{half}", {}, "profile work: only one"),
+                ("", f"\ufeff[work]\n{KEYS}", {}, "credentials:1: expected"),
+                ("", KEYS, {}, "credentials:1: expected"),
+                ("", f"[work]\n{half}{SECRET}\n", {}, "credentials:3: expected"),
+                ("", f"[work]\n{KEYS}{half}", {}, "credentials:4: expected"),
+                ("", "[work]\n", {"AWS_CONFIG_FILE": "."}, "make this a readable file"),
+                (f"{work}credential_process = false\n", "", {}, "credential_process in the profile work"),
+                (f"{work}{ROLE}a\n{KEYS}", "", {}, "cannot assume the role")):
+            with self.subTest(config + credentials, words=words):
+                said = self.publish(store, status=2, AWS_CONTAINER_CREDENTIALS_FULL_URI=machine.url,
+                                    **{**self.profiles(config, credentials), **variables})
+                self.assertIn(words, said)
+                self.assertEqual(store.seen + machine.seen, [])
 
     def test_the_proxy_variables(self) -> None:
         store = self.gateway()
@@ -89,16 +186,12 @@ class S3SettingsTest(BucketTest):
 
     @unittest.skipUnless(shutil.which("openssl"), "SKIPPED: openssl is not installed")
     def test_a_tunnel_through_a_proxy(self) -> None:
-        certificate, key = self.scratch / "certificate", self.scratch / "key"
-        subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
-                        "-subj", "/CN=store", "-addext", "subjectAltName=IP:127.0.0.1", "-out", certificate, "-keyout",
-                        key], check=True, capture_output=True)
+        tls = self.tls_for("IP:127.0.0.1")
         store, proxy = self.gateway(), self.gateway()
-        secure = {"AWS_ENDPOINT_URL": store.url.replace("http", "https"), "AWS_CA_BUNDLE": str(certificate)}
+        secure = {"AWS_ENDPOINT_URL": store.url.replace("http", "https"), "AWS_CA_BUNDLE": "certificate"}
         said = self.publish(store, status=2, HTTPS_PROXY=proxy.url.replace("//", f"//me:{SECRET}@"), **secure)
         self.assertIn("the proxy refuses", said)
-        proxy.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-        proxy.tls.load_cert_chain(certificate, key)
+        proxy.tls = tls
         for name in ("https_proxy", "HTTPS_PROXY"):
             self.publish(store, **{name: proxy.url}, **secure)
         proxy.judge = lambda request: (307, {"Location": store.url + request.path}, b"")
