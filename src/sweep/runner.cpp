@@ -241,6 +241,9 @@ class Runner::Impl {
         throw Error(ErrorCode::kUnsupported, "a benchmark supports only the launcher's embedded store; remove the key",
                     "cluster.store");
       }
+      // Emulated machines use the transport that real ones would use.
+      if (config.cluster.collectives == "auto" && (of.network || config.emulation.pace > 0))
+        config.cluster.collectives = "channel";
       if (of.network && config.cluster.collectives != "channel") {
         throw Error(
             ErrorCode::kBadInput,
@@ -410,6 +413,7 @@ class Runner::Impl {
     // Repeats differ, and all levels of a repeat have the same slow periods.
     settings.push_back(fmt::format("emulation.seed={}", config.emulation.seed + planned.repeat));
     settings.push_back(fmt::format("emulation.pace={}", config.emulation.pace));
+    settings.push_back("cluster.collectives=" + config.cluster.collectives);
     append(settings, more_settings);
     std::optional<SlowNetwork> network;
     if (of.network) {

@@ -51,7 +51,6 @@ limits = [{level = "eventual", at_most = 1000}]
 [[case]]
 name = "slow-network"
 ranks = 2
-settings = ["cluster.collectives=channel"]
 network = {delay_ms = 1, rate_mbit = 400}
 [[case.level]]
 name = "strong"
@@ -62,13 +61,12 @@ settings = ["replication.level=bounded", "replication.max_lag=1"]
 [[case]]
 name = "paced"
 ranks = 2
-settings = ["cluster.collectives=channel"]
 network = {rate_mbit = 100, compute_to_bytes = 100}
 
 [[case]]
 name = "changing"
 epoch_seconds = 0.02
-settings = ["cluster.collectives=channel", "solver.epochs=4",
+settings = ["solver.epochs=4",
             "emulation.phases=[{from_seconds = 0.02, slow_ranks = 1, slow_factor = 2}]"]
 network = {rate_mbit = 400, phases = [{from_seconds = 0.01, delay_ms = 1}]}
 limits = [{level = "auto", against = "best-fixed", at_most = 1000}, {level = "eventual", at_most = 1000}]
