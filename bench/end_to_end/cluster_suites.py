@@ -1,9 +1,11 @@
 """Suites of several processes: what they cost and gain beside one, and what a link between two machines allows.
 
 `ranks` runs on one machine. `network` joins two network namespaces by a link whose rate is limited, one rank and one
-thread on each side.
+thread on each side. `encryption` uses the same namespaces without a limit.
 """
+import functools
 import json
+import os
 import pathlib
 import statistics
 import subprocess
@@ -137,6 +139,35 @@ def channel(bench):
     rounds = json.loads(run_process([program, 2 * bench.rounds + 1]).output)
     return [comparison("channel over TLS, frames of 256 KB on loopback, against a bare Asio/TLS stream", "MB/s",
                        rounds["channel"], rounds["bare"], False, frames=rounds["frames"])]
+
+
+def encryption(bench):
+    """Whole jobs on two machines over an unlimited link, with default settings against a trusted network, in turn."""
+    why_not = obstacle()
+    if why_not:
+        raise Skip(why_not)
+    rows = []
+    large = {"data.train": str(synthetic(bench, 3_000_000)), "model.rank": 128, "solver.epochs": 20}
+    small = {"data.train": str(bench.plain("ml-1m/train.txt.gz")), "model.rank": 64, "solver.epochs": 20}
+    sparse = {"data.train": str(synthetic(bench, 400_000)), "model.rank": 256, "solver.epochs": 20,
+              "solver.inner": "cg", "solver.cg_steps": 1, "replication.collective": "factors"}
+    with TwoMachines() as machines:
+        def times(settings):
+            before = os.times()
+            report = launch_on_two(bench, machines, {"solver.kind": "als", "evaluate.every": 0, **settings},
+                                   bench.work / "encryption")
+            after = os.times()
+            return (after.children_user + after.children_system - before.children_user - before.children_system,
+                    after.elapsed - before.elapsed, sum(report["replication"]["bytes_sent"]))
+
+        for name, settings in (("ml-1m, f=64", small), ("3M entries, f=128", large), ("mostly bytes, f=256", sparse)):
+            encrypted, trusted = in_turn(bench.rounds, functools.partial(times, settings),
+                                         functools.partial(times, {**settings, "security.trusted_fabric": True}))
+            for k, what in enumerate(("processor time", "wall time")):
+                rows.append(comparison(f"TLS against a trusted network, {name}, {what}", "seconds",
+                                       [one[k] for one in encrypted], [one[k] for one in trusted], True,
+                                       bytes_sent=encrypted[0][2]))
+    return rows
 
 
 def network(bench):

@@ -6,7 +6,7 @@ says what is missing; the runner prints it and goes on.
 import json
 
 from als_suite import als, speed
-from cluster_suites import channel, network, ranks
+from cluster_suites import channel, encryption, network, ranks
 from convergence_suites import acceleration, ndcg
 from equal_quality_suite import against_baseline, equal_quality
 from many_cores_suite import many_cores
@@ -149,5 +149,5 @@ def pandas(bench):
 
 SUITES = {suite.__name__: suite
           for suite in (speed, als, ndcg, acceleration, python, queries, sgd, target, start, many_cores, spill, memory,
-                        large_memory, reader, pandas, ranks, network, channel, equal_quality, against_baseline,
-                        front_ends)}
+                        large_memory, reader, pandas, ranks, network, channel, encryption, equal_quality,
+                        against_baseline, front_ends)}
