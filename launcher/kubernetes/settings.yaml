@@ -26,7 +26,8 @@ spec:
             limits:
               cpu: "2"
               memory: 4Gi
-              # With the concerto-cuda image, set this to the value of --nproc-per-node.
+              # With the concerto-cuda image, set this to the value of --nproc-per-node. With several pods, run.toml
+              # must also choose between NCCL and encryption (see "Several GPUs" in docs/gpu.md).
               nvidia.com/gpu: null
       volumes:
         - name: data

@@ -117,6 +117,7 @@ void look_for_gpu(const Config& config, Facts& facts) {
     facts.cuda_obstacle = error.what();
   }
   facts.nccl_obstacle = nccl_obstacle({});
+  find_device(facts.place, config.cluster, would_use_gpu(config, facts));
 }
 
 /// How many workers are enough if each has `total` bytes, and how much memory jobs of some sizes take. A worker holds

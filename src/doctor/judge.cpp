@@ -72,8 +72,7 @@ class Judge {
  public:
   Judge(const Expectations& expected, const std::vector<Facts>& ranks) : expected_(expected), ranks_(ranks) {
     for (const Facts& facts : ranks_) places_.push_back(facts.place);
-    is_one_network_ =
-        std::ranges::all_of(places_, [&](const RankPlace& place) { return place.network == places_.front().network; });
+    is_one_network_ = is_one_network(places_);
   }
 
   std::vector<Finding> judge() {
@@ -341,7 +340,7 @@ class Judge {
     const bool is_there = facts.nccl_obstacle.empty();
     if (collectives == "nccl" && !is_there) {
       found_.problem("nccl", facts.rank, fmt::format("{}; {}", version, facts.nccl_obstacle),
-                     "set cluster.collectives = \"gloo\", or provide NCCL and one GPU per worker");
+                     "set cluster.collectives = \"auto\", or provide NCCL and one GPU per worker");
     } else if (is_there) {
       found_.ok("nccl", facts.rank, version);
     } else {
@@ -461,35 +460,18 @@ class Judge {
 
   void encryption() {
     if (!is_whole()) return;
-    std::size_t between = 0;
-    try {
-      between = links_between_machines(places_, addresses_used(places_, expected_.config.cluster)).size();
-    } catch (const Error&) {
-      return;  // an address is wrong: "links" says so
+    if (!must_encrypt(places_, expected_.config.security)) {
+      return found_.ok("encryption", 0,
+                       is_one_network_ ? "factors do not leave the machine"
+                                       : "security.trusted_fabric allows unencrypted traffic between machines");
     }
     try {
-      const RankLinks links = choose_links(places_, without_nccl(expected_.config));
-      const std::string over = fmt::format("{} link{}", between, between == 1 ? "" : "s");
-      found_.ok("encryption", 0,
-                between == 0 ? "factors do not leave the machine"
-                : links.in_the_clear.empty()
-                    ? fmt::format("factors are sent encrypted over {} (collectives: {})", over, links.collectives)
-                    : fmt::format("factors are sent unencrypted over {}, which the configuration allows", over));
+      (void)choose_encrypted_collectives(expected_.config, places_);
+      found_.ok("encryption", 0, "traffic between machines is encrypted");
     } catch (const Error& error) {
-      found_.problem("encryption", 0, fmt::format("{}: {}", error.where(), without_advice(error.message())),
-                     way_to_encrypt());
+      const std::string message = error.what();
+      found_.problem("encryption", 0, without_advice(message), message.substr(message.find("; ") + 2));
     }
-  }
-
-  /// All that stands between this job and encrypted channels.
-  std::string way_to_encrypt() const {
-    const Config& config = expected_.config;
-    std::vector<std::string_view> steps;
-    if (config.security.plain_channel) steps.emplace_back("security.plain_channel = false");
-    if (config.cluster.collectives == "gloo" || config.cluster.collectives == "nccl") {
-      steps.emplace_back(R"(cluster.collectives = "channel")");
-    }
-    return steps.empty() ? std::string() : fmt::format("set {}", fmt::join(steps, " and "));
   }
 
   bool is_whole() const { return ranks_.size() == expected_.ranks && expected_.ranks > 1; }

@@ -159,18 +159,19 @@ void connect_and_measure(const JobEnvironment& job, const JobStore& meeting_plac
                          const std::vector<RankFacts>& ranks, Facts& mine) {
   std::vector<RankPlace> places;
   for (const RankFacts& rank : ranks) places.push_back(rank.place);
-  RankLinks links;
-  try {
-    links = choose_links(places, without_nccl(config));
-  } catch (const Error&) {
-    // What is not allowed is told as that; whether the links are there is measured all the same.
-    links = {"gloo", addresses_used(places, config.cluster), {}, ""};
+  // The links are measured without NCCL, and even if the settings of the job would be refused.
+  Config brief = config;
+  if (must_encrypt(places, config.security)) {
+    brief.cluster.collectives = "channel";
+    brief.security.plain_channel = false;
+  } else if (config.cluster.collectives != "channel") {
+    brief.cluster.collectives = "gloo";
   }
+  const RankLinks links = choose_links(places, brief);
   // All are ready now, and no launcher ends the wait of a rank whose callers a firewall has kept out.
   constexpr std::uint32_t kConnecting_ms = 8'000;
   constexpr std::uint32_t kForEachRank_ms = 100;
-  Config brief = config;
-  if (!links_between_machines(places, links.addresses).empty()) {
+  if (!is_one_network(places)) {
     brief.cluster.meet_limit_ms =
         std::min(config.cluster.meet_limit_ms, kConnecting_ms + kForEachRank_ms * job.world_size);
   }

@@ -99,9 +99,8 @@ MeshOptions mesh_options(const Group& group, const Roster& roster, const Reserve
 }
 
 std::unique_ptr<Network> make_rank_network(const JobEnvironment& job, const JobStore& meeting_place,
-                                           const Config& config, const RankLinks& links) {
+                                           const Config& config) {
   if (config.security.plain_channel) return make_plain_network({job.job, Role::kRank, job.rank, job.incarnation});
-  meeting_place.trust(links.authorities);
   return meeting_place.make_network({.handshake = store_patience(job.world_size)});
 }
 
@@ -117,7 +116,8 @@ struct RankConnections::Plan {
 
 RankConnections::RankConnections(const JobEnvironment& job, const JobStore& meeting_place, const Config& config,
                                  const RankLinks& links, const std::string& prefix) {
-  if (links.collectives == "channel") network_ = make_rank_network(job, meeting_place, config, links);
+  meeting_place.trust(links.authorities);
+  if (links.collectives == "channel") network_ = make_rank_network(job, meeting_place, config);
   connect(job, meeting_place.store(), config.cluster,
           {links, prefix, job.rank, job.world_size, job.world_size, comm_limits(config.cluster, true), {}});
 }

@@ -30,7 +30,7 @@ class Group;
 /// The network of this rank's channels: TLS, or plain where the configuration says so and choose_links has let it
 /// pass. A thread of its own, so that signs of life to the store do not wait behind factors.
 [[nodiscard]] std::unique_ptr<Network> make_rank_network(const JobEnvironment& job, const JobStore& meeting_place,
-                                                         const Config& config, const RankLinks& links);
+                                                         const Config& config);
 
 /// How many ports of cluster.ports a rank takes at most, however many ranks there are.
 [[nodiscard]] std::uint32_t ports_of_rank(const Config& config);

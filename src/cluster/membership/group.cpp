@@ -11,7 +11,6 @@
 #include <fmt/format.h>
 
 #include "concerto/base/checksum.hpp"
-#include "concerto/comm/networks.hpp"
 #include "concerto/comm/patient_calls.hpp"
 #include "concerto/comm/ports.hpp"
 #include "concerto/comm/run_keys.hpp"
@@ -181,7 +180,6 @@ class Group::Impl {
  public:
   Impl(GroupSetup given, GroupOrigin origin);
 
-  [[nodiscard]] std::unique_ptr<Network> make_network() const;
   [[nodiscard]] Roster roster() const {
     return driver().query([](const Member& member) { return member.roster(); });
   }
@@ -289,15 +287,8 @@ std::unique_ptr<Mesh> Group::Impl::make_heartbeat_mesh(const std::string& addres
   options.first_pause = Tick{20};
   options.longest_pause = DetectorTimes(detector_limits(initial_config.cluster)).closed_for / 2;
   options.peers.emplace();
-  network_ = make_network();
+  network_ = make_rank_network(job, setup.meeting_place, initial_config);
   return make_mesh(*network_, setup.meeting_place.store(), options, std::move(events));
-}
-
-std::unique_ptr<Network> Group::Impl::make_network() const {
-  const JobEnvironment& job = setup.job;
-  if (initial_config.security.plain_channel)
-    return make_plain_network({job.job, Role::kRank, job.rank, job.incarnation});
-  return setup.meeting_place.make_network({.handshake = store_patience(job.world_size)});
 }
 
 /// Joins the run. Other workers may join meanwhile, so the compatibility check is repeated for the exact view that this
@@ -366,7 +357,7 @@ RankLinks Group::links(const Roster& roster) const {
 }
 
 std::unique_ptr<Network> Group::make_network() const {
-  return impl_->make_network();
+  return make_rank_network(setup().job, setup().meeting_place, impl_->initial_config);
 }
 
 bool Group::has_spare_ports() const noexcept {

@@ -156,16 +156,26 @@ std::vector<std::string> links_between_machines(const std::vector<RankPlace>& pl
   return {links.begin(), links.end()};
 }
 
-void require_allowed(const SecurityConfig& security, const std::string& collectives,
-                     const std::vector<std::string>& links_in_the_clear) {
-  if (!security.require_encryption || security.trusted_fabric || links_in_the_clear.empty()) return;
-  const std::size_t more = links_in_the_clear.size() - 1;
-  throw Error(
-      ErrorCode::kBadInput,
-      fmt::format(
-          "{} would send factors unencrypted over {}{}; set security.trusted_fabric = true if that network is trusted",
-          collectives, links_in_the_clear.front(), more > 0 ? fmt::format(" and {} more", more) : ""),
-      "security.require_encryption");
+bool must_encrypt(const std::vector<RankPlace>& places, const SecurityConfig& security) {
+  return !security.trusted_fabric && !is_one_network(places);
+}
+
+CollectivesChoice choose_encrypted_collectives(const Config& config, const std::vector<RankPlace>& places) {
+  CollectivesChoice choice{config.cluster.collectives, ""};
+  if (choice.name == "auto") {
+    choice = choose_collectives(config.cluster, places);
+    // Channels cost little more than Gloo. Unlike NCCL, they pass through the host, so only the user may give NCCL up.
+    if (choice.name == "gloo") choice.name = "channel";
+  }
+  std::vector<std::string_view> remedies;
+  if (config.security.plain_channel) remedies.emplace_back("security.plain_channel = false");
+  if (choice.name != "channel") remedies.emplace_back(R"(cluster.collectives = "channel")");
+  if (remedies.empty()) return choice;
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("{} would send ids and factors unencrypted between machines; set {} to use TLS, or "
+                          "security.trusted_fabric = true if the network is trusted",
+                          choice.name, fmt::join(remedies, " and ")),
+              config.security.plain_channel ? "security.plain_channel" : "cluster.collectives");
 }
 
 std::string describe_transport(const RankLinks& links, std::string_view connected, bool is_asynchronous) {
@@ -187,11 +197,6 @@ double gpu_link_speed(const RankLinks& links, std::string_view connected) {
   return lacks_nvlink(links.devices) ? kPcie : kNvlink;
 }
 
-Config without_nccl(Config config) {
-  if (config.cluster.collectives == "nccl") config.cluster.collectives = "gloo";
-  return config;
-}
-
 RankLinks choose_links(const std::vector<RankPlace>& places, const Config& config) {
   std::vector<Rank> all(places.size());
   std::iota(all.begin(), all.end(), Rank{0});
@@ -201,9 +206,7 @@ RankLinks choose_links(const std::vector<RankPlace>& places, const Config& confi
 RankLinks choose_links(const std::vector<RankPlace>& places, const std::vector<Rank>& members, const Config& config) {
   std::vector<RankPlace> present(places.size());
   for (const Rank rank : members) present.at(rank) = places.at(rank);
-  const SecurityConfig& security = config.security;
   RankLinks links{config.cluster.collectives, addresses_used(places, config.cluster), {}, ""};
-  const std::vector<std::string> between = links_between_machines(present, links.addresses);
   if (!is_one_network(places)) {
     for (const RankPlace& place : places) links.hosts.push_back(place.host);
   }
@@ -212,19 +215,17 @@ RankLinks choose_links(const std::vector<RankPlace>& places, const std::vector<R
   }
   links.are_all_on_gpus = std::ranges::all_of(members, [&](Rank rank) { return places[rank].uses_gpu; });
   for (const Rank rank : members) links.devices.push_back(places[rank].device);
-  const bool can_encrypt = !security.plain_channel;
-  const bool must_encrypt = security.require_encryption && !security.trusted_fabric && !between.empty();
-  if (links.collectives == "auto" && must_encrypt && can_encrypt) {
-    links.collectives = "channel";
-  } else if (links.collectives != "channel") {
-    CollectivesChoice choice = choose_collectives(config.cluster, present);
-    links.collectives = std::move(choice.name);
-    links.why_not_nccl = std::move(choice.why);
+  CollectivesChoice choice{links.collectives, ""};
+  if (must_encrypt(places, config.security)) {
+    // Lost workers count here, so that a loss can neither turn encryption off nor lead to a refusal.
+    choice = choose_encrypted_collectives(config, places);
+  } else if (choice.name != "channel") {
+    choice = choose_collectives(config.cluster, present);
   }
-  if (links.collectives == "channel" && can_encrypt) return links;
-  links.in_the_clear = between;
-  const bool is_plain = links.collectives == "channel";
-  require_allowed(security, is_plain ? "channel, with security.plain_channel," : links.collectives, between);
+  links.collectives = std::move(choice.name);
+  links.why_not_nccl = std::move(choice.why);
+  if (links.collectives != "channel" || config.security.plain_channel)
+    links.in_the_clear = links_between_machines(present, links.addresses);
   return links;
 }
 

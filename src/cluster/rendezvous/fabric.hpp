@@ -55,9 +55,13 @@ struct CollectivesChoice {
 [[nodiscard]] std::vector<std::string> links_between_machines(const std::vector<RankPlace>& places,
                                                               const std::vector<std::string>& addresses);
 
-/// Error{kBadInput} where such links are in the clear and must not be.
-void require_allowed(const SecurityConfig& security, const std::string& collectives,
-                     const std::vector<std::string>& links_in_the_clear);
+/// Returns whether the workers span several machines on a network that is not declared trusted.
+[[nodiscard]] bool must_encrypt(const std::vector<RankPlace>& places, const SecurityConfig& security);
+
+/// Chooses the transport if `must_encrypt` holds, which is always "channel". Throws Error{kBadInput} if the settings
+/// ask for an unencrypted transport, or if "auto" would choose NCCL. The remedy follows a semicolon in the message.
+[[nodiscard]] CollectivesChoice choose_encrypted_collectives(const Config& config,
+                                                             const std::vector<RankPlace>& places);
 
 /// How the ranks of a job are connected: the same on all of them.
 struct RankLinks {
@@ -70,12 +74,12 @@ struct RankLinks {
   bool are_all_on_gpus = false;
   std::vector<std::string> devices{};  ///< See RankPlace::device. They are in the order of the members.
 };
-/// Pure. Auto is channels where links must be encrypted and can be, else as choose_collectives has it. Errors as
-/// addresses_used, choose_collectives and require_allowed.
+/// Chooses the addresses and the transport. All workers get the same result. Throws the errors of `addresses_used`,
+/// `choose_collectives` and `choose_encrypted_collectives`.
 [[nodiscard]] RankLinks choose_links(const std::vector<RankPlace>& places, const Config& config);
 
 /// The same for `members` among `places`, which are by rank: empty for ranks that never were, and those of ranks that
-/// are gone count for addresses alone.
+/// are gone count only for addresses and for encryption.
 [[nodiscard]] RankLinks choose_links(const std::vector<RankPlace>& places, const std::vector<Rank>& members,
                                      const Config& config);
 
@@ -87,10 +91,6 @@ struct RankLinks {
 
 /// Whether all share a loopback.
 [[nodiscard]] bool is_one_network(const std::vector<RankPlace>& places);
-
-/// The same with Gloo where NCCL is asked for: of who may reach whom, and what goes in the clear, they are alike, and
-/// links can be looked at without devices.
-[[nodiscard]] Config without_nccl(Config config);
 
 /// "127.0.0.1", "::1".
 [[nodiscard]] bool is_loopback(const std::string& address);

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """A job on two machines, which are network namespaces: one model, a cut wire that ends the run on both in time, encryption
-that is required, and what doctor says of the two."""
+by default, and what doctor says of the two."""
 import json
 import pathlib
 import subprocess
@@ -8,6 +8,7 @@ import sys
 import unittest
 
 from launching import GLOO, LAUNCHER, PROGRAM, LaunchingTest, clean_environment
+from mock_gpus import EMULATED, mock_environment
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "support"))
 from two_machines import TwoMachines, obstacle  # noqa: E402
@@ -43,6 +44,7 @@ WHY_NOT = obstacle()
 class TwoMachinesTest(LaunchingTest):
     def setUp(self):
         super().setUp()
+        self.environment = clean_environment()
         self.machines = TwoMachines()
         self.addCleanup(self.machines.close)
         self.run_program("synth", "--users", 900, "--items", 400, "--entries", 20000, "--rank", 4, "--out", "synthetic")
@@ -65,14 +67,22 @@ class TwoMachinesTest(LaunchingTest):
         return finished
 
     def start_on(self, machine, *command, options=()):
-        process = subprocess.Popen(
-            [*self.machines.within(machine), LAUNCHER, "--nnodes", "2", "--node-rank", str(machine), "--rendezvous",
-             f"{self.machines.addresses[0]}:4711", "--join-file", "join", "--nproc-per-node", "1", *options, "--",
-             *(command or (PROGRAM, "train", "run.toml"))],
-            cwd=self.scratch, text=True, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
-            env=clean_environment())
+        return self.spawn(machine, "--nnodes", "2", "--node-rank", str(machine), "--rendezvous",
+                          f"{self.machines.addresses[0]}:4711", "--join-file", "join", "--nproc-per-node", "1", *options,
+                          "--", *(command or (PROGRAM, "train", "run.toml")))
+
+    def spawn(self, machine, *words):
+        process = subprocess.Popen([*self.machines.within(machine), LAUNCHER, *words], cwd=self.scratch, text=True,
+                                   stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+                                   env=self.environment)
         self.addCleanup(self.end, process)
         return process
+
+    def read_until(self, process, words):
+        seen = [""]
+        while words not in seen[-1]:
+            seen.append(process.stderr.readline())
+            self.assertTrue(seen[-1], seen[-20:])
 
     def test_two_machines_write_the_model_of_one_process(self):
         self.configure(epochs=3)
@@ -85,16 +95,14 @@ class TwoMachinesTest(LaunchingTest):
         self.assertEqual(written, {path.name: path.read_bytes() for path in (self.scratch / "alone").glob("*.bin")})
         self.assertGreaterEqual(len(written), 4)
 
-    def test_encryption_that_is_required(self):
+    def test_only_a_trusted_network_carries_unencrypted_traffic(self):
         self.configure(epochs=1)
-        wanted = (PROGRAM, "train", "run.toml", "--set", "security.require_encryption=true", "--set", "output.report=report")
-        for collectives, plain, said in (("gloo", "false", "gloo would"),
-                                         ("channel", "true", "channel, with security.plain_channel, would")):
-            for status, _, err in self.on_both(*wanted, "--set", f"cluster.collectives={collectives}", "--set",
-                                               f"security.plain_channel={plain}"):
+        wanted = (PROGRAM, "train", "run.toml", "--set", "output.report=report")
+        for setting, remedy in (("cluster.collectives=gloo", 'cluster.collectives = "channel"'),
+                                ("security.plain_channel=true", "security.plain_channel = false")):
+            for status, _, err in self.on_both(*wanted, "--set", setting):
                 self.assertEqual(status, 2, err)
-                self.assertIn(f"security.require_encryption: {said} send factors unencrypted over 198.18.77.1 - "
-                              "198.18.77.2; set security.trusted_fabric = true if that network is trusted", err)
+                self.assertIn(f"unencrypted between machines; set {remedy} to use TLS, or security.trusted_fabric", err)
         factors = []
         for options, expected in (((), ("channel", 2, True, [])),
                                   (("--set", "security.trusted_fabric=true"),
@@ -106,6 +114,44 @@ class TwoMachinesTest(LaunchingTest):
                               replication["links_in_the_clear"]), expected)
             factors.append({path.name: path.read_bytes() for path in (self.scratch / "model").glob("*.bin")})
         self.assertEqual(*factors)
+
+    @unittest.skipUnless(pathlib.Path(EMULATED).is_file(), "this build has no program with the GPU emulator")
+    def test_gpus_on_two_machines_choose_between_nccl_and_encryption(self):
+        self.configure(epochs=1)
+        # The mock NCCL cannot connect two namespaces, so it fails at once, and a job that tries it falls back.
+        self.environment = mock_environment(self.scratch / "lib") | {"FAKE_NCCL_REFUSED_RANK": "1"}
+        on_gpus = ("run.toml", "--set", "compute.backend=cuda", "--set", "output.report=report")
+        choice = r'nccl would .*\s+.*cluster.collectives = "channel" .* security.trusted_fabric = true'
+        for status, _, err in self.on_both(EMULATED, "train", *on_gpus):
+            self.assertEqual(status, 2, err)
+            self.assertRegex(err, choice)
+            self.assertNotIn("interactions", err)
+        (status, page, _), _ = self.on_both(EMULATED, "doctor", *on_gpus)
+        self.assertEqual(status, 1, page)
+        self.assertRegex(page, choice)
+        for setting, transport, is_encrypted in (
+                ("cluster.collectives=channel", "channel", True),
+                ("security.trusted_fabric=true", f"{GLOO} (not NCCL: it could not connect)", False)):
+            for status, _, err in self.on_both(EMULATED, "train", *on_gpus, "--set", setting):
+                self.assertEqual(status, 0, err)
+                self.assertIn(f"communicating over {transport}\n", err)
+            self.assertEqual(json.loads((self.scratch / "report").read_text())["replication"]["encrypted"], is_encrypted)
+
+    def test_a_job_on_one_machine_encrypts_once_another_machine_joins(self):
+        self.configure(epochs=1000000)
+        token = subprocess.run([LAUNCHER, "--new-join-token"], text=True, capture_output=True, check=True).stdout
+        self.environment["CONCERTO_JOIN_TOKEN"] = token.strip()
+        job = ("--job", "night", "--rendezvous", f"{self.machines.addresses[0]}:4711")
+        train = ("--", PROGRAM, "train", "run.toml", "--set", "output.report=report")
+        first = self.spawn(0, *job, "--nproc-per-node", "2", "--max-ranks", "3", *train)
+        self.read_until(first, f"communicating over {GLOO}")
+        self.spawn(1, *job, "--join", "--nproc-per-node", "1", *train)
+        self.read_until(first, "training continues with 3 workers")
+        first.terminate()
+        _, err = first.communicate(timeout=100)
+        replication = json.loads((self.scratch / "report").read_text())["replication"]
+        self.assertEqual((replication["ranks"], replication["collectives"], replication["encrypted"]),
+                         (3, "channel", True), err)
 
     def test_ranks_whose_name_leads_nowhere_go_the_way_to_the_store(self):
         # Both have this machine's name, which leads somewhere, but not to the link.
@@ -120,11 +166,11 @@ class TwoMachinesTest(LaunchingTest):
         self.assertIn("2 workers on 2 machines\n", page)
         self.assertRegex(page, r"ok       interfaces    link0 has address 198\.18\.77\.1\n")
         self.assertRegex(page, r"ok       links         1 measured; the slowest is between ranks 0 and 1: ")
-        self.assertRegex(page, r"ok       encryption    factors are sent unencrypted over 1 link, which .* allows\n")
-        (status, page, _), _ = self.on_both(PROGRAM, "doctor", "run.toml", "--set", "security.require_encryption=true")
+        self.assertRegex(page, r"ok       encryption    traffic between machines is encrypted\n")
+        (status, page, _), _ = self.on_both(PROGRAM, "doctor", "run.toml", "--set", "security.trusted_fabric=true")
         self.assertEqual(status, 0, page)
         self.assertRegex(page, r"ok       links         1 measured; ")
-        self.assertRegex(page, r"ok       encryption    factors are sent encrypted over 1 link .*: channel\)\n")
+        self.assertRegex(page, r"ok       encryption    security.trusted_fabric allows unencrypted traffic")
         (status, page, _), _ = self.on_both(PROGRAM, "doctor", "run.toml", "--set", "cluster.network_interface=")
         self.assertEqual(status, 0, page)
         self.assertRegex(page, r"ok       links         1 measured; ")
@@ -132,11 +178,7 @@ class TwoMachinesTest(LaunchingTest):
     def test_a_cut_wire_ends_the_run_on_both(self):
         self.configure(epochs=1000000)
         processes = [self.start_on(machine, options=("--max-restarts", "0")) for machine in (0, 1)]
-        seen = []
-        while not any("epoch 3/" in line for line in seen):
-            line = processes[0].stderr.readline()
-            self.assertTrue(line, seen)
-            seen.append(line)
+        self.read_until(processes[0], "epoch 3/")
         self.machines.cut()
         for process in processes:
             _, err = process.communicate(timeout=100)

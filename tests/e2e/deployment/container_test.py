@@ -113,7 +113,7 @@ class ContainerTest(ImageTest):
         (self.scratch / "quickstart/report.json").rename(self.scratch / "report.json")
         report = self.report()
         self.assertEqual(report["replication"]["ranks"], 4)
-        self.assertRegex(report["replication"]["links_in_the_clear"][0], r"198\.19\.128\.\d+ - 198\.19\.129\.\d+")
+        self.assertEqual((report["replication"]["collectives"], report["replication"]["encrypted"]), ("channel", True))
         self.assertLess(report["final"]["metrics"]["rmse"], 0.7)
         self.assertEqual((self.scratch / "quickstart/model").stat().st_uid, USER)
         self.assert_nothing_is_left()

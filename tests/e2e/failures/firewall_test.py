@@ -13,7 +13,7 @@ class FirewallTest(TwoMachineTest):
         return job
 
     def test_ranks_need_no_more_ports_than_the_manual_says(self):
-        for setting, each in (("cluster.collectives=gloo", 1), ("cluster.collectives=channel", 1),
+        for setting, each in (("security.trusted_fabric=true", 1), ("cluster.collectives=auto", 1),
                               ("replication.level=eventual", 2)):
             with self.subTest(setting):
                 ports = f"29400-{29400 + 2 * each}"  # and the launcher's
@@ -26,9 +26,10 @@ class FirewallTest(TwoMachineTest):
     def test_a_port_that_cannot_be_reached_is_named_with_its_machine(self):
         ranged = "cluster.ports=29400-29499"
         cases = (("29400", [], r"\d+: no answer; if there is a firewall, .* cluster.ports"),
-                 ("29400", [ranged], r"29499: no answer; all ports in cluster.ports \(29400-29499\)"),
-                 ("29400", [ranged, "cluster.collectives=channel"], "29499: no answer; all ports in"),
-                 ("29400, 29499", [ranged, "cluster.collectives=channel", "replication.level=bounded"],
+                 ("29400", [ranged, "security.trusted_fabric=true"],
+                  r"29499: no answer; all ports in cluster.ports \(29400-29499\)"),
+                 ("29400", [ranged], "29499: no answer; all ports in"),
+                 ("29400, 29499", [ranged, "replication.level=bounded"],
                   "29498 within .*; all ports in"))
         jobs = [(self.behind_firewall(ports).start(*settings), rest) for ports, settings, rest in cases]
         for job, rest in jobs:

@@ -213,7 +213,7 @@ TEST(Doctor, NcclMattersWhereItIsAskedFor) {
   expected.config.cluster.collectives = "nccl";
   EXPECT_THAT(trouble(expected, {facts}),
               ElementsAre(finding(Level::kProblem, "nccl", {0}, "2.28.9; device 0: no device",
-                                  "cluster.collectives = \"gloo\"")));
+                                  "cluster.collectives = \"auto\"")));
   facts.nccl_obstacle = "";
   EXPECT_THAT(trouble(expected, {facts}), IsEmpty());
 }
@@ -310,9 +310,8 @@ TEST(Doctor, RanksThatDifferAreNoMatterOfFirewalls) {
   EXPECT_THAT(judge(expecting(2), ranks), Not(Contains(Field(&Finding::what, HasSubstr("is shared")))));
 }
 
-TEST(Doctor, AdviceLeadsToEncryptionAndNeverAwayFromIt) {
+TEST(Doctor, AdviceNamesAllStepsToEncryptionFirst) {
   Expectations expected = expecting(2);
-  expected.config.security.require_encryption = true;
   expected.config.security.plain_channel = true;
   expected.config.cluster.collectives = "gloo";
   std::vector<Facts> ranks{healthy(0), healthy(1)};
@@ -320,17 +319,30 @@ TEST(Doctor, AdviceLeadsToEncryptionAndNeverAwayFromIt) {
   const std::vector<Finding> found = trouble(expected, ranks);
   ASSERT_EQ(found.size(), 1U);
   EXPECT_THAT(found[0].what, Not(HasSubstr("trusted_fabric")));
-  EXPECT_EQ(found[0].mend, R"(set security.plain_channel = false and cluster.collectives = "channel")");
+  EXPECT_THAT(found[0].mend,
+              ::testing::StartsWith(R"(set security.plain_channel = false and cluster.collectives = "channel")"));
   expected.config.security.plain_channel = false;
   expected.config.cluster.collectives = "channel";
   EXPECT_THAT(trouble(expected, ranks), IsEmpty());
 }
 
-TEST(Doctor, EncryptionThatIsRequiredAndRanksThatDidNotCome) {
+TEST(Doctor, PredictsThatNcclBetweenMachinesIsRefused) {
   Expectations expected = expecting(2);
-  expected.config.security.require_encryption = true;
+  std::vector<Facts> ranks{healthy(0), healthy(1)};
+  for (Facts& facts : ranks) {
+    facts.place.device = "0000:17:00.0";
+    facts = parse_facts(to_json(facts));
+  }
+  EXPECT_THAT(trouble(expected, ranks),
+              ElementsAre(finding(Level::kProblem, "encryption", {0}, "nccl would", "security.trusted_fabric")));
+  expected.config.security.trusted_fabric = true;
+  EXPECT_THAT(trouble(expected, ranks), IsEmpty());
+}
+
+TEST(Doctor, EncryptionByDefaultAndRanksThatDidNotCome) {
+  Expectations expected = expecting(2);
   EXPECT_THAT(judge(expected, {healthy(0), healthy(1)}),
-              Contains(finding(Level::kOk, "encryption", {0}, "encrypted over 1 link (collectives: channel)", "")));
+              Contains(finding(Level::kOk, "encryption", {0}, "traffic between machines is encrypted", "")));
   EXPECT_THAT(trouble(expecting(3), {healthy(0), healthy(2)}),
               ElementsAre(finding(Level::kProblem, "ranks", {1}, "did not report", "")));
 }

@@ -10,8 +10,6 @@
 
 #include <fmt/format.h>
 
-#include "concerto/comm/networks.hpp"
-#include "concerto/comm/stores.hpp"
 #include "concerto/config/fit.hpp"
 
 #include "app/commands/train/train_checks.hpp"
@@ -19,6 +17,7 @@
 #include "base/progress/activity.hpp"
 #include "base/storage/storage.hpp"
 #include "cluster/exchange/critical_path.hpp"
+#include "cluster/membership/connections.hpp"
 #include "cluster/membership/stage_attempt.hpp"
 #include "cluster/run/sizing/layout.hpp"
 #include "cluster/run/too_few_workers.hpp"
@@ -215,10 +214,7 @@ void WorkerStart::join_training() {
 WorkerLinks WorkerStart::links() const {
   constexpr std::chrono::milliseconds kLeastPatience{10'000};
   const Identity self{job_.job, Role::kRank, job_.rank, job_.incarnation};
-  const auto make_network = [this, self, is_plain = original_config_.security.plain_channel] {
-    return is_plain ? make_plain_network(self)
-                    : job_store_.make_network({.handshake = store_patience(job_.world_size)});
-  };
+  const auto make_network = [this] { return make_rank_network(job_, job_store_, original_config_); };
   std::optional<PortRange> ports = parse_port_range(original_config_.cluster.ports);
   // Use only the lower half of the port range, which leaves the upper half free for exchanging factors.
   if (ports) ports->last = static_cast<std::uint16_t>(ports->first + ports->size() / 2);

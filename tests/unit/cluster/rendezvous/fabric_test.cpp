@@ -1,6 +1,8 @@
 // Which addresses ranks use, what of it leaves a machine, and what is refused.
 #include "cluster/rendezvous/fabric.hpp"
 
+#include <tuple>
+
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -126,72 +128,57 @@ TEST(Fabric, AnAddressThatOthersCannotReachIsRefused) {
               HasSubstr("rank 1 on node: cannot listen for workers on 'node'"));
 }
 
-TEST(Fabric, EncryptionIsRequiredOfWhatLeavesAMachine) {
-  SecurityConfig security;
-  security.require_encryption = true;
-  const std::vector<std::string> links{"10.0.0.1 - 10.0.0.2", "10.0.0.1 - 10.0.0.3"};
-  const auto refusal = [&](const std::vector<std::string>& some) {
-    return error_of([&] {
-      require_allowed(security, "gloo", some);
-      return 0;
-    });
-  };
-  EXPECT_EQ(refusal(links),
-            "security.require_encryption: gloo would send factors unencrypted over 10.0.0.1 - 10.0.0.2 and 1 more; set "
-            "security.trusted_fabric = true if that network is trusted");
-  EXPECT_EQ(refusal({}), "none");
-  security.trusted_fabric = true;
-  EXPECT_EQ(refusal(links), "none");
-  security = {};
-  EXPECT_EQ(refusal(links), "none");
-}
-
-TEST(Fabric, AutoIsAChannelWhereEncryptionIsRequiredOfLinksBetweenMachines) {
+TEST(Fabric, AutoEncryptsBetweenMachinesUnlessTheNetworkIsTrusted) {
   Config config;
-  const std::vector<RankPlace> apart{kHere, kThere};
-  const auto chosen = [&](const std::vector<RankPlace>& places) { return choose_links(places, config); };
-  EXPECT_EQ(chosen(apart).collectives, "gloo");
-  EXPECT_THAT(chosen(apart).in_the_clear, ElementsAre("10.0.0.1 - 10.0.0.2"));
-  EXPECT_THAT(chosen(apart).addresses, ElementsAre("10.0.0.1", "10.0.0.2"));
-  config.security.require_encryption = true;
-  EXPECT_EQ(chosen(apart).collectives, "channel");
-  EXPECT_THAT(chosen(apart).in_the_clear, IsEmpty());
-  EXPECT_EQ(chosen({kHere, kHere}).collectives, "gloo");
-  config.security.plain_channel = true;
-  EXPECT_THAT(error_of([&] { return chosen(apart); }), HasSubstr("gloo would send factors unencrypted"));
+  const RankLinks links = choose_links({kHere, kThere}, config);
+  EXPECT_EQ(links.collectives, "channel");
+  EXPECT_THAT(links.in_the_clear, IsEmpty());
+  EXPECT_THAT(links.addresses, ElementsAre("10.0.0.1", "10.0.0.2"));
+  EXPECT_EQ(choose_links({kHere, kHere}, config).collectives, "gloo");
   config.security.trusted_fabric = true;
-  EXPECT_EQ(chosen(apart).collectives, "gloo");
+  EXPECT_EQ(choose_links({kHere, kThere}, config).collectives, "gloo");
+  EXPECT_THAT(choose_links({kHere, kThere}, config).in_the_clear, ElementsAre("10.0.0.1 - 10.0.0.2"));
 }
 
-TEST(Fabric, LinksOfNcclAreThoseOfGloo) {
-  Config config;
+TEST(Fabric, NcclBetweenMachinesNeedsAChoice) {
   const std::vector<RankPlace> both{with_device(kHere, "0000:17:00.0"), with_device(kThere, "0000:17:00.0")};
-  EXPECT_EQ(choose_links(both, config).collectives, "nccl");
-  EXPECT_THAT(choose_links(both, config).in_the_clear, ElementsAre("10.0.0.1 - 10.0.0.2"));
-  config.security.require_encryption = true;
-  EXPECT_EQ(choose_links(both, config).collectives, "channel");
-  config.cluster.collectives = "nccl";
-  EXPECT_THAT(error_of([&] { return choose_links(both, config); }), HasSubstr("nccl would send factors unencrypted"));
-  EXPECT_THAT(error_of([&] {
-                return choose_links({kHere, kThere}, without_nccl(config));
-              }),
-              HasSubstr("gloo would send factors unencrypted"));
-}
-
-TEST(Fabric, AChannelIsPlainOnlyWhereThatIsSaidAndAllowed) {
+  for (const char* collectives : {"auto", "nccl"}) {
+    Config config;
+    config.cluster.collectives = collectives;
+    EXPECT_EQ(
+        error_of([&] { return choose_links(both, config); }),
+        "cluster.collectives: nccl would send ids and factors unencrypted between machines; set "
+        "cluster.collectives = \"channel\" to use TLS, or security.trusted_fabric = true if the network is trusted");
+    EXPECT_EQ(choose_links({both[0], with_device(kHere, "0000:65:00.0")}, config).collectives, "nccl");
+    config.security.trusted_fabric = true;
+    EXPECT_EQ(choose_links(both, config).collectives, "nccl");
+    EXPECT_THAT(choose_links(both, config).in_the_clear, ElementsAre("10.0.0.1 - 10.0.0.2"));
+  }
   Config config;
   config.cluster.collectives = "channel";
-  const std::vector<RankPlace> apart{kHere, kThere};
-  EXPECT_THAT(choose_links(apart, config).in_the_clear, IsEmpty());
-  config.security.plain_channel = true;
-  EXPECT_THAT(choose_links(apart, config).in_the_clear, ElementsAre("10.0.0.1 - 10.0.0.2"));
-  config.security.require_encryption = true;
-  EXPECT_THAT(error_of([&] { return choose_links(apart, config); }),
-              HasSubstr("security.require_encryption: channel, with security.plain_channel, would send factors "
-                        "unencrypted over 10.0.0.1 - 10.0.0.2"));
-  EXPECT_EQ(choose_links({kHere, kHere}, config).collectives, "channel");
-  config.security.trusted_fabric = true;
-  EXPECT_THAT(choose_links(apart, config).in_the_clear, ElementsAre("10.0.0.1 - 10.0.0.2"));
+  EXPECT_THAT(choose_links(both, config).in_the_clear, IsEmpty());
+}
+
+TEST(Fabric, ALossNeitherEndsEncryptionNorLeadsToNccl) {
+  const std::vector<RankPlace> places{with_device(kHere, "0000:17:00.0"), with_device(kThere, "0000:17:00.0"), kHere};
+  for (const std::vector<Rank>& members : {std::vector<Rank>{0, 1, 2}, {0, 1}, {0, 2}, {1}})
+    EXPECT_EQ(choose_links(places, members, {}).collectives, "channel");
+}
+
+TEST(Fabric, UnencryptedTransportsStayOnOneMachineOrATrustedNetwork) {
+  for (const auto& [collectives, is_plain, remedy] :
+       {std::tuple("gloo", false, R"(; set cluster.collectives = "channel" to)"),
+        std::tuple("gloo", true, R"(; set security.plain_channel = false and cluster.collectives = "channel" to)"),
+        std::tuple("channel", true, "; set security.plain_channel = false to"),
+        std::tuple("auto", true, "; set security.plain_channel = false to")}) {
+    Config config;
+    config.cluster.collectives = collectives;
+    config.security.plain_channel = is_plain;
+    EXPECT_THAT(error_of([&] { return choose_links({kHere, kThere}, config); }), HasSubstr(remedy));
+    EXPECT_THAT(choose_links({kHere, kHere}, config).in_the_clear, IsEmpty());
+    config.security.trusted_fabric = true;
+    EXPECT_THAT(choose_links({kHere, kThere}, config).in_the_clear, ElementsAre("10.0.0.1 - 10.0.0.2"));
+  }
 }
 
 TEST(Fabric, ThisProcessHasAPlace) {
