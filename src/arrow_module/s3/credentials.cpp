@@ -11,7 +11,7 @@
 #include <sstream>
 
 #include <arrow/filesystem/s3fs.h>
-#define BOOST_BIND_GLOBAL_PLACEHOLDERS  // Boost 1.74 otherwise prints a note about its own JSON parser.
+#define BOOST_DISABLE_PRAGMA_MESSAGE  // Boost 1.74 otherwise prints a note about its own JSON parser.
 #include <boost/property_tree/json_parser.hpp>
 
 #include "arrow_module/s3/client.hpp"

@@ -68,8 +68,8 @@ class TwoMachinesTest(LaunchingTest):
 
     def start_on(self, machine, *command, options=()):
         return self.spawn(machine, "--nnodes", "2", "--node-rank", str(machine), "--rendezvous",
-                          f"{self.machines.addresses[0]}:4711", "--join-file", "join", "--nproc-per-node", "1", *options,
-                          "--", *(command or (PROGRAM, "train", "run.toml")))
+                          f"{self.machines.addresses[0]}:4711", "--join-file", "join", "--nproc-per-node", "1",
+                          *options, "--", *(command or (PROGRAM, "train", "run.toml")))
 
     def spawn(self, machine, *words):
         process = subprocess.Popen([*self.machines.within(machine), LAUNCHER, *words], cwd=self.scratch, text=True,
@@ -135,7 +135,8 @@ class TwoMachinesTest(LaunchingTest):
             for status, _, err in self.on_both(EMULATED, "train", *on_gpus, "--set", setting):
                 self.assertEqual(status, 0, err)
                 self.assertIn(f"communicating over {transport}\n", err)
-            self.assertEqual(json.loads((self.scratch / "report").read_text())["replication"]["encrypted"], is_encrypted)
+            report = json.loads((self.scratch / "report").read_text())
+            self.assertEqual(report["replication"]["encrypted"], is_encrypted)
 
     def test_a_job_on_one_machine_encrypts_once_another_machine_joins(self):
         self.configure(epochs=1000000)

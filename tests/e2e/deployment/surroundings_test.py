@@ -236,7 +236,7 @@ class NothingSharedTest(SurroundingsTest):
 
     def test_doctor_advises_what_encrypts(self):
         page, _ = self.on_both(*DOCTOR, "--set", "cluster.collectives=gloo", status=1)
-        self.assertRegex(page, r'problem +encryption .* unencrypted .*\n.* fix: set cluster.collectives = "channel" to ')
+        self.assertRegex(page, r'problem +encryption .* unencrypted .*\n.* fix: set cluster.collectives = "channel" ')
 
     def test_doctor_names_the_port_behind_a_firewall(self):
         rules = ("add table inet wall; add chain inet wall in { type filter hook input priority 0; }; "

@@ -95,8 +95,8 @@ class S3SettingsTest(BucketTest):
     def tls_for(self, names: str) -> ssl.SSLContext:
         certificate, key = self.scratch / "certificate", self.scratch / "key"
         subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
-                        "-subj", "/CN=store", "-addext", f"subjectAltName={names}", "-out", certificate, "-keyout", key],
-                       check=True, capture_output=True)
+                        "-subj", "/CN=store", "-addext", f"subjectAltName={names}", "-out", certificate, "-keyout",
+                        key], check=True, capture_output=True)
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(certificate, key)
         return context
