@@ -10,10 +10,12 @@ import pathlib
 import statistics
 import subprocess
 import sys
+from typing import Any
 
-from measure import comparison, in_turn, single, steady_median
+from measure import Row, comparison, in_turn, single, steady_median
 from programs import BenchError, Concerto, run_process, toml_value
 from skip import Skip
+from workbench import Bench
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tests" / "support"))
 from two_machines import TwoMachines, obstacle  # noqa: E402
@@ -41,7 +43,7 @@ def predicted(bench, data, settings, ranks_, rounds, link_bytes):
     return float(told.output)
 
 
-def settings_words(settings):
+def settings_words(settings: Row) -> list[str]:
     return [word for key, value in settings.items() for word in ("--set", f"{key}={toml_value(value)}")]
 
 
@@ -108,7 +110,7 @@ def ranks(bench):
     return rows
 
 
-def launch_on_two(bench, machines, settings, folder):
+def launch_on_two(bench: Bench, machines: TwoMachines, settings: Row, folder: pathlib.Path) -> Any:
     """A launcher with one rank on each machine; returns the report."""
     folder.mkdir(parents=True, exist_ok=True)
     join = folder / "join"
@@ -141,7 +143,7 @@ def channel(bench):
                        rounds["channel"], rounds["bare"], False, frames=rounds["frames"])]
 
 
-def encryption(bench):
+def encryption(bench: Bench) -> list[Row]:
     """Whole jobs on two machines over an unlimited link, with default settings against a trusted network, in turn."""
     why_not = obstacle()
     if why_not:
@@ -152,7 +154,7 @@ def encryption(bench):
     sparse = {"data.train": str(synthetic(bench, 400_000)), "model.rank": 256, "solver.epochs": 20,
               "solver.inner": "cg", "solver.cg_steps": 1, "replication.collective": "factors"}
     with TwoMachines() as machines:
-        def times(settings):
+        def times(settings: Row) -> tuple[float, float, int]:
             before = os.times()
             report = launch_on_two(bench, machines, {"solver.kind": "als", "evaluate.every": 0, **settings},
                                    bench.work / "encryption")
@@ -192,7 +194,7 @@ def network(bench):
     return rows
 
 
-def synthetic(bench, entries):
+def synthetic(bench: Bench, entries: int) -> pathlib.Path:
     """60,000 x 12,000, prepared."""
     folder = bench.work / f"network-data-{entries}"
     if not (folder / "prepared").exists():
