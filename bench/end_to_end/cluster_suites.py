@@ -1,17 +1,21 @@
 """Suites of several processes: what they cost and gain beside one, and what a link between two machines allows.
 
 `ranks` runs on one machine. `network` joins two network namespaces by a link whose rate is limited, one rank and one
-thread on each side.
+thread on each side. `encryption` uses the same namespaces without a limit.
 """
+import functools
 import json
+import os
 import pathlib
 import statistics
 import subprocess
 import sys
+from typing import Any
 
-from measure import comparison, in_turn, single, steady_median
+from measure import Row, comparison, in_turn, single, steady_median
 from programs import BASE_CONFIG, BenchError, Concerto, run_process, toml_value
 from skip import Skip
+from workbench import Bench
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tests" / "support"))
 from two_machines import TwoMachines, obstacle  # noqa: E402
@@ -39,7 +43,7 @@ def predicted(bench, data, settings, ranks_, rounds, link_bytes):
     return float(told.output)
 
 
-def settings_words(settings):
+def settings_words(settings: Row) -> list[str]:
     return [word for key, value in settings.items() for word in ("--set", f"{key}={toml_value(value)}")]
 
 
@@ -106,7 +110,7 @@ def ranks(bench):
     return rows
 
 
-def launch_on_two(bench, machines, settings, folder):
+def launch_on_two(bench: Bench, machines: TwoMachines, settings: Row, folder: pathlib.Path) -> Any:
     """A launcher with one rank on each machine; returns the report."""
     folder.mkdir(parents=True, exist_ok=True)
     join = folder / "join"
@@ -139,6 +143,35 @@ def channel(bench):
                        rounds["channel"], rounds["bare"], False, frames=rounds["frames"])]
 
 
+def encryption(bench: Bench) -> list[Row]:
+    """Whole jobs on two machines over an unlimited link, with default settings against a trusted network, in turn."""
+    why_not = obstacle()
+    if why_not:
+        raise Skip(why_not)
+    rows = []
+    large = {"data.train": str(synthetic(bench, 3_000_000)), "model.rank": 128, "solver.epochs": 20}
+    small = {"data.train": str(bench.plain("ml-1m/train.txt.gz")), "model.rank": 64, "solver.epochs": 20}
+    sparse = {"data.train": str(synthetic(bench, 400_000)), "model.rank": 256, "solver.epochs": 20,
+              "solver.inner": "cg", "solver.cg_steps": 1, "replication.collective": "factors"}
+    with TwoMachines() as machines:
+        def times(settings: Row) -> tuple[float, float, int]:
+            before = os.times()
+            report = launch_on_two(bench, machines, {"solver.kind": "als", "evaluate.every": 0, **settings},
+                                   bench.work / "encryption")
+            after = os.times()
+            return (after.children_user + after.children_system - before.children_user - before.children_system,
+                    after.elapsed - before.elapsed, sum(report["replication"]["bytes_sent"]))
+
+        for name, settings in (("ml-1m, f=64", small), ("3M entries, f=128", large), ("mostly bytes, f=256", sparse)):
+            encrypted, trusted = in_turn(bench.rounds, functools.partial(times, settings),
+                                         functools.partial(times, {**settings, "security.trusted_fabric": True}))
+            for k, what in enumerate(("processor time", "wall time")):
+                rows.append(comparison(f"TLS against a trusted network, {name}, {what}", "seconds",
+                                       [one[k] for one in encrypted], [one[k] for one in trusted], True,
+                                       bytes_sent=encrypted[0][2]))
+    return rows
+
+
 def network(bench):
     """What runs of few, of balanced and of many bytes reach of a 1 Gbit/s link, beside the best overlap there can be."""
     why_not = obstacle()
@@ -161,7 +194,7 @@ def network(bench):
     return rows
 
 
-def synthetic(bench, entries):
+def synthetic(bench: Bench, entries: int) -> pathlib.Path:
     """60,000 x 12,000, prepared."""
     folder = bench.work / f"network-data-{entries}"
     if not (folder / "prepared").exists():

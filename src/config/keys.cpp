@@ -436,7 +436,8 @@ const std::vector<KeyRule>& rules() {
        "\"etcd://HOST:PORT[,HOST:PORT...]\". An etcd address must equal the launcher's --rendezvous."},
       {"cluster.collectives", WordKey{at<&Config::cluster, &ClusterConfig::collectives>, kCollectives},
        "The transport between workers: \"gloo\" uses TCP, \"channel\" uses TLS, and \"nccl\" needs a GPU for each "
-       "worker (not yet run on a GPU). \"auto\" chooses \"channel\" if links between machines must be encrypted. "
+       "worker (not yet run on a GPU). Between machines, \"auto\" chooses \"channel\" and refuses to give up NCCL, "
+       "unless security.trusted_fabric is set. "
        "Otherwise it chooses \"nccl\" if each worker has its own GPU and NCCL is found, and \"gloo\" in all other "
        "cases. If a worker was built without Gloo, unencrypted channels take its place."},
       {"cluster.network_interface", TextKey{at<&Config::cluster, &ClusterConfig::network_interface>},
@@ -467,11 +468,12 @@ const std::vector<KeyRule>& rules() {
       {"cluster.ports", TextKey{at<&Config::cluster, &ClusterConfig::ports>},
        "The range of ports on which workers listen, such as \"29400-29499\". By default the system chooses the ports."},
       {"security.require_encryption", FlagKey{at<&Config::security, &SecurityConfig::require_encryption>},
-       "Traffic between machines is always encrypted, so false is accepted only with security.trusted_fabric."},
+       "It can be false only with security.trusted_fabric, which is what turns off encryption between machines."},
       {"security.trusted_fabric", FlagKey{at<&Config::security, &SecurityConfig::trusted_fabric>},
-       "Declares the network trusted, which allows unencrypted traffic between machines. NCCL needs it there."},
+       "Declares the network trusted, which allows unencrypted traffic between machines, such as that of NCCL."},
       {"security.plain_channel", FlagKey{at<&Config::security, &SecurityConfig::plain_channel>},
-       "Turns off encryption and authentication of the channels between workers."},
+       "Turns off encryption and authentication of the channels between workers. Between machines, it needs "
+       "security.trusted_fabric."},
       {"security.authority", TextKey{at<&Config::security, &SecurityConfig::authority>},
        "A PEM file with the certificate authority of etcd. The default is the launcher's --store-authority, or the "
        "system's certificate authorities if that option is not set."},

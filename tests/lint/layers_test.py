@@ -44,7 +44,7 @@ VENDORS = [
     ("nanobind", r"nanobind/"),
     ("loader", r"dlfcn\.h"),
     ("posix", r"(sys|net|netinet|arpa|linux)/|(unistd|dirent|fcntl|sched|pthread|signal|termios|"
-              r"poll|time|netdb|ifaddrs|spawn|fnmatch)\.h"),
+              r"poll|time|netdb|ifaddrs|spawn|fnmatch|pwd)\.h"),
     ("allocator", r"malloc\.h"),
 ]
 

@@ -36,6 +36,7 @@ concerto::Config small_config() {
   concerto::Config config = concerto::default_config("explicit");
   config.model.rank = 4;
   config.model.regularization = 0.05;
+  config.model.defaults = "fixed";  // The changelog's upgrade step for tuned configurations.
   config.solver.epochs = 6;
   config.compute.backend = "cpu";
   config.compute.threads = 1;
@@ -65,11 +66,12 @@ TEST(Library, TrainsAndRecommends) {
   const user::Scratch scratch;
   const concerto::Ratings seen = read_ratings(scratch);
   const concerto::Recommender model = concerto::train(seen, small_config());
-  const std::vector<concerto::ScoredItem> best = model.recommend("0", 2);
+  const concerto::Ratings nothing;  // The changelog's upgrade step for lists with seen items.
+  const std::vector<concerto::ScoredItem> best = model.recommend("0", 2, &nothing);
   ASSERT_EQ(best.size(), 2U);
   EXPECT_EQ(std::stoi(best[0].item) % 3, 0);
   EXPECT_GE(best[0].score, best[1].score);
-  EXPECT_EQ(model.recommend("0", user::kItems).size(), user::kItems);
+  EXPECT_EQ(model.recommend("0", user::kItems, &nothing).size(), user::kItems);
   EXPECT_LT(model.recommend("0", user::kItems, &seen).size(), user::kItems);
   EXPECT_EQ(model.recommend(Names{"0", "1"}, 3, &seen).at(1).size(), 3U);
   EXPECT_THROW((void)model.recommend("nobody", 1), concerto::Error);

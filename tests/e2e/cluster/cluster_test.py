@@ -293,7 +293,7 @@ class ClusterTest(LaunchingTest):
         self.require_mounts()
         self.configure()
         (self.scratch / "out").mkdir()
-        train = f"{PROGRAM} train run.toml --set output.model=out/model --set solver.epochs=1"
+        train = f"{PROGRAM} train run.toml --out out/model --epochs 1 --set output.keep_seen=false"
         launch = os.environ["CONCERTO_LAUNCH"]
         finished = self.run_in_namespace(
             f"mount -t tmpfs -o size=160k none out; {train}; cp -r out/model before; "

@@ -65,7 +65,7 @@ class DeadlinesTest(ElasticJobsTest):
         return [math.hypot(*row) for row in rows]
 
     def test_late_items_do_not_stay_at_their_start(self):
-        (self.scratch / "groups.txt").write_text("".join(f"{user} {user % 12}\n" for user in range(3600)))
+        (self.scratch / "groups.txt").write_text("".join(f"{user} {user % 12}\n" for user in range(3600)) + "0 1\n")
         self.train(3, EVENTUAL, "data.train=groups.txt", "data.test=", *SLOW, "emulation.pace=100")
         self.assertGreater(min(self.item_lengths()), 0.5 * max(self.item_lengths()))
         job = self.report_of(3, EVENTUAL, "data.validation=0.1", "solver.stop_after=1", *SLOW,

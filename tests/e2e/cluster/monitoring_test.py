@@ -70,7 +70,7 @@ class MonitoringTest(ElasticJobsTest):
                 self.assertEqual(json.loads(self.control("status", "--json").stdout)["progress"]["slowest_worker"], 2)
                 self.assertEqual(history_in(fetch(port, "/")[1])["progress"]["slowest_worker"], 2)
                 job.process.send_signal(2)
-                job.await_end(0)
+                job.await_end(4)
                 history = history_in((self.scratch / "run.html").read_text())
                 self.assertEqual([one["rank"] for one in history["timelines"]], [0, 1, 2])
                 self.assertEqual(history["stage"], "stopped")
@@ -125,7 +125,7 @@ class MonitoringTest(ElasticJobsTest):
         for path in ("/metrics", "/", "/progress.json"):
             self.assertEqual([fetch(port, path)[0], fetch(port, path, Authorization=reader)[0]], [401, 403])
         process.send_signal(2)
-        job.await_end(0)
+        job.await_end(4)
         self.assertEqual(history_in((self.scratch / "run.html").read_text())["curve"][0]["epoch"], 1)
 
     def test_mistakes_are_rejected_before_training(self):

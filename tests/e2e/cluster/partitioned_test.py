@@ -92,7 +92,7 @@ class PartitionedTest(ElasticJobsTest):
             pass
         self.signal_rank(1)
         self.assertIn("recomputed the factors of", job.await_end(2, 128 + signal.SIGKILL))
-        salvaged = self.rmse_of("out/model")
+        salvaged = self.rmse_of("out/model.partial")
         self.train(0, *PARTITIONED, "solver.epochs=8")
         self.assertLess(salvaged, 1.02 * self.rmse_of("out/model"))
 

@@ -129,7 +129,7 @@ class ServeTest(ProgramTest):
             self.assert_lists([server.answer("/recommend", {"history": self.items[:6], "top": 4})], printed)
 
     def test_answers_that_nobody_takes_are_dropped(self):
-        self.write("ratings.csv", "".join(f"u{k % 7},{k:0400},1\n" for k in range(2000)))
+        self.write("ratings.csv", "".join(f"u{k % 7},{k % 2000:0400},{1 + k % 5}\n" for k in range(2100)))
         self.train()
         server = Server(self, "m", "--time-limit", "1h")
         clients = [server.connect() for _ in range(6)]

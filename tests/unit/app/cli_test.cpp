@@ -279,7 +279,7 @@ TEST_F(CliTest, UsersFoldedInAreNotMeasuredOnPreparedDataWithoutTheirIds) {
 
 TEST_F(CliTest, ValuesAreNotAskedForWhereNoneAreUsed) {
   train_model();
-  write("clicks.txt", "0 1\n0 2\n3 4\n");
+  write("clicks.txt", "0 1\n0 2\n3 4\n3 6\n");
   const Finished lists =
       run({"recommend", path("model"), "--users", "0", "--top", "20", "--exclude", path("clicks.txt")});
   EXPECT_EQ(std::count(lists.out.begin(), lists.out.end(), '\n'), 18) << lists.err;

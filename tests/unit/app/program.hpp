@@ -64,11 +64,11 @@ class ProgramTest : public testing::Test {
   }
   /// A configuration that trains in milliseconds; `more` is appended as --set arguments.
   std::vector<std::string> train_arguments(const std::vector<std::string>& more = {}) const {
-    const std::string config =
-        write("run.toml", "# A small run.\n[data]\ntrain = \"" + path("ratings.txt") +
-                              "\"\n[model]\nrank = 3\n[solver]\nepochs = 2\n[compute]\nthreads = 1\n"
-                              "[output]\nmodel = \"" +
-                              path("model") + "\"\n");
+    const std::string config = write(
+        "run.toml", "# A small run.\n[data]\ntrain = \"" + path("ratings.txt") +
+                        "\"\n[model]\ndefaults = \"fixed\"\nrank = 3\n[solver]\nepochs = 2\n[compute]\nthreads = 1\n"
+                        "[output]\nkeep_seen = false\nmodel = \"" +
+                        path("model") + "\"\n");
     std::vector<std::string> arguments = {"train", config};
     for (const std::string& setting : more) {
       arguments.emplace_back("--set");

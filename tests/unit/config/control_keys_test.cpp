@@ -45,7 +45,7 @@ TEST(PhaseKeys, ComeBackAsTheyWereGiven) {
   const Config config = parse(
       "[[emulation.phases]]\nfrom_seconds = 0\nslow_ranks = 1\nslow_factor = 3\nfirst_slow_rank = 0\n"
       "[[emulation.phases]]\nfrom_seconds = 2.5\n",
-      {"emulation.pace=2", "compute.threads=1"});
+      {"emulation.pace=2", "compute.threads=1", "model.defaults=fixed"});
   const std::string json = config_to_json(config);
   EXPECT_THAT(json, HasSubstr(R"("phases": [{"from_seconds": 0.0, "slow_ranks": 1, "slow_factor": 3.0, )"
                               R"("slow_share": 1.0, "first_slow_rank": 0}, {"from_seconds": 2.5, "slow_ranks": 0, )"

@@ -28,10 +28,10 @@ TEST(FitToData, WhatIsGivenStays) {
   EXPECT_THAT(describe_unnamed(config), testing::StartsWith("model.regularization = "));
 }
 
-TEST(FitToData, WithARegularizationAllElseIsAsItWas) {
+TEST(FitToData, WithARegularizationFixedDefaultsDoNotFollowTheData) {
   for (const char* text :
        {"[model]\nregularization = 0.07\n", "[model]\nobjective = \"implicit\"\nregularization = 0.01\n"}) {
-    const Config given = parse(text);
+    const Config given = parse(text, {"model.defaults=fixed"});
     EXPECT_THAT(given.unnamed, testing::ElementsAre("model.rank"));
     const Config config = fit_to_data(given, ratings());
     EXPECT_EQ(config_to_json(config), config_to_json(given));
@@ -108,8 +108,9 @@ TEST(FitToData, SaysWhatTakesPart) {
 
 /// What is printed, and what a model keeps, gives the same run when it is named.
 TEST(FitToData, NamedValuesGiveTheSameConfiguration) {
-  const Config fitted = fit_to_data(parse("", {"data.split.test=0.25", "evaluate.metrics=rmse"}), ratings());
+  Config fitted = fit_to_data(parse("", {"data.split.test=0.25", "evaluate.metrics=rmse"}), ratings());
   const Config again = parse_config(config_to_toml(fitted), "again.toml", {});
+  fitted.model.defaults = "fixed";  // The file says so, because it leaves out the keys that have their fixed defaults.
   EXPECT_EQ(config_to_json(again), config_to_json(fitted));
   EXPECT_THAT(again.unnamed, testing::ElementsAre("model.rank"));
 }

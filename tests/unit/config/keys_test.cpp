@@ -64,6 +64,7 @@ TEST(ConfigKeys, FormatsAreThoseOfTheReaders) {
 
 TEST(ConfigKeys, WritingEveryDefaultOutChangesNothing) {
   std::string written = "data.train = \"in.txt\"\noutput.model = \"out\"\nmodel.regularization = 0.07\n";
+  written += "model.defaults = \"fixed\"\n";
   for (const ConfigKey& one : config_keys()) {
     const bool depends = one.name == "model.values" || one.name == "model.confidence";  // implicit only
     if (one.default_text.empty() || depends || one.name.starts_with("data.split.")) continue;
@@ -72,6 +73,7 @@ TEST(ConfigKeys, WritingEveryDefaultOutChangesNothing) {
   Config plain;
   plain.data.train = "in.txt";
   plain.output.model = "out";
+  plain.model.defaults = "fixed";
   EXPECT_EQ(config_to_json(parse_config(written, "run.toml", {})), config_to_json(plain));
 }
 
@@ -88,7 +90,7 @@ TEST(ConfigToJson, HasEveryKeyWithDefaultsFilledIn) {
       R"("min_value": null, "max_value": null, "outliers": "cap", "min_count": 1, "ids": "auto", "users": 0, "items": 0, )"
       R"("item_features": null, "user_features": null, "item_feature_roles": null, "user_feature_roles": null, "split": null, )"
       R"("columns": null}, )"
-      R"("model": {"objective": "explicit", "auto": false, "loss": "squared", "rank": 64, "defaults": "fixed", )"
+      R"("model": {"objective": "explicit", "auto": false, "loss": "squared", "rank": 64, "defaults": "auto", )"
       R"("feature_regularization": 2.0, "feature_strength": 0.5, "calibrate": true, "cold_share": null, "cold_scale": 1.0, "biases": false, "bias_regularization": null, )"
       R"("regularization": 0.07, "regularization_exponent": 1.0, "values": "ignore", "unobserved_weight": null, )"
       R"("alpha": null, "confidence": "one_plus", "temperature": null, "balance": null, "popularity": 0.6, )"
@@ -110,11 +112,11 @@ TEST(ConfigToJson, HasEveryKeyWithDefaultsFilledIn) {
       R"("channel_reached_at": null, "meet_limit_ms": 60000, )"
       R"("operation_limit_ms": 120000, "heartbeat_ms": 1000, "dead_after_ms": 5000, "stalled_after_ms": 30000, )"
       R"("store_silence_ms": 60000, "ports": null}, )"
-      R"("security": {"require_encryption": false, "trusted_fabric": false, "plain_channel": false, "authority": null, "certificate": null, )"
+      R"("security": {"require_encryption": true, "trusted_fabric": false, "plain_channel": false, "authority": null, "certificate": null, )"
       R"("private_key": null, "credentials": null, "at_rest_key": null, "audit_log": null}, )"
       R"("evaluate": {"metrics": ["rmse", "mae"], "every": 1, "sampled_users": 300, "final_users": 0, )"
       R"("clip": "none", "item_to_item": false}, )"
-      R"("output": {"model": "out", "keep_seen": false, "report": null, "publish_if": null, "versions": null, "tag": null, )"
+      R"("output": {"model": "out", "keep_seen": true, "report": null, "publish_if": null, "versions": null, "tag": null, )"
       R"("snapshots": null, "snapshot_every": "10m", "snapshot_keep": 3}, )"
       R"("emulation": {"pace": 0.0, "slow_ranks": 0, "slow_factor": 1.0, "slow_share": 1.0, "seed": 1, "phases": null}})");
 }
@@ -233,7 +235,7 @@ void check_sweep(const Sweep& sweep) {
       settings.insert(settings.end(), one.settings.begin(), one.settings.end());
       settings.insert(settings.end(), level.settings.begin(), level.settings.end());
       const Config config = load_config(sweep.train, settings);
-      EXPECT_TRUE(!one.network || config.cluster.collectives == "channel") << one.name << ", " << level.name;
+      EXPECT_TRUE(!one.network || config.cluster.collectives == "auto") << one.name << ", " << level.name;
     }
   }
 }

@@ -26,6 +26,7 @@ users = 10
 items = 20
 [model]
 objective = "explicit"
+defaults = "fixed"
 rank = 8192
 biases = true
 bias_regularization = 0.5
@@ -156,8 +157,9 @@ TEST(ParseConfig, DefaultsThatFollowFromOtherKeys) {
   EXPECT_EQ(plain.model.unobserved_weight, std::nullopt);
   EXPECT_THAT(plain.evaluate.metrics, ElementsAre("rmse", "mae"));
   EXPECT_EQ(plain.solver.stop_metric, "");
-  const Config more = parse("[model]\nbiases = true\nregularization = 0.07\n[solver]\nstop_after = 3\n",
-                            {"data.validation=0.1", "evaluate.metrics=[\"mae\"]"});
+  const Config more =
+      parse("[model]\ndefaults = \"fixed\"\nbiases = true\nregularization = 0.07\n[solver]\nstop_after = 3\n",
+            {"data.validation=0.1", "evaluate.metrics=[\"mae\"]"});
   EXPECT_THAT(more.model.bias_regularization, Optional(0.07));
   EXPECT_EQ(more.solver.stop_metric, "mae");
 }
@@ -213,15 +215,14 @@ TEST(ParseConfig, WithoutTrainingNothingIsRequired) {
 }
 
 TEST(MakeConfig, IsWhatAFileWouldGive) {
-  const Settings settings = {{"model.objective", "implicit"},
-                             {"model.rank", std::int64_t{8}},
-                             {"model.rank", std::int64_t{9}},
-                             {"model.regularization", 0.5},
-                             {"evaluate.metrics", std::vector<std::string>{"recall@5"}},
-                             {"data.split.test", 0.25}};
+  const Settings settings = {
+      {"model.objective", "implicit"}, {"model.rank", std::int64_t{8}},
+      {"model.rank", std::int64_t{9}}, {"model.regularization", 0.5},
+      {"model.defaults", "fixed"},     {"evaluate.metrics", std::vector<std::string>{"recall@5"}},
+      {"data.split.test", 0.25}};
   const Config config = make_config(settings);
   const Config read = parse_config(
-      "model = {objective = \"implicit\", rank = 9, regularization = 0.5}\n"
+      "model = {objective = \"implicit\", rank = 9, regularization = 0.5, defaults = \"fixed\"}\n"
       "evaluate.metrics = [\"recall@5\"]\ndata.split.test = 0.25",
       "run.toml", {}, ConfigUse::kAny);
   EXPECT_EQ(config_to_json(config), config_to_json(read));

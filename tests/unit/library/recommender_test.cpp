@@ -120,7 +120,9 @@ TEST(Recommender, RecommendsWhatIsMissing) {
   const auto lists = model.recommend(std::vector<std::string>{"u6", "u5"}, 2, &ratings);
   EXPECT_EQ(lists[1][0].item, list[0].item);
   EXPECT_TRUE(is_of_group(lists[0][0], 2));
-  EXPECT_EQ(model.recommend("u5", 100).size(), 40U) << "with what they have met, and no more than there is";
+  EXPECT_EQ(model.recommend("u5", 100).size(), 32U) << "the model knows what the user has seen";
+  const Ratings nothing;
+  EXPECT_EQ(model.recommend("u5", 100, &nothing).size(), 40U);
   for (const ScoredItem& one : model.similar("i7", 3)) EXPECT_TRUE(is_of_group(one, 3));
 }
 
@@ -185,7 +187,7 @@ TEST(Recommender, ReadsFilesAndTakesMore) {
   concerto::Config config = concerto::default_config();
   config.model.rank = 2;
   const Recommender model = concerto::train(ratings, config);
-  EXPECT_EQ(model.recommend("cat", 1)[0].item, "x");
+  EXPECT_EQ(model.recommend_with({"cat"}, {.include_seen = true})[0][0].item, "x");
   std::filesystem::remove(file);
   EXPECT_THAT(message_of([&] { (void)Ratings::read(file); }), HasSubstr("does not exist"));
 }
@@ -198,6 +200,7 @@ TEST(Recommender, SettingsThatAreChangedCount) {
   (void)concerto::train(ratings, config, [&](unsigned epoch, unsigned) { return (last = epoch) > 0; });
   EXPECT_EQ(last, 4U);
   config.model.regularization = 1e6;
+  config.model.defaults = "fixed";
   EXPECT_LT(concerto::train(ratings, config).recommend("u1", 1)[0].score, 1e-3);
   config.solver.kind = "guess";
   EXPECT_THAT(message_of([&] { (void)concerto::train(ratings, config); }), HasSubstr("is not one of"));
@@ -224,7 +227,8 @@ TEST(Recommender, TakesArrays) {
   concerto::Config config = concerto::default_config();
   config.model.rank = 2;
   const Recommender model = concerto::train(ratings, config);
-  EXPECT_EQ(model.recommend("ann", 9).size(), 3U) << "of the ten items three have entries";
+  EXPECT_EQ(model.recommend_with({"ann"}, {.include_seen = true})[0].size(), 3U)
+      << "of the ten items three have entries";
   const auto refused = [&](concerto::IdArray items, std::vector<float> values) {
     return message_of([&] { (void)Ratings::from(users, std::move(items), std::move(values)); });
   };

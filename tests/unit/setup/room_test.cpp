@@ -55,6 +55,7 @@ void expect_predicted_size(const std::string& objective, const std::string& id_p
   const TemporaryFolder folder;
   Config config = make_config({{"model.objective", objective}});
   config.model.rank = 5;
+  config.output.keep_seen = false;
   config.solver.epochs = 1;
   config.compute.backend = "cpu";
   config.data.train = folder / "ratings.txt";
@@ -66,11 +67,10 @@ void expect_predicted_size(const std::string& objective, const std::string& id_p
   Engine engine(config.compute, log);
   TrainingSetup setup(config);
   ModelSize size;
-  const TrainingHooks hooks{
-      .begin = [&size](const LoadedData& data, const HeldOut*, const TrainOptions& options, bool) {
-        size = predict_model_size(data.train, options);
-        return EpochControl();
-      }};
+  const TrainingHooks hooks{.begin = [&](const LoadedData& data, const HeldOut*, const TrainOptions& options, bool) {
+    size = predict_model_size(data.train, options, config);
+    return EpochControl();
+  }};
   LoadedData data = load_data(config.data, setup.rules, {}, engine.pool(), log);
   save_model(train_locally(setup, std::move(data), hooks, engine, log, {}).model, folder / "m");
   EXPECT_EQ(size.bytes(), predict_model_bytes(folder / "m") - std::filesystem::file_size(folder / "m/manifest.json"))
