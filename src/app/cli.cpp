@@ -36,6 +36,7 @@ struct AllArguments {
   SimilarArguments similar;
   AudienceArguments audience;
   PruneArguments prune;
+  StoreArguments store;
   InspectArguments inspect;
   ExportArguments exporting;
   ImportArguments importing;
@@ -72,8 +73,8 @@ int run_snapshot_action(const std::string& action, const SnapshotArguments& argu
 
 void add_at_rest_key(CLI::App& program, std::string& source) {
   for (const char* name :
-       {"train", "tune", "evaluate", "recommend", "explain", "similar", "serve", "inspect", "export", "import",
-        "update", "add", "versions", "checkpoint", "key", "prepare", "doctor", "audience", "prune"}) {
+       {"train",  "tune", "evaluate", "recommend",  "explain", "similar", "serve",  "inspect",  "export", "import",
+        "update", "add",  "versions", "checkpoint", "key",     "prepare", "doctor", "audience", "prune",  "store"}) {
     program.get_subcommand(name)
         ->add_option("--at-rest-key", source,
                      fmt::format("Key for encryption at rest: a key file, or command:LINE for a shell command that "
@@ -114,6 +115,7 @@ int run_chosen(const CLI::App& program, AllArguments& arguments, const std::vect
   if (name == "similar") run_similar(arguments.similar, console);
   if (name == "audience") run_audience(arguments.audience, console);
   if (name == "prune") run_prune(arguments.prune, console);
+  if (name == "store") run_store(arguments.store, console);
   if (name == "inspect") run_inspect(arguments.inspect, console);
   if (name == "export") run_export(arguments.exporting, console);
   if (name == "import") run_import(arguments.importing, console);
@@ -169,6 +171,7 @@ void add_commands(CLI::App& program, AllArguments& arguments) {
   add_prepare(program, arguments.prepare);
   add_synth(program, arguments.synth);
   add_prune(program, arguments.prune);
+  add_store(program, arguments.store);
   close_group("Data commands");
   add_job_command(program, arguments.job);
   add_doctor(program, arguments.doctor);

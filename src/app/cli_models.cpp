@@ -128,7 +128,8 @@ void add_prune(CLI::App& program, PruneArguments& arguments) {
   command.add_option("STORE", arguments.store, "SQLite file or postgresql:// URL")->required();
   command
       .add_option("MODEL", arguments.models,
-                  "The models that use the store. An event is kept until all their versions have learned it")
+                  "The models that use the store, to which those of train --follow are added. An event is kept until "
+                  "all their versions have learned it")
       ->required();
   command
       .add_option("--older-than", arguments.older_than,
@@ -137,12 +138,32 @@ void add_prune(CLI::App& program, PruneArguments& arguments) {
   add_file_option(command, "--out", arguments.out, "Write the events to this new, unencrypted CSV file first");
   command
       .add_option("--archive", arguments.archive,
-                  "Move the events to this directory, from which training reads them with data.event_archive")
+                  "Move the events to this directory. The store records it, so training and later prunes use it too")
       ->type_name("DIR");
   command.footer(
-      "Without --archive, later training runs have the deleted events only if you add them to the data.\n\n"
+      "If the store has no archive, later training runs have the deleted events only if you add them to\n"
+      "the data.\n\n"
       "Example:\n"
       "  concerto prune events.db my.model --older-than 90d --out old-events.csv");
+}
+
+void add_store(CLI::App& program, StoreArguments& arguments) {
+  CLI::App& command = *program.add_subcommand("store", "Move an event store, or change what it records");
+  command.add_option("ACTION", arguments.action, "One of the actions below")
+      ->check(CLI::IsMember({"move", "adopt", "forget", "retire"}))
+      ->required();
+  command.add_option("STORE", arguments.store, "SQLite file or postgresql:// URL")->required();
+  command.add_option("ARGUMENT", arguments.argument, "See the actions")->required();
+  command.footer(
+      "Actions:\n"
+      "  move STORE TARGET   Move everything to a new or empty store, and close STORE. Stop its servers\n"
+      "                      first. Models and the archive need no change. Repeat it if interrupted\n"
+      "  adopt STORE NAME    Accept the models of the store with this name, which a refusal shows. That\n"
+      "                      store's events, archive and erasures are not taken over\n"
+      "  forget STORE DIR    Do without the events whose files are missing from the archive DIR\n"
+      "  retire STORE MODEL  Let pruning no longer wait for a model that train --follow has kept fresh\n\n"
+      "Example:\n"
+      "  concerto store move events.db postgresql://shop@db.example/shop");
 }
 
 void add_explain(CLI::App& program, ExplainArguments& arguments) {

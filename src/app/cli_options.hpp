@@ -65,6 +65,7 @@ void add_recommend(CLI::App& program, RecommendArguments& arguments);
 void add_similar(CLI::App& program, SimilarArguments& arguments);
 void add_audience(CLI::App& program, AudienceArguments& arguments);
 void add_prune(CLI::App& program, PruneArguments& arguments);
+void add_store(CLI::App& program, StoreArguments& arguments);
 void add_explain(CLI::App& program, ExplainArguments& arguments);
 void add_export(CLI::App& program, ExportArguments& arguments);
 void add_import(CLI::App& program, ImportArguments& arguments);

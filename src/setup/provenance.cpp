@@ -157,6 +157,13 @@ EventCursorsByStore event_cursors_of(const std::string& provenance) {
   return mark;
 }
 
+EventCursorsByStore event_cursors_of_model(const std::string& path) try {
+  return is_model(path) ? event_cursors_of(json_object(read_manifest(path), "/trained")) : EventCursorsByStore();
+} catch (const Error& error) {
+  if (error.code() == ErrorCode::kIo) throw;
+  return {};
+}
+
 std::string with_event_cursors(const std::string& provenance, const EventCursorsByStore& mark,
                                const EventUpdateStats& notes) {
   if (mark.empty()) return provenance;

@@ -73,6 +73,8 @@ struct EventUpdateStats {
 };
 
 [[nodiscard]] EventCursorsByStore event_cursors_of(const std::string& provenance);
+/// Returns the cursors of the model that `path` refers to. There are none if it is missing or damaged.
+[[nodiscard]] EventCursorsByStore event_cursors_of_model(const std::string& path);
 [[nodiscard]] EventUpdateStats event_notes_of(const std::string& provenance);
 [[nodiscard]] std::string with_event_cursors(const std::string& provenance, const EventCursorsByStore& mark,
                                              const EventUpdateStats& notes = {});

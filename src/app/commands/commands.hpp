@@ -172,6 +172,13 @@ struct PruneArguments {
 };
 void run_prune(const PruneArguments& arguments, Console& console);
 
+struct StoreArguments {
+  std::string action;  ///< "move", "adopt", "forget" or "retire"
+  std::string store;
+  std::string argument;
+};
+void run_store(const StoreArguments& arguments, Console& console);
+
 struct InspectArguments {
   std::string path;
   DataConfig files;  ///< how a data file is laid out

@@ -5,7 +5,9 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <span>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "concerto/base/error.hpp"
@@ -21,6 +23,7 @@ class Database {
   using Row = std::vector<std::string>;
   using RowVisitor = std::function<void(const Row&)>;
   enum class Intent : std::uint8_t { kRead, kWrite, kCreate };
+  static constexpr std::size_t kRowsOfStatement = 100;
 
   virtual ~Database() = default;
   /// Begins a transaction. A reader sees a consistent snapshot, a writer holds the store's lock, and a commit is
@@ -32,6 +35,19 @@ class Database {
     std::vector<Row> rows;
     for_each(sql, parameters, [&rows](const Row& row) { rows.push_back(row); });
     return rows;
+  }
+  /// Inserts up to `kRowsOfStatement` rows into `table`, with one statement that ends in `clause`.
+  void insert(const std::string& table, std::span<const Row> rows, const char* clause = "") {
+    std::string sql = "INSERT INTO " + table + " VALUES ";
+    Row values;
+    for (const Row& row : rows) {
+      const char* separator = values.empty() ? "($" : "),($";
+      for (const std::string& value : row) {
+        values.push_back(value);
+        sql.append(std::exchange(separator, ",$")).append(std::to_string(values.size()));
+      }
+    }
+    run(sql + ") " + clause, values);
   }
   [[nodiscard]] virtual bool has_table(const std::string& name) = 0;
   /// Returns the time in seconds on the database's clock, which all its clients share.

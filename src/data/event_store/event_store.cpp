@@ -1,4 +1,4 @@
-// Opens, creates and upgrades a store, and runs transactions. All statements work in both SQLite and PostgreSQL.
+// Opens, creates, upgrades and moves a store, and runs transactions. The statements work in both SQLite and PostgreSQL.
 #include "data/event_store/event_store.hpp"
 
 #include <array>
@@ -7,10 +7,16 @@
 #include <random>
 #include <utility>
 
+#include <fcntl.h>
 #include <fmt/format.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "concerto/base/error.hpp"
 
+#include "base/progress/long_step.hpp"
+#include "base/storage/storage.hpp"
+#include "base/system/descriptor.hpp"
 #include "data/event_store/address.hpp"
 
 namespace concerto {
@@ -42,15 +48,50 @@ bool has_upgraded_schema(Database& database) {
   return database.has_table("concerto_merges") && database.has_table("concerto_erasure_times");
 }
 
+bool is_sqlite_path(const std::string& address) {
+  return address.find("://") == std::string::npos && address.find("password=") == std::string::npos;
+}
+
 std::unique_ptr<Database> open_database(const std::string& address, bool may_create) {
   if (is_postgres_url(address)) return open_postgres(address);
-  if (address.find("://") == std::string::npos && address.find("password=") == std::string::npos)
-    return open_sqlite(address, may_create);
+  if (is_sqlite_path(address)) return open_sqlite(address, may_create);
   throw Error(ErrorCode::kBadInput, "must be the path of a local SQLite file, or a URL that begins with postgresql://",
               "event store");
 }
 
+/// Replaces the rows of a table in `target` with those in `source`, which has about `expected` rows at most.
+void copy_table(const std::string& table, Database& source, Database& target, std::size_t expected) {
+  if (!source.has_table(table)) return;
+  LongStep step("moving " + table);
+  target.run("DELETE FROM " + table, {});
+  std::vector<Database::Row> rows;
+  std::size_t count = 0;
+  source.for_each("SELECT * FROM " + table, {}, [&](const Database::Row& row) {
+    if (rows.size() == Database::kRowsOfStatement) target.insert(table, std::exchange(rows, {}));
+    rows.push_back(row);
+    step.set_progress(++count, expected);
+  });
+  if (!rows.empty()) target.insert(table, rows);
+}
+
 }  // namespace
+
+unsigned derived_mode(const std::vector<std::string>& sources) {
+  unsigned mode = 0666;
+  for (const std::string& source : sources) {
+    struct stat status {};
+    ::stat(source.c_str(), &status);  // A failure leaves the mode 0.
+    if ((status.st_mode & S_IROTH) == 0)
+      mode &= (status.st_mode & S_IRGRP) != 0 && status.st_gid == ::getegid() ? 0660U : 0600U;
+  }
+  return mode;
+}
+
+void create_store_file(const std::string& address, const std::vector<std::string>& sources) {
+  if (!is_sqlite_path(address) || storage::is_present(address)) return;
+  // If this fails, SQLite fails too, and reports it.
+  const Descriptor file(::open(address.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, derived_mode(sources) & 0644U));
+}
 
 bool is_event_store_address(const std::string& text) {
   std::string head(15, ' ');
@@ -73,15 +114,20 @@ EventStore::EventStore(const std::string& address, bool may_create, const Shared
   if (!database_->has_table("concerto_store"))
     throw Error(ErrorCode::kBadInput, "the database has no event store; `concerto serve --event-store` creates one",
                 info_.address);
-  const auto rows = database_->run("SELECT name, secret FROM concerto_store WHERE format = 1", {});
+  const auto rows = database_->run("SELECT name, secret, format FROM concerto_store WHERE format <= 1", {});
   if (rows.empty())
     throw Error(ErrorCode::kUnsupported, "the event store has an unknown format; upgrade Concerto", info_.address);
+  if (rows[0][2] == "0")  // The new address follows the 16 digits of the name.
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("the event store was moved to {}; use that address, or repeat the move if it failed",
+                            rows[0][0].substr(16)),
+                info_.address);
   info_.name = rows[0][0];
   info_.cipher = IdCipher(rows[0][1], info_.address);
   if (key && cipher().is_plain())
     throw Error(ErrorCode::kBadInput,
                 "the event store was created without encryption at rest; update the model from it, then use a new "
-                "store, and repeat the erasures there",
+                "store, adopt this one there with `concerto store adopt`, and repeat the erasures",
                 info_.address);
 }
 
@@ -100,8 +146,18 @@ void EventStore::add_tables(const SharedKey& key) {
   if (!has_upgraded_schema(*database_)) {
     for (const char* const table : kAddedTables) database_->run(std::string("CREATE ") + table, {});
   }
+  add_notes_table();
   database_->run("COMMIT", {});
   is_upgraded_ = true;
+}
+
+void EventStore::add_notes_table() {
+  // PostgreSQL demands the privilege CREATE even for a table that exists.
+  if (!database_->has_table("concerto_notes"))
+    database_->run(
+        "CREATE TABLE IF NOT EXISTS concerto_notes (kind TEXT NOT NULL, name TEXT NOT NULL, value TEXT NOT NULL, "
+        "PRIMARY KEY (kind, name))",
+        {});
 }
 
 void EventStore::with_connection(const std::function<void()>& work) try {
@@ -128,7 +184,9 @@ EventState EventStore::read_bounds(const EventCursor& known) {
                                    {name(), known.stamp ? std::to_string(*known.stamp) : ""});
   if (rows.empty())
     throw Error(ErrorCode::kIo,
-                "the database has another event store now; restore the former one, or restart this process", address());
+                "the database has another event store now, or its store was moved; restore the former one, or restart "
+                "this process",
+                address());
   const Database::Row& row = rows[0];
   EventState state{std::stoull(row[0]), std::stoull(row[1]), row[2].empty() ? 0 : std::stoll(row[2]), known.position};
   // Find where the reader's history diverges from the store. The first commit later than the reader's timestamp
@@ -152,14 +210,69 @@ EventState EventStore::transact(Intent intent, const EventCursor& known, const s
   return state;
 }
 
-void EventStore::warn_of_gaps(const EventCursorsByStore& mark, const Log& log) {
-  if (mark.contains(name())) return;
-  if (!mark.empty())
-    log.warn(address() +
-             ": the model has learned from another event store, whose later events and erasures do not apply here; "
-             "check the address");
-  if (bounds().pruned > 0)
-    log.warn(address() + ": older events were pruned, so the model has them only if you add their archive");
+void EventStore::require_same_store(const EventCursorsByStore& mark, const std::string& what) const {
+  if (mark.empty() || mark.contains(name())) return;
+  for (const auto& [other, value] : clone_connection().notes("adopted")) {
+    if (mark.contains(other)) return;
+  }
+  throw Error(
+      ErrorCode::kBadInput,
+      fmt::format(
+          "it belongs to another event store than {0}; check the address, bring its store here with "
+          "`concerto store move`, or do without that store's events and erasures with `concerto store adopt {0} {1}`",
+          address(), mark.begin()->first),
+      what);
+}
+
+EventStore::Notes EventStore::notes(const std::string& kind) {
+  Notes found;
+  with_connection([&] {
+    if (!database_->has_table("concerto_notes")) return;
+    for (const auto& row : database_->run("SELECT name, value FROM concerto_notes WHERE kind = $1", {kind}))
+      found[row[0]] = row[1];
+  });
+  return found;
+}
+
+bool EventStore::set_note(const std::string& kind, const std::string& name, const std::string& value) {
+  if (notes(kind)[name] == value) return false;
+  transact(Intent::kWrite, {}, [&](const EventState&) {
+    add_notes_table();
+    database_->run("DELETE FROM concerto_notes WHERE kind = $1 AND name = $2", {kind, name});
+    if (!value.empty()) database_->run("INSERT INTO concerto_notes VALUES ($1, $2, $3)", {kind, name, value});
+  });
+  return true;
+}
+
+void EventStore::move(const std::string& from, const std::string& to) {
+  const std::unique_ptr<Database> source = open_database(from, false);
+  if (!source->has_table("concerto_store"))
+    throw Error(ErrorCode::kBadInput, "the database has no event store; check the address", public_address(from));
+  create_store_file(to, {from});
+  EventStore target(to, true);
+  target.transact(Intent::kWrite, {}, [&](EventState& state) {
+    if (state.head > 1)
+      throw Error(ErrorCode::kBadInput, "the event store is not empty; choose a new file or schema", target.address());
+    source->begin(Intent::kWrite);
+    // The source is idle while the target inserts the last rows that it has sent.
+    if (is_postgres_url(from)) source->run("SET LOCAL idle_in_transaction_session_timeout = 0", {});
+    const auto rows = source->run(
+        "SELECT head, pruned, substr(name, 1, 16) FROM concerto_store WHERE format = 1 OR substr(name, 17) = $1",
+        {target.address()});
+    if (rows.empty())
+      throw Error(ErrorCode::kBadInput, "the event store was moved elsewhere; use its new address",
+                  public_address(from));
+    state = {std::stoull(rows[0][0]), std::stoull(rows[0][1])};
+    target.add_notes_table();
+    for (const std::string table :
+         {"store", "events", "erasures", "erasure_times", "writers", "commits", "lost_writes", "merges", "notes"})
+      copy_table("concerto_" + table, *source, *target.database_, state.head - state.pruned + 1);
+    target.database_->run("UPDATE concerto_store SET format = 1, name = $1", {rows[0][2]});
+    // The source commits first, so that there is no moment at which both take writes. Every transaction looks the store
+    // up by its name, so the new name also stops the processes that have it open.
+    source->run("UPDATE concerto_store SET format = 0, name = $1", {rows[0][2] + target.address()});
+    source->run("COMMIT", {});
+  });
 }
 
 }  // namespace concerto

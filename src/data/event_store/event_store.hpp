@@ -6,8 +6,6 @@
 #include <set>
 #include <span>
 
-#include "concerto/base/log.hpp"
-
 #include "data/event_store/database.hpp"
 #include "data/event_store/event.hpp"
 #include "data/event_store/id_cipher.hpp"
@@ -18,6 +16,12 @@ namespace concerto {
 [[nodiscard]] bool is_event_store_address(const std::string& text);
 /// Returns 16 random hexadecimal digits.
 [[nodiscard]] std::string random_hex_name();
+/// Returns the widest mode that a file may have if it is derived from the files or directories `sources`. A source that
+/// is not on a local disk counts as private.
+[[nodiscard]] unsigned derived_mode(const std::vector<std::string>& sources);
+/// If `address` is the path of a missing SQLite file, creates an empty one that is no more readable than `sources`.
+/// SQLite gives its -wal and -shm files the same mode.
+void create_store_file(const std::string& address, const std::vector<std::string>& sources);
 
 /// A connection to an event store. All calls throw Error if the database fails, and the next call reconnects. Not
 /// thread-safe.
@@ -28,6 +32,7 @@ class EventStore {
   /// but later events have been pruned.
   static constexpr std::size_t kNotMerged = std::numeric_limits<std::size_t>::max();
   using Connect = std::function<std::unique_ptr<Database>()>;
+  using Notes = std::map<std::string, std::string>;
   using Clock = std::function<double()>;
   enum class Merges : std::uint8_t { kAll, kNew };
 
@@ -47,9 +52,18 @@ class EventStore {
   [[nodiscard]] EventCursor model_cursor(const EventCursorsByStore& mark) const {
     return mark.contains(name()) ? mark.at(name()) : EventCursor();
   }
-  /// Checks a model that was never trained on this store. Warns if it was trained on other stores, or if this store has
-  /// pruned events.
-  void warn_of_gaps(const EventCursorsByStore& mark, const Log& log);
+  /// Throws Error{kBadInput} at the location `what`, a model or an archive, if it has events only of other stores
+  /// (`mark`), and this store has adopted none of them. Thread-safe.
+  void require_same_store(const EventCursorsByStore& mark, const std::string& what) const;
+
+  /// Returns the values of the notes of one kind by their names. README.md lists the kinds.
+  [[nodiscard]] Notes notes(const std::string& kind);
+  /// Sets a note, or removes it if `value` is empty. Returns whether that changed anything.
+  bool set_note(const std::string& kind, const std::string& name, const std::string& value);
+
+  /// Copies all rows of the store at `from` to the missing or empty store at `to`, and closes the former for good.
+  /// Writers wait meanwhile. After a failure, the call can be repeated.
+  static void move(const std::string& from, const std::string& to);
 
   // The following functions are defined in event_reads.cpp.
 
@@ -118,6 +132,7 @@ class EventStore {
   /// left it.
   EventState transact(Database::Intent intent, const EventCursor& known, const std::function<void(EventState&)>& work);
   void add_tables(const SharedKey& key);
+  void add_notes_table();
   [[nodiscard]] EventState read_bounds(const EventCursor& known);
   void read_erasures(EventPosition after, bool with_merges, EventState& state);
   void read_range(EventPosition after, EventPosition last, const std::string& condition, const std::string& parameter,

@@ -112,12 +112,11 @@ class EventStore::Commit {
   }
 
   void flush() {
-    constexpr std::size_t kRowsOfStatement = 100;
     const std::vector<Database::Row> rows = std::exchange(rows_, {});
     if (rows.empty()) return;
-    for (std::size_t first = 0; first < rows.size(); first += kRowsOfStatement) {
-      const auto some = std::span(rows).subspan(first, std::min(kRowsOfStatement, rows.size() - first));
-      insert(some);
+    for (std::size_t first = 0; first < rows.size(); first += Database::kRowsOfStatement) {
+      const auto some = std::span(rows).subspan(first, std::min(Database::kRowsOfStatement, rows.size() - first));
+      database_.insert("concerto_events", some, "ON CONFLICT (user_key, key) DO NOTHING");
       mark_returned_users(some, rows.back()[0]);
     }
     if (drop_counters_.empty()) return;
@@ -127,19 +126,6 @@ class EventStore::Commit {
         --*stored->second;
     }
     drop_counters_.clear();
-  }
-
-  void insert(std::span<const Database::Row> rows) {
-    std::string sql = "INSERT INTO concerto_events VALUES ";
-    Database::Row values;
-    for (const Database::Row& row : rows) {
-      const char* separator = values.empty() ? "($" : "),($";
-      for (const std::string& value : row) {
-        values.push_back(value);
-        sql.append(std::exchange(separator, ",$")).append(std::to_string(values.size()));
-      }
-    }
-    database_.run(sql + ") ON CONFLICT (user_key, key) DO NOTHING", values);
   }
 
   /// Marks each erased user who has a new event in `rows` as having returned at `position`. At least one such event was

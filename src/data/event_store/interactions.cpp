@@ -183,16 +183,16 @@ StoredInteractions read_interactions(EventStore& store, const EventCursor& known
       raw.times.push_back(event.time);
     }
   };
-  // Skip erased users in the archive. If such a user has returned, the new events are still in the store.
-  const EventState before = archive.empty() ? EventState() : store.read({}, 0, {});
-  const bool is_complete = archive.empty() || read_archive(archive, store, before.pruned, [&](StoredEvent event) {
-                             if (!before.erasures.contains(event.user)) add(std::move(event));
-                           });
+  const EventState before = store.bounds(known);
+  if (known.position == 0 || before.common < before.pruned) {
+    const Archive pruned(store, archive);
+    pruned.read(known, last, add);
+    if (pruned.directory.empty() && before.pruned > 0)
+      log.warn(store.address() +
+               ": older events were pruned without an archive, so the model has them only if the data does");
+  }
   stored.state = store.read(known, last, add, merges);
-  if (!archive.empty() && stored.state.pruned != before.pruned)
-    return read_interactions(store, known, last, values, log, archive, merges);
-  if (!is_complete)
-    log.warn(archive + ": some pruned events are not in this archive, so the model has them only if the data does");
+  if (stored.state.pruned != before.pruned) return read_interactions(store, known, last, values, log, archive, merges);
   warn_of_capped(capped, store.address(), log);
   if (stored.unusable > 0)
     log.warn(

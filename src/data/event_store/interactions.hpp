@@ -56,8 +56,9 @@ struct StoredInteractions {
   std::function<void(std::span<float>, float lowest, float highest)> cap{};
 };
 
-/// Reads the events after `known`, up to `last`, and warns about those that cannot be used. If `archive` names a
-/// directory, pruned events are read from it. `merges` is passed to `EventStore::read`.
+/// Reads the events after `known`, up to `last`, and warns about those that cannot be used. Pruned events come from
+/// the directory `archive`, or else from the one that the store names. Throws the errors of `Archive::read`. `merges`
+/// is passed to `EventStore::read`.
 [[nodiscard]] StoredInteractions read_interactions(EventStore& store, const EventCursor& known, EventPosition last,
                                                    const EventValues& values, const Log& log,
                                                    const std::string& archive = "",

@@ -122,7 +122,7 @@ class Postgres final : public Database {
     require(state != nullptr && (std::string_view(state) == "42501" || std::string_view(state) == "3F000"));
     throw Error(
         ErrorCode::kBadInput,
-        fmt::format("{0}; start one server with a role that has CREATE on the schema, which creates or upgrades "
+        fmt::format("{0}; run this command once with a role that has CREATE on the schema, which creates or upgrades "
                     "the tables, and then run GRANT USAGE ON SCHEMA {1} TO this_role and GRANT SELECT, INSERT, "
                     "UPDATE, DELETE ON ALL TABLES IN SCHEMA {1} TO this_role",
                     library_.PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY), schema_.value_or("public")),

@@ -84,9 +84,6 @@ std::vector<std::string> users_to_remove(const Model& model, const EventState& s
 
 void require_continuous_events(const EventStore& store, const EventCursor& place, const EventState& state,
                                const Log& log) {
-  if (place.position > 0 && state.common < state.pruned)
-    throw Error(ErrorCode::kBadInput,
-                "events that this model lacks were pruned; update a newer version, or train again", store.address());
   if (state.common > state.head)
     throw Error(ErrorCode::kBadInput,
                 "the store is older than the model; if it was restored from a backup, start a server on both first",
@@ -103,7 +100,7 @@ Model updated_from_events(const Model& old, const std::string& address, const Up
   EventStore store(address);
   const EventCursorsByStore mark = event_cursors_of(old.trained_json);
   const EventCursor place = store.model_cursor(mark);
-  store.warn_of_gaps(mark, log);
+  store.require_same_store(mark, "the model");
   const bool has_files = data.added.size() > 0 || data.history != nullptr;
   StoredInteractions stored = read_interactions(store, place, EventStore::kEnd, event_values_of(old), log, "",
                                                 has_files ? EventStore::Merges::kAll : EventStore::Merges::kNew);

@@ -219,6 +219,7 @@ class ModelSource final : public Source {
   }
 
   void install_model(LoadedModel loaded) {
+    if (options_.check) options_.check(*loaded.view);
     const Model& model = loaded.view->catalog().model();
     const std::string what = fmt::format("version {} of {}", loaded.version, options_.model.string());
     options_.log.info(fmt::format("{}: {} users, {} items", what, model.user_ids.used(), model.item_ids.used()));

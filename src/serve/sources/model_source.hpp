@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <filesystem>
+#include <functional>
 #include <memory>
 
 #include "concerto/comm/audit_event.hpp"
@@ -18,6 +19,8 @@ struct ModelSourceOptions {
   ListRules rules{};
   Log log{};
   AuditSink audit{};
+  /// If it is set, it is called before a model is served, and throws Error to refuse it.
+  std::function<void(const View&)> check{};
 };
 
 /// Loads the model and returns the source. Throws the errors of `view_of_model` and `model_folder`.

@@ -100,10 +100,10 @@ std::string perform_fetch(EventStore& store, Ledger::Fetch& fetch) {
 LiveEvents::LiveEvents(const std::string& address, const SharedKey& key, std::size_t cache_bytes, Log log)
     : store_(address, true, key), log_(std::move(log)), ledger_(cache_bytes) {}
 
-void LiveEvents::warn_if_foreign_store(const View& view) {
+void LiveEvents::require_known_items(const View& view) {
   constexpr EventPosition kSample = 100;
   constexpr std::size_t kMoreThanChance = 5;
-  if (view.mark.contains(store_.name())) return;
+  if (!view.mark.empty()) return;
   const EventPosition head = store_.bounds().head;
   std::set<std::string> items;
   (void)store_.read({head - std::min(head, kSample)}, head,
@@ -112,9 +112,7 @@ void LiveEvents::warn_if_foreign_store(const View& view) {
     return view.catalog().find(Side::kItems, item).has_value();
   };
   if (items.size() >= kMoreThanChance && std::ranges::none_of(items, is_known))
-    log_.warn(store_.address() +
-              ": the model knows no item of the latest events; if they are another shop's, use another file, or add "
-              "?schema=NAME to the URL");
+    store_.require_same_store({{"unknown", {}}}, "the model, which knows no item of the latest events");
 }
 
 void LiveEvents::start(const View& first) {
@@ -125,8 +123,7 @@ void LiveEvents::start(const View& first) {
               "repeat those erasures");
     if (!model.stamp) store_.skip_to(model.position);
   }
-  store_.warn_of_gaps(first.mark, log_);
-  warn_if_foreign_store(first);
+  require_known_items(first);
   track_model(first);
   std::unique_lock lock(mutex_);
   Ledger::Round round = ledger_.begin_round(seconds_now());

@@ -28,6 +28,8 @@ class LiveEvents {
   /// Connects to the store, and creates it if it does not exist. Throws the errors of `EventStore`.
   LiveEvents(const std::string& address, const SharedKey& key, std::size_t cache_bytes, Log log);
 
+  [[nodiscard]] const EventStore& store() const noexcept { return store_; }
+
   /// Reads the erasures and starts the background threads. `first` is the initial model. Call it before `write` and
   /// `attach_events`.
   void start(const View& first);
@@ -62,7 +64,8 @@ class LiveEvents {
   };
   using SharedRead = std::shared_ptr<Read>;
 
-  void warn_if_foreign_store(const View& view);
+  /// Refuses a store that looks like another shop's. This guards a model that has learned from no store yet.
+  void require_known_items(const View& view);
   void run_rounds(const std::stop_token& stop);
   void run_fetches(const std::stop_token& stop);
   void deliver_outcomes(const std::vector<Ledger::Outcome>& outcomes, std::unique_lock<std::mutex>& lock);

@@ -472,7 +472,6 @@ FileRules Loader::validation_rules(bool has_times, bool has_values, FileFormat f
 StoredInteractions Loader::stored_events() const {
   if (data.event_store.empty()) return {};
   EventStore store(data.event_store);
-  if (data.event_archive.empty()) store.warn_of_gaps({}, log);
   StoredInteractions stored =
       read_interactions(store, {}, data.event_position > 0 ? data.event_position : EventStore::kEnd,
                         {dataset_options(data, rules), !rules.is_implicit}, log, data.event_archive);

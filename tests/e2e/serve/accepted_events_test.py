@@ -134,8 +134,7 @@ class AcceptedEventsTest(ProgramTest):
         self.assertEqual(self.stored_positions(), {3, 4})
         self.assertIn("pruned 2 events", self.run_well(*prune, "--archive", "archive"))
         self.assertEqual(self.stored_positions(), set())
-        done = self.call(*train, "view=1,wish=2", *STORE, "--set", "data.event_archive=archive")
-        self.assertIn("some pruned events are not in this archive", done.stderr)
+        self.run_well(*train, "view=1,wish=2", *STORE)  # The first event was pruned without an archive, on purpose.
         self.assertEqual(server.answer("/history?user=new&strong")["items"],
                          [{"item": "i1", "value": 2}, {"item": "i2", "value": 1}])
 

@@ -2,6 +2,7 @@
 """`serve --events`: writes, erasures and outages, and the store in `update`, `train` and `prune`."""
 import contextlib
 import json
+import re
 import shutil
 import signal
 import sqlite3
@@ -204,7 +205,9 @@ class WritesTest(ProgramTest):
                          [True, False])
         server.answer("/interactions", clicks("u1", "i2") + clicks("new", "i2"))
         self.update()
-        self.assertIn("another event store", Server(self, "m", "--events", "typo.db").said())
+        refused = self.call("serve", "m", "--events", "typo.db", "--listen", "127.0.0.1:0")
+        self.assertEqual(refused.returncode, 2)
+        self.run_well("store", "adopt", "typo.db", re.search(r"store adopt typo.db (\w+)", refused.stderr)[1])
         self.run_well("update", "m", "--events", "typo.db", "--out", "m")
         self.update()
         histories = server.answer("/history?users=u1,new&strong")["results"]

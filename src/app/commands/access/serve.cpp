@@ -16,6 +16,7 @@
 #include "concerto/base/processors.hpp"
 #include "concerto/comm/audit_log.hpp"
 #include "concerto/comm/trust.hpp"
+#include "concerto/model/versions.hpp"
 
 #include "app/commands/access/access.hpp"
 #include "app/commands/access/sizes.hpp"
@@ -101,7 +102,8 @@ class ShutdownRequest {
 };
 
 std::unique_ptr<serve::Source> open_serving_source(const ServeArguments& arguments, unsigned threads, const Log& log,
-                                                   const AuditSink& audit, ShutdownRequest& end) {
+                                                   const AuditSink& audit, const serve::LiveEvents* events,
+                                                   ShutdownRequest& end) {
   const std::uint64_t cache = arguments.cache.empty() ? 0 : parse_size(arguments.cache, "--cache");
   const std::chrono::milliseconds refresh = parse_wait(arguments.refresh, "--refresh");
   for (const NamedPath& file :
@@ -119,7 +121,10 @@ std::unique_ptr<serve::Source> open_serving_source(const ServeArguments& argumen
   rules.overlap = arguments.overlap;
   if (!is_job_source(arguments)) {
     require_model(arguments.source, "MODEL");
-    return serve::make_model_source({arguments.source, cache, rules, log, audit});
+    const auto check = [events, &arguments](const serve::View& view) {
+      if (events != nullptr) events->store().require_same_store(view.mark, arguments.source);
+    };
+    return serve::make_model_source({arguments.source, cache, rules, log, audit, check});
   }
   constexpr std::uint64_t kDefaultUserCacheBytes = std::uint64_t{1} << 30U;
   const auto on_end = [&end, &log](std::optional<Error> error) {
@@ -203,9 +208,12 @@ void run_serve(const ServeArguments& arguments, Console& console) {
     throw Error(ErrorCode::kBadInput, "--event-store and --overlap need a saved model, not a running job",
                 "command line");
   std::optional<serve::LiveEvents> live;
-  if (!arguments.event_store.empty())
+  if (!arguments.event_store.empty()) {
+    create_store_file(arguments.event_store,
+                      {split_reference(arguments.source).directory, model_folder(arguments.source) / "manifest.json"});
     live.emplace(arguments.event_store, AtRestKey::held_or_read(arguments.at_rest_key),
                  parse_size(arguments.event_cache, "--event-cache"), log);
+  }
   ShutdownRequest end;
   serve::PendingSource source;
   std::atomic<bool> is_draining = false;
@@ -228,7 +236,8 @@ void run_serve(const ServeArguments& arguments, Console& console) {
     }
   });
   ItemFileWatcher lists(arguments);
-  std::unique_ptr<serve::Source> loaded = open_serving_source(arguments, threads, log, audit, end);
+  std::unique_ptr<serve::Source> loaded =
+      open_serving_source(arguments, threads, log, audit, live ? &*live : nullptr, end);
   if (live) start_event_writes(*live, *loaded->try_read({}).value().view);
   source.set(std::move(loaded));
   const std::jthread chores = serve::run_every_second([&] {

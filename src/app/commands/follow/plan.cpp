@@ -8,6 +8,7 @@
 
 #include "base/storage/storage.hpp"
 #include "setup/paths.hpp"
+#include "setup/provenance.hpp"
 
 namespace concerto {
 namespace {
@@ -76,8 +77,17 @@ FollowPlan::FollowPlan(const TrainArguments& arguments)
   require_for_follow(!kept_events || !kept_visitors || *kept_events >= *kept_visitors,
                      "must be at least --keep-visitors, because the events show which visitors are active",
                      "--keep-events " + given.kept_events);
-  if (!config.data.event_store.empty() && config.data.event_archive.empty())
+  if (!config.data.event_store.empty() && config.data.event_archive.empty() && storage::is_folder(folder + "/events"))
     config.data.event_archive = folder + "/events";
+}
+
+Archive FollowPlan::join_store(EventStore& store) const {
+  store.require_same_store(event_cursors_of_model(model()), model());
+  if (is_model(model())) store.set_note("reader", recorded_path(model()), "1");
+  const std::string& given = config.data.event_archive;
+  if (Archive(store, "").directory.empty() && (kept_events || !given.empty()))
+    Archive(store, given.empty() ? folder + "/events" : given).record();
+  return {store, given};
 }
 
 double FollowPlan::next_retraining_time(double last) const {

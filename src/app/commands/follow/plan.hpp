@@ -5,6 +5,7 @@
 #include <string>
 
 #include "app/commands/commands.hpp"
+#include "data/event_store/archive.hpp"
 
 namespace concerto {
 
@@ -18,9 +19,13 @@ struct FollowPlan {
   [[nodiscard]] bool retrains() const noexcept { return retrain_every || retrain_at; }
   /// Returns when the next retraining is due if the previous one began at `last`. Both are in seconds since 1970.
   [[nodiscard]] double next_retraining_time(double last) const;
+  /// Records the model as a reader of the store, and the follower's archive if the store has none. Returns the archive
+  /// to use. Throws Error{kBadInput} if the model belongs to another store.
+  [[nodiscard]] Archive join_store(EventStore& store) const;
 
   std::optional<double> interval;  ///< The time between updates. If it is unset, each step runs once.
-  Config config;  ///< The training configuration. With an event store, `data.event_archive` is always set.
+  /// The training configuration. `data.event_archive` defaults to the follower's own archive if that exists.
+  Config config;
   std::string folder;
   std::optional<double> retrain_every;
   std::optional<int> retrain_at;  ///< The daily retraining time, in minutes after local midnight.

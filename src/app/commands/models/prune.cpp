@@ -1,4 +1,5 @@
 // `concerto prune STORE MODEL...`: deletes old events that every version of the models has learned.
+// `concerto store ACTION STORE ARGUMENT`: moves a store, or changes what it records.
 #include <algorithm>
 #include <ctime>
 
@@ -10,6 +11,7 @@
 #include "concerto/model/versions.hpp"
 
 #include "app/commands/commands.hpp"
+#include "base/progress/long_step.hpp"
 #include "base/storage/storage.hpp"
 #include "data/event_store/archive.hpp"
 #include "data/event_store/interactions.hpp"
@@ -29,7 +31,17 @@ struct LearningProgress {
   std::vector<EventValues> values;
 };
 
-LearningProgress find_learning_progress(EventStore& store, const std::vector<std::string>& models) {
+LearningProgress find_learning_progress(EventStore& store, std::vector<std::string> models) {
+  for (const auto& [reader, value] : store.notes("reader")) {
+    if (!is_model(reader))
+      throw Error(
+          ErrorCode::kBadInput,
+          fmt::format(
+              "this model follows the store, but cannot be found; bring it back, or run `concerto store retire {} {}`",
+              store.address(), reader),
+          reader);
+    models.push_back(reader);
+  }
   LearningProgress learners;
   std::set<std::string> settings;
   const auto add = [&](const std::string& model) {
@@ -103,30 +115,36 @@ void run_prune(const PruneArguments& arguments, Console& console) {
       arguments.older_than == "0" ? 0.0 : std::min(parse_duration(arguments.older_than, "--older-than"), 1e12);
   EventStore store(arguments.store);
   const LearningProgress learners = find_learning_progress(store, arguments.models);
+  const Archive archive(store, arguments.archive);
+  if (!archive.directory.empty()) {
+    archive.read({}, 0, [](const StoredEvent&) {});
+    archive.record();
+  }
   const EventPosition old =
       store.last_position_received_by(std::time(nullptr) - static_cast<std::int64_t>(age), learners.position);
   const EventState before = store.read({}, 0, {});
   std::optional<PrunedCsv> csv;
-  std::optional<ArchiveWriter> archive;
+  std::optional<ArchiveWriter> file;
   if (!arguments.out.empty()) csv.emplace(arguments.out, learners.values.front());
-  if (!arguments.archive.empty() && old > before.pruned) archive.emplace(arguments.archive, store, before.pruned, old);
+  if (!archive.directory.empty() && old > before.pruned) file.emplace(archive.new_file(before, old), archive);
   EventPosition last = old;
   std::uint64_t count = 0;
   const auto add = [&](const StoredEvent& event) {
     if (before.erasures.contains(event.user)) return;
     const auto has_skipped = [&event](const EventValues& one) { return !one.why_not_trainable(event).empty(); };
-    if (!csv && !archive && std::ranges::any_of(learners.values, has_skipped))
-      last = std::min(last, event.position - 1);
+    if (!csv && !file && std::ranges::any_of(learners.values, has_skipped)) last = std::min(last, event.position - 1);
     if (event.position <= last) ++count;
     if (csv) csv->add(event);
-    if (archive) archive->add(event);
+    if (file) file->add(event);
   };
   const EventState state = store.read({before.pruned}, old, add, EventStore::Merges::kNew);
   if (state.pruned != before.pruned)
     throw Error(ErrorCode::kIo, "another process has pruned the store meanwhile; try again", store.address());
   if (csv && count > 0) csv->commit();
-  if (archive && count > 0) archive->commit();
+  if (file && count > 0) file->commit();
+  if (!file && count > 0) store.set_note("forgotten", std::to_string(last), std::to_string(before.pruned));
   store.prune(count > 0 ? last : 0);
+  archive.purge();
   if (last < old)
     console.log.warn(
         fmt::format("{}: a model could not use event {}, so it and the later ones stay; pass --out or "
@@ -138,11 +156,21 @@ void run_prune(const PruneArguments& arguments, Console& console) {
   if (last == old && old < std::min(learners.position, state.head))
     console.out << "; the others are newer than " << arguments.older_than;
   if (last == learners.position && last < state.head)
-    console.out << "; " << learners.oldest << " has not learned the others from this store"
-                << (arguments.archive.empty()
-                        ? "; update it, or delete old versions with `concerto versions MODEL remove`"
-                        : "");
+    console.out << "; " << learners.oldest
+                << " has not learned the others from this store; update it, delete old versions with `concerto "
+                   "versions MODEL remove`, or retire it with `concerto store retire`";
   console.out << '\n';
+}
+
+void run_store(const StoreArguments& arguments, Console& console) {
+  const auto& [action, address, argument] = arguments;
+  const StepLog progress(console.log);
+  if (action == "move") return EventStore::move(address, argument);
+  EventStore store(address);
+  if (action == "adopt") store.set_note("adopted", argument, "1");
+  if (action == "forget") Archive(store, recorded_path(argument)).forget_missing();
+  if (action == "retire" && !store.set_note("reader", recorded_path(argument), ""))
+    throw Error(ErrorCode::kBadInput, "this model does not follow the store; pass the path that prune names", argument);
 }
 
 }  // namespace concerto
