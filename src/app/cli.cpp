@@ -108,7 +108,7 @@ int run_chosen(const CLI::App& program, AllArguments& arguments, const std::vect
   if (!arguments.train.follow.interval.empty()) return run_follow(arguments.train, words, console);
   if (name == "train" && !arguments.train.lists_keys) return run_train(arguments.train, console);
   if (name == "train") run_list_keys(console);
-  if (name == "tune") run_tune(arguments.tune, console);
+  if (name == "tune") return run_tune(arguments.tune, console);
   if (name == "evaluate") run_evaluate(arguments.evaluate, console);
   if (name == "recommend") run_recommend(arguments.recommend, console);
   if (name == "explain") run_explain(arguments.explain, console);
@@ -201,7 +201,7 @@ int parse_and_run(const std::vector<std::string>& words, std::ostream& out, std:
       "  1    A system error, such as a full disk\n"
       "  2    An invalid command, configuration or data file, or too little memory or disk space to start\n"
       "  3    The new model failed a condition of output.publish_if, so the existing one was kept\n"
-      "  4    SIGTERM stopped training, and the existing model was kept\n"
+      "  4    Ctrl-C or SIGTERM stopped the work, and no model was replaced\n"
       "  130  Interrupted before there was anything to save");
   program.fallthrough();  // so that --quiet may stand behind the command
   AllArguments arguments;

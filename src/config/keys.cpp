@@ -139,7 +139,7 @@ const std::vector<KeyRule>& rules() {
        "Reads data.event_store only up to the position that an earlier model has recorded, to repeat that run. If 0, "
        "all events are read."},
       {"data.event_archive", TextKey{at<&Config::data, &DataConfig::event_archive>},
-       "The directory to which prune --archive or train --keep-events has moved events of data.event_store."},
+       "The archive of data.event_store, if it is not where the store has recorded it."},
       {"data.separator", TextKey{at<&Config::data, &DataConfig::separator>},
        "The field separator of text files: \"comma\", \"semicolon\", \"tab\", \"space\", \"pipe\", \"colons\" (::), or "
        "the character itself. Detected by default."},

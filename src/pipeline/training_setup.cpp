@@ -72,19 +72,19 @@ void sample_large_evaluation(Config& config, const Dataset& train, const Log& lo
                   kEnoughUsers));
 }
 
-/// Throws if the run needs the metrics of a held-out file, but was trained on all of its pairs that could be scored.
+/// Throws if the run needs the metrics of its test set, but was trained on all of its pairs that could be scored.
 /// Without conditions, error metrics on the training data are allowed, because they show how well the model fits.
-void require_something_to_score(const TrainingSetup& setup, const PreparedTestFacts& set, bool has_visits,
-                                const char* key) {
+void require_something_to_score(const TrainingSetup& setup, const LoadedData& data) {
   const Config& config = setup.config;
+  const PreparedTestFacts& set = data.test_facts;
   if (wants_repeats(config) || (config.output.publish_if.empty() && has_rating_metric(setup.options.metrics))) return;
-  const bool scores_unknown = has_visits || expects_cold_ids(config.data);
+  const bool scores_unknown = !data.test_visits.empty() || expects_cold_ids(config.data);
   if (set.trained == 0 || set.trained < (scores_unknown ? set.entries : set.known)) return;
   throw Error(ErrorCode::kBadInput,
               fmt::format("there is nothing to score, because all {} interactions of known users and items are also in "
                           "the training data; remove them from it, or set model.repeats = true to score repeats",
                           set.trained),
-              key);
+              "data.test");
 }
 
 }  // namespace
@@ -105,6 +105,8 @@ TrainingSetup::TrainingSetup(const Config& given)
 void TrainingSetup::pin_events(const std::string& json) {
   if (config.data.event_store.empty()) return;
   EventStore store(config.data.event_store);
+  if (const std::string& model = config.output.model; !model.empty())
+    store.require_same_store(event_cursors_of_model(model), model);
   const EventState bounds = store.bounds();
   EventPosition& position = config.data.event_position;
   if (!json.empty()) position = static_cast<EventPosition>(json_number(json, "/data/event_position").value_or(0.0));
@@ -140,8 +142,7 @@ void TrainingSetup::prepare_data(LoadedData& data, Engine& engine, const Log& lo
   if (!rules.use_values) log_ignored_weights(config.data, R"(set model.values = "weight")", log);
   require_test_set_for_conditions(config.output, data.test.is_there());
   require_something_to_learn(data.summary, data.train, config);
-  require_something_to_score(*this, data.test_facts, !data.test_visits.empty(), "data.test");
-  require_something_to_score(*this, data.validation_facts, !data.validation_visits.empty(), "data.validation");
+  require_something_to_score(*this, data);
   load_run_features(config, data, engine.pool(), log);
   set_feature_priors(data.features, options);
 }

@@ -79,10 +79,10 @@ class Launcher:
         assert status in statuses, f"status {status}:\n{self.digest()}"
         return "".join(self.lines)
 
-    def stop(self):
+    def stop(self, status=4):
         """Ends an endless training as a scheduler would; the last epoch is saved as MODEL.partial."""
         self.process.terminate()
-        return self.await_end(4)
+        return self.await_end(status)
 
 
 class ElasticJobsTest(TrainingJobsTest):

@@ -26,6 +26,7 @@ class Readership {
  public:
   /// Everybody.
   Readership() = default;
+  [[nodiscard]] static Readership nobody() noexcept;
   /// Those who may read a regular file, or a directory and the files directly in it. Anything else, such as a pipe or
   /// an S3 address, excludes nobody.
   explicit Readership(const std::filesystem::path& source);

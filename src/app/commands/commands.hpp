@@ -55,7 +55,7 @@ struct TuneArguments {
   std::string out;                    ///< empty: named after the input, with .tuned.toml
   std::string page;                   ///< empty: likewise with .html
 };
-void run_tune(const TuneArguments& arguments, Console& console);
+[[nodiscard]] int run_tune(const TuneArguments& arguments, Console& console);
 
 /// Of files that are read for a model: nothing is said that the model may remember.
 [[nodiscard]] inline DataConfig as_in_training() {

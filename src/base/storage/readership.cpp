@@ -57,6 +57,12 @@ Readership::Readership(const std::filesystem::path& source) {
   }
 }
 
+Readership Readership::nobody() noexcept {
+  Readership owner_only;
+  owner_only.is_public_ = false;
+  return owner_only;
+}
+
 Readership& Readership::operator&=(const Readership& other) noexcept {
   if (is_public_) return *this = other;
   if (!other.is_public_ && group_ != other.group_) group_.reset();

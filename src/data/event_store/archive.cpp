@@ -13,7 +13,6 @@
 #include "concerto/base/error.hpp"
 
 #include "base/storage/storage.hpp"
-#include "data/event_store/address.hpp"
 
 namespace concerto {
 namespace {
@@ -45,14 +44,11 @@ std::string checksum_line(std::uint64_t value) {
   return fmt::format("# {}\n", checksum_text(value));
 }
 
-/// Removes the temporary files that killed writers have left, and makes the others no more readable than the store.
-void tidy_temporary_files(const Archive& archive) {
+/// Removes the temporary files that killed writers have left.
+void remove_temporary_files(const Archive& archive) {
   if (storage::is_remote(archive.directory)) return;
   for (const storage::Entry& entry : storage::list(archive.directory)) {
     if (!entry.name.starts_with('.' + archive.store.name())) continue;
-    if (std::error_code gone; !is_postgres_url(archive.store.address()))
-      fs::permissions(archive.directory + '/' + entry.name, ~fs::perms{derived_mode({archive.store.address()})},
-                      fs::perm_options::remove, gone);
     remove_abandoned(archive.directory + '/' + entry.name.substr(1, entry.name.rfind('.') - 1));
   }
 }
@@ -146,7 +142,7 @@ std::string recorded_path(const std::string& path) {
 
 ArchiveWriter::ArchiveWriter(const std::string& path, const Archive& archive)
     : cipher_(archive.store.cipher()), file_(path), lines_("user\titem\tevent\tvalue\ttime\tposition\n") {
-  tidy_temporary_files(archive);
+  remove_temporary_files(archive);
 }
 
 void ArchiveWriter::add(const StoredEvent& event) {
@@ -224,7 +220,7 @@ void Archive::purge() const {
   const EventState state = store.read({EventStore::kEnd}, 0, {}, EventStore::Merges::kNew);
   const std::string purged = fmt::format("{} {} {}", state.erasures.size(), state.pruned, recorded_path(directory));
   if (store.notes("archive")["purged"] == purged) return;
-  tidy_temporary_files(*this);
+  remove_temporary_files(*this);
   for (const ArchiveRange& range : archive_files(*this)) {
     bool has_erased = false;
     const auto look = [&](const StoredEvent& event) { has_erased = has_erased || state.erasures.contains(event.user); };

@@ -7,16 +7,12 @@
 #include <random>
 #include <utility>
 
-#include <fcntl.h>
 #include <fmt/format.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include "concerto/base/error.hpp"
 
 #include "base/progress/long_step.hpp"
-#include "base/storage/storage.hpp"
-#include "base/system/descriptor.hpp"
+#include "base/storage/readership.hpp"
 #include "data/event_store/address.hpp"
 
 namespace concerto {
@@ -48,13 +44,10 @@ bool has_upgraded_schema(Database& database) {
   return database.has_table("concerto_merges") && database.has_table("concerto_erasure_times");
 }
 
-bool is_sqlite_path(const std::string& address) {
-  return address.find("://") == std::string::npos && address.find("password=") == std::string::npos;
-}
-
 std::unique_ptr<Database> open_database(const std::string& address, bool may_create) {
   if (is_postgres_url(address)) return open_postgres(address);
-  if (is_sqlite_path(address)) return open_sqlite(address, may_create);
+  if (address.find("://") == std::string::npos && address.find("password=") == std::string::npos)
+    return open_sqlite(address, may_create);
   throw Error(ErrorCode::kBadInput, "must be the path of a local SQLite file, or a URL that begins with postgresql://",
               "event store");
 }
@@ -75,23 +68,6 @@ void copy_table(const std::string& table, Database& source, Database& target, st
 }
 
 }  // namespace
-
-unsigned derived_mode(const std::vector<std::string>& sources) {
-  unsigned mode = 0666;
-  for (const std::string& source : sources) {
-    struct stat status {};
-    ::stat(source.c_str(), &status);  // A failure leaves the mode 0.
-    if ((status.st_mode & S_IROTH) == 0)
-      mode &= (status.st_mode & S_IRGRP) != 0 && status.st_gid == ::getegid() ? 0660U : 0600U;
-  }
-  return mode;
-}
-
-void create_store_file(const std::string& address, const std::vector<std::string>& sources) {
-  if (!is_sqlite_path(address) || storage::is_present(address)) return;
-  // If this fails, SQLite fails too, and reports it.
-  const Descriptor file(::open(address.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, derived_mode(sources) & 0644U));
-}
 
 bool is_event_store_address(const std::string& text) {
   std::string head(15, ' ');
@@ -248,7 +224,7 @@ void EventStore::move(const std::string& from, const std::string& to) {
   const std::unique_ptr<Database> source = open_database(from, false);
   if (!source->has_table("concerto_store"))
     throw Error(ErrorCode::kBadInput, "the database has no event store; check the address", public_address(from));
-  create_store_file(to, {from});
+  if (is_postgres_url(from)) storage::note_source(Readership::nobody());
   EventStore target(to, true);
   target.transact(Intent::kWrite, {}, [&](EventState& state) {
     if (state.head > 1)

@@ -16,12 +16,6 @@ namespace concerto {
 [[nodiscard]] bool is_event_store_address(const std::string& text);
 /// Returns 16 random hexadecimal digits.
 [[nodiscard]] std::string random_hex_name();
-/// Returns the widest mode that a file may have if it is derived from the files or directories `sources`. A source that
-/// is not on a local disk counts as private.
-[[nodiscard]] unsigned derived_mode(const std::vector<std::string>& sources);
-/// If `address` is the path of a missing SQLite file, creates an empty one that is no more readable than `sources`.
-/// SQLite gives its -wal and -shm files the same mode.
-void create_store_file(const std::string& address, const std::vector<std::string>& sources);
 
 /// A connection to an event store. All calls throw Error if the database fails, and the next call reconnects. Not
 /// thread-safe.

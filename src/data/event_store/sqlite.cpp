@@ -9,6 +9,8 @@
 #include <sqlite3.h>
 #include <sys/stat.h>
 
+#include "base/storage/readership.hpp"
+#include "base/system/descriptor.hpp"
 #include "base/system/shared_library.hpp"
 #include "data/event_store/database.hpp"
 
@@ -85,6 +87,9 @@ class Sqlite final : public Database {
   Sqlite(const std::string& path, bool may_create) : path_(path), files_(FileReplacementDetector::for_path(path)) {
     if (!may_create && !std::filesystem::exists(path))
       throw Error(ErrorCode::kBadInput, "no such event store; `concerto serve --event-store` creates one", path);
+    // SQLite gives its other files the mode of this one. If it cannot be created, SQLite fails too, and reports why.
+    if (!std::filesystem::exists(path)) Descriptor(storage::create_file(path, O_EXCL)).reset();
+    storage::note_source(Readership(path));
     sqlite3* opened = nullptr;
     // Use an absolute path, so that SQLite gives no special meaning to a name such as ":memory:".
     const int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX | (may_create ? SQLITE_OPEN_CREATE : 0);

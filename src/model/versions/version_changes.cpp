@@ -295,8 +295,9 @@ void model::commit_version(const fs::path& staged, const ModelTarget& target,
   const fs::path& directory = target.directory;
   const fs::path versions = directory / kVersionsFolder;
   // A new version takes the place of the current one, so it keeps that one's mode.
-  if (!storage::is_remote(directory) && is_model(directory))
-    storage::inherit_access_of_directory(model_folder(directory), staged);
+  if (const History history = storage::is_remote(directory) ? History() : read_history_or_empty(directory);
+      !history.empty())
+    storage::inherit_access_of_directory(versions / history.front(), staged);
   sync_directory(staged);
   std::string name;
   do {

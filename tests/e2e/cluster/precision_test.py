@@ -95,7 +95,7 @@ class PrecisionTest(ElasticJobsTest):
                     job.await_epoch()
                 job.process.send_signal(signal.SIGINT)
                 job.await_end(4)
-                joiner.await_end(0)
+                joiner.await_end(4)
                 self.assertAlmostEqual(self.read_json("report.json")["final"]["loss"] / exact_loss, 1, delta=0.05)
 
     def test_the_layout_follows_the_bytes_and_an_idle_setting_is_reported(self):

@@ -102,7 +102,7 @@ class WideDataTest(ElasticJobsTest):
             pass
         self.signal_rank(1)
         self.assertIn("items that were lost", job.await_end(2, 128 + signal.SIGKILL))
-        self.call(PROGRAM, "evaluate", "out/model", "--data", "wide/test.txt", "--report", "evaluated.json")
+        self.call(PROGRAM, "evaluate", "out/model.partial", "--data", "wide/test.txt", "--report", "evaluated.json")
         self.assertLess(self.read_json("evaluated.json")["final"]["metrics"]["rmse"], 1.03 * self.final()["rmse"])
 
 

@@ -140,7 +140,7 @@ class BadInputTest(ProgramTest):
                     self.assertIn("the model is written to model", finished.stderr)
 
     def test_models(self):
-        self.run_well("train", "run.toml")
+        self.run_well("train", "run.toml", "--set", "output.keep_seen=false")  # Not every command reads seen items.
         commands = (["inspect", "model"], ["recommend", "model", "--users", "1"], ["similar", "model", "--items", "1"],
                     ["export", "model", "--format", "npy", "--out", "exported"],
                     ["evaluate", "model", "--data", "ratings.txt", "--metrics", "rmse"],

@@ -18,6 +18,7 @@ threads = 1
 backend = "cpu"
 [output]
 model = "model"
+keep_seen = false
 """
 
 # Text that a shell, a browser, a spreadsheet, JSON or a log could take for more than text.

@@ -10,7 +10,7 @@ from program import PROGRAM, ProgramTest, settings
 
 CONFIG = """data.train = "clicks.csv"
 model = {objective = "implicit", rank = 4}
-output.model = "model"
+output = {model = "model", keep_seen = false}
 """
 
 

@@ -17,6 +17,7 @@ objective = "implicit"
 
 [output]
 model = "model"
+keep_seen = false
 """
 
 

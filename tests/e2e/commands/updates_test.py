@@ -286,12 +286,12 @@ class OverlapTest(ModelTest):
                     break
             process.send_signal(signal.SIGINT)
             said += process.communicate(timeout=SECONDS)[1]
-            self.assertEqual(process.returncode, 0, said)
+            self.assertEqual(process.returncode, 4, said)
             return said
 
         self.run_well(*self.update_of("a", "plain"))
         interrupt()
-        interrupt("--resume")  # The model that the run saved itself is no obstacle.
+        interrupt("--resume")
         self.run_well(*self.update_of("b", "plain"))
         done = self.call(*warm, "--resume")
         self.assertEqual(done.returncode, 1)

@@ -7,6 +7,7 @@ import unittest
 from program import ProgramTest, settings
 
 CONFIG = """[model]
+defaults = "fixed"
 rank = 4
 [solver]
 epochs = 3
@@ -120,9 +121,9 @@ class ValuesTest(ProgramTest):
     def test_values_that_say_nothing_are_named(self):
         same = [(user, item, 1) for user, item, _ in ratings()]
         self.table("clicks.csv", same, "user,item,rating")
-        warning = "all ratings are 1"
-        self.assertIn(warning, self.train_well("clicks.csv"))
-        self.assertIn(warning, self.call("prepare", "clicks.csv", "--out", "prepared").stderr)
+        self.refuse(self.train("clicks.csv"), "all ratings are 1", "implicit")
+        self.run_well("prepare", "clicks.csv", "--out", "prepared")
+        self.refuse(self.train("prepared"), "all ratings are 1")
         self.assertNotIn("warning", self.train_well("clicks.csv", model={"objective": "implicit"}))
         self.table("ratings.csv", ratings(), "user,item,rating")
         self.assertNotIn("warning", self.train_well("ratings.csv"))

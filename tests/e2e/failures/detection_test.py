@@ -158,7 +158,7 @@ class OneMachineTest(RanksByHand):
         for rank in ranks:
             rank.await_line(r"rank \d is resuming")
         ranks[0].await_epoch()
-        self.assertNotIn("is lost", ranks[0].stop() + ranks[1].await_end(0))
+        self.assertNotIn("is lost", ranks[0].stop() + ranks[1].await_end(4))
 
     def test_a_joiner_that_does_not_fit_gets_its_error_and_harms_nobody(self):
         ranks = self.start_run(2)

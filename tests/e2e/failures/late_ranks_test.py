@@ -20,9 +20,10 @@ class LateRanksTest(ElasticJobsTest):
         job.await_line(rf"\[rank {rank}\].*training continues")
 
     def assert_as_undisturbed(self, *settings):
-        epochs = self.read_json("report.json")["final"]["kept_epoch"]
+        final = self.read_json("report.json")["final"]
+        epochs = final["kept_epoch"]
         self.train(0, *EXACT, *settings, f"solver.epochs={epochs}", "output.model=whole")
-        self.assertTrue(self.factors() == self.factors("whole"))
+        self.assertTrue(self.factors(final["model"]) == self.factors("whole"))
 
     def test_the_report_tells_of_the_time_before_its_writer_joined(self):
         job = self.start_job(3, PACED, "output.tag=monday", "output.snapshots=snaps", "output.snapshot_every=2")
@@ -105,7 +106,7 @@ class LateRanksTest(ElasticJobsTest):
     def test_a_new_life_with_other_data_is_refused(self):
         self.assertRegex(self.lose_a_rank_after_preparing_other_data().await_end(2),
                          "the workers of this job do not match: .* may have changed since the job started")
-        self.assertEqual(self.outputs(), ["model"])
+        self.assertEqual(self.outputs(), ["model.partial"])
 
     def test_a_rank_that_comes_after_training_changes_nothing(self):
         # Its launcher would end it first, so it waits in a session of its own. The run waits to write its report.

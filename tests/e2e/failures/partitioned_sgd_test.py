@@ -44,7 +44,7 @@ class EarlyLossTest(PartitionedSgdTest):
         while not any(self.scratch.glob("snaps/0*-epoch-*")):
             job.await_epoch()
         said = job.stop()
-        self.assertEqual(self.zero_users(), 0)
+        self.assertEqual(self.zero_users("out/model.partial"), 0)
 
         first = min(self.scratch.glob("snaps/0*-epoch-*")).name
         self.call(PROGRAM, "snapshot", "rollback", "snaps", first)

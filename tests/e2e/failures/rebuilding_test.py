@@ -26,9 +26,9 @@ class RebuildingTest(ElasticJobsTest):
         self.assertEqual(report["replication"]["collectives"], collectives)
         self.assertEqual([(one["change"], one["rank"]) for one in report["membership"]["changes"]],
                          [("lost", 1), ("joined", 1), ("lost", 0), ("joined", 0)])
-        epochs = self.read_json("out/model/manifest.json")["trained"]["epochs"]
+        epochs = self.read_json("out/model.partial/manifest.json")["trained"]["epochs"]
         self.train(0, EXACT, f"solver.epochs={epochs}", "output.model=alone")
-        self.assertTrue(self.factors() == self.factors("alone"))
+        self.assertTrue(self.factors("out/model.partial") == self.factors("alone"))
 
     def test_channels(self):
         self.survive_kills("channel")

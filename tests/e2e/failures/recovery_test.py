@@ -73,7 +73,7 @@ class RecoveryTest(ElasticJobsTest):
             file.write(bytes(largest.stat().st_size))
         self.signal_rank(1)
         self.assertIn(largest.name, job.await_end(2))
-        self.assertIn("model", self.outputs())
+        self.assertIn("model.partial", self.outputs())
 
     def test_a_run_of_one_rank_is_joined_and_its_founder_leaves(self):
         job = self.start_endless(1, SUMMED)

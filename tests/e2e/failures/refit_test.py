@@ -78,14 +78,12 @@ class RefitTest(ElasticJobsTest):
 
     def test_a_job_does_not_overwrite_an_update_of_its_warm_start(self):
         self.train(0, "solver.epochs=1", "output.keep_seen=true")
-        job = self.start_job(2, "model.warm_start=out/model", options=("--max-restarts", 1, "--min-ranks", 1))
+        job = self.start_job(2, *LONG, "model.warm_start=out/model", options=("--max-restarts", 1, "--min-ranks", 1))
         job.await_epoch()
         self.call(PROGRAM, "update", "out/model", "text/test.txt", "--out", "out/model")
         updated = self.factors()
         self.signal_rank(0)
         job.await_line("rank 0 has joined")
-        job.await_epoch()
-        job.process.send_signal(signal.SIGINT)
         self.assertIn("was replaced after it was read", job.await_end(1))
         self.assertTrue(self.factors() == updated)
         self.assertIn("model.unpublished", self.outputs())

@@ -23,9 +23,10 @@ class RollbackTest(ElasticJobsTest):
         return self.fail(job.digest())
 
     def assert_as_undisturbed(self):
-        epochs = self.read_json("report.json")["final"]["kept_epoch"]
+        final = self.read_json("report.json")["final"]
+        epochs = final["kept_epoch"]
         self.train(0, *EXACT, f"solver.epochs={epochs}", "output.model=whole")
-        self.assertTrue(self.factors() == self.factors("whole"))
+        self.assertTrue(self.factors(final["model"]) == self.factors("whole"))
 
     def roll_back_amid_losses(self, *settings):
         job = self.start_job(3, *SNAPSHOTS, PACED, *settings, options=("--max-restarts", 1, "--min-ranks", 1))
@@ -77,7 +78,7 @@ class RollbackTest(ElasticJobsTest):
 
     def test_where_none_can_the_last_epoch_is_kept(self):
         self.assertIn("no worker can read the checkpoint", self.lose_the_member_that_grants(2, status=1).await_end(1))
-        self.assertEqual(self.outputs(), ["model"])
+        self.assertEqual(self.outputs(), ["model.partial"])
 
     def test_only_a_sound_snapshot_is_gone_back_to(self):
         job = self.start_job(2, *SNAPSHOTS, *EXACT, PACED)

@@ -99,11 +99,12 @@ class StatusesTest(ElasticJobsTest):
         # The shell records the status of each worker, and ignores the signals that the launcher sends to both.
         job = self.start_job(2, script='trap : INT TERM; "$@"; s=$?; echo $s > status.$CONCERTO_RANK; exit $s')
         job.await_epoch()
-        (self.scratch / "out/model/notes.txt").write_text("mine")
+        (self.scratch / "out/model.partial").mkdir()
+        (self.scratch / "out/model.partial/notes.txt").write_text("mine")
         job.process.send_signal(2)
-        self.assertIn("the new model is kept in out/model.unpublished", job.await_end(2))
+        self.assertIn("the new model is kept in out/model.partial.unpublished", job.await_end(2))
         self.assertEqual(self.await_files("status.0", "status.1"), [2, 2])
-        self.call(PROGRAM, "recommend", "out/model.unpublished", "--users", 1)
+        self.call(PROGRAM, "recommend", "out/model.partial.unpublished", "--users", 1)
 
     def test_a_kill_after_each_rename_on_nfs_leaves_a_model_for_readers_and_the_next_run(self):
         self.with_faults({})
@@ -136,7 +137,7 @@ class StatusesTest(ElasticJobsTest):
             refused = self.call(PROGRAM, "key", "change", path, *key, "--to", "new.key", status=2)
             self.assertIn("is using", refused.stderr)
         job.process.send_signal(2)
-        job.await_end(0)
+        job.await_end(4)
         self.call(PROGRAM, "key", "change", "out", "snaps", "data", *key, "--to", "new.key")
 
     def test_what_is_replaced_keeps_its_mode_and_group(self):

@@ -52,7 +52,7 @@ class LostLaunchersTest(ElasticJobsTest):
         time.sleep(7)  # in which the end of a lease would be judged
         first.seen = len(first.lines)
         first.await_epoch()
-        self.assertNotIn("lost", first.stop() + second.await_end(0))
+        self.assertNotIn("lost", first.stop() + second.await_end(4))
 
     def test_ranks_move_to_a_survivor_and_to_a_successor_but_the_store_cannot(self):
         address, token = self.embedded_store()

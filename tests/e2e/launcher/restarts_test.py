@@ -29,7 +29,7 @@ class RestartsTest(ElasticJobsTest):
         self.signal_rank("0.2")
         third = self.await_files("pid.0.3")
         job.await_line(r"\[rank 1\].*epoch \d+/")
-        self.assertNotIn(": error: ", job.stop())
+        self.assertNotRegex(job.stop(), ": error: (?!interrupted by SIGTERM)")
         self.assert_gone(*third)
         self.assertEqual(self.read_json("report.json")["membership"]["ranks_lost"], 1)
 
@@ -62,12 +62,12 @@ class RestartsTest(ElasticJobsTest):
         job.await_epoch()
         late = self.join(*PACED, ranks=2)
         job.await_line("training continues with 4 workers")
-        self.assertIn("the job continues without this launcher", late.stop())
+        self.assertIn("the job continues without this launcher", late.stop(0))
         needed = self.join(*PACED)
         needed.await_line("training continues with 3 workers")
         self.control("leave", 1)
         self.assertRegex(needed.stop(), "rank 2 cannot leave, so the job stops: .*--min-ranks")
-        self.assertIn("this stops the whole job", job.await_end(0))
+        self.assertIn("this stops the whole job", job.await_end(4))
 
     def test_the_limits_are_checked(self):
         for option, value in (("--min-ranks", 3), ("--min-ranks", 0), ("--max-ranks", 1), ("--max-restarts", -1)):

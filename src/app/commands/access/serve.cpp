@@ -209,8 +209,7 @@ void run_serve(const ServeArguments& arguments, Console& console) {
                 "command line");
   std::optional<serve::LiveEvents> live;
   if (!arguments.event_store.empty()) {
-    create_store_file(arguments.event_store,
-                      {split_reference(arguments.source).directory, model_folder(arguments.source) / "manifest.json"});
+    note_inputs({{"MODEL", arguments.source}});  // A new store is no more readable than the model.
     live.emplace(arguments.event_store, AtRestKey::held_or_read(arguments.at_rest_key),
                  parse_size(arguments.event_cache, "--event-cache"), log);
   }

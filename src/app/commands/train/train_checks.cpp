@@ -12,6 +12,7 @@
 
 #include "base/storage/listing_cache.hpp"
 #include "base/storage/object_writing.hpp"
+#include "base/storage/readership.hpp"
 #include "base/storage/storage.hpp"
 #include "pipeline/baselines/item_to_item.hpp"
 #include "setup/data/sources/reading_rules.hpp"
@@ -52,7 +53,7 @@ void check_paths(const Config& config, const std::string& config_file, bool is_f
   const storage::ListingCache listings;
   require_inputs(config.data);
   // MODEL.partial and the checkpoints hold what the model holds, so a private model keeps them private too.
-  note_inputs({{"output.model", config.output.model}, {"data.event_store", config.data.event_store}});
+  storage::note_source(Readership(config.output.model));
   if (is_first) require_model_target(config.output.model, config.output.tag, "output.model");
   if (is_first && !config.output.report.empty()) require_file_target(config.output.report, "output.report");
   if (is_first && storage::is_remote(config.output.snapshots))

@@ -147,7 +147,7 @@ std::string tuned_toml(const Config& config, const Metric& metric, double score)
 
 }  // namespace
 
-void run_tune(const TuneArguments& arguments, Console& console) {
+int run_tune(const TuneArguments& arguments, Console& console) {
   StopSignals signals(console.err);
   const Clock::time_point begin = Clock::now();
   const SearchBudget budget = parse_budget(arguments.budget);
@@ -222,6 +222,7 @@ void run_tune(const TuneArguments& arguments, Console& console) {
                              shell_quote_path(targets.config),
                              is_model_named ? "" : " --out " + shell_quote_path(config.output.model))
               << std::flush;
+  return signals.token().stop_requested() ? StopSignals::kStoppedStatus : 0;
 }
 
 }  // namespace concerto
