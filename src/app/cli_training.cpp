@@ -230,7 +230,7 @@ void add_follow_options(CLI::App& command, FollowArguments& follow) {
       "Remove the users who are not in the training data from the model after this time without an event");
   add("--follow-step", "", follow.step, "")
       ->group("")
-      ->check(CLI::IsMember({"add", "update", "test", "train", "expire"}));
+      ->check(CLI::IsMember({"add", "update", "forget", "measure", "test", "train", "publish", "expire"}));
   add("--follow-tag", "", follow.tag, "")->group("");
   add("--follow-tested", "", follow.tested_data, "")->group("");
 }

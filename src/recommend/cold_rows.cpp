@@ -3,7 +3,6 @@
 
 #include <algorithm>
 #include <memory>
-#include <set>
 #include <utility>
 
 #include <fmt/format.h>
@@ -149,9 +148,8 @@ void add_feature_file(Model& model, Side side, const std::filesystem::path& path
   const IdMap& ids = side == Side::kUsers ? model.user_ids : model.item_ids;
   const FeatureEncoding& encoding = model.features_of(side).map->encoding;
   const RowIndex used = ids.used();
-  std::set<std::string> filtered_items;
-  std::string scratch;
-  for (const std::string& id : adjustments_of(model).filtered_items) filtered_items.emplace(feature_token(id, scratch));
+  Removals removals = removals_of(model.trained_json);
+  for (const std::string& id : adjustments_of(model).filtered_items) removals.insert(removal_key(Side::kItems, id));
   EncodedRows cold;
   std::vector<RowIndex> rows;
   std::vector<RowIndex> warm_rows;
@@ -166,7 +164,7 @@ void add_feature_file(Model& model, Side side, const std::filesystem::path& path
         is_warm(model, side, place) && !is_still_new(place)) {
       warm_rows.push_back(row);
       warm_places.push_back(place);
-    } else if (side == Side::kUsers || !filtered_items.contains(std::string(table.ids[row]))) {
+    } else if (!removals.contains(removal_key(side, table.ids[row]))) {
       rows.push_back(row);
       cold.ids.emplace_back(table.spelled_id(row));
     }
@@ -180,7 +178,9 @@ void add_feature_file(Model& model, Side side, const std::filesystem::path& path
   log.info(fmt::format("added {0} {1}s and recomputed {2}; {3} {1}s have interactions and keep their factors", added,
                        user_or_item_noun(side), rows.size() - added, warm_rows.size()));
   if (const std::size_t filtered = table.ids.size() - rows.size() - warm_rows.size(); filtered > 0)
-    log.info(fmt::format("{} items were not added, because a filter removed them from the training data", filtered));
+    log.info(fmt::format(
+        "{} ids were not added, because a filter removed them from the training data or an update from the model",
+        filtered));
   std::size_t featureless = 0;
   for (RowIndex k = 0; k < cold.features.rows; ++k)
     featureless += cold.features.view().count(k) == (encoding.has_intercept ? 1 : 0) ? 1 : 0;

@@ -34,9 +34,9 @@ void restore_cold_id_spellings(Model& model, Side side, const std::vector<std::s
 [[nodiscard]] FeatureTable read_model_features(const Model& model, Side side, const std::filesystem::path& path,
                                                const Log& log);
 
-/// Adds the ids in these feature files as cold rows, but not items that a filter removed from the training data. Warm
-/// ids keep their factors, except for items that have no stored features and fewer than `kInteractionsOfWarmItem`
-/// interactions, which become cold. Either path may be empty.
+/// Adds the ids in these feature files as cold rows, but not the model's recorded removals, nor items that a filter
+/// removed from the training data. Warm ids keep their factors, except for items that have no stored features and fewer
+/// than `kInteractionsOfWarmItem` interactions, which become cold. Either path may be empty.
 void add_feature_files(Model& model, const std::filesystem::path& items, const std::filesystem::path& users,
                        const Log& log);
 

@@ -10,6 +10,7 @@
 #include <nlohmann/json.hpp>
 #include <sys/stat.h>
 
+#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/base/pages.hpp"
 #include "concerto/model/model.hpp"
@@ -17,6 +18,7 @@
 #include "base/codec/decimal.hpp"
 #include "base/storage/storage.hpp"
 #include "data/event_store/address.hpp"
+#include "data/features/feature_table.hpp"
 #include "model/adjustments.hpp"
 #include "setup/json_text.hpp"
 
@@ -87,7 +89,8 @@ std::string provenance_of_update(const std::string& before, const DataSource& so
   if (!digest.empty()) inputs.push_back(digest);
   if (inputs.size() > kMostInputs) inputs.erase(inputs.begin());
   if (!inputs.empty()) json["update_digests"] = inputs;
-  return with_event_cursors(json.dump(), event_cursors_of(before), event_notes_of(before));
+  return with_event_cursors(with_removals(json.dump(), removals_of(before)), event_cursors_of(before),
+                            event_notes_of(before));
 }
 
 bool was_updated(const Model& model) {
@@ -110,6 +113,23 @@ std::string provenance_of_removal(const std::string& before, RowIndex users, Row
   json["users"] = users;
   json["items"] = items;
   if (entries) json["entries"] = *entries;
+  return json.dump();
+}
+
+std::string removal_key(Side side, std::string_view id) {
+  std::string scratch;
+  const std::string text = fmt::format("{} {}", side_name(side), feature_token(id, scratch));
+  return checksum_text(checksum(std::as_bytes(std::span(text))));
+}
+
+Removals removals_of(const std::string& provenance) {
+  return Json::parse(json_object(provenance, "")).value("removed", Removals());
+}
+
+std::string with_removals(const std::string& provenance, const Removals& removals) {
+  auto json = Json::parse(json_object(provenance, ""));
+  json["removed"] = removals;
+  if (removals.empty()) json.erase("removed");
   return json.dump();
 }
 

@@ -4,7 +4,9 @@
 #include <cstdint>
 #include <ctime>
 #include <optional>
+#include <set>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "concerto/data/dataset.hpp"
@@ -35,7 +37,8 @@ struct DataSource {
 [[nodiscard]] std::string provenance_json(const DataSource& source, const Dataset& train, std::uint32_t epochs);
 
 /// Returns the provenance of an updated model. In addition to the keys of `provenance_json`, it counts the updates and
-/// keeps the time of the last training from `before`. `digest` is the digest of the update's input, or empty.
+/// keeps the time of the last training and the removals from `before`. `digest` is the digest of the update's input, or
+/// empty.
 [[nodiscard]] std::string provenance_of_update(const std::string& before, const DataSource& source, const Dataset& all,
                                                const std::string& digest);
 
@@ -50,6 +53,15 @@ struct Model;
 /// removed.
 [[nodiscard]] std::string provenance_of_removal(const std::string& before, RowIndex users, RowIndex items,
                                                 std::optional<EntryIndex> entries);
+
+/// The users and items that were removed from a model and must stay out of it, each as its `removal_key`.
+using Removals = std::set<std::string>;
+
+/// Returns a hash of an id. It does not show the id, but it confirms a guess, as any record of a removal must.
+[[nodiscard]] std::string removal_key(Side side, std::string_view id);
+[[nodiscard]] Removals removals_of(const std::string& provenance);
+/// Returns `provenance` with `removals` in place of those that it records.
+[[nodiscard]] std::string with_removals(const std::string& provenance, const Removals& removals);
 
 /// Returns the time of the last full training, which updates do not change, or an empty string.
 [[nodiscard]] std::string time_of_training(const std::string& provenance);

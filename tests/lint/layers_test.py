@@ -159,8 +159,8 @@ FOLDERS = {
                           "src/data/text"]),
     "src/app/commands/follow": (ORDER, ["fmt", "posix"],
                                 ["src/app", "src/app/commands", "src/base", "src/cluster/rendezvous",
-                                 "src/data/event_store", "src/http", "src/model", "src/monitor",
-                                 "src/recommend", "src/recommend/update", "src/setup"]),
+                                 "src/data", "src/data/event_store", "src/http", "src/model",
+                                 "src/monitor", "src/recommend", "src/recommend/update", "src/setup"]),
     "launcher": (ORDER, EVERYTHING, ["src/base/help", "src/monitor", "src/monitor/log", "src/http"]),
 }
 

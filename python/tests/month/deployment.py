@@ -120,12 +120,12 @@ class Follower:
         self.start()
 
     def await_verdict(self):
-        """Waits for the end of the test and of the training that follows, and returns the candidate's report."""
+        """Waits for the end of the test and of the training that follows, and returns whether they passed."""
         self.wait_for(lambda: STATE in self._bucket.files(f"{MODEL}.follow")
                       and self._bucket.read_json(STATE)["tested_at"] > self._tested_at)
-        report = self._bucket.read_json(f"{CANDIDATE}.json")
-        assert self._metrics()['follow_step_up{step="test"}'] == report["final"]["published"]
-        return report
+        passed = self._bucket.read_json(STATE)["passed"]
+        assert self._metrics()['follow_step_up{step="test"}'] == passed
+        return passed
 
     def kill_worker(self, rank, moment):
         """Kills a worker of the training on all data after its first "epoch", or during the "upload" of the model."""
@@ -136,7 +136,7 @@ class Follower:
 
         self.wait_for(is_training)
         process = self.wait_for(lambda: self._process_of(rank))
-        self.wait_for(lambda: " epoch 1/" in self._said().rpartition(f"is written to {CANDIDATE}")[2])
+        self.wait_for(lambda: " epoch 1/" in self.said().rpartition(f"is written to {CANDIDATE}")[2])
         if moment == "upload":
             self.wait_for(self._is_uploading.is_set)
         os.kill(process, signal.SIGKILL)
@@ -144,7 +144,7 @@ class Follower:
     def finish_training(self):
         """Lets the job publish its model, and returns its report."""
         self._may_upload.set()
-        assert self.await_verdict()["final"]["published"]
+        assert self.await_verdict()
         return json.loads(self._report.read_text())
 
     def wait_for(self, condition):
@@ -160,10 +160,10 @@ class Follower:
         status = self._process.wait()
         if not self._log.closed:
             with self._log:
-                sys.stderr.write(self._said())
+                sys.stderr.write(self.said())
         return status
 
-    def _said(self):
+    def said(self):
         self._log.seek(0)
         return self._log.read()
 
@@ -173,7 +173,7 @@ class Follower:
         return {}
 
     def _delay_upload(self, method, path):
-        if method == "PUT" and path.startswith(MODEL.removeprefix("s3:/") + "/") and "/manifest.json" in path:
+        if method == "PUT" and ".follow/retrained/" in path and "/manifest.json" in path:
             self._is_uploading.set()
             self._may_upload.wait()
 

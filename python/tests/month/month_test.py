@@ -1,6 +1,7 @@
 """A shop's month on a follower and a server, whose features must work together. `pytest -s` shows the figures."""
 import collections
 import datetime
+import json
 import random
 import re
 
@@ -21,8 +22,8 @@ from deployment import (
 from ledger import Ledger
 from shop import MONTH, PAST, Shop, bot_views
 
-# Two of the follower's default conditions. The threshold is half of the previous candidate's NDCG.
-NOT_SHRUNK, NOT_CORRUPT = r"entries >= 0\.9 \* previous", r"ndcg@20 > 0\.\d+"
+# Two of the follower's reasons to keep the model. The threshold is half of the previous candidate's NDCG.
+SHRUNK, CORRUPT = r"the input has shrunk", r"ndcg@20 > 0\.\d+ is not satisfied"
 
 
 def test_a_month(object_store, tmp_path, monkeypatch):
@@ -45,8 +46,8 @@ def test_a_month(object_store, tmp_path, monkeypatch):
             month.live_until(7)
 
             # The export goes wrong twice. The gate rejects both models, and the follower keeps updating the old one.
-            month.fail_gate(with_mixed_up_customers(past) + bot, NOT_CORRUPT)
-            month.fail_gate(past[len(past) // 2:] + bot, NOT_SHRUNK)
+            month.fail_gate(with_mixed_up_customers(past) + bot, CORRUPT)
+            month.fail_gate(past[len(past) // 2:] + bot, SHRUNK)
             bucket.export_log(past + bot)
             month.live_until(10)
 
@@ -143,15 +144,18 @@ class Month:
         self.follower.stop(self.rejections)
         self.rejections = 0
 
-    def fail_gate(self, log, condition):
-        before = [concerto("inspect", model, "--json") for model in (MODEL, CANDIDATE)]
+    def fail_gate(self, log, reason):
+        def standing():  # The candidate may still lose the visitors who have logged in.
+            return concerto("inspect", MODEL, "--json"), json.loads(concerto("inspect", CANDIDATE, "--json"))["metrics"]
+
+        before = standing()
         self.stop_follower()
         self.bucket.export_log(log)
         self.follower.begin_test()
-        conditions = self.follower.await_verdict()["final"]["conditions"]
+        assert not self.follower.await_verdict()
         self.rejections = 1
-        assert any(re.fullmatch(condition, one["condition"]) and not one["holds"] for one in conditions), conditions
-        assert [concerto("inspect", model, "--json") for model in (MODEL, CANDIDATE)] == before
+        assert re.search(reason, self.follower.said())
+        assert standing() == before
 
     def retrain(self, killed_rank, moment):
         """Lives through a day whose clicks arrive, and are learned, after a job has read the store."""

@@ -117,7 +117,7 @@ Model updated_from_events(const Model& old, const std::string& address, const Up
   const std::string digest = digest_of_input(data.added);
   RawRatings added = skips_known_input(old, data, digest, pool, log) ? RawRatings() : data.added;
   if (stored.events == 0 && erased.empty() && added.size() == 0) return model;
-  if (!erased.empty()) model = without_ids(old, erased, {}, pool, log);
+  if (!erased.empty()) model = without_ids(old, erased, {}, pool, log, /*is_lasting=*/false);
   release_freed_memory();
 
   keep_leading_zeros(model.user_ids, stored.interactions.users);
@@ -132,6 +132,7 @@ Model updated_from_events(const Model& old, const std::string& address, const Up
                                {added, data.added.size() > 0 ? data.name : store.address(),
                                 data.history != nullptr ? &history : nullptr, false, data.backend},
                                digest, pool, log);
+    apply_removals(model, removals_of(old.trained_json), pool, log);
   }
   model.config_json = old.config_json;
   model.trained_json =

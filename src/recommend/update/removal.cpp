@@ -16,7 +16,6 @@
 #include "model/lineage.hpp"
 #include "recommend/update/stored_features.hpp"
 #include "recommend/update/update.hpp"
-#include "setup/provenance.hpp"
 
 namespace concerto {
 namespace {
@@ -140,7 +139,7 @@ void remap_adjustments(const Model& old, const RemainingRows& users, const Remai
 }  // namespace
 
 Model without_ids(const Model& old, std::span<const std::string> users, std::span<const std::string> items,
-                  ThreadPool& pool, const Log& log) {
+                  ThreadPool& pool, const Log& log, bool is_lasting) {
   Model model = old;
   model.lineage = Lineage::derived_from(old.lineage);
   const RemainingRows of_users = remove_rows(model, Side::kUsers, users, log);
@@ -181,7 +180,34 @@ Model without_ids(const Model& old, std::span<const std::string> users, std::spa
   model.trained_json =
       provenance_of_removal(old.trained_json, warm(Side::kUsers, model.user_ids), warm(Side::kItems, model.item_ids),
                             model.seen ? std::optional(model.seen->trained.rows.entries()) : std::nullopt);
+  if (!is_lasting) return model;
+  Removals removals = removals_of(old.trained_json);
+  for (const std::string& id : users) removals.insert(removal_key(Side::kUsers, id));
+  for (const std::string& id : items) removals.insert(removal_key(Side::kItems, id));
+  model.trained_json = with_removals(model.trained_json, removals);
   return model;
+}
+
+bool apply_removals(Model& model, const Removals& removals, ThreadPool& pool, const Log& log) {
+  if (removals.empty()) return false;
+  std::vector<std::string> users;
+  std::vector<std::string> items;
+  // If ids are indices, an unused row may still have seen interactions, which are in `pairs`.
+  const auto search = [&](const IdMap& ids, Side side, const CompressedRows& pairs = {}) {
+    for (RowIndex row = 0; row < ids.size(); ++row) {
+      const bool is_stored = ids.is_used(row) || (row < pairs.rows && pairs.count(row) > 0);
+      if (is_stored && removals.contains(removal_key(side, ids.text(row))))
+        (side == Side::kUsers ? users : items).push_back(ids.text(row));
+    }
+  };
+  const UserItems& untrained = model.seen->untrained;
+  search(model.user_ids, Side::kUsers, untrained.items.view());
+  search(model.item_ids, Side::kItems);
+  search(untrained.other_users, Side::kUsers);
+  search(untrained.other_items, Side::kItems);
+  if (users.empty() && items.empty()) return false;
+  model = without_ids(model, users, items, pool, log, /*is_lasting=*/false);
+  return true;
 }
 
 }  // namespace concerto

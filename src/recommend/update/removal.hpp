@@ -8,11 +8,21 @@
 #include "concerto/base/thread_pool.hpp"
 #include "concerto/model/model.hpp"
 
+#include "setup/provenance.hpp"
+
 namespace concerto {
 
 /// Returns the model without these ids, their factors, features and interactions. The other rows keep their factors
 /// and their order. An unknown id gets a warning. Throws Error{kBadInput} if no user or no item would remain.
+///
+/// With `is_lasting`, the model records the ids, so that no feature file, stored event or retraining by a follower
+/// brings them back. This includes unknown ids, which a running training may already have read.
 [[nodiscard]] Model without_ids(const Model& old, std::span<const std::string> users,
-                                std::span<const std::string> items, ThreadPool& pool, const Log& log);
+                                std::span<const std::string> items, ThreadPool& pool, const Log& log,
+                                bool is_lasting = true);
+
+/// Takes the ids in `removals` out of a model that stores its seen items, and returns whether it had any. Unless
+/// `removals` is empty, this hashes every id of the model.
+bool apply_removals(Model& model, const Removals& removals, ThreadPool& pool, const Log& log);
 
 }  // namespace concerto

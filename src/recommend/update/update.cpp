@@ -349,10 +349,21 @@ std::shared_ptr<Backend> choose_update_backend(const std::string& name, const st
 
 Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, const Log& log) {
   const std::string digest = digest_of_input(data.added);
-  if (!skips_known_input(old, data, digest, pool, log)) return learn_interactions(old, data, digest, pool, log);
-  Model same = old;
-  same.lineage = Lineage::derived_from(old.lineage);
-  return same;
+  if (skips_known_input(old, data, digest, pool, log)) {
+    Model same = old;
+    same.lineage = Lineage::derived_from(old.lineage);
+    return same;
+  }
+  // Passing interactions of a removed user or item is the way to bring it back.
+  Removals removals = removals_of(old.trained_json);
+  const RawRatings& added = data.added;
+  for (EntryIndex line = 0; line < added.size() && !removals.empty(); ++line) {
+    removals.erase(removal_key(Side::kUsers, added.users.text(added.users.values[line])));
+    removals.erase(removal_key(Side::kItems, added.items.text(added.items.values[line])));
+  }
+  Model model = learn_interactions(old, data, digest, pool, log);
+  model.trained_json = with_removals(model.trained_json, removals);
+  return model;
 }
 
 Model learn_interactions(const Model& old, const UpdateData& given, const std::string& digest, ThreadPool& pool,

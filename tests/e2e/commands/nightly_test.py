@@ -180,7 +180,7 @@ class NightlyTest(ProgramTest):
             14: (self.killed, 137, "Killed", False),
             16: (lambda: self.ended_night(signal.SIGKILL, of_step=True), 137, "the step test has failed", False),
             18: (self.full_disk, 1, "shop.model", False),
-            20: (self.half_an_export, 3, "entries >= 0.9 * previous is not satisfied", False),
+            20: (self.half_an_export, 3, "orders.csv: the input has shrunk", False),
             22: (self.nonsense, 3, "recall@20", False),
             24: (self.other_ids, 3, "knows no user in the test set", False),
             26: (lambda: self.ended_night(signal.SIGTERM), 4, "the model stays as it is", False),
@@ -196,7 +196,7 @@ class NightlyTest(ProgramTest):
                     self.check_model()
                     self.assertEqual({path.name for path in self.scratch.iterdir()}, ALWAYS)
                     self.assertEqual({path.name for path in (self.scratch / "shop.model.follow").iterdir()},
-                                     {"candidate", "candidate.json", "lock", "state.json"})
+                                     {"candidate", "candidate.json", "data.train.sizes", "lock", "state.json"})
                 continue
             happens, expected, words, is_model_new = bad_nights[night]
             model, lists = self.standing()

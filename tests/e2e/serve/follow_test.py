@@ -309,7 +309,7 @@ class FreshnessTest(ShopTest):
 
 
 class GateTest(ShopTest):
-    def check_rejection(self, orders, condition):
+    def check_rejection(self, orders, reason):
         self.open_shop()
         self.follower.stop()
         self.export(orders)
@@ -322,7 +322,7 @@ class GateTest(ShopTest):
         self.post()
         self.await_learning()
         self.follower.kill()
-        self.assertTrue(any(re.match(condition, text) and not holds for text, holds in self.conditions().items()))
+        self.assertRegex(self.follower.said(), reason)
 
         self.follow()  # The next test is a day away.
         self.post()
@@ -333,10 +333,10 @@ class GateTest(ShopTest):
         self.follow().wait_for(lambda: self.follower.metric("step_up", "test") == 1)
 
     def test_a_truncated_export_is_rejected(self):
-        self.check_rejection(self.orders[:len(self.orders) // 2], r"entries >= 0.9 \* previous")
+        self.check_rejection(self.orders[:len(self.orders) // 2], "orders.csv: the input has shrunk")
 
     def test_a_scrambled_export_is_rejected(self):
-        self.check_rejection(self.scrambled(), r"ndcg@20 > 0\.\d+")
+        self.check_rejection(self.scrambled(), r"ndcg@20 > 0\.\d+ is not satisfied")
 
     def test_an_export_that_arrives_after_the_test_is_not_published_untested(self):
         self.run_well("train", *SHOP, "--follow", "once")
@@ -360,7 +360,7 @@ class GateTest(ShopTest):
 
     def test_once_runs_every_step_and_exits_with_the_verdict(self):
         self.run_well("train", *SHOP, "--follow", "once")
-        self.assertLessEqual({"entries >= 0.9 * previous", "ndcg@20 > recent_popularity"}, set(self.conditions()))
+        self.assertIn("ndcg@20 > recent_popularity", self.conditions())
         self.start_servers()
         self.watched.update(self.ledger)
         for count, orders, status in ((1, self.scrambled(), REJECTED), (2, self.orders, 0)):
@@ -384,7 +384,7 @@ class GateTest(ShopTest):
         mixed = {(other[0], row[1]): row[2:] for row, other in zip(rows, others, strict=True)}
         self.replace("other.csv", header, [(*pair, *rest) for pair, rest in mixed.items()])
         self.assertEqual(self.call(*command).returncode, REJECTED)
-        self.assertTrue(self.conditions()["entries >= 0.9 * previous"])
+        self.assertIn(False, self.conditions().values())
         self.assertEqual(self.digests("m", leave_out=()), before)
 
     def test_ratings_need_no_settings(self):

@@ -210,6 +210,23 @@ class S3Test(BucketTest):
         self.assertEqual(self.factors(f"{self.s3}/secret/model", *key), self.factors("local"))
         self.train("data.csv", f"{self.s3}/secret/model", status=2)
 
+    def test_a_follower_keeps_removals_and_notices_a_loss(self):
+        data, model = f"{self.s3}/data.csv", f"{self.s3}/model"
+        follow = ("--follow", "once", "--set", 'output.publish_if=["entries > 0"]')
+        self.train(data, model, *follow)
+        self.call("update", model, "--remove-users", "customer299", "--out", model)
+        self.train(data, model, *follow)
+        self.call("recommend", model, "--users", "customer299", status=2)
+        for name in self.objects("model.follow"):
+            with self.store.open_input_stream(f"{self.bucket}/model.follow/{name}") as stream:
+                self.assertNotIn(b"customer299", stream.read(), name)
+        self.write_data(4000, 300)
+        self.assertIn(f"{model}.follow/data.train.accept", self.train(data, model, *follow, status=3).stderr)
+        self.put("model.follow/data.train.accept", b"")
+        self.train(data, model, *follow)
+        self.assertEqual({name.partition("/")[0] for name in self.objects("model.follow")},
+                         {"candidate", "candidate.json", "data.train.sizes", "state.json"})
+
     def test_the_server_follows_the_model(self):
         self.train("data.csv", f"{self.s3}/model")
         server = Server(self, f"{self.s3}/model")

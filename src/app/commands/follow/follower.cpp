@@ -41,7 +41,6 @@ namespace {
 
 using monitor::seconds_since_1970;
 
-constexpr int kCandidateRejectedStatus = 3;
 constexpr std::chrono::milliseconds kFollowTick{100};
 
 std::filesystem::path lock_file_path(const FollowPlan& plan) {
@@ -127,9 +126,10 @@ class Follower {
     const DataConfig& data = plan_.config.data;
     if (!data.event_store.empty()) store_.emplace(data.event_store, true, key);
     read_state();
+    clean_up();
     if (!is_model(plan_.model())) {
       log_.info("there is no model yet, so the first one is trained without a test");
-      if (const int status = run_step("train"); status != 0) return stop_.stop_requested() ? 0 : status;
+      if (const int status = train_and_publish(); status != 0) return stop_.stop_requested() ? 0 : status;
       has_trained_ = true;
     }
     if (plan_.kept_versions == 0 && has_versions(plan_.model()))
@@ -187,8 +187,9 @@ class Follower {
     }
     if (status != 0 && !stop_.stop_requested()) {
       last_failure_ = status;
-      log_.warn(status == kCandidateRejectedStatus && step == "test"
-                    ? fmt::format("the candidate has failed its test, so the model is not retrained; see {}.json",
+      log_.warn(status == kRejectedStatus && step == "test"
+                    ? fmt::format("an input has shrunk or the candidate has failed its test, so the model is not "
+                                  "retrained; see the lines above, or {}.json",
                                   plan_.candidate_path())
                     : fmt::format("the step {} has failed with status {}, so the model stays as it is", step, status));
     }
@@ -202,17 +203,29 @@ class Follower {
     std::vector<std::string> command = trains ? launcher_ : std::vector<std::string>();
     command.insert(command.end(), command_.begin(), command_.end());
     command.push_back("--follow-step=" + step);
-    if ((step == "train" || step == "expire") && !tested_data_.empty())
+    if ((step == "train" || step == "publish" || step == "expire") && !tested_data_.empty())
       command.push_back("--follow-tested=" + tested_data_);
-    if (plan_.kept_versions > 0 || has_versions(plan_.model())) {
-      const std::string tag = fmt::format("{}-{:%Y%m%dT%H%M%SZ}", step, fmt::gmtime(std::time(nullptr)));
+    if (step != "forget" && (plan_.kept_versions > 0 || has_versions(plan_.model()))) {
+      const std::string tag =
+          fmt::format("{}-{:%Y%m%dT%H%M%SZ}", step == "publish" ? "train" : step, fmt::gmtime(std::time(nullptr)));
       command.push_back("--follow-tag=" + (has_versions(plan_.model()) ? free_version_name(plan_.model(), tag) : tag));
     }
     return run_step_process(std::move(command), stop_);
   }
 
-  int run_step(const std::string& step) {
-    return run_and_record(step, [&] { return run_process(step); });
+  int train_and_publish() {
+    const int status = run_and_record("train", [&] {
+      if (const int failure = run_process("train"); failure != 0) return failure;
+      const std::scoped_lock lock(writing_);
+      return run_process("publish");
+    });
+    clean_up();
+    return status;
+  }
+
+  void clean_up() {
+    const std::scoped_lock lock(writing_);
+    run_and_record("clean", [&] { return remove_leftovers(plan_, log_), 0; });
   }
 
   /// Runs a step, unless the fingerprint of its inputs, which `look` computes, is the same as before its last success.
@@ -225,21 +238,24 @@ class Follower {
     });
   }
 
-  /// Adds new items, learns new events and removes old versions. Items come first, so that their features are known
-  /// when their first events are learned.
+  /// Adds new items, learns new events, applies removals to the candidate and removes old versions. Items come first,
+  /// so that their features are known when their first events are learned.
   void update_model() {
-    if (const std::string& catalog = plan_.config.data.item_features; !catalog.empty()) {
-      run_step_if_changed("add", [&](const std::string& trained) {
-        return fmt::format("{} {} {}", fingerprint_files(catalog), time_of_training(trained),
-                           json_number(read_manifest(plan_.model()), "/items").value_or(0.0));
-      });
-    }
+    const std::scoped_lock lock(writing_);
+    run_step_if_changed("add", [&](const std::string& trained) {
+      return fmt::format("{} {} {}", fingerprint_files(plan_.config.data.item_features), time_of_training(trained),
+                         json_number(read_manifest(plan_.model()), "/items").value_or(0.0));
+    });
     if (store_) {
       run_step_if_changed("update", [&](const std::string& trained) {
         const EventState state = store_->bounds();
         return fmt::format("{} {} {}", state.head, state.stamp, trained);
       });
     }
+    run_step_if_changed("forget", [&](const std::string& trained) {
+      return fmt::format("{} {} {}", store_ ? store_->bounds().stamp : 0, trained,
+                         fingerprint_files(plan_.candidate_path()));
+    });
     if (plan_.kept_versions > 0) run_and_record("remove", [&] { return remove_old_versions(plan_, log_), 0; });
   }
 
@@ -264,12 +280,14 @@ class Follower {
     const std::string accepted = tested_data_;
     int verdict = run_and_record("test", [&] {
       tested_data_ = fingerprint_files(plan_.config.data.train);
-      return run_process("test");
+      const int status = run_process("measure");
+      return status != 0 ? status : run_process("test");
     });
+    clean_up();
     // The test right after the first training only sets the baseline for later tests, so no retraining follows it.
-    if (verdict == 0 && !std::exchange(has_trained_, false)) verdict = run_step("train");
+    if (verdict == 0 && !std::exchange(has_trained_, false)) verdict = train_and_publish();
     if (verdict != 0) tested_data_ = accepted;
-    if (verdict != 0 && verdict != kCandidateRejectedStatus) {
+    if (verdict != 0 && verdict != kRejectedStatus) {
       retry_pause_ = std::min(std::max(2.0 * retry_pause_, plan_.interval.value_or(0.0)), kLongestPause);
       retrain_due_ = seconds_since_1970() + retry_pause_;
       return;
@@ -291,7 +309,7 @@ class Follower {
     constexpr double kRunsInLifetime = 24.0;
     const std::optional<double> lifetime = plan_.kept_visitors ? plan_.kept_visitors : plan_.kept_events;
     if (!lifetime || seconds_since_1970() < expiry_due_ || stop_.stop_requested()) return;
-    run_step("expire");
+    run_and_record("expire", [&] { return run_process("expire"); });
     expiry_due_ =
         seconds_since_1970() + std::max(plan_.interval.value_or(0.0), std::min(*lifetime / kRunsInLifetime, 86'400.0));
   }
@@ -304,6 +322,8 @@ class Follower {
   std::atomic<bool> is_active_ = false;
   std::atomic<bool> has_new_model_ = false;
   std::atomic<int> last_failure_ = 0;
+  // Keeps the updating thread from writing during a clean-up, and from overtaking a publication again and again.
+  std::mutex writing_;
   mutable std::mutex mutex_;
   std::map<std::string, StepMetrics> records_;
   // The next two members belong to the updating thread, and those after them to the retraining thread.
