@@ -124,7 +124,10 @@ class Follower {
   int run(const SharedKey& key) {
     is_active_ = true;
     const DataConfig& data = plan_.config.data;
-    if (!data.event_store.empty()) store_.emplace(data.event_store, true, key);
+    if (!data.event_store.empty()) {
+      create_store_file(data.event_store, {data.train});
+      (void)plan_.join_store(store_.emplace(data.event_store, true, key));
+    }
     read_state();
     clean_up();
     if (!is_model(plan_.model())) {

@@ -320,6 +320,8 @@ int run_follow_step(const TrainArguments& arguments, const FollowPlan& plan, Con
     update.compute.threads = plan.config.compute.threads;
     update.skips_if_unchanged = true;
     run_update(update, console);
+    EventStore store(data.event_store);
+    plan.join_store(store).purge();
   } else if (step == "expire") {
     // If retraining is scheduled, remove idle visitors (users who are not in the data files) only if a candidate model
     // trained on these files has passed its test. With incomplete files, real customers would be mistaken for visitors.
@@ -327,8 +329,11 @@ int run_follow_step(const TrainArguments& arguments, const FollowPlan& plan, Con
     if (plan.kept_visitors && trusts_data) expire_visitors(plan, target, pool, console.log);
     std::vector<std::string> models{plan.model()};
     if (plan.retrains() && is_model(plan.candidate_path())) models.push_back(plan.candidate_path());
-    if (plan.kept_events)
-      run_prune({data.event_store, models, arguments.follow.kept_events, "", data.event_archive}, console);
+    if (plan.kept_events) {
+      EventStore store(data.event_store);
+      run_prune({data.event_store, models, arguments.follow.kept_events, "", plan.join_store(store).directory},
+                console);
+    }
   }
   return 0;
 }
