@@ -267,10 +267,9 @@ void add_train(CLI::App& program, TrainArguments& arguments) {
       "  concerto train clicks.csv --objective implicit --factors 128 --split 0.1 --out my.model\n"
       "  concerto train run.toml --solver als --set model.seed=2\n"
       "  concerto train orders.csv --auto --event-store events.db --out my.model --follow 1m\n\n"
-      "Ctrl-C stops training and saves the last complete epoch; a second Ctrl-C exits at once. SIGTERM also\n"
-      "stops training, but never replaces an existing model: the epoch is then saved as MODEL.partial.\n\n"
-      "The exit status is 3 if a condition of output.publish_if fails, and 4 if SIGTERM left the existing\n"
-      "model in place.");
+      "Ctrl-C or SIGTERM stops training and saves the last complete epoch as MODEL.partial, so no model\n"
+      "is replaced. A second Ctrl-C exits at once.\n\n"
+      "The exit status is 3 if a condition of output.publish_if fails, and 4 if the run was stopped.");
 }
 
 void add_tune(CLI::App& program, TuneArguments& arguments) {

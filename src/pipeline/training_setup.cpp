@@ -72,6 +72,32 @@ void sample_large_evaluation(Config& config, const Dataset& train, const Log& lo
                   kEnoughUsers));
 }
 
+/// Throws if all ratings are equal, or if no two interactions share a user or no two share an item, and features do not
+/// link them either.
+void require_something_to_learn(const Config& config, const LoadedData& loaded) {
+  const DataConfig& data = config.data;
+  constexpr EntryIndex kMoreThanAnExample = 100;
+  const Dataset& train = loaded.train;
+  if (train.entries() < kMoreThanAnExample) return;
+  if (config.model.objective == "explicit" && config.model.center && loaded.summary.has_equal_values()) {
+    throw Error(ErrorCode::kBadInput,
+                fmt::format(R"(all ratings are {:g}, so there is nothing to learn from them; for implicit feedback )"
+                            R"(such as clicks, set model.objective = "implicit")",
+                            loaded.summary.extremes.front()),
+                data.train);
+  }
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    const bool is_users = side == Side::kUsers;
+    const bool has_features = !(is_users ? data.user_features : data.item_features).empty();
+    if (has_features || train.lengths(side).rows_with_entries() < train.entries()) continue;
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("every {0} has only one interaction, so there is nothing to learn; check that "
+                            "data.columns.{0} names the {0} and not the event",
+                            is_users ? "user" : "item"),
+                data.train);
+  }
+}
+
 /// Throws if the run needs the metrics of its test set, but was trained on all of its pairs that could be scored.
 /// Without conditions, error metrics on the training data are allowed, because they show how well the model fits.
 void require_something_to_score(const TrainingSetup& setup, const LoadedData& data) {
@@ -141,7 +167,7 @@ void TrainingSetup::prepare_data(LoadedData& data, Engine& engine, const Log& lo
   recorded_config.data = data_config_to_store(recorded_config.data, data.format, data.read_as);
   if (!rules.use_values) log_ignored_weights(config.data, R"(set model.values = "weight")", log);
   require_test_set_for_conditions(config.output, data.test.is_there());
-  require_something_to_learn(data.summary, data.train, config);
+  require_something_to_learn(config, data);
   require_something_to_score(*this, data);
   load_run_features(config, data, engine.pool(), log);
   set_feature_priors(data.features, options);

@@ -177,8 +177,12 @@ EventCursorsByStore event_cursors_of(const std::string& provenance) {
   return mark;
 }
 
+std::string provenance_of_model(const std::string& path) {
+  return is_model(path) ? json_object(read_manifest(path), "/trained") : "{}";
+}
+
 EventCursorsByStore event_cursors_of_model(const std::string& path) try {
-  return is_model(path) ? event_cursors_of(json_object(read_manifest(path), "/trained")) : EventCursorsByStore();
+  return event_cursors_of(provenance_of_model(path));
 } catch (const Error& error) {
   if (error.code() == ErrorCode::kIo) throw;
   return {};

@@ -85,6 +85,8 @@ struct EventUpdateStats {
 };
 
 [[nodiscard]] EventCursorsByStore event_cursors_of(const std::string& provenance);
+/// Returns the provenance of the model at `path`, or "{}" if there is none.
+[[nodiscard]] std::string provenance_of_model(const std::string& path);
 /// Returns the cursors of the model that `path` refers to. There are none if it is missing or damaged.
 [[nodiscard]] EventCursorsByStore event_cursors_of_model(const std::string& path);
 [[nodiscard]] EventUpdateStats event_notes_of(const std::string& provenance);

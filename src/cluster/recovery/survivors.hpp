@@ -3,11 +3,8 @@
 #pragma once
 
 #include <chrono>
-#include <cstdint>
 #include <filesystem>
-#include <optional>
 #include <string>
-#include <vector>
 
 #include "concerto/base/file.hpp"
 #include "concerto/model/model.hpp"
@@ -34,40 +31,13 @@ class SurvivorLock {
   Descriptor descriptor_;
 };
 
-/// Shows a worker that has lost the store whether its run continues without it. Each member holds a shared lock on one
-/// byte of the folder that contains the model, so no file is created. The run's identifier (`mark`) selects the byte.
-/// On network file systems, locks on folders are visible only within one machine.
-class RunPresence {
- public:
-  /// Takes the shared lock. If the folder cannot be opened or locked, no other worker is detected.
-  RunPresence(const std::filesystem::path& folder, const std::string& mark);
-
-  /// Releases the lock, because the run is over for this worker.
-  void withdraw() const;
-  /// Waits up to `limit` for all other workers to withdraw or die. Returns false if some have not.
-  [[nodiscard]] bool await_absence(std::chrono::milliseconds limit) const;
-
- private:
-  Descriptor descriptor_;
-  std::int64_t byte_;
-};
-
 /// Records in the model's manifest that the run with the identifier `mark` has failed.
 void mark_as_salvaged(Model& model, const std::string& mark);
 
-/// The locations where a run may save a model, and the models that were there when the run began.
-class ModelLocations {
- public:
-  explicit ModelLocations(std::vector<std::filesystem::path> places);
-  /// Returns a model or model version that has appeared since construction and was salvaged by the run `mark`. If
-  /// `mark` is empty, it looks for a new model that was not salvaged.
-  [[nodiscard]] std::optional<std::filesystem::path> find_new_model(const std::string& mark) const;
+/// Returns whether the model at `path` has this mark.
+[[nodiscard]] bool is_salvaged_by(const std::filesystem::path& path, const std::string& mark);
 
- private:
-  [[nodiscard]] std::vector<std::filesystem::path> models() const;
-
-  std::vector<std::filesystem::path> places_;
-  std::vector<FileIdentity> before_;  ///< The identities of the manifests that existed at construction.
-};
+/// Returns a value that changes whenever the model or version at `path` is written.
+[[nodiscard]] FileIdentity identity_of_model(const std::filesystem::path& path);
 
 }  // namespace concerto

@@ -43,6 +43,9 @@ struct TrainingSummary {
   void merge_across_team(std::span<const float> first_values, const data::Team& team);
   /// Sets `latest_time` from a sample of the timestamps that includes the latest one (see `TimeBatches::sample`).
   void set_latest_time(std::span<const std::int64_t> sample);
+  [[nodiscard]] bool has_equal_values() const {
+    return entries > 1 && !extremes.empty() && extremes.front() == extremes.back();
+  }
   [[nodiscard]] bool has_dominant_user() const noexcept {
     return 10 * largest_user_count > entries && largest_user_count > 20 * second_largest_user_count;
   }

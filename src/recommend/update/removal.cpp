@@ -200,7 +200,8 @@ bool apply_removals(Model& model, const Removals& removals, ThreadPool& pool, co
         (side == Side::kUsers ? users : items).push_back(ids.text(row));
     }
   };
-  const UserItems& untrained = model.seen->untrained;
+  const UserItems none;
+  const UserItems& untrained = model.seen ? model.seen->untrained : none;
   search(model.user_ids, Side::kUsers, untrained.items.view());
   search(model.item_ids, Side::kItems);
   search(untrained.other_users, Side::kUsers);

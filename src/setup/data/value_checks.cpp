@@ -20,9 +20,6 @@ namespace {
 
 using prepared::TrainingSummary;
 
-/// Smaller data is taken to be an example, whose shape means nothing.
-constexpr RowIndex kMoreThanAnExample = 100;
-
 void log_counts(const BuildCounts& counts, const Log& log) {
   if (counts.merged_duplicates > 0) {
     log.info(fmt::format("merged {} duplicate interactions", counts.merged_duplicates));
@@ -48,13 +45,9 @@ void log_counts(const BuildCounts& counts, const Log& log) {
   }
 }
 
-bool has_equal_values(const TrainingSummary& train) {
-  return train.entries > 1 && !train.extremes.empty() && train.extremes.front() == train.extremes.back();
-}
-
 void log_equal_weights(const TrainingSummary& train, const ReadingRules& rules, const Log& log) {
   // With `model.alpha`, values matter even if they are all equal.
-  if (rules.is_implicit && rules.need_values && has_equal_values(train))
+  if (rules.is_implicit && rules.need_values && train.has_equal_values())
     log.info(fmt::format("all interactions have the weight {:g}, so the weights carry no information",
                          train.extremes.front()));
 }
@@ -99,7 +92,8 @@ void log_unrated_marks(const TrainingSummary& train, const Log& log) {
 }
 
 void warn_of_dominant_user(const TrainingSummary& train, const Log& log) {
-  if (train.users >= kMoreThanAnExample && train.has_dominant_user()) {
+  constexpr RowIndex kEnoughUsers = 100;
+  if (train.users >= kEnoughUsers && train.has_dominant_user()) {
     log.warn(
         fmt::format("user {:.100} has {} of the {} interactions, and no other user has more than {}; if this is a "
                     "bot or a guest account, remove its interactions",
@@ -156,28 +150,6 @@ void check_data(const DataRecord& record, const DataConfig& data, const ReadingR
     log.warn(
         "the data exceeds the memory, so dropped and held-out interactions of unknown users or items are not stored as "
         "seen; to leave them out of recommendations, pass the original file as --exclude");
-  }
-}
-
-void require_something_to_learn(const TrainingSummary& summary, const Dataset& train, const Config& config) {
-  const DataConfig& data = config.data;
-  if (train.entries() < kMoreThanAnExample) return;
-  if (config.model.objective == "explicit" && config.model.center && has_equal_values(summary)) {
-    throw Error(ErrorCode::kBadInput,
-                fmt::format(R"(all ratings are {:g}, so there is nothing to learn from them; for implicit feedback )"
-                            R"(such as clicks, set model.objective = "implicit")",
-                            summary.extremes.front()),
-                data.train);
-  }
-  for (const Side side : {Side::kUsers, Side::kItems}) {
-    const bool is_users = side == Side::kUsers;
-    const bool has_features = !(is_users ? data.user_features : data.item_features).empty();
-    if (has_features || train.lengths(side).rows_with_entries() < train.entries()) continue;
-    throw Error(ErrorCode::kBadInput,
-                fmt::format("every {0} has only one interaction, so there is nothing to learn; check that "
-                            "data.columns.{0} names the {0} and not the event",
-                            is_users ? "user" : "item"),
-                data.train);
   }
 }
 

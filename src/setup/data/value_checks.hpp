@@ -1,4 +1,4 @@
-// Finds values that parse correctly but probably do not mean what the run assumes. Values that are invalid for
+// Warns about values that parse correctly but probably do not mean what the run assumes. Values that are invalid for
 // the objective are rejected when training begins (see train/start.hpp).
 #pragma once
 
@@ -8,7 +8,6 @@
 #include "concerto/data/dataset.hpp"
 #include "concerto/model/objective.hpp"
 
-#include "data/prepared/summary.hpp"
 #include "setup/data/sources/reading_rules.hpp"
 
 namespace concerto {
@@ -18,10 +17,6 @@ struct DataRecord;
 /// Logs the sizes of the training data and its held-out sets, and warns about anything suspicious in them. This is the
 /// last step whenever data is loaded or prepared.
 void check_data(const DataRecord& record, const DataConfig& data, const ReadingRules& rules, const Log& log);
-
-/// Throws Error{kBadInput} if all ratings are equal, or if no two interactions share a user or no two share an item,
-/// and features do not link them either. Data with fewer than 100 interactions is exempt.
-void require_something_to_learn(const prepared::TrainingSummary& summary, const Dataset& train, const Config& config);
 
 /// Warns of outliers that cannot be capped. Throws instead for OutlierAction::kError, and does nothing for
 /// OutlierAction::kKeep. `name` begins the message, and `remedy` ends it.

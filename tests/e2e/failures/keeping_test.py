@@ -103,7 +103,7 @@ class CutOffTest(ElasticJobsTest):
         try:
             self.assert_gone(*self.await_files("pid.1"))
             said = (self.scratch / "said").read_text()
-            self.assertIn("other workers may continue without this one", said)
+            self.assertIn("was saved to out/model.partial", said)
             self.assertEqual(self.outputs(), ["model.partial"])
         finally:
             os.kill(launcher, signal.SIGKILL)

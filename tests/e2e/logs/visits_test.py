@@ -79,10 +79,9 @@ class VisitsTest(LogTest):
     def test_nothing_to_score_gives_no_zeros(self):
         self.train("log.csv")
         done = self.call("evaluate", "m", "--data", "log.csv")
-        self.assertEqual((done.returncode, done.stdout), (0, ""))
-        self.assertIn("there are no ranking metrics", done.stderr)
-        self.assertFalse(self.train("log.csv", "--set=data.test=log.csv")["final"].get("metrics"))
-        self.assertNotIn("0.0000", self.said)
+        self.assertEqual((done.returncode, done.stdout), (2, ""))
+        self.assertIn("there is nothing to rank", done.stderr)
+        self.assertEqual(self.call("train", "log.csv", "--test", "log.csv", "--out", "m").returncode, 2)
 
 
 if __name__ == "__main__":

@@ -125,7 +125,7 @@ class Follower {
     is_active_ = true;
     const DataConfig& data = plan_.config.data;
     if (!data.event_store.empty()) {
-      create_store_file(data.event_store, {data.train});
+      note_inputs(inputs_of(data));  // A new store is no more readable than the data.
       (void)plan_.join_store(store_.emplace(data.event_store, true, key));
     }
     read_state();
@@ -245,10 +245,12 @@ class Follower {
   /// so that their features are known when their first events are learned.
   void update_model() {
     const std::scoped_lock lock(writing_);
-    run_step_if_changed("add", [&](const std::string& trained) {
-      return fmt::format("{} {} {}", fingerprint_files(plan_.config.data.item_features), time_of_training(trained),
-                         json_number(read_manifest(plan_.model()), "/items").value_or(0.0));
-    });
+    if (!plan_.config.data.item_features.empty()) {
+      run_step_if_changed("add", [&](const std::string& trained) {
+        return fmt::format("{} {} {}", fingerprint_files(plan_.config.data.item_features), time_of_training(trained),
+                           json_number(read_manifest(plan_.model()), "/items").value_or(0.0));
+      });
+    }
     if (store_) {
       run_step_if_changed("update", [&](const std::string& trained) {
         const EventState state = store_->bounds();
@@ -366,7 +368,7 @@ int run_follow(const TrainArguments& arguments, const std::vector<std::string>& 
   }
   const int status = follower.run(key);
   if (plan.interval || !signals.token().stop_requested()) return status;
-  if (signals.was_terminated()) return 4;
+  if (signals.was_terminated()) return StopSignals::kStoppedStatus;
   throw Error(ErrorCode::kCancelled, "stopped before the last step");
 }
 

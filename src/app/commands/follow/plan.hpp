@@ -16,6 +16,8 @@ struct FollowPlan {
 
   [[nodiscard]] const std::string& model() const noexcept { return config.output.model; }
   [[nodiscard]] std::string candidate_path() const { return folder + "/candidate"; }
+  /// Where the step `train` leaves its model for the step `publish`.
+  [[nodiscard]] std::string retrained_path() const { return folder + "/retrained"; }
   [[nodiscard]] bool retrains() const noexcept { return retrain_every || retrain_at; }
   /// Returns when the next retraining is due if the previous one began at `last`. Both are in seconds since 1970.
   [[nodiscard]] double next_retraining_time(double last) const;

@@ -3,23 +3,19 @@
 
 #include <algorithm>
 #include <ctime>
-#include <map>
-#include <ranges>
-#include <sstream>
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
 #include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
-#include "concerto/base/file.hpp"
 #include "concerto/base/processors.hpp"
 #include "concerto/model/versions.hpp"
 
+#include "app/commands/follow/input_sizes.hpp"
 #include "app/commands/models/derived_model.hpp"
 #include "base/storage/storage.hpp"
 #include "data/event_store/event_store.hpp"
-#include "data/times/log_end.hpp"
 #include "model/lineage.hpp"
 #include "model/version_files.hpp"
 #include "recommend/cold_rows.hpp"
@@ -28,135 +24,12 @@
 #include "setup/data/sources/prepared_source.hpp"
 #include "setup/data/sources/reading_rules.hpp"
 #include "setup/data/sources/user_items.hpp"
-#include "setup/data/training_data.hpp"
 #include "setup/json_text.hpp"
 #include "setup/model/model_files.hpp"
 #include "setup/paths.hpp"
 
 namespace concerto {
 namespace {
-
-/// Where in the follower's folder the step `train` leaves its model for the step `publish`.
-constexpr const char* kRetrained = "/retrained";
-
-std::string provenance_at(const std::string& model) {
-  return is_model(model) ? json_object(read_manifest(model), "/trained") : "{}";
-}
-
-/// An input is refused if it has less than this share of the most that its accepted exports had.
-constexpr double kLeastShare = 0.9;
-
-/// The number of lines on each day. An input without times has all of them on day 0.
-using LinesByDay = std::map<std::int64_t, double>;
-
-LinesByDay count_lines(const std::string& key, const std::string& path, const DataConfig& data,
-                       const std::string& model, ThreadPool& pool) {
-  if (key.ends_with("features")) {
-    const Side side = key == "data.user_features" ? Side::kUsers : Side::kItems;
-    const IdMap ids = load_model_ids(model, side);
-    FeatureFileOptions options{
-        side, &ids, parse_column_roles(side == Side::kUsers ? data.user_feature_roles : data.item_feature_roles)};
-    options.encoding = data.encoding;
-    return {{0, read_feature_table(path, options).ids.size()}};
-  }
-  // The log of a job need not fit in this machine's memory.
-  const bool is_prepared = Dataset::is_prepared(path);
-  const EntryIndex estimate = is_prepared ? PreparedSource(path, pool).line_count() : estimate_entries(path);
-  if (!can_fit_timestamps(estimate, {})) return {{0, estimate}};
-  FileRules rules =
-      of_pairs({.reading = layout_options(data), .building = {}, .layouts = FileLayouts(data), .wants_times = true});
-  rules.reading.keep_times = is_prepared;  // Unlike a file, it may then lack times.
-  const RawRatings lines = read_entries(path, rules, pool);
-  if (lines.times.empty()) return {{0, lines.size()}};
-  const data::TimeScale scale(lines.times);
-  LinesByDay days;
-  for (const std::int64_t time : lines.times)
-    ++days[static_cast<std::int64_t>(scale.seconds(time) / data::kDayInSeconds)];
-  return days;
-}
-
-double total_lines(const LinesByDay& days) {
-  double total = 0.0;
-  for (const auto& [day, lines] : days) total += lines;
-  return total;
-}
-
-/// Adds the export `now` to `most`, the most lines that each day has had, and to `period`, the most days from the start
-/// of an export to its end. Returns how many lines it has on the days that decide, and how many it should have.
-std::pair<double, double> add_export(LinesByDay now, LinesByDay& most, std::int64_t& period) {
-  const std::pair totals(total_lines(now), total_lines(most));
-  // A hundredth of the lines may lie before the start or after the end, so that a few wrong dates move neither.
-  std::int64_t first = 0;
-  std::int64_t last = 0;
-  double earlier = 0.0;
-  for (const auto& [day, lines] : now) {
-    if (earlier < 0.01 * totals.first) first = day;
-    if (earlier < 0.99 * totals.first) last = day;
-    earlier += lines;
-  }
-  if (last == 0) {
-    most = {{0, std::max(totals.first, totals.second)}};
-    return totals;
-  }
-  // The start of a window may move on as far as its end does, and days that it drops beyond that count as lost. The
-  // first of several days does not count, because it may be incomplete.
-  most.erase(most.begin(), most.lower_bound(std::min(first, last - period) + (period > 0 ? 1 : 0)));
-  period = std::max(period, last - first);
-  double has = 0.0;
-  double had = 0.0;
-  for (const auto& [day, lines] : std::views::reverse(most)) {
-    has += now[day];
-    had += lines;
-    // The newest days are a small part of a long log, so each period from the last week on is judged, unless it is
-    // tiny.
-    if (day <= last - 7 && had >= 100.0 && has < kLeastShare * had) break;
-  }
-  for (const auto& [day, lines] : now) most[day] = std::max(most[day], lines);
-  return had > 0.0 ? std::pair(has, had) : totals;
-}
-
-/// Reads the inputs that `follow.step` depends on, and returns false if one has shrunk. Their largest sizes are in the
-/// files KEY.sizes of the follower's folder, and the empty file KEY.accept starts them afresh. The step `measure`
-/// records nothing otherwise, because its data may yet fail the test.
-bool check_input_sizes(const FollowPlan& plan, const FollowArguments& follow, ThreadPool& pool, const Log& log) {
-  const bool publishes = follow.step == "publish";
-  const std::string model = publishes ? plan.folder + kRetrained : plan.model();
-  bool have_all_passed = true;
-  for (const auto& [key, path] : inputs_of(plan.config.data)) {
-    if (path.empty() || key == "data.test" || (follow.step == "add" && key != "data.item_features")) continue;
-    const std::string stem = plan.folder + "/" + key;
-    const bool is_meant = storage::is_file(stem + ".accept");
-    const std::string before = !is_meant && storage::is_file(stem + ".sizes") ? read_file(stem + ".sizes") : "";
-    std::istringstream numbers(before);
-    std::int64_t period = 0;
-    LinesByDay most;
-    numbers >> period;
-    for (std::int64_t day = 0; numbers >> day;) numbers >> most[day];
-    auto [has, had] = add_export(count_lines(key, path, plan.config.data, model, pool), most, period);
-    // The interactions of the two models stand in for a log that has no record yet, or was replaced during training.
-    if (publishes && key == "data.train" && !is_meant && has >= kLeastShare * had &&
-        (before.empty() || follow.tested_data != fingerprint_files(path))) {
-      has = json_number(provenance_at(model), "/entries").value_or(0.0);
-      had = json_number(provenance_at(plan.model()), "/entries").value_or(0.0);
-    }
-    if (has < kLeastShare * had) {
-      log.warn(
-          fmt::format("{}: the input has shrunk to {} entries where earlier exports had {}; repair it, or if this is "
-                      "meant, create the empty file {}.accept",
-                      path.string(), has, had, stem));
-      have_all_passed = false;
-      continue;
-    }
-    std::string after = fmt::format("{}\n", period);
-    for (const auto& [day, lines] : most) after += fmt::format("{} {}\n", day, lines);
-    if ((is_meant || follow.step != "measure") && after != before) write_file(stem + ".sizes", after);
-    if (!is_meant) continue;
-    // The conditions must not compare the new log with a candidate from before the change either.
-    if (key == "data.train") storage::remove_tree(plan.candidate_path());
-    storage::remove_tree(stem + ".accept");
-  }
-  return have_all_passed;
-}
 
 bool data_has_times(const DataConfig& data) {
   ThreadPool pool(1);
@@ -199,14 +72,13 @@ int run_training(TrainArguments arguments, const FollowPlan& plan, Console& cons
   if (arguments.follow.step == "test") {
     settings = default_test_overrides(arguments, plan);
     settings.insert(settings.end(), {text_override("output.model", plan.candidate_path()),
-                                     "output.checkpoints=", "output.factor_log=", "output.keep_seen=true"});
+                                     "output.checkpoints=", "output.factor_log="});
     arguments.report = plan.candidate_path() + ".json";
     arguments.page.clear();
   } else {
     const bool keeps_split = data.splits_validation() || plan.config.model.automatic;
-    settings = {
-        "output.publish_if=", "data.test=", keeps_split ? "data.split.test=" : "data.split=", "output.keep_seen=true"};
-    settings.push_back(text_override("output.model", plan.folder + kRetrained));
+    settings = {"output.publish_if=", "data.test=", keeps_split ? "data.split.test=" : "data.split="};
+    settings.push_back(text_override("output.model", plan.retrained_path()));
     arguments.auto_resume = true;
     if (const std::string& tested = arguments.follow.tested_data; !tested.empty()) {
       if (tested != fingerprint_files(data.train))
@@ -233,7 +105,7 @@ void save_without_removed(const std::string& source, const ModelTarget& target, 
     Model model = open_model(source, "--out", 2, SeenPart::kPairsAndValues);
     model.lineage = Lineage::derived_from(model.lineage);
     model.lineage->record_current_digest(plan.model());
-    Removals removals = removals_of(provenance_at(plan.model()));
+    Removals removals = removals_of(provenance_of_model(plan.model()));
     model.trained_json = with_removals(model.trained_json, removals);
     if (!plan.config.data.event_store.empty()) {
       EventStore store(plan.config.data.event_store);
@@ -308,9 +180,9 @@ int run_follow_step(const TrainArguments& arguments, const FollowPlan& plan, Con
       !check_input_sizes(plan, arguments.follow, pool, console.log))
     return kRejectedStatus;
   if (step == "publish" || step == "forget") {
-    save_without_removed(step == "publish" ? plan.folder + kRetrained : plan.candidate_path(), target, plan, pool,
+    save_without_removed(step == "publish" ? plan.retrained_path() : plan.candidate_path(), target, plan, pool,
                          console.log);
-  } else if (step == "add" && !data.item_features.empty()) {
+  } else if (step == "add") {
     run_add({plan.model(), data.item_features, "", "", tag, /*skips_if_unchanged=*/true}, console);
   } else if (step == "update") {
     UpdateArguments update;

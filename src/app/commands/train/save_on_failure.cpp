@@ -25,8 +25,6 @@
 namespace concerto {
 namespace {
 
-constexpr std::chrono::milliseconds kStoreLossDetectionTime{3000};
-
 std::string survivor_lock_path(const Config& config) {
   const std::string partial = partial_path(config.output.model).string();
   if (!storage::is_remote(partial)) return partial + ".lock";
@@ -59,55 +57,45 @@ void break_survivor_lock(const Config& config) {
 LastEpochSaver::LastEpochSaver(TrainRun& run, RankedTraining& training)
     : run_(run),
       training_(training),
-      places_({run.config.output.model, partial_path(run.config.output.model)}),
-      presence_(storage::folder_beside(run.config.output.model), training.mark()) {}
+      output_(ModelTarget(run.config.output.model, run.config.output.tag, true).reference()),
+      earlier_output_(identity_of_model(output_)) {}
 
 void LastEpochSaver::save(const std::exception& failure, WorkerResults achieved) {
   const Log& log = run_.console.log;
-  presence_.withdraw();
-  if (training_.has_ended(GroupEnd::Kind::kExpelled)) {
-    run_.signals.leaves("this worker will save nothing");
-    return;
-  }
   // Do not save a model that was rejected, or that the workers failed to write together although none of them was lost.
   const bool is_settled =
       achieved.publication_status &&
       (!should_write_model(*achieved.publication_status, run_.config.output) || !training_.has_lost_touch());
   const ErrorReason reason = reason_of(failure);
   const bool is_unsound = reason == ErrorReason::kDiverged || reason == ErrorReason::kReplicasDiffer;
-  if (is_settled || is_unsound || training_.kept_epoch() == 0) {
+  if (is_settled || is_unsound || training_.has_ended(GroupEnd::Kind::kExpelled) || training_.kept_epoch() == 0) {
     run_.signals.leaves("this worker will save nothing");
     if (training_.kept_epoch() == 0) log.info("this worker has no complete epoch to save");
     return;
   }
-  // This worker may have lost contact with the job's store. If the store itself is down, all workers notice at about
-  // the same time and withdraw. If some do not withdraw, the run may be continuing without this worker.
-  const bool may_go_on =
-      training_.has_ended(GroupEnd::Kind::kCutOff) && !presence_.await_absence(kStoreLossDetectionTime);
   try {
-    write_under_lock(std::move(achieved), may_go_on);
+    write_under_lock(std::move(achieved));
   } catch (const std::exception& error) {
     run_.signals.leaves("this worker will save nothing");
     log.warn(fmt::format("this worker could not save epoch {}: {}", training_.kept_epoch(), error.what()));
   }
 }
 
-void LastEpochSaver::write_under_lock(WorkerResults achieved, bool may_go_on) {
+void LastEpochSaver::write_under_lock(WorkerResults achieved) {
   const storage::ExtendedRetryScope patience;
   const Log& log = run_.console.log;
   const OutputConfig& output = run_.config.output;
-  const std::filesystem::path partial = partial_path(output.model);
   const auto turn = take_survivor_lock(run_.config);
   remove_stale_temporaries(output.model, log);
-  // The mark identifies the run that salvaged a model. If the run may be continuing, use a different mark, so that this
-  // model is not mistaken for the run's last one.
-  const std::string mark = training_.mark() + (may_go_on ? fmt::format("-{}", training_.roster().epoch) : "");
-  auto kept = places_.find_new_model(mark);
-  // The coordinator may already have written the final model. That model was not salvaged, so its `mark` is empty.
-  if (!kept && (achieved.publication_status || training_.has_ended(GroupEnd::Kind::kCutOff)))
-    kept = places_.find_new_model("");
-  if (kept) {
-    log.info(fmt::format("this run's model is already saved in {}", kept->string()));
+  // The mark identifies the run that salvaged a model. The run may continue without a worker that has lost the store,
+  // so that worker uses another mark, and its model is not mistaken for the run's last one.
+  const bool is_cut_off = training_.has_ended(GroupEnd::Kind::kCutOff);
+  const std::string mark = training_.mark() + (is_cut_off ? fmt::format("-{}", training_.roster().epoch) : "");
+  ModelTarget target(partial_path(output.model));
+  const bool is_published =
+      (achieved.publication_status || is_cut_off) && identity_of_model(output_) != earlier_output_;
+  if (is_published || is_salvaged_by(target.directory, mark)) {
+    log.info("this run's model is already saved in " + (is_published ? output_ : target.directory).string());
     return;
   }
   events::announce_saving(run_.console.err);
@@ -120,15 +108,12 @@ void LastEpochSaver::write_under_lock(WorkerResults achieved, bool may_go_on) {
   if (finishing_alters_rows(run_.config, data)) load_items(model);
   finish_model(model, run_, data, output.keep_seen, nullptr, run_.engine, Log());
   mark_as_salvaged(model, mark);
-  std::string beside = may_go_on ? "; other workers may continue without this one" : "";
-  if (!may_go_on && is_model(output.model)) beside = fmt::format("; {} is unchanged", output.model);
-  if (!output.snapshots.empty()) beside += "; use --resume to continue from the latest checkpoint";
-  ModelTarget target(partial);
   target.keeps_seen = output.keep_seen;
   save_model(model, target);
   log.warn(fmt::format("training failed: epoch {}, the {} epoch, was saved to {}{}", training_.kept_epoch(),
                        training_.inputs().options.stop_after > 0 ? "best" : "last complete",
-                       target.reference().string(), beside));
+                       target.reference().string(),
+                       output.snapshots.empty() ? "" : "; use --resume to continue from the latest checkpoint"));
 }
 
 Model LastEpochSaver::salvaged_model() {

@@ -41,13 +41,13 @@ class LastEpochSaver {
   void save(const std::exception& failure, WorkerResults achieved);
 
  private:
-  void write_under_lock(WorkerResults achieved, bool may_go_on);
+  void write_under_lock(WorkerResults achieved);
   [[nodiscard]] Model salvaged_model();
 
   TrainRun& run_;
   RankedTraining& training_;
-  ModelLocations places_;
-  RunPresence presence_;
+  std::filesystem::path output_;  ///< The model or version that the run writes if it finishes.
+  FileIdentity earlier_output_;
 };
 
 }  // namespace concerto
