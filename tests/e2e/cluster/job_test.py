@@ -174,7 +174,7 @@ class RunningJobTest(ElasticJobsTest):
     def test_certificates_of_the_launchers_authority_are_renewed(self):
         first, second = self.survive_a_kill_after_the_first_certificates(held_address(self))
         first.stop()
-        second.await_end(0)
+        second.await_end(4)
 
     def interrupt_a_request(self, etcd):
         def is_asked():
@@ -204,7 +204,7 @@ class RunningJobTest(ElasticJobsTest):
         self.interrupt_a_request(etcd)
         self.assertEqual(self.control("leave", 1, *reach).stdout, "rank 1 has left\n")
         first.stop()
-        second.await_end(0)
+        second.await_end(4)
 
 
 if __name__ == "__main__":

@@ -122,7 +122,7 @@ class TooFewWorkersTest(PartitionedSgdTest):
         fourth.await_line("training continues with 4 workers")
         self.control("leave", 2)
         job.stop()
-        fourth.await_end(0)
+        fourth.await_end(4)
         self.assertEqual(self.read_json("report.json")["membership"]["ranks_left"], 1)
 
 

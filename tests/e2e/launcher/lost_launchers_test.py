@@ -88,7 +88,7 @@ class LostLaunchersTest(ElasticJobsTest):
         late = self.start_launcher(["--join", "--job", self.scratch.name, "--rendezvous", etcd.address,
                                     "--lost-after", 20], *PACED)
         second.await_line("rank 2 has joined")  # though 0 is free
-        late.stop()
+        late.stop(0)
         second.await_line("rank 2 has left")
         second.stop()
         self.assertEqual(self.read_json("report.json")["membership"]["ranks_lost"], 1)
