@@ -263,11 +263,6 @@ class Checker {
              "cluster.ports and cluster.channel_port both choose the ports of the workers; set only one of them");
       }
     }
-    if (!config_.security.require_encryption && !config_.security.trusted_fabric) {
-      fail("security.require_encryption",
-           "traffic between machines is encrypted unless security.trusted_fabric = true; set that, or remove "
-           "security.require_encryption");
-    }
     if (config_.security.certificate.empty() != config_.security.private_key.empty()) {
       const bool has_key = config_.security.certificate.empty();
       fail(has_key ? "security.private_key" : "security.certificate",

@@ -468,7 +468,7 @@ const std::vector<KeyRule>& rules() {
       {"cluster.ports", TextKey{at<&Config::cluster, &ClusterConfig::ports>},
        "The range of ports on which workers listen, such as \"29400-29499\". By default the system chooses the ports."},
       {"security.require_encryption", FlagKey{at<&Config::security, &SecurityConfig::require_encryption>},
-       "It can be false only with security.trusted_fabric, which is what turns off encryption between machines."},
+       "Has no effect: only security.trusted_fabric turns off encryption between machines."},
       {"security.trusted_fabric", FlagKey{at<&Config::security, &SecurityConfig::trusted_fabric>},
        "Declares the network trusted, which allows unencrypted traffic between machines, such as that of NCCL."},
       {"security.plain_channel", FlagKey{at<&Config::security, &SecurityConfig::plain_channel>},

@@ -231,7 +231,8 @@ RowLists Recommender::recommend_rows_with(std::span<const RowIndex> users, const
 RowLists Recommender::recommend_rows(std::span<const RowIndex> users, std::size_t count, const CompressedRows* seen,
                                      std::span<const RowIndex> among) const {
   const std::scoped_lock lock(state_->lock);
-  return state_->make_row_lists(Side::kUsers, {users}, {.count = count, .include_seen = true, .among = among},
+  return state_->make_row_lists(Side::kUsers, {users},
+                                {.count = count, .include_seen = seen != nullptr || !model().seen, .among = among},
                                 {.inputs = {.seen = seen}});
 }
 

@@ -104,7 +104,7 @@ void Ratings::Entries::read_file(const std::filesystem::path& file, ReadOptions 
 }
 
 config::ValueKind Ratings::Entries::value_kind(Config config) const {
-  if (read.values.empty() && values.empty()) return config::ValueKind::kNone;
+  if (read.values.empty() && std::ranges::count(values, 1.0F) == std::ssize(values)) return config::ValueKind::kNone;
   config.data.train = origin.file;
   return origin.file.empty() ? config::ValueKind::kRatings : detect_value_kind(config);
 }
@@ -135,7 +135,8 @@ Ratings Ratings::read_for(const std::filesystem::path& file, const Config& confi
   const bool needs_times = splits_by_time(config.data) || reading_rules(config).key_requiring_times != nullptr;
   options.may_lack_times = !needs_times || options.missing != MissingEntries::kSkip;
   Ratings ratings;
-  ratings.entries_->read_file(file, options, used_columns(config).times, pool);
+  const bool may_infer = std::ranges::count(config.named, "model.objective") == 0;
+  ratings.entries_->read_file(file, options, may_infer || used_columns(config).times, pool);
   if (RawRatings& read = ratings.entries_->read; read.read_as.is_frame) {
     const auto type_of = [](const IdColumn& ids, bool has_numbers) {
       const auto is_whole = [](const std::string& label) { return !data::whole_number(label).empty(); };

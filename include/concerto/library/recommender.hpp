@@ -431,7 +431,7 @@ class Recommender {
   /// @param users  the rows of the users
   /// @param count  the maximum number of items for each user
   /// @param seen   interactions to exclude, with a row for every user of the model, as from trained() or rows_of().
-  ///               If null, nothing is excluded.
+  ///               If null, the model's seen items are excluded.
   /// @param among  the rows of the candidate items in ascending order, or empty for all items
   /// @return       the results in the order of `users`. RowLists::count is at most the number of candidates.
   /// @throws Error{kBadInput} if a row in `users` or `among` is out of range

@@ -43,8 +43,7 @@ struct TrainArguments {
   bool auto_resume = false;  ///< does so only if it is of an unfinished run with the same data and settings
   FollowArguments follow{};
 };
-/// Returns the exit status: 3 where the conditions of output.publish_if do not hold, 4 where SIGTERM ended the run and
-/// a model that stood there was left.
+/// Returns the exit status: 3 where the conditions of output.publish_if do not hold, 4 if a signal stopped the run.
 [[nodiscard]] int run_train(const TrainArguments& arguments, Console& console);
 void run_list_keys(Console& console);
 

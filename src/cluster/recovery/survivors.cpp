@@ -15,7 +15,6 @@
 #include "concerto/model/versions.hpp"
 
 #include "base/storage/remote_directory.hpp"
-#include "setup/json_text.hpp"
 
 namespace concerto {
 
@@ -52,10 +51,6 @@ void mark_as_salvaged(Model& model, const std::string& mark) {
   auto trained = nlohmann::ordered_json::parse(model.trained_json);
   trained["failed_run"] = mark;
   model.trained_json = trained.dump();
-}
-
-bool is_salvaged_by(const std::filesystem::path& path, const std::string& mark) {
-  return is_model(path) && json_string_at(read_manifest(path), "/trained/failed_run") == mark;
 }
 
 FileIdentity identity_of_model(const std::filesystem::path& path) try {

@@ -34,9 +34,6 @@ class SurvivorLock {
 /// Records in the model's manifest that the run with the identifier `mark` has failed.
 void mark_as_salvaged(Model& model, const std::string& mark);
 
-/// Returns whether the model at `path` has this mark.
-[[nodiscard]] bool is_salvaged_by(const std::filesystem::path& path, const std::string& mark);
-
 /// Returns a value that changes whenever the model or version at `path` is written.
 [[nodiscard]] FileIdentity identity_of_model(const std::filesystem::path& path);
 

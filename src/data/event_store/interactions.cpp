@@ -188,8 +188,7 @@ StoredInteractions read_interactions(EventStore& store, const EventCursor& known
     const Archive pruned(store, archive);
     pruned.read(known, last, add);
     if (pruned.directory.empty() && before.pruned > 0)
-      log.warn(store.address() +
-               ": older events were pruned without an archive, so the model has them only if the data does");
+      log.warn(store.address() + ": older events were pruned; if they were archived, set data.event_archive");
   }
   stored.state = store.read(known, last, add, merges);
   if (stored.state.pruned != before.pruned) return read_interactions(store, known, last, values, log, archive, merges);

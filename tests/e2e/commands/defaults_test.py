@@ -57,11 +57,6 @@ class DefaultsTest(ProgramTest):
             self.assertEqual(json.loads((self.scratch / "report.json").read_text())["snapshots"]["resumed_epoch"], 1)
             self.assertEqual((self.digests("m"), self.solver()), (expected, ("als", False)))
 
-    def test_only_a_trusted_fabric_turns_encryption_off(self):
-        self.write("run.toml", BASE + "security.require_encryption = false\n")
-        self.assertIn("security.trusted_fabric = true", self.call("train", "run.toml").stderr)
-        self.run_well("train", "run.toml", "--set", "security.trusted_fabric=true")
-
 
 if __name__ == "__main__":
     unittest.main()

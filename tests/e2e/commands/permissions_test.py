@@ -62,6 +62,14 @@ class PermissionsTest(ProgramTest):
                         *map(str, SMALL), "--out", "m"], cwd=self.scratch, check=True, capture_output=True)
         self.assertEqual(self.modes("m"), {0o600})
 
+    def test_the_candidate_of_a_private_model_is_private(self):
+        self.run_well("train", "log.csv", *SMALL, "--out", "m")
+        for path in self.files("m"):
+            path.chmod(0o600)
+        self.run_well("train", "log.csv", *SMALL, "--out", "m", "--follow", "once", "--split", 0.1,
+                      "--set", 'output.publish_if=["entries > 0"]')
+        self.assertEqual(self.modes("m") | self.modes("m.follow/candidate"), {0o600})
+
     def test_one_private_part_makes_the_model_private(self):
         (self.scratch / "parts").mkdir()
         self.log.rename(self.scratch / "parts/part-0.csv")

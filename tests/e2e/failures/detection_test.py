@@ -138,7 +138,7 @@ class OneMachineTest(RanksByHand):
         self.assertIn("rank 0 was evicted and fenced off", sleeper.await_end(1))
         self.assertEqual(self.outputs(), [])
         first.stop()
-        second.await_end(4)
+        second.await_end(0)
         self.assertEqual(self.outputs(), ["model.partial"])
 
     def test_a_loss_that_leaves_too_few_is_named(self):
@@ -158,7 +158,7 @@ class OneMachineTest(RanksByHand):
         for rank in ranks:
             rank.await_line(r"rank \d is resuming")
         ranks[0].await_epoch()
-        self.assertNotIn("is lost", ranks[0].stop() + ranks[1].await_end(4))
+        self.assertNotIn("is lost", ranks[0].stop() + ranks[1].await_end(0))
 
     def test_a_joiner_that_does_not_fit_gets_its_error_and_harms_nobody(self):
         ranks = self.start_run(2)
@@ -168,7 +168,7 @@ class OneMachineTest(RanksByHand):
                               (self.start_rank(8, 9, JOINS=1), "number of workers in this run is 8")):
             self.assertIn(words, joiner.await_end(2))
         ranks[0].stop()
-        ranks[1].await_end(4)
+        ranks[1].await_end(0)
         self.assertEqual(self.read_json("report.json")["membership"]["changes"], [])
 
 
@@ -196,7 +196,7 @@ class JoinerOfAnotherMachineTest(RanksByHand):
         founder, joiner = self.start_both()
         founder.await_line("training continues with 2 workers")
         founder.stop()
-        joiner.await_end(4)
+        joiner.await_end(0)
 
     def test_replicas_on_the_loopback_name_the_setting(self):
         founder, joiner = self.start_both("replication.level=eventual")

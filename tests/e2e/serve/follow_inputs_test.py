@@ -62,6 +62,12 @@ class ShrinkingTest(ProgramTest):
             self.passes(lines_of(range(20 + 2 * night), users))
         self.is_refused(lines_of(range(26), 86))
 
+    def test_duplicates_do_not_hide_a_loss(self):
+        self.passes(lines_of(range(20)))
+        doubled = 2 * lines_of(range(20), users=50)
+        self.write(self.is_refused(doubled), "")
+        self.passes(doubled)
+
     def test_a_window_may_move_into_a_quiet_season(self):
         odd_dates = [("u1", "i1", START - 3000 * DAY), ("u2", "i2", START + 3000 * DAY)]
         year = lines_of(range(20)) + lines_of(range(20, 99), users=40)

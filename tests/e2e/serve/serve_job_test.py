@@ -121,7 +121,7 @@ class ServeJobTest(ElasticJobsTest):
                 shutil.rmtree(self.scratch / "stopped")
                 for question, answer in answers.items():
                     self.train(ranks, *settings, f"solver.epochs={answer['version'].removeprefix('epoch-')}")
-                    self.assertEqual(rows_in(answer), rows_in(Server(self, "out/model.partial").answer(question)))
+                    self.assertEqual(rows_in(answer), rows_in(Server(self, "out/model").answer(question)))
 
     def test_a_snapshot_stays_and_a_rollback_is_followed(self):
         job = self.start_job(2, PACED, *EXACT, "output.snapshots=snaps", "output.snapshot_every=2",

@@ -238,6 +238,13 @@ TEST(Recommender, TakesArrays) {
   EXPECT_THAT(refused({{1, 2, 3, 4}, {}, 0}, {1, 2, 3, std::nanf("")}), HasSubstr("is NaN or infinite"));
 }
 
+TEST(Recommender, TrainsAddedPairsAsImplicitFeedback) {
+  Ratings pairs;
+  for (int entry = 0; entry < 200; ++entry) pairs.add(std::to_string(entry / 5), std::to_string(entry % 17));
+  const Recommender model = concerto::train(pairs, concerto::Config());
+  EXPECT_THAT(model.model().config_json, testing::ContainsRegex("\"objective\": ?\"implicit\""));
+}
+
 TEST(Recommender, KnowsWhatItWasTrainedOn) {
   const Ratings ratings = clicks();
   const Recommender model = concerto::train(ratings, config());
@@ -249,6 +256,7 @@ TEST(Recommender, KnowsWhatItWasTrainedOn) {
     const auto met = trained.row_columns(users[place / lists.count]);
     EXPECT_FALSE(std::ranges::binary_search(met, lists.items[place]));
   }
+  EXPECT_EQ(model.recommend_rows(users, 40).items, lists.items);
   EXPECT_FALSE(model.explain("u5", "i1").empty());
   Ratings test;
   test.add("u0", "i0");

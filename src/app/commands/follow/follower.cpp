@@ -367,9 +367,7 @@ int run_follow(const TrainArguments& arguments, const std::vector<std::string>& 
     }
   }
   const int status = follower.run(key);
-  if (plan.interval || !signals.token().stop_requested()) return status;
-  if (signals.was_terminated()) return StopSignals::kStoppedStatus;
-  throw Error(ErrorCode::kCancelled, "stopped before the last step");
+  return !plan.interval && signals.token().stop_requested() ? StopSignals::kStoppedStatus : status;
 }
 
 }  // namespace concerto

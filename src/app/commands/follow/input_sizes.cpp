@@ -7,7 +7,6 @@
 
 #include <fmt/format.h>
 
-#include "app/commands/follow/steps.hpp"
 #include "base/storage/storage.hpp"
 #include "data/times/log_end.hpp"
 #include "recommend/cold_rows.hpp"
@@ -116,25 +115,30 @@ bool check_input_sizes(const FollowPlan& plan, const FollowArguments& follow, Th
     const std::string before = !is_meant && storage::is_file(stem + ".sizes") ? read_file(stem + ".sizes") : "";
     std::istringstream numbers(before);
     std::int64_t period = 0;
+    double entries_per_line = 1e9;  // As of the last publication.
     LinesByDay most;
-    numbers >> period;
+    numbers >> period >> entries_per_line;
     for (std::int64_t day = 0; numbers >> day;) numbers >> most[day];
-    auto [has, had] = add_export(count_lines(input, data, model, pool), most, period);
-    // The interactions of the two models stand in for a log that has no record yet, or was replaced during training.
-    if (publishes && key == "data.train" && !is_meant && has >= kLeastShare * had &&
-        (before.empty() || follow.tested_data != fingerprint_files(path))) {
+    const LinesByDay now = count_lines(input, data, model, pool);
+    auto [has, had] = add_export(now, most, period);
+    const double expected = entries_per_line * total_lines(now);
+    entries_per_line = 0.0;
+    // The lines may all be there, but be duplicates or filtered out, or have been missing during training.
+    if (publishes && key == "data.train" && has >= kLeastShare * had) {
       has = json_number(provenance_of_model(model), "/entries").value_or(0.0);
-      had = json_number(provenance_of_model(plan.model()), "/entries").value_or(0.0);
+      had =
+          is_meant ? 0.0 : std::min(json_number(provenance_of_model(plan.model()), "/entries").value_or(0.0), expected);
+      entries_per_line = has / std::max(total_lines(now), 1.0);
     }
     if (has < kLeastShare * had) {
-      log.warn(
-          fmt::format("{}: the input has shrunk to {} entries where earlier exports had {}; repair it, or if this is "
-                      "meant, create the empty file {}.accept",
-                      path, has, had, stem));
+      log.warn(fmt::format(
+          "{}: the input has shrunk to {} entries where earlier exports had {:.0f}; repair it, or if this is "
+          "meant, create the empty file {}.accept",
+          path, has, had, stem));
       have_all_passed = false;
       continue;
     }
-    std::string after = fmt::format("{}\n", period);
+    std::string after = fmt::format("{} {}\n", period, entries_per_line);
     for (const auto& [day, lines] : most) after += fmt::format("{} {}\n", day, lines);
     if ((is_meant || follow.step != "measure") && after != before) write_file(stem + ".sizes", after);
     if (!is_meant) continue;

@@ -172,6 +172,7 @@ std::string fingerprint_files(const std::string& path) {
 int run_follow_step(const TrainArguments& arguments, const FollowPlan& plan, Console& console) {
   const auto& [step, tag] = std::tie(arguments.follow.step, arguments.follow.tag);
   const DataConfig& data = plan.config.data;
+  note_inputs({{"", plan.model()}});  // The candidate is as private as the model.
   if (step == "test" || step == "train") return run_training(arguments, plan, console);
   ThreadPool pool(plan.config.compute.threads > 0 ? plan.config.compute.threads : default_threads());
   ModelTarget target(step == "forget" ? plan.candidate_path() : plan.model(), tag, true);

@@ -63,6 +63,7 @@ LearningProgress find_learning_progress(EventStore& store, std::vector<std::stri
   };
   for (const std::string& model : models) {
     require_model(model, "MODEL");
+    note_inputs({{"", model}});  // A store in PostgreSQL has no mode that the archive could inherit.
     add(model);
     if (!has_versions(model)) continue;
     for (const std::string& name : version_names(model)) {

@@ -20,6 +20,7 @@
 #include "cluster/run/output/partitioned_rows.hpp"
 #include "pipeline/finishing.hpp"
 #include "pipeline/trained_model.hpp"
+#include "setup/json_text.hpp"
 #include "setup/paths.hpp"
 
 namespace concerto {
@@ -58,7 +59,8 @@ LastEpochSaver::LastEpochSaver(TrainRun& run, RankedTraining& training)
     : run_(run),
       training_(training),
       output_(ModelTarget(run.config.output.model, run.config.output.tag, true).reference()),
-      earlier_output_(identity_of_model(output_)) {}
+      earlier_output_(identity_of_model(output_)),
+      earlier_partial_(identity_of_model(partial_path(run.config.output.model))) {}
 
 void LastEpochSaver::save(const std::exception& failure, WorkerResults achieved) {
   const Log& log = run_.console.log;
@@ -87,14 +89,12 @@ void LastEpochSaver::write_under_lock(WorkerResults achieved) {
   const OutputConfig& output = run_.config.output;
   const auto turn = take_survivor_lock(run_.config);
   remove_stale_temporaries(output.model, log);
-  // The mark identifies the run that salvaged a model. The run may continue without a worker that has lost the store,
-  // so that worker uses another mark, and its model is not mistaken for the run's last one.
-  const bool is_cut_off = training_.has_ended(GroupEnd::Kind::kCutOff);
-  const std::string mark = training_.mark() + (is_cut_off ? fmt::format("-{}", training_.roster().epoch) : "");
   ModelTarget target(partial_path(output.model));
-  const bool is_published =
-      (achieved.publication_status || is_cut_off) && identity_of_model(output_) != earlier_output_;
-  if (is_published || is_salvaged_by(target.directory, mark)) {
+  const bool is_published = (achieved.publication_status || training_.has_ended(GroupEnd::Kind::kCutOff)) &&
+                            identity_of_model(output_) != earlier_output_;
+  // The run may continue without a worker that was cut off, so the survivor with the latest epoch wins.
+  if (is_published || (identity_of_model(target.directory) != earlier_partial_ && is_model(target.directory) &&
+                       json_number(read_manifest(target.directory), "/trained/epochs") >= training_.kept_epoch())) {
     log.info("this run's model is already saved in " + (is_published ? output_ : target.directory).string());
     return;
   }
@@ -107,7 +107,7 @@ void LastEpochSaver::write_under_lock(WorkerResults achieved) {
   add_run_facts(run_, data, training_.kept_epoch(), model);
   if (finishing_alters_rows(run_.config, data)) load_items(model);
   finish_model(model, run_, data, output.keep_seen, nullptr, run_.engine, Log());
-  mark_as_salvaged(model, mark);
+  mark_as_salvaged(model, training_.mark());
   target.keeps_seen = output.keep_seen;
   save_model(model, target);
   log.warn(fmt::format("training failed: epoch {}, the {} epoch, was saved to {}{}", training_.kept_epoch(),

@@ -48,6 +48,7 @@ class LastEpochSaver {
   RankedTraining& training_;
   std::filesystem::path output_;  ///< The model or version that the run writes if it finishes.
   FileIdentity earlier_output_;
+  FileIdentity earlier_partial_;
 };
 
 }  // namespace concerto
