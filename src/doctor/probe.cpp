@@ -12,7 +12,6 @@
 #include "concerto/base/at_rest_key.hpp"
 #include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
-#include "concerto/comm/communicators.hpp"
 #include "concerto/comm/patient_calls.hpp"
 
 #include "base/storage/storage.hpp"

@@ -7,10 +7,8 @@
 #include <cstdint>
 #include <exception>
 #include <functional>
-#include <optional>
 #include <stop_token>
 #include <string>
-#include <vector>
 
 #include "concerto/base/log.hpp"
 #include "concerto/model/model.hpp"

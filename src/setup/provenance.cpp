@@ -3,7 +3,6 @@
 
 #include <cstdlib>
 #include <string_view>
-#include <system_error>
 
 #include <fmt/chrono.h>
 #include <fmt/format.h>

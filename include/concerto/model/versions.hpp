@@ -48,7 +48,7 @@ struct ModelTarget {
   std::filesystem::path directory;
   std::string tag;              ///< The name of the new version, or empty for a plain model.
   bool becomes_current = true;  ///< Whether the new version becomes the current one.
-  bool keeps_seen = false;      ///< Whether `Model::seen` is written too.
+  bool keeps_seen = true;       ///< Whether `Model::seen` is written too.
 };
 
 /// Checks that a model can be written to `target`. Throws Error{kBadInput} if the tag is invalid or in use, if the path

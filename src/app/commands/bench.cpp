@@ -8,7 +8,6 @@
 #include <fmt/ranges.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/job_environment.hpp"
 #include "concerto/config/sweep.hpp"
 
 #include "app/commands/commands.hpp"

@@ -7,7 +7,6 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/error.hpp"
 #include "concerto/comm/abandonable_network.hpp"
 #include "concerto/comm/communicators.hpp"
 #include "concerto/comm/networks.hpp"

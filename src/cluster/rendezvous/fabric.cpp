@@ -17,7 +17,6 @@
 #include "concerto/comm/ports.hpp"
 
 #include "comm/nccl/nvlink.hpp"
-#include "setup/machine.hpp"
 
 namespace concerto {
 namespace {

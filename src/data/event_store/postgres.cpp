@@ -3,7 +3,6 @@
 //
 // No session state is used, because a pooler such as PgBouncer may give the session to another client after each
 // transaction.
-#include <algorithm>
 #include <array>
 #include <cerrno>
 

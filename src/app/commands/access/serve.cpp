@@ -16,7 +16,6 @@
 #include "concerto/base/processors.hpp"
 #include "concerto/comm/audit_log.hpp"
 #include "concerto/comm/trust.hpp"
-#include "concerto/model/versions.hpp"
 
 #include "app/commands/access/access.hpp"
 #include "app/commands/access/sizes.hpp"

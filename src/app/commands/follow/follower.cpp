@@ -206,7 +206,7 @@ class Follower {
     std::vector<std::string> command = trains ? launcher_ : std::vector<std::string>();
     command.insert(command.end(), command_.begin(), command_.end());
     command.push_back("--follow-step=" + step);
-    if ((step == "train" || step == "publish" || step == "expire") && !tested_data_.empty())
+    if ((step == "train" || step == "expire") && !tested_data_.empty())
       command.push_back("--follow-tested=" + tested_data_);
     if (step != "forget" && (plan_.kept_versions > 0 || has_versions(plan_.model()))) {
       const std::string tag =

@@ -9,7 +9,6 @@
 
 #include "base/storage/storage.hpp"
 #include "data/times/log_end.hpp"
-#include "recommend/cold_rows.hpp"
 #include "setup/data/sources/entry_files.hpp"
 #include "setup/data/sources/prepared_source.hpp"
 #include "setup/data/training_data.hpp"
@@ -98,8 +97,8 @@ std::pair<double, double> add_export(LinesByDay now, LinesByDay& most, std::int6
 
 }  // namespace
 
-bool check_input_sizes(const FollowPlan& plan, const FollowArguments& follow, ThreadPool& pool, const Log& log) {
-  const bool publishes = follow.step == "publish";
+bool check_input_sizes(const FollowPlan& plan, const std::string& step, ThreadPool& pool, const Log& log) {
+  const bool publishes = step == "publish";
   const std::string model = publishes ? plan.retrained_path() : plan.model();
   bool have_all_passed = true;
   const DataConfig& data = plan.config.data;
@@ -109,7 +108,7 @@ bool check_input_sizes(const FollowPlan& plan, const FollowArguments& follow, Th
                                   {"data.user_features", data.user_features, Side::kUsers, data.user_feature_roles}};
   for (const Input& input : inputs) {
     const auto& [key, path, side, roles] = input;
-    if (path.empty() || (follow.step == "add" && side != Side::kItems)) continue;
+    if (path.empty() || (step == "add" && side != Side::kItems)) continue;
     const std::string stem = plan.folder + "/" + key;
     const bool is_meant = storage::is_file(stem + ".accept");
     const std::string before = !is_meant && storage::is_file(stem + ".sizes") ? read_file(stem + ".sizes") : "";
@@ -140,7 +139,7 @@ bool check_input_sizes(const FollowPlan& plan, const FollowArguments& follow, Th
     }
     std::string after = fmt::format("{} {}\n", period, entries_per_line);
     for (const auto& [day, lines] : most) after += fmt::format("{} {}\n", day, lines);
-    if ((is_meant || follow.step != "measure") && after != before) write_file(stem + ".sizes", after);
+    if ((is_meant || step != "measure") && after != before) write_file(stem + ".sizes", after);
     if (!is_meant) continue;
     // The conditions must not compare the new log with a candidate from before the change either.
     if (key == "data.train") storage::remove_tree(plan.candidate_path());

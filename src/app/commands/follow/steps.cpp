@@ -175,10 +175,8 @@ int run_follow_step(const TrainArguments& arguments, const FollowPlan& plan, Con
   note_inputs({{"", plan.model()}});  // The candidate is as private as the model.
   if (step == "test" || step == "train") return run_training(arguments, plan, console);
   ThreadPool pool(plan.config.compute.threads > 0 ? plan.config.compute.threads : default_threads());
-  ModelTarget target(step == "forget" ? plan.candidate_path() : plan.model(), tag, true);
-  target.keeps_seen = true;
-  if ((step == "measure" || step == "publish" || step == "add") &&
-      !check_input_sizes(plan, arguments.follow, pool, console.log))
+  const ModelTarget target(step == "forget" ? plan.candidate_path() : plan.model(), tag, true);
+  if ((step == "measure" || step == "publish" || step == "add") && !check_input_sizes(plan, step, pool, console.log))
     return kRejectedStatus;
   if (step == "publish" || step == "forget") {
     save_without_removed(step == "publish" ? plan.retrained_path() : plan.candidate_path(), target, plan, pool,

@@ -26,7 +26,7 @@ void run_add(const AddArguments& arguments, Console& console) {
     throw Error(ErrorCode::kBadInput, "the directory contains versions; name the new one with --tag", out);
   require_output_parent(out, "--out");
   require_no_overlap({"--out", out}, files);
-  ModelTarget target(out, arguments.tag, true);
+  const ModelTarget target(out, arguments.tag, true);
   bool is_written = false;
   repeat_while_superseded(arguments.model, console.log, [&] {
     check_model_target(target);
@@ -38,7 +38,6 @@ void run_add(const AddArguments& arguments, Console& console) {
                  model.features_of(Side::kItems).cold_rows != before.features_of(Side::kItems).cold_rows;
     if (!is_written) return;
     limit_added_items(model, before);
-    target.keeps_seen = model.seen != nullptr;
     save_model(model, target);
   });
   console.begin_summary();

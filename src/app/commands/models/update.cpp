@@ -52,8 +52,7 @@ void run_update(const UpdateArguments& arguments, Console& console) {
   }
   require_output_parent(arguments.out, "--out");
   require_no_overlap({"--out", arguments.out}, inputs);
-  ModelTarget target(arguments.out, arguments.tag, true);
-  target.keeps_seen = true;
+  const ModelTarget target(arguments.out, arguments.tag, true);
   ComputeConfig compute = arguments.compute;
   compute.backend = "cpu";  // Opening the model must not initialize a GPU. Only the update may.
   const bool replaces_input = arguments.tag.empty() && is_same_path(arguments.model, arguments.out);

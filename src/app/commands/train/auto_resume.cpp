@@ -26,8 +26,7 @@ std::vector<std::string> changed_settings(TrainingSetup fresh, const Dataset& tr
   if (fresh.config.model.automatic) fresh.config = with_settings_from(fresh.config, earlier);
   if (fresh.config.model.loss == "auto")
     fresh.config = with_loss(fresh.config, json_string_at(earlier, "/model/loss").value_or("squared"));
-  // If the earlier run had no warm start, ignore the current one. It may be the model that the earlier run saved when
-  // it was stopped.
+  // A run that began without a warm start continues without one.
   if (json_string_at(earlier, "/model/warm_start").value_or("").empty()) fresh.config.model.warm_start.clear();
   fresh.config = with_inner_solver_from(fresh.config, earlier);
   fresh.resolve_defaults_from_data(train, Log{});

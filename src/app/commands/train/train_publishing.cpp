@@ -20,7 +20,6 @@
 #include "base/progress/long_step.hpp"
 #include "base/storage/requests.hpp"
 #include "base/storage/storage.hpp"
-#include "cluster/checkpoint/run_snapshots.hpp"
 #include "cluster/exchange/critical_path.hpp"
 #include "cluster/exchange/gathered_values.hpp"
 #include "cluster/metrics/waiting_advice.hpp"
@@ -31,7 +30,6 @@
 #include "pipeline/fallback_save.hpp"
 #include "pipeline/finishing.hpp"
 #include "pipeline/trained_model.hpp"
-#include "setup/machine.hpp"
 #include "setup/paths.hpp"
 
 namespace concerto {
