@@ -16,7 +16,6 @@
 #include "data/text/times/times.hpp"
 #include "library/entries.hpp"
 #include "setup/data/sources/reading_rules.hpp"
-#include "setup/data/training_data.hpp"
 #include "setup/paths.hpp"
 
 namespace concerto {

@@ -15,7 +15,6 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/pages.hpp"
 #include "concerto/base/stored_file.hpp"
-#include "concerto/base/thread_pool.hpp"
 
 #include "base/storage/listing_cache.hpp"
 #include "base/storage/readership.hpp"

@@ -180,14 +180,16 @@ class Player:
         status = process.wait(answers.SECONDS)
         self.started.pop()
         self.errors = (self.folder / f"started-{len(self.started)}.log").read_text(encoding="utf-8")
-        # The releases ended a stopped training with status 0 if it wrote the first model. The changelog says so.
-        return {"status": 0 if status == 4 and "the run did not finish" in self.errors else status}
+        return {"status": status}
 
 
 def first_mismatch(programs: answers.Programs, recorded: list[list[Json]], folder: pathlib.Path) -> str:
     """Plays recorded pairs [step, answer], and describes the first step that answers differently. "" if none does."""
     with Player(programs, folder) as player:
         for step, kept in recorded:
-            if problems := matching.mismatches(kept, player.play(step)):
+            answer = player.play(step)
+            # The releases ended a stopped training with status 0 if it wrote the first model. The changelog says so.
+            is_stopped = kept == {"status": 0} and "stop" in step and "the run did not finish" in player.errors
+            if problems := matching.mismatches({"status": 4} if is_stopped else kept, answer):
                 return "\n".join([json.dumps(step), *problems, player.errors])
     return ""

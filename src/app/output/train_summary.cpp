@@ -35,9 +35,7 @@ std::string one_line_summary(const Config& config, const TrainReport& report) {
     if (!others.empty()) line += fmt::format(" ({})", others);
   }
   line += ", " + duration_text(report.total_seconds);
-  if (publication.status == PublicationStatus::kPartial) {
-    line += fmt::format("; the run did not finish, and {} is unchanged", config.output.model);
-  }
+  if (publication.status == PublicationStatus::kPartial) line += "; the run did not finish";
   return line;
 }
 

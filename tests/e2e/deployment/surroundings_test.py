@@ -126,7 +126,7 @@ class OneMachineTest(SurroundingsTest):
 
     def test_a_small_disk_is_refused_with_advice_that_works(self):
         config = self.scratch / "run.toml"  # The seen items alone would fill this disk.
-        config.write_text(config.read_text().replace("output = {", "output = {keep_seen = false, "))
+        config.write_text(config.read_text().replace("[output]\n", "[output]\nkeep_seen = false\n"))
         said = self.call(*self.on_disk(128), *TRAIN, status=2)
         self.assertRegex(said, r"error: output.model: the model needs .* KiB, and 128.0 KiB is free in /.*/out; ")
         self.assertNotIn("epoch 1", said)

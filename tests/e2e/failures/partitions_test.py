@@ -74,9 +74,9 @@ class PartitionsTest(ElasticJobsTest):
         self.assertEqual(sorted(one["rank"] for one in changes if one["change"] == "lost"), lost)
 
     def expect_undisturbed_factors(self):
-        epochs = self.read_json("out/model/manifest.json")["trained"]["epochs"]
+        epochs = self.read_json("out/model.partial/manifest.json")["trained"]["epochs"]
         self.train(0, EXACT, f"solver.epochs={epochs}", "output.model=alone")
-        self.assertTrue(self.factors() == self.factors("alone"))
+        self.assertTrue(self.factors("out/model.partial") == self.factors("alone"))
 
     @unittest.skipIf(why_no_etcd(), why_no_etcd())
     def test_a_machine_that_is_cut_off_is_fenced_when_the_wire_heals(self):

@@ -72,8 +72,9 @@ class RecoveryTest(ElasticJobsTest):
         with largest.open("r+b") as file:
             file.write(bytes(largest.stat().st_size))
         self.signal_rank(1)
-        self.assertIn(largest.name, job.await_end(2))
-        self.assertIn("model.partial", self.outputs())
+        said = job.await_end(2)
+        self.assertIn(largest.name, said)
+        self.assertIn("model.partial", self.outputs(), said)
 
     def test_a_run_of_one_rank_is_joined_and_its_founder_leaves(self):
         job = self.start_endless(1, SUMMED)

@@ -43,12 +43,12 @@ class ServeJobTest(ElasticJobsTest):
         return server
 
     def rows_of_ids(self):
-        """By the finished model, whose files have the rows."""
+        """By the saved model, whose files have the rows."""
         rows = {}
         for table, word in enumerate(("user", "item")):
-            factors = (self.scratch / f"out/model/{word}_factors.bin").read_bytes()
+            factors = (self.scratch / f"out/model.partial/{word}_factors.bin").read_bytes()
             rows[table] = {factors[at:at + 24]: at // 24 for at in range(0, len(factors), 24)}
-        served = rows_in(Server(self, "out/model").answer(f"/factors?users={IDS}&items={IDS}"))
+        served = rows_in(Server(self, "out/model.partial").answer(f"/factors?users={IDS}&items={IDS}"))
         return {key: rows[key[0]][values[:24]] for key, values in served.items()}
 
     def read_amid_a_kill(self, level, *settings):
@@ -118,7 +118,7 @@ class ServeJobTest(ElasticJobsTest):
                 questions = ("/factors?users=1&strong", "/factors?items=1&strong")
                 answers = {question: server.await_reply(question) for question in questions}
                 job.stop()
-                shutil.rmtree(self.scratch / "stopped")
+                shutil.rmtree(self.scratch / "stopped.partial")
                 for question, answer in answers.items():
                     self.train(ranks, *settings, f"solver.epochs={answer['version'].removeprefix('epoch-')}")
                     self.assertEqual(rows_in(answer), rows_in(Server(self, "out/model").answer(question)))

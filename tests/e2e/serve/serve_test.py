@@ -133,13 +133,13 @@ class ServeTest(ProgramTest):
         self.train()
         server = Server(self, "m", "--time-limit", "1h")
         clients = [server.connect() for _ in range(6)]
-        for client in clients:  # 34 MB each
+        for client in clients:  # 29 MB each
             client.request("POST", "/recommend", json.dumps({"users": ["u1"] * 40, "top": 2000}))
             client.sock.recv(1, socket.MSG_PEEK)
             server.answer("/recommend?user=u1")
         with self.assertRaises((http.client.IncompleteRead, ConnectionError)):
             clients[0].getresponse().read()
-        self.assertEqual(clients[-1].getresponse().read().count(b'"score"'), 80000)
+        self.assertEqual(clients[-1].getresponse().read().count(b'"score"'), 40 * 1700)  # u1 has seen 300 items.
 
     def test_a_model_is_replaced_under_load_and_no_answer_is_lost_or_mixed(self):
         question = f"/recommend?users={','.join(self.users[:8])}&top=3"

@@ -125,11 +125,10 @@ bool check_input_sizes(const FollowPlan& plan, const std::string& step, ThreadPo
     // The lines may all be there, but be duplicates or filtered out, or have been missing during training.
     if (publishes && key == "data.train" && has >= kLeastShare * had) {
       has = json_number(provenance_of_model(model), "/entries").value_or(0.0);
-      had =
-          is_meant ? 0.0 : std::min(json_number(provenance_of_model(plan.model()), "/entries").value_or(0.0), expected);
+      had = std::min(json_number(provenance_of_model(plan.model()), "/entries").value_or(0.0), expected);
       entries_per_line = has / std::max(total_lines(now), 1.0);
     }
-    if (has < kLeastShare * had) {
+    if (!is_meant && has < kLeastShare * had) {
       log.warn(fmt::format(
           "{}: the input has shrunk to {} entries where earlier exports had {:.0f}; repair it, or if this is "
           "meant, create the empty file {}.accept",

@@ -89,13 +89,13 @@ void LastEpochSaver::write_under_lock(WorkerResults achieved) {
   const OutputConfig& output = run_.config.output;
   const auto turn = take_survivor_lock(run_.config);
   remove_stale_temporaries(output.model, log);
-  ModelTarget target(partial_path(output.model));
+  const std::filesystem::path partial = partial_path(output.model);
   const bool is_published = (achieved.publication_status || training_.has_ended(GroupEnd::Kind::kCutOff)) &&
                             identity_of_model(output_) != earlier_output_;
   // The run may continue without a worker that was cut off, so the survivor with the latest epoch wins.
-  if (is_published || (identity_of_model(target.directory) != earlier_partial_ && is_model(target.directory) &&
-                       json_number(read_manifest(target.directory), "/trained/epochs") >= training_.kept_epoch())) {
-    log.info("this run's model is already saved in " + (is_published ? output_ : target.directory).string());
+  if (is_published || (identity_of_model(partial) != earlier_partial_ && is_model(partial) &&
+                       json_number(read_manifest(partial), "/trained/epochs") >= training_.kept_epoch())) {
+    log.info("this run's model is already saved in " + (is_published ? output_ : partial).string());
     return;
   }
   events::announce_saving(run_.console.err);
@@ -106,13 +106,15 @@ void LastEpochSaver::write_under_lock(WorkerResults achieved) {
   const LoadedData& data = training_.inputs().data;
   add_run_facts(run_, data, training_.kept_epoch(), model);
   if (finishing_alters_rows(run_.config, data)) load_items(model);
-  finish_model(model, run_, data, output.keep_seen, nullptr, run_.engine, Log());
+  try {
+    finish_model(model, run_, data, output.keep_seen, nullptr, run_.engine, Log());
+  } catch (const Error&) {  // Damaged interactions must not cost the factors.
+    finish_model(model, run_, data, false, nullptr, run_.engine, Log());
+  }
   mark_as_salvaged(model, training_.mark());
-  target.keeps_seen = output.keep_seen;
-  save_model(model, target);
+  save_model(model, partial);
   log.warn(fmt::format("training failed: epoch {}, the {} epoch, was saved to {}{}", training_.kept_epoch(),
-                       training_.inputs().options.stop_after > 0 ? "best" : "last complete",
-                       target.reference().string(),
+                       training_.inputs().options.stop_after > 0 ? "best" : "last complete", partial.string(),
                        output.snapshots.empty() ? "" : "; use --resume to continue from the latest checkpoint"));
 }
 
