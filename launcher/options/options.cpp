@@ -58,6 +58,7 @@ Exit status:
   0      all workers succeeded, or the job recovered from the failures
   1      system error
   2      invalid command line
+  4      training was stopped
   124    --time-limit was reached
   143    SIGTERM, with --leave-on-sigterm or --fail-on-sigterm
   other  the status of the first worker that failed; 128 + N if signal N ended it (130 for Ctrl-C))";

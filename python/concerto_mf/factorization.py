@@ -531,7 +531,7 @@ class Factorization(ModelQueries, FittedModel):
     def _configured_for(self, data: Any, values: Any, validation: Any) -> Iterator[Factorization]:
         """Yields a copy of the estimator that has the objective that suits `data`, and the validation set."""
         run = copy.copy(self)
-        if isinstance(self.objective, DefaultText) and not self.events and (not is_text_file(data) or may_exist(data)):
+        if isinstance(self.objective, DefaultText) and not self.events:
             layout = layout_settings(dict(self._settings()) | column_settings(self.columns))
             run._value_kind = value_kind(data, values, {} if is_text_file(data) else self._columns(data), layout)
         with contextlib.ExitStack() as stack:

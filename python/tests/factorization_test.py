@@ -360,7 +360,7 @@ def test_mistakes_name_the_argument(tmp_path):
             (lambda: trained([(1.5, 2)]), "fraction"),
             (lambda: Factorization().fit([(1, 2, 3.0), (1, 3, np.nan)]), "position 1.*the value is missing"),
             (lambda: Factorization().fit(plays(), [1.0]), "y: the length differs"),
-            (lambda: Factorization().fit(plays()), 'use objective="implicit"'),
+            (lambda: Factorization("explicit").fit(plays()), 'use objective="implicit"'),
             (lambda: trained(settings={"solver": {"epochs": 3}}), "solver must be a number, a string"),
             (lambda: model.similar([1, 2]), "item must be a single id"),
             (lambda: Factorization("guess").fit(plays()), "is not one of explicit, implicit"),

@@ -96,7 +96,7 @@ def test_a_pandas_index_is_not_a_value(tmp_path):
     frame = stars()[["user", "item"]].set_axis(["who", "what"], axis=1).sample(frac=1, random_state=1)
     frame.to_parquet(tmp_path / "data.parquet")
     with pytest.raises(ValueError, match="has no values"):
-        factors(tmp_path / "data.parquet")
+        factors(tmp_path / "data.parquet", objective="explicit")
     np.testing.assert_array_equal(factors(tmp_path / "data.parquet", objective="implicit"),
                                   factors(frame, objective="implicit"))
 

@@ -128,8 +128,8 @@ void add_prune(CLI::App& program, PruneArguments& arguments) {
   command.add_option("STORE", arguments.store, "SQLite file or postgresql:// URL")->required();
   command
       .add_option("MODEL", arguments.models,
-                  "The models that use the store, to which those of train --follow are added. An event is kept until "
-                  "all their versions have learned it")
+                  "The models that use the store, besides followed ones. An event is kept until all their versions "
+                  "have learned it")
       ->required();
   command
       .add_option("--older-than", arguments.older_than,
@@ -227,7 +227,7 @@ void add_update(CLI::App& program, UpdateArguments& arguments) {
       ->required();
   command.add_option("--tag", arguments.tag, "Write the result as a version with this name")->type_name("NAME");
   add_file_option(command, "--history", arguments.history,
-                  "All earlier interactions. Required unless the model was trained with output.keep_seen");
+                  "All earlier interactions. Required if the model does not store them");
   command.add_flag("--again", arguments.learns_again, "Learn DATA even if the model has already learned it");
   command
       .add_option("--event-store", arguments.event_store,

@@ -134,7 +134,7 @@ const std::vector<KeyRule>& rules() {
        "is listed. With this key, model.objective defaults to \"implicit\" and model.values to \"weight\"."},
       {"data.event_store", TextKey{at<&Config::data, &DataConfig::event_store>},
        "The event store of a server: the path of an SQLite file, or a postgresql:// URL. Its events are added to "
-       "data.train, and its erased users are left out. It needs output.keep_seen."},
+       "data.train, and its erased users are left out."},
       {"data.event_position", LongCountKey{at<&Config::data, &DataConfig::event_position>, std::uint64_t{1} << 53U},
        "Reads data.event_store only up to the position that an earlier model has recorded, to repeat that run. If 0, "
        "all events are read."},
@@ -279,7 +279,7 @@ const std::vector<KeyRule>& rules() {
       {"model.repeat_weight", RealKey{at<&Config::model, &ModelConfig::repeat_weight>, kListWeight},
        "With model.repeats: adds this weight to an item's score for each day on which the user had it. The model's "
        "best "
-       "item then has the score 1. Try 1. Needs timestamps and output.keep_seen."},
+       "item then has the score 1. Try 1. Needs timestamps."},
       {"model.repeat_half_life", TextKey{at<&Config::model, &ModelConfig::repeat_half_life>},
        "The age, such as \"120d\", at which such a day counts half. By default, all days count the same."},
       {"model.bestseller_weight", RealKey{at<&Config::model, &ModelConfig::bestseller_weight>, kListWeight},
@@ -436,10 +436,9 @@ const std::vector<KeyRule>& rules() {
        "\"etcd://HOST:PORT[,HOST:PORT...]\". An etcd address must equal the launcher's --rendezvous."},
       {"cluster.collectives", WordKey{at<&Config::cluster, &ClusterConfig::collectives>, kCollectives},
        "The transport between workers: \"gloo\" uses TCP, \"channel\" uses TLS, and \"nccl\" needs a GPU for each "
-       "worker (not yet run on a GPU). Between machines, \"auto\" chooses \"channel\" and refuses to give up NCCL, "
-       "unless security.trusted_fabric is set. "
-       "Otherwise it chooses \"nccl\" if each worker has its own GPU and NCCL is found, and \"gloo\" in all other "
-       "cases. If a worker was built without Gloo, unencrypted channels take its place."},
+       "worker (not yet run on a GPU). \"auto\" chooses \"nccl\" if each worker has its own GPU and NCCL is found, and "
+       "otherwise \"gloo\", or \"channel\" between machines. There, only \"channel\" is allowed without "
+       "security.trusted_fabric. If a worker was built without Gloo, unencrypted channels take its place."},
       {"cluster.network_interface", TextKey{at<&Config::cluster, &ClusterConfig::network_interface>},
        "The network interface for Gloo and TLS channels, such as \"eth0\". The default is the one that the host name "
        "resolves to, or loopback on a single machine. NCCL chooses its own interface, unless NCCL_SOCKET_IFNAME is "

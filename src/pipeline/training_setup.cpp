@@ -98,18 +98,18 @@ void require_something_to_learn(const Config& config, const LoadedData& loaded) 
   }
 }
 
-/// Throws if the run needs the metrics of its test set, but was trained on all of its pairs that could be scored.
-/// Without conditions, error metrics on the training data are allowed, because they show how well the model fits.
+/// Throws if the run needs the metrics of its test set, but none of its pairs can be scored. Without conditions, error
+/// metrics on the training data are allowed, because they show how well the model fits.
 void require_something_to_score(const TrainingSetup& setup, const LoadedData& data) {
   const Config& config = setup.config;
   const PreparedTestFacts& set = data.test_facts;
-  if (wants_repeats(config) || (config.output.publish_if.empty() && has_rating_metric(setup.options.metrics))) return;
+  const EntryIndex trained = wants_repeats(config) ? 0 : set.trained;
+  if (config.output.publish_if.empty() && (trained == 0 || has_rating_metric(setup.options.metrics))) return;
   const bool scores_unknown = !data.test_visits.empty() || expects_cold_ids(config.data);
-  if (set.trained == 0 || set.trained < (scores_unknown ? set.entries : set.known)) return;
+  if (set.entries == 0 || trained < (scores_unknown ? set.entries : set.known)) return;
   throw Error(ErrorCode::kBadInput,
-              fmt::format("there is nothing to score, because all {} interactions of known users and items are also in "
-                          "the training data; remove them from it, or set model.repeats = true to score repeats",
-                          set.trained),
+              "there is nothing to score, because every interaction has an unknown id or is also in the training data; "
+              "check the file, or set model.repeats = true if repeats are meant",
               "data.test");
 }
 

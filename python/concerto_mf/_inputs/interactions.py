@@ -78,7 +78,7 @@ def _read_table(data: Any, values: Any, reading: ReadOptions, name: str, only_pa
 
 def value_kind(data: Any, values: Any, columns: Mapping[str, Any], layout: Mapping[str, Any]) -> str:
     """Returns "ratings" for unnamed values or a column with a name such as "rating", or else "amounts" or "none"."""
-    with contextlib.suppress(ValueError, OSError):  # Errors are reported later, when the data is read.
+    with contextlib.suppress(ValueError, OSError, RuntimeError):  # Reading the data reports them.
         if is_text_file(data):
             return _engine.value_kind(os.fsdecode(data), list(layout.items()))
         if values is None and not hasattr(data, "tocoo"):

@@ -1,4 +1,4 @@
-// Implements the file locks and manifest marks by which survivors coordinate (see survivors.hpp).
+// Implements the lock by which survivors coordinate (see survivors.hpp).
 #include "cluster/recovery/survivors.hpp"
 
 #include <cerrno>

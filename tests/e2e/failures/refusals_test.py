@@ -69,6 +69,13 @@ class RefusalsTest(TrainingJobsTest):
                     self.assertFalse((self.scratch / "m").exists())
         self.run_train(1, "log.csv", "--test", "test.csv", status=0)  # This measures the fit.
 
+    def test_a_gate_refuses_a_test_set_of_unknown_ids(self):
+        self.table("log.csv", self.noise)
+        self.table("test.csv", [(f"new{user}", *rest) for user, *rest in self.noise[:500]])
+        for workers, words in ((1, ()), (2, ()), (1, ("--repeats",))):
+            said = self.run_train(workers, "log.csv", "--test", "test.csv", *GATE, *words, status=2)
+            self.assertIn("data.test: there is nothing to score", said)
+
     def test_an_evaluation_without_a_metric_is_refused(self):
         self.run_train(1, self.table("log.csv", self.noise), "--objective", "implicit", status=0)
         evaluate = (PROGRAM, "evaluate", "m", "--data", "log.csv", "--report", "metrics.json")

@@ -251,6 +251,12 @@ class FollowerTest(StoreTest):
         self.run_well(*self.following())
         self.server = self.serve()
 
+    def test_a_follower_does_not_retrain_without_the_store(self):
+        before = self.digests("m")
+        done = self.call("train", "log.csv", "--out", "m", "--follow", "once")
+        self.assertEqual((done.returncode, self.digests("m")), (2, before))
+        self.assertIn("--event-store: retraining would lose the model's events and erasures", done.stderr)
+
     def test_two_followers_share_the_archive_and_wait_for_each_other(self):
         self.run_well(*self.following("b"))
         for user, first, second in (("ann", "m", "b"), ("bob", "b", "m")):

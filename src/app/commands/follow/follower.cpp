@@ -127,6 +127,11 @@ class Follower {
     if (!data.event_store.empty()) {
       note_inputs(inputs_of(data));  // A new store is no more readable than the data.
       (void)plan_.join_store(store_.emplace(data.event_store, true, key));
+    } else if (plan_.retrains() && !event_cursors_of_model(plan_.model()).empty()) {
+      throw Error(ErrorCode::kBadInput,
+                  "retraining would lose the model's events and erasures; pass their store, or train once without "
+                  "--follow",
+                  "--event-store");
     }
     read_state();
     clean_up();
