@@ -220,7 +220,7 @@ class FittedModel:
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         files, lineage = state.pop("_files", None), state.pop("_lineage", ({}, False))
-        if state.pop("_has_ratings", True) is False and (state.get("auto") or (state["settings"] or {}).get("model.auto")):
+        if not state.pop("_has_ratings", True):
             state["_value_kind"] = "amounts"
         self.__dict__.update(_OLD_PICKLE_DEFAULTS | state, _known_ids={})
         if files is not None:  # The machine that loads a pickle may have no GPU.

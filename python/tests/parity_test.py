@@ -1,8 +1,6 @@
 """What the estimator shares with the command: seen items, warnings, publishing, defaults, ids and times."""
 import copy
 import pickle
-import subprocess
-import sys
 
 import numpy as np
 import pandas as pd

@@ -87,13 +87,12 @@ void require_something_to_learn(const Config& config, const LoadedData& loaded) 
                 data.train);
   }
   for (const Side side : {Side::kUsers, Side::kItems}) {
-    const bool is_users = side == Side::kUsers;
-    const bool has_features = !(is_users ? data.user_features : data.item_features).empty();
+    const bool has_features = !(side == Side::kUsers ? data.user_features : data.item_features).empty();
     if (has_features || train.lengths(side).rows_with_entries() < train.entries()) continue;
     throw Error(ErrorCode::kBadInput,
                 fmt::format("every {0} has only one interaction, so there is nothing to learn; check that "
                             "data.columns.{0} names the {0} and not the event",
-                            is_users ? "user" : "item"),
+                            side_name(side)),
                 data.train);
   }
 }

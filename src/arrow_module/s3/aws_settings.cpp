@@ -58,13 +58,14 @@ Sections read_sections(const std::string& file) {
     const std::size_t sign = text.find_first_of("=:");
     const std::string key = lower_case(trim_whitespace(text.substr(0, sign)));
     const std::string value = trim_whitespace(text.substr(sign + 1));
+    // NOLINTNEXTLINE(clang-analyzer-core.CallAndMessage): a parent exists only within a section.
     if (is_nested && !(*section)[parent].empty()) {
       (*section)[parent] += ' ' + text;
     } else if (text.starts_with('[') && text.find(']') != std::string::npos) {
       section = &sections[section_name(text)];
       parent.clear();
     } else if (section == nullptr || sign == std::string::npos ||
-               !section->emplace((is_nested ? parent + '.' : "") + key, value).second) {
+               !section->emplace((is_nested ? parent + '.' : "").append(key), value).second) {
       throw Error(ErrorCode::kBadInput,
                   "expected a [section], or a key = value that is new in its section; correct the line, and save the "
                   "file as UTF-8 without a byte order mark",

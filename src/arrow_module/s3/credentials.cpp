@@ -64,7 +64,8 @@ Credentials keys_of_environment() {
 /// Runs a profile's `credential_process`. Returns no keys if it fails.
 Credentials keys_of_command(const std::string& command) {
   std::string output;
-  if (FILE* const pipe = popen(command.c_str(), "re")) {  // NOLINT(cert-env33-c): the user's own command
+  // NOLINTNEXTLINE(cert-env33-c,bugprone-command-processor): the user's own command
+  if (FILE* const pipe = popen(command.c_str(), "re")) {
     for (int letter = 0; (letter = std::fgetc(pipe)) != EOF;) output += static_cast<char>(letter);
     if (pclose(pipe) > 0) output.clear();
   }

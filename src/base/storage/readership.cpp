@@ -78,6 +78,7 @@ void Readership::restrict(const std::filesystem::path& made) const {
   for (const std::filesystem::path& path : path_and_files(made)) {
     const bool has_group = group_ && ::chown(path.c_str(), static_cast<uid_t>(-1), *group_) == 0;
     std::error_code ignored;  // Some file systems have no permissions.
+    // NOLINTNEXTLINE(clang-analyzer-optin.core.EnumCastOutOfRange): perms is a bit mask.
     std::filesystem::permissions(path, static_cast<std::filesystem::perms>(S_IRWXO | (has_group ? 0 : S_IRWXG)),
                                  std::filesystem::perm_options::remove, ignored);
   }

@@ -191,7 +191,7 @@ class LevelsTest(LaunchingTest):
         self.assertIn("rank 1", err)
         self.assertIn("signal 9", err)
         self.assertRegex(out + err, r"rank 1 (is dead|ended|failed|did not)")
-        self.assertEqual([p.name for p in self.scratch.iterdir() if "model" in p.name], ["model"])
+        self.assertEqual([p.name for p in self.scratch.iterdir() if "model" in p.name], ["model.partial"])
 
     def test_a_stop_keeps_what_all_have(self):
         (self.scratch / "run.toml").write_text(CONFIG.format(kind="als", epochs=100000))

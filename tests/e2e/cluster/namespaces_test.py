@@ -185,7 +185,7 @@ class TwoMachinesTest(LaunchingTest):
             _, err = process.communicate(timeout=100)
             self.assertNotEqual(process.returncode, 0, err)
             self.assertRegex(err, r"rank [01] is dead|node [01]|the rendezvous store was lost|heartbeat")
-        self.assertTrue((self.scratch / "model" / "manifest.json").exists())
+        self.assertTrue((self.scratch / "model.partial" / "manifest.json").exists())
 
 
 if __name__ == "__main__":

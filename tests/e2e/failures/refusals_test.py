@@ -43,7 +43,8 @@ class RefusalsTest(TrainingJobsTest):
     def test_features_link_users_with_one_interaction(self):
         self.table("users.csv", [(f"e{line}", f"k{line % 5}") for line in range(1000)], "user,kind")
         self.table("log.csv", [(f"e{line}", f"p{line % 20}") for line in range(1000)], "user,item")
-        self.run_train(1, "log.csv", "--objective", "implicit", "--user-features", "users.csv", "--factors", 4, status=0)
+        self.run_train(1, "log.csv", "--objective", "implicit", "--user-features", "users.csv", "--factors", 4,
+                       status=0)
 
     def test_a_gate_leaves_out_the_pairs_that_were_trained_on(self):
         self.table("log.csv", self.noise[300:])

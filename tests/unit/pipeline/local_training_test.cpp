@@ -76,6 +76,7 @@ TEST_F(LocalTrainingTest, SeenItemsAreStoredOnlyOnRequestAndAreVerified) {
   config_.data.split = SplitConfig{.test = 0.25};
   const Model model = train().model;
   ModelTarget target(folder_ / "seen.model");
+  target.keeps_seen = false;
   save_model(model, target);
   EXPECT_EQ(load_model(target.directory, SeenPart::kPairs).seen, nullptr);
   target.keeps_seen = true;

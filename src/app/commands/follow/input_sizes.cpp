@@ -9,11 +9,12 @@
 
 #include "base/storage/storage.hpp"
 #include "data/times/log_end.hpp"
+#include "recommend/histories.hpp"
 #include "setup/data/sources/entry_files.hpp"
 #include "setup/data/sources/prepared_source.hpp"
 #include "setup/data/training_data.hpp"
 #include "setup/json_text.hpp"
-#include "setup/model/model_files.hpp"
+#include "setup/provenance.hpp"
 
 namespace concerto {
 namespace {
