@@ -364,7 +364,7 @@ Config implied_by_named_keys(const Config& config) {
 }
 
 Config default_config(std::string_view objective) {
-  return make_config({{"model.objective", std::string(objective)}});  // An empty value leaves the key unset.
+  return objective.empty() ? make_config({}) : make_config({{"model.objective", std::string(objective)}});
 }
 
 }  // namespace concerto
