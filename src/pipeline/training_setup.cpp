@@ -92,7 +92,7 @@ void require_something_to_learn(const Config& config, const LoadedData& loaded) 
     throw Error(ErrorCode::kBadInput,
                 fmt::format("every {0} has only one interaction, so there is nothing to learn; check that "
                             "data.columns.{0} names the {0} and not the event",
-                            side_name(side)),
+                            side == Side::kUsers ? "user" : "item"),
                 data.train);
   }
 }

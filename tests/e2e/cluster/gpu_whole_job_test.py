@@ -101,7 +101,7 @@ class GpuWholeJobTest(SimulatedJobs):
 
     @long_only
     def test_an_update_sums_the_users_that_it_does_not_hold_on_the_gpu(self):
-        self.write_clicks(users=140_000, items=4000, each=1)
+        self.write_clicks(users=140_000, items=4000, each=2)
         for loss in ((), SOFTMAX):
             with self.subTest(loss=loss):
                 self.assert_updates_agree((*CLICKS, *loss, "model.rank=64"), tolerance=0.02 if loss else 2e-3)

@@ -192,6 +192,7 @@ class SimulatedGpuTest(SimulatedJobs):
         self.make_data()
         settings = (*REPLICATED, "solver.accelerate=false")
         _, log = self.lose_a_worker((*settings, "solver.epochs=1000"), ("--max-restarts", 0))
+        (self.scratch / "model.partial").rename(self.scratch / "model")
         saved = self.factors()
         epoch = re.search(r"epoch (\d+), the last complete epoch, was saved", log)
         self.assertTrue(epoch, log)

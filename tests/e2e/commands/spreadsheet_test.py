@@ -70,7 +70,7 @@ class SpreadsheetTest(ProgramTest):
 
     @long_only
     def test_more_rows_than_a_sheet_holds(self):
-        self.train([f"u{k}" for k in range(1025)], [f"i{k}" for k in range(1024)])
+        self.train([f"u{k}" for k in range(1025)] * 2, [f"i{k}" for k in range(1100)])
         said = self.refused("recommend", "m", "--users", "all", "--top", 1024, "--format", "excel", "--out", "top.xlsx")
         self.assertIn("1,048,576 rows", said)
         self.assertNotIn("top.xlsx", self.names())

@@ -102,7 +102,7 @@ class TooFewWorkersTest(PartitionedSgdTest):
                 self.assertNotIn("all replicas of", "".join(job.lines))
         self.assertNotRegex(job.stop(), "training continues with [12] worker")
         self.assertEqual(self.read_json("report.json")["membership"]["ranks_lost"], 3)
-        self.assertEqual(self.zero_users(rank=512), self.users_without_data)
+        self.assertEqual(self.zero_users("out/model.partial", rank=512), self.users_without_data)
 
     @long_only
     def test_without_a_replacement_the_job_saves_its_last_epoch(self):

@@ -38,7 +38,7 @@ class SeparateDisksTest(ElasticJobsTest):
 
     def take_model(self):
         """Returns the files that do not depend on rounding, and checks that the users get the items of their group."""
-        model = min(self.scratch.glob("m?/model*"))
+        model = min(self.scratch.glob("m?/model*/manifest.json")).parent
         lists = [line.split() for line in self.call(PROGRAM, "recommend", model, "--users", "all", "--top", 1)
                  .stdout.splitlines()]
         self.assertGreater(sum(int(user[1:]) % 5 == int(item[1:]) % 5 for user, item, _ in lists), 2950)

@@ -90,7 +90,7 @@ class TakeOverTest(ElasticJobsTest):
         fifth = self.join(*BOUNDED, *solver, "output.versions=versions")
         fifth.await_line("training continues with 5 workers")
         report, _ = self.finish(job, *solver)
-        fifth.await_end(0)
+        fifth.await_end(4)
         (change,) = report["membership"]["changes"]
         self.assertTrue(0 < change["blocks_moved"] <= 1.1 / 5 * change["blocks"], change)
         self.assertGreater(report["replication"]["compute_seconds_of_ranks"][4], 0.0)

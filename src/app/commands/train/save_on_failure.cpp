@@ -89,7 +89,7 @@ void LastEpochSaver::write_under_lock(WorkerResults achieved) {
   const OutputConfig& output = run_.config.output;
   const auto turn = take_survivor_lock(run_.config);
   remove_stale_temporaries(output.model, log);
-  const std::filesystem::path partial = partial_path(output.model);
+  const auto partial = partial_path(output.model);
   const bool is_published = (achieved.publication_status || training_.has_ended(GroupEnd::Kind::kCutOff)) &&
                             identity_of_model(output_) != earlier_output_;
   // The run may continue without a worker that was cut off, so the survivor with the latest epoch wins.
