@@ -62,7 +62,7 @@ class TrainingTest(LaunchingTest):
 
     def follow(self, process):
         """Waits for its second epoch. Returns a function that waits for its end, and gives status and output."""
-        lines = []
+        lines = self.lines = []
 
         def read():
             for line in process.stdout:

@@ -168,7 +168,7 @@ class ContainerTest(ImageTest):
         self.assertEqual((status, said.splitlines()[-1]),
                          (137, "run-job: error: container job-0 (ranks 0 to 1) was killed by SIGKILL"), said)
         self.assertIn("-o out -c 0 0", self.podman.output("iptables", "-t", "mangle", "-v", "-S", "POSTROUTING"))
-        self.assertTrue((self.scratch / "model" / "manifest.json").exists())
+        self.assertTrue((self.scratch / "model.partial" / "manifest.json").exists())
         self.assert_nothing_is_left()
 
     def test_a_killed_container_is_survived(self):
@@ -176,7 +176,8 @@ class ContainerTest(ImageTest):
                                               *TRAIN, *ENDLESS))
         finish = self.follow(process)
         self.podman.run("podman", "kill", "job-1")
-        process.send_signal(signal.SIGINT)  # the survivor cannot write the model before it has got over the loss
+        self.await_that(lambda: re.search("the launcher of node 1 .*is lost", "".join(self.lines)), "the loss")
+        process.send_signal(signal.SIGINT)
         status, said = finish()
         self.assertEqual(status, 4, said)
         self.assertIn("run-job: container job-1 (rank 1) was lost during the job\n", said)
