@@ -379,7 +379,7 @@ def test_mistakes_name_the_argument(tmp_path):
         Factorization().fit(tmp_path / "absent.csv")
     hidden = ratings().rename(columns={"rating": "mark"}).assign(genre="x")[["user", "item", "genre", "mark"]]
     with pytest.raises(ValueError, match="select the rating column"):
-        Factorization().fit(hidden)
+        Factorization("explicit").fit(hidden)
     with pytest.warns(UserWarning, match="user = b, item = a, value = c"):
         Factorization(rank=2).fit(pd.DataFrame({"b": [1, 2], "a": [3, 4], "c": [1.5, 2.5]}))
 
