@@ -82,7 +82,7 @@ class Ratings {
   /// Sets the name of these interactions in warnings. The default is the path of their file.
   void set_name(std::string name);
 
-  /// Adds one interaction.
+  /// Adds one interaction. If all values are 1 and no objective is set, train() treats them as implicit feedback.
   ///
   /// @throws Error{kBadInput} if an id is empty or `value` is not finite, or if `value` is not 1 and the interactions
   ///         came from read() or from() without values
