@@ -40,7 +40,7 @@ target_link_libraries(bench_store PRIVATE concerto_flags concerto_comm_embedded 
   concerto_comm concerto_base fmt::fmt)
 
 # Epochs on many GPUs, predicted.
-add_executable(bench_cluster_model comm/cluster_model.cpp)
+add_executable(bench_cluster_model comm/cluster_model.cpp comm/epoch_cost.cpp)
 target_link_libraries(bench_cluster_model PRIVATE concerto_flags concerto_cluster_train concerto_data
   concerto_base fmt::fmt)
 

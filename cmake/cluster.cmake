@@ -18,7 +18,7 @@ concerto_sources(cluster_trainers src/cluster/async/trainer src/cluster/async/ep
   src/cluster/sync/alternating_way.cpp src/cluster/sync/collective.cpp src/cluster/sync/rotating_way.cpp
   src/cluster/sync/sharded_plan.cpp
   src/cluster/sync/sharded.cpp src/cluster/sync/sharded_popularity.cpp src/cluster/sync/sharded_way.cpp
-  src/cluster/sync/summing_way.cpp src/cluster/sync/exchange_buffer.cpp src/legacy/epoch_cost.cpp)
+  src/cluster/sync/summing_way.cpp src/cluster/sync/exchange_buffer.cpp)
 concerto_layer(cluster_train ${cluster_trainers} USES concerto_train concerto_node concerto_replication)
 
 set(transports audit embedded etcd gloo nccl tls)
@@ -26,9 +26,6 @@ list(TRANSFORM transports PREPEND src/comm/ OUTPUT_VARIABLE transport_folders)
 concerto_layer(comm src/comm EXCEPT ${transport_folders} USES Threads::Threads)
 concerto_optimize(cluster_train comm replication QUICK -O1)
 concerto_optimize(node RELEASE -O1 QUICK -Og)
-if(NOT CONCERTO_CLUSTER AND NOT CONCERTO_PROGRAMS)
-  return()
-endif()
 
 # Transports, stores and the audit log.
 concerto_layer(comm_audit src/comm/audit USES nlohmann_json::nlohmann_json OpenSSL::Crypto)
@@ -41,9 +38,8 @@ if(Gloo_FOUND)
 else()
   concerto_layer(comm_gloo src/comm/gloo EXCEPT src/comm/gloo/gloo_transport.cpp USES concerto_comm_tls concerto_comm)
 endif()
-concerto_layer(comm_inproc src/legacy/inproc_communicator.cpp src/legacy/inproc_hub.cpp USES concerto_comm)
 concerto_layer(comm_nccl src/comm/nccl USES concerto_comm_gloo concerto_comm)
 concerto_layer(comm_tls src/comm/tls USES concerto_comm OpenSSL::SSL)
 target_include_directories(concerto_comm_tls SYSTEM PUBLIC ${BOOST_HEADERS})
 concerto_optimize(comm_gloo comm_nccl comm_tls QUICK -Og)
-concerto_optimize(comm_audit comm_embedded comm_etcd comm_inproc RELEASE -O1 QUICK -Og)
+concerto_optimize(comm_audit comm_embedded comm_etcd RELEASE -O1 QUICK -Og)

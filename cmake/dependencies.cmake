@@ -72,7 +72,7 @@ if(NOT TOMLPLUSPLUS_FOUND)
   set_target_properties(PkgConfig::TOMLPLUSPLUS PROPERTIES INTERFACE_INCLUDE_DIRECTORIES ${TOMLPLUSPLUS_HEADERS})
 endif()
 
-if(CONCERTO_CLUSTER OR CONCERTO_PROGRAMS)
+if(CONCERTO_PROGRAMS)
   concerto_require_package(libssl-dev OpenSSL 3)
   concerto_require_package(libcurl4-openssl-dev CURL)
   concerto_require_header(libboost-dev BOOST_HEADERS boost/beast.hpp)

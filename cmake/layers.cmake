@@ -149,16 +149,16 @@ function(concerto_small_batches size)
   endif()
 endfunction()
 
-# Compiles files of src/NAME/page into a library. Each FUNCTION is declared in src/NAME/HEADER. It returns the text of
+# Compiles files of src/PLACE/page into a library. Each FUNCTION is declared in src/PLACE/HEADER. It returns the text of
 # its file as a std::string_view, with the styles and scripts that it names: its own, those in src/page, and Chart.js.
-#   concerto_embed_page(NAME HEADER FUNCTION=FILE...)
-function(concerto_embed_page name header)
+#   concerto_embed_page(NAME PLACE HEADER FUNCTION=FILE...)
+function(concerto_embed_page name place header)
   set(source ${PROJECT_BINARY_DIR}/generated/${name}_page.cpp)
-  set(folder ${PROJECT_SOURCE_DIR}/src/${name}/page)
+  set(folder ${PROJECT_SOURCE_DIR}/src/${place}/page)
   set(script ${PROJECT_SOURCE_DIR}/cmake/embed.cmake)
   file(GLOB files CONFIGURE_DEPENDS ${folder}/* ${PROJECT_SOURCE_DIR}/src/page/common.* ${CONCERTO_CHART_JS})
   add_custom_command(OUTPUT ${source} DEPENDS ${files} ${script} VERBATIM
-    COMMAND ${CMAKE_COMMAND} -DOUT=${source} -DHEADER=${name}/${header} -DFOLDER=${folder} "-DFUNCTIONS=${ARGN}"
+    COMMAND ${CMAKE_COMMAND} -DOUT=${source} -DHEADER=${place}/${header} -DFOLDER=${folder} "-DFUNCTIONS=${ARGN}"
       "-DFILES=${files}" "-DCHART_JS=${CONCERTO_CHART_JS}" -P ${script})
   # In the library itself, the command would wait for all that the library links, and hold up those that link it.
   add_library(concerto_${name}_page OBJECT ${source})

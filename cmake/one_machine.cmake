@@ -1,11 +1,11 @@
 # The libraries that train and recommend on one machine. None of them uses the cluster code.
 set(engine_system_libraries -lfmt -lsimdjson -lutf8proc -lhwy -lxxhash -lzip -lzstd -lz -lbz2 -llzma)  # for users of the archive
-concerto_layer(base src/base USES PkgConfig::XXHASH Threads::Threads ${CMAKE_DL_LIBS})
-set_source_files_properties(src/base/storage/arrow_module.cpp PROPERTIES SKIP_PRECOMPILE_HEADERS ON
+concerto_layer(base src/base src/io USES ZLIB::ZLIB PkgConfig::ZSTD BZip2::BZip2 LibLZMA::LibLZMA PkgConfig::XXHASH
+  Threads::Threads ${CMAKE_DL_LIBS})
+set_source_files_properties(src/io/storage/arrow_module.cpp PROPERTIES SKIP_PRECOMPILE_HEADERS ON
   COMPILE_DEFINITIONS CONCERTO_MODULE_FOLDER="${CMAKE_INSTALL_PREFIX}/lib/concerto")
-concerto_layer(data src/data
-  USES ZLIB::ZLIB PkgConfig::ZSTD BZip2::BZip2 LibLZMA::LibLZMA PkgConfig::LIBZIP Iconv::Iconv
-    PkgConfig::SIMDJSON PkgConfig::UTF8PROC)
+concerto_layer(table src/table USES ZLIB::ZLIB PkgConfig::LIBZIP Iconv::Iconv PkgConfig::SIMDJSON PkgConfig::UTF8PROC)
+concerto_layer(data src/data src/events USES concerto_table PkgConfig::UTF8PROC)
 target_include_directories(concerto_data SYSTEM PRIVATE ${SQLITE_HEADERS} ${LIBPQ_HEADERS})
 concerto_layer(model src/model USES concerto_data nlohmann_json::nlohmann_json)
 
@@ -55,23 +55,18 @@ add_subdirectory(kernels/cuda)
 
 concerto_layer(train src/train src/compute USES concerto_model concerto_data)
 concerto_layer(settings src/config EXCEPT src/config/toml USES concerto_train concerto_model)
-concerto_layer(setup src/setup USES concerto_settings concerto_train concerto_kernels_cuda concerto_kernels_cpu
-  concerto_kernels_reference concerto_model concerto_data nlohmann_json::nlohmann_json)
-concerto_layer(recommend src/recommend USES concerto_setup)
-concerto_layer(pipeline src/pipeline USES concerto_recommend concerto_tune concerto_setup)
-concerto_layer(tune src/tune USES concerto_settings nlohmann_json::nlohmann_json)
-concerto_embed_page(tune page_skeleton.hpp tune::page_skeleton=index.html)
-concerto_layer(library src/library USES concerto_pipeline concerto_recommend concerto_tune concerto_setup)
+concerto_layer(machine src/machine USES concerto_settings concerto_train concerto_kernels_cuda concerto_kernels_cpu
+  concerto_kernels_reference concerto_model concerto_data)
+concerto_layer(load src/load USES concerto_machine nlohmann_json::nlohmann_json)
+concerto_layer(recommend src/recommend USES concerto_load)
+concerto_layer(run src/run USES concerto_recommend concerto_load nlohmann_json::nlohmann_json)
+concerto_embed_page(run run/tune page_skeleton.hpp tune::page_skeleton=index.html)
+concerto_layer(api src/api USES concerto_run concerto_recommend concerto_load)
 concerto_small_batches(6 model)
 concerto_optimize(kernels_reference train)
-concerto_optimize(model pipeline recommend setup QUICK -O1)
-concerto_optimize(library QUICK -Og)
-concerto_optimize(settings tune RELEASE -O1 QUICK -Og)
-
-# The former name of these two libraries. With a source it can also be built by name.
-add_library(concerto_results INTERFACE ${CMAKE_CURRENT_LIST_FILE})
-target_link_libraries(concerto_results INTERFACE concerto_pipeline concerto_recommend)
-add_dependencies(concerto_results concerto_pipeline concerto_recommend)
+concerto_optimize(model machine load recommend run QUICK -O1)
+concerto_optimize(api QUICK -Og)
+concerto_optimize(settings RELEASE -O1 QUICK -Og)
 
 concerto_layer(config src/config/toml USES concerto_settings concerto_train PkgConfig::TOMLPLUSPLUS)
 concerto_optimize(config RELEASE -O1 QUICK -Og)

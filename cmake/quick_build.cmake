@@ -3,6 +3,7 @@ if(NOT CONCERTO_QUICK_BUILD OR NOT CMAKE_BUILD_TYPE STREQUAL "Release")
   return()
 endif()
 
+concerto_precompile(concerto_table -O1)
 concerto_precompile(concerto_data -O1)
 
 # Moves some sources of a library into one unit that stays fully optimized.
@@ -18,9 +19,10 @@ function(concerto_keep_optimized name)
   set_source_files_properties(${unit} PROPERTIES COMPILE_OPTIONS -O3 SKIP_PRECOMPILE_HEADERS ON)
 endfunction()
 
-concerto_keep_optimized(data src/data/labels src/data/parser src/data/text/ids.cpp src/data/text/parse_number.cpp
-  src/data/text/text_fields.cpp src/data/text/times/times.cpp src/data/text/times/time_columns.cpp
-  src/data/text/missing.cpp src/data/table/cells.cpp src/data/dataset src/data/timeline src/data/times
-  src/data/outliers/saturation.cpp src/data/bytes/parts/parts_source.cpp src/data/spill src/data/team)
-concerto_keep_optimized(pipeline src/pipeline/baselines/item_to_item.cpp)
+concerto_keep_optimized(table src/table/labels src/table/parser src/table/text/ids.cpp src/table/text/parse_number.cpp
+  src/table/text/text_fields.cpp src/table/text/times.cpp src/table/text/time_columns.cpp src/table/text/missing.cpp
+  src/table/typed/cells.cpp src/table/bytes/parts_source.cpp)
+concerto_keep_optimized(data src/data/build src/data/spill src/data/times src/data/outliers/saturation.cpp
+  src/data/extended_ids.cpp src/data/own_users.cpp src/data/pair_hash.cpp src/data/pair_sample.cpp)
+concerto_keep_optimized(run src/run/baselines/item_to_item.cpp)
 concerto_keep_optimized(recommend src/recommend/adjust/cold_exposure.cpp)

@@ -3,7 +3,7 @@
 set(package_folder ${PROJECT_BINARY_DIR}/package)
 
 # The Python module and the launcher call into these libraries, so all their code is included and exported.
-set(exported_layers app library pipeline recommend setup settings train kernels_cpu model data base
+set(exported_layers cli api run recommend load machine settings train kernels_cpu model data table base
   monitor node replication comm comm_audit comm_embedded comm_etcd comm_gloo comm_tls)
 list(TRANSFORM exported_layers PREPEND concerto_)
 list(TRANSFORM exported_layers REPLACE "(.+)" "$<TARGET_OBJECTS:\\1>" OUTPUT_VARIABLE exported_objects)
@@ -23,7 +23,7 @@ function(concerto_shared_engine target folder)
 endfunction()
 
 concerto_shared_engine(concerto_engine ${package_folder}/lib)
-add_executable(packaged_concerto src/app/main.cpp)
+add_executable(packaged_concerto src/cli/main.cpp)
 add_executable(packaged_concerto-launch launcher/main.cpp $<TARGET_OBJECTS:concerto_launcher>)
 target_include_directories(packaged_concerto-launch PRIVATE ${PROJECT_SOURCE_DIR}/launcher)
 foreach(program concerto concerto-launch)

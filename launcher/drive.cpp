@@ -13,11 +13,11 @@
 #include <sys/signalfd.h>
 #include <unistd.h>
 
-#include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
-#include "concerto/comm/run_keys.hpp"
 
-#include "base/storage/storage.hpp"
+#include "base/check.hpp"
+#include "comm/run_keys.hpp"
+#include "io/storage/storage.hpp"
 #include "monitor/log/events.hpp"
 #include "process/error_lines.hpp"
 #include "process/line_buffer.hpp"

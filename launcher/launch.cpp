@@ -15,12 +15,12 @@
 #include <unistd.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/machine_name.hpp"
-#include "concerto/base/processors.hpp"
-#include "concerto/comm/control_file.hpp"
-#include "concerto/comm/join.hpp"
-#include "concerto/comm/stores.hpp"
 
+#include "base/system/machine_name.hpp"
+#include "base/system/processors.hpp"
+#include "comm/stores.hpp"
+#include "comm/tls/control_file.hpp"
+#include "comm/tls/join.hpp"
 #include "drive.hpp"
 #include "metrics.hpp"
 #include "monitor/log/events.hpp"

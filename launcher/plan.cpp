@@ -5,12 +5,12 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
-#include "concerto/base/processors.hpp"
-#include "concerto/comm/join.hpp"
-#include "concerto/comm/trust.hpp"
 
+#include "base/check.hpp"
+#include "base/system/processors.hpp"
+#include "comm/tls/join.hpp"
+#include "comm/trust.hpp"
 #include "monitor/log/events.hpp"
 #include "options/devices.hpp"
 

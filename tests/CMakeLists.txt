@@ -21,14 +21,14 @@ set(sanitizer_settings ASAN_OPTIONS=detect_stack_use_after_return=0:external_sym
 # These sources are compiled alone, as in cmake/layers.cmake.
 set_source_files_properties(${sources_compiled_alone} conformance/store/store_test.cpp support/allocations.cpp
   unit/cluster/async/replication/replicator_test.cpp unit/comm/tls/network_test.cpp unit/config/sweep_test.cpp
-  unit/data/parser/reader_random_test.cpp unit/kernels/cpu/sgd/sgd_epoch_test.cpp
+  unit/table/parser/reader_random_test.cpp unit/kernels/cpu/sgd/sgd_epoch_test.cpp
   unit/launcher/options/schedulers_test.cpp unit/launcher/plan_test.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 
 # The headers of all tests are compiled once, and so is the conformance suite of the backends.
 add_library(concerto_test_headers OBJECT ${empty_source})
 target_precompile_headers(concerto_test_headers PRIVATE ${precompiled_headers} <gtest/gtest.h> <gmock/gmock.h>)
 file(GLOB conformance_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/conformance/*_test.cpp)
-add_library(concerto_conformance OBJECT ${conformance_sources} ${PROJECT_SOURCE_DIR}/src/setup/gpu_checks/resident.cpp)
+add_library(concerto_conformance OBJECT ${conformance_sources} ${PROJECT_SOURCE_DIR}/src/machine/resident.cpp)
 target_precompile_headers(concerto_conformance REUSE_FROM concerto_test_headers)
 foreach(target concerto_test_headers concerto_conformance)
   target_include_directories(${target} PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
@@ -78,12 +78,19 @@ set_target_properties(concerto_kernels_cuda_on_host PROPERTIES UNITY_BUILD OFF) 
 target_link_libraries(concerto_kernels_cuda_on_host PUBLIC concerto_flags PRIVATE concerto_kernels_cpu concerto_data
   concerto_model concerto_base fmt::fmt ${BOOST_CONTEXT} fake_cudart)
 
-concerto_test(base unit/base)
+# Communicators between the threads of one process.
+concerto_layer(comm_inproc tests/support/inproc_communicator.cpp tests/support/inproc_hub.cpp USES concerto_comm)
+target_include_directories(concerto_comm_inproc PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
+concerto_precompile(concerto_comm_inproc -Og)
+
+concerto_test(base "unit/base;unit/io")
+concerto_test(table unit/table concerto_data concerto_table)
 concerto_test(data unit/data concerto_data)
 concerto_test(model unit/model concerto_model concerto_data)
-concerto_test(replication "unit/cluster/async/replication;unit/cluster/placement;unit/legacy" concerto_cluster_train
+concerto_test(replication "unit/cluster/async/replication;unit/cluster/placement;unit/legacy;unit/bench/comm" concerto_cluster_train
   concerto_replication concerto_data)
-target_sources(replication_test PRIVATE support/allocations.cpp)
+target_sources(replication_test PRIVATE support/allocations.cpp ${PROJECT_SOURCE_DIR}/bench/comm/epoch_cost.cpp)
+target_include_directories(replication_test PRIVATE ${PROJECT_SOURCE_DIR}/bench/comm)
 target_link_options(replication_test PRIVATE -Wl,-z,muldefs)  # ThreadSanitizer brings an operator new of its own
 # The simulation of clusters: nodes as they are, over a replicator in which bugs can be planted.
 concerto_sources(sim_sources tests/sim)
@@ -119,7 +126,7 @@ add_executable(concerto-levels virtual_time/job.cpp virtual_time/main.cpp)
 concerto_precompile(concerto-levels -Og)
 set_target_properties(concerto-levels PROPERTIES UNITY_BUILD OFF)
 target_include_directories(concerto-levels PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
-target_link_libraries(concerto-levels PRIVATE concerto_runtime concerto_cluster_train concerto_setup concerto_base CLI11::CLI11)
+target_link_libraries(concerto-levels PRIVATE concerto_runtime concerto_cluster_train concerto_load concerto_base CLI11::CLI11)
 
 # The store's machine, service and protocol are private headers: its parts are tested one by one, and whole in conformance.
 concerto_test(comm_embedded unit/comm/embedded concerto_comm_embedded concerto_comm)
@@ -139,7 +146,7 @@ target_include_directories(kernels_cpu_test PRIVATE ${PROJECT_SOURCE_DIR}/kernel
 # It links none of the cluster code, and so shows that one machine does not need any.
 concerto_test(train unit/train concerto_train concerto_kernels_cpu concerto_kernels_reference concerto_model concerto_data)
 # The public headers as an earlier release declared them.
-concerto_test(compatibility_headers compatibility/headers concerto_library concerto_config concerto_cluster_train concerto_train concerto_kernels_cuda
+concerto_test(compatibility_headers compatibility/headers concerto_api concerto_config concerto_cluster_train concerto_train concerto_kernels_cuda
   concerto_kernels_cpu concerto_kernels_reference concerto_model concerto_data)
 concerto_test(launcher unit/launcher concerto_launcher concerto_node concerto_comm_embedded concerto_comm)
 target_sources(launcher_test PRIVATE support/inproc_network.cpp)
@@ -152,19 +159,15 @@ concerto_test(cluster_control "unit/cluster;EXCEPT;${synchronous_folders};unit/c
 foreach(program cluster_async_test cluster_control_test)
   target_sources(${program} PRIVATE support/inproc_network.cpp)
 endforeach()
-# The former names of these programs.
-foreach(name node_test runtime_test)
-  add_custom_target(${name} DEPENDS cluster_sync_test cluster_async_test cluster_control_test)
-endforeach()
-concerto_test(app "unit/app;unit/doctor;unit/pipeline;unit/recommend;unit/setup;unit/sweep;unit/tune;EXCEPT;unit/app/cuda;unit/sweep/relay"
-  concerto_app concerto_comm_inproc)
-target_compile_definitions(app_test PRIVATE CONCERTO_HAS_CHART_JS=$<BOOL:${CONCERTO_CHART_JS}>)
-concerto_test(library unit/library concerto_library)
+concerto_test(cli "unit/cli;unit/load;unit/machine;unit/recommend;unit/run;EXCEPT;unit/cli/cuda;unit/cli/bench/relay"
+  concerto_cli concerto_comm_inproc)
+target_compile_definitions(cli_test PRIVATE CONCERTO_HAS_CHART_JS=$<BOOL:${CONCERTO_CHART_JS}>)
+concerto_test(library unit/api concerto_api)
 add_executable(library_front_end EXCLUDE_FROM_ALL support/library_front_end/main.cpp)  # for scripts/test-python
 target_compile_options(library_front_end PRIVATE -O0)
-target_link_libraries(library_front_end PRIVATE concerto_flags concerto_library nlohmann_json::nlohmann_json)
+target_link_libraries(library_front_end PRIVATE concerto_flags concerto_api nlohmann_json::nlohmann_json)
 concerto_test(serve "unit/serve;unit/monitor" concerto_monitor concerto_http concerto_node concerto_serve
-  concerto_runtime concerto_recommend concerto_setup concerto_config concerto_comm concerto_kernels_cpu concerto_model concerto_data)
+  concerto_runtime concerto_recommend concerto_load concerto_config concerto_comm concerto_kernels_cpu concerto_model concerto_data)
 list(TRANSFORM transports PREPEND unit/comm/ OUTPUT_VARIABLE transport_tests)
 concerto_test(comm "unit/comm;EXCEPT;${transport_tests}" concerto_comm)
 
@@ -183,18 +186,18 @@ target_compile_options(fake_nccl PRIVATE $<$<CXX_COMPILER_ID:Clang>:-fno-sanitiz
 concerto_test(comm_nccl unit/comm/nccl concerto_comm_nccl concerto_comm_gloo concerto_comm)
 target_sources(comm_nccl_test PRIVATE support/thread_sanitizer_settings.cpp)
 
-# The program with the cuda backend on the host machine. The library of the app asks for the device's backend; naming its
+# The program with the cuda backend on the host machine. The library of the command asks for the device's backend; naming its
 # file alone leaves that out.
-set(program_rooms concerto_app concerto_serve concerto_library concerto_tune concerto_sweep concerto_doctor concerto_runtime
-  concerto_monitor concerto_http concerto_pipeline concerto_recommend concerto_setup)
+set(program_rooms concerto_cli concerto_serve concerto_api concerto_bench_runner concerto_doctor concerto_runtime
+  concerto_monitor concerto_http concerto_run concerto_recommend concerto_load concerto_machine)
 list(TRANSFORM program_rooms REPLACE "(.+)" "$<TARGET_FILE:\\1>" OUTPUT_VARIABLE program_files)
 set(emulated_libraries ${program_files} concerto_relay concerto_config concerto_settings concerto_cluster_train concerto_train concerto_node
   concerto_replication concerto_comm_audit concerto_comm_gloo concerto_comm_nccl concerto_comm_etcd concerto_comm_embedded concerto_comm_tls
   concerto_comm concerto_kernels_cuda_on_host concerto_kernels_cpu concerto_kernels_reference concerto_model concerto_data
   CLI11::CLI11 spdlog::spdlog)
-concerto_test(app_cuda unit/app/cuda ${emulated_libraries})
-add_dependencies(app_cuda_test ${program_rooms})
-add_executable(concerto-emulated ${PROJECT_SOURCE_DIR}/src/app/main.cpp)
+concerto_test(cli_cuda unit/cli/cuda ${emulated_libraries})
+add_dependencies(cli_cuda_test ${program_rooms})
+add_executable(concerto-emulated ${PROJECT_SOURCE_DIR}/src/cli/main.cpp)
 target_link_libraries(concerto-emulated PRIVATE ${emulated_libraries} concerto_base)
 add_dependencies(concerto-emulated ${program_rooms})
 # The same for the Python package, whose tests load this library in place of the wheel's.
@@ -221,10 +224,10 @@ target_sources(conformance_store_test PRIVATE support/etcd_process.cpp support/i
 # The channels' and meshes' suite: over memory, TLS and plain TCP.
 concerto_test(conformance_channel conformance/channel concerto_comm_tls concerto_comm OpenSSL::SSL)
 target_sources(conformance_channel_test PRIVATE support/inproc_network.cpp)
-# The relay of src/sweep as a program, for tests of slow networks.
+# The relay of src/cli/bench as a program, for tests of slow networks.
 add_executable(relay support/relay/main.cpp)
 target_link_libraries(relay PRIVATE concerto_flags concerto_relay concerto_base fmt::fmt Threads::Threads)
-concerto_test(relay unit/sweep/relay concerto_relay)
+concerto_test(relay unit/cli/bench/relay concerto_relay)
 target_compile_options(relay PRIVATE -Wno-conversion)
 # One suite for all communicators; its own program, because it forks.
 concerto_test(conformance_communicator conformance/communicator concerto_comm_gloo concerto_comm_inproc concerto_comm_nccl

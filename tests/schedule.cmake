@@ -98,14 +98,14 @@ function(concerto_leave_out)
 endfunction()
 
 # A debug build has no tests of the kernels against the reference or on the simulated GPU.
-concerto_leave_out(app_cuda conformance conformance_cuda_on_host kernels_cuda)
+concerto_leave_out(cli_cuda conformance conformance_cuda_on_host kernels_cuda)
 set_target_properties(concerto_conformance concerto_kernels_cuda_on_host concerto-emulated PROPERTIES EXCLUDE_FROM_ALL ON)
 set_tests_properties(${emulation} PROPERTIES DISABLED ON)
 
 # The short run under AddressSanitizer keeps the fuzzing harnesses, the unit tests of the code that reads files and
 # messages, and some scripts. Those cover bad input, the commands, the launcher, and the messages of jobs.
 if(is_short_sanitizer_run)
-  concerto_leave_out(app cluster_control cluster_sync compatibility_headers conformance_channel conformance_communicator
+  concerto_leave_out(cli cluster_control cluster_sync compatibility_headers conformance_channel conformance_communicator
     conformance_store comm_nccl kernels_cpu launcher library relay train)
   concerto_cases(model SKIP *EveryFlippedBit* *RemoteWriters*)
   concerto_cases(data SKIP Grouping.InPlace* SpillTest.GivesTheSameBytes* SpillTest.MatchesTheIds* SpillTest.Caps*)

@@ -13,8 +13,7 @@
 
 #include <benchmark/benchmark.h>
 
-#include "concerto/comm/communicators.hpp"
-
+#include "comm/communicators.hpp"
 #include "socket_ring.hpp"
 #include "support/folder_store.hpp"
 

@@ -25,8 +25,8 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
-#include "concerto/comm/networks.hpp"
-#include "concerto/comm/trust.hpp"
+#include "comm/tls/networks.hpp"
+#include "comm/trust.hpp"
 
 namespace concerto::bench {
 namespace {

@@ -20,11 +20,11 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/rng.hpp"
-#include "concerto/base/thread_pool.hpp"
-#include "concerto/data/dataset.hpp"
-#include "concerto/train/epoch_cost.hpp"
-#include "concerto/train/shards.hpp"
+#include "base/random/rng.hpp"
+#include "base/thread_pool.hpp"
+#include "data/dataset.hpp"
+#include "epoch_cost.hpp"
+#include "train/shards.hpp"
 
 namespace concerto::bench {
 namespace {

@@ -33,10 +33,9 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-#include "concerto/comm/networks.hpp"
-#include "concerto/comm/stores.hpp"
-#include "concerto/comm/trust.hpp"
-
+#include "comm/stores.hpp"
+#include "comm/tls/networks.hpp"
+#include "comm/trust.hpp"
 #include "support/etcd_process.hpp"
 
 namespace concerto::bench {

@@ -10,9 +10,9 @@
 #include <benchmark/benchmark.h>
 
 #include "concerto/base/aligned.hpp"
-#include "concerto/compute/backends.hpp"
 
 #include "ceilings.hpp"
+#include "compute/backends.hpp"
 #include "core/row_system.hpp"
 #include "vector_kernels.hpp"
 #include "zipf_ratings.hpp"

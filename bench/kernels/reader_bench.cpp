@@ -9,8 +9,9 @@
 #include <unistd.h>
 
 #include "concerto/base/file.hpp"
-#include "concerto/base/rng.hpp"
-#include "concerto/data/reader.hpp"
+
+#include "base/random/rng.hpp"
+#include "table/reader.hpp"
 
 namespace concerto::bench {
 namespace {

@@ -6,9 +6,8 @@
 
 #include <benchmark/benchmark.h>
 
-#include "concerto/base/thread_pool.hpp"
-#include "concerto/compute/backends.hpp"
-
+#include "base/thread_pool.hpp"
+#include "compute/backends.hpp"
 #include "zipf_ratings.hpp"
 
 namespace concerto::bench {

@@ -6,8 +6,9 @@
 #include <cmath>
 #include <vector>
 
-#include "concerto/base/rng.hpp"
 #include "concerto/data/ratings.hpp"
+
+#include "base/random/rng.hpp"
 
 namespace concerto::bench {
 

@@ -15,11 +15,10 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
-#include "concerto/compute/backends.hpp"
-#include "concerto/data/dataset.hpp"
-#include "concerto/train/trainer.hpp"
-
+#include "compute/backends.hpp"
+#include "data/dataset.hpp"
 #include "simulated_pool.hpp"
+#include "train/trainer.hpp"
 
 namespace concerto::bench {
 namespace {

@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/base/thread_pool.hpp"
+#include "base/thread_pool.hpp"
 
 namespace concerto {
 namespace {

@@ -1,9 +1,8 @@
 // Replicators of one run in one thread: messages a second, received and answered, without bytes or a network.
 #include <benchmark/benchmark.h>
 
-#include "concerto/base/rng.hpp"
-#include "concerto/replication/replicator.hpp"
-
+#include "base/random/rng.hpp"
+#include "cluster/async/replication/replicator.hpp"
 #include "support/replicator_group.hpp"
 
 namespace concerto {

@@ -70,10 +70,9 @@ HWY_AFTER_NAMESPACE();
 
 #include <bit>
 
-#include "concerto/base/tree_sum.hpp"
-#include "concerto/data/partition.hpp"
-
+#include "base/tree_sum.hpp"
 #include "core/cpu_backend.hpp"
+#include "data/partition.hpp"
 
 namespace concerto::cpu {
 namespace {

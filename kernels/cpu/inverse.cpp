@@ -52,8 +52,9 @@ HWY_AFTER_NAMESPACE();
 #include <vector>
 
 #include "concerto/base/aligned.hpp"
-#include "concerto/base/check.hpp"
-#include "concerto/compute/dense.hpp"
+
+#include "base/check.hpp"
+#include "compute/dense.hpp"
 
 namespace concerto {
 namespace cpu {

@@ -3,12 +3,11 @@
 #include <algorithm>
 #include <cmath>
 
-#include "concerto/base/tree_sum.hpp"
-#include "concerto/data/partition.hpp"
-
 #include "als/entry_pass.hpp"
+#include "base/tree_sum.hpp"
 #include "core/cpu_backend.hpp"
 #include "core/row_kernel.hpp"
+#include "data/partition.hpp"
 #include "sgd/sgd_grid.hpp"
 
 namespace concerto::cpu {

@@ -2,14 +2,13 @@
 // it starts. An upper estimate in the terms of each solver's own scratch; it does not ask the system what is free.
 #include <algorithm>
 
-#include "concerto/compute/backends.hpp"
-#include "concerto/compute/sgd_order.hpp"
-
 #include "als/als_cg.hpp"
 #include "als/als_exact.hpp"
 #include "als/cg_long_rows.hpp"
 #include "als/cg_short_rows.hpp"
 #include "als/subspace_scratch.hpp"
+#include "compute/backends.hpp"
+#include "compute/sgd_order.hpp"
 #include "core/cpu_backend.hpp"
 #include "core/row_system.hpp"
 #include "gram_tile.hpp"

@@ -9,8 +9,8 @@
 #include <hwy/highway.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/compute/backends.hpp"
 
+#include "compute/backends.hpp"
 #include "core/cpu_backend.hpp"
 
 namespace concerto {

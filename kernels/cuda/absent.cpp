@@ -3,7 +3,8 @@
 #include <filesystem>
 
 #include "concerto/base/error.hpp"
-#include "concerto/compute/backends.hpp"
+
+#include "compute/backends.hpp"
 
 namespace concerto {
 

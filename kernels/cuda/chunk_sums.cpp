@@ -3,7 +3,7 @@
 
 #include <algorithm>
 
-#include "concerto/data/partition.hpp"
+#include "data/partition.hpp"
 
 namespace concerto::cuda {
 

@@ -1,5 +1,5 @@
 // The overloads in compute/backends.hpp that query GPU 0. This file is built both with and without CUDA.
-#include "concerto/compute/backends.hpp"
+#include "compute/backends.hpp"
 
 namespace concerto {
 

@@ -10,11 +10,10 @@
 #include <algorithm>
 #include <bit>
 
-#include "concerto/base/tree_sum.hpp"
-#include "concerto/data/partition.hpp"
-
+#include "base/tree_sum.hpp"
 #include "core/cuda_backend.hpp"
 #include "core/shadow.hpp"
+#include "data/partition.hpp"
 #include "device/launch.cuh"
 #include "gram.hpp"
 

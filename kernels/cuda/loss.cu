@@ -8,8 +8,7 @@
 #include <span>
 #include <vector>
 
-#include "concerto/base/tree_sum.hpp"
-
+#include "base/tree_sum.hpp"
 #include "chunk_sums.hpp"
 #include "core/cuda_backend.hpp"
 #include "core/row_terms.hpp"

@@ -6,8 +6,6 @@
 #include <algorithm>
 #include <bit>
 
-#include "concerto/data/partition.hpp"
-
 #include "als/large/als_large.hpp"
 #include "als/large/large_plan.hpp"
 #include "als/large/large_rows.hpp"
@@ -17,6 +15,7 @@
 #include "als/systems.hpp"
 #include "chunk_sums.hpp"
 #include "core/cuda_backend.hpp"
+#include "data/partition.hpp"
 #include "gram.hpp"
 #include "sgd/sgd_grid.hpp"
 #include "softmax/batch.hpp"

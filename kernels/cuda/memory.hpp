@@ -4,8 +4,8 @@
 
 #include <cstdint>
 
-#include "concerto/compute/backend.hpp"
-#include "concerto/compute/backends.hpp"
+#include "compute/backend.hpp"
+#include "compute/backends.hpp"
 
 namespace concerto::cuda {
 

@@ -1,8 +1,7 @@
 // The reference backend: how it is made, and the small pieces that several operations share.
 #include <algorithm>
 
-#include "concerto/compute/backends.hpp"
-
+#include "compute/backends.hpp"
 #include "reference_backend.hpp"
 
 namespace concerto {

@@ -1,6 +1,5 @@
 // Gram matrices: Y^T Y per chunk of rows, chunks along the tree of tree_sum.hpp.
-#include "concerto/base/tree_sum.hpp"
-
+#include "base/tree_sum.hpp"
 #include "reference_backend.hpp"
 
 namespace concerto::reference {

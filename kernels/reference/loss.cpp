@@ -2,8 +2,7 @@
 #include <algorithm>
 #include <cmath>
 
-#include "concerto/base/tree_sum.hpp"
-
+#include "base/tree_sum.hpp"
 #include "reference_backend.hpp"
 
 namespace concerto::reference {

@@ -2,8 +2,7 @@
 #include <algorithm>
 #include <numeric>
 
-#include "concerto/compute/system_checks.hpp"
-
+#include "compute/system_checks.hpp"
 #include "reference_backend.hpp"
 
 namespace concerto::reference {

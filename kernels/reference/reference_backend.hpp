@@ -12,10 +12,10 @@
 #include <string_view>
 #include <vector>
 
-#include "concerto/base/check.hpp"
-#include "concerto/compute/backend.hpp"
-#include "concerto/compute/sgd_order.hpp"
-#include "concerto/data/partition.hpp"
+#include "base/check.hpp"
+#include "compute/backend.hpp"
+#include "compute/sgd_order.hpp"
+#include "data/partition.hpp"
 
 namespace concerto::reference {
 

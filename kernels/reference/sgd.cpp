@@ -5,8 +5,7 @@
 #include <algorithm>
 #include <cmath>
 
-#include "concerto/compute/sgd_order.hpp"
-
+#include "compute/sgd_order.hpp"
 #include "row_system.hpp"
 #include "sgd_gradient.hpp"
 

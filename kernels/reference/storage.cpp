@@ -1,8 +1,7 @@
 // Storage: tables, orientations of the ratings, and the grid of SGD.
 #include <algorithm>
 
-#include "concerto/compute/sgd_order.hpp"
-
+#include "compute/sgd_order.hpp"
 #include "reference_backend.hpp"
 
 namespace concerto::reference {

@@ -1,8 +1,7 @@
 // A row's system in two steps: what entries add to it, and solving it from what all of them add up to. The formulas are
 // those of row_system.hpp.
-#include "concerto/compute/system_checks.hpp"
-
 #include "compute/preconditioner.hpp"
+#include "compute/system_checks.hpp"
 #include "row_system.hpp"
 
 namespace concerto::reference {

@@ -7,8 +7,8 @@
 #include <vector>
 
 #include "concerto/base/ids.hpp"
-#include "concerto/comm/job_environment.hpp"
 
+#include "comm/job_environment.hpp"
 #include "options/options.hpp"
 
 namespace concerto {

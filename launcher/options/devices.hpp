@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "concerto/comm/job_environment.hpp"
+#include "comm/job_environment.hpp"
 
 namespace concerto {
 

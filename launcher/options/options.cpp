@@ -11,12 +11,12 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/job_environment.hpp"
-#include "concerto/comm/job_policy.hpp"
-#include "concerto/comm/join.hpp"
-#include "concerto/comm/trust.hpp"
 
-#include "base/help/formatter.hpp"
+#include "base/formatter.hpp"
+#include "comm/job_environment.hpp"
+#include "comm/job_policy.hpp"
+#include "comm/tls/join.hpp"
+#include "comm/trust.hpp"
 #include "monitor/log/events.hpp"
 #include "options/variables.hpp"
 

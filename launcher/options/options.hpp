@@ -8,8 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "concerto/comm/job_environment.hpp"
-
+#include "comm/job_environment.hpp"
 #include "monitor/metrics_server.hpp"
 
 namespace concerto {

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "concerto/base/control_groups.hpp"
+#include "base/system/control_groups.hpp"
 
 namespace concerto {
 

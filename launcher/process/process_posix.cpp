@@ -19,7 +19,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "concerto/base/check.hpp"
+#include "base/check.hpp"
 
 namespace concerto {
 namespace {

@@ -15,10 +15,9 @@
 
 #include <sys/types.h>
 
-#include "concerto/base/result.hpp"
-#include "concerto/comm/job_environment.hpp"
-
+#include "base/result.hpp"
 #include "base/system/descriptor.hpp"
+#include "comm/job_environment.hpp"
 #include "supervise/supervisor.hpp"
 
 namespace concerto {

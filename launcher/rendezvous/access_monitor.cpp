@@ -6,9 +6,8 @@
 
 #include <fmt/format.h>
 
-#include "concerto/comm/roles.hpp"
-#include "concerto/comm/run_keys.hpp"
-
+#include "comm/roles.hpp"
+#include "comm/run_keys.hpp"
 #include "http/periodic_task.hpp"
 
 namespace concerto {

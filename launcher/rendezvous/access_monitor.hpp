@@ -13,9 +13,8 @@
 #include <thread>
 #include <vector>
 
-#include "concerto/comm/store.hpp"
-#include "concerto/comm/trust.hpp"
-
+#include "comm/store.hpp"
+#include "comm/trust.hpp"
 #include "rendezvous/audit_writer.hpp"
 
 namespace concerto {

@@ -7,9 +7,9 @@
 
 #include <sys/eventfd.h>
 
-#include "concerto/base/check.hpp"
-#include "concerto/comm/patient_calls.hpp"
-#include "concerto/comm/run_keys.hpp"
+#include "base/check.hpp"
+#include "comm/patient_calls.hpp"
+#include "comm/run_keys.hpp"
 
 namespace concerto {
 namespace {

@@ -15,9 +15,9 @@
 #include <vector>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/store.hpp"
 
 #include "base/system/descriptor.hpp"
+#include "comm/store.hpp"
 #include "supervise/recovery.hpp"
 
 namespace concerto {

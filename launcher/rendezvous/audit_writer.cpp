@@ -8,9 +8,9 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/roles.hpp"
-#include "concerto/comm/run_keys.hpp"
 
+#include "comm/roles.hpp"
+#include "comm/run_keys.hpp"
 #include "monitor/log/events.hpp"
 
 namespace concerto {

@@ -9,9 +9,9 @@
 #include <string>
 #include <vector>
 
-#include "concerto/comm/audit_log.hpp"
-#include "concerto/comm/store.hpp"
-#include "concerto/node/roster.hpp"
+#include "cluster/membership/roster.hpp"
+#include "comm/audit/audit_log.hpp"
+#include "comm/store.hpp"
 
 namespace concerto {
 

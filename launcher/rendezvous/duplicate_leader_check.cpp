@@ -5,7 +5,7 @@
 
 #include <fmt/format.h>
 
-#include "concerto/comm/join.hpp"
+#include "comm/tls/join.hpp"
 
 namespace concerto {
 

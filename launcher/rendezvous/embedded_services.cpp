@@ -11,15 +11,15 @@
 #include <unistd.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/machine_name.hpp"
-#include "concerto/comm/control_file.hpp"
-#include "concerto/comm/join.hpp"
-#include "concerto/comm/networks.hpp"
-#include "concerto/comm/renewal.hpp"
-#include "concerto/comm/roles.hpp"
-#include "concerto/comm/stores.hpp"
-#include "concerto/comm/trust.hpp"
 
+#include "base/system/machine_name.hpp"
+#include "comm/roles.hpp"
+#include "comm/stores.hpp"
+#include "comm/tls/control_file.hpp"
+#include "comm/tls/join.hpp"
+#include "comm/tls/networks.hpp"
+#include "comm/tls/renewal.hpp"
+#include "comm/trust.hpp"
 #include "rendezvous/access_monitor.hpp"
 #include "rendezvous/duplicate_leader_check.hpp"
 #include "rendezvous/join_file.hpp"

@@ -1,7 +1,7 @@
 // A job whose store is etcd: no launcher serves anything, and etcd's own users are who may do what.
 #include "concerto/base/error.hpp"
-#include "concerto/comm/stores.hpp"
 
+#include "comm/stores.hpp"
 #include "rendezvous/access_monitor.hpp"
 #include "rendezvous/job_claim.hpp"
 #include "rendezvous/store_services.hpp"

@@ -11,9 +11,9 @@
 #include <unistd.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/machine_name.hpp"
-#include "concerto/comm/join.hpp"
 
+#include "base/system/machine_name.hpp"
+#include "comm/tls/join.hpp"
 #include "rendezvous/peer_link.hpp"
 
 namespace concerto {

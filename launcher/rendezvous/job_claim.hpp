@@ -11,8 +11,7 @@
 #include <string>
 #include <thread>
 
-#include "concerto/comm/store.hpp"
-
+#include "comm/store.hpp"
 #include "options/assignment.hpp"
 #include "rendezvous/retry.hpp"
 

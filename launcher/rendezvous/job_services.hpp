@@ -8,9 +8,9 @@
 #include <vector>
 
 #include "concerto/base/ids.hpp"
-#include "concerto/comm/job_policy.hpp"
 
 #include "base/system/descriptor.hpp"
+#include "comm/job_policy.hpp"
 #include "supervise/supervisor.hpp"
 
 namespace concerto {

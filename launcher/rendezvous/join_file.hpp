@@ -13,8 +13,8 @@
 
 #include <sys/types.h>
 
-#include "concerto/base/result.hpp"
-#include "concerto/comm/join.hpp"
+#include "base/result.hpp"
+#include "comm/tls/join.hpp"
 
 namespace concerto {
 

@@ -9,9 +9,9 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/control_file.hpp"
-#include "concerto/comm/stores.hpp"
 
+#include "comm/stores.hpp"
+#include "comm/tls/control_file.hpp"
 #include "rendezvous/join_file.hpp"
 
 namespace concerto {

@@ -4,8 +4,7 @@
 
 #include <string>
 
-#include "concerto/comm/join.hpp"
-
+#include "comm/tls/join.hpp"
 #include "rendezvous/services.hpp"
 
 namespace concerto {

@@ -15,9 +15,9 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-#include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
 
+#include "base/check.hpp"
 #include "options/variables.hpp"
 #include "supervise/launcher_failure_detector.hpp"
 

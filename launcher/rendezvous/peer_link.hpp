@@ -14,8 +14,7 @@
 #include <string>
 #include <vector>
 
-#include "concerto/comm/store.hpp"
-
+#include "comm/store.hpp"
 #include "rendezvous/job_services.hpp"
 #include "rendezvous/retry.hpp"
 

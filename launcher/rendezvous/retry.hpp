@@ -8,8 +8,9 @@
 #include <utility>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/result.hpp"
-#include "concerto/comm/patient_calls.hpp"
+
+#include "base/result.hpp"
+#include "comm/patient_calls.hpp"
 
 namespace concerto {
 

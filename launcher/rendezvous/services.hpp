@@ -8,9 +8,8 @@
 #include <memory>
 #include <string>
 
-#include "concerto/comm/job_policy.hpp"
-#include "concerto/comm/trust.hpp"
-
+#include "comm/job_policy.hpp"
+#include "comm/trust.hpp"
 #include "options/assignment.hpp"
 #include "rendezvous/job_services.hpp"
 #include "rendezvous/retry.hpp"

@@ -5,8 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "concerto/comm/store.hpp"
-
+#include "comm/store.hpp"
 #include "rendezvous/async_run_store.hpp"
 #include "rendezvous/job_services.hpp"
 #include "rendezvous/peer_link.hpp"

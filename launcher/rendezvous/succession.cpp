@@ -9,9 +9,9 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/run_keys.hpp"
-#include "concerto/node/roster.hpp"
 
+#include "cluster/membership/roster.hpp"
+#include "comm/run_keys.hpp"
 #include "rendezvous/peer_link.hpp"
 
 namespace concerto {

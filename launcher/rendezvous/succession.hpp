@@ -4,9 +4,8 @@
 
 #include <cstdint>
 
-#include "concerto/comm/job_policy.hpp"
-#include "concerto/comm/store.hpp"
-
+#include "comm/job_policy.hpp"
+#include "comm/store.hpp"
 #include "rendezvous/services.hpp"
 
 namespace concerto {

@@ -13,7 +13,7 @@
 #include <optional>
 #include <vector>
 
-#include "concerto/node/failure_detector.hpp"  // Tick
+#include "legacy/failure_detector.hpp"  // Tick
 
 namespace concerto {
 

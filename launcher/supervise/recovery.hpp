@@ -27,8 +27,7 @@
 #include <variant>
 #include <vector>
 
-#include "concerto/comm/job_policy.hpp"
-
+#include "comm/job_policy.hpp"
 #include "supervise/run_view.hpp"
 #include "supervise/supervisor.hpp"
 

@@ -6,8 +6,8 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/run_keys.hpp"
 
+#include "comm/run_keys.hpp"
 #include "supervise/recovery.hpp"
 
 namespace concerto {

@@ -7,8 +7,7 @@
 
 #include <fmt/format.h>
 
-#include "concerto/comm/run_keys.hpp"
-
+#include "comm/run_keys.hpp"
 #include "options/variables.hpp"
 
 namespace concerto {

@@ -16,8 +16,9 @@
 #include <vector>
 
 #include "concerto/base/ids.hpp"
-#include "concerto/comm/job_policy.hpp"
-#include "concerto/node/roster.hpp"
+
+#include "cluster/membership/roster.hpp"
+#include "comm/job_policy.hpp"
 
 namespace concerto {
 

@@ -8,7 +8,7 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/check.hpp"
+#include "base/check.hpp"
 
 namespace concerto {
 namespace {

@@ -28,8 +28,8 @@
 #include <vector>
 
 #include "concerto/base/ids.hpp"
-#include "concerto/node/failure_detector.hpp"  // Tick
 
+#include "legacy/failure_detector.hpp"  // Tick
 #include "monitor/log/events.hpp"
 
 namespace concerto {

@@ -14,9 +14,10 @@
 #include <nanobind/stl/variant.h>
 #include <nanobind/stl/vector.h>
 
-#include "concerto/compute/backend.hpp"
 #include "concerto/data/ratings.hpp"
 #include "concerto/model/factors.hpp"
+
+#include "compute/backend.hpp"
 
 namespace concerto::python {
 

@@ -3,7 +3,7 @@
 
 #include <nanobind/nanobind.h>
 
-#include "concerto/train/trainer.hpp"
+#include "train/trainer.hpp"
 
 namespace concerto::python {
 

@@ -6,13 +6,13 @@
 
 #include "concerto/library/ratings.hpp"
 
+#include "api/imported_ids.hpp"
 #include "arrays.hpp"
 #include "bindings.hpp"
 #include "config/parsing/period.hpp"
 #include "interpreter.hpp"
-#include "library/imported_ids.hpp"
-#include "setup/data/sources/file_layout.hpp"
-#include "setup/data/sources/reading_rules.hpp"
+#include "load/file_layout.hpp"
+#include "load/reading_rules.hpp"
 
 namespace concerto::python {
 namespace {

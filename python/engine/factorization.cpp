@@ -15,12 +15,12 @@
 #include "concerto/model/model.hpp"
 #include "concerto/model/versions.hpp"
 
+#include "api/entries.hpp"
 #include "arrays.hpp"
 #include "bindings.hpp"
-#include "library/entries.hpp"
+#include "load/model_files.hpp"
 #include "messages.hpp"
 #include "model/lineage.hpp"
-#include "setup/model/model_files.hpp"
 
 namespace concerto::python {
 namespace {

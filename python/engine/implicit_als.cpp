@@ -8,15 +8,15 @@
 #include <span>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/large_array.hpp"
-#include "concerto/compute/backends.hpp"
-#include "concerto/data/dataset.hpp"
-#include "concerto/train/fold_in.hpp"
-#include "concerto/train/state.hpp"
 
+#include "base/system/large_array.hpp"
+#include "compute/backends.hpp"
+#include "config/train_options.hpp"
+#include "data/dataset.hpp"
 #include "interpreter.hpp"
-#include "setup/engine.hpp"
-#include "setup/train_options.hpp"
+#include "machine/engine.hpp"
+#include "train/solvers/fold_in.hpp"
+#include "train/state.hpp"
 
 namespace concerto::python {
 namespace {

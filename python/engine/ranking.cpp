@@ -6,8 +6,8 @@
 #include <map>
 #include <mutex>
 
-#include "concerto/base/processors.hpp"
-#include "concerto/compute/ranking_index.hpp"
+#include "base/system/processors.hpp"
+#include "compute/ranking_index.hpp"
 
 namespace concerto::python {
 namespace {

@@ -1,14 +1,13 @@
 // Implements the Python bindings for tabular inputs. `Cells` holds no Python objects, so the engine's threads can use
 // it without the GIL.
-#include "concerto/data/dataset.hpp"
-
 #include "arrays.hpp"
-#include "base/storage/listing_cache.hpp"
 #include "bindings.hpp"
-#include "data/labels/text_arena.hpp"
-#include "data/table/frame.hpp"
-#include "data/table/parquet_table.hpp"
+#include "data/dataset.hpp"
 #include "interpreter.hpp"
+#include "io/storage/listing_cache.hpp"
+#include "table/labels/text_arena.hpp"
+#include "table/typed/frame.hpp"
+#include "table/typed/parquet_table.hpp"
 
 namespace concerto::python {
 namespace {

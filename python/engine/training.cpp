@@ -21,9 +21,9 @@
 #include "bindings.hpp"
 #include "config/losses.hpp"
 #include "interpreter.hpp"
+#include "load/fitted_settings.hpp"
 #include "messages.hpp"
 #include "model/lineage.hpp"
-#include "setup/model/fitted_settings.hpp"
 
 namespace concerto::python {
 namespace {

@@ -4,7 +4,7 @@
 #include <memory>
 #include <string>
 
-#include "base/storage/arrow_module.hpp"
+#include "io/storage/arrow_module.hpp"
 
 namespace concerto::arrow_module {
 

@@ -1,5 +1,5 @@
 // The end of a process whose invariant is broken.
-#include "concerto/base/check.hpp"
+#include "base/check.hpp"
 
 #include <cstdio>
 #include <cstdlib>

@@ -1,5 +1,5 @@
 // XXH3 through libxxhash.
-#include "concerto/base/checksum.hpp"
+#include "base/checksum.hpp"
 
 #include <fmt/format.h>
 #include <xxhash.h>

@@ -1,5 +1,5 @@
 // Quotes fields of delimited text (see delimited.hpp).
-#include "concerto/base/delimited.hpp"
+#include "base/delimited.hpp"
 
 namespace concerto {
 

@@ -5,7 +5,7 @@
 #include <cstring>
 #include <utility>
 
-#include "base/storage/passwords.hpp"
+#include "base/passwords.hpp"
 
 namespace concerto {
 namespace {

@@ -1,5 +1,5 @@
 // The search for the toolkit's libraries. Errors of the file system mean "not there".
-#include "concerto/base/library_search.hpp"
+#include "base/library_search.hpp"
 
 #include <algorithm>
 #include <cstdlib>

@@ -1,5 +1,5 @@
 // Edit distance by dynamic programming over three rows, and the searches that use it.
-#include "concerto/base/nearest.hpp"
+#include "base/nearest.hpp"
 
 #include <algorithm>
 #include <array>

@@ -1,5 +1,5 @@
 // Worker threads that sleep between loops and take ranges from one atomic counter within them.
-#include "concerto/base/thread_pool.hpp"
+#include "base/thread_pool.hpp"
 
 #include <algorithm>
 #include <atomic>
@@ -15,11 +15,11 @@
 #include <pthread.h>
 #include <sched.h>
 
-#include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
-#include "concerto/base/processors.hpp"
 
+#include "base/check.hpp"
 #include "base/progress/activity.hpp"
+#include "base/system/processors.hpp"
 
 namespace concerto {
 namespace {

@@ -12,9 +12,9 @@
 #include <span>
 #include <vector>
 
-#include "concerto/base/checksum.hpp"
-#include "concerto/base/result.hpp"
-#include "concerto/comm/channel.hpp"
+#include "base/checksum.hpp"
+#include "base/result.hpp"
+#include "comm/channel.hpp"
 
 namespace concerto {
 

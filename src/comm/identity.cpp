@@ -1,13 +1,13 @@
 // Identities as URIs.
-#include "concerto/comm/identity.hpp"
+#include "comm/identity.hpp"
 
 #include <algorithm>
 #include <charconv>
 
 #include <fmt/format.h>
 
-#include "concerto/comm/job_environment.hpp"
-#include "concerto/comm/roles.hpp"
+#include "comm/job_environment.hpp"
+#include "comm/roles.hpp"
 
 namespace concerto {
 namespace {

@@ -1,5 +1,5 @@
 // Reads and writes the environment variables that tell a rank who it is.
-#include "concerto/comm/job_environment.hpp"
+#include "comm/job_environment.hpp"
 
 #include <algorithm>
 #include <array>

@@ -1,5 +1,5 @@
 // Encodes a policy as five numbers, followed by the word "coordinator" if `has_coordinator` is set.
-#include "concerto/comm/job_policy.hpp"
+#include "comm/job_policy.hpp"
 
 #include <sstream>
 

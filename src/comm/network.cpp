@@ -2,7 +2,7 @@
 #include <future>
 #include <utility>
 
-#include "concerto/comm/channel.hpp"
+#include "comm/channel.hpp"
 
 namespace concerto {
 

@@ -1,6 +1,6 @@
 // See patient_calls.hpp. Writes use compare-and-swap, which is safe to retry if a reply is lost. A watch starts at the
 // revision of the preceding listing.
-#include "concerto/comm/patient_calls.hpp"
+#include "comm/patient_calls.hpp"
 
 #include <algorithm>
 

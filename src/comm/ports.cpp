@@ -1,6 +1,6 @@
 // A port is reserved by binding an abstract Unix socket that is named after it. Like ports, these names belong to a
 // network namespace and are released when their process exits.
-#include "concerto/comm/ports.hpp"
+#include "comm/ports.hpp"
 
 #include <fmt/format.h>
 #include <sys/socket.h>

@@ -10,7 +10,7 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
-#include "concerto/comm/patient_calls.hpp"
+#include "comm/patient_calls.hpp"
 
 namespace concerto {
 namespace {

@@ -7,9 +7,10 @@
 #include <vector>
 
 #include "concerto/base/ids.hpp"
-#include "concerto/base/result.hpp"
-#include "concerto/comm/formation.hpp"
-#include "concerto/comm/store.hpp"
+
+#include "base/result.hpp"
+#include "comm/formation.hpp"
+#include "comm/store.hpp"
 
 namespace concerto {
 

@@ -1,5 +1,5 @@
 // Implements the lookups in the tables of roles.hpp.
-#include "concerto/comm/roles.hpp"
+#include "comm/roles.hpp"
 
 #include <algorithm>
 

@@ -15,7 +15,7 @@
 #include <poll.h>
 #include <sys/eventfd.h>
 
-#include "concerto/comm/ports.hpp"
+#include "comm/ports.hpp"
 
 namespace concerto {
 namespace {

@@ -11,8 +11,7 @@
 
 #include <sys/socket.h>
 
-#include "concerto/base/result.hpp"
-
+#include "base/result.hpp"
 #include "base/system/descriptor.hpp"
 #include "comm/rendezvous.hpp"
 

@@ -10,7 +10,7 @@
 #include <memory>
 #include <span>
 
-#include "concerto/compute/backend.hpp"
+#include "compute/backend.hpp"
 
 namespace concerto {
 

@@ -4,7 +4,7 @@
 #include <array>
 #include <vector>
 
-#include "concerto/compute/backend.hpp"
+#include "compute/backend.hpp"
 
 namespace concerto {
 

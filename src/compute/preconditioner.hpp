@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/compute/backend.hpp"
+#include "compute/backend.hpp"
 
 namespace concerto {
 

@@ -8,7 +8,7 @@
 #include <limits>
 #include <vector>
 
-#include "concerto/base/check.hpp"
+#include "base/check.hpp"
 
 namespace concerto {
 namespace {

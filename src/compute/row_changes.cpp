@@ -10,7 +10,7 @@
 #include <numeric>
 #include <vector>
 
-#include "concerto/base/check.hpp"
+#include "base/check.hpp"
 
 namespace concerto {
 namespace {

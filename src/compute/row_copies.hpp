@@ -6,8 +6,9 @@
 #include <span>
 #include <vector>
 
-#include "concerto/compute/backend.hpp"
 #include "concerto/data/id_map.hpp"
+
+#include "compute/backend.hpp"
 
 namespace concerto {
 

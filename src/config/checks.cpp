@@ -9,9 +9,9 @@
 #include "concerto/model/versions.hpp"
 
 #include "base/addresses.hpp"
-#include "base/storage/storage.hpp"
 #include "config/losses.hpp"
 #include "config/parsing/gpu_name.hpp"
+#include "io/storage/storage.hpp"
 
 namespace concerto::config {
 namespace {

@@ -6,12 +6,12 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/data/reader.hpp"
 
 #include "config/keys.hpp"
 #include "config/suggestions.hpp"
 #include "config/unset_keys.hpp"
 #include "config/values.hpp"
+#include "table/reader.hpp"
 
 namespace concerto::config {
 namespace {

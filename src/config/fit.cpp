@@ -1,5 +1,5 @@
 // Chooses unset hyperparameters from the shape of the data. fit.hpp explains the approach.
-#include "concerto/config/fit.hpp"
+#include "config/fit.hpp"
 
 #include <algorithm>
 #include <array>

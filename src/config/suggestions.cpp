@@ -9,8 +9,7 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
-#include "concerto/base/nearest.hpp"
-
+#include "base/nearest.hpp"
 #include "config/keys.hpp"
 
 namespace concerto::config {

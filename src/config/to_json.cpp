@@ -6,7 +6,7 @@
 #include "config/keys.hpp"
 #include "config/text.hpp"
 #include "config/values.hpp"
-#include "data/event_store/address.hpp"
+#include "events/address.hpp"
 
 namespace concerto {
 namespace {

@@ -9,15 +9,15 @@
 #include <fmt/ranges.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/config/condition.hpp"
-#include "concerto/config/snapshot_interval.hpp"
-#include "concerto/train/metrics.hpp"
 
+#include "config/parsing/condition.hpp"
 #include "config/parsing/gpu_name.hpp"
 #include "config/parsing/period.hpp"
+#include "config/parsing/snapshot_interval.hpp"
 #include "config/suggestions.hpp"
 #include "config/text.hpp"
 #include "data/features/column_roles.hpp"
+#include "train/metrics/metrics.hpp"
 
 namespace concerto::config {
 namespace {

@@ -6,10 +6,9 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/data/reader.hpp"
-
-#include "data/dataset/id_ranks.hpp"
-#include "data/text/ids.hpp"
+#include "data/build/id_ranks.hpp"
+#include "table/reader.hpp"
+#include "table/text/ids.hpp"
 
 namespace concerto {
 namespace {

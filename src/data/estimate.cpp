@@ -2,15 +2,14 @@
 #include <algorithm>
 #include <string_view>
 
-#include "concerto/data/reader.hpp"
-
-#include "base/storage/listing_cache.hpp"
-#include "base/storage/storage.hpp"
-#include "data/bytes/file_source.hpp"
-#include "data/bytes/parts/part_files.hpp"
-#include "data/bytes/peeked_source.hpp"
-#include "data/handoff/handoff_file.hpp"
-#include "data/table/parquet_table.hpp"
+#include "data/handoff_file.hpp"
+#include "io/storage/listing_cache.hpp"
+#include "io/storage/storage.hpp"
+#include "table/bytes/file_source.hpp"
+#include "table/bytes/part_files.hpp"
+#include "table/bytes/peeked_source.hpp"
+#include "table/reader.hpp"
+#include "table/typed/parquet_table.hpp"
 
 namespace concerto {
 namespace {

@@ -8,18 +8,18 @@
 #include <numeric>
 #include <utility>
 
-#include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
-#include "concerto/base/large_array.hpp"
-#include "concerto/base/little_endian.hpp"
-#include "concerto/base/pages.hpp"
-#include "concerto/base/rng.hpp"
-#include "concerto/base/stored_file.hpp"
-#include "concerto/data/partition.hpp"
 
-#include "data/bytes/decoding/encoding.hpp"
-#include "data/dataset/ids/id_image.hpp"
-#include "data/text/ids.hpp"
+#include "base/check.hpp"
+#include "base/codec/little_endian.hpp"
+#include "base/random/rng.hpp"
+#include "base/system/large_array.hpp"
+#include "base/system/pages.hpp"
+#include "data/id_image.hpp"
+#include "data/partition.hpp"
+#include "io/encryption/stored_file.hpp"
+#include "table/bytes/encoding.hpp"
+#include "table/text/ids.hpp"
 
 namespace concerto {
 namespace {

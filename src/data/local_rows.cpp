@@ -1,11 +1,11 @@
 // Converts between global and local row numbers (see local_rows.hpp).
-#include "concerto/data/local_rows.hpp"
+#include "data/local_rows.hpp"
 
 #include <algorithm>
 #include <cstddef>
 #include <utility>
 
-#include "concerto/base/check.hpp"
+#include "base/check.hpp"
 
 namespace concerto {
 

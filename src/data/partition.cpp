@@ -1,11 +1,11 @@
 // Cutting a table into blocks of whole chunks at equal predicted work. Who owns a block is decided elsewhere.
-#include "concerto/data/partition.hpp"
+#include "data/partition.hpp"
 
 #include <algorithm>
 #include <iterator>
 #include <utility>
 
-#include "concerto/base/check.hpp"
+#include "base/check.hpp"
 
 namespace concerto {
 namespace {

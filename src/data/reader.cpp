@@ -1,22 +1,22 @@
 // The one entry point of reading: which reader a file goes to, and the names of formats.
-#include "concerto/data/reader.hpp"
+#include "table/reader.hpp"
 
 #include <new>
 #include <string_view>
 
 #include "concerto/base/error.hpp"
-#include "concerto/data/dataset.hpp"
-#include "concerto/data/spill.hpp"
 
-#include "base/storage/storage.hpp"
-#include "data/bytes/input_file.hpp"
-#include "data/handoff/handoff_file.hpp"
-#include "data/npz/npz_reader.hpp"
-#include "data/parser/array_sink.hpp"
-#include "data/parser/text_reader.hpp"
-#include "data/table/table.hpp"
-#include "data/text/layout/unsupported_formats.hpp"
-#include "data/text/times/times.hpp"
+#include "data/dataset.hpp"
+#include "data/handoff_file.hpp"
+#include "data/spill/spill.hpp"
+#include "io/storage/storage.hpp"
+#include "table/bytes/input_file.hpp"
+#include "table/layout/unsupported_formats.hpp"
+#include "table/npz/npz_reader.hpp"
+#include "table/parser/array_sink.hpp"
+#include "table/parser/text_reader.hpp"
+#include "table/text/times.hpp"
+#include "table/typed/table.hpp"
 
 namespace concerto {
 namespace {

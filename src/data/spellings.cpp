@@ -4,8 +4,8 @@
 #include <algorithm>
 #include <numeric>
 
-#include "data/dataset/ids/id_image.hpp"
-#include "data/text/ids.hpp"
+#include "data/id_image.hpp"
+#include "table/text/ids.hpp"
 
 namespace concerto::data {
 namespace {

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "concerto/data/reader.hpp"
+#include "table/reader.hpp"
 
 namespace concerto::data {
 

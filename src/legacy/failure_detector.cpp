@@ -1,12 +1,12 @@
 // Judging heartbeats.
-#include "concerto/node/failure_detector.hpp"
+#include "legacy/failure_detector.hpp"
 
 #include <algorithm>
 #include <tuple>
 
 #include <fmt/format.h>
 
-#include "concerto/base/check.hpp"
+#include "base/check.hpp"
 
 namespace concerto {
 namespace {

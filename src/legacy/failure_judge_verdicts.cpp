@@ -5,7 +5,7 @@
 
 #include <fmt/format.h>
 
-#include "concerto/node/failure_judge.hpp"
+#include "cluster/membership/failure_judge.hpp"
 
 namespace concerto {
 namespace {

@@ -7,8 +7,8 @@
 #include <cmath>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/little_endian.hpp"
 
+#include "base/codec/little_endian.hpp"
 #include "base/codec/record.hpp"
 #include "model/model_files.hpp"
 

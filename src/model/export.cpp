@@ -11,14 +11,14 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/check.hpp"
-#include "concerto/base/delimited.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
-#include "concerto/base/little_endian.hpp"
 #include "concerto/model/model.hpp"
 
-#include "base/storage/storage.hpp"
+#include "base/check.hpp"
+#include "base/codec/little_endian.hpp"
+#include "base/delimited.hpp"
+#include "io/storage/storage.hpp"
 #include "model/export/export_parquet.hpp"
 
 namespace concerto {

@@ -6,12 +6,12 @@
 #include <cmath>
 #include <utility>
 
-#include "concerto/base/check.hpp"
-#include "concerto/base/large_array.hpp"
-#include "concerto/base/normal_rows.hpp"
-#include "concerto/base/pages.hpp"
-#include "concerto/data/partition.hpp"
-#include "concerto/model/first_values.hpp"
+#include "base/check.hpp"
+#include "base/random/normal_rows.hpp"
+#include "base/system/large_array.hpp"
+#include "base/system/pages.hpp"
+#include "data/partition.hpp"
+#include "model/first_values.hpp"
 
 namespace concerto {
 namespace {

@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/little_endian.hpp"
 
+#include "base/codec/little_endian.hpp"
 #include "base/codec/record.hpp"
 #include "model/losses.hpp"
 #include "model/model_files.hpp"

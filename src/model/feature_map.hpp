@@ -8,7 +8,7 @@
 
 #include "concerto/model/model.hpp"
 
-#include "data/features/encoding/encoding.hpp"
+#include "data/features/encoding.hpp"
 
 namespace concerto {
 

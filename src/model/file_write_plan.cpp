@@ -5,8 +5,7 @@
 #include <string>
 #include <utility>
 
-#include "concerto/data/partition.hpp"
-
+#include "data/partition.hpp"
 #include "model/adjustments.hpp"
 #include "model/model_files.hpp"
 

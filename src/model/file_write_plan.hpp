@@ -9,7 +9,7 @@
 
 #include "concerto/model/model.hpp"
 
-#include "data/team/own_users.hpp"
+#include "data/own_users.hpp"
 #include "model/manifest.hpp"
 
 namespace concerto::model {

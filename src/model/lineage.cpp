@@ -1,11 +1,11 @@
 // Records and compares manifest checksums, to detect that a model was replaced after it was read.
 #include "model/lineage.hpp"
 
-#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/model/model.hpp"
 
-#include "base/storage/storage.hpp"
+#include "base/checksum.hpp"
+#include "io/storage/storage.hpp"
 #include "model/version_files.hpp"
 
 namespace concerto {

@@ -11,10 +11,10 @@
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
-#include "concerto/base/check.hpp"
-#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 
+#include "base/check.hpp"
+#include "base/checksum.hpp"
 #include "model/losses.hpp"
 
 namespace concerto::model {

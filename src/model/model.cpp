@@ -9,18 +9,18 @@
 
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
-#include "concerto/base/stored_file.hpp"
-#include "concerto/data/partition.hpp"
-#include "concerto/model/model_reader.hpp"
 #include "concerto/model/versions.hpp"
 
-#include "base/storage/listing_cache.hpp"
-#include "base/storage/remote_directory.hpp"
-#include "base/storage/replacing.hpp"
-#include "base/storage/storage.hpp"
+#include "data/partition.hpp"
+#include "io/encryption/stored_file.hpp"
+#include "io/storage/listing_cache.hpp"
+#include "io/storage/remote_directory.hpp"
+#include "io/storage/replacing.hpp"
+#include "io/storage/storage.hpp"
 #include "model/lineage.hpp"
 #include "model/manifest.hpp"
 #include "model/model_files.hpp"
+#include "model/model_reader.hpp"
 #include "model/version_files.hpp"
 
 namespace concerto {

@@ -7,8 +7,8 @@
 #include <string_view>
 
 #include "concerto/base/ids.hpp"
-#include "concerto/base/stored_file.hpp"
 
+#include "io/encryption/stored_file.hpp"
 #include "model/manifest.hpp"
 
 namespace concerto::model {

@@ -1,6 +1,6 @@
 // Reads and verifies a model directory. It checks the manifest first, then each file's length before allocating memory
 // for it, and then the checksum of every byte that is read.
-#include "concerto/model/model_reader.hpp"
+#include "model/model_reader.hpp"
 
 #include <algorithm>
 #include <cmath>
@@ -11,16 +11,16 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
-#include "concerto/base/pages.hpp"
-#include "concerto/base/stored_file.hpp"
 
-#include "base/storage/listing_cache.hpp"
-#include "base/storage/readership.hpp"
-#include "base/storage/remote_directory.hpp"
-#include "base/storage/requests.hpp"
-#include "base/storage/storage.hpp"
+#include "base/checksum.hpp"
+#include "base/system/pages.hpp"
+#include "io/encryption/stored_file.hpp"
+#include "io/storage/listing_cache.hpp"
+#include "io/storage/readership.hpp"
+#include "io/storage/remote_directory.hpp"
+#include "io/storage/requests.hpp"
+#include "io/storage/storage.hpp"
 #include "model/adjustments.hpp"
 #include "model/feature_map.hpp"
 #include "model/manifest.hpp"

@@ -1,21 +1,21 @@
 // Writing model directories (see model_writer.hpp). Factors are written without padding.
-#include "concerto/model/model_writer.hpp"
+#include "model/model_writer.hpp"
 
 #include <algorithm>
 #include <bit>
 #include <string>
 #include <utility>
 
-#include "concerto/base/check.hpp"
-#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
-#include "concerto/base/pages.hpp"
-#include "concerto/base/thread_pool.hpp"
-#include "concerto/data/partition.hpp"
 
-#include "base/storage/remote_directory.hpp"
-#include "base/storage/requests.hpp"
-#include "base/storage/storage.hpp"
+#include "base/check.hpp"
+#include "base/checksum.hpp"
+#include "base/system/pages.hpp"
+#include "base/thread_pool.hpp"
+#include "data/partition.hpp"
+#include "io/storage/remote_directory.hpp"
+#include "io/storage/requests.hpp"
+#include "io/storage/storage.hpp"
 #include "model/adjustments.hpp"
 #include "model/feature_map.hpp"
 #include "model/file_write_plan.hpp"

@@ -2,8 +2,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "concerto/data/partition.hpp"
 #include "concerto/model/model.hpp"
+
+#include "data/partition.hpp"
 
 namespace concerto {
 

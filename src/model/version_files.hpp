@@ -8,8 +8,9 @@
 #include <vector>
 
 #include "concerto/base/file.hpp"
-#include "concerto/base/lock_file.hpp"
 #include "concerto/model/versions.hpp"
+
+#include "io/lock_file.hpp"
 
 namespace concerto::model {
 

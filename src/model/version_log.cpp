@@ -2,7 +2,7 @@
 //   header  "CNCVLOG1", then u32: rank, ranks, length of a factor vector, has biases, users, items; i64: its beginning
 //   record  i64: time; u32: table, first row, rows, 0; then the rows' floats
 // Times are microseconds of the system's clock.
-#include "concerto/model/version_log.hpp"
+#include "model/version_log.hpp"
 
 #include <algorithm>
 #include <array>
@@ -14,9 +14,9 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/little_endian.hpp"
 
-#include "base/storage/storage.hpp"
+#include "base/codec/little_endian.hpp"
+#include "io/storage/storage.hpp"
 
 namespace concerto {
 namespace {

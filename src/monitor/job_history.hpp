@@ -10,8 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/node/roster.hpp"
-
+#include "cluster/membership/roster.hpp"
 #include "monitor/progress.hpp"
 
 namespace concerto::monitor {

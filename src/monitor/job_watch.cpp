@@ -4,8 +4,7 @@
 
 #include <chrono>
 
-#include "concerto/comm/run_keys.hpp"
-
+#include "comm/run_keys.hpp"
 #include "http/periodic_task.hpp"
 
 namespace concerto::monitor {

@@ -7,8 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/comm/store.hpp"
-
+#include "comm/store.hpp"
 #include "monitor/job_history.hpp"
 
 namespace concerto::monitor {

@@ -8,11 +8,11 @@
 
 #include "concerto/base/error.hpp"
 
+#include "load/entry_files.hpp"
+#include "load/large_entries.hpp"
+#include "load/prepared_source.hpp"
+#include "load/user_items.hpp"
 #include "recommend/histories.hpp"
-#include "setup/data/sources/entry_files.hpp"
-#include "setup/data/sources/large_entries.hpp"
-#include "setup/data/sources/prepared_source.hpp"
-#include "setup/data/sources/user_items.hpp"
 
 namespace concerto {
 namespace {

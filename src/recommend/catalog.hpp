@@ -16,14 +16,14 @@
 #include "concerto/base/file.hpp"
 #include "concerto/base/log.hpp"
 #include "concerto/config/config.hpp"
-#include "concerto/data/dataset.hpp"
 #include "concerto/model/model.hpp"
 
-#include "data/timeline/timeline.hpp"
+#include "data/dataset.hpp"
+#include "data/times/timeline.hpp"
+#include "load/overlaps.hpp"
 #include "recommend/items/id_files.hpp"
 #include "recommend/items/item_table.hpp"
 #include "recommend/items/popular_items.hpp"
-#include "setup/data/overlaps.hpp"
 
 namespace concerto {
 

@@ -9,9 +9,9 @@
 #include <string>
 
 #include "concerto/base/log.hpp"
-#include "concerto/compute/backend.hpp"
 #include "concerto/model/model.hpp"
 
+#include "compute/backend.hpp"
 #include "model/feature_map.hpp"
 #include "train/solvers/row_solver.hpp"
 

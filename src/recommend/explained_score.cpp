@@ -6,13 +6,12 @@
 #include <functional>
 #include <numeric>
 
-#include "concerto/compute/backends.hpp"
-#include "concerto/train/explain.hpp"
-
+#include "compute/backends.hpp"
+#include "load/fitted_settings.hpp"
 #include "model/adjustments.hpp"
 #include "model/losses.hpp"
 #include "recommend/cold_rows.hpp"
-#include "setup/model/fitted_settings.hpp"
+#include "train/solvers/explain.hpp"
 
 namespace concerto {
 

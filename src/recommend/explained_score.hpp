@@ -4,9 +4,9 @@
 #include <span>
 #include <vector>
 
-#include "concerto/base/thread_pool.hpp"
 #include "concerto/model/model.hpp"
 
+#include "base/thread_pool.hpp"
 #include "recommend/factor_source.hpp"
 
 namespace concerto {

@@ -11,8 +11,7 @@
 #include <tuple>
 #include <vector>
 
-#include "concerto/compute/backend.hpp"
-
+#include "compute/backend.hpp"
 #include "compute/row_copies.hpp"
 #include "recommend/catalog.hpp"
 #include "recommend/lru_cache.hpp"

@@ -8,22 +8,21 @@
 
 #include <fmt/format.h>
 
-#include "concerto/train/metrics.hpp"
-
 #include "compute/row_copies.hpp"
-#include "data/dataset/repeats.hpp"
-#include "data/timeline/timeline.hpp"
+#include "data/build/repeats.hpp"
 #include "data/times/age_weights.hpp"
+#include "data/times/timeline.hpp"
+#include "load/dataset_from_file.hpp"
+#include "load/fitted_settings.hpp"
+#include "load/json_text.hpp"
+#include "load/provenance.hpp"
+#include "load/reading_rules.hpp"
+#include "load/user_items.hpp"
+#include "load/value_checks.hpp"
 #include "model/adjustments.hpp"
 #include "recommend/cold_rows.hpp"
 #include "recommend/own_counts.hpp"
-#include "setup/data/sources/dataset_from_file.hpp"
-#include "setup/data/sources/reading_rules.hpp"
-#include "setup/data/sources/user_items.hpp"
-#include "setup/data/value_checks.hpp"
-#include "setup/json_text.hpp"
-#include "setup/model/fitted_settings.hpp"
-#include "setup/provenance.hpp"
+#include "train/metrics/metrics.hpp"
 
 namespace concerto {
 namespace {

@@ -7,14 +7,14 @@
 #include <string>
 #include <vector>
 
-#include "concerto/base/thread_pool.hpp"
-#include "concerto/compute/backend.hpp"
 #include "concerto/config/config.hpp"
-#include "concerto/data/dataset.hpp"
 #include "concerto/model/model.hpp"
 
-#include "data/timeline/timeline.hpp"
-#include "setup/data/sources/entry_files.hpp"
+#include "base/thread_pool.hpp"
+#include "compute/backend.hpp"
+#include "data/dataset.hpp"
+#include "data/times/timeline.hpp"
+#include "load/entry_files.hpp"
 
 namespace concerto {
 

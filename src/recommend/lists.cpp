@@ -13,8 +13,8 @@
 #include <fmt/format.h>
 
 #include "concerto/base/aligned.hpp"
-#include "concerto/base/thread_pool.hpp"
 
+#include "base/thread_pool.hpp"
 #include "model/adjustments.hpp"
 #include "recommend/list_caps.hpp"
 

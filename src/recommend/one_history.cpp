@@ -7,16 +7,16 @@
 #include <utility>
 
 #include "concerto/base/error.hpp"
-#include "concerto/train/fold_in.hpp"
 
 #include "compute/row_copies.hpp"
-#include "data/timeline/timeline.hpp"
 #include "data/times/age_weights.hpp"
+#include "data/times/timeline.hpp"
+#include "load/fitted_settings.hpp"
+#include "load/value_checks.hpp"
 #include "model/adjustments.hpp"
 #include "recommend/cold_rows.hpp"
 #include "recommend/histories.hpp"
-#include "setup/data/value_checks.hpp"
-#include "setup/model/fitted_settings.hpp"
+#include "train/solvers/fold_in.hpp"
 
 namespace concerto {
 namespace {

@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "data/timeline/timeline.hpp"
+#include "data/times/timeline.hpp"
 #include "model/adjustments.hpp"
 
 namespace concerto {

@@ -14,9 +14,9 @@
 #include <fmt/ranges.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/roles.hpp"
-#include "concerto/compute/backends.hpp"
 
+#include "comm/roles.hpp"
+#include "compute/backends.hpp"
 #include "http/access/rate_limit.hpp"
 #include "http/fair_thread_pool.hpp"
 #include "recommend/cold_rows.hpp"

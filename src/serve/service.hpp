@@ -8,8 +8,8 @@
 #include <memory>
 
 #include "concerto/base/log.hpp"
-#include "concerto/comm/audit_event.hpp"
 
+#include "comm/audit_event.hpp"
 #include "http/access/gate.hpp"
 #include "http/http_server.hpp"
 #include "serve/sources/source.hpp"

@@ -1,12 +1,11 @@
 // Lets `Training` take over the epoch history and the best epoch of an asynchronous run (see adopted_course.hpp).
-#include "concerto/train/adopted_course.hpp"
+#include "train/adopted_course.hpp"
 
 #include <algorithm>
 #include <cstddef>
 #include <utility>
 
-#include "concerto/base/check.hpp"
-
+#include "base/check.hpp"
 #include "train/lost_rows.hpp"
 #include "train/training.hpp"
 

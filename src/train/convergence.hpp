@@ -9,7 +9,7 @@
 #include <optional>
 #include <span>
 
-#include "concerto/train/trainer.hpp"
+#include "train/trainer.hpp"
 
 namespace concerto {
 

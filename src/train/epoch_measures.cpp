@@ -8,15 +8,15 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/tree_sum.hpp"
-#include "concerto/train/salvage.hpp"
 
-#include "data/streaming/read_ahead.hpp"
+#include "base/tree_sum.hpp"
+#include "data/read_ahead.hpp"
 #include "train/features/row_priors.hpp"
 #include "train/item_metrics.hpp"
 #include "train/metrics/item_penalty.hpp"
 #include "train/metrics/ranking.hpp"
 #include "train/metrics/stopwatch.hpp"
+#include "train/salvage.hpp"
 
 namespace concerto {
 namespace {

@@ -8,10 +8,9 @@
 #include <string>
 #include <vector>
 
-#include "concerto/data/dataset.hpp"
-#include "concerto/train/state.hpp"
-
+#include "data/dataset.hpp"
 #include "train/epoch_sums.hpp"
+#include "train/state.hpp"
 #include "train/training_run.hpp"
 
 namespace concerto {

@@ -11,8 +11,7 @@
 #include <memory>
 #include <vector>
 
-#include "concerto/train/state.hpp"
-
+#include "train/state.hpp"
 #include "train/training_run.hpp"
 
 namespace concerto {

@@ -6,10 +6,9 @@
 #include <cstddef>
 #include <vector>
 
-#include "concerto/base/check.hpp"
-#include "concerto/data/partition.hpp"
-
-#include "data/streaming/read_ahead.hpp"
+#include "base/check.hpp"
+#include "data/partition.hpp"
+#include "data/read_ahead.hpp"
 #include "train/solvers/sgd_step.hpp"
 
 namespace concerto {

@@ -7,9 +7,8 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/data/partition.hpp"
-
 #include "compute/row_copies.hpp"
+#include "data/partition.hpp"
 
 namespace concerto {
 

@@ -4,12 +4,11 @@
 #include <memory>
 #include <span>
 
-#include "concerto/data/dataset.hpp"
-#include "concerto/train/trainer.hpp"
-
+#include "data/dataset.hpp"
 #include "train/features/row_priors.hpp"
 #include "train/row_store.hpp"
 #include "train/solvers/row_solver.hpp"
+#include "train/trainer.hpp"
 
 namespace concerto {
 

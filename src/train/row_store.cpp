@@ -5,11 +5,10 @@
 #include <atomic>
 #include <utility>
 
-#include "concerto/base/check.hpp"
-#include "concerto/base/checksum.hpp"
-#include "concerto/base/thread_pool.hpp"
-#include "concerto/data/partition.hpp"
-
+#include "base/check.hpp"
+#include "base/checksum.hpp"
+#include "base/thread_pool.hpp"
+#include "data/partition.hpp"
 #include "train/start.hpp"
 
 namespace concerto {

@@ -11,10 +11,9 @@
 #include <span>
 #include <vector>
 
-#include "concerto/compute/host_table.hpp"
-#include "concerto/data/local_rows.hpp"
-
 #include "compute/device.hpp"
+#include "compute/host_table.hpp"
+#include "data/local_rows.hpp"
 
 namespace concerto {
 

@@ -1,5 +1,5 @@
 // Cuts factor matrices into blocks, and lists the rows of an owner (see shards.hpp).
-#include "concerto/train/shards.hpp"
+#include "train/shards.hpp"
 
 #include <algorithm>
 #include <cmath>
@@ -8,9 +8,8 @@
 #include <numeric>
 #include <utility>
 
-#include "concerto/base/check.hpp"
-#include "concerto/compute/sgd_order.hpp"
-
+#include "base/check.hpp"
+#include "compute/sgd_order.hpp"
 #include "train/table_blocks.hpp"
 
 namespace concerto {

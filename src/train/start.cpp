@@ -10,13 +10,13 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/processors.hpp"
-#include "concerto/data/partition.hpp"
-#include "concerto/model/first_values.hpp"
-#include "concerto/train/salvage.hpp"
 
 #include "base/random/philox.hpp"
+#include "base/system/processors.hpp"
+#include "data/partition.hpp"
+#include "model/first_values.hpp"
 #include "train/row_store.hpp"
+#include "train/salvage.hpp"
 #include "train/solvers/row_solver.hpp"
 #include "train/solvers/support.hpp"
 

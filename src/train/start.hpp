@@ -7,7 +7,8 @@
 #include "concerto/base/error.hpp"
 #include "concerto/data/ratings.hpp"
 #include "concerto/model/factors.hpp"
-#include "concerto/train/trainer.hpp"
+
+#include "train/trainer.hpp"
 
 namespace concerto {
 

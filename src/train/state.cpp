@@ -1,5 +1,5 @@
 // Allocates the arrays of a training state, and serializes its epoch history (see state.hpp).
-#include "concerto/train/state.hpp"
+#include "train/state.hpp"
 
 #include <utility>
 

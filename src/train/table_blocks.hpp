@@ -1,7 +1,7 @@
 // Divides a factor matrix into blocks, for a single process or for the workers of a job.
 #pragma once
 
-#include "concerto/train/shards.hpp"
+#include "train/shards.hpp"
 
 namespace concerto {
 

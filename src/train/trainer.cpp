@@ -1,13 +1,12 @@
 // Training in one process: the steps of each epoch, until training is over or somebody asks it to stop. What is decided
 // after an epoch, and what is kept, is in training.hpp.
-#include "concerto/train/trainer.hpp"
+#include "train/trainer.hpp"
 
 #include <array>
 #include <utility>
 
-#include "concerto/train/state.hpp"
-
 #include "train/local_strategy.hpp"
+#include "train/state.hpp"
 #include "train/table_blocks.hpp"
 #include "train/training.hpp"
 

@@ -9,9 +9,9 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/tree_sum.hpp"
-#include "concerto/data/partition.hpp"
 
+#include "base/tree_sum.hpp"
+#include "data/partition.hpp"
 #include "train/convergence.hpp"
 #include "train/metrics/ranking.hpp"
 

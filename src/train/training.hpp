@@ -18,13 +18,12 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/train/adopted_course.hpp"
-#include "concerto/train/salvage.hpp"
-#include "concerto/train/state.hpp"
-
+#include "train/adopted_course.hpp"
 #include "train/epoch_measures.hpp"
 #include "train/epoch_start_copy.hpp"
+#include "train/salvage.hpp"
 #include "train/start.hpp"
+#include "train/state.hpp"
 #include "train/training_run.hpp"
 #include "train/training_strategy.hpp"
 

@@ -13,13 +13,12 @@
 #include <span>
 #include <vector>
 
-#include "concerto/compute/backend.hpp"
-#include "concerto/data/dataset.hpp"
-#include "concerto/train/shards.hpp"
-
-#include "data/team/team.hpp"
+#include "base/team.hpp"
+#include "compute/backend.hpp"
+#include "data/dataset.hpp"
 #include "train/metrics/resident_test_set.hpp"
 #include "train/row_store.hpp"
+#include "train/shards.hpp"
 #include "train/solvers/row_solver.hpp"
 #include "train/start.hpp"
 #include "train/sums/packed_gram.hpp"

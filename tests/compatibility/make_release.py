@@ -147,9 +147,6 @@ def recorded_calls(releases: pathlib.Path) -> list[list[str]]:
 def make(programs: answers.Programs, source: pathlib.Path, release: pathlib.Path) -> None:
     for kind in (*stored.KINDS, "postgres", "reports", "scenarios"):
         shutil.rmtree(release / kind, ignore_errors=True)
-    headers = sorted(path.relative_to(source / "include").as_posix()
-                     for path in (source / "include").rglob("*") if path.is_file())
-    (release / "headers.txt").write_text("".join(f"{header}\n" for header in headers), encoding="ascii")
     store_files(programs, release)
     record_postgres(programs, release)
     record_reports(programs, release)

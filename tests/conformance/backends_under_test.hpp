@@ -18,9 +18,8 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/compute/backend.hpp"
-#include "concerto/compute/backends.hpp"
-
+#include "compute/backend.hpp"
+#include "compute/backends.hpp"
 #include "rounded_gathers.hpp"
 #include "support/same_bytes.hpp"
 

@@ -4,9 +4,8 @@
 #include <cstdlib>
 #include <iostream>
 
-#include "concerto/base/thread_pool.hpp"
-
 #include "backends_under_test.hpp"
+#include "base/thread_pool.hpp"
 
 namespace concerto::test {
 namespace {

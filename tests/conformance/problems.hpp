@@ -13,11 +13,11 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/base/rng.hpp"
 #include "concerto/data/ratings.hpp"
 #include "concerto/model/factors.hpp"
 #include "concerto/model/objective.hpp"
 
+#include "base/random/rng.hpp"
 #include "support/entry.hpp"
 
 namespace concerto::test {

@@ -1,5 +1,5 @@
 // Each class of rows, and what a GPU does without the host: copies, metrics, features and tiles.
-#include "setup/gpu_checks/resident.hpp"
+#include "machine/resident.hpp"
 
 #include "sweep_case.hpp"
 #include "training.hpp"

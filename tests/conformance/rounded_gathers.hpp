@@ -10,8 +10,8 @@
 #include <map>
 #include <memory>
 
-#include "concerto/base/check.hpp"
-#include "concerto/compute/backend.hpp"
+#include "base/check.hpp"
+#include "compute/backend.hpp"
 
 namespace concerto::test {
 

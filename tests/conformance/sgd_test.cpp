@@ -1,7 +1,6 @@
 // SGD epochs against the reference from equal factors, in the order of sgd_order.hpp, on grids of one and of many
 // blocks; and, where a backend updates an item from several threads at once, what holds in any order.
-#include "concerto/compute/sgd_order.hpp"
-
+#include "compute/sgd_order.hpp"
 #include "training.hpp"
 
 namespace concerto::test {

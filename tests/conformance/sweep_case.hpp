@@ -6,8 +6,7 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/compute/backends.hpp"
-
+#include "compute/backends.hpp"
 #include "problems.hpp"
 
 namespace concerto::test {

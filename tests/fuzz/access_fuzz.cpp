@@ -6,11 +6,11 @@
 #include <string>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/access_file.hpp"
-#include "concerto/comm/audit_log.hpp"
-#include "concerto/comm/roles.hpp"
 
 #include "cluster/reads/read_messages.hpp"
+#include "comm/audit/audit_log.hpp"
+#include "comm/roles.hpp"
+#include "comm/tls/access_file.hpp"
 #include "http/access/tokens.hpp"
 #include "monitor/progress.hpp"
 

@@ -7,7 +7,8 @@
 
 #include "concerto/base/error.hpp"
 #include "concerto/config/config.hpp"
-#include "concerto/config/sweep.hpp"
+
+#include "config/toml/sweep.hpp"
 
 namespace {
 

@@ -13,9 +13,9 @@
 
 #include <unistd.h>
 
-#include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
 
+#include "base/check.hpp"
 #include "model/feature_map.hpp"
 
 namespace concerto {

@@ -12,10 +12,11 @@
 
 #include <unistd.h>
 
-#include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
-#include "concerto/data/id_list.hpp"
-#include "concerto/data/reader.hpp"
+
+#include "base/check.hpp"
+#include "data/lists/id_list.hpp"
+#include "table/reader.hpp"
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   using concerto::IdMap;

@@ -6,8 +6,8 @@
 #include <string>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/join.hpp"
 
+#include "comm/tls/join.hpp"
 #include "comm/tls/join_messages.hpp"
 
 namespace {

@@ -9,10 +9,10 @@
 #include <string_view>
 #include <vector>
 
-#include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
 
-#include "data/bytes/decoding/json_lines.hpp"
+#include "base/check.hpp"
+#include "table/bytes/json_lines.hpp"
 
 namespace {
 

@@ -10,12 +10,12 @@
 
 #include <unistd.h>
 
-#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
-#include "concerto/base/little_endian.hpp"
 #include "concerto/model/model.hpp"
 
+#include "base/checksum.hpp"
+#include "base/codec/little_endian.hpp"
 #include "model/snapshot/snapshot_format.hpp"
 
 namespace {

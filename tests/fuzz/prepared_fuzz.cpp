@@ -13,13 +13,13 @@
 
 #include <unistd.h>
 
-#include "concerto/base/check.hpp"
-#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
-#include "concerto/data/dataset.hpp"
-#include "concerto/data/partition.hpp"
 
+#include "base/check.hpp"
+#include "base/checksum.hpp"
+#include "data/dataset.hpp"
+#include "data/partition.hpp"
 #include "data/prepared/stored_lines.hpp"
 
 namespace {

@@ -14,9 +14,10 @@
 
 #include <unistd.h>
 
-#include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
-#include "concerto/data/reader.hpp"
+
+#include "base/check.hpp"
+#include "table/reader.hpp"
 
 namespace {
 

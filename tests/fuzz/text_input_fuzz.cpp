@@ -15,11 +15,11 @@
 #include <simdjson.h>
 #include <unistd.h>
 
-#include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
 
-#include "data/bytes/decoding/encoding.hpp"
-#include "data/bytes/decoding/text_input.hpp"
+#include "base/check.hpp"
+#include "table/bytes/encoding.hpp"
+#include "table/bytes/text_input.hpp"
 
 namespace {
 

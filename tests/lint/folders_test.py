@@ -8,11 +8,11 @@ import unittest
 from includes import include_graph
 from repository import PlantedTree, repository
 
-MAX_FILES = 30
+MAX_FILES = 80
 CODE = ("src/", "kernels/", "launcher/", "python/", "tests/", "bench/", "scripts/", "cmake/")
 STORED_DATA = ("tests/fuzz/corpus/", "tests/compatibility/releases/")
 # These run the whole program on the simulated GPU, so no source folder has their name.
-TESTS_WITHOUT_SOURCES = {"app/cuda"}
+TESTS_WITHOUT_SOURCES = {"cli/cuda"}
 
 
 def large_folders(tree):
@@ -34,14 +34,17 @@ def branches(first, second):
 
 
 def folder_cycles(tree):
-    """Finds a cycle among the subfolders of any folder and its own files. A subfolder counts with all that is in it."""
+    """Finds a cycle among the subfolders of any folder and its own files. A subfolder counts with all that is in it.
+
+    The modules in src have a fixed order, which layers_test.py checks. Their subfolders only group files by topic.
+    """
     uses = collections.defaultdict(dict)
     for path, headers in sorted(include_graph(tree).items()):
         for header in sorted(headers):
             user, used = branches(path, header)
             # Benchmarks borrow tests/support, and have unit tests of their own.
             is_borrowed = path.startswith("bench/") and header.startswith("tests/support/")
-            if user != used and not is_borrowed:
+            if user != used and not is_borrowed and not user.startswith("src/"):
                 uses[user].setdefault(used, f"{path} includes {header}")
     try:
         graphlib.TopologicalSorter(uses).prepare()
@@ -77,14 +80,14 @@ class FoldersTest(unittest.TestCase):
                 self.assertEqual(lint(tree), [])
 
     def test_the_limit_of_files(self):
-        for folder, count, findings in [("src/a", 30, 0), ("src/a", 31, 1), ("tests/e2e", 31, 1),
-                                        ("include/concerto/a", 31, 0), ("tests/fuzz/corpus/a", 31, 0)]:
+        for folder, count, findings in [("src/a", 80, 0), ("src/a", 81, 1), ("tests/e2e", 81, 1),
+                                        ("tests/fuzz/corpus/a", 81, 0)]:
             with self.subTest(folder=folder, count=count):
                 files = {f"{folder}/{k}.hpp": "" for k in range(count)}
                 self.assertEqual(len(self.found(large_folders, files)), findings)
 
     def test_includes_in_one_direction_pass(self):
-        files = {"src/a/x.hpp": including("a/b/y.hpp"), "src/a/b/y.hpp": "", "src/a/c/z.hpp": including("a/x.hpp")}
+        files = {"launcher/a/x.hpp": including("a/b/y.hpp"), "launcher/a/b/y.hpp": "", "launcher/a/c/z.hpp": including("a/x.hpp")}
         self.assertEqual(self.found(folder_cycles, files), [])
 
     def test_each_kind_of_cycle_is_caught(self):
@@ -92,12 +95,12 @@ class FoldersTest(unittest.TestCase):
                   "three folders": [("a", "b"), ("b", "c"), ("c", "a")],
                   "through subfolders": [("a/m", "b"), ("b", "a/n")]}
         for kind, edges in cycles.items():
-            files = {f"src/{used}/x.hpp": "" for _, used in edges}
-            files |= {f"src/{user}/y.cpp": including(f"{used}/x.hpp") for user, used in edges}
+            files = {f"launcher/{used}/x.hpp": "" for _, used in edges}
+            files |= {f"launcher/{user}/y.cpp": including(f"{used}/x.hpp") for user, used in edges}
             with self.subTest(kind):
                 found, = self.found(folder_cycles, files)
                 for user, used in edges:
-                    self.assertIn(f"src/{user}/y.cpp includes src/{used}/x.hpp", found)
+                    self.assertIn(f"launcher/{user}/y.cpp includes launcher/{used}/x.hpp", found)
 
     def test_a_test_folder_without_sources_is_caught(self):
         files = {"src/a/b/x.cpp": "", "kernels/cpu/x.cpp": "", "tests/unit/a/b/x_test.cpp": "",

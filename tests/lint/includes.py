@@ -12,7 +12,7 @@ INCLUDE_PATHS = {
     "launcher/": ["launcher"],
     "src/": ["src/cluster/planted/sound"],
     "tests/sim/": ["tests", "tests/sim/planted"],
-    "tests/": ["tests", "launcher", "kernels/cuda", "tests/support/simt", "bench/kernels/cuda"],
+    "tests/": ["tests", "launcher", "kernels/cuda", "tests/support/simt", "bench/kernels/cuda", "bench/comm"],
     "bench/kernels/cuda/": ["kernels/cuda", "kernels/cuda/nvidia"],
     "bench/": ["tests", "kernels/cpu"],
 }

@@ -1,24 +1,13 @@
 #!/usr/bin/env python3
-"""Freezes the list of installed headers: none of a release may go, and a new one needs a reason."""
+"""Checks that the installed headers are the public API that the manual shows, and nothing else."""
 import re
 import unittest
 
 from includes import include_graph
-from repository import PlantedTree, repository
+from repository import repository
 
-RELEASED = "tests/compatibility/releases/0.4.0/headers.txt"
-# Headers since that release, each with what programs outside Concerto call in it. Any other header belongs beside its
-# sources, because an installed one can never be removed.
-ADDED = {}
-
-
-def changed_headers(tree, added):
-    expected = set(tree.text(RELEASED).split()) | set(added)
-    present = {path.removeprefix("include/") for path in tree.paths if path.startswith("include/")}
-    return ([f"include/{name}: missing, but programs outside Concerto may include it"
-             for name in sorted(expected - present)] +
-            [f"include/{name}: new; put it beside its sources, or list it in ADDED if it is for outside programs"
-             for name in sorted(present - expected)])
+ENTRY_POINTS = ("include/concerto.hpp", "include/concerto/model/versions.hpp")
+MAX_HEADERS = 19
 
 
 def reached_headers(tree, header):
@@ -35,7 +24,6 @@ class InstalledHeadersTest(unittest.TestCase):
     def test_the_guide_names_the_public_api(self):
         tree = repository()
         reached = reached_headers(tree, "include/concerto.hpp")
-        self.assertLessEqual(len(reached), 27, "concerto.hpp must not expose more of the engine")
         rows = dict(re.findall(r"^\| `(\S+\.hpp)` \| (.*) \|$", tree.text("docs/library.md"), re.MULTILINE))
         listed = {f"include/concerto/{name}" for name in rows}
         self.assertLessEqual(include_graph(tree)["include/concerto.hpp"], listed)
@@ -44,18 +32,11 @@ class InstalledHeadersTest(unittest.TestCase):
             for name in re.findall(r"`(\w+)`", cell):
                 self.assertRegex(tree.text(f"include/concerto/{header}"), rf"(class|struct) {name}\b| {name}\(")
 
-    def test_this_repository(self):
-        self.assertEqual(changed_headers(repository(), ADDED), [])
-
-    def test_a_moved_header_is_caught_at_both_places(self):
-        with PlantedTree({RELEASED: "concerto/a.hpp\n", "include/concerto/b.hpp": ""}) as tree:
-            missing, new = changed_headers(tree, {})
-        self.assertIn("include/concerto/a.hpp: missing", missing)
-        self.assertIn("include/concerto/b.hpp: new", new)
-
-    def test_a_listed_header_passes(self):
-        with PlantedTree({RELEASED: "a.hpp\n", "include/a.hpp": "", "include/b.hpp": ""}) as tree:
-            self.assertEqual(changed_headers(tree, {"b.hpp": "a reason"}), [])
+    def test_only_the_public_api_is_installed(self):
+        tree = repository()
+        public = set().union(*(reached_headers(tree, header) for header in ENTRY_POINTS))
+        self.assertEqual({path for path in tree.paths if path.startswith("include/")}, public)
+        self.assertLessEqual(len(public), MAX_HEADERS, "put a header of the engine beside its sources")
 
 
 if __name__ == "__main__":

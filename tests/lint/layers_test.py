@@ -5,7 +5,6 @@ It reads include lines, not the linker's graph: what a layer names is what it de
 bench/, which may use everything public.
 """
 import collections
-import functools
 import posixpath
 import re
 import unittest
@@ -13,8 +12,28 @@ import unittest
 from includes import INCLUDE, SOURCES, include_graph, resolve
 from repository import PlantedTree, repository
 
-# Contracts from the lowest to the highest: a contract includes base and those before it.
-ORDER = ["base", "data", "model", "compute", "comm", "replication", "node", "train", "config", "library"]
+# The modules from the lowest to the highest. A module includes only itself and those before it.
+ORDER = ["include", "src/base", "src/io", "src/page", "src/http_client", "src/table", "src/data", "src/events", "src/model",
+         "src/compute", "src/train", "src/config", "src/machine", "src/load", "src/recommend", "src/run", "src/api",
+         "src/comm", "src/http", "src/monitor", "src/cluster", "src/legacy", "src/serve", "src/cli"]
+
+# What these folders may include besides their own files, instead of all lower modules. The longest that fits counts.
+BASE = ["include", "src/base", "src/io"]
+BACKEND = [*BASE, "src/data", "src/compute"]
+USES = {
+    "src/arrow_module": [*BASE, "src/http_client"],
+    "src/comm": [*BASE, "src/http_client"],
+    "src/http": [*BASE, "src/comm"],
+    "src/monitor": [*BASE, "src/page", "src/comm", "src/http", "src/cluster/membership/roster.hpp"],
+    "src/cluster": [*ORDER[:ORDER.index("src/cluster")], "src/legacy"],
+    "kernels/reference": BACKEND,
+    "kernels/cpu": BACKEND,
+    "kernels/cuda": [*BACKEND, "kernels/cuda/nvidia/device"],
+    "kernels/cuda/nvidia": [*BACKEND, "kernels/cuda/runtime", "kernels/cuda/nvidia/device"],
+    "kernels/cuda/nvidia/device": ["src/base", "kernels/cuda/nvidia", "kernels/cuda/runtime"],
+    "python/engine": [*ORDER[:ORDER.index("src/comm")], "src/monitor/log"],
+    "launcher": [*BASE, "src/comm", "src/http", "src/monitor", "src/cluster", "src/legacy"],
+}
 
 # Vendor headers by the name that the rules below use.
 VENDORS = [
@@ -51,133 +70,34 @@ VENDORS = [
 # The standard library: no slash, no extension.
 STANDARD = re.compile(r"[a-z_0-9]+")
 
-# The contracts of distributed training, and all others.
-CLUSTER_CONTRACTS = ["comm", "replication", "node"]
-ONE_MACHINE = [contract for contract in ORDER if contract not in CLUSTER_CONTRACTS]
-KERNELS = ["base", "data", "model", "compute"]
-
-# What the files below each folder may use: contracts, vendors, and the private headers below other folders. The longest
-# folder that fits a file counts. A file may always use the headers below that folder.
-EVERYTHING = "everything"
-FOLDERS = {
-    "include": (ORDER, [], []),
-    "src/base": (["base"], ["fmt", "xxhash", "posix", "allocator", "intrinsics"], []),
-    "src/base/storage": (["base"], ["fmt", "posix"], []),
-    "src/base/codec": (["base"], [], []),
-    "src/base/system": (["base"], ["fmt", "posix", "loader"], []),
-    "src/base/help": ([], ["fmt", "CLI11"], []),
-    "src/base/progress": (["base"], ["fmt", "posix"], []),
-    "src/arrow_module": (["base"], ["arrow", "boost", "openssl", "posix"], ["src/http_client"]),
-    "src/http_client": (["base"], ["curl"], []),
-    "src/data": (["base", "data"], ["fmt", "zlib", "xxhash", "posix"],
-                 ["src/base/random", "src/data/bytes", "src/data/text"]),
-    "src/data/bytes": (["base", "data"], ["fmt", "iconv", "libzip", "simdjson", "posix"],
-                       ["src/data/columns", "src/data/compression", "src/data/handoff", "src/data/text"]),
-    "src/data/compression": (["base"], ["fmt", "zlib", "zstd", "bzip2", "lzma"], []),
-    "src/data/event_store": (["base", "data"], ["fmt", "databases", "posix"], ["src/base", "src/data/text"]),
-    "src/page": ([], [], []),
-    "src/data/team": (["base", "data"], [], []),
-    "src/data/features": (["base", "data"], ["fmt", "utf8proc"],
-                          ["src/data/bytes", "src/data/npz", "src/data/table", "src/data/parser", "src/data/text"]),
-    "src/data/text": (["base", "data"], ["fmt", "utf8proc"], ["src/base"]),
-    "src/model": (["base", "data", "model"], ["fmt", "nlohmann"], ["src/data/features"]),
-    "src/compute": (KERNELS, [], []),
-    "kernels/reference": (KERNELS, ["fmt"], ["src/compute"]),
-    "kernels/cpu": (KERNELS, ["fmt", "highway"], ["src/compute"]),
-    "kernels/cuda": (KERNELS, ["fmt"], ["kernels/cuda/nvidia/device", "src/base/random", "src/compute"]),
-    "kernels/cuda/nvidia": (KERNELS, ["fmt", "cuda"], ["kernels/cuda/runtime", "src/base"]),
-    "kernels/cuda/nvidia/device": ([], ["cuda"], ["kernels/cuda/nvidia", "kernels/cuda/runtime", "src/base"]),
-    "src/train": ([*KERNELS, "train"], ["fmt"],
-                  ["src/base/random", "src/compute", "src/data/dataset", "src/data/streaming"]),
-    "src/config": (ONE_MACHINE, ["fmt"], ["src/base", "src/data/features", "src/data/text",
-                                          "src/data/event_store"]),
-    "src/config/toml": (ONE_MACHINE, ["fmt", "toml++"], ["src/config"]),
-    "src/setup": (ONE_MACHINE, ["fmt", "nlohmann", "posix"],
-                  ["src/data/bytes", "src/data/dataset", "src/data/features", "src/data/outliers",
-                   "src/data/table", "src/data/prepared",
-                   "src/data/spill", "src/data/text", "src/data/times", "src/compute", "src/model", "src/train",
-                   "src/train/features", "src/train/solvers",
-                   "src/data/event_store"]),
-    "src/recommend": (ONE_MACHINE, ["fmt"],
-                      ["src/data/dataset", "src/data/features", "src/data/lists", "src/model", "src/setup",
-                       "src/compute", "src/data", "src/data/event_store", "src/data/timeline", "src/train/solvers"]),
-    "src/recommend/update": (ONE_MACHINE, ["fmt"],
-                             ["src/compute", "src/data", "src/data/text", "src/model", "src/recommend", "src/setup",
-                              "src/train",
-                              "src/data/event_store"]),
-    "src/pipeline": (ONE_MACHINE, ["fmt"],
-                     ["src/compute", "src/config", "src/data/dataset", "src/data/text", "src/data/timeline",
-                      "src/data/times", "src/model", "src/recommend", "src/setup", "src/train", "src/tune",
-                      "src/data/event_store"]),
-    "src/tune": (["base", "config"], ["fmt", "nlohmann"], []),
-    "src/library": (ONE_MACHINE, ["fmt"],
-                    ["src/config", "src/data", "src/data/text", "src/model", "src/pipeline", "src/recommend",
-                     "src/recommend/update", "src/setup", "src/tune"]),
-    "python/engine": (ONE_MACHINE, ["fmt", "nanobind"],
-                      ["src/config", "src/data/labels", "src/data/table", "src/library",
-                       "src/model", "src/monitor/log", "src/setup"]),
-    "src/comm": (["base", "comm"], ["fmt", "posix"], ["src/base", "src/comm/collectives"]),
-    "src/comm/collectives": (["base", "comm"], ["fmt"], ["src/base", "src/comm"]),
-    "src/comm/mesh": (["base", "comm"], ["fmt"], ["src/comm"]),
-    "src/comm/audit": (["base", "comm"], ["fmt", "nlohmann", "openssl", "posix"], []),
-    "src/comm/embedded": (["base", "comm"], ["fmt"], []),
-    "src/comm/etcd": (["base", "comm"], ["fmt", "nlohmann", "openssl", "posix"], ["src/http_client"]),
-    "src/comm/gloo": (["base", "comm"], ["fmt", "gloo", "posix"], ["src/comm", "src/comm/collectives"]),
-    "src/comm/nccl": (["base", "comm"], ["fmt"], ["src/base", "src/comm", "src/comm/collectives"]),
-    "src/comm/tls": (["base", "comm"], ["fmt", "boost", "openssl", "posix"], ["src/comm"]),
-    "src/cluster": (ORDER, ["fmt", "nlohmann", "posix"],
-                    ["src/base", "src/comm/nccl", "src/compute", "src/data/bytes", "src/data/prepared/parts",
-                     "src/model", "src/monitor", "src/setup", "src/train"]),
-    "src/legacy": (ORDER, ["fmt"], ["src/cluster", "src/comm/collectives"]),
-    "src/monitor": (["base", "comm", "node"], ["fmt", "nlohmann"], ["src/http/access", "src/http"]),
-    "src/monitor/log": (["base"], ["fmt", "nlohmann"], []),
-    "src/serve": (ORDER, ["fmt", "nlohmann"], ["src/recommend", "src/http/access", "src/http",
-                                               "src/serve/sources", "src/serve/views", "src/setup",
-                                               "src/data/event_store", "src/data/features", "src/data/text",
-                                               "src/data/timeline", "src/model"]),
-    "src/http/access": (["base", "comm"], ["fmt", "openssl"], ["src/http"]),
-    "src/http": (["base"], ["fmt", "boost", "nlohmann", "posix"], []),
-    "src/serve/sources": (ORDER, ["fmt"], ["src/cluster", "src/recommend", "src/serve/views", "src/setup"]),
-    "src/serve/views": (ONE_MACHINE, ["fmt"], ["src/recommend", "src/setup",
-                                               "src/data/event_store", "src/model"]),
-    "src/doctor": (ORDER, ["fmt", "nlohmann", "posix"], ["src/cluster", "src/setup"]),
-    "src/sweep": (ORDER, ["fmt", "nlohmann", "boost", "posix"], ["src/setup", "src/sweep/relay"]),
-    "src/sweep/relay": (["base"], ["fmt", "boost"], []),
-    "src/app": (ORDER, ["fmt", "CLI11", "spdlog", "posix"],
-                ["src/app/commands", "src/app/output", "src/base/help", "src/config", "src/monitor/log",
-                 "src/data/event_store", "src/app/commands/follow"]),
-    "src/app/output": (ORDER, ["fmt", "nlohmann"],
-                       ["src/app", "src/base", "src/cluster/metrics", "src/data/bytes", "src/monitor/log",
-                        "src/pipeline",
-                        "src/setup", "src/recommend"]),
-    "src/app/commands": (ORDER, ["fmt", "posix"],
-                         ["src/app", "src/app/output", "src/base", "src/cluster", "src/config", "src/config/toml",
-                          "src/doctor", "src/library", "src/model", "src/monitor", "src/monitor/log", "src/pipeline",
-                          "src/recommend", "src/serve", "src/http/access", "src/http", "src/serve/sources",
-                          "src/comm/etcd", "src/data/npz", "src/setup", "src/sweep", "src/tune",
-                          "src/data/bytes", "src/data/event_store", "src/data/parser", "src/data/table",
-                          "src/data/text"]),
-    "src/app/commands/follow": (ORDER, ["fmt", "posix"],
-                                ["src/app", "src/app/commands", "src/base", "src/cluster/rendezvous",
-                                 "src/data", "src/data/event_store", "src/http", "src/model",
-                                 "src/monitor", "src/recommend", "src/recommend/update", "src/setup"]),
-    "launcher": (ORDER, EVERYTHING, ["src/base/help", "src/monitor", "src/monitor/log", "src/http"]),
+# The folders that may include each library. Any source may use fmt and the standard library.
+VENDOR_USERS = {
+    "xxhash": ["src/base", "src/table"],
+    **dict.fromkeys(["zlib", "zstd", "bzip2", "lzma"], ["src/io/compression"]),
+    **dict.fromkeys(["libzip", "iconv", "simdjson"], ["src/table"]),
+    "utf8proc": ["src/table", "src/data/features"],
+    "databases": ["src/events"],
+    "nlohmann": ["src/model", "src/load", "src/run/tune", "src/comm/audit", "src/comm/etcd", "src/http", "src/monitor",
+                 "src/cluster", "src/serve", "src/cli/output", "src/cli/bench", "src/cli/doctor", "launcher"],
+    "toml++": ["src/config/toml"],
+    "highway": ["kernels/cpu"],
+    "cuda": ["kernels/cuda/nvidia"],
+    **dict.fromkeys(["intrinsics", "allocator", "loader"], ["src/base"]),
+    "curl": ["src/http_client"],
+    "CLI11": ["src/base/formatter.hpp", "src/cli", "launcher"],
+    "spdlog": ["src/cli/process"],
+    "gloo": ["src/comm/gloo"],
+    "boost": ["src/arrow_module", "src/comm/tls", "src/http", "src/cli/bench"],
+    "openssl": ["src/arrow_module", "src/comm/audit", "src/comm/etcd", "src/comm/tls", "src/http/access"],
+    "arrow": ["src/arrow_module"],
+    "nanobind": ["python/engine"],
+    "posix": ["src/base", "src/io", "src/arrow_module", "src/table", "src/data", "src/events", "src/config/paths.cpp",
+              "src/machine", "src/load", "src/run", "src/comm", "src/http", "src/cluster", "src/cli", "launcher"],
 }
 
-# The tables of losses and solvers are constants that every layer from the model up may read.
-SHARED_TABLES = ("src/model/losses.hpp", "src/train/solvers/support.hpp", "src/config/parsing/period.hpp",
-                 "src/config/parsing/value_kind.hpp", "src/config/parsing/gpu_name.hpp",
-                 "src/train/metrics/statistics.hpp", "src/page/page.hpp")
-
-# Training on one machine includes none of this, not even through another header.
-CLUSTER = ("src/cluster/", "src/comm/", "src/legacy/", *(f"include/concerto/{name}/" for name in CLUSTER_CONTRACTS))
-WITHOUT_CLUSTER = tuple(f"{folder}/" for folder, (contracts, _, _) in FOLDERS.items() if "comm" not in contracts)
-
-# State machines have no threads, no waiting and no files, and time is an argument. They are the headers below these
-# folders and the files that the list names.
-PURE_CONTRACTS = ("include/concerto/node/", "include/concerto/replication/", "src/serve/writes/ledger.",
-                  "src/serve/writes/event_cache.",
-                  "src/data/event_store/event.hpp")
+# State machines have no threads, no waiting and no files, and time is an argument. They are the files that begin like
+# these, and those that the list names.
+PURE = ("src/serve/writes/ledger.", "src/serve/writes/event_cache.", "src/events/event.hpp")
 STATE_MACHINES = "src/cluster/state_machines.txt"
 IMPURE_HEADERS = {"barrier", "condition_variable", "filesystem", "fstream", "future", "iostream", "latch", "mutex",
                   "semaphore",
@@ -200,51 +120,34 @@ def vendor_of(header):
     return "standard" if STANDARD.fullmatch(header) else None
 
 
-def rule_of(path):
-    """(name of the layer, then its row of FOLDERS), or None where no row of the table fits."""
-    parts = path.split("/")
-    if parts[:2] == ["include", "concerto"]:
-        if len(parts) != 4 or parts[2] not in ORDER:
-            return None
-        return f"contract {parts[2]}", ORDER[: ORDER.index(parts[2]) + 1], ["fmt"] if parts[2] == "base" else [], []
-    folder = max((folder for folder in FOLDERS if path.startswith(f"{folder}/")), key=len, default=None)
-    return (folder, *FOLDERS[folder]) if folder else None
+def is_below(path, place):
+    return path == place or path.startswith(f"{place}/")
 
 
-def may_use(rule, header):
-    """Whether a private header is in the layer itself or in one that it lists. Listing a folder does not reach into
-    subfolders that have a row of their own."""
-    layer, _, _, others = rule
-    owner = (rule_of(header) or [None])[0]
-    if header in SHARED_TABLES:
-        return layer.startswith(("src/", "python/")) and not layer.startswith(("src/base", "src/comm", "src/data"))
-    if owner in ("src/base/codec", "src/base/system"):  # Every layer uses this one codec, descriptor and loader.
-        return True
-    if owner == "src/base/storage":  # Whatever takes a path may be given an S3 address.
-        return layer.startswith(("src/", "launcher", "python/"))
-    # Any step may be long, or be shared by workers.
-    if owner in ("src/base/progress", "src/data/team"):
-        return layer.startswith("src/")
-    return owner == layer or any(header.startswith(f"{other}/") and len(owner) <= len(other) for other in others)
+def module_of(path):
+    return max((folder for folder in [*ORDER, *USES] if is_below(path, folder)), key=len, default=None)
 
 
-def check_include(paths, path, rule, bracket, header):
-    """What is wrong with one include, or None."""
-    layer, contracts, vendors, _ = rule
+def may_use(module, header):
+    """A listed folder does not reach into a subfolder that is a module of its own."""
+    owner = module_of(header) or header
+    allowed = USES[module] if module in USES else ORDER[:ORDER.index(module)]
+    return owner == module or any(is_below(header, place) and len(owner) <= len(place) for place in allowed)
+
+
+def check_include(paths, path, bracket, header):
+    """Returns what is wrong with one include, or None."""
+    module = module_of(path)
     if bracket == '"':
-        if header.startswith("concerto/"):
-            contract = header.split("/")[1]
-            if contract not in contracts:
-                return f"{layer} may not use contract {contract}"
-            return None if f"include/{header}" in paths else f"no such contract header: {header}"
         found = None if ".." in header.split("/") else resolve(paths, path, header)
-        return None if found and may_use(rule, found) else f"'{header}' is not a header that {layer} may use"
+        return None if found and may_use(module, found) else f"'{header}' is not a header that {module} may use"
     if header.startswith("concerto/"):
-        return "contracts are included with quotes"
+        return f"include <{header}> with quotes"
     vendor = vendor_of(header)
-    if vendor == "standard" or (vendor not in (None, "cuda") if vendors == EVERYTHING else vendor in vendors):
-        return None
-    return f"{layer} may not use <{header}>" + ("" if vendor else " (no rule knows this header)")
+    if vendor is None:
+        return f"no rule knows <{header}>"
+    is_allowed = vendor in ("standard", "fmt") or any(is_below(path, place) for place in VENDOR_USERS[vendor])
+    return None if is_allowed else f"{module} may not use <{header}>"
 
 
 def cuda_violations(tree):
@@ -260,20 +163,15 @@ def impurities(tree, graph):
     """Threads, files, clocks and other impure code in state machines, and state machines that are not listed."""
     listed = {f"src/{line}" for _, line in tree.lines(STATE_MACHINES) if line and not line.startswith("#")}
     found = [f"{STATE_MACHINES}:1: there is no {path}" for path in sorted(listed - set(graph))]
-    pure = listed | {path for path in graph if path.startswith(PURE_CONTRACTS)}
+    pure = listed | {path for path in graph if path.startswith(PURE)}
     for path in graph:
         if path not in pure:
-            own_header = posixpath.basename(path).replace(".cpp", ".hpp")
-            # The drivers in other folders may include the header of a listed source.
-            private = {header for header in graph[path] & listed if header.replace(".hpp", ".cpp") not in listed or
-                       posixpath.dirname(header) == posixpath.dirname(path)}
-            is_state_machine = any(header in private or (header in pure and posixpath.basename(header) == own_header)
-                                   for header in graph[path])
+            is_state_machine = path.replace(".cpp", ".hpp") in pure
             if is_state_machine and path.startswith("src/"):
                 found.append(f"{path}:1: a state machine must be listed in {STATE_MACHINES}")
             continue
         found += [f"{path}:1: a state machine may not use {header}" for header in sorted(graph[path] - pure)
-                  if not header.startswith(("include/concerto/base/", "include/concerto/comm/", "src/base/codec/"))]
+                  if not header.startswith(("include/concerto/base/", "src/base/", "src/comm/"))]
         for number, line in tree.lines(path):
             match = INCLUDE.match(line)
             if match and match.group(1) == "<" and (match.group(2) in IMPURE_HEADERS or
@@ -284,27 +182,15 @@ def impurities(tree, graph):
     return found
 
 
-def cluster_uses(graph):
-    """Installed headers through which the code for one machine reaches the cluster code."""
-    @functools.cache
-    def reached(header):
-        return header if header.startswith(CLUSTER) else next(filter(None, map(reached, sorted(graph[header]))), None)
-
-    return [f"{path}:1: reaches {reached(header)} through {header}, but must build without the cluster code"
-            for path in graph if path.startswith(WITHOUT_CLUSTER) for header in sorted(graph[path])
-            if header.startswith("include/") and not header.startswith(CLUSTER) and reached(header)]
-
-
 def layer_violations(tree):
     graph = include_graph(tree)
     paths = set(tree.paths)
-    found = cuda_violations(tree) + impurities(tree, graph) + cluster_uses(graph)
+    found = cuda_violations(tree) + impurities(tree, graph)
     users = collections.defaultdict(set)
     for path in tree.with_suffix(*SOURCES):
         if path.split("/")[0] not in ("include", "src", "kernels", "launcher", "python"):
             continue
-        rule = rule_of(path)
-        if rule is None:
+        if module_of(path) is None:
             found.append(f"{path}:1: no row of the layer table fits this place")
             continue
         for number, line in tree.lines(path):
@@ -312,7 +198,7 @@ def layer_violations(tree):
             if not match:
                 continue
             bracket, header = match.groups()
-            problem = check_include(paths, path, rule, bracket, header)
+            problem = check_include(paths, path, bracket, header)
             if problem:
                 found.append(f"{path}:{number}: {problem}")
             if bracket == "<" and vendor_of(header) in FEW_FILES:
@@ -327,9 +213,10 @@ def layer_violations(tree):
 CLEAN = {
     "include/concerto/base/ids.hpp": "#include <cstdint>\n#include <fmt/core.h>\n",
     "include/concerto/data/ratings.hpp": '#include "concerto/base/ids.hpp"\n',
-    "include/concerto/train/trainer.hpp": '#include "concerto/data/ratings.hpp"\n',
-    "src/data/reader.cpp": '#include <zlib.h>\n#include "concerto/data/ratings.hpp"\n#include "lines.hpp"\n',
-    "src/data/lines.hpp": "#include <string>\n",
+    "src/train/trainer.hpp": '#include "concerto/data/ratings.hpp"\n',
+    "src/io/compression/decoder.cpp": "#include <zlib.h>\n",
+    "src/table/reader.cpp": '#include "concerto/data/ratings.hpp"\n#include "lines.hpp"\n',
+    "src/table/lines.hpp": "#include <string>\n",
     "kernels/cpu/gram.cpp": "#include <hwy/highway.h>\n",
     "kernels/cuda/runtime/runtime.hpp": "#include <fmt/format.h>\n",
     "kernels/cuda/gram.cu": '#include "runtime/runtime.hpp"\n#include "device/simt.cuh"\n',
@@ -341,59 +228,51 @@ CLEAN = {
     "launcher/main.cpp": '#include <CLI/CLI.hpp>\n#include <sys/wait.h>\n#include "concerto/base/ids.hpp"\n',
     "src/comm/lane.hpp": "#include <thread>\n",
     "src/comm/gloo/mesh.cpp": '#include <gloo/transport/tcp/device.h>\n#include "comm/lane.hpp"\n',
-    STATE_MACHINES: "# A comment.\ncluster/sync/node.cpp\n",
-    "include/concerto/node/node.hpp": "#include <chrono>\n",
-    "include/concerto/train/sharded.hpp": '#include "concerto/node/node.hpp"\n',
-    "src/cluster/sync/node.cpp": '#include <vector>\n#include "concerto/node/node.hpp"\n',
-    "src/setup/engine.hpp": '#include "concerto/train/trainer.hpp"\n',
-    "src/cluster/sync/driver.cpp": '#include <thread>\n#include "concerto/node/node.hpp"\n',
-    "src/cluster/run/training.cpp": '#include "cluster/sync/driver.hpp"\n#include "setup/engine.hpp"\n',
+    STATE_MACHINES: "# A comment.\ncluster/sync/node.cpp\ncluster/async/replicator.hpp\n",
+    "src/cluster/async/replicator.hpp": "#include <chrono>\n",
+    "src/cluster/sync/node.cpp": '#include <vector>\n#include "cluster/async/replicator.hpp"\n',
+    "src/machine/engine.hpp": '#include "train/trainer.hpp"\n',
+    "src/cluster/sync/driver.cpp": '#include <thread>\n#include "cluster/async/replicator.hpp"\n',
+    "src/cluster/run/training.cpp": '#include "cluster/sync/driver.hpp"\n#include "machine/engine.hpp"\n',
     "src/cluster/sync/driver.hpp": "#include <string>\n",
-    "src/app/cli.hpp": "#include <string>\n",
-    "src/app/cli.cpp": '#include <CLI/CLI.hpp>\n#include "app/cli.hpp"\n',
+    "src/cli/cli.hpp": "#include <string>\n",
+    "src/cli/cli.cpp": '#include <CLI/CLI.hpp>\n#include "cli/cli.hpp"\n',
 }
 
 # A planted file each, and a word of what must be said about it.
+TRAINER = '#include "train/trainer.hpp"'
 PLANTED = {
-    "include/concerto/base/bad.hpp": ('#include "concerto/data/ratings.hpp"', "may not use contract data"),
-    "include/concerto/data/bad.hpp": ('#include "concerto/train/trainer.hpp"', "may not use contract train"),
+    "include/concerto/data/bad.hpp": (TRAINER, "not a header that include may use"),
     "include/concerto/model/bad.hpp": ("#include <nlohmann/json.hpp>", "may not use <nlohmann/json.hpp>"),
-    "include/concerto/extra/bad.hpp": ("", "no row of the layer table"),
     "src/train/bad.cpp": ('#include "../../kernels/cpu/gram.hpp"', "is not a header that"),
     "src/train/worse.cpp": ("#include <spdlog/spdlog.h>", "may not use <spdlog/spdlog.h>"),
-    "src/data/bad.cpp": ('#include "concerto/train/trainer.hpp"', "may not use contract train"),
+    "src/data/bad.cpp": (TRAINER, "not a header that src/data may use"),
     "src/model/bad.cpp": ("#include <toml++/toml.h>", "may not use <toml++/toml.h>"),
     "src/comm/embedded/bad.cpp": ("#include <curl/curl.h>", "may not use <curl/curl.h>"),
-    "src/comm/etcd/bad.cpp": ('#include "concerto/compute/backend.hpp"', "may not use contract compute"),
-    "src/comm/etcd/worse.cpp": ('#include "../embedded/wire.hpp"', "is not a header that"),
-    "src/app/bad.cpp": ("  #  include <mystery/of.h>", "no rule knows"),
-    "src/app/commands/bad.cpp": ("#include <CLI/CLI.hpp>", "may not use <CLI/CLI.hpp>"),
-    "src/setup/bad.cpp": ('#include "cluster/sync/driver.hpp"', "not a header that src/setup may use"),
-    "src/cluster/bad.cpp": ('#include "app/cli.hpp"', "not a header that src/cluster may use"),
+    "src/comm/etcd/worse.cpp": ('#include "../lane.hpp"', "is not a header that"),
+    "src/cli/bad.cpp": ("  #  include <mystery/of.h>", "no rule knows"),
+    "src/run/bad.cpp": ('#include "cluster/sync/driver.hpp"', "not a header that src/run may use"),
+    "src/api/bad.cpp": ('#include "comm/lane.hpp"', "not a header that src/api may use"),
+    "src/cluster/bad.cpp": ('#include "cli/cli.hpp"', "not a header that src/cluster may use"),
     "src/cluster/worse.cpp": ("#include <spdlog/spdlog.h>", "may not use <spdlog/spdlog.h>"),
-    "src/cluster/async/node.cpp": ('#include "concerto/node/node.hpp"', "must be listed"),
-    "src/train/local.cpp": ('#include "concerto/train/sharded.hpp"', "must build without the cluster code"),
-    "src/config/bad.cpp": ('#include "concerto/node/node.hpp"', "may not use contract node"),
-    "include/concerto/node/bad.hpp": ("const auto now = std::chrono::steady_clock::now();",
-                                      "a state machine has no clock"),
+    "src/cluster/async/replicator.cpp": ('#include "cluster/async/replicator.hpp"', "must be listed"),
     "launcher/bad.cpp": ("#include <cuda_runtime.h>", "may not use <cuda_runtime.h>"),
     "src/comm/bad.cpp": ("#include <gloo/context.h>", "may not use <gloo/context.h>"),
-    "src/comm/worse.cpp": ('#include "concerto/train/trainer.hpp"', "may not use contract train"),
-    "src/comm/audit/bad.cpp": ('#include "comm/lane.hpp"', "is not a header that"),
+    "src/comm/worse.cpp": (TRAINER, "is not a header that"),
     "src/novelty/bad.cpp": ("", "no row of the layer table"),
-    "kernels/cpu/bad.cpp": ('#include "concerto/train/trainer.hpp"', "may not use contract train"),
+    "kernels/cpu/bad.cpp": (TRAINER, "is not a header that"),
     "kernels/reference/bad.cpp": ("#include <hwy/highway.h>", "may not use <hwy/highway.h>"),
     "kernels/cuda/bad.cu": ("#include <cuda_runtime.h>", "may not use <cuda_runtime.h>"),
     "kernels/cuda/worse.cuh": ("#include <cub/cub.cuh>", "may not use <cub/cub.cuh>"),
     "kernels/cuda/bad.cpp": ('#include "nvidia/checked.hpp"', "is not a header that"),
-    "kernels/cuda/bad.hpp": ('#include "concerto/train/trainer.hpp"', "may not use contract train"),
+    "kernels/cuda/bad.hpp": (TRAINER, "is not a header that"),
     "kernels/cuda/loads.cpp": ("#include <dlfcn.h>", "may not use <dlfcn.h>"),
     "kernels/cuda/nvidia/bad.cpp": ("#include <hwy/highway.h>", "may not use <hwy/highway.h>"),
-    "kernels/cuda/nvidia/bad.cu": ('#include "concerto/config/config.hpp"', "may not use contract config"),
-    "kernels/cuda/nvidia/device/bad.cuh": ('#include "concerto/base/ids.hpp"', "may not use contract base"),
+    "kernels/cuda/nvidia/bad.cu": (TRAINER, "is not a header that"),
+    "kernels/cuda/nvidia/device/bad.cuh": ('#include "concerto/base/ids.hpp"', "is not a header that"),
     "kernels/extra/bad.cu": ("", "no row of the layer table"),
     "kernels/cpu/worse.cpp": ("#include <cublas_v2.h>", "may not use <cublas_v2.h>"),
-    "src/app/worse.cpp": ("#include <cuda_runtime.h>", "may not use <cuda_runtime.h>"),
+    "src/cli/worse.cpp": ("#include <cuda_runtime.h>", "may not use <cuda_runtime.h>"),
     "include/concerto/compute/bad.hpp": ("#include <cuda_bf16.h>", "may not use <cuda_bf16.h>"),
     "tests/unit/bad_test.cpp": ("#include <cuda_runtime_api.h>", "a CUDA header outside kernels/cuda/nvidia"),
     "bench/kernels/bad.cpp": ("#include <thrust/sort.h>", "a CUDA header outside kernels/cuda/nvidia"),
@@ -421,13 +300,13 @@ class LayersTest(unittest.TestCase):
 
     def test_an_impure_state_machine_is_caught(self):
         for line in ("#include <thread>", "#include <mutex>", "#include <sys/socket.h>", "steady_clock::now();",
-                     '#include "cluster/sync/driver.hpp"', '#include "concerto/train/trainer.hpp"'):
+                     '#include "cluster/sync/driver.hpp"', TRAINER):
             with self.subTest(line), PlantedTree({**CLEAN, "src/cluster/sync/node.cpp": f"{line}\n"}) as tree:
                 found, = layer_violations(tree)
                 self.assertIn("src/cluster/sync/node.cpp:1: a state machine ", found)
 
     def test_a_listed_state_machine_must_exist(self):
-        with PlantedTree({**CLEAN, STATE_MACHINES: "cluster/sync/node.cpp\ncluster/gone.cpp\n"}) as tree:
+        with PlantedTree({**CLEAN, STATE_MACHINES: "cluster/sync/node.cpp\ncluster/async/replicator.hpp\ncluster/gone.cpp\n"}) as tree:
             self.assertEqual(layer_violations(tree), [f"{STATE_MACHINES}:1: there is no src/cluster/gone.cpp"])
 
     def test_a_vendor_in_three_files_is_caught(self):

@@ -6,7 +6,7 @@ import unittest
 from repository import PlantedTree, repository
 
 PRODUCT = ("src/", "include/", "launcher/", "python/concerto_mf/", "python/engine/")
-SOLVERS = ("src/train/solvers/", "src/compute/", "include/concerto/compute/")
+SOLVERS = ("src/train/solvers/", "src/compute/")
 SOFTMAX = re.compile(r'is_softmax|k(Implicit)?Softmax|[=!]= "(implicit_)?softmax"|"softmax"[)}]')
 # This code exists only for side features.
 OF_FEATURES = re.compile(r"feature|/cold_|/item_table")  # A catalog is read as a file of features.
@@ -34,11 +34,11 @@ class SolversTest(unittest.TestCase):
 
     def test_few_files_branch_on_features(self):
         files = [path for path in files_with(repository(), FEATURES) if not OF_FEATURES.search(path)]
-        files.remove("src/setup/self_check.cpp")  # It must know which kernels a run launches.
+        files.remove("src/machine/self_check.cpp")  # It must know which kernels a run launches.
         self.assertLessEqual(len(files), 22, files)
 
     def test_only_solvers_and_the_self_check_call_the_kernels_that_compute_rows(self):
-        self.assertEqual(files_with(repository(), ROW_KERNELS), ["src/setup/self_check.cpp"])
+        self.assertEqual(files_with(repository(), ROW_KERNELS), ["src/machine/self_check.cpp"])
 
     def test_planted_branches_are_found(self):
         for pattern, line in ((SOFTMAX, 'if (loss == "softmax") {'), (FEATURES, "if (!features.empty()) {"),

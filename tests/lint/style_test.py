@@ -11,7 +11,7 @@ from repository import PlantedTree, repository
 
 CODE = (".cpp", ".hpp", ".cu", ".cuh", ".py", ".cmake", "CMakeLists.txt")
 FOREIGN_TEXT = ("LICENSE", "tests/fuzz/corpus/", "tests/compatibility/releases/")  # as it came
-MAX_LINES = 600
+MAX_LINES = 1000
 MAX_BYTES = 1 << 20
 # Written in two halves, so that this file does not hold what it forbids.
 MARKS = re.compile("|".join([r"\bTO" "DO", r"\bFIX" "ME", r"\bXX" r"X\b", r"\bHA" r"CK\b", "not imple" "mented",

@@ -19,8 +19,8 @@
 #include <sys/inotify.h>
 #include <unistd.h>
 
-#include "concerto/base/check.hpp"
-#include "concerto/comm/store.hpp"
+#include "base/check.hpp"
+#include "comm/store.hpp"
 
 namespace concerto {
 

@@ -9,7 +9,7 @@
 #include <memory>
 #include <string>
 
-#include "concerto/comm/channel.hpp"
+#include "comm/channel.hpp"
 
 namespace concerto::test {
 

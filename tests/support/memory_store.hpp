@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "base/storage/requests.hpp"
+#include "io/storage/requests.hpp"
 
 namespace concerto::storage {
 

@@ -6,7 +6,7 @@
 #include <span>
 #include <vector>
 
-#include "concerto/replication/replicator.hpp"
+#include "cluster/async/replication/replicator.hpp"
 
 namespace concerto::test {
 

@@ -12,7 +12,8 @@
 #include "concerto/base/at_rest_key.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
-#include "concerto/base/secret_file.hpp"
+
+#include "io/encryption/secret_file.hpp"
 
 namespace concerto::test {
 

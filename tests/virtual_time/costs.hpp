@@ -9,8 +9,7 @@
 #include <string_view>
 #include <utility>
 
-#include "concerto/compute/host_table.hpp"
-
+#include "compute/host_table.hpp"
 #include "unit/train/recording_backend.hpp"
 
 namespace concerto::virtual_time {

@@ -11,13 +11,12 @@
 #include <set>
 #include <stdexcept>
 
-#include "concerto/base/little_endian.hpp"
-#include "concerto/base/rng.hpp"
-#include "concerto/base/thread_pool.hpp"
-#include "concerto/node/block_owners.hpp"
-
+#include "base/codec/little_endian.hpp"
+#include "base/random/rng.hpp"
+#include "base/thread_pool.hpp"
 #include "cluster/async/driver/asynchronous_messages.hpp"
 #include "cluster/async/epochs/epoch_service.hpp"
+#include "cluster/async/protocol/block_owners.hpp"
 #include "cluster/control/leases/lease_service.hpp"
 #include "train/row_store.hpp"
 

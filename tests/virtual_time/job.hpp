@@ -7,8 +7,8 @@
 #include <vector>
 
 #include "concerto/config/config.hpp"
-#include "concerto/train/asynchronous.hpp"
 
+#include "cluster/async/trainer/asynchronous.hpp"
 #include "virtual_time/costs.hpp"
 
 namespace concerto::virtual_time {

@@ -8,11 +8,10 @@
 #include <CLI/CLI.hpp>
 #include <fmt/format.h>
 
-#include "concerto/base/thread_pool.hpp"
-
-#include "setup/data/training_data.hpp"
-#include "setup/model/fitted_settings.hpp"
-#include "setup/train_options.hpp"
+#include "base/thread_pool.hpp"
+#include "config/train_options.hpp"
+#include "load/fitted_settings.hpp"
+#include "load/training_data.hpp"
 #include "virtual_time/job.hpp"
 
 namespace concerto::virtual_time {

@@ -11,8 +11,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "concerto/base/thread_pool.hpp"
-
+#include "base/thread_pool.hpp"
 #include "core/cuda_backend.hpp"
 #include "costs.hpp"
 #include "device_ratings.hpp"

@@ -11,7 +11,8 @@
 #include <string_view>
 
 #include "concerto/base/ids.hpp"
-#include "concerto/compute/backend.hpp"
+
+#include "compute/backend.hpp"
 
 namespace concerto::bench {
 

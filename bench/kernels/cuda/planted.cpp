@@ -7,7 +7,7 @@
 #include <numbers>
 #include <vector>
 
-#include "concerto/base/rng.hpp"
+#include "base/random/rng.hpp"
 
 namespace concerto::bench {
 namespace {

@@ -7,8 +7,8 @@
 
 #include <cstdint>
 
-#include "concerto/base/thread_pool.hpp"
-#include "concerto/data/dataset.hpp"
+#include "base/thread_pool.hpp"
+#include "data/dataset.hpp"
 
 namespace concerto::bench {
 

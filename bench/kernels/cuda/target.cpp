@@ -5,7 +5,8 @@
 #include <stop_token>
 
 #include "concerto/base/error.hpp"
-#include "concerto/train/trainer.hpp"
+
+#include "train/trainer.hpp"
 
 namespace concerto::bench {
 namespace {

@@ -5,9 +5,8 @@
 #include <filesystem>
 #include <vector>
 
-#include "concerto/base/thread_pool.hpp"
-#include "concerto/compute/backend.hpp"
-
+#include "base/thread_pool.hpp"
+#include "compute/backend.hpp"
 #include "planted.hpp"
 
 namespace concerto::bench {

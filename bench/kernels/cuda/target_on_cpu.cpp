@@ -7,8 +7,8 @@
 #include <fmt/core.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/compute/backends.hpp"
 
+#include "compute/backends.hpp"
 #include "target.hpp"
 
 int main(int argc, char** argv) {

@@ -85,4 +85,12 @@ struct Triples {
   [[nodiscard]] EntryIndex size() const noexcept { return users.size(); }
 };
 
+/// A sample of the pairs in a data set, which shows whether a model was trained on a given file.
+struct PairSample {
+  static constexpr std::size_t kMost = 1024;
+  /// The lowest hashes, sorted and distinct. If there are fewer than `kMost`, they cover all pairs.
+  std::vector<std::uint64_t> lowest;
+  [[nodiscard]] bool empty() const noexcept { return lowest.empty(); }
+};
+
 }  // namespace concerto

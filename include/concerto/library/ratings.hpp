@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "concerto/config/config.hpp"
-#include "concerto/data/reader.hpp"
+#include "concerto/data/input.hpp"
 #include "concerto/model/model.hpp"
 
 namespace concerto {

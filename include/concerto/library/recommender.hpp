@@ -16,8 +16,7 @@
 #include "concerto/config/config.hpp"
 #include "concerto/data/ratings.hpp"
 #include "concerto/library/ratings.hpp"
-#include "concerto/train/metrics.hpp"
-#include "concerto/train/trainer.hpp"
+#include "concerto/train/results.hpp"
 
 namespace concerto {
 

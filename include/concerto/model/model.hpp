@@ -27,7 +27,7 @@
 #include "concerto/base/at_rest_key.hpp"
 #include "concerto/base/file.hpp"
 #include "concerto/data/id_map.hpp"
-#include "concerto/data/pair_sample.hpp"
+#include "concerto/data/ratings.hpp"
 #include "concerto/model/factors.hpp"
 #include "concerto/model/objective.hpp"
 

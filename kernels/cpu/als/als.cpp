@@ -2,11 +2,11 @@
 // The formulas are those of model/objective.hpp.
 #include <fmt/format.h>
 
-#include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
 
 #include "als/als_cg.hpp"
 #include "als/als_exact.hpp"
+#include "base/check.hpp"
 #include "core/cpu_backend.hpp"
 
 namespace concerto::cpu {

@@ -4,8 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 
-#include "concerto/base/thread_pool.hpp"
-
+#include "base/thread_pool.hpp"
 #include "core/rotated_factors.hpp"
 #include "core/row_system.hpp"
 

@@ -8,9 +8,8 @@
 #include <span>
 #include <vector>
 
-#include "concerto/compute/row_errors.hpp"
-
 #include "als/row_work.hpp"
+#include "compute/row_errors.hpp"
 
 #undef HWY_TARGET_INCLUDE
 #define HWY_TARGET_INCLUDE "als/als_exact.cpp"  // NOLINT: Highway compiles this file once for each instruction set

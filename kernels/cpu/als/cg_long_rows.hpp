@@ -11,9 +11,8 @@
 #include <span>
 #include <vector>
 
-#include "concerto/base/thread_pool.hpp"
-
 #include "als/cg_group.hpp"
+#include "base/thread_pool.hpp"
 
 namespace concerto::cpu {
 

@@ -30,8 +30,7 @@ HWY_AFTER_NAMESPACE();
 
 #include <array>
 
-#include "concerto/compute/system_checks.hpp"
-
+#include "compute/system_checks.hpp"
 #include "core/cpu_backend.hpp"
 
 namespace concerto::cpu {

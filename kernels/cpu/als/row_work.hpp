@@ -4,10 +4,10 @@
 #include <limits>
 #include <vector>
 
-#include "concerto/data/partition.hpp"
 #include "concerto/data/ratings.hpp"
 
 #include "core/row_system.hpp"
+#include "data/partition.hpp"
 
 namespace concerto::cpu {
 

@@ -250,9 +250,8 @@ HWY_AFTER_NAMESPACE();
 
 #if HWY_ONCE
 
-#include "concerto/compute/row_errors.hpp"
-
 #include "als/row_work.hpp"
+#include "compute/row_errors.hpp"
 #include "core/cpu_backend.hpp"
 
 namespace concerto::cpu {

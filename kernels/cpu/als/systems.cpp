@@ -143,11 +143,10 @@ HWY_AFTER_NAMESPACE();
 
 #if HWY_ONCE
 
-#include "concerto/compute/row_errors.hpp"
-#include "concerto/compute/system_checks.hpp"
-
 #include "als/row_work.hpp"
 #include "compute/preconditioner.hpp"
+#include "compute/row_errors.hpp"
+#include "compute/system_checks.hpp"
 #include "core/cpu_backend.hpp"
 
 namespace concerto::cpu {

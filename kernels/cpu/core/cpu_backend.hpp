@@ -13,14 +13,14 @@
 #include <vector>
 
 #include "concerto/base/aligned.hpp"
-#include "concerto/base/check.hpp"
-#include "concerto/base/thread_pool.hpp"
-#include "concerto/compute/backend.hpp"
-#include "concerto/compute/backends.hpp"
-#include "concerto/compute/host_table.hpp"
 #include "concerto/data/ratings.hpp"
 #include "concerto/model/factors.hpp"
 
+#include "base/check.hpp"
+#include "base/thread_pool.hpp"
+#include "compute/backend.hpp"
+#include "compute/backends.hpp"
+#include "compute/host_table.hpp"
 #include "core/preconditioner.hpp"
 #include "core/rotated_factors.hpp"
 

@@ -9,7 +9,8 @@
 #include <vector>
 
 #include "concerto/base/aligned.hpp"
-#include "concerto/base/large_array.hpp"
+
+#include "base/system/large_array.hpp"
 
 namespace concerto::cpu {
 

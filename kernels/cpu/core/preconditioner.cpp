@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <numeric>
 
-#include "concerto/compute/dense.hpp"
+#include "compute/dense.hpp"
 
 namespace concerto::cpu {
 

@@ -5,8 +5,9 @@
 #include <span>
 
 #include "concerto/base/aligned.hpp"
-#include "concerto/base/thread_pool.hpp"
-#include "concerto/compute/backend.hpp"
+
+#include "base/thread_pool.hpp"
+#include "compute/backend.hpp"
 
 namespace concerto::cpu {
 

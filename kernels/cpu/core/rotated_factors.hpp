@@ -6,8 +6,8 @@
 #include <memory>
 
 #include "concerto/base/aligned.hpp"
-#include "concerto/base/thread_pool.hpp"
 
+#include "base/thread_pool.hpp"
 #include "core/float_buffer_pool.hpp"
 #include "core/row_system.hpp"
 

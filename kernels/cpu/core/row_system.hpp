@@ -8,9 +8,10 @@
 
 #include "concerto/base/aligned.hpp"
 #include "concerto/base/ids.hpp"
-#include "concerto/compute/backend.hpp"
 #include "concerto/data/ratings.hpp"
 #include "concerto/model/objective.hpp"
+
+#include "compute/backend.hpp"
 
 namespace concerto::cpu {
 

@@ -4,8 +4,7 @@
 #include <algorithm>
 #include <cmath>
 
-#include "concerto/compute/sgd_order.hpp"
-
+#include "compute/sgd_order.hpp"
 #include "core/cpu_backend.hpp"
 #include "core/row_kernel.hpp"
 #include "sgd/sgd_grid.hpp"

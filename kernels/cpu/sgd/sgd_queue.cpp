@@ -5,7 +5,7 @@
 #include <atomic>
 #include <vector>
 
-#include "concerto/compute/sgd_order.hpp"
+#include "compute/sgd_order.hpp"
 
 namespace concerto::cpu {
 namespace {

@@ -12,7 +12,7 @@
 #include <functional>
 #include <span>
 
-#include "concerto/base/thread_pool.hpp"
+#include "base/thread_pool.hpp"
 
 namespace concerto::cpu {
 

@@ -5,8 +5,9 @@
 #include <span>
 #include <vector>
 
-#include "concerto/base/thread_pool.hpp"
 #include "concerto/model/factors.hpp"
+
+#include "base/thread_pool.hpp"
 
 namespace concerto::cpu {
 

@@ -16,7 +16,7 @@
 #include <numbers>
 #include <span>
 
-#include "concerto/compute/softmax.hpp"
+#include "compute/softmax.hpp"
 
 #include "core/bf16-inl.h"
 #include "core/row_prefetcher.hpp"

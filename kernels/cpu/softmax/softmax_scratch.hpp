@@ -7,7 +7,8 @@
 #include <vector>
 
 #include "concerto/base/aligned.hpp"
-#include "concerto/compute/softmax.hpp"
+
+#include "compute/softmax.hpp"
 
 namespace concerto::cpu {
 

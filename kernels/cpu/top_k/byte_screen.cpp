@@ -11,7 +11,7 @@
 #include <cstring>
 #include <limits>
 
-#include "concerto/base/check.hpp"
+#include "base/check.hpp"
 
 #undef HWY_TARGET_INCLUDE
 #define HWY_TARGET_INCLUDE "top_k/byte_screen.cpp"  // NOLINT: Highway compiles this file once for each instruction set

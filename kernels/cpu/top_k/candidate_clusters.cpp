@@ -5,8 +5,7 @@
 #include <cmath>
 #include <numeric>
 
-#include "concerto/compute/ranking_index.hpp"
-
+#include "compute/ranking_index.hpp"
 #include "core/row_kernel.hpp"
 
 namespace concerto::cpu {

@@ -3,9 +3,9 @@
 
 #include <vector>
 
-#include "concerto/base/thread_pool.hpp"
 #include "concerto/model/factors.hpp"
 
+#include "base/thread_pool.hpp"
 #include "top_k/cluster_centers.hpp"
 
 namespace concerto::cpu {

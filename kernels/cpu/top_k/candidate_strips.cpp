@@ -5,7 +5,7 @@
 #include <cmath>
 #include <limits>
 
-#include "concerto/base/large_array.hpp"
+#include "base/system/large_array.hpp"
 
 namespace concerto::cpu {
 namespace {

@@ -10,8 +10,8 @@
 
 #include "concerto/base/aligned.hpp"
 #include "concerto/base/ids.hpp"
-#include "concerto/base/thread_pool.hpp"
 
+#include "base/thread_pool.hpp"
 #include "top_k/byte_screen.hpp"
 #include "top_k/candidate_rows.hpp"
 

@@ -13,8 +13,7 @@
 #include <optional>
 #include <utility>
 
-#include "concerto/compute/ranking_index.hpp"
-
+#include "compute/ranking_index.hpp"
 #include "core/cpu_backend.hpp"
 #include "core/row_kernel.hpp"
 #include "top_k/best_list.hpp"

@@ -3,11 +3,10 @@
 //
 // A warp sums one segment of a row (entry_products.cuh). A second kernel adds the segments of each row in order, so no
 // atomics are needed.
-#include "concerto/compute/system_checks.hpp"
-
 #include "als/rows/entry_products.cuh"
 #include "als/rows/row_solver.hpp"
 #include "als/systems.hpp"
+#include "compute/system_checks.hpp"
 #include "core/bf16.cuh"
 #include "core/cuda_backend.hpp"
 #include "core/row_terms.hpp"

@@ -8,12 +8,12 @@
 #include <algorithm>
 
 #include "concerto/base/error.hpp"
-#include "concerto/compute/system_checks.hpp"
 
 #include "als/nonnegative.hpp"
 #include "als/rows/row_solver.cuh"
 #include "als/systems.cuh"
 #include "als/systems.hpp"
+#include "compute/system_checks.hpp"
 #include "core/preconditioner.hpp"
 #include "core/row_terms.hpp"
 #include "core/shadow.hpp"

@@ -2,9 +2,8 @@
 // above, share.
 #pragma once
 
-#include "concerto/compute/backend.hpp"
-
 #include "als/rows/row_system.cuh"
+#include "compute/backend.hpp"
 #include "core/cuda_backend.hpp"
 
 namespace concerto::cuda {

@@ -18,14 +18,14 @@
 #include <tuple>
 #include <vector>
 
-#include "concerto/base/check.hpp"
-#include "concerto/compute/backend.hpp"
-#include "concerto/compute/backends.hpp"
-#include "concerto/compute/row_errors.hpp"
 #include "concerto/data/ratings.hpp"
 #include "concerto/model/factors.hpp"
 
+#include "base/check.hpp"
+#include "compute/backend.hpp"
+#include "compute/backends.hpp"
 #include "compute/device.hpp"
+#include "compute/row_errors.hpp"
 #include "core/row_plan.hpp"
 #include "core/sgd_row_state.hpp"
 #include "runtime/dense.hpp"

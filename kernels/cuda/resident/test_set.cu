@@ -1,11 +1,10 @@
 // Evaluates the model on a test set that stays on the device. Each warp of a fixed grid accumulates its own sums, and
 // the host adds them in order.
-#include "concerto/data/held_out.hpp"
-
 #include "compute/device_ranking.hpp"
 #include "core/score_row.cuh"
 #include "core/search.cuh"
 #include "core/shadow.hpp"
+#include "data/held_out.hpp"
 #include "device/launch.cuh"
 #include "top_k/top_k.hpp"
 

@@ -5,9 +5,9 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
 
+#include "base/check.hpp"
 #include "runtime/runtime.hpp"
 
 namespace concerto::cuda {

@@ -4,8 +4,8 @@
 #include <algorithm>
 #include <cmath>
 
-#include "concerto/base/check.hpp"
-#include "concerto/compute/backends.hpp"
+#include "base/check.hpp"
+#include "compute/backends.hpp"
 
 namespace concerto::cuda {
 namespace {

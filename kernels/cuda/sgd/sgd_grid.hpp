@@ -10,8 +10,9 @@
 #include <cstdint>
 #include <vector>
 
-#include "concerto/compute/sgd_order.hpp"
 #include "concerto/data/ratings.hpp"
+
+#include "compute/sgd_order.hpp"
 
 namespace concerto::cuda {
 

@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "concerto/base/ids.hpp"
-#include "concerto/compute/backend.hpp"
 
+#include "compute/backend.hpp"
 #include "runtime/runtime.hpp"
 
 namespace concerto::cuda {

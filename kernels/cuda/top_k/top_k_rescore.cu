@@ -11,8 +11,7 @@
 // rescored candidate exceeds this score by more than the bound, no such candidate can enter the list or tie with it.
 #include <limits>
 
-#include "concerto/base/check.hpp"
-
+#include "base/check.hpp"
 #include "core/bf16.cuh"
 #include "core/shadow.hpp"
 #include "device/launch.cuh"

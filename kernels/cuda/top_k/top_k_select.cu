@@ -21,8 +21,7 @@
 #include <bit>
 #include <cmath>
 
-#include "concerto/base/check.hpp"
-
+#include "base/check.hpp"
 #include "device/launch.cuh"
 #include "top_k/select.cuh"
 #include "top_k/top_k_score.cuh"

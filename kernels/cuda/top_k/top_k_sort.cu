@@ -5,8 +5,7 @@
 // candidate's key has all bits of the score set, which no score has (select.cuh), and so comes last.
 #include <bit>
 
-#include "concerto/base/check.hpp"
-
+#include "base/check.hpp"
 #include "device/launch.cuh"
 #include "runtime/sort.hpp"
 #include "top_k/select.cuh"

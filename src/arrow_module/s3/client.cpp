@@ -10,8 +10,8 @@
 #include <unistd.h>
 
 #include "arrow_module/s3/process_wide.hpp"
-#include "base/storage/requests.hpp"
 #include "http_client/curl.hpp"
+#include "io/storage/requests.hpp"
 
 namespace concerto::arrow_module {
 namespace {

@@ -16,7 +16,7 @@
 
 #include "arrow_module/s3/client.hpp"
 #include "arrow_module/s3/process_wide.hpp"
-#include "base/storage/requests.hpp"
+#include "io/storage/requests.hpp"
 
 namespace concerto::arrow_module {
 namespace {

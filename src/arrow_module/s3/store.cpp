@@ -12,7 +12,7 @@
 #include <boost/property_tree/xml_parser.hpp>
 
 #include "arrow_module/s3/client.hpp"
-#include "base/storage/requests.hpp"
+#include "io/storage/requests.hpp"
 
 namespace concerto::arrow_module {
 namespace {

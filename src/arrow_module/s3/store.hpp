@@ -1,7 +1,7 @@
 // The implementation of `storage::ObjectStore` for S3.
 #pragma once
 
-#include "base/storage/object_store.hpp"
+#include "io/storage/object_store.hpp"
 
 namespace concerto::arrow_module {
 

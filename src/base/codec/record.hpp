@@ -24,11 +24,11 @@
 #include <variant>
 #include <vector>
 
-#include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
-#include "concerto/base/little_endian.hpp"
 
+#include "base/check.hpp"
 #include "base/codec/decimal.hpp"
+#include "base/codec/little_endian.hpp"
 
 namespace concerto {
 

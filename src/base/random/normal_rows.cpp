@@ -3,7 +3,7 @@
 // The logarithm and cosine are computed by branch-free series, which compilers can vectorize. The results differ from
 // the C library's in the last bits of a double. This changes the rounded float only if the value is very close to
 // halfway between two floats. Such values, about one in 5,000, are recomputed with `normal_at`.
-#include "concerto/base/normal_rows.hpp"
+#include "base/random/normal_rows.hpp"
 
 #include <algorithm>
 #include <array>
@@ -14,10 +14,9 @@
 #include <immintrin.h>
 #endif
 
-#include "concerto/base/rng.hpp"
-
 #include "base/random/normal_series.hpp"
 #include "base/random/philox.hpp"
+#include "base/random/rng.hpp"
 
 namespace concerto {
 namespace {

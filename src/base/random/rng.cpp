@@ -1,5 +1,5 @@
 // Philox4x32-10 and what is drawn from it.
-#include "concerto/base/rng.hpp"
+#include "base/random/rng.hpp"
 
 #include <algorithm>
 #include <array>
@@ -7,10 +7,9 @@
 #include <numbers>
 #include <utility>
 
-#include "concerto/base/check.hpp"
-#include "concerto/base/large_array.hpp"
-
+#include "base/check.hpp"
 #include "base/random/philox.hpp"
+#include "base/system/large_array.hpp"
 
 namespace concerto {
 namespace {

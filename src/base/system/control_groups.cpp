@@ -3,7 +3,7 @@
 // /proc/self/cgroup gives the path of a group within its hierarchy, and /proc/self/mountinfo says which part of the
 // hierarchy is mounted where. Both are needed, because a container without a cgroup namespace gets the host's path for
 // its group, but has only that group mounted.
-#include "concerto/base/control_groups.hpp"
+#include "base/system/control_groups.hpp"
 
 #include <algorithm>
 #include <charconv>

@@ -1,5 +1,5 @@
 // Calls madvise on the huge pages that lie entirely within an array.
-#include "concerto/base/large_array.hpp"
+#include "base/system/large_array.hpp"
 
 #include <cstdint>
 

@@ -1,5 +1,5 @@
 // Gets the host name from the kernel.
-#include "concerto/base/machine_name.hpp"
+#include "base/system/machine_name.hpp"
 
 #include <array>
 

@@ -1,5 +1,5 @@
 // Reads CPU quotas from the cgroup files, and derives thread counts from them.
-#include "concerto/base/processors.hpp"
+#include "base/system/processors.hpp"
 
 #include <algorithm>
 #include <cmath>
@@ -9,8 +9,8 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
-#include "concerto/base/control_groups.hpp"
-#include "concerto/base/thread_pool.hpp"
+#include "base/system/control_groups.hpp"
+#include "base/thread_pool.hpp"
 
 namespace concerto {
 namespace {

@@ -8,7 +8,8 @@
 #include <fmt/ranges.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/library_search.hpp"
+
+#include "base/library_search.hpp"
 
 namespace concerto {
 

@@ -9,8 +9,7 @@
 #include <string>
 #include <utility>
 
-#include "concerto/base/little_endian.hpp"
-
+#include "base/codec/little_endian.hpp"
 #include "train/convergence.hpp"
 
 namespace concerto {

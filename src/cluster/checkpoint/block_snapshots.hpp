@@ -17,13 +17,12 @@
 #include <span>
 #include <vector>
 
-#include "concerto/base/little_endian.hpp"
-#include "concerto/node/asynchronous.hpp"
-#include "concerto/node/roster.hpp"
-#include "concerto/node/snapshot_round.hpp"
-#include "concerto/train/asynchronous.hpp"
-
+#include "base/codec/little_endian.hpp"
+#include "cluster/async/protocol/asynchronous.hpp"
+#include "cluster/async/trainer/asynchronous.hpp"
 #include "cluster/checkpoint/run_snapshots.hpp"
+#include "cluster/checkpoint/snapshot_round.hpp"
+#include "cluster/membership/roster.hpp"
 #include "cluster/metrics/asynchronous_epochs.hpp"
 
 namespace concerto {

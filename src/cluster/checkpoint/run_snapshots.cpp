@@ -11,7 +11,7 @@
 #include "concerto/base/error.hpp"
 
 #include "base/progress/activity.hpp"
-#include "setup/model/fitted_settings.hpp"
+#include "load/fitted_settings.hpp"
 
 namespace concerto {
 namespace {

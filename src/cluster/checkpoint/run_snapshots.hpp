@@ -19,20 +19,20 @@
 #include <vector>
 
 #include "concerto/base/log.hpp"
-#include "concerto/base/thread_pool.hpp"
-#include "concerto/comm/audit_event.hpp"
 #include "concerto/config/config.hpp"
-#include "concerto/config/snapshot_interval.hpp"
 #include "concerto/model/model.hpp"
-#include "concerto/model/snapshot_writer.hpp"
-#include "concerto/node/roster.hpp"
-#include "concerto/train/sharded.hpp"
-#include "concerto/train/state.hpp"
 
+#include "base/thread_pool.hpp"
 #include "cluster/exchange/rank_steps.hpp"
+#include "cluster/membership/roster.hpp"
 #include "cluster/metrics/snapshot_facts.hpp"
 #include "cluster/rendezvous/run_origin.hpp"
-#include "setup/data/training_data.hpp"
+#include "cluster/sync/sharded.hpp"
+#include "comm/audit_event.hpp"
+#include "config/parsing/snapshot_interval.hpp"
+#include "load/training_data.hpp"
+#include "model/snapshot/snapshot_writer.hpp"
+#include "train/state.hpp"
 
 namespace concerto {
 

@@ -13,7 +13,7 @@
 #include "cluster/checkpoint/run_snapshots.hpp"
 #include "cluster/checkpoint/snapshot_compatibility.hpp"
 #include "cluster/exchange/gathered_values.hpp"
-#include "setup/paths.hpp"
+#include "config/paths.hpp"
 
 namespace concerto {
 namespace {

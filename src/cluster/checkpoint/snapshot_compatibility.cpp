@@ -13,11 +13,11 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
-#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
-#include "concerto/data/partition.hpp"
 
-#include "setup/json_text.hpp"
+#include "base/checksum.hpp"
+#include "data/partition.hpp"
+#include "load/json_text.hpp"
 
 namespace concerto {
 namespace {

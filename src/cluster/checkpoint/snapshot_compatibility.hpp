@@ -6,11 +6,12 @@
 #include <string>
 #include <vector>
 
-#include "concerto/base/thread_pool.hpp"
 #include "concerto/config/config.hpp"
-#include "concerto/data/dataset.hpp"
-#include "concerto/data/held_out.hpp"
-#include "concerto/model/snapshot.hpp"
+
+#include "base/thread_pool.hpp"
+#include "data/dataset.hpp"
+#include "data/held_out.hpp"
+#include "model/snapshot/snapshot.hpp"
 
 namespace concerto {
 

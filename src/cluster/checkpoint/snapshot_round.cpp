@@ -1,5 +1,5 @@
 // Tracks the open requests of a checkpoint, and repeats those that are unanswered (see snapshot_round.hpp).
-#include "concerto/node/snapshot_round.hpp"
+#include "cluster/checkpoint/snapshot_round.hpp"
 
 namespace concerto {
 

@@ -11,16 +11,16 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/machine_name.hpp"
-#include "concerto/comm/join.hpp"
-#include "concerto/comm/networks.hpp"
-#include "concerto/comm/patient_calls.hpp"
-#include "concerto/comm/roles.hpp"
-#include "concerto/comm/run_keys.hpp"
-#include "concerto/node/peer_monitor.hpp"
 
+#include "base/system/machine_name.hpp"
+#include "cluster/membership/peer_monitor.hpp"
 #include "cluster/rendezvous/audit_trail.hpp"
 #include "cluster/rendezvous/rendezvous.hpp"
+#include "comm/patient_calls.hpp"
+#include "comm/roles.hpp"
+#include "comm/run_keys.hpp"
+#include "comm/tls/join.hpp"
+#include "comm/tls/networks.hpp"
 
 namespace concerto {
 namespace {

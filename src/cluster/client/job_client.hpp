@@ -10,15 +10,14 @@
 #include <string>
 #include <vector>
 
-#include "concerto/comm/access_file.hpp"
-#include "concerto/comm/audit_log.hpp"
-#include "concerto/comm/channel.hpp"
-#include "concerto/comm/control_file.hpp"
-#include "concerto/comm/store.hpp"
-#include "concerto/comm/stores.hpp"
-#include "concerto/node/roster.hpp"
-
 #include "cluster/client/request_tracker.hpp"
+#include "cluster/membership/roster.hpp"
+#include "comm/audit/audit_log.hpp"
+#include "comm/channel.hpp"
+#include "comm/store.hpp"
+#include "comm/stores.hpp"
+#include "comm/tls/access_file.hpp"
+#include "comm/tls/control_file.hpp"
 #include "monitor/progress.hpp"
 
 namespace concerto {

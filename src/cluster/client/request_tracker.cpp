@@ -4,7 +4,7 @@
 
 #include <fmt/format.h>
 
-#include "concerto/comm/run_keys.hpp"
+#include "comm/run_keys.hpp"
 
 namespace concerto {
 namespace {

@@ -6,8 +6,8 @@
 #include <string>
 #include <utility>
 
-#include "concerto/comm/store.hpp"
-#include "concerto/node/roster.hpp"
+#include "cluster/membership/roster.hpp"
+#include "comm/store.hpp"
 
 namespace concerto {
 

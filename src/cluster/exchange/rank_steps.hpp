@@ -10,9 +10,9 @@
 #include <vector>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/communicator.hpp"
 
-#include "data/team/team.hpp"
+#include "base/team.hpp"
+#include "comm/communicator.hpp"
 
 namespace concerto {
 

@@ -12,9 +12,9 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
 
+#include "base/check.hpp"
 #include "cluster/membership/connections.hpp"
 
 namespace concerto {

@@ -11,10 +11,9 @@
 #include <string>
 #include <thread>
 
-#include "concerto/comm/communicator.hpp"
-#include "concerto/node/roster.hpp"
-
 #include "cluster/membership/group.hpp"
+#include "cluster/membership/roster.hpp"
+#include "comm/communicator.hpp"
 
 namespace concerto {
 

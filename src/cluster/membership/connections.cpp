@@ -7,13 +7,12 @@
 
 #include <fmt/format.h>
 
-#include "concerto/comm/abandonable_network.hpp"
-#include "concerto/comm/communicators.hpp"
-#include "concerto/comm/networks.hpp"
-#include "concerto/comm/stores.hpp"
-
 #include "cluster/membership/group.hpp"
+#include "comm/abandonable_network.hpp"
+#include "comm/communicators.hpp"
 #include "comm/nccl/device_collectives.hpp"
+#include "comm/stores.hpp"
+#include "comm/tls/networks.hpp"
 
 namespace concerto {
 namespace {

@@ -11,17 +11,17 @@
 #include <vector>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/channel.hpp"
-#include "concerto/comm/communicator.hpp"
-#include "concerto/comm/job_environment.hpp"
-#include "concerto/comm/mesh.hpp"
-#include "concerto/comm/ports.hpp"
 #include "concerto/config/config.hpp"
-#include "concerto/node/roster.hpp"
 
+#include "cluster/membership/roster.hpp"
 #include "cluster/rendezvous/fabric.hpp"
 #include "cluster/rendezvous/job_store.hpp"
 #include "cluster/rendezvous/nccl_attempt.hpp"
+#include "comm/channel.hpp"
+#include "comm/communicator.hpp"
+#include "comm/job_environment.hpp"
+#include "comm/mesh/mesh.hpp"
+#include "comm/ports.hpp"
 
 namespace concerto {
 

@@ -1,13 +1,12 @@
 // Implements the verdicts of `FailureJudge` and their messages (see failure_judge.hpp).
-#include "concerto/node/failure_judge.hpp"
+#include "cluster/membership/failure_judge.hpp"
 
 #include <algorithm>
 #include <utility>
 
 #include <fmt/format.h>
 
-#include "concerto/base/check.hpp"
-
+#include "base/check.hpp"
 #include "planted_node.hpp"
 
 namespace concerto {

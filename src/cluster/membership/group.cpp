@@ -10,15 +10,14 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/checksum.hpp"
-#include "concerto/comm/patient_calls.hpp"
-#include "concerto/comm/ports.hpp"
-#include "concerto/comm/run_keys.hpp"
-#include "concerto/comm/stores.hpp"
-
+#include "base/checksum.hpp"
 #include "cluster/membership/connections.hpp"
 #include "cluster/membership/member_driver.hpp"
 #include "cluster/membership/member_locations.hpp"
+#include "comm/patient_calls.hpp"
+#include "comm/ports.hpp"
+#include "comm/run_keys.hpp"
+#include "comm/stores.hpp"
 
 namespace concerto {
 namespace {

@@ -14,20 +14,20 @@
 
 #include "concerto/base/error.hpp"
 #include "concerto/base/log.hpp"
-#include "concerto/comm/channel.hpp"
-#include "concerto/comm/communicator.hpp"
-#include "concerto/comm/job_environment.hpp"
-#include "concerto/comm/rank_life.hpp"
 #include "concerto/config/config.hpp"
-#include "concerto/node/effects.hpp"
-#include "concerto/node/failure_judge.hpp"
-#include "concerto/node/group_end.hpp"
-#include "concerto/node/roster.hpp"
-#include "concerto/node/run_records.hpp"
 
+#include "cluster/effects.hpp"
+#include "cluster/membership/failure_judge.hpp"
+#include "cluster/membership/group_end.hpp"
+#include "cluster/membership/roster.hpp"
+#include "cluster/membership/run_records.hpp"
 #include "cluster/rendezvous/fabric.hpp"
 #include "cluster/rendezvous/job_store.hpp"
 #include "cluster/rendezvous/rendezvous.hpp"
+#include "comm/channel.hpp"
+#include "comm/communicator.hpp"
+#include "comm/job_environment.hpp"
+#include "comm/rank_life.hpp"
 
 namespace concerto {
 

@@ -1,9 +1,8 @@
 // Writes and parses the text of a heartbeat, and chooses whose heartbeats a worker follows.
 #include <fmt/format.h>
 
-#include "concerto/node/failure_detector.hpp"
-
 #include "base/codec/record.hpp"
+#include "legacy/failure_detector.hpp"
 
 namespace concerto {
 

@@ -1,6 +1,6 @@
 // The part of `Member` that deals with the store. It follows the records, tracks the lease, chooses the next call, and
 // ends the membership.
-#include "concerto/node/member.hpp"
+#include "cluster/membership/member.hpp"
 
 #include <algorithm>
 #include <chrono>
@@ -8,8 +8,7 @@
 
 #include <fmt/format.h>
 
-#include "concerto/comm/run_keys.hpp"
-
+#include "comm/run_keys.hpp"
 #include "planted_node.hpp"
 
 namespace concerto {

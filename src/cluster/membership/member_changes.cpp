@@ -6,10 +6,9 @@
 
 #include <fmt/format.h>
 
-#include "concerto/comm/run_keys.hpp"
-#include "concerto/node/member.hpp"
-
 #include "base/codec/record.hpp"
+#include "cluster/membership/member.hpp"
+#include "comm/run_keys.hpp"
 #include "planted_node.hpp"
 
 namespace concerto {

@@ -11,10 +11,10 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/patient_calls.hpp"
-#include "concerto/comm/run_keys.hpp"
 
 #include "base/progress/activity.hpp"
+#include "comm/patient_calls.hpp"
+#include "comm/run_keys.hpp"
 
 namespace concerto {
 namespace {

@@ -16,9 +16,10 @@
 #include <vector>
 
 #include "concerto/base/log.hpp"
-#include "concerto/comm/mesh.hpp"
-#include "concerto/comm/store.hpp"
-#include "concerto/node/member.hpp"
+
+#include "cluster/membership/member.hpp"
+#include "comm/mesh/mesh.hpp"
+#include "comm/store.hpp"
 
 namespace concerto {
 

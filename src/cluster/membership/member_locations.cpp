@@ -9,7 +9,8 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/run_keys.hpp"
+
+#include "comm/run_keys.hpp"
 
 namespace concerto {
 namespace {

@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "concerto/config/config.hpp"
-#include "concerto/node/run_records.hpp"
 
+#include "cluster/membership/run_records.hpp"
 #include "cluster/rendezvous/fabric.hpp"
 #include "cluster/rendezvous/rendezvous.hpp"
 

@@ -7,9 +7,8 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
-#include "concerto/comm/run_keys.hpp"
-#include "concerto/node/member.hpp"
-
+#include "cluster/membership/member.hpp"
+#include "comm/run_keys.hpp"
 #include "planted_node.hpp"
 
 namespace concerto {

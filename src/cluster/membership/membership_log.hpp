@@ -9,10 +9,9 @@
 #include <mutex>
 #include <stop_token>
 
-#include "concerto/node/roster.hpp"
-
 #include "cluster/exchange/work_queue.hpp"
 #include "cluster/membership/group.hpp"
+#include "cluster/membership/roster.hpp"
 #include "cluster/metrics/membership_facts.hpp"
 
 namespace concerto {

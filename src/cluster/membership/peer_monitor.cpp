@@ -1,5 +1,5 @@
 // Measures how long each peer has been silent, and derives suspicions from that (see peer_monitor.hpp).
-#include "concerto/node/peer_monitor.hpp"
+#include "cluster/membership/peer_monitor.hpp"
 
 #include <chrono>
 #include <utility>

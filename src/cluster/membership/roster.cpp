@@ -1,7 +1,7 @@
 // Describes and serializes membership views (see roster.hpp). The encoding consists of decimal numbers, each followed
 // by a space, and strings prefixed with their lengths. It is readable in a dump of the store, and each view has exactly
 // one encoding.
-#include "concerto/node/roster.hpp"
+#include "cluster/membership/roster.hpp"
 
 #include <algorithm>
 #include <array>
@@ -9,9 +9,8 @@
 
 #include <fmt/format.h>
 
-#include "concerto/node/dial.hpp"
-
 #include "base/codec/record.hpp"
+#include "cluster/control/level_change/dial.hpp"
 
 namespace concerto {
 namespace {

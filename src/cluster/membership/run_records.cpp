@@ -1,14 +1,13 @@
 // Interprets the store's keys for a run (see run_records.hpp). Unknown keys are kept but have no effect.
-#include "concerto/node/run_records.hpp"
+#include "cluster/membership/run_records.hpp"
 
 #include <algorithm>
 #include <utility>
 
 #include <fmt/format.h>
 
-#include "concerto/comm/run_keys.hpp"
-
 #include "base/codec/record.hpp"
+#include "comm/run_keys.hpp"
 #include "planted_node.hpp"
 
 namespace concerto {

@@ -4,7 +4,7 @@
 
 #include <string>
 
-#include "concerto/train/state.hpp"
+#include "train/state.hpp"
 
 namespace concerto {
 namespace {

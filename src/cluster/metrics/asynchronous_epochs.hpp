@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/train/state.hpp"
+#include "train/state.hpp"
 
 namespace concerto {
 

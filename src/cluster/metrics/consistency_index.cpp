@@ -5,8 +5,8 @@
 #include <cmath>
 #include <set>
 
-#include "concerto/base/check.hpp"
-#include "concerto/base/rng.hpp"
+#include "base/check.hpp"
+#include "base/random/rng.hpp"
 
 namespace concerto {
 

@@ -9,7 +9,8 @@
 #include <vector>
 
 #include "concerto/base/ids.hpp"
-#include "concerto/replication/version.hpp"
+
+#include "cluster/version.hpp"
 
 namespace concerto {
 

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "concerto/node/dial.hpp"
+#include "cluster/control/level_change/dial.hpp"
 
 namespace concerto {
 

@@ -6,7 +6,7 @@
 #include <thread>
 #include <utility>
 
-#include "concerto/base/rng.hpp"
+#include "base/random/rng.hpp"
 
 namespace concerto {
 namespace {

@@ -10,7 +10,7 @@
 #include <span>
 #include <vector>
 
-#include "concerto/replication/version.hpp"
+#include "cluster/version.hpp"
 
 namespace concerto {
 

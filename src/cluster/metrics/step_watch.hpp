@@ -5,9 +5,8 @@
 #include <cstdint>
 #include <functional>
 
-#include "concerto/model/version_log.hpp"
-
 #include "cluster/metrics/pace.hpp"
+#include "model/version_log.hpp"
 
 namespace concerto {
 

@@ -1,5 +1,5 @@
 // A local search that moves and swaps blocks to relieve the worker that finishes last (see makespan.hpp).
-#include "concerto/replication/makespan.hpp"
+#include "cluster/placement/makespan.hpp"
 
 #include <algorithm>
 #include <cstddef>

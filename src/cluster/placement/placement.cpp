@@ -1,13 +1,13 @@
 // Consistent hashing with bounded load.
-#include "concerto/replication/placement.hpp"
+#include "cluster/placement/placement.hpp"
 
 #include <algorithm>
 #include <functional>
 #include <limits>
 #include <map>
 
-#include "concerto/base/check.hpp"
-#include "concerto/base/rng.hpp"
+#include "base/check.hpp"
+#include "base/random/rng.hpp"
 
 namespace concerto {
 namespace {

@@ -4,10 +4,9 @@
 #include <numeric>
 #include <utility>
 
-#include "concerto/base/check.hpp"
-#include "concerto/replication/placement.hpp"
-#include "concerto/train/shards.hpp"
-
+#include "base/check.hpp"
+#include "cluster/placement/placement.hpp"
+#include "train/shards.hpp"
 #include "train/table_blocks.hpp"
 
 namespace concerto {

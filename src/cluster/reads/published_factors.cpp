@@ -7,9 +7,8 @@
 #include <new>
 #include <utility>
 
-#include "concerto/base/little_endian.hpp"
-
-#include "setup/machine.hpp"
+#include "base/codec/little_endian.hpp"
+#include "machine/machine.hpp"
 
 namespace concerto {
 namespace {

@@ -6,9 +6,8 @@
 #include <cstdint>
 #include <memory>
 
-#include "concerto/train/sharded.hpp"
-
 #include "cluster/reads/replica_server.hpp"
+#include "cluster/sync/sharded.hpp"
 
 namespace concerto {
 

@@ -6,9 +6,9 @@
 #include <cmath>
 #include <utility>
 
-#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 
+#include "base/checksum.hpp"
 #include "base/codec/record.hpp"
 #include "model/losses.hpp"
 

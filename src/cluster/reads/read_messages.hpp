@@ -11,8 +11,9 @@
 #include <vector>
 
 #include "concerto/base/ids.hpp"
-#include "concerto/comm/channel.hpp"
 #include "concerto/model/model.hpp"
+
+#include "comm/channel.hpp"
 
 namespace concerto {
 

@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/base/little_endian.hpp"
+#include "base/codec/little_endian.hpp"
 
 namespace concerto {
 namespace {

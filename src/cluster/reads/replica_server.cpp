@@ -9,14 +9,13 @@
 
 #include <fmt/format.h>
 
-#include "concerto/comm/networks.hpp"
-#include "concerto/comm/roles.hpp"
-#include "concerto/comm/run_keys.hpp"
-#include "concerto/comm/trust.hpp"
-
 #include "cluster/rendezvous/retrying_put.hpp"
-#include "setup/data/sources/reading_rules.hpp"
-#include "setup/paths.hpp"
+#include "comm/roles.hpp"
+#include "comm/run_keys.hpp"
+#include "comm/tls/networks.hpp"
+#include "comm/trust.hpp"
+#include "config/paths.hpp"
+#include "load/reading_rules.hpp"
 
 namespace concerto {
 

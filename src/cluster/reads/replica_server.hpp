@@ -13,14 +13,13 @@
 #include <string>
 #include <vector>
 
-#include "concerto/comm/keyring.hpp"
-#include "concerto/comm/ports.hpp"
-
 #include "cluster/exchange/work_queue.hpp"
 #include "cluster/membership/group.hpp"
 #include "cluster/reads/read_messages.hpp"
 #include "cluster/rendezvous/ranked_inputs.hpp"
 #include "cluster/rendezvous/run_origin.hpp"
+#include "comm/keyring.hpp"
+#include "comm/ports.hpp"
 
 namespace concerto {
 

@@ -1,10 +1,10 @@
 // Stores versions of blocks in host memory (see holdings.hpp).
-#include "concerto/train/holdings.hpp"
+#include "cluster/recovery/holdings.hpp"
 
 #include <algorithm>
 #include <utility>
 
-#include "concerto/base/pages.hpp"
+#include "base/system/pages.hpp"
 
 namespace concerto {
 

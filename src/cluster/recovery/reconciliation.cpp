@@ -10,9 +10,9 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
 
+#include "base/check.hpp"
 #include "cluster/exchange/gathered_values.hpp"
 #include "cluster/exchange/rank_steps.hpp"
 

@@ -6,10 +6,10 @@
 #include <functional>
 #include <optional>
 
-#include "concerto/comm/communicator.hpp"
-#include "concerto/node/recovery.hpp"
-#include "concerto/train/sharded.hpp"
-#include "concerto/train/state.hpp"
+#include "cluster/recovery/recovery.hpp"
+#include "cluster/sync/sharded.hpp"
+#include "comm/communicator.hpp"
+#include "train/state.hpp"
 
 namespace concerto {
 

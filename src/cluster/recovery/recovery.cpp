@@ -1,5 +1,5 @@
 // Computes the plan of a recovery (see recovery.hpp).
-#include "concerto/node/recovery.hpp"
+#include "cluster/recovery/recovery.hpp"
 
 #include <algorithm>
 #include <functional>

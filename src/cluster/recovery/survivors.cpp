@@ -14,7 +14,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/model/versions.hpp"
 
-#include "base/storage/remote_directory.hpp"
+#include "io/storage/remote_directory.hpp"
 
 namespace concerto {
 

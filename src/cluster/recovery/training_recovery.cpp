@@ -8,11 +8,11 @@
 #include <vector>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/pages.hpp"
-#include "concerto/node/recovery.hpp"
-#include "concerto/train/holdings.hpp"
 
 #include "base/codec/record.hpp"
+#include "base/system/pages.hpp"
+#include "cluster/recovery/holdings.hpp"
+#include "cluster/recovery/recovery.hpp"
 #include "train/lost_rows.hpp"
 #include "train/training.hpp"
 

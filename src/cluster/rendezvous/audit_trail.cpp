@@ -8,9 +8,10 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/patient_calls.hpp"
-#include "concerto/comm/roles.hpp"
-#include "concerto/comm/run_keys.hpp"
+
+#include "comm/patient_calls.hpp"
+#include "comm/roles.hpp"
+#include "comm/run_keys.hpp"
 
 namespace concerto {
 namespace {

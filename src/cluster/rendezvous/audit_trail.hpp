@@ -11,9 +11,9 @@
 #include <string>
 #include <thread>
 
-#include "concerto/comm/audit_log.hpp"
-#include "concerto/comm/identity.hpp"
-#include "concerto/comm/store.hpp"
+#include "comm/audit/audit_log.hpp"
+#include "comm/identity.hpp"
+#include "comm/store.hpp"
 
 namespace concerto {
 

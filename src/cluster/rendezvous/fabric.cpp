@@ -13,10 +13,10 @@
 #include <fmt/ranges.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/communicators.hpp"
-#include "concerto/comm/ports.hpp"
 
+#include "comm/communicators.hpp"
 #include "comm/nccl/nvlink.hpp"
+#include "comm/ports.hpp"
 
 namespace concerto {
 namespace {

@@ -10,11 +10,12 @@
 #include <unistd.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/job_policy.hpp"
-#include "concerto/comm/networks.hpp"
-#include "concerto/comm/patient_calls.hpp"
-#include "concerto/comm/stores.hpp"
-#include "concerto/comm/trust.hpp"
+
+#include "comm/job_policy.hpp"
+#include "comm/patient_calls.hpp"
+#include "comm/stores.hpp"
+#include "comm/tls/networks.hpp"
+#include "comm/trust.hpp"
 
 namespace concerto {
 

@@ -7,17 +7,17 @@
 #include <string>
 #include <vector>
 
-#include "concerto/comm/channel.hpp"
-#include "concerto/comm/identity.hpp"
-#include "concerto/comm/job_environment.hpp"
-#include "concerto/comm/keyring.hpp"
-#include "concerto/comm/networks.hpp"
-#include "concerto/comm/renewal.hpp"
-#include "concerto/comm/store.hpp"
-#include "concerto/comm/trust.hpp"
 #include "concerto/config/config.hpp"
 
 #include "cluster/rendezvous/audit_trail.hpp"
+#include "comm/channel.hpp"
+#include "comm/identity.hpp"
+#include "comm/job_environment.hpp"
+#include "comm/keyring.hpp"
+#include "comm/store.hpp"
+#include "comm/tls/networks.hpp"
+#include "comm/tls/renewal.hpp"
+#include "comm/trust.hpp"
 
 namespace concerto {
 

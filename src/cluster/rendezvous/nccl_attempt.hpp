@@ -6,10 +6,10 @@
 #include <stop_token>
 #include <string>
 
-#include "concerto/base/result.hpp"
-#include "concerto/comm/communicator.hpp"
-#include "concerto/comm/formation.hpp"
-#include "concerto/comm/store.hpp"
+#include "base/result.hpp"
+#include "comm/communicator.hpp"
+#include "comm/formation.hpp"
+#include "comm/store.hpp"
 
 namespace concerto {
 

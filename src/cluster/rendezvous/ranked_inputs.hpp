@@ -5,9 +5,9 @@
 #include <string>
 
 #include "concerto/config/config.hpp"
-#include "concerto/train/trainer.hpp"
 
-#include "setup/data/training_data.hpp"
+#include "load/training_data.hpp"
+#include "train/trainer.hpp"
 
 namespace concerto {
 

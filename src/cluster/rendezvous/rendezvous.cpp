@@ -10,12 +10,12 @@
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
-#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
-#include "concerto/comm/patient_calls.hpp"
-#include "concerto/comm/run_keys.hpp"
 
-#include "setup/json_text.hpp"
+#include "base/checksum.hpp"
+#include "comm/patient_calls.hpp"
+#include "comm/run_keys.hpp"
+#include "load/json_text.hpp"
 
 namespace concerto {
 namespace {

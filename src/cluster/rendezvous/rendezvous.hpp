@@ -9,11 +9,10 @@
 #include <string>
 #include <vector>
 
-#include "concerto/comm/job_environment.hpp"
-#include "concerto/comm/store.hpp"
-
 #include "cluster/rendezvous/fabric.hpp"
-#include "setup/data/training_data.hpp"
+#include "comm/job_environment.hpp"
+#include "comm/store.hpp"
+#include "load/training_data.hpp"
 
 namespace concerto {
 

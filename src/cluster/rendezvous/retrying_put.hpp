@@ -7,8 +7,8 @@
 #include <stop_token>
 #include <string_view>
 
-#include "concerto/comm/patient_calls.hpp"
-#include "concerto/comm/store.hpp"
+#include "comm/patient_calls.hpp"
+#include "comm/store.hpp"
 
 namespace concerto {
 

@@ -4,10 +4,9 @@
 #include <algorithm>
 #include <cstddef>
 
-#include "concerto/base/machine_name.hpp"
-
 #include "base/codec/record.hpp"
-#include "setup/paths.hpp"
+#include "base/system/machine_name.hpp"
+#include "config/paths.hpp"
 
 namespace concerto {
 namespace {

@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-#include "concerto/node/dial.hpp"
+#include "cluster/control/level_change/dial.hpp"
 
 namespace concerto {
 

@@ -10,13 +10,12 @@
 #include <stop_token>
 #include <vector>
 
-#include "concerto/node/roster.hpp"
-#include "concerto/train/asynchronous.hpp"
-
 #include "cluster/async/driver/asynchronous_messages.hpp"
 #include "cluster/async/epochs/epoch_service.hpp"
+#include "cluster/async/trainer/asynchronous.hpp"
 #include "cluster/exchange/rank_steps.hpp"
 #include "cluster/membership/group.hpp"
+#include "cluster/membership/roster.hpp"
 #include "cluster/metrics/replication_facts.hpp"
 #include "cluster/metrics/step_watch.hpp"
 

@@ -6,8 +6,7 @@
 #include <string_view>
 #include <type_traits>
 
-#include "concerto/base/check.hpp"
-
+#include "base/check.hpp"
 #include "cluster/metrics/replication_facts.hpp"
 
 namespace concerto {

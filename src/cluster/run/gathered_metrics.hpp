@@ -5,10 +5,10 @@
 #include <vector>
 
 #include "concerto/data/ratings.hpp"
-#include "concerto/replication/membership.hpp"
-#include "concerto/train/asynchronous.hpp"
 
 #include "cluster/async/driver/asynchronous_driver.hpp"
+#include "cluster/async/replication/membership.hpp"
+#include "cluster/async/trainer/asynchronous.hpp"
 #include "cluster/exchange/rank_steps.hpp"
 #include "cluster/metrics/replication_facts.hpp"
 

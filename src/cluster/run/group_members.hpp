@@ -15,9 +15,8 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/node/block_owners.hpp"
-
 #include "cluster/async/driver/asynchronous_driver.hpp"
+#include "cluster/async/protocol/block_owners.hpp"
 #include "cluster/run/asynchronous_training.hpp"
 #include "cluster/run/too_few_workers.hpp"
 

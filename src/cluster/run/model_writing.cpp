@@ -15,14 +15,14 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
-#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
-#include "concerto/model/model_writer.hpp"
 
+#include "base/checksum.hpp"
 #include "cluster/exchange/gathered_values.hpp"
 #include "cluster/run/output/distributed_upload.hpp"
 #include "model/file_write_plan.hpp"
+#include "model/model_writer.hpp"
 #include "model/version_files.hpp"
 
 namespace concerto {

@@ -23,10 +23,11 @@
 #include <filesystem>
 #include <functional>
 
-#include "concerto/comm/communicator.hpp"
 #include "concerto/model/model.hpp"
 #include "concerto/model/versions.hpp"
-#include "concerto/train/shards.hpp"
+
+#include "comm/communicator.hpp"
+#include "train/shards.hpp"
 
 namespace concerto {
 

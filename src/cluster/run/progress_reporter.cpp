@@ -5,10 +5,9 @@
 #include <algorithm>
 #include <chrono>
 
-#include "concerto/base/machine_name.hpp"
-
+#include "base/system/machine_name.hpp"
 #include "cluster/checkpoint/run_snapshots.hpp"
-#include "setup/machine.hpp"
+#include "machine/machine.hpp"
 
 namespace concerto {
 

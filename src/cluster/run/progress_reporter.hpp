@@ -6,13 +6,12 @@
 #include <optional>
 #include <thread>
 
-#include "concerto/train/trainer.hpp"
-
 #include "cluster/control/level_change/level_state.hpp"
 #include "cluster/membership/group.hpp"
 #include "cluster/rendezvous/ranked_inputs.hpp"
 #include "monitor/job_watch.hpp"
 #include "monitor/worker_meter.hpp"
+#include "train/trainer.hpp"
 
 namespace concerto {
 

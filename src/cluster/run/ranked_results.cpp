@@ -1,8 +1,7 @@
 // Collects the result of a worker's training, and the facts for the report (see ranked_training.hpp).
 #include <algorithm>
 
-#include "concerto/node/dial_history.hpp"
-
+#include "cluster/control/level_change/dial_history.hpp"
 #include "cluster/control/level_change/level_change_service.hpp"
 #include "cluster/exchange/gathered_values.hpp"
 #include "cluster/exchange/rank_steps.hpp"

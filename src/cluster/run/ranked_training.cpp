@@ -10,7 +10,6 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/train/sharded.hpp"
 
 #include "cluster/async/epochs/epoch_service.hpp"
 #include "cluster/checkpoint/run_snapshots.hpp"
@@ -22,7 +21,8 @@
 #include "cluster/run/sizing/layout.hpp"
 #include "cluster/run/sizing/rank_memory.hpp"
 #include "cluster/run/too_few_workers.hpp"
-#include "setup/machine.hpp"
+#include "cluster/sync/sharded.hpp"
+#include "machine/machine.hpp"
 #include "train/convergence.hpp"
 #include "train/training.hpp"
 

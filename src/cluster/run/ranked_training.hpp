@@ -12,20 +12,20 @@
 #include <vector>
 
 #include "concerto/base/log.hpp"
-#include "concerto/comm/communicator.hpp"
-#include "concerto/comm/job_environment.hpp"
-#include "concerto/node/roster.hpp"
 
 #include "cluster/control/level_change/level_change_meter.hpp"
 #include "cluster/membership/assembly.hpp"
 #include "cluster/membership/group.hpp"
 #include "cluster/membership/membership_log.hpp"
+#include "cluster/membership/roster.hpp"
 #include "cluster/reads/replica_server.hpp"
 #include "cluster/rendezvous/ranked_inputs.hpp"
 #include "cluster/rendezvous/run_origin.hpp"
 #include "cluster/run/asynchronous_training.hpp"
 #include "cluster/run/progress_reporter.hpp"
 #include "cluster/sync/strong_training.hpp"
+#include "comm/communicator.hpp"
+#include "comm/job_environment.hpp"
 
 namespace concerto {
 

@@ -10,14 +10,13 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
-#include "concerto/base/checksum.hpp"
-#include "concerto/base/pages.hpp"
-
-#include "base/storage/listing_cache.hpp"
-#include "base/storage/remote_directory.hpp"
-#include "base/storage/storage.hpp"
-#include "setup/data/preparing.hpp"
-#include "setup/data/sources/prepared_source.hpp"
+#include "base/checksum.hpp"
+#include "base/system/pages.hpp"
+#include "io/storage/listing_cache.hpp"
+#include "io/storage/remote_directory.hpp"
+#include "io/storage/storage.hpp"
+#include "load/prepared_source.hpp"
+#include "load/preparing.hpp"
 
 namespace concerto {
 namespace {

@@ -6,10 +6,10 @@
 #include <memory>
 #include <stop_token>
 
+#include "base/team.hpp"
 #include "cluster/start/part_service.hpp"
 #include "cluster/start/shared_directory.hpp"
-#include "data/team/team.hpp"
-#include "setup/data/training_data.hpp"
+#include "load/training_data.hpp"
 
 namespace concerto {
 

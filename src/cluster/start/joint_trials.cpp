@@ -2,9 +2,8 @@
 // is needed.
 #include "cluster/start/joint_trials.hpp"
 
-#include "concerto/train/sharded.hpp"
-
 #include "base/progress/activity.hpp"
+#include "cluster/sync/sharded.hpp"
 
 namespace concerto {
 

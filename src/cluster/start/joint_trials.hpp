@@ -5,9 +5,8 @@
 #include <optional>
 #include <stop_token>
 
-#include "concerto/train/trainer.hpp"
-
 #include "cluster/exchange/rank_steps.hpp"
+#include "train/trainer.hpp"
 
 namespace concerto {
 

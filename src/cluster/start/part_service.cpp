@@ -17,11 +17,11 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/little_endian.hpp"
 
+#include "base/codec/little_endian.hpp"
 #include "base/codec/record.hpp"
 #include "base/progress/activity.hpp"
-#include "base/storage/storage.hpp"
+#include "io/storage/storage.hpp"
 
 namespace concerto {
 namespace {

@@ -15,12 +15,12 @@
 #include <vector>
 
 #include "concerto/base/log.hpp"
-#include "concerto/comm/channel.hpp"
-#include "concerto/comm/ports.hpp"
-#include "concerto/node/roster.hpp"
 
-#include "data/prepared/parts/part_files.hpp"
-#include "data/team/team.hpp"
+#include "base/team.hpp"
+#include "cluster/membership/roster.hpp"
+#include "comm/channel.hpp"
+#include "comm/ports.hpp"
+#include "data/prepared/part_files.hpp"
 
 namespace concerto {
 

@@ -9,13 +9,13 @@
 #include <unistd.h>
 
 #include "concerto/base/at_rest_key.hpp"
-#include "concerto/base/checksum.hpp"
-#include "concerto/comm/patient_calls.hpp"
-#include "concerto/comm/run_keys.hpp"
-#include "concerto/node/run_records.hpp"
 
+#include "base/checksum.hpp"
 #include "base/codec/record.hpp"
 #include "cluster/control/level_change/level_state.hpp"
+#include "cluster/membership/run_records.hpp"
+#include "comm/patient_calls.hpp"
+#include "comm/run_keys.hpp"
 
 namespace concerto {
 namespace {

@@ -5,13 +5,13 @@
 #include <stop_token>
 #include <string>
 
-#include "concerto/comm/store.hpp"
 #include "concerto/config/config.hpp"
 
 #include "cluster/rendezvous/job_store.hpp"
 #include "cluster/rendezvous/rendezvous.hpp"
 #include "cluster/rendezvous/run_origin.hpp"
-#include "setup/engine.hpp"
+#include "comm/store.hpp"
+#include "machine/engine.hpp"
 
 namespace concerto {
 

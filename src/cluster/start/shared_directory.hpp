@@ -10,7 +10,7 @@
 #include <utility>
 
 #include "base/system/descriptor.hpp"
-#include "data/team/team.hpp"
+#include "base/team.hpp"
 
 namespace concerto {
 

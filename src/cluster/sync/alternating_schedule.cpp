@@ -4,8 +4,7 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/check.hpp"
-
+#include "base/check.hpp"
 #include "cluster/sync/epoch_schedule.hpp"
 
 namespace concerto {

@@ -1,5 +1,5 @@
 // The choice between gathering factors and gathering partials (see train/collective.hpp).
-#include "concerto/train/collective.hpp"
+#include "train/collective.hpp"
 
 #include <algorithm>
 

@@ -10,12 +10,11 @@
 #include <string>
 #include <vector>
 
-#include "concerto/base/result.hpp"
-#include "concerto/comm/communicator.hpp"
-#include "concerto/node/node.hpp"
-#include "concerto/train/sharded.hpp"
-
+#include "base/result.hpp"
 #include "cluster/metrics/step_watch.hpp"
+#include "cluster/sync/node.hpp"
+#include "cluster/sync/sharded.hpp"
+#include "comm/communicator.hpp"
 
 namespace concerto {
 

@@ -1,7 +1,7 @@
 // Which schedule is which, and what none moves unless it says so.
 #include "cluster/sync/epoch_schedule.hpp"
 
-#include "concerto/base/check.hpp"
+#include "base/check.hpp"
 
 namespace concerto {
 

@@ -6,8 +6,8 @@
 #include <memory>
 #include <string>
 
-#include "concerto/node/effects.hpp"
-#include "concerto/node/node.hpp"
+#include "cluster/effects.hpp"
+#include "cluster/sync/node.hpp"
 
 namespace concerto {
 

@@ -3,7 +3,7 @@
 
 #include <algorithm>
 
-#include "concerto/base/large_array.hpp"
+#include "base/system/large_array.hpp"
 
 namespace concerto {
 

@@ -1,12 +1,11 @@
 // A rank's life between schedules.
-#include "concerto/node/node.hpp"
+#include "cluster/sync/node.hpp"
 
 #include <algorithm>
 
 #include <fmt/format.h>
 
-#include "concerto/base/check.hpp"
-
+#include "base/check.hpp"
 #include "cluster/sync/epoch_schedule.hpp"
 
 namespace concerto {

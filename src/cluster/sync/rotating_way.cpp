@@ -5,12 +5,11 @@
 // update is what it is in one process.
 #include <fmt/format.h>
 
-#include "concerto/base/check.hpp"
-#include "concerto/base/pages.hpp"
-#include "concerto/base/thread_pool.hpp"
-#include "concerto/data/dataset.hpp"
-
+#include "base/check.hpp"
+#include "base/system/pages.hpp"
+#include "base/thread_pool.hpp"
 #include "cluster/sync/sharded_way.hpp"
+#include "data/dataset.hpp"
 #include "train/solvers/sgd_step.hpp"
 
 namespace concerto {

@@ -1,12 +1,11 @@
 // A rank's part of a training by many (see sharded.hpp): which entries it takes, and what it gives to the others and
 // takes from them. What is decided and kept is in training.hpp, how factors move in sharded_way.hpp.
-#include "concerto/train/sharded.hpp"
+#include "cluster/sync/sharded.hpp"
 
 #include <algorithm>
 #include <utility>
 
-#include "concerto/base/pages.hpp"
-
+#include "base/system/pages.hpp"
 #include "cluster/sync/sharded_way.hpp"
 #include "train/item_metrics.hpp"
 #include "train/metrics/item_penalty.hpp"

@@ -2,8 +2,7 @@
 #include <algorithm>
 #include <numeric>
 
-#include "concerto/train/sharded.hpp"
-
+#include "cluster/sync/sharded.hpp"
 #include "cluster/sync/sharded_way.hpp"
 #include "train/solvers/row_solver.hpp"
 

@@ -1,5 +1,5 @@
 // Ranks' shares of the popularity baseline (see sharded_popularity.hpp).
-#include "concerto/train/sharded_popularity.hpp"
+#include "cluster/sync/sharded_popularity.hpp"
 
 #include <algorithm>
 #include <utility>

@@ -3,7 +3,7 @@
 
 #include <algorithm>
 
-#include "concerto/base/check.hpp"
+#include "base/check.hpp"
 
 namespace concerto {
 

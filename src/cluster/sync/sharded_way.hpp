@@ -6,9 +6,8 @@
 #include <cstdint>
 #include <memory>
 
-#include "concerto/train/sharded.hpp"
-
 #include "cluster/sync/exchange_buffer.hpp"
+#include "cluster/sync/sharded.hpp"
 #include "train/training_strategy.hpp"
 
 namespace concerto {

@@ -8,8 +8,7 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/check.hpp"
-
+#include "base/check.hpp"
 #include "base/progress/activity.hpp"
 #include "cluster/checkpoint/run_snapshots.hpp"
 #include "cluster/exchange/rank_steps.hpp"

@@ -12,12 +12,11 @@
 #include <string>
 #include <vector>
 
-#include "concerto/node/roster.hpp"
-#include "concerto/train/sharded.hpp"
-
+#include "cluster/membership/roster.hpp"
 #include "cluster/metrics/replication_facts.hpp"
 #include "cluster/recovery/reconciliation.hpp"
 #include "cluster/sync/collective_driver.hpp"
+#include "cluster/sync/sharded.hpp"
 
 namespace concerto {
 

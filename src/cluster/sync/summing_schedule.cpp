@@ -8,8 +8,7 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/check.hpp"
-
+#include "base/check.hpp"
 #include "cluster/sync/epoch_schedule.hpp"
 #include "planted_node.hpp"
 

@@ -11,10 +11,9 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/thread_pool.hpp"
-#include "concerto/data/dataset.hpp"
-
+#include "base/thread_pool.hpp"
 #include "cluster/sync/sharded_way.hpp"
+#include "data/dataset.hpp"
 #include "train/features/row_priors.hpp"
 #include "train/metrics/item_penalty.hpp"
 #include "train/solvers/support.hpp"

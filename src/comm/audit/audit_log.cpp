@@ -1,6 +1,6 @@
 // Writes and verifies audit logs. The writer holds a lock on the log file, which lets other writers and verifiers
 // detect it.
-#include "concerto/comm/audit_log.hpp"
+#include "comm/audit/audit_log.hpp"
 
 #include <algorithm>
 #include <cerrno>

@@ -12,7 +12,7 @@
 #include <string>
 #include <string_view>
 
-#include "concerto/comm/audit_log.hpp"
+#include "comm/audit/audit_log.hpp"
 
 struct evp_pkey_st;  // OpenSSL's key type.
 

@@ -5,7 +5,8 @@
 #include <span>
 
 #include "concerto/base/ids.hpp"
-#include "concerto/comm/communicator.hpp"
+
+#include "comm/communicator.hpp"
 
 namespace concerto {
 

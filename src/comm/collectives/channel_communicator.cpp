@@ -6,13 +6,12 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/base/check.hpp"
-#include "concerto/base/checksum.hpp"
-#include "concerto/comm/communicators.hpp"
-#include "concerto/comm/stores.hpp"
-
+#include "base/check.hpp"
+#include "base/checksum.hpp"
 #include "comm/collectives/channel_transport.hpp"
 #include "comm/collectives/scheduled_communicator.hpp"
+#include "comm/communicators.hpp"
+#include "comm/stores.hpp"
 
 namespace concerto {
 namespace {

@@ -21,9 +21,8 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
-#include "concerto/base/check.hpp"
-#include "concerto/base/little_endian.hpp"
-
+#include "base/check.hpp"
+#include "base/codec/little_endian.hpp"
 #include "comm/collectives/schedule.hpp"
 
 namespace concerto {

@@ -5,13 +5,12 @@
 #include <string>
 #include <vector>
 
-#include "concerto/comm/channel.hpp"
-#include "concerto/comm/communicators.hpp"
-#include "concerto/comm/mesh.hpp"
-#include "concerto/comm/store.hpp"
-
+#include "comm/channel.hpp"
 #include "comm/collectives/transport.hpp"
+#include "comm/communicators.hpp"
+#include "comm/mesh/mesh.hpp"
 #include "comm/rendezvous.hpp"
+#include "comm/store.hpp"
 
 namespace concerto {
 

@@ -1,5 +1,5 @@
 // The default all-to-all, and the names of operations in error messages.
-#include "concerto/comm/communicator.hpp"
+#include "comm/communicator.hpp"
 
 #include <fmt/format.h>
 

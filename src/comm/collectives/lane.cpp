@@ -7,8 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/base/check.hpp"
-
+#include "base/check.hpp"
 #include "comm/threads.hpp"
 
 namespace concerto {

@@ -1,6 +1,5 @@
 // A group of one.
-#include "concerto/base/check.hpp"
-
+#include "base/check.hpp"
 #include "comm/collectives/transport.hpp"
 
 namespace concerto {

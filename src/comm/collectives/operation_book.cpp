@@ -5,8 +5,7 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/check.hpp"
-
+#include "base/check.hpp"
 #include "comm/collectives/operation_header.hpp"
 
 namespace concerto {

@@ -7,8 +7,8 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/checksum.hpp"
-#include "concerto/base/little_endian.hpp"
+#include "base/checksum.hpp"
+#include "base/codec/little_endian.hpp"
 
 namespace concerto {
 namespace {

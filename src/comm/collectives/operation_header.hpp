@@ -13,9 +13,10 @@
 #include <span>
 
 #include "concerto/base/ids.hpp"
-#include "concerto/base/result.hpp"
-#include "concerto/comm/communicator.hpp"
-#include "concerto/comm/formation.hpp"
+
+#include "base/result.hpp"
+#include "comm/communicator.hpp"
+#include "comm/formation.hpp"
 
 namespace concerto {
 

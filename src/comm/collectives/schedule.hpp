@@ -13,7 +13,8 @@
 #include <vector>
 
 #include "concerto/base/ids.hpp"
-#include "concerto/comm/communicator.hpp"
+
+#include "comm/communicator.hpp"
 
 namespace concerto {
 

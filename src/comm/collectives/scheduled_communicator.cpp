@@ -5,8 +5,7 @@
 #include <numeric>
 #include <vector>
 
-#include "concerto/base/check.hpp"
-
+#include "base/check.hpp"
 #include "comm/collectives/arguments.hpp"
 #include "comm/threads.hpp"
 

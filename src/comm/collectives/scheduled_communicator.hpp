@@ -13,11 +13,10 @@
 #include <thread>
 #include <utility>
 
-#include "concerto/comm/communicator.hpp"
-
 #include "comm/collectives/lane.hpp"
 #include "comm/collectives/operation_book.hpp"
 #include "comm/collectives/transport.hpp"
+#include "comm/communicator.hpp"
 
 namespace concerto {
 

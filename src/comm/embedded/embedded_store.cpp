@@ -4,10 +4,9 @@
 
 #include <fmt/format.h>
 
-#include "concerto/comm/store_keys.hpp"
-#include "concerto/comm/stores.hpp"
-
 #include "comm/embedded/store_client.hpp"
+#include "comm/store_keys.hpp"
+#include "comm/stores.hpp"
 
 namespace concerto {
 namespace {

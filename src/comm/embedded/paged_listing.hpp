@@ -7,9 +7,8 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/comm/store.hpp"
-
 #include "comm/embedded/wire.hpp"
+#include "comm/store.hpp"
 
 namespace concerto::embedded {
 

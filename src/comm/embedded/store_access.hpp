@@ -5,9 +5,8 @@
 #include <string>
 #include <string_view>
 
-#include "concerto/comm/roles.hpp"
-
 #include "comm/embedded/wire.hpp"
+#include "comm/roles.hpp"
 
 namespace concerto::embedded {
 

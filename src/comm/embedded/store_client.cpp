@@ -5,8 +5,7 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/check.hpp"
-
+#include "base/check.hpp"
 #include "comm/embedded/paged_listing.hpp"
 #include "comm/embedded/random_token.hpp"
 

@@ -16,11 +16,10 @@
 #include <string>
 #include <utility>
 
-#include "concerto/comm/channel.hpp"
-#include "concerto/comm/store_deadline.hpp"
-#include "concerto/comm/stores.hpp"
-
+#include "comm/channel.hpp"
 #include "comm/embedded/wire.hpp"
+#include "comm/store_deadline.hpp"
+#include "comm/stores.hpp"
 
 namespace concerto::embedded {
 

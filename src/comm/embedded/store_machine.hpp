@@ -16,8 +16,8 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/base/result.hpp"
-#include "concerto/comm/store.hpp"
+#include "base/result.hpp"
+#include "comm/store.hpp"
 
 namespace concerto::embedded {
 

@@ -9,10 +9,9 @@
 #include <thread>
 #include <utility>
 
-#include "concerto/comm/stores.hpp"
-
 #include "comm/embedded/random_token.hpp"
 #include "comm/embedded/store_service.hpp"
+#include "comm/stores.hpp"
 
 namespace concerto {
 namespace {

@@ -7,8 +7,7 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/check.hpp"
-
+#include "base/check.hpp"
 #include "comm/embedded/paged_listing.hpp"
 
 namespace concerto::embedded {

@@ -13,12 +13,11 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/comm/audit_event.hpp"
-#include "concerto/comm/identity.hpp"
-
+#include "comm/audit_event.hpp"
 #include "comm/embedded/store_access.hpp"
 #include "comm/embedded/store_machine.hpp"
 #include "comm/embedded/wire.hpp"
+#include "comm/identity.hpp"
 
 namespace concerto::embedded {
 

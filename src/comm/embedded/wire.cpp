@@ -4,8 +4,7 @@
 #include <type_traits>
 #include <utility>
 
-#include "concerto/base/check.hpp"
-
+#include "base/check.hpp"
 #include "base/codec/record.hpp"
 
 namespace concerto::embedded {

@@ -15,9 +15,9 @@
 #include <variant>
 #include <vector>
 
-#include "concerto/base/result.hpp"
-#include "concerto/comm/channel.hpp"
-#include "concerto/comm/store.hpp"
+#include "base/result.hpp"
+#include "comm/channel.hpp"
+#include "comm/store.hpp"
 
 namespace concerto::embedded {
 

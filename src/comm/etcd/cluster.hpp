@@ -12,12 +12,12 @@
 #include <vector>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/store_deadline.hpp"
-#include "concerto/comm/stores.hpp"
 
 #include "comm/etcd/credentials.hpp"
 #include "comm/etcd/gateway.hpp"
 #include "comm/etcd/http.hpp"
+#include "comm/store_deadline.hpp"
+#include "comm/stores.hpp"
 
 namespace concerto::etcd {
 

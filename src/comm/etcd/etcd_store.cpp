@@ -14,11 +14,11 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/store_keys.hpp"
-#include "concerto/comm/stores.hpp"
 
 #include "comm/etcd/cluster.hpp"
 #include "comm/etcd/etcd_watch.hpp"
+#include "comm/store_keys.hpp"
+#include "comm/stores.hpp"
 
 namespace concerto {
 namespace {

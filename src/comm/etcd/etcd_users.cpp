@@ -1,13 +1,13 @@
 // Creates users and roles through the authentication API of etcd's JSON gateway. Names and passwords contain no
 // characters that need escaping in JSON.
-#include "concerto/comm/etcd_users.hpp"
+#include "comm/etcd/etcd_users.hpp"
 
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/roles.hpp"
 
 #include "comm/etcd/cluster.hpp"
+#include "comm/roles.hpp"
 
 namespace concerto {
 

@@ -5,9 +5,8 @@
 #include <memory>
 #include <string>
 
-#include "concerto/comm/store.hpp"
-
 #include "comm/etcd/cluster.hpp"
+#include "comm/store.hpp"
 
 namespace concerto::etcd {
 

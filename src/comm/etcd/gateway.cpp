@@ -10,7 +10,7 @@
 #include <nlohmann/json.hpp>
 #include <openssl/evp.h>
 
-#include "concerto/base/check.hpp"
+#include "base/check.hpp"
 
 namespace concerto::etcd {
 namespace {

@@ -10,7 +10,7 @@
 #include <string_view>
 #include <vector>
 
-#include "concerto/comm/store.hpp"
+#include "comm/store.hpp"
 
 namespace concerto::etcd {
 

@@ -11,7 +11,7 @@
 #include <string>
 #include <variant>
 
-#include "concerto/comm/store_deadline.hpp"
+#include "comm/store_deadline.hpp"
 
 namespace concerto {
 struct CurlLibrary;

@@ -6,9 +6,9 @@
 #include <fmt/ranges.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/stores.hpp"
 
 #include "comm/etcd/cluster.hpp"
+#include "comm/stores.hpp"
 
 namespace concerto {
 namespace {

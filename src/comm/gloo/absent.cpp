@@ -1,7 +1,7 @@
 // Replaces gloo_transport.cpp in a build without Gloo.
 #include "concerto/base/error.hpp"
-#include "concerto/comm/communicators.hpp"
 
+#include "comm/communicators.hpp"
 #include "comm/gloo/gloo_transport.hpp"
 
 namespace concerto {

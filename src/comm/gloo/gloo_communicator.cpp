@@ -9,11 +9,10 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/check.hpp"
-#include "concerto/base/checksum.hpp"
-#include "concerto/comm/communicators.hpp"
-
+#include "base/check.hpp"
+#include "base/checksum.hpp"
 #include "comm/collectives/scheduled_communicator.hpp"
+#include "comm/communicators.hpp"
 #include "comm/gloo/gloo_transport.hpp"
 #include "comm/gloo/peer_connector.hpp"
 #include "comm/gloo/plain_channels.hpp"

@@ -37,8 +37,8 @@
 #include <unistd.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/communicators.hpp"
 
+#include "comm/communicators.hpp"
 #include "comm/threads.hpp"
 
 namespace concerto {

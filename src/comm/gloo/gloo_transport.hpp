@@ -6,8 +6,8 @@
 #include <memory>
 
 #include "concerto/base/ids.hpp"
-#include "concerto/base/result.hpp"
 
+#include "base/result.hpp"
 #include "comm/collectives/transport.hpp"
 #include "comm/socket.hpp"
 

@@ -12,7 +12,8 @@
 #include <unistd.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/communicators.hpp"
+
+#include "comm/communicators.hpp"
 
 namespace concerto {
 namespace {

@@ -11,8 +11,8 @@
 #include <vector>
 
 #include "concerto/base/ids.hpp"
-#include "concerto/base/result.hpp"
 
+#include "base/result.hpp"
 #include "comm/rendezvous.hpp"
 #include "comm/socket.hpp"
 

@@ -7,11 +7,10 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/checksum.hpp"
-#include "concerto/comm/abandonable_network.hpp"
-#include "concerto/comm/networks.hpp"
-
+#include "base/checksum.hpp"
+#include "comm/abandonable_network.hpp"
 #include "comm/collectives/channel_transport.hpp"
+#include "comm/tls/networks.hpp"
 
 namespace concerto {
 namespace {

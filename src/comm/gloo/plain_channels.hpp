@@ -3,9 +3,8 @@
 
 #include <memory>
 
-#include "concerto/comm/communicators.hpp"
-
 #include "comm/collectives/transport.hpp"
+#include "comm/communicators.hpp"
 
 namespace concerto {
 

@@ -3,7 +3,7 @@
 // A connection begins with a greeting of each side: the one that connected sends it first, the other answers. Only then
 // is it told of; so all of a connection's events come from the network's thread, in their order. A life that is
 // not wanted yet gets no answer; once it is, an empty message asks it to greet again.
-#include "concerto/comm/mesh.hpp"
+#include "comm/mesh/mesh.hpp"
 
 #include <algorithm>
 #include <atomic>
@@ -14,16 +14,16 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/check.hpp"
-#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
-#include "concerto/base/little_endian.hpp"
-#include "concerto/base/rng.hpp"
-#include "concerto/comm/roles.hpp"
 
+#include "base/check.hpp"
+#include "base/checksum.hpp"
+#include "base/codec/little_endian.hpp"
+#include "base/random/rng.hpp"
 #include "comm/mesh/callback_gate.hpp"
 #include "comm/mesh/mesh_directory.hpp"
 #include "comm/mesh/mesh_peer.hpp"
+#include "comm/roles.hpp"
 #include "comm/threads.hpp"
 
 namespace concerto {

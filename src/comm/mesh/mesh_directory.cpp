@@ -7,8 +7,8 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/patient_calls.hpp"
 
+#include "comm/patient_calls.hpp"
 #include "comm/rendezvous.hpp"
 
 namespace concerto {

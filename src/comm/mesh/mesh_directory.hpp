@@ -13,7 +13,8 @@
 #include <utility>
 
 #include "concerto/base/ids.hpp"
-#include "concerto/comm/store.hpp"
+
+#include "comm/store.hpp"
 
 namespace concerto {
 

@@ -9,11 +9,11 @@
 #include <optional>
 
 #include "concerto/base/ids.hpp"
-#include "concerto/base/result.hpp"
-#include "concerto/base/rng.hpp"
-#include "concerto/comm/channel.hpp"
-#include "concerto/comm/mesh.hpp"
 
+#include "base/random/rng.hpp"
+#include "base/result.hpp"
+#include "comm/channel.hpp"
+#include "comm/mesh/mesh.hpp"
 #include "comm/mesh/mesh_directory.hpp"
 
 namespace concerto {

@@ -5,9 +5,8 @@
 #include <memory>
 #include <span>
 
-#include "concerto/comm/communicators.hpp"
-
 #include "base/gpu/stream_order.hpp"
+#include "comm/communicators.hpp"
 
 namespace concerto {
 

@@ -9,8 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/comm/communicator.hpp"
-
+#include "comm/communicator.hpp"
 #include "comm/nccl/nccl_work.hpp"
 #include "comm/nccl/staging.hpp"
 

@@ -11,8 +11,7 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/check.hpp"
-
+#include "base/check.hpp"
 #include "comm/collectives/arguments.hpp"
 #include "comm/threads.hpp"
 

@@ -12,10 +12,9 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/comm/communicators.hpp"
-
 #include "comm/collectives/operation_book.hpp"
 #include "comm/collectives/schedule.hpp"
+#include "comm/communicators.hpp"
 #include "comm/nccl/device_collectives.hpp"
 #include "comm/nccl/host_transfers.hpp"
 #include "comm/nccl/nccl_device.hpp"

@@ -12,10 +12,10 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/check.hpp"
-#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 
+#include "base/check.hpp"
+#include "base/checksum.hpp"
 #include "comm/nccl/nccl_communicator.hpp"
 #include "comm/nccl/staged_communicator.hpp"
 #include "comm/rendezvous.hpp"

@@ -3,8 +3,7 @@
 
 #include <memory>
 
-#include "concerto/comm/communicators.hpp"
-
+#include "comm/communicators.hpp"
 #include "comm/nccl/nccl_device.hpp"
 #include "comm/nccl/nccl_library.hpp"
 

@@ -8,8 +8,7 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/check.hpp"
-
+#include "base/check.hpp"
 #include "base/gpu/device_counters.hpp"
 #include "base/gpu/transfer_gate.hpp"
 

@@ -22,8 +22,7 @@
 #include <string>
 #include <vector>
 
-#include "concerto/comm/communicator.hpp"
-
+#include "comm/communicator.hpp"
 #include "comm/nccl/nccl_api.hpp"
 #include "comm/nccl/nccl_work.hpp"
 

@@ -10,8 +10,7 @@
 #include <string>
 #include <utility>
 
-#include "concerto/base/check.hpp"
-
+#include "base/check.hpp"
 #include "comm/collectives/arguments.hpp"
 #include "comm/collectives/schedule.hpp"
 #include "comm/threads.hpp"

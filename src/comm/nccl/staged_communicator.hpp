@@ -17,9 +17,8 @@
 #include <thread>
 #include <vector>
 
-#include "concerto/comm/communicator.hpp"
-
 #include "comm/collectives/operation_book.hpp"
+#include "comm/communicator.hpp"
 #include "comm/nccl/staging.hpp"
 
 namespace concerto {

@@ -8,8 +8,7 @@
 #include <thread>
 #include <utility>
 
-#include "concerto/base/check.hpp"
-
+#include "base/check.hpp"
 #include "base/gpu/device_counters.hpp"
 
 namespace concerto {

@@ -1,14 +1,15 @@
 // See access_file.hpp.
-#include "concerto/comm/access_file.hpp"
+#include "comm/tls/access_file.hpp"
 
 #include <chrono>
 
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/secret_file.hpp"
-#include "concerto/comm/job_environment.hpp"
-#include "concerto/comm/trust.hpp"
+
+#include "comm/job_environment.hpp"
+#include "comm/trust.hpp"
+#include "io/encryption/secret_file.hpp"
 
 namespace concerto {
 

@@ -10,10 +10,10 @@
 #include <openssl/x509v3.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/job_environment.hpp"
-#include "concerto/comm/trust.hpp"
 
+#include "comm/job_environment.hpp"
 #include "comm/tls/keys.hpp"
+#include "comm/trust.hpp"
 
 namespace concerto {
 namespace {

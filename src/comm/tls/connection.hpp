@@ -16,8 +16,7 @@
 
 #include <boost/asio/steady_timer.hpp>
 
-#include "concerto/comm/channel.hpp"
-
+#include "comm/channel.hpp"
 #include "comm/framing.hpp"
 #include "comm/tls/wire.hpp"
 

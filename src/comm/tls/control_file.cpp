@@ -1,6 +1,6 @@
 // A control file has seven lines and is locked while its job runs. The ownership and permissions of the private folder
 // are checked before each use.
-#include "concerto/comm/control_file.hpp"
+#include "comm/tls/control_file.hpp"
 
 #include <algorithm>
 #include <cerrno>
@@ -20,12 +20,12 @@
 
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
-#include "concerto/base/lock_file.hpp"
-#include "concerto/base/machine_name.hpp"
-#include "concerto/comm/job_environment.hpp"
 
 #include "base/system/descriptor.hpp"
+#include "base/system/machine_name.hpp"
+#include "comm/job_environment.hpp"
 #include "comm/tls/keys.hpp"
+#include "io/lock_file.hpp"
 
 namespace concerto {
 namespace {

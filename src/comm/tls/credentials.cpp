@@ -10,9 +10,9 @@
 #include <unistd.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/trust.hpp"
 
 #include "base/system/descriptor.hpp"
+#include "comm/trust.hpp"
 
 namespace concerto {
 namespace {

@@ -1,5 +1,5 @@
 // One request and one answer, over a channel whose server is known by its authority's fingerprint.
-#include "concerto/comm/join.hpp"
+#include "comm/tls/join.hpp"
 
 #include <condition_variable>
 #include <mutex>

@@ -9,8 +9,7 @@
 #include <boost/asio/ssl.hpp>
 #include <fmt/format.h>
 
-#include "concerto/comm/join.hpp"
-
+#include "comm/tls/join.hpp"
 #include "comm/tls/keys.hpp"
 #include "comm/tls/tls_wire.hpp"
 

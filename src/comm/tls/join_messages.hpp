@@ -4,7 +4,7 @@
 
 #include <optional>
 
-#include "concerto/comm/join.hpp"
+#include "comm/tls/join.hpp"
 
 namespace concerto::tls {
 

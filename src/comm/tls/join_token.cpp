@@ -7,9 +7,9 @@
 #include <openssl/rand.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/job_environment.hpp"
-#include "concerto/comm/join.hpp"
 
+#include "comm/job_environment.hpp"
+#include "comm/tls/join.hpp"
 #include "comm/tls/keys.hpp"
 
 namespace concerto {

@@ -4,7 +4,7 @@
 #include <memory>
 #include <string>
 
-#include "concerto/comm/channel.hpp"
+#include "comm/channel.hpp"
 
 namespace concerto::tls {
 

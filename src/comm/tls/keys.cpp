@@ -14,7 +14,8 @@
 #include <openssl/pem.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/trust.hpp"
+
+#include "comm/trust.hpp"
 
 namespace concerto::tls {
 

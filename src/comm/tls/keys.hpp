@@ -5,8 +5,7 @@
 #include <string>
 #include <string_view>
 
-#include "concerto/comm/identity.hpp"
-
+#include "comm/identity.hpp"
 #include "comm/tls/openssl_owners.hpp"
 
 namespace concerto::tls {

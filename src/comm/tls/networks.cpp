@@ -1,12 +1,11 @@
 // Which wires a network has.
-#include "concerto/comm/networks.hpp"
-
-#include "concerto/comm/trust.hpp"
+#include "comm/tls/networks.hpp"
 
 #include "comm/tls/joining_network.hpp"
 #include "comm/tls/plain_wire.hpp"
 #include "comm/tls/stream_network.hpp"
 #include "comm/tls/tls_wire.hpp"
+#include "comm/trust.hpp"
 
 namespace concerto {
 

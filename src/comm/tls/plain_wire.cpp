@@ -8,7 +8,7 @@
 #include <boost/asio/write.hpp>
 #include <fmt/format.h>
 
-#include "concerto/base/little_endian.hpp"
+#include "base/codec/little_endian.hpp"
 
 namespace concerto::tls {
 namespace {

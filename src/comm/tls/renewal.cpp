@@ -1,5 +1,5 @@
 // Each identity has one store key for its certificate request and one for the answer. Each renewal overwrites both.
-#include "concerto/comm/renewal.hpp"
+#include "comm/tls/renewal.hpp"
 
 #include <algorithm>
 #include <condition_variable>

@@ -8,10 +8,9 @@
 
 #include <boost/asio/executor_work_guard.hpp>
 
-#include "concerto/comm/channel.hpp"
-#include "concerto/comm/networks.hpp"
-
+#include "comm/channel.hpp"
 #include "comm/tls/connection.hpp"
+#include "comm/tls/networks.hpp"
 
 namespace concerto::tls {
 

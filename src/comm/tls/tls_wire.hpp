@@ -6,8 +6,7 @@
 #include <string>
 #include <string_view>
 
-#include "concerto/comm/keyring.hpp"
-
+#include "comm/keyring.hpp"
 #include "comm/tls/wire.hpp"
 
 namespace concerto::tls {

@@ -14,8 +14,8 @@
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
 
-#include "concerto/base/result.hpp"
-#include "concerto/comm/identity.hpp"
+#include "base/result.hpp"
+#include "comm/identity.hpp"
 
 namespace concerto::tls {
 

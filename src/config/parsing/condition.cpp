@@ -1,6 +1,6 @@
 // Parses conditions. A condition has a metric, a relation and a limit. The limit is a number, or a reference with an
 // optional factor and an optional offset.
-#include "concerto/config/condition.hpp"
+#include "config/parsing/condition.hpp"
 
 #include <array>
 #include <charconv>
@@ -12,7 +12,8 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/train/metrics.hpp"
+
+#include "train/metrics/metrics.hpp"
 
 namespace concerto {
 namespace {

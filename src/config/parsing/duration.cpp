@@ -8,10 +8,10 @@
 
 #include "concerto/base/error.hpp"
 #include "concerto/config/config.hpp"
-#include "concerto/config/snapshot_interval.hpp"
 
 #include "config/parsing/period.hpp"
-#include "data/text/times/times.hpp"
+#include "config/parsing/snapshot_interval.hpp"
+#include "table/text/times.hpp"
 
 namespace concerto {
 namespace {

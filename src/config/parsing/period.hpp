@@ -5,7 +5,7 @@
 #include <optional>
 #include <string>
 
-#include "concerto/data/dataset.hpp"
+#include "data/dataset.hpp"
 
 namespace concerto::config {
 

@@ -13,14 +13,14 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
 #include "concerto/config/config.hpp"
-#include "concerto/data/reader.hpp"
 
-#include "base/storage/storage.hpp"
 #include "config/config_builder.hpp"
 #include "config/keys.hpp"
 #include "config/text.hpp"
 #include "config/toml/document.hpp"
 #include "config/toml/run_settings.hpp"
+#include "io/storage/storage.hpp"
+#include "table/reader.hpp"
 
 namespace concerto {
 namespace {

@@ -1,5 +1,5 @@
 // Sweep files: what may stand in each table, and what must hold among tables.
-#include "concerto/config/sweep.hpp"
+#include "config/toml/sweep.hpp"
 
 #include <algorithm>
 #include <array>

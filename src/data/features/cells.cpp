@@ -10,9 +10,9 @@
 #include <fmt/ranges.h>
 
 #include "data/features/feature_table.hpp"
-#include "data/text/ids.hpp"
-#include "data/text/times/times.hpp"
-#include "data/text/values.hpp"
+#include "table/text/ids.hpp"
+#include "table/text/times.hpp"
+#include "table/text/values.hpp"
 
 namespace concerto {
 namespace {

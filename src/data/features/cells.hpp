@@ -5,9 +5,9 @@
 #include <string>
 #include <string_view>
 
-#include "data/table/cells.hpp"
-#include "data/text/layout/column_names.hpp"
-#include "data/text/lists.hpp"
+#include "table/layout/column_names.hpp"
+#include "table/text/lists.hpp"
+#include "table/typed/cells.hpp"
 
 namespace concerto {
 

@@ -15,11 +15,11 @@
 #include <fmt/format.h>
 
 #include "data/features/cells.hpp"
-#include "data/text/ids.hpp"
-#include "data/text/missing.hpp"
-#include "data/text/times/ambiguous_date.hpp"
-#include "data/text/times/times.hpp"
-#include "data/text/values.hpp"
+#include "table/text/ambiguous_date.hpp"
+#include "table/text/ids.hpp"
+#include "table/text/missing.hpp"
+#include "table/text/times.hpp"
+#include "table/text/values.hpp"
 
 namespace concerto {
 namespace {

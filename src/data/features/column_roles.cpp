@@ -8,7 +8,7 @@
 
 #include "concerto/base/error.hpp"
 
-#include "data/text/text_fields.hpp"
+#include "table/text/text_fields.hpp"
 
 namespace concerto {
 namespace {

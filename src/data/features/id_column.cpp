@@ -7,7 +7,7 @@
 #include <fmt/format.h>
 
 #include "data/features/cells.hpp"
-#include "data/text/parse_number.hpp"
+#include "table/text/parse_number.hpp"
 
 namespace concerto {
 namespace {

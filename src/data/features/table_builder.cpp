@@ -10,14 +10,14 @@
 
 #include "concerto/base/error.hpp"
 
-#include "data/bytes/decoding/nested_values.hpp"
 #include "data/features/cells.hpp"
 #include "data/features/feature_table.hpp"
 #include "data/features/id_column.hpp"
 #include "data/features/long_rows.hpp"
-#include "data/text/ids.hpp"
-#include "data/text/missing.hpp"
-#include "data/text/text_fields.hpp"
+#include "table/bytes/nested_values.hpp"
+#include "table/text/ids.hpp"
+#include "table/text/missing.hpp"
+#include "table/text/text_fields.hpp"
 
 namespace concerto {
 namespace {

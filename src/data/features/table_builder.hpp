@@ -10,7 +10,7 @@
 #include <unordered_map>
 
 #include "data/features/feature_table.hpp"
-#include "data/table/table.hpp"
+#include "table/typed/table.hpp"
 
 namespace concerto {
 

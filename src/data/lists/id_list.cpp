@@ -1,5 +1,5 @@
 // Reads a file that lists user or item ids, and looks up each id in the model.
-#include "concerto/data/id_list.hpp"
+#include "data/lists/id_list.hpp"
 
 #include <algorithm>
 #include <memory>
@@ -12,13 +12,13 @@
 
 #include "concerto/base/error.hpp"
 
-#include "base/storage/listing_cache.hpp"
 #include "data/lists/list_layout.hpp"
 #include "data/lists/list_options.hpp"
-#include "data/parser/line_chunks.hpp"
-#include "data/text/ids.hpp"
-#include "data/text/lists.hpp"
-#include "data/text/missing.hpp"
+#include "io/storage/listing_cache.hpp"
+#include "table/parser/line_chunks.hpp"
+#include "table/text/ids.hpp"
+#include "table/text/lists.hpp"
+#include "table/text/missing.hpp"
 
 namespace concerto {
 namespace data {

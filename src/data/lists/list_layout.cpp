@@ -13,16 +13,16 @@
 
 #include "concerto/base/error.hpp"
 
-#include "data/columns/columns.hpp"
-#include "data/parser/text_layout.hpp"
-#include "data/text/ids.hpp"
-#include "data/text/layout/adjacency.hpp"
-#include "data/text/layout/dialect.hpp"
-#include "data/text/layout/header.hpp"
-#include "data/text/layout/sample.hpp"
-#include "data/text/layout/unsupported_formats.hpp"
-#include "data/text/missing.hpp"
-#include "data/text/parse_number.hpp"
+#include "table/layout/adjacency.hpp"
+#include "table/layout/columns.hpp"
+#include "table/layout/dialect.hpp"
+#include "table/layout/header.hpp"
+#include "table/layout/sample.hpp"
+#include "table/layout/unsupported_formats.hpp"
+#include "table/parser/text_layout.hpp"
+#include "table/text/ids.hpp"
+#include "table/text/missing.hpp"
+#include "table/text/parse_number.hpp"
 
 namespace concerto::data {
 namespace {

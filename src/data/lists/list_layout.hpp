@@ -8,10 +8,10 @@
 
 #include "concerto/data/id_map.hpp"
 
-#include "data/bytes/decoding/text_input.hpp"
 #include "data/lists/list_options.hpp"
-#include "data/table/table.hpp"
-#include "data/text/text_fields.hpp"
+#include "table/bytes/text_input.hpp"
+#include "table/text/text_fields.hpp"
+#include "table/typed/table.hpp"
 
 namespace concerto::data {
 

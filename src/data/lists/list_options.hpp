@@ -3,8 +3,8 @@
 
 #include <filesystem>
 
-#include "concerto/data/id_list.hpp"
-#include "concerto/data/reader.hpp"
+#include "data/lists/id_list.hpp"
+#include "table/reader.hpp"
 
 namespace concerto::data {
 

@@ -7,8 +7,7 @@
 #include <span>
 #include <string>
 
-#include "concerto/data/dataset.hpp"
-
+#include "data/dataset.hpp"
 #include "data/outliers/extremes.hpp"
 
 namespace concerto::data {

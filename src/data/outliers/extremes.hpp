@@ -10,7 +10,7 @@
 #include <span>
 #include <vector>
 
-#include "data/team/team.hpp"
+#include "base/team.hpp"
 
 namespace concerto::data {
 

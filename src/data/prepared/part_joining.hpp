@@ -5,9 +5,9 @@
 
 #include "concerto/base/at_rest_key.hpp"
 
-#include "data/prepared/parts/part_table.hpp"
+#include "base/team.hpp"
+#include "data/prepared/part_table.hpp"
 #include "data/prepared/prepared_header.hpp"
-#include "data/team/team.hpp"
 
 namespace concerto::prepared {
 

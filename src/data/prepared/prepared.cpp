@@ -4,15 +4,15 @@
 #include <optional>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/pages.hpp"
-#include "concerto/data/dataset.hpp"
-#include "concerto/data/partition.hpp"
 
-#include "base/storage/remote_directory.hpp"
-#include "base/storage/storage.hpp"
+#include "base/system/pages.hpp"
+#include "data/dataset.hpp"
+#include "data/partition.hpp"
 #include "data/prepared/prepared_directory.hpp"
 #include "data/prepared/prepared_header.hpp"
 #include "data/prepared/prepared_writer.hpp"
+#include "io/storage/remote_directory.hpp"
+#include "io/storage/storage.hpp"
 
 namespace concerto {
 

@@ -9,16 +9,17 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/check.hpp"
-#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
-#include "concerto/base/pages.hpp"
-#include "concerto/data/partition.hpp"
 
+#include "base/check.hpp"
+#include "base/checksum.hpp"
 #include "base/codec/record.hpp"
-#include "base/storage/remote_directory.hpp"
-#include "base/storage/storage.hpp"
-#include "data/streaming/read_ahead.hpp"
+#include "base/system/pages.hpp"
+#include "data/pair_sample.hpp"
+#include "data/partition.hpp"
+#include "data/read_ahead.hpp"
+#include "io/storage/remote_directory.hpp"
+#include "io/storage/storage.hpp"
 
 namespace concerto {
 namespace {

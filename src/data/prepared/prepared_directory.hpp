@@ -10,13 +10,12 @@
 #include <string_view>
 #include <vector>
 
-#include "concerto/base/stored_file.hpp"
-#include "concerto/base/thread_pool.hpp"
-#include "concerto/data/dataset.hpp"
-#include "concerto/data/pair_sample.hpp"
-
-#include "data/prepared/parts/part_files.hpp"
+#include "base/thread_pool.hpp"
+#include "data/dataset.hpp"
+#include "data/pair_sample.hpp"
+#include "data/prepared/part_files.hpp"
 #include "data/prepared/prepared_header.hpp"
+#include "io/encryption/stored_file.hpp"
 
 namespace concerto {
 

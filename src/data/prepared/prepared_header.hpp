@@ -10,7 +10,8 @@
 #include <vector>
 
 #include "concerto/base/ids.hpp"
-#include "concerto/data/dataset.hpp"
+
+#include "data/dataset.hpp"
 
 namespace concerto::prepared {
 

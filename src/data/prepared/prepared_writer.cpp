@@ -8,11 +8,10 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include "concerto/base/check.hpp"
-#include "concerto/data/partition.hpp"
-
+#include "base/check.hpp"
 #include "base/codec/record.hpp"
 #include "base/system/descriptor.hpp"
+#include "data/partition.hpp"
 
 namespace concerto::prepared {
 

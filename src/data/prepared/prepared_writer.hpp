@@ -12,12 +12,12 @@
 #include <string>
 #include <vector>
 
-#include "concerto/base/checksum.hpp"
 #include "concerto/base/file.hpp"
-#include "concerto/base/stored_file.hpp"
-#include "concerto/data/dataset.hpp"
 
+#include "base/checksum.hpp"
+#include "data/dataset.hpp"
 #include "data/prepared/prepared_header.hpp"
+#include "io/encryption/stored_file.hpp"
 
 namespace concerto::prepared {
 

@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "concerto/base/error.hpp"
-#include "concerto/data/dataset.hpp"
 
+#include "data/dataset.hpp"
 #include "data/prepared/prepared_directory.hpp"
 
 namespace concerto {

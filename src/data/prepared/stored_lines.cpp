@@ -6,7 +6,8 @@
 #include <utility>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/little_endian.hpp"
+
+#include "base/codec/little_endian.hpp"
 
 namespace concerto::prepared {
 

@@ -3,7 +3,7 @@
 
 #include <algorithm>
 
-#include "data/text/times/time_scale.hpp"
+#include "table/text/time_scale.hpp"
 
 namespace concerto::prepared {
 

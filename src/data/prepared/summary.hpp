@@ -8,10 +8,9 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/data/pair_sample.hpp"
-#include "concerto/data/spill.hpp"
-
-#include "data/team/team.hpp"
+#include "base/team.hpp"
+#include "data/pair_sample.hpp"
+#include "data/spill/spill.hpp"
 
 namespace concerto::prepared {
 

@@ -5,8 +5,8 @@
 #include <bit>
 #include <cmath>
 
-#include "data/dataset/pair_hash.hpp"
-#include "data/dataset/row_assignment.hpp"
+#include "data/build/row_assignment.hpp"
+#include "data/pair_hash.hpp"
 
 namespace concerto::spill {
 

@@ -9,7 +9,7 @@
 #include <cstdint>
 #include <span>
 
-#include "data/spill/files/workspace.hpp"
+#include "data/spill/workspace.hpp"
 
 namespace concerto::spill {
 

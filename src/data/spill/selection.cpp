@@ -6,14 +6,13 @@
 #include <optional>
 #include <utility>
 
-#include "concerto/base/pages.hpp"
-
-#include "data/dataset/repeats.hpp"
-#include "data/dataset/split.hpp"
-#include "data/dataset/time_cut.hpp"
+#include "base/system/pages.hpp"
+#include "data/build/repeats.hpp"
+#include "data/build/split.hpp"
+#include "data/build/time_cut.hpp"
 #include "data/outliers/capping.hpp"
-#include "data/spill/sorting/buckets.hpp"
-#include "data/spill/sorting/id_counts.hpp"
+#include "data/spill/buckets.hpp"
+#include "data/spill/id_counts.hpp"
 #include "data/times/age_weights.hpp"
 
 namespace concerto::spill {

@@ -5,7 +5,7 @@
 
 #include <span>
 
-#include "data/dataset/split.hpp"
+#include "data/build/split.hpp"
 #include "data/outliers/saturation.hpp"
 #include "data/spill/spilled_ratings.hpp"
 #include "data/times/time_batches.hpp"

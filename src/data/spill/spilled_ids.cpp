@@ -5,12 +5,11 @@
 #include <numeric>
 #include <utility>
 
-#include "concerto/base/pages.hpp"
-#include "concerto/base/rng.hpp"
-
-#include "data/dataset/ids/id_image.hpp"
-#include "data/dataset/row_assignment.hpp"
-#include "data/text/ids.hpp"
+#include "base/random/rng.hpp"
+#include "base/system/pages.hpp"
+#include "data/build/row_assignment.hpp"
+#include "data/id_image.hpp"
+#include "table/text/ids.hpp"
 
 namespace concerto::spill {
 namespace {

@@ -11,7 +11,7 @@
 #include "concerto/data/id_map.hpp"
 
 #include "data/prepared/prepared_writer.hpp"
-#include "data/spill/sorting/id_counts.hpp"
+#include "data/spill/id_counts.hpp"
 #include "data/spill/spilled_ratings.hpp"
 
 namespace concerto::spill {

@@ -14,21 +14,20 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/base/pages.hpp"
-
-#include "data/dataset/id_ranks.hpp"
-#include "data/labels/label_list.hpp"
-#include "data/parser/entry_sink.hpp"
-#include "data/parser/text_reader.hpp"
+#include "base/system/pages.hpp"
+#include "data/build/id_ranks.hpp"
+#include "data/spill/buckets.hpp"
+#include "data/spill/id_counts.hpp"
 #include "data/spill/id_survey.hpp"
-#include "data/spill/sorting/buckets.hpp"
-#include "data/spill/sorting/id_counts.hpp"
-#include "data/spill/sorting/label_sorter.hpp"
-#include "data/spill/workers/label_union.hpp"
-#include "data/spill/workers/user_ranges.hpp"
-#include "data/text/ids.hpp"
-#include "data/text/missing.hpp"
-#include "data/text/times/times.hpp"
+#include "data/spill/label_sorter.hpp"
+#include "data/spill/label_union.hpp"
+#include "data/spill/user_ranges.hpp"
+#include "table/labels/label_list.hpp"
+#include "table/parser/entry_sink.hpp"
+#include "table/parser/text_reader.hpp"
+#include "table/text/ids.hpp"
+#include "table/text/missing.hpp"
+#include "table/text/times.hpp"
 
 namespace concerto::spill {
 namespace {

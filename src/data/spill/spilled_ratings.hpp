@@ -4,8 +4,8 @@
 #include <filesystem>
 #include <string>
 
-#include "data/dataset/pair_hash.hpp"
-#include "data/spill/workers/user_ranges.hpp"
+#include "data/pair_hash.hpp"
+#include "data/spill/user_ranges.hpp"
 
 namespace concerto::spill {
 

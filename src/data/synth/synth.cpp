@@ -1,5 +1,5 @@
 // Writing synthetic data: blocks of users are generated in parallel while the blocks before them are written in order.
-#include "concerto/data/synth.hpp"
+#include "data/synth/synth.hpp"
 
 #include <algorithm>
 #include <array>
@@ -13,11 +13,11 @@
 
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
-#include "concerto/base/little_endian.hpp"
 
-#include "base/storage/storage.hpp"
+#include "base/codec/little_endian.hpp"
 #include "data/synth/synth_entries.hpp"
 #include "data/synth/synth_model.hpp"
+#include "io/storage/storage.hpp"
 
 namespace concerto {
 namespace {

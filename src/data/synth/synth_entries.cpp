@@ -8,7 +8,7 @@
 #include <cmath>
 #include <cstring>
 
-#include "concerto/base/rng.hpp"
+#include "base/random/rng.hpp"
 
 namespace concerto {
 namespace {

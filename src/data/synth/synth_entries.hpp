@@ -6,8 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/data/synth.hpp"
-
+#include "data/synth/synth.hpp"
 #include "data/synth/synth_model.hpp"
 
 namespace concerto {

@@ -7,7 +7,7 @@
 #include <numbers>
 #include <numeric>
 
-#include "concerto/base/rng.hpp"
+#include "base/random/rng.hpp"
 
 namespace concerto {
 namespace {

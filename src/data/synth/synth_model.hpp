@@ -7,8 +7,9 @@
 #include <vector>
 
 #include "concerto/base/ids.hpp"
-#include "concerto/base/thread_pool.hpp"
-#include "concerto/data/synth.hpp"
+
+#include "base/thread_pool.hpp"
+#include "data/synth/synth.hpp"
 
 namespace concerto {
 

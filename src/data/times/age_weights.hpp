@@ -6,9 +6,8 @@
 #include <span>
 #include <vector>
 
-#include "concerto/data/reader.hpp"
-
 #include "data/times/log_end.hpp"
+#include "table/reader.hpp"
 
 namespace concerto::data {
 

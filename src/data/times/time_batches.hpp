@@ -6,8 +6,8 @@
 #include <span>
 #include <vector>
 
-#include "data/team/team.hpp"
-#include "data/text/times/time_scale.hpp"
+#include "base/team.hpp"
+#include "table/text/time_scale.hpp"
 
 namespace concerto::data {
 

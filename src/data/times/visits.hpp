@@ -6,9 +6,8 @@
 #include <span>
 #include <vector>
 
-#include "concerto/data/held_out.hpp"
-
-#include "data/team/team.hpp"
+#include "base/team.hpp"
+#include "data/held_out.hpp"
 
 namespace concerto::data {
 

@@ -4,8 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "concerto/comm/roles.hpp"
-
+#include "comm/roles.hpp"
 #include "http/access/tokens.hpp"
 #include "http/http_message.hpp"
 #include "http/http_server.hpp"

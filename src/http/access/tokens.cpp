@@ -13,11 +13,11 @@
 
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
-#include "concerto/comm/job_environment.hpp"
-#include "concerto/comm/join.hpp"
-#include "concerto/comm/roles.hpp"
 
 #include "base/codec/decimal.hpp"
+#include "comm/job_environment.hpp"
+#include "comm/roles.hpp"
+#include "comm/tls/join.hpp"
 
 namespace concerto::serve {
 namespace {

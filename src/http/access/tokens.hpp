@@ -14,8 +14,9 @@
 #include <vector>
 
 #include "concerto/base/log.hpp"
-#include "concerto/comm/audit_event.hpp"
-#include "concerto/comm/identity.hpp"
+
+#include "comm/audit_event.hpp"
+#include "comm/identity.hpp"
 
 namespace concerto::serve {
 

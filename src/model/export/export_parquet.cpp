@@ -11,8 +11,8 @@
 #include "concerto/base/file.hpp"
 
 #include "base/codec/decimal.hpp"
-#include "base/storage/arrow_module.hpp"
-#include "base/storage/storage.hpp"
+#include "io/storage/arrow_module.hpp"
+#include "io/storage/storage.hpp"
 
 namespace concerto {
 

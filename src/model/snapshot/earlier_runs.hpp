@@ -4,8 +4,8 @@
 #include <filesystem>
 #include <string>
 
-#include "concerto/model/snapshot.hpp"
-#include "concerto/model/snapshot_writer.hpp"
+#include "model/snapshot/snapshot.hpp"
+#include "model/snapshot/snapshot_writer.hpp"
 
 namespace concerto {
 

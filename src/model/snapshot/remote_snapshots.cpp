@@ -9,10 +9,10 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/model/snapshot.hpp"
 
-#include "base/storage/remote_directory.hpp"
-#include "base/storage/storage.hpp"
+#include "io/storage/remote_directory.hpp"
+#include "io/storage/storage.hpp"
+#include "model/snapshot/snapshot.hpp"
 
 namespace concerto::snapshots {
 namespace {

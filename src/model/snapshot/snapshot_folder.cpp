@@ -15,22 +15,22 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
-#include "concerto/base/check.hpp"
-#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
-#include "concerto/base/folder.hpp"
-#include "concerto/base/stored_file.hpp"
-#include "concerto/base/uncached_file.hpp"
-#include "concerto/model/snapshot.hpp"
-#include "concerto/model/snapshot_writer.hpp"
 
-#include "base/storage/remote_directory.hpp"
-#include "base/storage/storage.hpp"
+#include "base/check.hpp"
+#include "base/checksum.hpp"
+#include "io/encryption/stored_file.hpp"
+#include "io/folder.hpp"
+#include "io/storage/remote_directory.hpp"
+#include "io/storage/storage.hpp"
+#include "io/uncached_file.hpp"
 #include "model/model_files.hpp"
 #include "model/snapshot/earlier_runs.hpp"
 #include "model/snapshot/remote_snapshots.hpp"
+#include "model/snapshot/snapshot.hpp"
 #include "model/snapshot/snapshot_format.hpp"
+#include "model/snapshot/snapshot_writer.hpp"
 
 namespace concerto {
 namespace snapshots {

@@ -9,7 +9,8 @@
 #include <string_view>
 
 #include "concerto/base/ids.hpp"
-#include "concerto/model/snapshot.hpp"
+
+#include "model/snapshot/snapshot.hpp"
 
 namespace concerto::snapshots {
 

@@ -11,15 +11,15 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/check.hpp"
-#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
-#include "concerto/base/stored_file.hpp"
-#include "concerto/base/uncached_file.hpp"
-#include "concerto/data/partition.hpp"
-#include "concerto/model/snapshot.hpp"
 
-#include "base/storage/remote_directory.hpp"
+#include "base/check.hpp"
+#include "base/checksum.hpp"
+#include "data/partition.hpp"
+#include "io/encryption/stored_file.hpp"
+#include "io/storage/remote_directory.hpp"
+#include "io/uncached_file.hpp"
+#include "model/snapshot/snapshot.hpp"
 #include "model/snapshot/snapshot_format.hpp"
 
 namespace concerto {

@@ -1,6 +1,6 @@
 // The background thread that writes a process's checkpoint parts. In the process that holds the folder, it also polls
 // for the other writers' receipts.
-#include "concerto/model/snapshot_writer.hpp"
+#include "model/snapshot/snapshot_writer.hpp"
 
 #include <algorithm>
 #include <atomic>
@@ -16,9 +16,8 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/check.hpp"
-#include "concerto/base/large_array.hpp"
-
+#include "base/check.hpp"
+#include "base/system/large_array.hpp"
 #include "model/snapshot/snapshot_format.hpp"
 
 namespace concerto {

@@ -1,5 +1,5 @@
 // Fences off a lost writer of a model, and completes its work.
-#include "concerto/model/succession.hpp"
+#include "model/versions/succession.hpp"
 
 #include <algorithm>
 #include <string>
@@ -8,12 +8,12 @@
 
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
-#include "concerto/base/folder.hpp"
-#include "concerto/base/lock_file.hpp"
-#include "concerto/base/lock_probe.hpp"
-#include "concerto/data/partition.hpp"
 
-#include "base/storage/storage.hpp"
+#include "data/partition.hpp"
+#include "io/folder.hpp"
+#include "io/lock_file.hpp"
+#include "io/lock_probe.hpp"
+#include "io/storage/storage.hpp"
 #include "model/version_files.hpp"
 
 namespace concerto {

@@ -12,15 +12,15 @@
 
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
-#include "concerto/base/folder.hpp"
-#include "concerto/base/lock_file.hpp"
 #include "concerto/model/model.hpp"
 #include "concerto/model/versions.hpp"
 
-#include "base/storage/listing_cache.hpp"
-#include "base/storage/remote_directory.hpp"
-#include "base/storage/replacing.hpp"
-#include "base/storage/storage.hpp"
+#include "io/folder.hpp"
+#include "io/lock_file.hpp"
+#include "io/storage/listing_cache.hpp"
+#include "io/storage/remote_directory.hpp"
+#include "io/storage/replacing.hpp"
+#include "io/storage/storage.hpp"
 #include "model/model_files.hpp"
 #include "model/version_files.hpp"
 

@@ -9,14 +9,14 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
-#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
 
-#include "base/storage/listing_cache.hpp"
-#include "base/storage/object_writing.hpp"
-#include "base/storage/remote_directory.hpp"
-#include "base/storage/storage.hpp"
+#include "base/checksum.hpp"
+#include "io/storage/listing_cache.hpp"
+#include "io/storage/object_writing.hpp"
+#include "io/storage/remote_directory.hpp"
+#include "io/storage/storage.hpp"
 #include "model/manifest.hpp"
 #include "model/version_files.hpp"
 

@@ -3,14 +3,13 @@
 
 #include <utility>
 
-#include "concerto/compute/backends.hpp"
-
+#include "compute/backends.hpp"
 #include "compute/row_copies.hpp"
-#include "data/timeline/timeline.hpp"
+#include "data/times/timeline.hpp"
+#include "load/fitted_settings.hpp"
+#include "load/provenance.hpp"
 #include "recommend/adjust/cold_share.hpp"
 #include "recommend/cold_rows.hpp"
-#include "setup/model/fitted_settings.hpp"
-#include "setup/provenance.hpp"
 
 namespace concerto {
 namespace {

@@ -11,10 +11,10 @@
 #include "concerto/base/log.hpp"
 #include "concerto/config/config.hpp"
 
+#include "load/more_rows.hpp"
+#include "machine/engine.hpp"
 #include "model/adjustments.hpp"
 #include "recommend/adjust/dated_rows.hpp"
-#include "setup/engine.hpp"
-#include "setup/model/more_rows.hpp"
 
 namespace concerto {
 

@@ -7,8 +7,7 @@
 #include <limits>
 #include <numeric>
 
-#include "concerto/data/partition.hpp"
-
+#include "data/partition.hpp"
 #include "model/feature_map.hpp"
 #include "model/losses.hpp"
 

@@ -7,7 +7,7 @@
 
 #include "concerto/model/model.hpp"
 
-#include "data/team/own_users.hpp"
+#include "data/own_users.hpp"
 
 namespace concerto {
 

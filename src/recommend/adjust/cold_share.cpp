@@ -8,16 +8,15 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/checksum.hpp"
-
-#include "data/timeline/timeline.hpp"
+#include "base/checksum.hpp"
+#include "data/times/timeline.hpp"
+#include "load/json_text.hpp"
 #include "model/adjustments.hpp"
 #include "model/feature_map.hpp"
 #include "model/losses.hpp"
 #include "recommend/adjust/cold_exposure.hpp"
 #include "recommend/cold_rows.hpp"
 #include "recommend/histories.hpp"
-#include "setup/json_text.hpp"
 
 namespace concerto {
 namespace {

@@ -4,8 +4,8 @@
 #include <memory>
 #include <vector>
 
-#include "data/team/own_users.hpp"
-#include "data/timeline/timeline.hpp"
+#include "data/own_users.hpp"
+#include "data/times/timeline.hpp"
 
 namespace concerto {
 

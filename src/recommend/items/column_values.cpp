@@ -7,12 +7,12 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/nearest.hpp"
 
 #include "base/codec/decimal.hpp"
+#include "base/nearest.hpp"
 #include "data/features/cells.hpp"
-#include "data/features/encoding/column_survey.hpp"
-#include "data/features/encoding/words.hpp"
+#include "data/features/column_survey.hpp"
+#include "data/features/words.hpp"
 
 namespace concerto {
 namespace {

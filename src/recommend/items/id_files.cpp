@@ -6,9 +6,9 @@
 #include <fmt/format.h>
 
 #include "data/lists/list_options.hpp"
-#include "setup/data/sources/file_layout.hpp"
-#include "setup/data/sources/reading_rules.hpp"
-#include "setup/json_text.hpp"
+#include "load/file_layout.hpp"
+#include "load/json_text.hpp"
+#include "load/reading_rules.hpp"
 
 namespace concerto {
 

@@ -6,9 +6,10 @@
 
 #include "concerto/base/log.hpp"
 #include "concerto/config/config.hpp"
-#include "concerto/data/id_list.hpp"
-#include "concerto/data/reader.hpp"
 #include "concerto/model/model.hpp"
+
+#include "data/lists/id_list.hpp"
+#include "table/reader.hpp"
 
 namespace concerto {
 

@@ -7,7 +7,7 @@
 #include "concerto/base/error.hpp"
 
 #include "data/features/cells.hpp"
-#include "data/features/encoding/words.hpp"
+#include "data/features/words.hpp"
 
 namespace concerto {
 namespace {

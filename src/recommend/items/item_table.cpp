@@ -8,13 +8,13 @@
 
 #include "concerto/base/error.hpp"
 
+#include "config/paths.hpp"
 #include "data/features/cells.hpp"
-#include "data/features/encoding/words.hpp"
 #include "data/features/long_rows.hpp"
+#include "data/features/words.hpp"
+#include "load/json_text.hpp"
+#include "load/training_features.hpp"
 #include "model/feature_map.hpp"
-#include "setup/data/training_features.hpp"
-#include "setup/json_text.hpp"
-#include "setup/paths.hpp"
 
 namespace concerto {
 namespace {

@@ -4,8 +4,7 @@
 
 #include <span>
 
-#include "concerto/base/thread_pool.hpp"
-
+#include "base/thread_pool.hpp"
 #include "recommend/lists.hpp"
 
 namespace concerto {

@@ -8,7 +8,8 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/train/fold_in.hpp"
+
+#include "train/solvers/fold_in.hpp"
 
 namespace concerto {
 namespace {

@@ -8,8 +8,7 @@
 #include <mutex>
 #include <vector>
 
-#include "concerto/compute/ranking_index.hpp"
-
+#include "compute/ranking_index.hpp"
 #include "recommend/factor_source.hpp"
 
 namespace concerto {

@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <numeric>
 
-#include "concerto/compute/ranking_index.hpp"
+#include "compute/ranking_index.hpp"
 
 namespace concerto {
 namespace {

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "data/event_store/event.hpp"
+#include "events/event.hpp"
 #include "recommend/one_history.hpp"
 
 namespace concerto {

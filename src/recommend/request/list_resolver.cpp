@@ -8,8 +8,8 @@
 
 #include "concerto/base/error.hpp"
 
+#include "load/user_items.hpp"
 #include "recommend/cold_rows.hpp"
-#include "setup/data/sources/user_items.hpp"
 
 namespace concerto {
 namespace {

@@ -5,9 +5,9 @@
 #include <cmath>
 #include <ctime>
 
+#include "load/provenance.hpp"
 #include "model/adjustments.hpp"
 #include "recommend/histories.hpp"
-#include "setup/provenance.hpp"
 
 namespace concerto {
 

@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "data/event_store/interactions.hpp"
+#include "events/interactions.hpp"
 #include "recommend/one_history.hpp"
 
 namespace concerto {

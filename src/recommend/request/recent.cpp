@@ -11,11 +11,11 @@
 
 #include "concerto/base/error.hpp"
 
-#include "data/timeline/timeline.hpp"
+#include "data/times/timeline.hpp"
+#include "load/user_items.hpp"
+#include "load/value_checks.hpp"
 #include "model/adjustments.hpp"
 #include "model/losses.hpp"
-#include "setup/data/sources/user_items.hpp"
-#include "setup/data/value_checks.hpp"
 
 namespace concerto {
 namespace {

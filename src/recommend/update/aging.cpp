@@ -10,16 +10,15 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/pages.hpp"
-
-#include "data/streaming/read_ahead.hpp"
-#include "data/text/times/times.hpp"
-#include "data/timeline/timeline.hpp"
+#include "base/system/pages.hpp"
+#include "data/read_ahead.hpp"
 #include "data/times/age_weights.hpp"
+#include "data/times/timeline.hpp"
+#include "load/json_text.hpp"
+#include "load/provenance.hpp"
 #include "model/adjustments.hpp"
 #include "recommend/histories.hpp"
-#include "setup/json_text.hpp"
-#include "setup/provenance.hpp"
+#include "table/text/times.hpp"
 
 namespace concerto {
 

@@ -6,11 +6,12 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/pages.hpp"
 
-#include "data/dataset/ids/extended_ids.hpp"
-#include "data/event_store/interactions.hpp"
-#include "data/text/times/times.hpp"
+#include "base/system/pages.hpp"
+#include "data/extended_ids.hpp"
+#include "events/interactions.hpp"
+#include "load/json_text.hpp"
+#include "load/provenance.hpp"
 #include "model/lineage.hpp"
 #include "recommend/histories.hpp"
 #include "recommend/request/live_users.hpp"
@@ -18,8 +19,7 @@
 #include "recommend/update/known_input.hpp"
 #include "recommend/update/removal.hpp"
 #include "recommend/update/update.hpp"
-#include "setup/json_text.hpp"
-#include "setup/provenance.hpp"
+#include "table/text/times.hpp"
 
 namespace concerto {
 namespace {

@@ -6,12 +6,12 @@
 
 #include <fmt/format.h>
 
-#include "data/dataset/split.hpp"
-#include "data/text/times/times.hpp"
-#include "data/timeline/timeline.hpp"
+#include "data/build/split.hpp"
+#include "data/times/timeline.hpp"
+#include "load/provenance.hpp"
 #include "model/adjustments.hpp"
 #include "recommend/histories.hpp"
-#include "setup/provenance.hpp"
+#include "table/text/times.hpp"
 
 namespace concerto {
 namespace {

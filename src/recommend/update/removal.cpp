@@ -6,12 +6,12 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/pages.hpp"
-#include "concerto/data/partition.hpp"
-
+#include "base/system/pages.hpp"
 #include "compute/row_copies.hpp"
-#include "data/dataset/ids/extended_ids.hpp"
-#include "data/streaming/read_ahead.hpp"
+#include "data/extended_ids.hpp"
+#include "data/pair_sample.hpp"
+#include "data/partition.hpp"
+#include "data/read_ahead.hpp"
 #include "model/adjustments.hpp"
 #include "model/lineage.hpp"
 #include "recommend/update/stored_features.hpp"

@@ -5,10 +5,10 @@
 #include <string>
 
 #include "concerto/base/log.hpp"
-#include "concerto/base/thread_pool.hpp"
 #include "concerto/model/model.hpp"
 
-#include "setup/provenance.hpp"
+#include "base/thread_pool.hpp"
+#include "load/provenance.hpp"
 
 namespace concerto {
 

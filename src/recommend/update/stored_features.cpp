@@ -4,8 +4,8 @@
 #include <fmt/format.h>
 
 #include "compute/row_copies.hpp"
+#include "load/fitted_settings.hpp"
 #include "recommend/cold_rows.hpp"
-#include "setup/model/fitted_settings.hpp"
 #include "train/solvers/support.hpp"
 
 namespace concerto {

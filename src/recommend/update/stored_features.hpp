@@ -4,7 +4,7 @@
 #include "concerto/base/log.hpp"
 #include "concerto/model/model.hpp"
 
-#include "setup/model/more_rows.hpp"
+#include "load/more_rows.hpp"
 
 namespace concerto {
 

@@ -15,13 +15,13 @@
 
 #include "compute/device.hpp"
 #include "compute/row_copies.hpp"
-#include "data/streaming/read_ahead.hpp"
+#include "data/read_ahead.hpp"
+#include "load/fitted_settings.hpp"
+#include "machine/memory.hpp"
 #include "model/adjustments.hpp"
 #include "recommend/cold_rows.hpp"
 #include "recommend/update/stored_features.hpp"
 #include "recommend/update/update.hpp"
-#include "setup/memory.hpp"
-#include "setup/model/fitted_settings.hpp"
 #include "train/solvers/row_solver.hpp"
 #include "train/start.hpp"
 

@@ -4,11 +4,11 @@
 #include <array>
 #include <functional>
 
-#include "concerto/compute/backend.hpp"
 #include "concerto/data/ratings.hpp"
 #include "concerto/model/model.hpp"
 
-#include "setup/model/more_rows.hpp"
+#include "compute/backend.hpp"
+#include "load/more_rows.hpp"
 
 namespace concerto {
 

@@ -8,9 +8,10 @@
 #include <string>
 
 #include "concerto/base/log.hpp"
-#include "concerto/base/thread_pool.hpp"
-#include "concerto/data/reader.hpp"
 #include "concerto/model/model.hpp"
+
+#include "base/thread_pool.hpp"
+#include "table/reader.hpp"
 
 namespace concerto {
 

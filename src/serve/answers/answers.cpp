@@ -9,13 +9,13 @@
 
 #include "concerto/base/error.hpp"
 
-#include "data/event_store/interactions.hpp"
+#include "events/interactions.hpp"
+#include "load/json_text.hpp"
 #include "recommend/request/audience.hpp"
 #include "recommend/request/list_resolver.hpp"
 #include "serve/answers/browsing.hpp"
 #include "serve/answers/json_parts.hpp"
 #include "serve/requests/requests.hpp"
-#include "setup/json_text.hpp"
 
 namespace concerto::serve {
 namespace {

@@ -6,13 +6,13 @@
 #include <fmt/ranges.h>
 
 #include "data/features/cells.hpp"
-#include "data/features/encoding/words.hpp"
+#include "data/features/words.hpp"
+#include "load/user_items.hpp"
 #include "model/adjustments.hpp"
 #include "model/losses.hpp"
 #include "recommend/explained_score.hpp"
 #include "recommend/histories.hpp"
 #include "serve/answers/json_parts.hpp"
-#include "setup/data/sources/user_items.hpp"
 
 namespace concerto::serve {
 namespace {

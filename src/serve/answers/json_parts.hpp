@@ -7,8 +7,8 @@
 #include <fmt/compile.h>
 #include <fmt/format.h>
 
+#include "load/json_text.hpp"
 #include "recommend/catalog.hpp"
-#include "setup/json_text.hpp"
 
 namespace concerto::serve {
 

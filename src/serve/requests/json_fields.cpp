@@ -8,9 +8,9 @@
 #include <fmt/ranges.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/nearest.hpp"
 
-#include "data/timeline/timeline.hpp"
+#include "base/nearest.hpp"
+#include "data/times/timeline.hpp"
 
 namespace concerto::serve {
 

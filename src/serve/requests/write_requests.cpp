@@ -3,10 +3,10 @@
 
 #include <fmt/format.h>
 
-#include "data/event_store/interactions.hpp"
-#include "data/text/ids.hpp"
-#include "data/text/missing.hpp"
+#include "events/interactions.hpp"
 #include "serve/requests/json_fields.hpp"
+#include "table/text/ids.hpp"
+#include "table/text/missing.hpp"
 
 namespace concerto::serve {
 namespace {

@@ -5,8 +5,8 @@
 #include <iterator>
 #include <utility>
 
+#include "machine/memory.hpp"
 #include "recommend/ranking/segment.hpp"
-#include "setup/memory.hpp"
 
 namespace concerto::serve {
 

@@ -17,13 +17,12 @@
 
 #include <fmt/format.h>
 
-#include "concerto/comm/channel.hpp"
-#include "concerto/comm/job_environment.hpp"
-#include "concerto/comm/networks.hpp"
-#include "concerto/comm/roles.hpp"
-#include "concerto/comm/run_keys.hpp"
-#include "concerto/comm/trust.hpp"
-
+#include "comm/channel.hpp"
+#include "comm/job_environment.hpp"
+#include "comm/roles.hpp"
+#include "comm/run_keys.hpp"
+#include "comm/tls/networks.hpp"
+#include "comm/trust.hpp"
 #include "serve/sources/replica.hpp"
 #include "serve/views/model_views.hpp"
 

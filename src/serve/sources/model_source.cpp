@@ -12,19 +12,19 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
-#include "concerto/base/pages.hpp"
 #include "concerto/model/versions.hpp"
 
-#include "base/storage/listing_cache.hpp"
-#include "base/storage/remote_directory.hpp"
-#include "base/storage/requests.hpp"
-#include "base/storage/storage.hpp"
+#include "base/checksum.hpp"
+#include "base/system/pages.hpp"
+#include "io/storage/listing_cache.hpp"
+#include "io/storage/remote_directory.hpp"
+#include "io/storage/requests.hpp"
+#include "io/storage/storage.hpp"
+#include "load/provenance.hpp"
 #include "recommend/lists.hpp"
 #include "serve/views/model_views.hpp"
-#include "setup/provenance.hpp"
 
 namespace concerto::serve {
 namespace {

@@ -7,8 +7,7 @@
 #include <functional>
 #include <memory>
 
-#include "concerto/comm/audit_event.hpp"
-
+#include "comm/audit_event.hpp"
 #include "serve/sources/source.hpp"
 
 namespace concerto::serve {

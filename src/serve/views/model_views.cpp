@@ -7,11 +7,11 @@
 #include <utility>
 
 #include "concerto/base/error.hpp"
-#include "concerto/compute/backends.hpp"
 
+#include "compute/backends.hpp"
+#include "load/provenance.hpp"
+#include "machine/memory.hpp"
 #include "model/adjustments.hpp"
-#include "setup/memory.hpp"
-#include "setup/provenance.hpp"
 
 namespace concerto::serve {
 namespace {

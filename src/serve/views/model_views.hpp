@@ -5,9 +5,8 @@
 #include <cstdint>
 #include <memory>
 
-#include "concerto/model/model_reader.hpp"
-#include "concerto/model/snapshot.hpp"
-
+#include "model/model_reader.hpp"
+#include "model/snapshot/snapshot.hpp"
 #include "serve/views/row_cache.hpp"
 #include "serve/views/view.hpp"
 

@@ -1,8 +1,7 @@
 // Implements the lazily computed parts of a `View`: the Gram matrix, the hidden items and the fold-in function.
 #include "serve/views/view.hpp"
 
-#include "concerto/base/check.hpp"
-
+#include "base/check.hpp"
 #include "model/adjustments.hpp"
 
 namespace concerto::serve {

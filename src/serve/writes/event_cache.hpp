@@ -13,7 +13,7 @@
 #include <string_view>
 #include <unordered_map>
 
-#include "data/event_store/event.hpp"
+#include "events/event.hpp"
 
 namespace concerto::serve {
 

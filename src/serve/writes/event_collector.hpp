@@ -1,7 +1,7 @@
 // Collects the stored events that a query needs, from the in-memory event cache or directly from the database.
 #pragma once
 
-#include "data/event_store/event_store.hpp"
+#include "events/event_store.hpp"
 #include "serve/views/query.hpp"
 #include "serve/views/view.hpp"
 #include "serve/writes/ledger.hpp"

@@ -9,7 +9,7 @@
 #include "concerto/base/error.hpp"
 
 #include "http/periodic_task.hpp"
-#include "setup/provenance.hpp"
+#include "load/provenance.hpp"
 
 namespace concerto::serve {
 namespace {

@@ -7,7 +7,7 @@
 #include <numeric>
 #include <utility>
 
-#include "concerto/base/large_array.hpp"
+#include "base/system/large_array.hpp"
 
 namespace concerto {
 namespace {

@@ -12,10 +12,10 @@
 #include <span>
 #include <vector>
 
-#include "concerto/base/thread_pool.hpp"
 #include "concerto/data/ratings.hpp"
 #include "concerto/model/factors.hpp"
 
+#include "base/thread_pool.hpp"
 #include "compute/device_ridge.hpp"
 
 namespace concerto {

@@ -6,9 +6,8 @@
 #include <numeric>
 #include <utility>
 
-#include "concerto/base/processors.hpp"
-#include "concerto/data/partition.hpp"
-
+#include "base/system/processors.hpp"
+#include "data/partition.hpp"
 #include "train/metrics/item_penalty.hpp"
 #include "train/solvers/squared/summed_solve.hpp"
 #include "train/solvers/support.hpp"

@@ -13,11 +13,10 @@
 #include <span>
 #include <vector>
 
-#include "concerto/data/local_rows.hpp"
-#include "concerto/train/trainer.hpp"
-
+#include "data/local_rows.hpp"
 #include "train/features/ridge.hpp"
 #include "train/solvers/row_solver.hpp"
+#include "train/trainer.hpp"
 
 namespace concerto {
 

@@ -4,9 +4,10 @@
 #include <span>
 #include <vector>
 
-#include "concerto/data/dataset.hpp"
 #include "concerto/model/factors.hpp"
 #include "concerto/model/objective.hpp"
+
+#include "data/dataset.hpp"
 
 namespace concerto {
 

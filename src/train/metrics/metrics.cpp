@@ -1,5 +1,5 @@
 // Metric names, and the measuring of a model in a backend. The arithmetic of rankings is in ranking.cpp.
-#include "concerto/train/metrics.hpp"
+#include "train/metrics/metrics.hpp"
 
 #include <algorithm>
 #include <array>
@@ -9,9 +9,9 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
 
+#include "base/check.hpp"
 #include "train/metrics/ranking.hpp"
 #include "train/metrics/resident_test_set.hpp"
 #include "train/metrics/statistics.hpp"

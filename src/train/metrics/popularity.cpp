@@ -5,8 +5,7 @@
 #include <numeric>
 #include <vector>
 
-#include "concerto/train/metrics.hpp"
-
+#include "train/metrics/metrics.hpp"
 #include "train/metrics/ranking.hpp"
 
 namespace concerto {

@@ -11,11 +11,10 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/data/dataset.hpp"
-#include "concerto/train/metrics.hpp"
-
 #include "base/progress/long_step.hpp"
 #include "compute/device_ranking.hpp"
+#include "data/dataset.hpp"
+#include "train/metrics/metrics.hpp"
 
 namespace concerto {
 

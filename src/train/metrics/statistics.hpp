@@ -5,7 +5,7 @@
 #include <cmath>
 #include <span>
 
-#include "concerto/base/check.hpp"
+#include "base/check.hpp"
 
 namespace concerto {
 

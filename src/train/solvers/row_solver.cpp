@@ -3,10 +3,9 @@
 
 #include <algorithm>
 
-#include "concerto/base/check.hpp"
-#include "concerto/train/fold_in.hpp"
-
+#include "base/check.hpp"
 #include "compute/row_copies.hpp"
+#include "train/solvers/fold_in.hpp"
 #include "train/sums/packed_gram.hpp"
 
 namespace concerto {

@@ -12,10 +12,10 @@
 #include <string>
 #include <vector>
 
-#include "concerto/compute/host_table.hpp"
-#include "concerto/data/partition.hpp"
-#include "concerto/train/explain.hpp"
-#include "concerto/train/trainer.hpp"
+#include "compute/host_table.hpp"
+#include "data/partition.hpp"
+#include "train/solvers/explain.hpp"
+#include "train/trainer.hpp"
 
 namespace concerto {
 

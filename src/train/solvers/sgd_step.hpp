@@ -1,7 +1,7 @@
 // Builds the step of an SGD epoch, which updates both factor matrices at once.
 #pragma once
 
-#include "concerto/train/trainer.hpp"
+#include "train/trainer.hpp"
 
 namespace concerto {
 

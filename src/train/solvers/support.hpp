@@ -6,9 +6,8 @@
 #include <array>
 #include <string_view>
 
-#include "concerto/train/trainer.hpp"
-
 #include "model/losses.hpp"
+#include "train/trainer.hpp"
 
 namespace concerto {
 

@@ -11,8 +11,7 @@
 #include <memory>
 #include <span>
 
-#include "concerto/base/thread_pool.hpp"
-
+#include "base/thread_pool.hpp"
 #include "compute/device.hpp"
 
 namespace concerto {

@@ -6,8 +6,7 @@
 #include <span>
 #include <vector>
 
-#include "concerto/compute/backend.hpp"
-
+#include "compute/backend.hpp"
 #include "compute/device.hpp"
 
 namespace concerto {

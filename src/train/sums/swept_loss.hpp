@@ -9,9 +9,10 @@
 #include <span>
 #include <vector>
 
-#include "concerto/base/tree_sum.hpp"
-#include "concerto/data/partition.hpp"
 #include "concerto/model/objective.hpp"
+
+#include "base/tree_sum.hpp"
+#include "data/partition.hpp"
 
 namespace concerto {
 

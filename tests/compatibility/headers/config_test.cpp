@@ -8,8 +8,8 @@
 #include <gtest/gtest.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/config/sweep.hpp"
 
+#include "config/toml/sweep.hpp"
 #include "user_data.hpp"
 
 namespace {

@@ -13,13 +13,13 @@
 #include <gtest/gtest.h>
 
 #include "concerto/base/at_rest_key.hpp"
-#include "concerto/base/stored_file.hpp"
 #include "concerto/model/model.hpp"
-#include "concerto/model/snapshot.hpp"
-#include "concerto/model/snapshot_writer.hpp"
 #include "concerto/model/versions.hpp"
 
 #include "concerto.hpp"
+#include "io/encryption/stored_file.hpp"
+#include "model/snapshot/snapshot.hpp"
+#include "model/snapshot/snapshot_writer.hpp"
 #include "user_data.hpp"
 
 namespace {

@@ -12,10 +12,10 @@
 
 #include "concerto/base/error.hpp"
 #include "concerto/model/factors.hpp"
-#include "concerto/model/model_writer.hpp"
 #include "concerto/model/objective.hpp"
-#include "concerto/model/version_log.hpp"
 
+#include "model/model_writer.hpp"
+#include "model/version_log.hpp"
 #include "user_data.hpp"
 
 namespace {

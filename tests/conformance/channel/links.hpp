@@ -15,10 +15,9 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/comm/channel.hpp"
-#include "concerto/comm/networks.hpp"
-#include "concerto/comm/trust.hpp"
-
+#include "comm/channel.hpp"
+#include "comm/tls/networks.hpp"
+#include "comm/trust.hpp"
 #include "support/inproc_network.hpp"
 
 namespace concerto {

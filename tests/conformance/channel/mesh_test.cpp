@@ -1,5 +1,5 @@
 // What a mesh promises, over every network.
-#include "concerto/comm/mesh.hpp"
+#include "comm/mesh/mesh.hpp"
 
 #include <algorithm>
 #include <map>
@@ -9,8 +9,8 @@
 #include <gmock/gmock.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/abandonable_network.hpp"
 
+#include "comm/abandonable_network.hpp"
 #include "links.hpp"
 #include "support/folder_store.hpp"
 

@@ -10,6 +10,7 @@
 #include <gmock/gmock.h>
 
 #include "groups.hpp"
+#include "support/inproc_communicator.hpp"
 
 namespace concerto {
 namespace {

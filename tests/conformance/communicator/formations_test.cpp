@@ -16,8 +16,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "concerto/comm/patient_calls.hpp"
-
+#include "comm/patient_calls.hpp"
 #include "groups.hpp"
 
 namespace concerto {

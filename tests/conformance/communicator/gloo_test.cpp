@@ -3,9 +3,9 @@
 
 #include <gmock/gmock.h>
 
-#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 
+#include "base/checksum.hpp"
 #include "comm/collectives/scheduled_communicator.hpp"
 #include "comm/gloo/gloo_transport.hpp"
 #include "comm/gloo/plain_channels.hpp"

@@ -14,14 +14,14 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/base/rng.hpp"
-#include "concerto/comm/communicators.hpp"
-#include "concerto/comm/networks.hpp"
-#include "concerto/comm/trust.hpp"
-
+#include "base/random/rng.hpp"
+#include "comm/communicators.hpp"
 #include "comm/nccl/nccl_factory.hpp"
+#include "comm/tls/networks.hpp"
+#include "comm/trust.hpp"
 #include "support/fake_nccl/fake_device.hpp"
 #include "support/folder_store.hpp"
+#include "support/inproc_communicator.hpp"
 
 namespace concerto {
 

@@ -4,8 +4,7 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/comm/stores.hpp"
-
+#include "comm/stores.hpp"
 #include "support/etcd_process.hpp"
 
 namespace concerto::test {

@@ -4,9 +4,8 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/check.hpp"
-#include "concerto/comm/patient_calls.hpp"
-
+#include "base/check.hpp"
+#include "comm/patient_calls.hpp"
 #include "support/etcd_process.hpp"
 #include "support/inproc_network.hpp"
 

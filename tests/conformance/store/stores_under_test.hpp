@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/comm/stores.hpp"
+#include "comm/stores.hpp"
 
 namespace concerto::test {
 

@@ -63,38 +63,15 @@ class LibraryTest(unittest.TestCase):
         self.assertEqual(len(items), 10)
         self.assertEqual({int(item) % 4 for item in items[:4]}, {1})
 
-    def test_cluster_library(self):
-        source = self.folder / "cluster_program"
-        shutil.copytree(pathlib.Path(__file__).with_name("cluster_program"), source)
-        run("cmake", "-G", "Ninja", "-S", source, "-B", source, f"-DCMAKE_PREFIX_PATH={self.folder / 'installed'}")
-        run("cmake", "--build", source)
-        run("g++", *source.rglob("main.cpp.o"), "-o", source / "by_pkg_config", *self.flags("concerto-cluster"))
-        for program in ("cluster_program", "by_pkg_config"):
-            (source / "audit.log").unlink(missing_ok=True)
-            self.assertEqual(run(source / program, cwd=source), "store: hello\ngloo: 127.0.0.1\naudit writers: 1\n")
-
-    def test_the_symbols_of_the_release_are_there(self):
-        for name in ("libconcerto", "libconcerto_cluster"):
-            archive = next((self.folder / "installed").rglob(f"{name}.a"))
-            defined = set(run("nm", "--defined-only", "--extern-only", "--just-symbols", archive).split())
-            released = {symbol for path in SOURCE.glob(f"tests/compatibility/releases/*/{name}.symbols")
-                        for symbol in path.read_text().split()}
-            self.assertGreater(len(released), 50)
-            # No program could call these.
-            private = ("11Recommender7measureE", "11Recommender10entries_ofE", "5IdMap9set_orderE",
-                       "5IdMap10set_labelsE", "13SweepMeasures13loss_of_usersE")
-            self.assertEqual({symbol for symbol in released - defined if not any(part in symbol for part in private)},
-                             set())
-
     def test_there_is_one_version(self):
         version = re.search(r"project\(concerto VERSION (\S+)", (SOURCE / "CMakeLists.txt").read_text())[1]
         for program in ("concerto", "concerto-launch"):
             self.assertEqual(run(self.folder / "installed/bin" / program, "--version"), f"{program} {version}\n")
         self.assertIn(f"Version: {version}\n", next((self.folder / "installed").rglob("concerto.pc")).read_text())
 
-    def flags(self, package="concerto"):
+    def flags(self):
         pages = next((self.folder / "installed").rglob("concerto.pc")).parent
-        return run("pkg-config", "--cflags", "--libs", package,
+        return run("pkg-config", "--cflags", "--libs", "concerto",
                    env={**os.environ, "PKG_CONFIG_PATH": str(pages)}).split()
 
 

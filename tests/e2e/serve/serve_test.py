@@ -274,7 +274,7 @@ class ServeTest(ProgramTest):
                 file.write((self.scratch / role).read_text().replace(" reader ", f" {role} "))
         server = Server(self, "m", *self.make_certificate(), "--tokens", "tokens", "--audit-log", "audit.log",
                         tls=ssl.create_default_context(cafile=self.scratch / "certificate.pem"))
-        table = (SOURCE / "include/concerto/comm/roles.hpp").read_text()
+        table = (SOURCE / "src/comm/roles.hpp").read_text()
         queries = [query.format(user=self.users[0], item=self.items[0]) for query in QUERIES]
         statuses = []
         for privilege, paths in (("kQuery", queries), ("kReadMetrics", ["/metrics"])):

@@ -7,11 +7,10 @@
 #include <optional>
 #include <string>
 
-#include "concerto/node/auto_dial.hpp"
-#include "concerto/node/dial_protocol.hpp"
-#include "concerto/node/rank_figures.hpp"
-
+#include "cluster/control/auto/auto_dial.hpp"
 #include "cluster/control/auto/auto_dial_bugs.hpp"
+#include "cluster/control/auto/rank_figures.hpp"
+#include "cluster/control/level_change/dial_protocol.hpp"
 #include "sim/control/protocol_trial.hpp"
 #include "sim/control/small_cluster.hpp"
 

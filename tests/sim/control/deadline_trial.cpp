@@ -15,9 +15,8 @@
 
 #include <fmt/format.h>
 
-#include "concerto/node/lease_messages.hpp"
-
 #include "cluster/async/protocol/deadline_bugs.hpp"
+#include "cluster/control/leases/lease_messages.hpp"
 #include "sim/control/protocol_trial.hpp"
 #include "sim/control/small_cluster.hpp"
 #include "sim/replication/contents.hpp"

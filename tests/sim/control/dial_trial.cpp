@@ -20,10 +20,9 @@
 
 #include <fmt/format.h>
 
-#include "concerto/node/dial_protocol.hpp"
-#include "concerto/node/lease_messages.hpp"
-#include "concerto/replication/turns.hpp"
-
+#include "cluster/async/replication/turns.hpp"
+#include "cluster/control/leases/lease_messages.hpp"
+#include "cluster/control/level_change/dial_protocol.hpp"
 #include "cluster/planted/level_change_bugs.hpp"
 #include "sim/control/protocol_trial.hpp"
 #include "sim/control/small_cluster.hpp"

@@ -9,10 +9,9 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/node/epoch_ledger.hpp"
-#include "concerto/node/lease_messages.hpp"
-
+#include "cluster/async/epochs/epoch_ledger.hpp"
 #include "cluster/async/epochs/epoch_ledger_bugs.hpp"
+#include "cluster/control/leases/lease_messages.hpp"
 #include "sim/control/protocol_trial.hpp"
 #include "sim/control/small_cluster.hpp"
 

@@ -14,8 +14,7 @@
 
 #include <fmt/format.h>
 
-#include "concerto/node/lease_balancer.hpp"
-
+#include "cluster/control/leases/lease_balancer.hpp"
 #include "cluster/control/leases/lease_bugs.hpp"
 #include "cluster/planted/planted_bugs.hpp"
 #include "sim/control/protocol_trial.hpp"

@@ -11,10 +11,9 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/rng.hpp"
-#include "concerto/node/lease_messages.hpp"
-#include "concerto/node/sentinel.hpp"
-
+#include "base/random/rng.hpp"
+#include "cluster/control/leases/lease_messages.hpp"
+#include "cluster/control/sentinel/sentinel.hpp"
 #include "cluster/control/sentinel/sentinel_bugs.hpp"
 #include "sim/control/protocol_trial.hpp"
 #include "sim/control/small_cluster.hpp"

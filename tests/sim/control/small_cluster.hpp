@@ -13,9 +13,9 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/node/asynchronous.hpp"
-#include "concerto/node/block_owners.hpp"
-#include "concerto/node/roster.hpp"
+#include "cluster/async/protocol/asynchronous.hpp"
+#include "cluster/async/protocol/block_owners.hpp"
+#include "cluster/membership/roster.hpp"
 
 namespace concerto::sim {
 

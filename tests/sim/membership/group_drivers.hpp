@@ -11,9 +11,8 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/base/rng.hpp"
-#include "concerto/node/member.hpp"
-
+#include "base/random/rng.hpp"
+#include "cluster/membership/member.hpp"
 #include "sim/membership/group_history.hpp"
 #include "sim/membership/group_plot.hpp"
 

@@ -8,8 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "concerto/node/member.hpp"
-
+#include "cluster/membership/member.hpp"
 #include "sim/membership/group_plot.hpp"
 
 namespace concerto::sim {

@@ -5,7 +5,7 @@
 #include <array>
 #include <utility>
 
-#include "concerto/base/rng.hpp"
+#include "base/random/rng.hpp"
 
 namespace concerto::sim {
 namespace {

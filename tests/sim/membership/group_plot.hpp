@@ -5,7 +5,7 @@
 #include <optional>
 #include <vector>
 
-#include "concerto/node/failure_detector.hpp"
+#include "legacy/failure_detector.hpp"
 
 namespace concerto::sim {
 

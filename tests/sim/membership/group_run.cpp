@@ -7,9 +7,8 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/rng.hpp"
-#include "concerto/comm/run_keys.hpp"
-
+#include "base/random/rng.hpp"
+#include "comm/run_keys.hpp"
 #include "sim/membership/group_drivers.hpp"
 
 namespace concerto::sim {

@@ -6,8 +6,7 @@
 #include <stdexcept>
 #include <vector>
 
-#include "concerto/base/rng.hpp"
-
+#include "base/random/rng.hpp"
 #include "cluster/placement/range_balancer.hpp"
 
 namespace concerto::sim {

@@ -8,8 +8,8 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/base/rng.hpp"
-#include "concerto/node/recovery.hpp"
+#include "base/random/rng.hpp"
+#include "cluster/recovery/recovery.hpp"
 
 namespace concerto::sim {
 namespace {

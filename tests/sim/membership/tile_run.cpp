@@ -10,8 +10,8 @@
 #include <variant>
 #include <vector>
 
-#include "concerto/base/rng.hpp"
-#include "concerto/node/node.hpp"
+#include "base/random/rng.hpp"
+#include "cluster/sync/node.hpp"
 
 namespace concerto::sim {
 namespace {

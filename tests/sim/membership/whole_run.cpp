@@ -13,9 +13,8 @@
 
 #include <fmt/format.h>
 
-#include "concerto/node/asynchronous.hpp"
-#include "concerto/node/node.hpp"
-
+#include "cluster/async/protocol/asynchronous.hpp"
+#include "cluster/sync/node.hpp"
 #include "sim/membership/group_drivers.hpp"
 #include "sim/membership/whole_run_plot.hpp"
 

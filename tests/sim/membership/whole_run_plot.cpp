@@ -6,7 +6,7 @@
 
 #include <fmt/format.h>
 
-#include "concerto/node/peer_monitor.hpp"
+#include "cluster/membership/peer_monitor.hpp"
 
 namespace concerto::sim {
 namespace {

@@ -7,12 +7,11 @@
 #include <string>
 #include <vector>
 
-#include "concerto/base/rng.hpp"
-#include "concerto/node/asynchronous.hpp"
-#include "concerto/node/group_end.hpp"
-#include "concerto/node/roster.hpp"
-#include "concerto/replication/membership.hpp"
-
+#include "base/random/rng.hpp"
+#include "cluster/async/protocol/asynchronous.hpp"
+#include "cluster/async/replication/membership.hpp"
+#include "cluster/membership/group_end.hpp"
+#include "cluster/membership/roster.hpp"
 #include "sim/membership/group_plot.hpp"
 
 namespace concerto::sim {

@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <vector>
 
-#include "concerto/replication/version.hpp"
+#include "cluster/version.hpp"
 
 namespace concerto::sim {
 

@@ -8,9 +8,8 @@
 #include <span>
 #include <vector>
 
-#include "concerto/base/rng.hpp"
-#include "concerto/replication/version.hpp"
-
+#include "base/random/rng.hpp"
+#include "cluster/version.hpp"
 #include "sim/replication/contents.hpp"
 #include "sim/replication/scenario.hpp"
 

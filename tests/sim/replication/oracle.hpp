@@ -20,8 +20,8 @@
 #include <vector>
 
 #include "concerto/base/ids.hpp"
-#include "concerto/replication/version.hpp"
 
+#include "cluster/version.hpp"
 #include "sim/replication/contents.hpp"
 
 namespace concerto::sim {

@@ -8,7 +8,8 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/rng.hpp"
+
+#include "base/random/rng.hpp"
 
 namespace concerto::sim {
 namespace {

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "concerto/replication/level.hpp"
+#include "cluster/level.hpp"
 
 namespace concerto::sim {
 

@@ -6,8 +6,7 @@
 
 #include <fmt/format.h>
 
-#include "concerto/node/block_owners.hpp"
-
+#include "cluster/async/protocol/block_owners.hpp"
 #include "sim/replication/simulator_state.hpp"
 
 namespace concerto::sim {

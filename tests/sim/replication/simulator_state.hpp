@@ -16,9 +16,8 @@
 #include <string>
 #include <vector>
 
-#include "concerto/base/rng.hpp"
-#include "concerto/node/asynchronous.hpp"
-
+#include "base/random/rng.hpp"
+#include "cluster/async/protocol/asynchronous.hpp"
 #include "sim/replication/contents.hpp"
 #include "sim/replication/disk.hpp"
 #include "sim/replication/oracle.hpp"

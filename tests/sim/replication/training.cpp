@@ -3,8 +3,7 @@
 
 #include <cmath>
 
-#include "concerto/compute/backends.hpp"
-
+#include "compute/backends.hpp"
 #include "unit/train/small_data.hpp"
 
 namespace concerto::sim {

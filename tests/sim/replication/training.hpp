@@ -8,10 +8,9 @@
 #include <string>
 #include <vector>
 
-#include "concerto/compute/backend.hpp"
-#include "concerto/data/dataset.hpp"
-#include "concerto/train/asynchronous.hpp"
-
+#include "cluster/async/trainer/asynchronous.hpp"
+#include "compute/backend.hpp"
+#include "data/dataset.hpp"
 #include "sim/replication/scenario.hpp"
 
 namespace concerto::sim {

@@ -3,8 +3,7 @@
 #include <cstdio>
 #include <cstdlib>
 
-#include "concerto/base/check.hpp"
-
+#include "base/check.hpp"
 #include "support/fake_nccl/simulated_gpu.hpp"
 
 namespace concerto {

@@ -12,8 +12,7 @@
 #include <stdexcept>
 #include <string>
 
-#include "concerto/base/check.hpp"
-
+#include "base/check.hpp"
 #include "comm/nccl/nccl_device.hpp"
 #include "support/fake_nccl/fake_stream.hpp"
 

@@ -15,7 +15,7 @@
 #include <dlfcn.h>
 #include <sys/mman.h>
 
-#include "concerto/base/check.hpp"
+#include "base/check.hpp"
 
 namespace concerto::simulated_gpu {
 namespace {

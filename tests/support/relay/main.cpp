@@ -20,7 +20,7 @@
 #include <boost/asio/streambuf.hpp>
 #include <unistd.h>
 
-#include "sweep/relay/relay.hpp"
+#include "cli/bench/relay/relay.hpp"
 
 namespace concerto::test {
 namespace {

@@ -18,8 +18,8 @@
 #include <boost/context/detail/fcontext.hpp>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/rng.hpp"
 
+#include "base/random/rng.hpp"
 #include "faults.hpp"
 #include "sanitizer_fibers.hpp"
 #include "traits.hpp"

@@ -5,8 +5,7 @@
 #include <cstring>
 #include <utility>
 
-#include "concerto/base/check.hpp"
-
+#include "base/check.hpp"
 #include "base/gpu/device_counters.hpp"
 #include "base/gpu/transfer_gate.hpp"
 #include "streams.hpp"

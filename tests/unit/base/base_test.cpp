@@ -10,11 +10,12 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
-#include "concerto/base/rng.hpp"
-#include "concerto/base/thread_pool.hpp"
-#include "concerto/base/tree_sum.hpp"
+
+#include "base/checksum.hpp"
+#include "base/random/rng.hpp"
+#include "base/thread_pool.hpp"
+#include "base/tree_sum.hpp"
 
 namespace concerto {
 namespace {

@@ -1,5 +1,5 @@
 // Where shared libraries of the toolkit are looked for, on a planted file system.
-#include "concerto/base/library_search.hpp"
+#include "base/library_search.hpp"
 
 #include <filesystem>
 #include <fstream>

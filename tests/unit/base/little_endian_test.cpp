@@ -1,5 +1,5 @@
 // Numbers as bytes: their order, and reading that believes nothing.
-#include "concerto/base/little_endian.hpp"
+#include "base/codec/little_endian.hpp"
 
 #include <limits>
 #include <string>

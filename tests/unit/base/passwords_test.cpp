@@ -1,5 +1,5 @@
 // Removes the passwords of database URLs, and nothing else.
-#include "base/storage/passwords.hpp"
+#include "base/passwords.hpp"
 
 #include <gtest/gtest.h>
 

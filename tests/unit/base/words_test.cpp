@@ -3,8 +3,8 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/base/delimited.hpp"
-#include "concerto/base/nearest.hpp"
+#include "base/delimited.hpp"
+#include "base/nearest.hpp"
 
 namespace concerto {
 namespace {

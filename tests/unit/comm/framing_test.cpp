@@ -4,8 +4,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "concerto/base/rng.hpp"
-#include "concerto/comm/identity.hpp"
+#include "base/random/rng.hpp"
+#include "comm/identity.hpp"
 
 namespace concerto {
 namespace {

@@ -1,5 +1,5 @@
 // What a rank learns from its environment, and what each mistake in it is answered with.
-#include "concerto/comm/job_environment.hpp"
+#include "comm/job_environment.hpp"
 
 #include <gmock/gmock.h>
 

@@ -1,5 +1,5 @@
 // Ranges of ports as they are written, and shared out.
-#include "concerto/comm/ports.hpp"
+#include "comm/ports.hpp"
 
 #include <cstdint>
 #include <optional>
@@ -9,8 +9,8 @@
 #include <gtest/gtest.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/rng.hpp"
 
+#include "base/random/rng.hpp"
 #include "comm/socket.hpp"
 
 namespace concerto {

@@ -1,5 +1,5 @@
 // Settings that follow from the data: which are chosen, by what, and that nothing else changes.
-#include "concerto/config/fit.hpp"
+#include "config/fit.hpp"
 
 #include <gmock/gmock.h>
 

@@ -6,11 +6,11 @@
 #include <gmock/gmock.h>
 
 #include "concerto/base/file.hpp"
-#include "concerto/config/snapshot_interval.hpp"
-#include "concerto/config/sweep.hpp"
-#include "concerto/data/reader.hpp"
 
+#include "config/parsing/snapshot_interval.hpp"
+#include "config/toml/sweep.hpp"
 #include "config_support.hpp"
+#include "table/reader.hpp"
 
 namespace concerto::test {
 namespace {

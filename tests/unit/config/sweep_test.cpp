@@ -1,5 +1,5 @@
 // Sweep files: what a good one means, and that what is wrong with another is said whole, with file and line.
-#include "concerto/config/sweep.hpp"
+#include "config/toml/sweep.hpp"
 
 #include <gmock/gmock.h>
 

@@ -1,5 +1,5 @@
 // Lists of items as people keep them.
-#include "concerto/data/id_list.hpp"
+#include "data/lists/id_list.hpp"
 
 #include <algorithm>
 #include <fstream>

@@ -9,7 +9,8 @@
 #include <gtest/gtest.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/rng.hpp"
+
+#include "base/random/rng.hpp"
 
 namespace concerto {
 namespace {

@@ -1,5 +1,5 @@
 // Chunks and blocks: they cover all rows in order, are whole chunks, never empty, and even in work.
-#include "concerto/data/partition.hpp"
+#include "data/partition.hpp"
 
 #include <algorithm>
 #include <vector>

@@ -6,8 +6,8 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/base/rng.hpp"
-#include "concerto/data/reader.hpp"
+#include "base/random/rng.hpp"
+#include "table/reader.hpp"
 
 namespace concerto::test {
 

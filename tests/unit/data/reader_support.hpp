@@ -13,8 +13,9 @@
 #include <zlib.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/thread_pool.hpp"
-#include "concerto/data/reader.hpp"
+
+#include "base/thread_pool.hpp"
+#include "table/reader.hpp"
 
 namespace concerto::test {
 

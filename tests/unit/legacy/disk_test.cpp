@@ -3,8 +3,7 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/replication/replicator.hpp"
-
+#include "cluster/async/replication/replicator.hpp"
 #include "support/replicator_group.hpp"
 
 namespace concerto {

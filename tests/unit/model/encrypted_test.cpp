@@ -3,11 +3,11 @@
 
 #include <gmock/gmock.h>
 
-#include "concerto/base/stored_file.hpp"
-#include "concerto/model/model_reader.hpp"
-#include "concerto/model/snapshot_writer.hpp"
 #include "concerto/model/versions.hpp"
 
+#include "io/encryption/stored_file.hpp"
+#include "model/model_reader.hpp"
+#include "model/snapshot/snapshot_writer.hpp"
 #include "model_support.hpp"
 #include "support/same_bytes.hpp"
 #include "support/stored_files.hpp"

@@ -1,11 +1,11 @@
 // First values that are drawn by rows and by threads are those that are drawn one by one.
-#include "concerto/model/first_values.hpp"
+#include "model/first_values.hpp"
 
 #include <cmath>
 
 #include <gtest/gtest.h>
 
-#include "concerto/base/rng.hpp"
+#include "base/random/rng.hpp"
 
 namespace concerto {
 namespace {

@@ -7,8 +7,7 @@
 
 #include <gmock/gmock.h>
 
-#include "concerto/base/checksum.hpp"
-
+#include "base/checksum.hpp"
 #include "model_support.hpp"
 
 namespace concerto::test {

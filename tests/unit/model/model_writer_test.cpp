@@ -1,15 +1,14 @@
 // Pieces of model directories: whoever writes which chunks, the bytes are the same; damage is found in its piece and
 // named by rows; models of the first format are still read.
-#include "concerto/model/model_writer.hpp"
+#include "model/model_writer.hpp"
 
 #include <algorithm>
 #include <map>
 
 #include <gmock/gmock.h>
 
-#include "concerto/base/checksum.hpp"
-#include "concerto/data/partition.hpp"
-
+#include "base/checksum.hpp"
+#include "data/partition.hpp"
 #include "model_support.hpp"
 
 namespace concerto::test {

@@ -12,7 +12,7 @@
 
 #include "concerto/model/versions.hpp"
 
-#include "base/storage/write_claim.hpp"
+#include "io/storage/write_claim.hpp"
 #include "model/lineage.hpp"
 #include "model/version_files.hpp"
 #include "model_support.hpp"

@@ -1,5 +1,5 @@
 // Versions over time: what was written by ranks comes back in the order of time, and nonsense is refused.
-#include "concerto/model/version_log.hpp"
+#include "model/version_log.hpp"
 
 #include <filesystem>
 #include <fstream>

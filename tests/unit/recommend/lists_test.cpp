@@ -6,8 +6,7 @@
 
 #include <gmock/gmock.h>
 
-#include "concerto/compute/backends.hpp"
-
+#include "compute/backends.hpp"
 #include "recommend/ranking/model_factors.hpp"
 
 namespace concerto {

@@ -4,8 +4,7 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/compute/backends.hpp"
-
+#include "compute/backends.hpp"
 #include "compute/row_copies.hpp"
 #include "train/solvers/row_solver.hpp"
 

@@ -1,14 +1,13 @@
 // Explanations against the scores of users who are folded in.
-#include "concerto/train/explain.hpp"
+#include "train/solvers/explain.hpp"
 
 #include <numeric>
 
 #include <gtest/gtest.h>
 
-#include "concerto/compute/backends.hpp"
-#include "concerto/train/fold_in.hpp"
-
+#include "compute/backends.hpp"
 #include "small_data.hpp"
+#include "train/solvers/fold_in.hpp"
 
 namespace concerto {
 namespace {

@@ -1,10 +1,11 @@
 // Local row numbers, and matrices and tables under them.
-#include "concerto/data/local_rows.hpp"
+#include "data/local_rows.hpp"
 
 #include <gmock/gmock.h>
 
-#include "concerto/data/partition.hpp"
 #include "concerto/model/factors.hpp"
+
+#include "data/partition.hpp"
 
 namespace concerto {
 namespace {

@@ -5,8 +5,7 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/compute/backends.hpp"
-
+#include "compute/backends.hpp"
 #include "small_data.hpp"
 #include "train/features/ridge.hpp"
 

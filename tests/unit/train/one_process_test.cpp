@@ -9,12 +9,11 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "concerto/compute/backends.hpp"
-#include "concerto/train/trainer.hpp"
-
+#include "compute/backends.hpp"
 #include "recording_backend.hpp"
 #include "small_data.hpp"
 #include "support/same_bytes.hpp"
+#include "train/trainer.hpp"
 
 namespace concerto {
 namespace {

@@ -2,11 +2,10 @@
 // the objective, whatever the random start.
 #include <gtest/gtest.h>
 
-#include "concerto/compute/backends.hpp"
-#include "concerto/data/dataset.hpp"
-#include "concerto/train/trainer.hpp"
-
+#include "compute/backends.hpp"
+#include "data/dataset.hpp"
 #include "support/data_files.hpp"
+#include "train/trainer.hpp"
 
 namespace concerto {
 namespace {

@@ -5,7 +5,7 @@
 #include <memory>
 #include <vector>
 
-#include "concerto/compute/backends.hpp"
+#include "compute/backends.hpp"
 
 namespace concerto::test {
 

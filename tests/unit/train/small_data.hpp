@@ -5,10 +5,9 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/base/rng.hpp"
-#include "concerto/base/thread_pool.hpp"
-#include "concerto/data/dataset.hpp"
-
+#include "base/random/rng.hpp"
+#include "base/thread_pool.hpp"
+#include "data/dataset.hpp"
 #include "support/entry.hpp"
 
 namespace concerto::test {

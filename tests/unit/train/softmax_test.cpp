@@ -3,11 +3,10 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/compute/backends.hpp"
-#include "concerto/train/fold_in.hpp"
-
+#include "compute/backends.hpp"
 #include "small_data.hpp"
 #include "train/lost_rows.hpp"
+#include "train/solvers/fold_in.hpp"
 #include "train/solvers/softmax/schedule.hpp"
 
 namespace concerto::test {

@@ -1,18 +1,18 @@
 // The training loop: what is kept, when it stops, which epochs have momentum, and that the loss never rises.
-#include "concerto/train/trainer.hpp"
+#include "train/trainer.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/compute/backends.hpp"
-#include "concerto/train/fold_in.hpp"
 
+#include "compute/backends.hpp"
 #include "recording_backend.hpp"
 #include "small_data.hpp"
 #include "support/same_bytes.hpp"
 #include "train/convergence.hpp"
 #include "train/row_store.hpp"
+#include "train/solvers/fold_in.hpp"
 
 namespace concerto {
 namespace {

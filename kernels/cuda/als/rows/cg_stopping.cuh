@@ -2,8 +2,7 @@
 // compute/backend.hpp.
 #pragma once
 
-#include "concerto/compute/backend.hpp"
-
+#include "compute/backend.hpp"
 #include "device/simt.cuh"
 
 namespace concerto::cuda {

@@ -5,8 +5,8 @@
 #include <cstdint>
 
 #include "concerto/base/ids.hpp"
-#include "concerto/compute/row_errors.hpp"
 
+#include "compute/row_errors.hpp"
 #include "core/cuda_backend.hpp"
 
 namespace concerto::cuda {

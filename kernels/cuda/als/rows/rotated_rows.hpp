@@ -6,8 +6,7 @@
 // batches, which cuBLAS rotates into the eigenbasis, and back after their steps. The model itself is never rotated.
 #pragma once
 
-#include "concerto/compute/backend.hpp"
-
+#include "compute/backend.hpp"
 #include "runtime/runtime.hpp"
 
 namespace concerto::cuda {

@@ -6,8 +6,7 @@
 #include <limits>
 #include <utility>
 
-#include "concerto/base/little_endian.hpp"
-
+#include "base/codec/little_endian.hpp"
 #include "cluster/async/driver/asynchronous_loop.hpp"
 
 namespace concerto {

@@ -11,16 +11,15 @@
 #include <string>
 #include <vector>
 
-#include "concerto/comm/mesh.hpp"
-#include "concerto/node/effects.hpp"
-#include "concerto/node/roster.hpp"
-#include "concerto/train/asynchronous.hpp"
-
 #include "cluster/async/driver/asynchronous_messages.hpp"
+#include "cluster/async/trainer/asynchronous.hpp"
+#include "cluster/effects.hpp"
+#include "cluster/membership/roster.hpp"
 #include "cluster/metrics/asynchronous_epochs.hpp"
 #include "cluster/metrics/consistency_index.hpp"
 #include "cluster/metrics/propagation_delay.hpp"
 #include "cluster/metrics/step_watch.hpp"
+#include "comm/mesh/mesh.hpp"
 
 namespace concerto {
 

@@ -6,9 +6,8 @@
 
 #include <fmt/format.h>
 
-#include "concerto/train/salvage.hpp"
-
 #include "cluster/async/driver/asynchronous_loop.hpp"
+#include "train/salvage.hpp"
 
 namespace concerto {
 namespace {

@@ -6,9 +6,8 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/check.hpp"
-#include "concerto/base/little_endian.hpp"
-
+#include "base/check.hpp"
+#include "base/codec/little_endian.hpp"
 #include "cluster/async/driver/asynchronous_loop.hpp"
 
 namespace concerto {

@@ -16,12 +16,11 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/node/link_watch.hpp"
-
 #include "cluster/async/driver/asynchronous_driver.hpp"
 #include "cluster/async/driver/asynchronous_messages.hpp"
 #include "cluster/async/driver/asynchronous_meter.hpp"
 #include "cluster/async/driver/run_service.hpp"
+#include "cluster/async/protocol/link_watch.hpp"
 #include "cluster/checkpoint/block_snapshots.hpp"
 #include "cluster/exchange/work_queue.hpp"
 

@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/node/asynchronous.hpp"
+#include "cluster/async/protocol/asynchronous.hpp"
 
 namespace concerto {
 

@@ -12,9 +12,10 @@
 
 #include "concerto/base/log.hpp"
 #include "concerto/config/config.hpp"
-#include "concerto/node/asynchronous.hpp"
-#include "concerto/node/roster.hpp"
-#include "concerto/train/asynchronous.hpp"
+
+#include "cluster/async/protocol/asynchronous.hpp"
+#include "cluster/async/trainer/asynchronous.hpp"
+#include "cluster/membership/roster.hpp"
 
 namespace concerto {
 

@@ -7,10 +7,9 @@
 #include <string>
 #include <vector>
 
-#include "concerto/data/partition.hpp"
-
 #include "base/codec/record.hpp"
 #include "cluster/exchange/gathered_values.hpp"
+#include "data/partition.hpp"
 
 namespace concerto {
 namespace {

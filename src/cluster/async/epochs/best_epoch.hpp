@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/train/adopted_course.hpp"
+#include "train/adopted_course.hpp"
 
 namespace concerto {
 

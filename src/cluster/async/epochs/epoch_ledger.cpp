@@ -1,5 +1,5 @@
 // Encodes measured shares, decides when they are due, and combines them into epochs (see epoch_ledger.hpp).
-#include "concerto/node/epoch_ledger.hpp"
+#include "cluster/async/epochs/epoch_ledger.hpp"
 
 #include <algorithm>
 #include <cmath>

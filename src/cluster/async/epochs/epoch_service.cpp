@@ -14,12 +14,12 @@
 #include <vector>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/little_endian.hpp"
-#include "concerto/node/epoch_ledger.hpp"
-#include "concerto/train/sweep_measures.hpp"
 
+#include "base/codec/little_endian.hpp"
 #include "cluster/async/driver/asynchronous_messages.hpp"
 #include "cluster/async/epochs/best_epoch.hpp"
+#include "cluster/async/epochs/epoch_ledger.hpp"
+#include "cluster/async/epochs/sweep_measures.hpp"
 #include "cluster/exchange/gathered_values.hpp"
 #include "train/convergence.hpp"
 

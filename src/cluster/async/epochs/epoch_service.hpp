@@ -8,11 +8,10 @@
 #include <optional>
 #include <string>
 
-#include "concerto/train/adopted_course.hpp"
-
 #include "cluster/async/driver/run_service.hpp"
 #include "cluster/async/epochs/best_epoch.hpp"
 #include "cluster/metrics/asynchronous_epochs.hpp"
+#include "train/adopted_course.hpp"
 
 namespace concerto {
 

@@ -1,7 +1,7 @@
 // Computes each worker's partial sums of the loss and metrics, and adds them up (see sweep_measures.hpp). The encoded
 // sums consist of the loss, the seconds taken, a flag that says whether metrics were evaluated, and the `MetricSums` of
 // the test set and the validation set.
-#include "concerto/train/sweep_measures.hpp"
+#include "cluster/async/epochs/sweep_measures.hpp"
 
 #include <algorithm>
 #include <chrono>
@@ -9,9 +9,8 @@
 #include <numeric>
 #include <utility>
 
-#include "concerto/base/little_endian.hpp"
-#include "concerto/data/partition.hpp"
-
+#include "base/codec/little_endian.hpp"
+#include "data/partition.hpp"
 #include "train/epoch_measures.hpp"
 #include "train/metrics/item_penalty.hpp"
 #include "train/metrics/ranking.hpp"

@@ -1,5 +1,5 @@
 // The events of an asynchronous node, and the end of a run.
-#include "concerto/node/asynchronous.hpp"
+#include "cluster/async/protocol/asynchronous.hpp"
 
 #include <algorithm>
 #include <limits>
@@ -7,8 +7,7 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/check.hpp"
-
+#include "base/check.hpp"
 #include "cluster/async/protocol/deadline_bugs.hpp"
 #include "planted_node.hpp"
 

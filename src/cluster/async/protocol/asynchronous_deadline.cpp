@@ -6,8 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/node/asynchronous.hpp"
-
+#include "cluster/async/protocol/asynchronous.hpp"
 #include "cluster/async/protocol/deadline_bugs.hpp"
 #include "planted_node.hpp"
 

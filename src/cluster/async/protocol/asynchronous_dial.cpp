@@ -5,8 +5,7 @@
 #include <cstdint>
 #include <optional>
 
-#include "concerto/node/asynchronous.hpp"
-
+#include "cluster/async/protocol/asynchronous.hpp"
 #include "cluster/planted/level_change_bugs.hpp"
 #include "planted_node.hpp"
 

@@ -7,8 +7,8 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/base/check.hpp"
-#include "concerto/node/asynchronous.hpp"
+#include "base/check.hpp"
+#include "cluster/async/protocol/asynchronous.hpp"
 
 namespace concerto {
 

@@ -7,8 +7,7 @@
 #include <optional>
 #include <utility>
 
-#include "concerto/node/asynchronous.hpp"
-
+#include "cluster/async/protocol/asynchronous.hpp"
 #include "cluster/planted/level_change_bugs.hpp"
 #include "planted_node.hpp"
 

@@ -1,11 +1,11 @@
 // Derives the assignment of blocks to owners from the membership views (see block_owners.hpp).
-#include "concerto/node/block_owners.hpp"
+#include "cluster/async/protocol/block_owners.hpp"
 
 #include <algorithm>
 #include <cstddef>
 #include <utility>
 
-#include "concerto/node/lease_messages.hpp"
+#include "cluster/control/leases/lease_messages.hpp"
 
 namespace concerto {
 namespace {

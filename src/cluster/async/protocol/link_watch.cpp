@@ -1,5 +1,5 @@
 // Detects connections that have been silent for too long (see link_watch.hpp).
-#include "concerto/node/link_watch.hpp"
+#include "cluster/async/protocol/link_watch.hpp"
 
 namespace concerto {
 

@@ -1,5 +1,5 @@
 // Queues the messages that a full connection rejected, and updates them before they are sent.
-#include "concerto/node/refused_sends.hpp"
+#include "cluster/async/protocol/refused_sends.hpp"
 
 #include <algorithm>
 #include <utility>

@@ -1,9 +1,8 @@
 // Who owns what as members come and go.
-#include "concerto/replication/membership.hpp"
+#include "cluster/async/replication/membership.hpp"
 
-#include "concerto/base/check.hpp"
-#include "concerto/base/rng.hpp"
-
+#include "base/check.hpp"
+#include "base/random/rng.hpp"
 #include "planted.hpp"
 
 namespace concerto {

@@ -2,10 +2,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "concerto/base/checksum.hpp"
-#include "concerto/replication/message.hpp"
-
+#include "base/checksum.hpp"
 #include "base/codec/record.hpp"
+#include "cluster/async/replication/message.hpp"
 #include "planted.hpp"
 
 namespace concerto {

@@ -17,10 +17,9 @@
 #include <span>
 #include <vector>
 
-#include "concerto/base/check.hpp"
-#include "concerto/replication/replicator.hpp"
-#include "concerto/replication/turns.hpp"
-
+#include "base/check.hpp"
+#include "cluster/async/replication/replicator.hpp"
+#include "cluster/async/replication/turns.hpp"
 #include "planted.hpp"
 
 namespace concerto {

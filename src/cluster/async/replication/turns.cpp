@@ -1,5 +1,5 @@
 // The order in which workers write a block (see turns.hpp).
-#include "concerto/replication/turns.hpp"
+#include "cluster/async/replication/turns.hpp"
 
 #include <algorithm>
 #include <optional>

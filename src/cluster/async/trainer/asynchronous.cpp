@@ -1,5 +1,5 @@
 // States and deltas of a rank (see asynchronous.hpp).
-#include "concerto/train/asynchronous.hpp"
+#include "cluster/async/trainer/asynchronous.hpp"
 
 #include <algorithm>
 #include <array>
@@ -7,9 +7,8 @@
 #include <mutex>
 #include <utility>
 
-#include "concerto/base/check.hpp"
-#include "concerto/base/checksum.hpp"
-
+#include "base/check.hpp"
+#include "base/checksum.hpp"
 #include "cluster/async/trainer/asynchronous_impl.hpp"
 #include "train/start.hpp"
 

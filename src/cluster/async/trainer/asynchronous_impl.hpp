@@ -17,8 +17,7 @@
 #include <span>
 #include <vector>
 
-#include "concerto/train/asynchronous.hpp"
-
+#include "cluster/async/trainer/asynchronous.hpp"
 #include "cluster/async/trainer/block_states.hpp"
 #include "cluster/async/trainer/gram_parts.hpp"
 #include "compute/quantized_rows.hpp"

@@ -5,8 +5,7 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/base/thread_pool.hpp"
-
+#include "base/thread_pool.hpp"
 #include "cluster/async/trainer/asynchronous_impl.hpp"
 #include "cluster/async/trainer/entry_selection.hpp"
 #include "train/lost_rows.hpp"

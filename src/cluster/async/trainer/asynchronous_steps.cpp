@@ -7,8 +7,7 @@
 #include <span>
 #include <vector>
 
-#include "concerto/base/rng.hpp"
-
+#include "base/random/rng.hpp"
 #include "cluster/async/trainer/asynchronous_impl.hpp"
 #include "train/solvers/sgd_step.hpp"
 #include "train/sums/packed_gram.hpp"

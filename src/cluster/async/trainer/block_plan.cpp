@@ -4,13 +4,12 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/base/check.hpp"
-#include "concerto/train/asynchronous.hpp"
-#include "concerto/train/shards.hpp"
-
+#include "base/check.hpp"
+#include "cluster/async/trainer/asynchronous.hpp"
 #include "cluster/async/trainer/block_states.hpp"
 #include "compute/quantized_rows.hpp"
 #include "compute/row_changes.hpp"
+#include "train/shards.hpp"
 #include "train/solvers/row_solver.hpp"
 #include "train/table_blocks.hpp"
 

@@ -6,7 +6,7 @@
 #include <iterator>
 #include <utility>
 
-#include "concerto/base/check.hpp"
+#include "base/check.hpp"
 
 namespace concerto {
 

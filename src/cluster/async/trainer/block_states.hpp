@@ -18,8 +18,7 @@
 #include <span>
 #include <vector>
 
-#include "concerto/train/asynchronous.hpp"
-
+#include "cluster/async/trainer/asynchronous.hpp"
 #include "compute/quantized_rows.hpp"
 #include "train/row_store.hpp"
 

@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <vector>
 
-#include "concerto/data/partition.hpp"
+#include "data/partition.hpp"
 
 namespace concerto {
 namespace {

@@ -4,7 +4,7 @@
 
 #include <span>
 
-#include "concerto/data/dataset.hpp"
+#include "data/dataset.hpp"
 
 namespace concerto {
 

@@ -10,8 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/train/asynchronous.hpp"
-
+#include "cluster/async/trainer/asynchronous.hpp"
 #include "train/solvers/row_solver.hpp"
 
 namespace concerto {

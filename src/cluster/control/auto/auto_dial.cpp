@@ -1,5 +1,5 @@
 // The rules for choosing the consistency level automatically (see auto_dial.hpp).
-#include "concerto/node/auto_dial.hpp"
+#include "cluster/control/auto/auto_dial.hpp"
 
 #include <algorithm>
 #include <cmath>

@@ -8,10 +8,9 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/node/auto_dial.hpp"
-#include "concerto/node/rank_figures.hpp"
-
 #include "cluster/async/driver/asynchronous_messages.hpp"
+#include "cluster/control/auto/auto_dial.hpp"
+#include "cluster/control/auto/rank_figures.hpp"
 
 namespace concerto {
 namespace {

@@ -7,9 +7,9 @@
 #include <optional>
 
 #include "concerto/base/ids.hpp"
-#include "concerto/node/dial.hpp"
 
 #include "cluster/async/driver/run_service.hpp"
+#include "cluster/control/level_change/dial.hpp"
 
 namespace concerto {
 

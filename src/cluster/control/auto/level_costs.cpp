@@ -1,5 +1,5 @@
 // The cost model of the consistency levels (see level_costs.hpp).
-#include "concerto/node/level_costs.hpp"
+#include "cluster/control/auto/level_costs.hpp"
 
 #include <algorithm>
 #include <cstddef>

@@ -1,12 +1,11 @@
 // Computes the moving averages of a worker's measurements, and encodes them for sending.
-#include "concerto/node/rank_figures.hpp"
+#include "cluster/control/auto/rank_figures.hpp"
 
 #include <algorithm>
 #include <cmath>
 
-#include "concerto/node/asynchronous.hpp"
-
 #include "base/codec/record.hpp"
+#include "cluster/async/protocol/asynchronous.hpp"
 
 namespace concerto {
 namespace {

@@ -1,5 +1,5 @@
 // Collects speed reports into rounds, and decides from these rounds which blocks to move (see lease_balancer.hpp).
-#include "concerto/node/lease_balancer.hpp"
+#include "cluster/control/leases/lease_balancer.hpp"
 
 #include <algorithm>
 #include <cmath>
@@ -9,9 +9,8 @@
 
 #include <fmt/format.h>
 
-#include "concerto/replication/makespan.hpp"
-
 #include "cluster/control/leases/lease_bugs.hpp"
+#include "cluster/placement/makespan.hpp"
 #include "planted_node.hpp"
 
 namespace concerto {

@@ -1,5 +1,5 @@
 // Encodes and parses speed reports and lease orders (see lease_messages.hpp).
-#include "concerto/node/lease_messages.hpp"
+#include "cluster/control/leases/lease_messages.hpp"
 
 #include <cmath>
 

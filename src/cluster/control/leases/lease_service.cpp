@@ -6,9 +6,8 @@
 #include <span>
 #include <utility>
 
-#include "concerto/node/lease_balancer.hpp"
-
 #include "cluster/async/driver/asynchronous_messages.hpp"
+#include "cluster/control/leases/lease_balancer.hpp"
 #include "cluster/metrics/lease_facts.hpp"
 #include "cluster/metrics/replication_facts.hpp"
 

@@ -5,7 +5,7 @@
 #include <span>
 #include <utility>
 
-#include "concerto/node/lease_balancer.hpp"
+#include "cluster/control/leases/lease_balancer.hpp"
 
 namespace concerto {
 namespace {

@@ -1,14 +1,13 @@
 // Describes a `DialSetting` in text, and serializes a `DialChange`. The encoding has the numeric fields first, followed
 // by the reason and the request name, each prefixed with its length.
-#include "concerto/node/dial.hpp"
+#include "cluster/control/level_change/dial.hpp"
 
 #include <cmath>
 
 #include <fmt/format.h>
 
-#include "concerto/node/dial_history.hpp"
-
 #include "base/codec/record.hpp"
+#include "cluster/control/level_change/dial_history.hpp"
 
 namespace concerto {
 namespace {

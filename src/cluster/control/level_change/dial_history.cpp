@@ -1,6 +1,6 @@
 // Implements the history of level changes (see dial_history.hpp). A lagging block that skips sweeps still runs the
 // first and the last sweep of the period. The first one may have to wait for earlier sweeps at level strong.
-#include "concerto/node/dial_history.hpp"
+#include "cluster/control/level_change/dial_history.hpp"
 
 #include <algorithm>
 #include <cstddef>

@@ -1,5 +1,5 @@
 // Implements the protocol by which workers agree on a level change (see dial_protocol.hpp).
-#include "concerto/node/dial_protocol.hpp"
+#include "cluster/control/level_change/dial_protocol.hpp"
 
 #include <algorithm>
 #include <cmath>

@@ -8,9 +8,8 @@
 #include <optional>
 #include <span>
 
-#include "concerto/replication/version.hpp"
-
 #include "cluster/metrics/level_change_facts.hpp"
+#include "cluster/version.hpp"
 
 namespace concerto {
 

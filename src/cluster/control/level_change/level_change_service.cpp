@@ -7,9 +7,8 @@
 #include <variant>
 #include <vector>
 
-#include "concerto/node/dial_protocol.hpp"
-
 #include "cluster/async/driver/asynchronous_messages.hpp"
+#include "cluster/control/level_change/dial_protocol.hpp"
 #include "cluster/exchange/rank_steps.hpp"
 
 namespace concerto {

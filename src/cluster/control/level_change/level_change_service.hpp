@@ -8,11 +8,10 @@
 #include <span>
 #include <string>
 
-#include "concerto/node/run_records.hpp"
-
 #include "cluster/async/driver/run_service.hpp"
 #include "cluster/control/level_change/level_change_meter.hpp"
 #include "cluster/control/level_change/level_state.hpp"
+#include "cluster/membership/run_records.hpp"
 #include "cluster/rendezvous/run_origin.hpp"
 
 namespace concerto {

@@ -8,10 +8,9 @@
 
 #include <fmt/format.h>
 
-#include "concerto/comm/run_keys.hpp"
-#include "concerto/node/dial_history.hpp"
-
+#include "cluster/control/level_change/dial_history.hpp"
 #include "cluster/metrics/level_names.hpp"
+#include "comm/run_keys.hpp"
 
 namespace concerto {
 namespace {

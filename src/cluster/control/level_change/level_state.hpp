@@ -11,8 +11,9 @@
 
 #include "concerto/base/ids.hpp"
 #include "concerto/config/config.hpp"
-#include "concerto/node/dial.hpp"
-#include "concerto/node/roster.hpp"
+
+#include "cluster/control/level_change/dial.hpp"
+#include "cluster/membership/roster.hpp"
 
 namespace concerto {
 

@@ -1,5 +1,5 @@
 // Bounds the drift of a replica by summing the distances between consecutive versions (see drift_ledger.hpp).
-#include "concerto/node/drift_ledger.hpp"
+#include "cluster/control/sentinel/drift_ledger.hpp"
 
 #include <algorithm>
 #include <cstddef>

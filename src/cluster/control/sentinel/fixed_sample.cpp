@@ -8,10 +8,9 @@
 #include <numeric>
 #include <utility>
 
-#include "concerto/base/check.hpp"
-#include "concerto/data/partition.hpp"
-
+#include "base/check.hpp"
 #include "cluster/metrics/consistency_index.hpp"
+#include "data/partition.hpp"
 
 namespace concerto {
 namespace {

@@ -8,9 +8,10 @@
 #include <vector>
 
 #include "concerto/config/config.hpp"
-#include "concerto/data/dataset.hpp"
-#include "concerto/node/sentinel_message.hpp"
-#include "concerto/train/trainer.hpp"
+
+#include "cluster/control/sentinel/sentinel_message.hpp"
+#include "data/dataset.hpp"
+#include "train/trainer.hpp"
 
 namespace concerto {
 

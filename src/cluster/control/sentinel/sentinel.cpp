@@ -1,6 +1,6 @@
 // Implements the sentinel's permits, which allow a worker to run steps for a limited time (see sentinel.hpp). Owners
 // track the drift of their blocks' replicas, and readers turn the owners' answers into permits.
-#include "concerto/node/sentinel.hpp"
+#include "cluster/control/sentinel/sentinel.hpp"
 
 #include <algorithm>
 #include <cmath>

@@ -1,6 +1,6 @@
 // Encodes and parses the sentinel's messages. A message consists of its kind, the `Membership` epoch, and the fields of
 // its body in order.
-#include "concerto/node/sentinel_message.hpp"
+#include "cluster/control/sentinel/sentinel_message.hpp"
 
 #include <cmath>
 #include <type_traits>

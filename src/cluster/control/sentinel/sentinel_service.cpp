@@ -16,11 +16,10 @@
 
 #include <fmt/format.h>
 
-#include "concerto/node/sentinel.hpp"
-
 #include "cluster/async/driver/asynchronous_messages.hpp"
 #include "cluster/async/driver/run_service.hpp"
 #include "cluster/control/sentinel/fixed_sample.hpp"
+#include "cluster/control/sentinel/sentinel.hpp"
 #include "cluster/exchange/gathered_values.hpp"
 #include "cluster/metrics/consistency_index.hpp"
 #include "cluster/metrics/replication_facts.hpp"

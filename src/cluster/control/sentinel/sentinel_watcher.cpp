@@ -6,8 +6,7 @@
 #include <optional>
 #include <utility>
 
-#include "concerto/node/sentinel.hpp"
-
+#include "cluster/control/sentinel/sentinel.hpp"
 #include "cluster/control/sentinel/sentinel_bugs.hpp"
 #include "planted_node.hpp"
 

@@ -3,12 +3,12 @@
 // ranges are assembled into the parts of the object's multipart upload.
 #include "cluster/run/output/distributed_upload.hpp"
 
-#include "base/encryption/file_cipher.hpp"
-#include "base/storage/object_writing.hpp"
-#include "base/storage/remote_directory.hpp"
-#include "base/storage/requests.hpp"
-#include "base/storage/storage.hpp"
 #include "cluster/exchange/gathered_values.hpp"
+#include "io/encryption/file_cipher.hpp"
+#include "io/storage/object_writing.hpp"
+#include "io/storage/remote_directory.hpp"
+#include "io/storage/requests.hpp"
+#include "io/storage/storage.hpp"
 
 namespace concerto {
 

@@ -7,9 +7,9 @@
 #include <span>
 #include <vector>
 
-#include "concerto/train/sharded_popularity.hpp"
-
 #include "cluster/exchange/gathered_values.hpp"
+#include "cluster/sync/sharded_popularity.hpp"
+#include "data/pair_sample.hpp"
 
 namespace concerto {
 

@@ -4,11 +4,10 @@
 
 #include <optional>
 
-#include "concerto/base/thread_pool.hpp"
-#include "concerto/data/pair_sample.hpp"
-#include "concerto/train/sharded.hpp"
-
+#include "base/thread_pool.hpp"
 #include "cluster/exchange/rank_steps.hpp"
+#include "cluster/sync/sharded.hpp"
+#include "data/pair_sample.hpp"
 
 namespace concerto {
 

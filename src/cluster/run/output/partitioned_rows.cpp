@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "cluster/exchange/gathered_values.hpp"
-#include "setup/model/own_rows.hpp"
+#include "load/own_rows.hpp"
 #include "train/lost_rows.hpp"
 
 namespace concerto {

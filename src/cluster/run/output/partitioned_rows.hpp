@@ -6,10 +6,10 @@
 #include <vector>
 
 #include "concerto/model/model.hpp"
-#include "concerto/train/shards.hpp"
-#include "concerto/train/trainer.hpp"
 
 #include "cluster/exchange/rank_steps.hpp"
+#include "train/shards.hpp"
+#include "train/trainer.hpp"
 
 namespace concerto {
 

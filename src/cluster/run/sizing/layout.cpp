@@ -10,10 +10,10 @@
 #include <fmt/ranges.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/train/sharded.hpp"
 
+#include "cluster/sync/sharded.hpp"
 #include "cluster/sync/sharded_way.hpp"
-#include "setup/memory.hpp"
+#include "machine/memory.hpp"
 #include "train/solvers/row_solver.hpp"
 #include "train/solvers/support.hpp"
 

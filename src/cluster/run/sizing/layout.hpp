@@ -4,7 +4,8 @@
 #include <string>
 
 #include "concerto/config/config.hpp"
-#include "concerto/train/shards.hpp"
+
+#include "train/shards.hpp"
 
 namespace concerto {
 

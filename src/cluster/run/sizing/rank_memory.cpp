@@ -9,16 +9,15 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
-#include "concerto/compute/backends.hpp"
-#include "concerto/train/sharded.hpp"
-
 #include "cluster/metrics/consistency_index.hpp"
 #include "cluster/run/sizing/layout.hpp"
+#include "cluster/sync/sharded.hpp"
 #include "cluster/sync/sharded_way.hpp"
-#include "setup/machine.hpp"
-#include "setup/memory.hpp"
-#include "setup/train_options.hpp"
-#include "setup/training_memory.hpp"
+#include "compute/backends.hpp"
+#include "config/train_options.hpp"
+#include "machine/machine.hpp"
+#include "machine/memory.hpp"
+#include "run/training_memory.hpp"
 #include "train/features/row_priors.hpp"
 
 namespace concerto {

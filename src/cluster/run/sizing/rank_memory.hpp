@@ -4,13 +4,13 @@
 #include <cstdint>
 #include <optional>
 
-#include "concerto/comm/job_environment.hpp"
-#include "concerto/compute/backend.hpp"
 #include "concerto/config/config.hpp"
-#include "concerto/train/shards.hpp"
 
-#include "setup/data/training_data.hpp"
-#include "setup/engine.hpp"
+#include "comm/job_environment.hpp"
+#include "compute/backend.hpp"
+#include "load/training_data.hpp"
+#include "machine/engine.hpp"
+#include "train/shards.hpp"
 
 namespace concerto {
 

@@ -6,7 +6,7 @@
 #include <array>
 #include <cmath>
 
-#include "concerto/base/rng.hpp"
+#include "base/random/rng.hpp"
 
 namespace concerto {
 namespace {

@@ -8,8 +8,8 @@
 #include <cstdint>
 #include <vector>
 
-#include "concerto/compute/softmax.hpp"
-#include "concerto/train/trainer.hpp"
+#include "compute/softmax.hpp"
+#include "train/trainer.hpp"
 
 namespace concerto {
 

@@ -1,14 +1,13 @@
 // Folding in new users: the user half-sweep of ALS on their rows alone.
-#include "concerto/train/fold_in.hpp"
+#include "train/solvers/fold_in.hpp"
 
 #include <algorithm>
 #include <cmath>
 
-#include "concerto/base/check.hpp"
-#include "concerto/data/local_rows.hpp"
-
+#include "base/check.hpp"
 #include "compute/device.hpp"
 #include "compute/row_copies.hpp"
+#include "data/local_rows.hpp"
 #include "train/solvers/squared/solver.hpp"
 #include "train/solvers/squared/summed_solve.hpp"
 #include "train/sums/packed_gram.hpp"

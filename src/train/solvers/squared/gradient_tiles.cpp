@@ -14,8 +14,7 @@
 #include <numeric>
 #include <vector>
 
-#include "concerto/base/large_array.hpp"
-
+#include "base/system/large_array.hpp"
 #include "compute/preconditioner.hpp"
 #include "train/solvers/squared/solver.hpp"
 #include "train/solvers/tile_solver.hpp"

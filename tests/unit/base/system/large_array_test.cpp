@@ -1,5 +1,5 @@
 // Arrays in large pages are arrays like others: what is checked is that nothing is lost on the way into them.
-#include "concerto/base/large_array.hpp"
+#include "base/system/large_array.hpp"
 
 #include <memory>
 #include <numeric>

@@ -1,5 +1,5 @@
 // Control groups as machines and containers show them, the quota in them, and the threads that follow.
-#include "concerto/base/processors.hpp"
+#include "base/system/processors.hpp"
 
 #include <optional>
 #include <random>
@@ -8,8 +8,7 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/base/control_groups.hpp"
-
+#include "base/system/control_groups.hpp"
 #include "support/planted_system.hpp"
 
 namespace concerto::test {

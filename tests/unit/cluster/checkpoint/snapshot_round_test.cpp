@@ -1,5 +1,5 @@
 // The questions of a snapshot over a network that loses, delays and doubles.
-#include "concerto/node/snapshot_round.hpp"
+#include "cluster/checkpoint/snapshot_round.hpp"
 
 #include <cstdint>
 #include <map>
@@ -8,7 +8,7 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/base/rng.hpp"
+#include "base/random/rng.hpp"
 
 namespace concerto {
 namespace {

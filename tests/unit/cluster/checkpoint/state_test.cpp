@@ -1,6 +1,6 @@
 // A training goes on from its state after any epoch as if nothing had been, and a rank that is left alone at any
 // exchange has the last complete epoch.
-#include "concerto/train/state.hpp"
+#include "train/state.hpp"
 
 #include <algorithm>
 #include <cstddef>
@@ -11,8 +11,7 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/base/rng.hpp"
-
+#include "base/random/rng.hpp"
 #include "support/same_bytes.hpp"
 #include "unit/cluster/sync/ranks.hpp"
 

@@ -6,7 +6,7 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/comm/run_keys.hpp"
+#include "comm/run_keys.hpp"
 
 namespace concerto {
 namespace {

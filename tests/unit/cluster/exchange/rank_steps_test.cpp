@@ -5,7 +5,8 @@
 
 #include <gmock/gmock.h>
 
-#include "concerto/comm/communicators.hpp"
+#include "comm/communicators.hpp"
+#include "support/inproc_communicator.hpp"
 
 namespace concerto {
 namespace {

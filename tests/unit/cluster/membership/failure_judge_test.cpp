@@ -1,5 +1,5 @@
 // What a rank says when a run has failed: who is to blame, and each fact once.
-#include "concerto/node/failure_judge.hpp"
+#include "cluster/membership/failure_judge.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,5 +1,5 @@
 // The bytes that members exchange, and the words that they say. tests/sim/group_run.cpp has their agreement.
-#include "concerto/node/member.hpp"
+#include "cluster/membership/member.hpp"
 
 #include <string>
 #include <vector>
@@ -7,9 +7,9 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "concerto/base/rng.hpp"
-#include "concerto/comm/run_keys.hpp"
-#include "concerto/node/dial.hpp"
+#include "base/random/rng.hpp"
+#include "cluster/control/level_change/dial.hpp"
+#include "comm/run_keys.hpp"
 
 namespace concerto {
 namespace {

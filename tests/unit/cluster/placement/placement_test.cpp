@@ -1,6 +1,6 @@
 // Placement: bounded load on even and skewed weights, one result whatever the order, little moved by a change of
 // members.
-#include "concerto/replication/placement.hpp"
+#include "cluster/placement/placement.hpp"
 
 #include <algorithm>
 #include <map>
@@ -8,7 +8,7 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/base/rng.hpp"
+#include "base/random/rng.hpp"
 
 namespace concerto {
 namespace {

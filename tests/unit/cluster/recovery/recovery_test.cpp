@@ -1,5 +1,5 @@
 // What members tell each other after a change, and where replicas go. Plans are judged by the simulation.
-#include "concerto/node/recovery.hpp"
+#include "cluster/recovery/recovery.hpp"
 
 #include <cstddef>
 #include <cstdint>
@@ -9,7 +9,7 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/base/rng.hpp"
+#include "base/random/rng.hpp"
 
 namespace concerto {
 namespace {

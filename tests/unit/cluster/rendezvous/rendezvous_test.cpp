@@ -8,10 +8,11 @@
 #include <gtest/gtest.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/communicators.hpp"
-#include "concerto/comm/stores.hpp"
 
 #include "cluster/rendezvous/nccl_attempt.hpp"
+#include "comm/communicators.hpp"
+#include "comm/stores.hpp"
+#include "support/inproc_communicator.hpp"
 #include "support/inproc_network.hpp"
 
 namespace concerto {

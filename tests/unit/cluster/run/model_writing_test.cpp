@@ -17,8 +17,10 @@
 
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
-#include "concerto/comm/communicators.hpp"
-#include "concerto/data/partition.hpp"
+
+#include "comm/communicators.hpp"
+#include "data/partition.hpp"
+#include "support/inproc_communicator.hpp"
 
 namespace concerto {
 namespace {

@@ -14,9 +14,8 @@
 
 #include <gmock/gmock.h>
 
-#include "concerto/base/rng.hpp"
-#include "concerto/node/node.hpp"
-
+#include "base/random/rng.hpp"
+#include "cluster/sync/node.hpp"
 #include "serial_rotation.hpp"
 
 namespace concerto::test {

@@ -7,9 +7,9 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "concerto/comm/communicators.hpp"
-#include "concerto/compute/backends.hpp"
-
+#include "comm/communicators.hpp"
+#include "compute/backends.hpp"
+#include "support/inproc_communicator.hpp"
 #include "support/same_bytes.hpp"
 #include "unit/cluster/sync/ranks.hpp"
 

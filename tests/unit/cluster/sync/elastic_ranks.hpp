@@ -19,10 +19,11 @@
 #include <gtest/gtest.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/communicators.hpp"
-#include "concerto/compute/backends.hpp"
 
 #include "cluster/sync/strong_training.hpp"
+#include "comm/communicators.hpp"
+#include "compute/backends.hpp"
+#include "support/inproc_communicator.hpp"
 
 namespace concerto::test {
 

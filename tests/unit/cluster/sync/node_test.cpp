@@ -1,6 +1,6 @@
 // Nodes run against each other in one thread: every rank reads what the serial schedule shows it, exchanges come in one
 // order, and whoever dies or stalls is named by all others in time. Delays are drawn from a seed.
-#include "concerto/node/node.hpp"
+#include "cluster/sync/node.hpp"
 
 #include <gmock/gmock.h>
 

@@ -8,10 +8,9 @@
 #include <gtest/gtest.h>
 #include <unistd.h>
 
-#include "concerto/compute/backends.hpp"
-#include "concerto/train/sharded.hpp"
-#include "concerto/train/sharded_popularity.hpp"
-
+#include "cluster/sync/sharded.hpp"
+#include "cluster/sync/sharded_popularity.hpp"
+#include "compute/backends.hpp"
 #include "unit/train/small_data.hpp"
 
 namespace concerto {

@@ -14,9 +14,9 @@
 #include <gtest/gtest.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/compute/backends.hpp"
-#include "concerto/train/sharded.hpp"
 
+#include "cluster/sync/sharded.hpp"
+#include "compute/backends.hpp"
 #include "unit/train/small_data.hpp"
 
 namespace concerto::test {

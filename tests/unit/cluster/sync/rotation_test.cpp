@@ -1,6 +1,6 @@
 // SGD on several ranks: what comes out is the serial execution of the strata in order, to the byte, whatever the number
 // of threads; and how the items are cut.
-#include "concerto/node/rotation.hpp"
+#include "cluster/sync/rotation.hpp"
 
 #include <numeric>
 

@@ -12,9 +12,9 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/base/rng.hpp"
-#include "concerto/node/effects.hpp"
-#include "concerto/node/rotation.hpp"
+#include "base/random/rng.hpp"
+#include "cluster/effects.hpp"
+#include "cluster/sync/rotation.hpp"
 
 namespace concerto::test {
 

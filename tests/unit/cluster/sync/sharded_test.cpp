@@ -1,6 +1,6 @@
 // Training by many ranks, driven in one thread: factors do not depend on the number of ranks, sums and decisions are
 // alike everywhere, copies that differ are noticed. SGD by rotation: rotation_test.cpp.
-#include "concerto/train/sharded.hpp"
+#include "cluster/sync/sharded.hpp"
 
 #include <limits>
 #include <map>
@@ -9,8 +9,8 @@
 #include <gtest/gtest.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/compute/backends.hpp"
 
+#include "compute/backends.hpp"
 #include "ranks.hpp"
 #include "support/same_bytes.hpp"
 #include "unit/train/recording_backend.hpp"

@@ -6,11 +6,11 @@
 #include <gtest/gtest.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/compute/backends.hpp"
-#include "concerto/train/collective.hpp"
 
+#include "compute/backends.hpp"
 #include "ranks.hpp"
 #include "support/same_bytes.hpp"
+#include "train/collective.hpp"
 #include "unit/train/recording_backend.hpp"
 
 namespace concerto {

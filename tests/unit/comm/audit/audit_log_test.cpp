@@ -1,5 +1,5 @@
 // The audit log: every change, loss and reordering is found, and nothing that is added can break it.
-#include "concerto/comm/audit_log.hpp"
+#include "comm/audit/audit_log.hpp"
 
 #include <numeric>
 

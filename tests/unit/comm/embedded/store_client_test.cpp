@@ -7,9 +7,8 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/comm/stores.hpp"
-
 #include "comm/embedded/wire.hpp"
+#include "comm/stores.hpp"
 #include "support/inproc_network.hpp"
 
 namespace concerto {

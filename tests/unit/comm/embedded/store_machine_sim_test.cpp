@@ -7,8 +7,7 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/base/rng.hpp"
-
+#include "base/random/rng.hpp"
 #include "comm/embedded/store_machine.hpp"
 
 namespace concerto::embedded {

@@ -3,8 +3,7 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/base/rng.hpp"
-
+#include "base/random/rng.hpp"
 #include "comm/embedded/paged_listing.hpp"
 
 namespace concerto::embedded {

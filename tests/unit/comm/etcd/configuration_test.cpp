@@ -5,9 +5,9 @@
 #include <sys/stat.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/stores.hpp"
 
 #include "comm/etcd/credentials.hpp"
+#include "comm/stores.hpp"
 
 namespace concerto {
 namespace {

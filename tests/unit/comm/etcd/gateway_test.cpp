@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/base/rng.hpp"
+#include "base/random/rng.hpp"
 
 namespace concerto::etcd {
 namespace {

@@ -9,8 +9,7 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/comm/communicators.hpp"
-
+#include "comm/communicators.hpp"
 #include "comm/nccl/nccl_factory.hpp"
 #include "support/fake_nccl/fake_device.hpp"
 #include "support/fake_nccl/fake_nccl.hpp"

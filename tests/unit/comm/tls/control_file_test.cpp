@@ -1,5 +1,5 @@
 // The text of a control file. Where it lies and when it goes is tested with real launchers (e2e/job_test.py).
-#include "concerto/comm/control_file.hpp"
+#include "comm/tls/control_file.hpp"
 
 #include <cstddef>
 #include <string>

@@ -1,5 +1,5 @@
 // Joining: from a token to credentials over a real network; and everybody who is sent away.
-#include "concerto/comm/join.hpp"
+#include "comm/tls/join.hpp"
 
 #include <condition_variable>
 #include <mutex>
@@ -9,7 +9,8 @@
 #include <openssl/pem.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/networks.hpp"
+
+#include "comm/tls/networks.hpp"
 
 namespace concerto {
 namespace {

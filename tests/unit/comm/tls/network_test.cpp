@@ -10,9 +10,10 @@
 #include <sys/stat.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/networks.hpp"
-#include "concerto/comm/stores.hpp"
-#include "concerto/comm/trust.hpp"
+
+#include "comm/stores.hpp"
+#include "comm/tls/networks.hpp"
+#include "comm/trust.hpp"
 
 namespace concerto {
 namespace {

@@ -1,5 +1,5 @@
 // Certificates after the start: who gets which, when they are renewed, and that networks follow.
-#include "concerto/comm/renewal.hpp"
+#include "comm/tls/renewal.hpp"
 
 #include <chrono>
 #include <future>
@@ -8,9 +8,9 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/comm/networks.hpp"
-#include "concerto/comm/run_keys.hpp"
-#include "concerto/comm/stores.hpp"
+#include "comm/run_keys.hpp"
+#include "comm/stores.hpp"
+#include "comm/tls/networks.hpp"
 
 namespace concerto {
 namespace {

@@ -1,15 +1,15 @@
 // Every cell of the table of roles, tried over TLS against the embedded store and guarded listeners; and those who have
 // a role no longer, or never had one here. What is refused must be reported.
-#include "concerto/comm/roles.hpp"
+#include "comm/roles.hpp"
 
 #include <condition_variable>
 #include <mutex>
 
 #include <gmock/gmock.h>
 
-#include "concerto/comm/networks.hpp"
-#include "concerto/comm/stores.hpp"
-#include "concerto/comm/trust.hpp"
+#include "comm/stores.hpp"
+#include "comm/tls/networks.hpp"
+#include "comm/trust.hpp"
 
 namespace concerto::test::of_roles {
 namespace {

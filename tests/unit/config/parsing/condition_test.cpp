@@ -1,5 +1,5 @@
 // Conditions of output.publish_if: what they mean, what is refused, and that no text breaks the reader.
-#include "concerto/config/condition.hpp"
+#include "config/parsing/condition.hpp"
 
 #include <array>
 #include <cmath>
@@ -9,7 +9,8 @@
 #include <gmock/gmock.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/rng.hpp"
+
+#include "base/random/rng.hpp"
 
 namespace concerto::test {
 namespace {

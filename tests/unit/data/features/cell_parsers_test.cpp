@@ -7,9 +7,9 @@
 #include <fmt/format.h>
 #include <gmock/gmock.h>
 
-#include "data/bytes/decoding/nested_values.hpp"
 #include "data/features/column_numbers.hpp"
-#include "data/features/encoding/words.hpp"
+#include "data/features/words.hpp"
+#include "table/bytes/nested_values.hpp"
 
 namespace concerto {
 namespace {

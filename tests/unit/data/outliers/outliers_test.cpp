@@ -5,9 +5,9 @@
 #include <gmock/gmock.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/rng.hpp"
-#include "concerto/data/dataset.hpp"
 
+#include "base/random/rng.hpp"
+#include "data/dataset.hpp"
 #include "data/outliers/extremes.hpp"
 
 namespace concerto::test {

@@ -10,12 +10,12 @@
 #include <gmock/gmock.h>
 #include <unistd.h>
 
-#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
-#include "concerto/data/dataset.hpp"
-#include "concerto/data/partition.hpp"
 
+#include "base/checksum.hpp"
+#include "data/dataset.hpp"
+#include "data/partition.hpp"
 #include "unit/train/small_data.hpp"
 
 namespace concerto {

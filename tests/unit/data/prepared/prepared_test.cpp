@@ -11,8 +11,8 @@
 
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
-#include "concerto/data/dataset.hpp"
 
+#include "data/dataset.hpp"
 #include "data/prepared/stored_lines.hpp"
 #include "unit/data/raw_ratings.hpp"
 

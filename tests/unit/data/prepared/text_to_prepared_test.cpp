@@ -6,9 +6,9 @@
 #include <gtest/gtest.h>
 #include <unistd.h>
 
-#include "concerto/data/dataset.hpp"
-#include "concerto/data/reader.hpp"
-#include "concerto/data/synth.hpp"
+#include "data/dataset.hpp"
+#include "data/synth/synth.hpp"
+#include "table/reader.hpp"
 
 namespace concerto {
 namespace {

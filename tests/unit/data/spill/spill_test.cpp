@@ -1,5 +1,5 @@
 // Text that goes through the disk in small batches gives the directory that it gives in memory.
-#include "concerto/data/spill.hpp"
+#include "data/spill/spill.hpp"
 
 #include <barrier>
 #include <map>
@@ -9,11 +9,11 @@
 #include <fmt/format.h>
 #include <gmock/gmock.h>
 
-#include "concerto/base/checksum.hpp"
-#include "concerto/base/rng.hpp"
-
+#include "base/checksum.hpp"
+#include "base/random/rng.hpp"
+#include "data/pair_sample.hpp"
 #include "data/prepared/prepared_directory.hpp"
-#include "data/spill/files/job_preparation.hpp"
+#include "data/spill/job_preparation.hpp"
 #include "unit/data/reader_support.hpp"
 
 namespace concerto::test {

@@ -1,6 +1,6 @@
 // Synthetic data: exact counts, distinct pairs, the same bytes for any number of threads, and a truth that really is
 // one.
-#include "concerto/data/synth.hpp"
+#include "data/synth/synth.hpp"
 
 #include <algorithm>
 #include <cmath>

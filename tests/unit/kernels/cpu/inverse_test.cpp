@@ -4,8 +4,8 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/base/rng.hpp"
-#include "concerto/compute/dense.hpp"
+#include "base/random/rng.hpp"
+#include "compute/dense.hpp"
 
 namespace concerto {
 namespace {

@@ -7,12 +7,11 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/base/tree_sum.hpp"
-#include "concerto/data/partition.hpp"
-
+#include "base/tree_sum.hpp"
 #include "conformance/backends_under_test.hpp"
 #include "conformance/problems.hpp"
 #include "core/cuda_backend.hpp"
+#include "data/partition.hpp"
 #include "machine.hpp"
 
 namespace concerto::test {

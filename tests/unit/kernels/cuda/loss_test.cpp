@@ -3,10 +3,9 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "concerto/base/rng.hpp"
-#include "concerto/compute/backends.hpp"
-
+#include "base/random/rng.hpp"
 #include "chunk_sums.hpp"
+#include "compute/backends.hpp"
 #include "conformance/backends_under_test.hpp"
 #include "conformance/problems.hpp"
 #include "support/simt/machine.hpp"

@@ -4,10 +4,9 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "concerto/train/trainer.hpp"
-
 #include "als/rows/row_solver.hpp"
 #include "runtime/runtime.hpp"
+#include "train/trainer.hpp"
 #include "unit/train/small_data.hpp"
 
 namespace concerto::cuda {

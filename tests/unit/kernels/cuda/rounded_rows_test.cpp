@@ -5,8 +5,7 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/compute/backends.hpp"
-
+#include "compute/backends.hpp"
 #include "compute/quantized_rows.hpp"
 #include "train/row_store.hpp"
 

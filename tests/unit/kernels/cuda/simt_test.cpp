@@ -9,8 +9,7 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/base/rng.hpp"
-
+#include "base/random/rng.hpp"
 #include "core/bf16.cuh"
 #include "device/launch.cuh"
 #include "runtime/runtime.hpp"

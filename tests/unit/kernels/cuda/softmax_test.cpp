@@ -6,9 +6,8 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/base/rng.hpp"
-#include "concerto/compute/backends.hpp"
-
+#include "base/random/rng.hpp"
+#include "compute/backends.hpp"
 #include "softmax/batch.hpp"
 #include "traits.hpp"
 

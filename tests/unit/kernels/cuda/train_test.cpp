@@ -6,11 +6,10 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "concerto/compute/backends.hpp"
-#include "concerto/train/fold_in.hpp"
-#include "concerto/train/trainer.hpp"
-
+#include "compute/backends.hpp"
 #include "conformance/rounded_gathers.hpp"
+#include "train/solvers/fold_in.hpp"
+#include "train/trainer.hpp"
 #include "unit/train/small_data.hpp"
 
 namespace concerto {

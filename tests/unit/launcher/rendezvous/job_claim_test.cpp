@@ -6,8 +6,8 @@
 #include <gmock/gmock.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/stores.hpp"
 
+#include "comm/stores.hpp"
 #include "support/inproc_network.hpp"
 
 namespace concerto {

@@ -5,8 +5,8 @@
 #include <poll.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/stores.hpp"
 
+#include "comm/stores.hpp"
 #include "support/inproc_network.hpp"
 
 namespace concerto {

@@ -3,7 +3,7 @@
 
 #include <gmock/gmock.h>
 
-#include "concerto/base/rng.hpp"
+#include "base/random/rng.hpp"
 
 namespace concerto {
 namespace {

@@ -5,9 +5,8 @@
 
 #include <gmock/gmock.h>
 
-#include "concerto/base/rng.hpp"
-#include "concerto/comm/run_keys.hpp"
-
+#include "base/random/rng.hpp"
+#include "comm/run_keys.hpp"
 #include "supervise/witness.hpp"
 
 namespace concerto {

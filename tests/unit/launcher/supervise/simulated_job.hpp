@@ -17,9 +17,8 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/base/rng.hpp"
-#include "concerto/comm/run_keys.hpp"
-
+#include "base/random/rng.hpp"
+#include "comm/run_keys.hpp"
 #include "supervise/recovery.hpp"
 
 namespace concerto::test {

@@ -1,5 +1,5 @@
 // Snapshots: what is written comes back whoever wrote it, damage is never believed, and the folder keeps its promises.
-#include "concerto/model/snapshot.hpp"
+#include "model/snapshot/snapshot.hpp"
 
 #include <algorithm>
 #include <future>
@@ -8,11 +8,10 @@
 
 #include <gmock/gmock.h>
 
-#include "concerto/base/checksum.hpp"
-#include "concerto/base/little_endian.hpp"
-#include "concerto/base/rng.hpp"
-#include "concerto/model/snapshot_writer.hpp"
-
+#include "base/checksum.hpp"
+#include "base/codec/little_endian.hpp"
+#include "base/random/rng.hpp"
+#include "model/snapshot/snapshot_writer.hpp"
 #include "unit/model/model_support.hpp"
 
 namespace concerto::test::of_snapshots {

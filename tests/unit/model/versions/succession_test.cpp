@@ -1,5 +1,5 @@
 // A writer that was taken for lost changes nothing when it goes on, and its successor knows how far it had come.
-#include "concerto/model/succession.hpp"
+#include "model/versions/succession.hpp"
 
 #include <chrono>
 #include <filesystem>
@@ -8,9 +8,8 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/base/lock_file.hpp"
-#include "concerto/model/model_writer.hpp"
-
+#include "io/lock_file.hpp"
+#include "model/model_writer.hpp"
 #include "unit/model/model_support.hpp"
 
 namespace concerto::test {

@@ -16,8 +16,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "concerto/model/model_writer.hpp"
-
+#include "model/model_writer.hpp"
 #include "unit/model/model_support.hpp"
 
 namespace concerto::test {

@@ -6,7 +6,7 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/base/little_endian.hpp"
+#include "base/codec/little_endian.hpp"
 
 namespace concerto::serve {
 namespace {

@@ -9,8 +9,8 @@
 #include <gtest/gtest.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/rng.hpp"
 
+#include "base/random/rng.hpp"
 #include "serve/writes/live_events.hpp"
 
 namespace concerto::serve::of_ledgers {

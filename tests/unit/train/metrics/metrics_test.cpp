@@ -1,5 +1,5 @@
 // Metrics against values computed by hand: ties, masks, unknown users and items, caps, fall-backs.
-#include "concerto/train/metrics.hpp"
+#include "train/metrics/metrics.hpp"
 
 #include <cmath>
 
@@ -7,8 +7,8 @@
 #include <gtest/gtest.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/compute/backends.hpp"
 
+#include "compute/backends.hpp"
 #include "unit/train/small_data.hpp"
 
 namespace concerto {

@@ -5,7 +5,7 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/compute/backends.hpp"
+#include "compute/backends.hpp"
 
 namespace concerto::bench {
 namespace {

@@ -8,10 +8,9 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "concerto/comm/stores.hpp"
-#include "concerto/compute/backends.hpp"
-
 #include "cluster/run/asynchronous_training.hpp"
+#include "comm/stores.hpp"
+#include "compute/backends.hpp"
 #include "support/inproc_network.hpp"
 #include "unit/cluster/sync/ranks.hpp"
 

@@ -1,5 +1,5 @@
 // Which shares make an epoch, and shares as bytes.
-#include "concerto/node/epoch_ledger.hpp"
+#include "cluster/async/epochs/epoch_ledger.hpp"
 
 #include <cstddef>
 #include <cstdint>

@@ -1,10 +1,10 @@
 // What a node does next, when it may, and how a level changes. Runs of many nodes under faults are in tests/sim.
-#include "concerto/node/asynchronous.hpp"
+#include "cluster/async/protocol/asynchronous.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "concerto/node/link_watch.hpp"
+#include "cluster/async/protocol/link_watch.hpp"
 
 namespace concerto {
 namespace {

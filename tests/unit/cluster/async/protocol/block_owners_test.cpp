@@ -1,5 +1,5 @@
 // Who owns what as ranks come and go: little moves, and loads stay even.
-#include "concerto/node/block_owners.hpp"
+#include "cluster/async/protocol/block_owners.hpp"
 
 #include <algorithm>
 #include <numeric>
@@ -8,7 +8,7 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/base/rng.hpp"
+#include "base/random/rng.hpp"
 
 namespace concerto {
 namespace {

@@ -1,11 +1,11 @@
 // Messages as bytes and back; bytes that nobody wrote are refused.
-#include "concerto/replication/message.hpp"
+#include "cluster/async/replication/message.hpp"
 
 #include <algorithm>
 
 #include <gtest/gtest.h>
 
-#include "concerto/base/rng.hpp"
+#include "base/random/rng.hpp"
 
 namespace concerto {
 namespace {

@@ -5,7 +5,7 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/replication/replicator.hpp"
+#include "cluster/async/replication/replicator.hpp"
 
 namespace concerto {
 namespace {

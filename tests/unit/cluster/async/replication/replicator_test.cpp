@@ -1,12 +1,11 @@
 // The replicator's promises one by one, on a few blocks. What holds under every fault is the simulation's to show
 // (tests/sim).
-#include "concerto/replication/replicator.hpp"
+#include "cluster/async/replication/replicator.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "concerto/base/rng.hpp"
-
+#include "base/random/rng.hpp"
 #include "support/allocations.hpp"
 #include "support/replicator_group.hpp"
 

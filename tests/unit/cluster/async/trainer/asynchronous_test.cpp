@@ -1,6 +1,6 @@
 // Asynchronous training of several ranks in one thread and virtual time, with real numbers: strong equals the run of
 // one process to the byte; the other levels reach its loss; all copies end equal.
-#include "concerto/train/asynchronous.hpp"
+#include "cluster/async/trainer/asynchronous.hpp"
 
 #include <cmath>
 #include <functional>
@@ -11,9 +11,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "concerto/base/rng.hpp"
-#include "concerto/compute/backends.hpp"
-
+#include "base/random/rng.hpp"
+#include "compute/backends.hpp"
 #include "support/same_bytes.hpp"
 #include "unit/train/recording_backend.hpp"
 #include "unit/train/small_data.hpp"

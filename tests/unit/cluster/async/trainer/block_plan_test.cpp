@@ -4,11 +4,10 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/base/rng.hpp"
-#include "concerto/data/partition.hpp"
-#include "concerto/train/asynchronous.hpp"
-
+#include "base/random/rng.hpp"
+#include "cluster/async/trainer/asynchronous.hpp"
 #include "cluster/async/trainer/entry_selection.hpp"
+#include "data/partition.hpp"
 #include "unit/train/small_data.hpp"
 
 namespace concerto {

@@ -7,8 +7,7 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/compute/backends.hpp"
-
+#include "compute/backends.hpp"
 #include "unit/train/small_data.hpp"
 
 namespace concerto {

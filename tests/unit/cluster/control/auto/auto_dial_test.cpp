@@ -1,5 +1,5 @@
 // The automatic choice over figures that the test makes up, and the meter that makes the real ones.
-#include "concerto/node/auto_dial.hpp"
+#include "cluster/control/auto/auto_dial.hpp"
 
 #include <cstddef>
 #include <limits>

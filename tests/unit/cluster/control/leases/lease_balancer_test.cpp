@@ -1,5 +1,5 @@
 // The balancer with meters of ranks whose speeds are given, and the bytes of its messages.
-#include "concerto/node/lease_balancer.hpp"
+#include "cluster/control/leases/lease_balancer.hpp"
 
 #include <algorithm>
 #include <array>
@@ -11,8 +11,8 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/base/rng.hpp"
-#include "concerto/node/block_owners.hpp"
+#include "base/random/rng.hpp"
+#include "cluster/async/protocol/block_owners.hpp"
 
 namespace concerto {
 namespace {

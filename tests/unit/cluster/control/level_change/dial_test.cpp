@@ -1,5 +1,5 @@
 // The words and bytes of a change, what it does to clocks, and the coordinator's part. Many ranks are in tests/sim.
-#include "concerto/node/dial.hpp"
+#include "cluster/control/level_change/dial.hpp"
 
 #include <cstddef>
 #include <random>
@@ -10,8 +10,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "concerto/node/dial_history.hpp"
-#include "concerto/node/dial_protocol.hpp"
+#include "cluster/control/level_change/dial_history.hpp"
+#include "cluster/control/level_change/dial_protocol.hpp"
 
 namespace concerto {
 namespace {

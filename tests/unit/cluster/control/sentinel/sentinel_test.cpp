@@ -1,5 +1,5 @@
 // Ledgers, permits and messages of the sentinel. Clusters of sentinels under faults are in tests/sim.
-#include "concerto/node/sentinel.hpp"
+#include "cluster/control/sentinel/sentinel.hpp"
 
 #include <cmath>
 #include <cstddef>
@@ -9,7 +9,7 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/base/rng.hpp"
+#include "base/random/rng.hpp"
 
 namespace concerto {
 namespace {

@@ -11,7 +11,7 @@
 #include "cluster/run/sizing/job_sizes.hpp"
 #include "cluster/run/sizing/layout.hpp"
 #include "cluster/sync/sharded_way.hpp"
-#include "setup/machine.hpp"
+#include "machine/machine.hpp"
 #include "unit/train/small_data.hpp"
 
 namespace concerto::test {

@@ -11,9 +11,9 @@
 #include <gtest/gtest.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/rng.hpp"
-#include "concerto/compute/backends.hpp"
 
+#include "base/random/rng.hpp"
+#include "compute/backends.hpp"
 #include "support/same_bytes.hpp"
 
 namespace concerto {

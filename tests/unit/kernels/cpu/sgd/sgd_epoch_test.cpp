@@ -5,11 +5,10 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/base/rng.hpp"
-#include "concerto/base/thread_pool.hpp"
-#include "concerto/compute/backends.hpp"
-#include "concerto/compute/sgd_order.hpp"
-
+#include "base/random/rng.hpp"
+#include "base/thread_pool.hpp"
+#include "compute/backends.hpp"
+#include "compute/sgd_order.hpp"
 #include "support/same_bytes.hpp"
 
 namespace concerto {

@@ -1,8 +1,7 @@
 // Blocks that are cut by bytes, and the tiles by which many threads share them.
-#include "concerto/compute/sgd_order.hpp"
-#include "concerto/data/dataset.hpp"
-
+#include "compute/sgd_order.hpp"
 #include "conformance/sweep_case.hpp"
+#include "data/dataset.hpp"
 #include "sgd/sgd_grid.hpp"
 #include "support/same_bytes.hpp"
 

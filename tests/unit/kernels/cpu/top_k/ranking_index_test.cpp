@@ -1,13 +1,12 @@
 // A RankingIndex, with its screen and without, gives the lists and scores of the cpu backend to the bit.
-#include "concerto/compute/ranking_index.hpp"
+#include "compute/ranking_index.hpp"
 
 #include <numeric>
 
 #include <gtest/gtest.h>
 
-#include "concerto/base/rng.hpp"
-#include "concerto/compute/backends.hpp"
-
+#include "base/random/rng.hpp"
+#include "compute/backends.hpp"
 #include "support/same_bytes.hpp"
 
 namespace concerto::test::of_ranking_indexes {

@@ -7,9 +7,9 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/base/rng.hpp"
-#include "concerto/base/thread_pool.hpp"
-#include "concerto/compute/backends.hpp"
+#include "base/random/rng.hpp"
+#include "base/thread_pool.hpp"
+#include "compute/backends.hpp"
 
 namespace concerto {
 namespace {

@@ -9,9 +9,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "concerto/compute/backends.hpp"
-#include "concerto/train/asynchronous.hpp"
-
+#include "cluster/async/trainer/asynchronous.hpp"
+#include "compute/backends.hpp"
 #include "device/launch.cuh"
 #include "streams.hpp"
 #include "support/same_bytes.hpp"

@@ -12,9 +12,8 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/base/rng.hpp"
-#include "concerto/compute/backends.hpp"
-
+#include "base/random/rng.hpp"
+#include "compute/backends.hpp"
 #include "machine.hpp"
 
 namespace concerto {

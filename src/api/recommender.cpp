@@ -1,0 +1,396 @@
+// Opens, publishes and evaluates a `Recommender`. Its top-N lists are in lists.cpp.
+#include <utility>
+
+#include "concerto/base/error.hpp"
+#include "concerto/model/versions.hpp"
+
+#include "api/entries.hpp"
+#include "api/recommender_state.hpp"
+#include "config/paths.hpp"
+#include "config/train_options.hpp"
+#include "data/spellings.hpp"
+#include "io/storage/storage.hpp"
+#include "load/json_text.hpp"
+#include "load/model_files.hpp"
+#include "load/prepared_source.hpp"
+#include "load/provenance.hpp"
+#include "load/user_items.hpp"
+#include "model/adjustments.hpp"
+#include "model/export/index_vectors.hpp"
+#include "recommend/adjust/cold_share.hpp"
+#include "recommend/cold_rows.hpp"
+#include "recommend/histories.hpp"
+#include "recommend/update/removal.hpp"
+#include "recommend/update/update.hpp"
+#include "run/baselines/item_to_item.hpp"
+#include "run/baselines/other_lists.hpp"
+#include "run/evaluation/evaluation.hpp"
+#include "run/evaluation/list_evaluation.hpp"
+#include "table/typed/table.hpp"
+
+namespace concerto {
+namespace {
+
+/// Returns `raw` with the model's row numbers, filtered and merged as in training.
+HeldOut to_model_rows(const Model& model, const RawRatings& raw, ThreadPool& pool, bool names_unknown = false) {
+  DatasetOptions rules = entry_rules(model, std::nullopt);
+  rules.names_unknown = names_unknown;
+  if (raw.values.empty()) rules.accept_all_values();
+  return build_held_out(raw, model.user_ids, model.item_ids, rules, pool);
+}
+
+bool has_publish_conditions(const Model& model) {
+  return json_string_at(model.config_json, "/output/publish_if/0").has_value();
+}
+
+/// Returns whether `own` was made by updating the model at `path`. That model has already passed the publication
+/// conditions.
+bool is_update_of(const Model& own, const std::filesystem::path& path) {
+  return own.lineage->digest_at(path) && json_string_at(own.trained_json, "/trained_at") ==
+                                             time_of_training(json_object(read_manifest(path), "/trained"));
+}
+
+}  // namespace
+
+Recommender::Recommender(std::unique_ptr<State> state) : state_(std::move(state)) {}
+Recommender::~Recommender() = default;
+Recommender::Recommender(Recommender&&) noexcept = default;
+Recommender& Recommender::operator=(Recommender&&) noexcept = default;
+
+Recommender Recommender::open(const std::filesystem::path& model, const ComputeConfig& compute) {
+  return from_model(open_model(model, "Recommender::open", 2, SeenPart::kPairsAndValues), compute);
+}
+
+Recommender Recommender::open_lazily(const std::filesystem::path& model, const ComputeConfig& compute) {
+  const char* const what = "Recommender::open_lazily";
+  // Let `open_model` load a small remote model completely. Lazy loading would read it twice from S3, and save little.
+  if (storage::is_remote(model))
+    return State::make_recommender(open_model(model, what, 2, SeenPart::kPairsAndValues), compute);
+  require_model(model, what);
+  return State::make_recommender(load_model_lazily(model, SeenPart::kPairsAndValues), compute);
+}
+
+Recommender Recommender::from_model(Model model, const ComputeConfig& compute) {
+  load_all_users(model);
+  return State::make_recommender(std::move(model), compute);
+}
+
+Recommender Recommender::State::make_recommender(Model model, const ComputeConfig& compute) {
+  if (!model.key) model.key = AtRestKey::held_or_read("");  // save() needs the key.
+  auto state = std::make_unique<State>(compute);
+  state->set_model(std::move(model));
+  return Recommender(std::move(state));
+}
+
+Recommender Recommender::State::with_model(Model changed) const {
+  Recommender next = make_recommender(std::move(changed), compute);
+  next.state_->catalog->set_table(catalog->table());
+  return next;
+}
+
+Recommender Recommender::updated(const Ratings& added, const UpdateOptions& options) const {
+  const std::scoped_lock lock(state_->lock);
+  if (!options.backend.empty()) require_update_backend(options.backend, "UpdateOptions::backend");
+  const bool has_ages = weighs_times(model()) || adjustments_of(model()).uses_times();
+  for (const Ratings* ratings : {&added, options.history}) {
+    if (has_ages && ratings != nullptr && ratings->entries_->origin.time_error)
+      throw Error(*ratings->entries_->origin.time_error);
+  }
+  const RawRatings raw = added.entries_->copy_all();
+  const RawRatings history = options.history != nullptr ? options.history->entries_->copy_all() : RawRatings{};
+  const UpdateData data{raw, added.entries_->name_or("the new interactions"), history.size() > 0 ? &history : nullptr,
+                        options.again, options.backend.empty() ? state_->compute.backend : options.backend};
+  ThreadPool& pool = state_->engine.pool();
+  Model result = options.event_store.empty()
+                     ? updated_model(model(), data, pool, options.log)
+                     : updated_from_events(model(), options.event_store, data, pool, options.log);
+  result.readership = model().readership;
+  result.readership &= Readership(options.event_store);
+  for (const Ratings* ratings : {&added, options.history}) {
+    if (ratings != nullptr) result.readership &= ratings->entries_->origin.readership;
+  }
+  return state_->with_model(std::move(result));
+}
+
+Recommender Recommender::clone() const {
+  const std::scoped_lock lock(state_->lock);
+  Recommender copy = state_->with_model(model());
+  copy.state_->run = state_->run;
+  return copy;
+}
+
+Recommender Recommender::without(const RemoveOptions& options) const {
+  const std::scoped_lock lock(state_->lock);
+  return state_->with_model(without_ids(model(), options.users, options.items, state_->engine.pool(), options.log));
+}
+
+Recommender Recommender::with_added(const AddOptions& options) const {
+  Model more = model();
+  add_feature_files(more, options.item_features, options.user_features, options.log);
+  limit_added_items(more, model());
+  more.readership &= note_inputs({{"", options.item_features}, {"", options.user_features}});
+  const std::scoped_lock lock(state_->lock);
+  return state_->with_model(std::move(more));
+}
+
+FactorTable Recommender::index_vectors(Side side) const {
+  if (side == Side::kUsers && model().read_users)
+    return concerto::index_vectors(model(), side, user_rows(model(), {0, model().users.rows()}));
+  return concerto::index_vectors(model(), side, side == Side::kUsers ? model().users : model().items);
+}
+
+std::vector<EpochRecord> Recommender::history() const {
+  return state_->run ? state_->run->outcome.result.epochs : std::vector<EpochRecord>();
+}
+
+const Model& Recommender::model() const noexcept {
+  return state_->model();
+}
+
+CompressedRows Recommender::trained() const noexcept {
+  return model().seen ? model().seen->trained.rows : CompressedRows{};
+}
+
+Ratings Recommender::read(const std::filesystem::path& file, const DataConfig& layout, bool only_pairs) const {
+  require_data(file, "Ratings::read");
+  DataConfig given = layout;
+  if (given.missing == DataConfig().missing) given.missing.clear();  // Empty means as in training.
+  if (!given.events.empty() && entry_rules(model(), std::nullopt).events.empty()) {
+    throw Error(ErrorCode::kBadInput, "the model was trained without event weights; train it again with them",
+                "data.events");
+  }
+  std::string warning;
+  const Log keep_warning([&warning](LogLevel, const std::string& line) { warning = line; });
+  FileRules rules = file_rules(model(), given, {file.string()}, std::nullopt, keep_warning);
+  if (only_pairs) rules = of_pairs(std::move(rules));
+  rules.reading.need_values = false;
+  rules.reading.may_lack_times = data::RegisteredTable::name_at(file).has_value();
+  const std::scoped_lock lock(state_->lock);
+  ThreadPool& pool = state_->engine.pool();
+  Ratings ratings;
+  RawRatings& read = ratings.entries_->read;
+  if (Dataset::is_prepared(file)) {
+    const PreparedSource source(file, pool);
+    const std::string& name = ratings.entries_->origin.name = ratings.entries_->origin.file = file.string();
+    ratings.entries_->origin.readership = Readership(file);
+    if (!only_pairs)
+      require_same_merging(source, PreparedPart::kTraining, name, rules.building.duplicates, rules.building.use_values);
+    rules.reading.keep_times = !only_pairs;
+    read = source.load_interactions(name, rules, pool);
+  } else {
+    ratings.entries_->read_file(file, rules.layouts.options_for(rules.reading, file), !only_pairs, pool);
+  }
+  if (!warning.empty()) read.read_as.warning = warning;
+  if (read.read_as.is_frame) {
+    data::merge_spellings(read.users, model().user_ids);
+    data::merge_spellings(read.items, model().item_ids);
+  }
+  return ratings;
+}
+
+Ratings Recommender::read_lists(const std::filesystem::path& file) const {
+  require_data(file, "lists");
+  const std::scoped_lock lock(state_->lock);
+  Ratings lists;
+  lists.entries_->read =
+      read_external_lists(file, file_rules(model(), {}, {}, std::nullopt, {}), state_->engine.pool());
+  return lists;
+}
+
+std::vector<std::string> Recommender::choices() const {
+  std::vector<std::string> lines;
+  if (!state_->run) return lines;
+  for (const tune::TriedChange& choice : state_->run->setup.choices.choices) lines.push_back(describe(choice));
+  return lines;
+}
+
+void Recommender::save(const std::filesystem::path& model) const {
+  publish(model, {});
+}
+
+void Recommender::save(const std::filesystem::path& model, const std::string& tag) const {
+  publish(model, {.tag = tag});
+}
+
+void Recommender::publish(const std::filesystem::path& model, const PublishOptions& options) const {
+  const std::scoped_lock lock(state_->lock);
+  const Model& own = state_->model();
+  std::optional<State::Run>& run = state_->run;
+  const bool keeps_seen = options.keep_seen.value_or(run ? run->setup.config.output.keep_seen : own.seen != nullptr);
+  if (keeps_seen && !own.seen) {
+    throw Error(ErrorCode::kBadInput,
+                "the model has no seen items to store, because it was saved without them; train it again", "keep_seen");
+  }
+  ModelTarget target(model, options.tag, true);
+  target.keeps_seen = keeps_seen;
+  if (!options.tag.empty()) check_model_target(target);
+  if (!run) {
+    if (options.publish_if ? !options.publish_if->empty() : has_publish_conditions(own)) {
+      if (options.publish_if && is_model(model) && !is_update_of(own, model)) {
+        throw Error(ErrorCode::kBadInput,
+                    "the conditions cannot be checked, because an opened, unpickled or updated model has no test set; "
+                    "save the model directly after training, or remove the conditions",
+                    "output.publish_if");
+      }
+      options.log.warn(
+          "output.publish_if is not checked, because an opened, unpickled or updated model has no test set");
+    }
+    save_model(own, target);
+    return;
+  }
+  TrainingSetup setup = run->setup;
+  OutputConfig& output = setup.config.output;
+  output.model = model.string();
+  output.tag = options.tag;
+  output.keep_seen = keeps_seen;
+  output.publish_if = options.publish_if.value_or(output.publish_if);
+  if (output.publish_if.empty()) {
+    save_model(own, target);
+    return;
+  }
+  TrainingOutcome outcome = run->outcome;
+  require_test_set_for_conditions(output, outcome.test.has_value());
+  setup.options = train_options(setup.config);
+  // Evaluate again, because different conditions may need different metrics.
+  if (outcome.test && outcome.test->facts().has_known_user &&
+      output.publish_if != run->setup.config.output.publish_if) {
+    const EvaluationTask task{
+        *outcome.test, "the test set", trained(), {}, setup.options.metrics, setup.options.clip_to_range};
+    const Log silent;
+    EvaluationResult again = evaluate_model(own, task, state_->engine, MismatchReporter(silent));
+    outcome.result.final_test = std::move(again.values);
+    outcome.popularity = std::move(again.baselines.popularity);
+    outcome.recent_popularity = std::move(again.baselines.recent_popularity);
+    outcome.own_most_frequent = std::move(again.baselines.own_most_frequent);
+  }
+  outcome.result.was_stopped = false;  // The program has seen the stop, and saves the model all the same.
+  const Publication publication = publish_locally(setup, own, outcome, state_->engine, options.log);
+  if (publication.status == PublicationStatus::kRefused) {
+    throw Error(ErrorCode::kBadInput, rejection_message(output.model, publication), "output.publish_if");
+  }
+}
+
+Evaluation Recommender::evaluate_with(const Ratings& held_out, const EvaluateOptions& options) const {
+  const std::scoped_lock lock(state_->lock);
+  ThreadPool& pool = state_->engine.pool();
+  const MismatchReporter fit(options.log);
+  std::vector<Metric> metrics = parse_metrics(options.metrics, model().objective.is_implicit());
+  for (Metric& metric : metrics) metric.keeps_users = options.per_user;
+  if (options.item_to_item) require_ranking(metrics, "item_to_item");
+  std::optional<CompressedRows> training_set;
+  HeldOut given;
+  const bool has_pairs = options.trained != nullptr && options.trained->size() > 0;
+  if ((options.trained == nullptr || options.include_seen) && model().seen) {
+    training_set = trained();
+  } else if (options.trained == nullptr && has_ranking(metrics) &&
+             !options.include_seen.value_or(recommends_repeats(model()))) {
+    throw Error(ErrorCode::kBadInput,
+                "the model does not contain its training data, because it was saved without keep_seen; pass the "
+                "training interactions",
+                "exclude");
+  } else if (has_pairs && !options.include_seen) {
+    given = to_model_rows(model(), options.trained->entries_->copy_all(), pool);
+    check_training_set(options.trained->entries_->name_or("the training set"), given, model(), metrics, pool, fit);
+    training_set = given.known.view();
+  }
+  if (options.item_to_item && !training_set && !has_pairs) {
+    throw Error(ErrorCode::kBadInput,
+                "the item-to-item baseline is built from the training set, so that must be excluded", "item_to_item");
+  }
+  if (held_out.size() == 0) throw Error(ErrorCode::kBadInput, "there are no interactions", "held_out");
+  const Ratings* const history = options.recommend.history;
+  if (history != nullptr && options.include_seen == false)
+    throw Error(ErrorCode::kBadInput, "cannot be false with a history; leave it unset", "include_seen");
+  const FoldedUsers folded =
+      history != nullptr ? state_->fold_in_histories(*history, true, options.log) : FoldedUsers();
+  if (folded.ids.size() == 0) return state_->evaluate(held_out, options, metrics, training_set, nullptr);
+
+  Model copy = model();
+  load_all_users(copy);
+  const Recommender extended = state_->with_model(with_users(std::move(copy), folded));
+  CompressedMatrix seen;
+  if (training_set) {
+    seen = with_seen(*training_set, model().user_ids, extended.model(), folded);
+    training_set = seen.view();
+  }
+  Evaluation evaluation = extended.state_->evaluate(held_out, options, metrics, training_set, &model());
+  for (const RowIndex user : evaluation.model.users)
+    evaluation.user_ids.push_back(extended.model().user_ids.text(user));
+  return evaluation;
+}
+
+Evaluation Recommender::State::evaluate(const Ratings& held_out, const EvaluateOptions& options,
+                                        const std::vector<Metric>& metrics, std::optional<CompressedRows> trained,
+                                        const Model* stored) {
+  ThreadPool& pool = engine.pool();
+  const std::string name = held_out.entries_->name_or("the test set");
+  const RawRatings raw = held_out.entries_->copy_all();
+  if (raw.values.empty() && has_rating_metric(metrics) && !model().objective.is_implicit()) {
+    throw Error(ErrorCode::kBadInput, "rmse and mae need ratings, but the data has no values", name);
+  }
+  const std::string& file = held_out.entries_->origin.file;
+  const HeldOut test =
+      held_out.entries_->has_test_set(pool)
+          ? load_with_id_maps(file, model().user_ids, model().item_ids,
+                              file_rules(model(), {}, {}, std::nullopt, options.log), PreparedPart::kTest, pool)
+          : to_model_rows(model(), raw, pool, options.other_lists != nullptr);
+  const char* const trained_name = stored != nullptr ? "the training set or the history" : "the training set";
+  EvaluationTask task{test, name, trained, trained_name, metrics, options.clip, options.item_to_item};
+  task.lines = &raw;
+  task.stored = stored;
+  std::optional<CompressedMatrix> given;
+  if (options.trained != nullptr && options.include_seen) {
+    given =
+        options.trained->size() == 0
+            ? empty_seen_matrix(model())
+            : map_pairs_to_rows(options.trained->entries_->copy_all(), model().user_ids, model().item_ids, pool).known;
+  }
+  set_exclusions(task, model(), options.include_seen, given ? &*given : nullptr);
+  const RawRatings lists = options.other_lists != nullptr ? options.other_lists->entries_->copy_all() : RawRatings();
+  if (options.other_lists != nullptr) task.other_lists = &lists;
+  QueryWithInputs question;
+  translate_options(options.recommend, options.log, question);
+  apply_list_options(task, *factors, question.query, question.inputs, options.recommend.overlap, pool, options.log);
+  EvaluationResult evaluated = evaluate_model(model(), task, engine, MismatchReporter(options.log));
+  return {std::move(evaluated.values),
+          std::move(evaluated.baselines.popularity),
+          std::move(evaluated.baselines.item_to_item),
+          std::move(evaluated.parts),
+          std::move(evaluated.baselines.recent_popularity),
+          std::move(evaluated.baselines.other_lists),
+          std::move(evaluated.baselines.own_most_frequent)};
+}
+
+std::vector<std::pair<std::string, double>> Recommender::evaluate(const Ratings& held_out, const Ratings& trained,
+                                                                  const std::vector<std::string>& metrics) const {
+  return evaluate_with(held_out, {.metrics = metrics, .trained = &trained}).model.values;
+}
+
+std::vector<std::pair<std::string, double>> Recommender::evaluate(const Ratings& held_out,
+                                                                  const std::vector<std::string>& metrics) const {
+  return evaluate_with(held_out, {.metrics = metrics}).model.values;
+}
+
+Evaluation Recommender::test_evaluation() const {
+  Evaluation evaluation;
+  if (const std::optional<State::Run>& run = state_->run) {
+    evaluation = {run->outcome.result.final_test.value_or(MetricValues()),
+                  run->outcome.popularity,
+                  run->item_to_item,
+                  run->outcome.parts,
+                  run->outcome.recent_popularity,
+                  std::nullopt,
+                  run->outcome.own_most_frequent};
+  }
+  evaluation.model.values = metrics();
+  return evaluation;
+}
+
+std::vector<std::pair<std::string, double>> Recommender::metrics() const {
+  std::vector<std::pair<std::string, double>> values;
+  for (const auto& [name, text] : json_leaves(model().metrics_json, "metrics"))
+    values.emplace_back(name, std::stod(text));
+  return values;
+}
+
+}  // namespace concerto

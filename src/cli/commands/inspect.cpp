@@ -1,0 +1,204 @@
+// `concerto inspect MODEL|DATA`: what a model directory, a prepared directory or a data file is, for people.
+#include <algorithm>
+#include <numeric>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+#include "concerto/model/model.hpp"
+#include "concerto/model/versions.hpp"
+
+#include "base/checksum.hpp"
+#include "cli/commands/commands.hpp"
+#include "cli/output/data_json.hpp"
+#include "cli/output/model_json.hpp"
+#include "cli/output/summary.hpp"
+#include "config/paths.hpp"
+#include "io/storage/listing_cache.hpp"
+#include "io/storage/storage.hpp"
+#include "load/dataset_from_file.hpp"
+#include "load/json_text.hpp"
+#include "load/model_files.hpp"
+#include "load/reading_rules.hpp"
+#include "load/training_data.hpp"
+#include "machine/engine.hpp"
+#include "machine/memory.hpp"
+#include "model/adjustments.hpp"
+#include "model/losses.hpp"
+#include "recommend/cold_rows.hpp"
+#include "run/trained_model.hpp"
+
+namespace concerto {
+namespace {
+
+std::string objective_text(const Objective& objective) {
+  if (const LossInfo& loss = loss_of(objective); !loss.parameters.empty()) {
+    std::string text = fmt::format("implicit feedback, {} loss", loss.name);
+    for (const auto& [name, member] : loss.parameters) text += fmt::format(", {} {}", name, objective.*member);
+    return text;
+  }
+  std::string text = "explicit ratings";
+  if (objective.kind == ObjectiveKind::kImplicitUnobserved) {
+    text = fmt::format("implicit feedback, unobserved weight {}", objective.unobserved_weight);
+  } else if (objective.kind == ObjectiveKind::kImplicitAlpha) {
+    text = fmt::format("implicit feedback, alpha {}, confidence {}", objective.alpha,
+                       objective.confidence == Confidence::kProduct ? "product" : "one_plus");
+  }
+  return text +
+         fmt::format(", regularization {} x count^{}", objective.regularization, objective.regularization_exponent);
+}
+
+std::string id_text(const IdMap& ids) {
+  std::string kind = "strings";
+  if (ids.kind() == IdKind::kIndex) kind = fmt::format("indices from {}", ids.base());
+  if (ids.kind() == IdKind::kInteger) kind = "integers";
+  return fmt::format("{} ({})", ids.used(), kind);
+}
+
+void inspect_model(const std::string& path, bool is_json, std::ostream& out) {
+  std::string manifest;
+  Model model;
+  std::filesystem::path folder;
+  require_model(path, "PATH");
+  do {  // until both are of one model, should it be replaced meanwhile
+    folder = model_folder(path);
+    manifest = is_json ? read_manifest(path) : "";
+    model = open_model(path, "PATH", 1, SeenPart::kPairsAndValues);
+    if (model.read_users) verify_model(path);
+  } while ((is_json && read_manifest(path) != manifest) || model_folder(path) != folder);
+  const std::string tag = folder == path ? "" : folder.filename().string();
+  if (is_json) {
+    out << model_to_json(model, manifest, tag) << '\n';
+    return;
+  }
+  print_row(out, "model", path);
+  if (!tag.empty()) print_row(out, "version", tag);
+  if (model.key) print_row(out, "encrypted", "with the key " + checksum_text(model.key->id()));
+  print_row(out, "users", id_text(model.user_ids));
+  print_row(out, "items", id_text(model.item_ids));
+  const auto side_data = describe_features(model);
+  for (const auto& [label, text] : side_data) print_row(out, label, text);
+  print_row(out, "rank", std::to_string(model.users.rank()));
+  print_row(out, "objective", objective_text(model.objective));
+  if (!model.objective.is_implicit()) {
+    print_row(out, "mean", fmt::format("{:.6g}", model.objective.mean));
+    print_row(out, "biases", model.users.shape().biases ? "yes" : "no");
+  }
+  const std::string range = model.highest_value == kUnknownValueBound
+                                ? "unknown"
+                                : fmt::format("{:.6g} to {:.6g}", model.lowest_value, model.highest_value);
+  print_row(out, "values", model.values_ignored ? "ignored: every interaction counts as 1" : range);
+  print_row(out, "factor bytes",
+            bytes_text(FactorTable::bytes(model.users.shape()) + FactorTable::bytes(model.items.shape())));
+  if (const std::optional<double> share = adjustments_of(model).cold_share)
+    print_row(out, "new items", fmt::format("fill up to {:.1f} % of the lists", 100.0 * *share));
+  if (model.seen) {
+    const EntryIndex pairs = model.seen->trained.rows.entries() + model.seen->untrained.items.columns.size();
+    print_row(out, "seen items", fmt::format("{} interactions are stored", pairs));
+  }
+  if (const auto trained = json_string_at(model.trained_json, "/trained_at")) {
+    if (!trained->empty()) print_row(out, "trained", *trained);
+    print_row(out, "updated",
+              fmt::format("{}; updates since training: {}", json_string_at(model.trained_json, "/at").value_or(""),
+                          json_number(model.trained_json, "/updates").value_or(0.0)));
+  } else if (const auto at = json_string_at(model.trained_json, "/at")) {
+    print_row(
+        out, "trained",
+        fmt::format("{}, on {} interactions from {}", *at, json_number(model.trained_json, "/entries").value_or(0.0),
+                    json_string_at(model.trained_json, "/data").value_or("")));
+  }
+  for (const auto& [name, value] : json_leaves(model.metrics_json, path)) print_row(out, "test " + name, value);
+  out << "\nconfiguration\n";
+  for (const auto& [name, value] : json_leaves(model.config_json, path)) print_setting(out, name, value);
+}
+
+/// "0 empty; 10th percentile 3, median 17, 90th percentile 96, maximum 2314". Percentiles are of the non-empty rows.
+std::string distribution_text(const CompressedRows& ratings) {
+  std::vector<EntryIndex> counts;
+  for (RowIndex row = 0; row < ratings.rows; ++row) {
+    if (ratings.count(row) != 0) counts.push_back(ratings.count(row));
+  }
+  if (counts.empty()) return "none";
+  std::sort(counts.begin(), counts.end());
+  const auto at = [&](double share) {
+    return counts[static_cast<std::size_t>(share * static_cast<double>(counts.size() - 1))];
+  };
+  return fmt::format("{} empty; 10th percentile {}, median {}, 90th percentile {}, maximum {}",
+                     ratings.rows - counts.size(), at(0.1), at(0.5), at(0.9), counts.back());
+}
+
+void print_data(const std::string& path, const Dataset::Prepared& data, std::ostream& out) {
+  const CompressedRows by_user = data.dataset.by_user();
+  const CompressedRows by_item = data.dataset.by_item();
+  const double cells = static_cast<double>(data.dataset.users().used()) * data.dataset.items().used();
+  print_row(out, Dataset::is_prepared(path) ? "prepared data" : "data", path);
+  print_row(out, "users", id_text(data.dataset.users()));
+  print_row(out, "items", id_text(data.dataset.items()));
+  print_row(out, "entries",
+            fmt::format("{} ({:.4g} % of all user-item pairs)", by_user.entries(),
+                        100.0 * static_cast<double>(by_user.entries()) / std::max(cells, 1.0)));
+  if (data.merging.merged > 0) {
+    print_row(
+        out, "duplicates",
+        fmt::format("{} merged (duplicates = \"{}\")", data.merging.merged, duplicates_name(data.merging.duplicates)));
+  }
+  if (data.held_out) print_row(out, "held out", fmt::format("{} interactions", data.held_out->entries()));
+  if (data.dataset.has_values()) {
+    const auto [low, high] = std::minmax_element(by_user.values.begin(), by_user.values.end());
+    const double sum = std::accumulate(by_user.values.begin(), by_user.values.end(), 0.0);
+    print_row(out, "values",
+              fmt::format("{:.6g} to {:.6g}, mean {:.6g}", *low, *high, sum / static_cast<double>(by_user.entries())));
+  } else {
+    print_row(out, "values", "none");
+  }
+  print_row(out, "entries of users", distribution_text(by_user));
+  print_row(out, "entries of items", distribution_text(by_item));
+}
+
+struct Inspected {
+  Dataset::Prepared data;
+  std::string format;
+  ReadAs read_as;
+};
+
+Inspected load_for_inspection(const InspectArguments& arguments, ThreadPool& pool) {
+  if (Dataset::is_prepared(arguments.path)) return {Dataset::map(arguments.path, pool), "prepared", {}};
+  DataRecord record;
+  BuiltDataset built =
+      build_dataset_from_file([&](const ReadOptions& options) { return read_ratings(arguments.path, options, pool); },
+                              {layout_options(arguments.files), {}}, pool,
+                              [&record](const RawRatings& lines) { record_file_metadata(lines, false, record); });
+  return {{std::move(built.train), std::nullopt, {Duplicates::kLast, built.counts.merged_duplicates}},
+          file_format_names()[static_cast<std::size_t>(record.format)],
+          std::move(record.read_as)};
+}
+
+}  // namespace
+
+void run_inspect(const InspectArguments& arguments, Console& console) {
+  const storage::ListingCache listings;
+  if (refers_to_model(arguments.path)) {
+    inspect_model(arguments.path, arguments.is_json, console.out);
+  } else {
+    const bool is_folder = storage::is_folder(arguments.path) && !Dataset::is_prepared(arguments.path);
+    const std::string problem = is_folder ? why_no_parts(arguments.path) : "";
+    if (!problem.empty()) {
+      throw Error(ErrorCode::kBadInput, "the directory is neither a model nor prepared data: " + problem,
+                  arguments.path);
+    }
+    require_data(arguments.path, "PATH");
+    ThreadPool pool(arguments.compute.threads);
+    require_memory(predict_loading_bytes(arguments.path, true, 0), {arguments.compute.memory_limit_bytes},
+                   "loading " + arguments.path, "");
+    const Inspected inspected = load_for_inspection(arguments, pool);
+    log_reading(inspected.read_as, console.log);
+    if (arguments.is_json) {
+      console.out << data_to_json(inspected.data.dataset, inspected.format, inspected.read_as) << '\n';
+    } else {
+      print_data(arguments.path, inspected.data, console.out);
+    }
+  }
+  console.out << std::flush;
+}
+
+}  // namespace concerto

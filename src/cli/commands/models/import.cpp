@@ -1,0 +1,249 @@
+// `concerto import FACTORS --out MODEL`: builds a model from factors in the npy, text or parquet format of `concerto
+// export`.
+#include <algorithm>
+#include <charconv>
+#include <filesystem>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+#include "concerto/library/recommender.hpp"
+#include "concerto/model/versions.hpp"
+
+#include "api/imported_ids.hpp"
+#include "cli/commands/commands.hpp"
+#include "config/paths.hpp"
+#include "model/export/export_parquet.hpp"
+#include "table/bytes/text_input.hpp"
+#include "table/npz/npy_matrix.hpp"
+#include "table/parser/line_chunks.hpp"
+#include "table/text/values.hpp"
+#include "table/typed/parquet_part.hpp"
+#include "table/typed/parquet_table.hpp"
+
+namespace concerto {
+namespace {
+
+constexpr std::array kExportedColumns{"kind", "id", "features", "bias"};
+
+/// A matrix from a file, with the ids of its rows if they are known.
+struct ImportedMatrix {
+  std::vector<float> values;
+  std::uint32_t columns = 0;
+  ImportedIds ids{};
+};
+
+[[noreturn]] void throw_import_error(std::string problem, const std::filesystem::path& place) {
+  throw Error(ErrorCode::kBadInput, std::move(problem), place.string());
+}
+
+/// Checks the length of the row whose values were added last.
+void end_imported_row(ImportedMatrix& matrix, std::size_t length, const std::string& place) {
+  if (matrix.columns == 0) matrix.columns = static_cast<std::uint32_t>(length);
+  if (length != matrix.columns)
+    throw_import_error(fmt::format("expected {} numbers after the id, found {}", matrix.columns, length), place);
+}
+
+float parse_imported_number(std::string_view text, const std::string& place) {
+  const data::ParsedFloat parsed = data::parse_value(text, data::DecimalMark::kEither);
+  if (parsed.kind != data::NumberKind::kFinite && parsed.kind != data::NumberKind::kNotFinite)
+    throw_import_error(text.empty() ? "a factor or a bias is missing" : data::quote(text) + " is not a number", place);
+  return parsed.value;
+}
+
+float parse_imported_number(const data::Cells& cells, std::size_t row, const std::string& place) {
+  if (cells.is_real() && !cells.is_null(row)) return static_cast<float>(cells.real(row));
+  std::int64_t number = 0;
+  return cells.read_integer(row, number) ? static_cast<float>(number)
+                                         : parse_imported_number(cells.to_text(row), place);
+}
+
+void add_imported_row(ImportedMatrix& matrix, std::string_view id, std::span<const std::string_view> numbers,
+                      const std::string& place) {
+  if (numbers.empty()) throw_import_error("expected an id and its factors, separated by tabs", place);
+  matrix.ids.add(id);
+  for (const std::string_view number : numbers) matrix.values.push_back(parse_imported_number(number, place));
+  end_imported_row(matrix, numbers.size(), place);
+}
+
+/// Reads a text file, detecting its encoding and compression, and calls `add(result, line, number)` for each line.
+/// Lines are numbered from 1.
+template <class Result, class Add>
+Result parse_imported_lines(const std::filesystem::path& file, data::Delimiter delimiter, const Add& add) {
+  data::TextInput input(file, "");
+  return input.with_encoding_fallback([&] {
+    Result result;
+    data::for_each_line(input.open(), file.string(), delimiter, 0, 1,
+                        [&](std::string_view line, std::uint64_t number) { add(result, line, number); });
+    return result;
+  });
+}
+
+ImportedMatrix read_text_matrix(const std::filesystem::path& file) {
+  data::Fields fields;
+  std::string scratch;
+  const auto add = [&](ImportedMatrix& matrix, std::string_view line, std::uint64_t number) {
+    data::split_fields(line, data::Delimiter::kQuotedTab, fields);
+    data::unescape_quotes(line, fields, scratch);
+    while (!fields.empty() && fields.back().empty()) fields.pop_back();
+    if (fields.empty()) return;
+    // Do not trim the id, because the ids of a model from Python may begin or end with spaces.
+    const std::string_view id = line.starts_with('"') ? fields.front() : line.substr(0, line.find('\t'));
+    add_imported_row(matrix, id, std::span(fields).subspan(1), data::place(file.string(), number, 0));
+  };
+  return parse_imported_lines<ImportedMatrix>(file, data::Delimiter::kQuotedTab, add);
+}
+
+std::vector<std::string> read_imported_lines(const std::filesystem::path& file) {
+  auto lines = parse_imported_lines<std::vector<std::string>>(
+      file, data::Delimiter::kTab, [](auto& all, std::string_view line, std::uint64_t) { all.emplace_back(line); });
+  while (!lines.empty() && lines.back().empty()) lines.pop_back();
+  return lines;
+}
+
+ImportedMatrix read_npy_matrix(const std::filesystem::path& file) {
+  data::NpyMatrix matrix = data::read_npy_matrix(file, false);
+  return {std::move(matrix.values), matrix.columns};
+}
+
+/// The imported factors and biases of either the users or the items.
+struct ImportedSide {
+  ImportedSide() = default;
+  ImportedSide(const std::filesystem::path& folder, const std::string& noun, bool is_text) {
+    const char* const extension = is_text ? ".txt" : ".npy";
+    const auto read = is_text ? read_text_matrix : read_npy_matrix;
+    const std::filesystem::path factors_file = folder / (noun + "s" + extension);
+    if (!std::filesystem::exists(factors_file)) throw_import_error("the file does not exist", factors_file);
+    factors = read(factors_file);
+    if (const auto file = folder / (noun + "_ids.txt"); !is_text && std::filesystem::exists(file)) {
+      for (const std::string& id : read_imported_lines(file)) factors.ids.add(id);
+      if (factors.ids.array().values.empty())
+        throw_import_error("the file has no ids; remove it to number the rows from 0", file);
+    }
+    const std::filesystem::path file = folder / (noun + "_biases" + extension);
+    if (!std::filesystem::exists(file)) return;
+    biases = read(file);
+    if (biases.columns != 1 || (is_text && biases.ids != factors.ids)) {
+      throw_import_error(fmt::format("expected one bias for each row of {}, in the same order", factors_file.string()),
+                         file);
+    }
+  }
+
+  [[nodiscard]] GivenFactors as_given_factors() const {
+    return {factors.values, factors.columns, factors.ids.array(), biases.values};
+  }
+
+  ImportedMatrix factors;
+  ImportedMatrix biases;
+};
+
+struct ImportedFactors {
+  ImportedSide users;
+  ImportedSide items;
+  std::optional<double> mean;
+  // Set if the Parquet file has no mean and another program wrote it. That program may have dropped the metadata that
+  // holds the mean.
+  bool may_have_lost_mean = false;
+};
+
+double parse_imported_mean(std::string_view text, const std::filesystem::path& file) {
+  double mean = 0.0;
+  if (std::from_chars(text.begin(), text.end(), mean) != std::from_chars_result{text.end(), {}})
+    throw_import_error("expected one number, the mean rating", file);
+  return mean;
+}
+
+ImportedFactors read_imported_folder(const std::filesystem::path& folder) {
+  const bool is_text = !std::filesystem::exists(folder / "users.npy");
+  ImportedFactors all{{folder, "user", is_text}, {folder, "item", is_text}, {}};
+  if (const auto file = folder / "mean.txt"; std::filesystem::exists(file)) {
+    const std::vector<std::string> lines = read_imported_lines(file);
+    all.mean = parse_imported_mean(lines.empty() ? "" : lines.front(), file);
+  }
+  return all;
+}
+
+ImportedFactors read_imported_table(const data::ParquetTable& table) {
+  std::vector<std::size_t> places;
+  for (const std::string_view name : kExportedColumns) {
+    const auto found = std::ranges::find(table.columns, name, &data::TableColumn::name);
+    if (found != table.columns.end()) {
+      places.push_back(found - table.columns.begin());
+    } else if (name != "bias") {
+      throw_import_error("there is no column " + data::quote(name) + "; pass a table as `concerto export` writes it",
+                         table.name);
+    }
+  }
+  ImportedFactors all;
+  const auto file = data::open_parquet(table.files.front(), {});
+  const std::string mean = file->metadata("mean");
+  all.may_have_lost_mean = mean.empty() && file->metadata(model::kExportMark).empty();
+  if (!mean.empty()) all.mean = parse_imported_mean(mean, table.name);
+  const auto rows = table.rows({places});
+  for (std::uint64_t number = 0; const data::BatchLoader load = rows->reserve();) {
+    const data::RowBatch batch = load();
+    for (std::size_t row = 0; row < batch.rows; ++row, ++number) {
+      const std::string place = rows->format_location(number);
+      const std::string kind = batch.columns[places[0]].to_text(row);
+      if (kind != "user" && kind != "item") throw_import_error(R"(the kind must be "user" or "item")", place);
+      ImportedSide& side = kind == "user" ? all.users : all.items;
+      side.factors.ids.add(batch.columns[places[1]], row, place);
+      const data::Cells& lists = batch.columns[places[2]];
+      if (!lists.is_list() || lists.is_null(row) || lists.length(row) == 0)
+        throw_import_error("the features must be a list of numbers", place);
+      for (std::size_t k = lists.offset(row); k < lists.offset(row + 1); ++k)
+        side.factors.values.push_back(parse_imported_number(lists.elements(), k, place));
+      end_imported_row(side.factors, lists.length(row), place);
+      if (places.size() > 3) side.biases.values.push_back(parse_imported_number(batch.columns[places[3]], row, place));
+    }
+  }
+  return all;
+}
+
+}  // namespace
+
+void run_import(const ImportArguments& arguments, Console& console) {
+  const std::filesystem::path folder = arguments.factors;
+  const bool is_folder = std::filesystem::exists(folder / "users.npy") || std::filesystem::exists(folder / "users.txt");
+  if (!is_folder && !(std::filesystem::is_regular_file(folder) && data::open_table(folder)))
+    throw_import_error(
+        "expected a directory that contains users.npy and items.npy, or users.txt and items.txt, or else a Parquet "
+        "file",
+        folder);
+  require_model_target(arguments.out, arguments.tag, "--out");
+  require_no_overlap({"--out", arguments.out}, {{"FACTORS", folder}});
+  note_inputs({{"FACTORS", folder}});
+  const auto [users, items, mean, may_have_lost_mean] =
+      is_folder ? read_imported_folder(folder) : read_imported_table(data::ParquetTable(data::list_part_files(folder)));
+  const bool has_biases = !users.biases.values.empty() || !items.biases.values.empty();
+  const char* const usual = mean || has_biases ? "explicit" : "implicit";
+  const std::string objective = arguments.objective.empty() ? usual : arguments.objective;
+  if (may_have_lost_mean && arguments.objective != "implicit") {
+    console.log.warn(
+        folder.string() +
+        " has no \"mean\" in its metadata, which rewriting a file may drop, so scores lack any mean rating; "
+        "import the original export, or pass --objective implicit if the model has no ratings");
+  }
+  std::vector<std::string> overrides{"model.objective=" + objective};
+  if (has_biases && objective == "explicit") overrides.emplace_back("model.biases=true");
+  overrides.insert(overrides.end(), arguments.overrides.begin(), arguments.overrides.end());
+  overrides.emplace_back("compute.backend=cpu");
+  const Config config = parse_config("", "command line", overrides, ConfigUse::kAny);
+  const Recommender imported =
+      Recommender::from_factors(users.as_given_factors(), items.as_given_factors(), config, mean.value_or(0.0));
+  const Model& model = imported.model();
+  const ModelTarget target(arguments.out, arguments.tag, true);
+  save_model(model, target);
+  if (console.is_quiet) return;
+  console.begin_summary();
+  console.out << fmt::format("imported {} users and {} items with {} factors to {}", model.users.rows(),
+                             model.items.rows(), model.items.rank(), target.reference().string())
+              << std::endl;
+}
+
+}  // namespace concerto

@@ -1,0 +1,242 @@
+// One rank's part of a training by many: what its node's compute effects do, over a backend that holds a copy of both
+// tables and the entries of the rank's own rows.
+//
+// als and subspace: every rank owns blocks of both tables (shards.hpp). It solves its own rows against its copy of the
+// other side, gives them to the others and takes theirs, so that all copies are equal at each end of a half-sweep, and
+// factors do not depend on the number of ranks (als with cholesky, subspace: to the byte on the cpu).
+// als where the Gram partials of items are fewer bytes than users' factors (collective.hpp): a rank keeps its users to
+// itself, partial systems of items are summed by their owners, items are equal everywhere; factors depend on the number
+// of ranks in their last bits.
+// als with Collective::kProducts: likewise, but the items are solved by distributed conjugate gradient.
+// sgd: every rank owns blocks of users and trains on their entries; parts of the items go round (node/rotation.hpp)
+// with all their state. Items are equal everywhere after an epoch; users' rows are current on their owners, and
+// everywhere in the result unless they are partitioned. Factors depend on the number of ranks, and on nothing else.
+// Sums over rows are made a chunk each and added along the tree of chunks by every rank alike, so that what is decided
+// from them is the same everywhere. Nothing here communicates: buffers and their layout are handed to the driver.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "cluster/recovery/holdings.hpp"
+#include "cluster/sync/node.hpp"
+#include "comm/communicator.hpp"
+#include "compute/backend.hpp"
+#include "data/dataset.hpp"
+#include "train/adopted_course.hpp"
+#include "train/collective.hpp"
+#include "train/salvage.hpp"
+#include "train/shards.hpp"
+#include "train/state.hpp"
+#include "train/trainer.hpp"
+
+namespace concerto {
+
+/// What a gather to one rank moves: the same sizes on all, in the order of ranks; `received` on that rank only.
+struct PartialGather {
+  std::span<const std::byte> mine;
+  std::span<std::byte> received;
+  std::vector<std::size_t> sizes;
+};
+
+[[nodiscard]] ShardPlan shard_plan(const Dataset& data, const TrainOptions& options, const ShardedOptions& sharding);
+
+/// Replicas of users as an epoch has left them.
+struct ReplicaExchange {
+  BlockParcel own;                  ///< for each successor
+  std::vector<BlockParcel> others;  ///< room for those of the rank that is each distance before this one
+};
+
+/// Parts of the items to a rank in the rotation of sgd: one is worked on while the other travels.
+inline constexpr std::uint32_t kPartsPerRank = 2;
+[[nodiscard]] Rotation rotation_of(const TrainOptions& options, const ShardedOptions& sharding);
+
+/// The node's part of the options of a run: ranks, epochs and the schedule that goes with the solver.
+[[nodiscard]] NodeOptions node_options(const TrainOptions& options, const ShardedOptions& sharding);
+
+/// Steps of a half-sweep: as many as fine exchanges like, but none that is short both in computing and in sending,
+/// beside which handing rows over would be felt (2 ranks over loopback, ML-1M, f = 64: 16 steps wait 12 % of the time,
+/// 8 steps 9 %). A pure function of the shapes.
+[[nodiscard]] std::uint32_t best_rounds(const TrainOptions& options, const RowLengths& users, const RowLengths& items,
+                                        Rank ranks);
+
+/// What moves between ranks.
+struct MoveFacts {
+  std::string schedule;                     ///< "alternating", "summing", "rotating"
+  std::string words;                        ///< what moves how, and what another way would cost where there is one
+  std::uint32_t rounds = 0;                 ///< steps of a rank in a sweep
+  LoadFacts load;                           ///< predicted, in the solver's units
+  std::uint64_t least_bytes_per_epoch = 0;  ///< that a rank can send of rows, for equal shares
+};
+
+/// What a rank keeps of the data: views whose rows of others are empty.
+struct RankShare {
+  CompressedRows by_user;
+  CompressedRows by_item;         ///< without entries where users are partitioned
+  const HeldOut* test = nullptr;  ///< own users'; unknown users' on rank 0. nullptr: there is no test part
+  HeldOutFacts whole_test;
+  const HeldOut* validation = nullptr;  ///< as `test`
+  LocalRows user_numbers = {};          ///< of the users in these matrices; global unless users are partitioned
+  std::shared_ptr<const CompressedMatrix> memory = {};  ///< of `by_user`, unless the trainer has it
+};
+
+/// Rows of one of the tables.
+struct TableRows {
+  Side side = Side::kUsers;
+  RowRange rows;
+};
+
+class ShardedWay;
+namespace data {
+class Team;
+}
+
+class ShardedTrainer {
+ public:
+  /// `data`, `test` and `validation` are the whole run's, the same on all ranks, and outlive the trainer; only the
+  /// rank's own rows are asked for, here and where they change. Error{kCorrupt} where own rows of opened data are
+  /// damaged.
+  ShardedTrainer(Backend& backend, const Dataset& data, const SharedHeldOut& test, const SharedHeldOut& validation,
+                 const TrainOptions& options, const std::optional<WarmStart>& warm_start,
+                 const ShardedOptions& sharding);
+  ~ShardedTrainer();
+
+  [[nodiscard]] const ShardPlan& plan() const noexcept;
+  /// The same with the model's sides. See ShardedOptions::is_transposed.
+  [[nodiscard]] ShardPlan model_plan() const;
+  [[nodiscard]] Side model_side(Side side) const noexcept;
+  /// If the trainer is transposed, this reads the interactions of its users.
+  [[nodiscard]] RankShare share() const;
+  [[nodiscard]] bool has_entries() const noexcept;
+
+  /// What all ranks must know of the data before the first epoch: to be exchanged once, then taken up.
+  [[nodiscard]] Exchange facts();
+  void take_facts();
+  /// Instead, on a rank that joins: what another's encode_progress() has of them. Error{kCorrupt} for other bytes.
+  void take_facts(std::string_view progress);
+  [[nodiscard]] bool has_facts() const noexcept;
+
+  /// Before the first epoch, alike on all ranks. Returns the node's first_epoch.
+  std::uint32_t tie(Continuity continuity);
+
+  /// For Concerto's own driver, before the first effect. With `has_link_failed`, the exchange buffers of steps are in
+  /// GPU memory; without it they are in host memory, as they are at first. Sets the rounds of `node` to match.
+  const ShardedWay& exchange_through(std::function<bool()> has_link_failed, NodeOptions& node);
+  /// Likewise. A transposed trainer exchanges ranked lists through `team` while it measures.
+  void measure_with(const data::Team& team);
+
+  // The node's compute effects, one at a time.
+  void begin_sweep(std::uint32_t epoch, Side side);
+  void run_step(const StepId& step);
+  void solve_systems(const StepId& step);
+  void install(const StepId& step);
+  void install_block(const BlockPass& pass);
+  /// With buffers in GPU memory, these two come before measure(), with a barrier of all workers between them.
+  void end_steps();
+  void confirm_steps() noexcept;
+  /// `stop`: this rank has been asked to stop; then all do, after this epoch.
+  /// `adjourn`: it knows of a change of members; then all do.
+  void measure(std::uint32_t epoch, bool stop, bool adjourn = false);
+  /// Does training go on after this epoch? Error on divergence, and where copies differ: naming table, rows and ranks.
+  [[nodiscard]] bool decide(std::uint32_t epoch);
+  /// After decide(): has any rank asked for that?
+  [[nodiscard]] bool is_adjourned() const;
+  /// The objective, with the mean once facts have been taken up.
+  [[nodiscard]] const Objective& objective() const noexcept;
+  /// Training was done elsewhere (asynchronous.hpp): these are the factors after `epoch`; of users at least own rows,
+  /// and all where they are the same on all ranks. measure() and decide() follow, as after an epoch.
+  void adopt(FactorTable users, FactorTable items, bool are_users_apart);
+  /// After adopt(), what else belongs to the state: records of the epochs before, and with sgd the rates of all rows.
+  void adopt_course(std::vector<EpochRecord> epochs, std::span<const float> user_rates,
+                    std::span<const float> item_rates);
+  /// After keep_adopted(), where those epochs were measured; alike on all ranks unless salvage() follows.
+  void adopt_measured(AdoptedCourse course);
+  /// Of a trainer that only_concludes, while training goes on elsewhere; take_share() reads them again.
+  void release_entries();
+  /// What is kept becomes the result, exchanged where not all have it and measured where it has not been.
+  void prepare_result();
+  void measure_result();
+  void take_result();
+
+  /// What this rank has made: all its rows; those that the step has left on the host, once its last compute effect is
+  /// done; and those that only measure() has, at the end of an epoch.
+  [[nodiscard]] std::vector<TableRows> own_rows() const;
+  [[nodiscard]] std::vector<TableRows> changed_rows(const StepId& step) const;
+  [[nodiscard]] std::vector<TableRows> changed_rows_of_epoch() const;
+  /// The host's copy, for the compute lane. A GPU fills it now.
+  [[nodiscard]] const FactorTable& host_table(Side side) const;
+  /// The same, but only the rows that this worker owns are sure to be current.
+  [[nodiscard]] const FactorTable& own_host_rows(Side side) const;
+
+  /// The partial systems of a round, a gather to each rank in their order. This rank's are there once run_step is done;
+  /// solve_systems takes the others'.
+  [[nodiscard]] std::vector<PartialGather> partials(const StepId& step);
+  /// The rows of a round. Own rows are in the buffer once run_step (solve_systems) is done, the others' may be
+  /// installed once the exchange is.
+  [[nodiscard]] Exchange rows(const StepId& step);
+  /// A part's place, to be sent from once run_step is done with it or received into.
+  [[nodiscard]] std::span<std::byte> block(const BlockPass& pass);
+  [[nodiscard]] Exchange sums();
+  [[nodiscard]] Exchange result();
+
+  /// The record of the last decided epoch.
+  [[nodiscard]] const EpochRecord& last_epoch() const;
+  [[nodiscard]] std::span<const EpochRecord> epochs() const noexcept;
+  /// What was kept, measured; the same on all ranks. After take_result(), once.
+  [[nodiscard]] TrainResult finish();
+
+  // Where members change (node/recovery.hpp).
+  [[nodiscard]] Holdings& holdings() noexcept;
+  /// Where users are apart, before the first step: saves what save_epoch() and the exchange of replicas would have.
+  void save_start(std::span<const Rank> successors);
+  /// Where users are apart, before measure(): saves what the next epoch overwrites and a loss would call for, which is
+  /// the items and with sgd own users. Drops what is older than the epoch before, but for the best.
+  [[nodiscard]] ReplicaExchange save_epoch(std::uint32_t epoch, std::span<const Rank> successors);
+  /// Between any two effects, once no exchange touches a buffer: all whole blocks go to holdings(). Until restore() no
+  /// effect is possible, but salvage() is.
+  void suspend();
+  [[nodiscard]] Standing standing() const;
+  /// All but blocks that another rank needs to be as far as this one: facts of the data, records, decisions.
+  [[nodiscard]] std::string encode_progress() const;
+  /// While suspended: solves these users, in order, from the items of their epochs, which are held; and holds them.
+  /// Needs the facts. Error{kCorrupt} where their entries are damaged.
+  void recompute(std::span<const EpochBlock> users);
+  /// Goes on as `plan` says, whose needs for `place` are held, with the share of `sharding`. Error{kCorrupt} where its
+  /// entries are damaged; then it stays suspended.
+  void restore(const ShardedOptions& sharding, const RecoveryPlan& plan, Rank place, std::string_view progress);
+  /// For plan() and share() alone, as after finish().
+  void take_share(const ShardedOptions& sharding);
+  /// After keep_adopted(): of the users only these blocks are what training has made.
+  void limit_adopted_users(std::span<const RowRange> held);
+
+  // Where a run of several ranks cannot go on, at any point before finish().
+  /// What adopt() was given is what there is: every block has been in `epoch` sweeps at least.
+  void keep_adopted(std::uint32_t epoch);
+  /// After keep_adopted(), declares that all blocks have completed that epoch as the last, so nothing is solved again.
+  void close_adopted();
+  /// The last epoch that was decided here, with early stopping the best; 0: none.
+  [[nodiscard]] std::uint32_t kept_epoch() const noexcept;
+  /// Makes the result of that epoch without the other ranks. Where users are apart, or a stop would have solved them
+  /// once more, it costs a half-sweep over all users, whose entries are read a rank's share at a time. Error on
+  /// divergence; Error{kCorrupt} where those entries are damaged.
+  [[nodiscard]] Salvage salvage();
+
+  /// Seconds in compute effects since the start: steps, measuring and all else that is not waiting for others.
+  [[nodiscard]] double compute_seconds() const noexcept;
+  /// Rows solved and bytes packed or installed: progress for the node.
+  [[nodiscard]] std::uint64_t progress() const noexcept;
+  [[nodiscard]] MoveFacts moves() const;
+
+ private:
+  class Impl;
+  std::unique_ptr<Impl> impl_;
+};
+
+}  // namespace concerto

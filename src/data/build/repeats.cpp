@@ -1,0 +1,93 @@
+// Finds and resolves duplicate pairs, one user at a time (see repeats.hpp).
+#include "data/build/repeats.hpp"
+
+#include <algorithm>
+#include <span>
+#include <tuple>
+
+namespace concerto {
+
+namespace {
+
+/// Calls `visit` from several threads with the interactions of each pair, from oldest to newest. Only interactions
+/// marked as `Part::kTrain` in `parts` are included.
+void for_each_pair(const std::vector<Part>& parts, const RawRatings& raw, ThreadPool& pool, const auto& visit) {
+  const auto place = [&raw](EntryIndex i) {
+    return std::tuple(raw.items.values[i], raw.times.empty() ? 0 : raw.times[i], i);
+  };
+  for_each_user(parts, raw, pool, [&](std::span<EntryIndex> own) {
+    std::ranges::sort(own, {}, place);
+    for (std::size_t first = 0, end = 0; first < own.size(); first = end) {
+      while (end < own.size() && raw.items.values[own[end]] == raw.items.values[own[first]]) ++end;
+      visit(own.subspan(first, end - first));
+    }
+  });
+}
+
+}  // namespace
+
+std::vector<Part> mark_replaced_entries(const RawRatings& raw, ThreadPool& pool) {
+  std::vector<Part> parts(raw.size(), Part::kTrain);
+  for_each_pair(parts, raw, pool, [&](std::span<const EntryIndex> pair) {
+    for (const EntryIndex i : pair.first(pair.size() - 1)) parts[i] = Part::kDropped;
+  });
+  return parts;
+}
+
+bool has_negative_returns(std::span<const float> values, const DatasetOptions& options) {
+  const bool adds_up = options.duplicates == Duplicates::kSum || options.duplicates == Duplicates::kKeep;
+  return options.nets_returns && options.use_values && adds_up &&
+         std::ranges::any_of(values, [&options](float value) { return value < 0.0F && options.accepts(value); });
+}
+
+EntryIndex subtract_returns(const RawRatings& raw, std::span<float> values, std::vector<Part>& parts, Part part,
+                            ThreadPool& pool) {
+  constexpr float kRounding = 1e-6F;
+  std::vector<Part> own(parts.size());
+  std::ranges::transform(parts, own.begin(), [part](Part one) { return one == part ? Part::kTrain : Part::kDropped; });
+  const auto before = std::ranges::count(parts, part);
+  for_each_pair(own, raw, pool, [&](std::span<const EntryIndex> pair) {
+    for (std::size_t k = 0; k < pair.size(); ++k) {
+      if (values[pair[k]] >= 0.0F) continue;
+      const float returned = -values[pair[k]];
+      float left = returned;
+      parts[pair[k]] = Part::kDropped;
+      for (std::size_t step = 1; step < pair.size() && left > 0.0F; ++step) {
+        const EntryIndex other = pair[step <= k ? k - step : step];
+        if (values[other] < 0.0F || parts[other] != part) continue;
+        const float taken = std::min(left, values[other]);
+        left -= taken;
+        values[other] -= taken;
+        if (values[other] <= kRounding * returned) parts[other] = Part::kDropped;
+      }
+    }
+  });
+  return static_cast<EntryIndex>(before - std::ranges::count(parts, part));
+}
+
+void forget_overridden_dislikes(const RawRatings& raw, const DatasetOptions& options, std::vector<Part>& parts,
+                                ThreadPool& pool) {
+  if (!options.hides_rejected() || std::ranges::count(raw.values, 0.0F) == 0) return;
+  for_each_pair(std::vector(raw.size(), Part::kTrain), raw, pool, [&](std::span<const EntryIndex> pair) {
+    bool is_overridden = false;
+    for (std::size_t k = pair.size(); k-- > 0;) {
+      const float value = raw.values[pair[k]];
+      if (value == 0.0F && is_overridden) parts[pair[k]] = Part::kForgotten;
+      is_overridden = is_overridden || options.overrides_dislike(value);
+    }
+  });
+}
+
+EntryIndex keep_newest(RawRatings& raw, ThreadPool& pool) {
+  const std::vector<Part> parts = mark_replaced_entries(raw, pool);
+  if (EntryIndex& first = raw.first_never_held_out; first < raw.size())
+    first = static_cast<EntryIndex>(std::ranges::count(std::span(parts).first(first), Part::kTrain));
+  keep_training_part(raw, parts);
+  return parts.size() - raw.size();
+}
+
+bool has_repeats(const RawRatings& raw, ThreadPool& pool) {
+  return std::ranges::count(mark_replaced_entries(raw, pool), Part::kDropped) > 0;
+}
+
+}  // namespace concerto

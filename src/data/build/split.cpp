@@ -1,0 +1,320 @@
+// Splits: an entry is drawn by the ids of its pair and the seed, so that a split depends neither on threads nor on
+// rows, nor on where in the file an entry stands.
+#include "data/build/split.hpp"
+
+#include <algorithm>
+#include <bit>
+#include <cmath>
+#include <cstring>
+#include <numeric>
+#include <span>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+
+#include "data/build/grouping.hpp"
+#include "data/build/time_cut.hpp"
+
+namespace concerto {
+namespace {
+
+constexpr std::size_t kGrain = std::size_t{1} << 16;
+constexpr std::size_t kUsersOfATask = 256;
+
+/// A drawn number for each entry, the same for all entries of a pair. Parts draw different numbers from one seed.
+class Draws {
+ public:
+  Draws(const RawRatings& raw, const IdHashes& hashes, std::uint64_t seed, Part part)
+      : raw_(raw), hashes_(hashes), key_(data::mix_bits(data::mix_bits(seed) + static_cast<std::uint64_t>(part))) {}
+  [[nodiscard]] std::uint64_t bits(EntryIndex entry) const noexcept {
+    return data::mix_bits(
+        key_ ^ data::hash_of_pair(hashes_.users(raw_.users.values[entry]), hashes_.items(raw_.items.values[entry])));
+  }
+  /// Uniform on [0, 1). For new items or users it is the same for all entries of an item or user.
+  [[nodiscard]] double uniform(EntryIndex entry, SplitBy by) const noexcept {
+    const std::uint64_t drawn =
+        by == SplitBy::kNewItems   ? data::mix_bits(key_ ^ hashes_.items(raw_.items.values[entry]))
+        : by == SplitBy::kNewUsers ? data::mix_bits(key_ ^ hashes_.users(raw_.users.values[entry]))
+                                   : bits(entry);
+    return static_cast<double>(drawn >> 11U) * 0x1p-53;
+  }
+
+ private:
+  const RawRatings& raw_;
+  const IdHashes& hashes_;
+  std::uint64_t key_;
+};
+
+// Shares are decimal fractions: 0.29 * 100 must count as 29, not as 28.999999999999996.
+constexpr double kShareSlack = 1e-9;
+
+[[nodiscard]] EntryIndex floor_share(double share, EntryIndex count) {
+  return static_cast<EntryIndex>(std::floor(share * static_cast<double>(count) + kShareSlack));
+}
+
+void split_at_random(std::vector<Part>& parts, Part target, const Draws& draws, const SplitOptions& options,
+                     ThreadPool& pool) {
+  pool.parallel_for(parts.size(), kGrain, [&](std::size_t begin, std::size_t end, unsigned) {
+    for (std::size_t i = begin; i < end; ++i) {
+      if (parts[i] == Part::kTrain && draws.uniform(i, options.by) < options.share) parts[i] = target;
+    }
+  });
+}
+
+/// Takes floor(share * count) of each user's pairs, those with the lowest draws: each subset is equally likely, and a
+/// few entries more or less change few of them.
+void split_each_user(std::vector<Part>& parts, Part target, const RawRatings& raw, const Draws& draws, double share,
+                     ThreadPool& pool) {
+  struct Drawn {
+    std::uint64_t bits;
+    std::uint32_t item;
+    EntryIndex entry;
+    auto operator<=>(const Drawn&) const = default;
+  };
+  for_each_user(parts, raw, pool, [&](std::span<const EntryIndex> own) {
+    std::vector<Drawn> drawn;
+    drawn.reserve(own.size());
+    for (const EntryIndex i : own) drawn.push_back({draws.bits(i), raw.items.values[i], i});
+    std::ranges::sort(drawn);
+    const auto is_new = [&](std::size_t k) { return k == 0 || drawn[k].item != drawn[k - 1].item; };
+    EntryIndex pairs = 0;
+    for (std::size_t k = 0; k < drawn.size(); ++k) pairs += is_new(k) ? 1 : 0;
+    EntryIndex wanted = floor_share(share, pairs);
+    for (std::size_t k = 0; k < drawn.size(); ++k) {
+      if (is_new(k) && wanted-- == 0) break;
+      parts[drawn[k].entry] = target;
+    }
+  });
+}
+
+/// Takes the last ceil(share * count) of each user's entries, leaving at least one. Equal times are put in order by
+/// drawing; without times the order is the file's.
+void split_last(std::vector<Part>& parts, Part target, const RawRatings& raw, const Draws& draws,
+                const SplitOptions& options, ThreadPool& pool) {
+  const auto is_earlier = [&](EntryIndex a, EntryIndex b) {
+    if (raw.times[a] != raw.times[b]) return raw.times[a] < raw.times[b];
+    const std::uint64_t drawn_a = draws.bits(a);
+    const std::uint64_t drawn_b = draws.bits(b);
+    return drawn_a != drawn_b ? drawn_a < drawn_b : a < b;
+  };
+  for_each_user(parts, raw, pool, [&](std::span<EntryIndex> own) {
+    if (own.size() < 2) return;
+    const EntryIndex taken = std::min(ceil_share(options.share, own.size()), own.size() - 1);
+    const auto first_taken = own.end() - static_cast<std::ptrdiff_t>(taken);
+    if (!raw.times.empty() && taken > 0) std::nth_element(own.begin(), first_taken, own.end(), is_earlier);
+    if (options.keeps_baskets && !raw.times.empty() && taken > 0) {
+      const std::int64_t first_basket = raw.times[std::ranges::min(own, is_earlier)];
+      for (const EntryIndex i : own) {
+        if (raw.times[i] >= raw.times[*first_taken] && raw.times[i] > first_basket) parts[i] = target;
+      }
+      return;
+    }
+    for (auto position = first_taken; position != own.end(); ++position) parts[*position] = target;
+  });
+}
+
+void split_by_time(std::vector<Part>& parts, Part target, const RawRatings& raw, const SplitOptions& options) {
+  constexpr std::size_t kBatch = std::size_t{1} << 18U;
+  const auto total = static_cast<std::size_t>(raw.times.empty() ? 0 : std::ranges::count(parts, Part::kTrain));
+  const auto for_each = [&](const data::TimeBatches::Visit& visit) {
+    if (total == raw.times.size()) return visit(raw.times);
+    std::vector<std::int64_t> batch;
+    for (std::size_t i = 0; i < raw.times.size(); batch.clear()) {
+      for (; i < raw.times.size() && batch.size() < kBatch; ++i) {
+        if (parts[i] == Part::kTrain) batch.push_back(raw.times[i]);
+      }
+      visit(batch);
+    }
+  };
+  split_from(first_held_out_time({total, for_each}, options, target), raw.times, parts, target);
+}
+
+}  // namespace
+
+std::size_t end_of_run(std::span<const Part> parts, std::size_t begin) noexcept {
+  const std::uint64_t same = 0x0101010101010101U * static_cast<std::uint64_t>(parts[begin]);
+  std::size_t end = begin;
+  for (std::uint64_t word = 0; end + sizeof(word) <= parts.size(); end += sizeof(word)) {
+    std::memcpy(&word, &parts[end], sizeof(word));
+    if (word != same) return end + static_cast<std::size_t>(std::countr_zero(word ^ same)) / 8;
+  }
+  while (end < parts.size() && parts[end] == parts[begin]) ++end;
+  return end;
+}
+
+void keep_training_part(RawRatings& raw, std::span<const Part> parts) {
+  const auto for_each_column = [&raw](const auto& visit) {
+    visit(raw.users.values);
+    visit(raw.items.values);
+    if (!raw.values.empty()) visit(raw.values);
+    if (!raw.times.empty()) visit(raw.times);
+  };
+  std::size_t kept = 0;
+  for (std::size_t begin = 0, end = 0; begin < parts.size(); begin = end) {
+    end = end_of_run(parts, begin);
+    if (parts[begin] != Part::kTrain) continue;
+    if (kept < begin)
+      for_each_column([&](auto& all) { std::copy(all.data() + begin, all.data() + end, all.data() + kept); });
+    kept += end - begin;
+  }
+  for_each_column([kept](auto& all) { truncate_array(all, kept); });
+}
+
+void for_each_user(const std::vector<Part>& parts, const RawRatings& raw, ThreadPool& pool,
+                   const std::function<void(std::span<EntryIndex>)>& visit) {
+  const IdRanks users = IdRanks::of(raw.users.values, pool);
+  std::vector<EntryIndex> ends(users.size());
+  for (std::size_t i = 0; i < parts.size(); ++i) {
+    if (parts[i] == Part::kTrain) ++ends[users.rank(raw.users.values[i])];
+  }
+  const EntryIndex total = std::accumulate(ends.begin(), ends.end(), EntryIndex{0});
+  std::exclusive_scan(ends.begin(), ends.end(), ends.begin(), EntryIndex{0});
+  std::vector<EntryIndex> positions(total);
+  for (std::size_t i = 0; i < parts.size(); ++i) {
+    if (parts[i] == Part::kTrain) positions[ends[users.rank(raw.users.values[i])]++] = i;
+  }
+  pool.parallel_for(ends.size(), kUsersOfATask, [&](std::size_t begin, std::size_t end, unsigned) {
+    for (std::size_t user = begin; user < end; ++user) {
+      const EntryIndex first = user == 0 ? 0 : ends[user - 1];
+      visit(std::span(positions).subspan(first, ends[user] - first));
+    }
+  });
+}
+
+EntryIndex ceil_share(double share, EntryIndex count) {
+  return static_cast<EntryIndex>(std::ceil(share * static_cast<double>(count) - kShareSlack));
+}
+
+void split_from(std::int64_t first, std::span<const std::int64_t> times, std::span<Part> parts, Part target) {
+  for (std::size_t i = 0; i < parts.size(); ++i) {
+    if (parts[i] == Part::kTrain && times[i] >= first) parts[i] = target;
+  }
+}
+
+void split_off(std::vector<Part>& parts, Part target, const RawRatings& raw, const IdHashes& hashes,
+               const SplitOptions& options, ThreadPool& pool) {
+  const char* const key = target == Part::kTest ? "data.split" : "data.validation";
+  if (!(options.share > 0.0) && !options.is_period()) {
+    throw Error(ErrorCode::kBadInput, "the fraction must be greater than 0, not " + std::to_string(options.share), key);
+  }
+  if (options.share >= 1.0)
+    throw Error(ErrorCode::kBadInput, "a fraction of 1 or more leaves nothing to train on", key);
+  const Draws draws(raw, hashes, options.seed, target);
+  switch (options.by) {
+    case SplitBy::kRandom:
+    case SplitBy::kNewItems:
+    case SplitBy::kNewUsers:
+      split_at_random(parts, target, draws, options, pool);
+      break;
+    case SplitBy::kUser:
+      split_each_user(parts, target, raw, draws, options.share, pool);
+      break;
+    case SplitBy::kLast:
+      split_last(parts, target, raw, draws, options, pool);
+      break;
+    case SplitBy::kTime:
+      split_by_time(parts, target, raw, options);
+      break;
+  }
+}
+
+void drop_by_value(std::vector<Part>& parts, const RawRatings& raw, const DatasetOptions& options,
+                   BuildCounts& counts) {
+  if (!options.filters_values()) return;
+  const bool shows_events = options.shows_events();
+  for (std::size_t i = 0; i < parts.size(); ++i) {
+    const float value = raw.values.empty() ? 1.0F : raw.values[i];
+    if (options.accepts(value)) continue;
+    parts[i] = shows_events && EventWeights::is_shown(value) ? Part::kForgotten : Part::kDropped;
+    ++(options.is_too_low(value) ? counts.below_min_value : counts.above_max_value);
+    if (options.is_only_seen(value)) ++counts.only_seen;
+  }
+}
+
+std::vector<std::uint64_t> ItemAudiences::pairs_of(const std::vector<Part>& parts, const RawRatings& raw) const {
+  std::vector<std::uint64_t> pairs;  // whoever comes again counts once
+  pairs.reserve(parts.size());
+  for (std::size_t i = 0; i < parts.size(); ++i) {
+    if (parts[i] == Part::kTrain) {
+      pairs.push_back(std::uint64_t{items_.rank(raw.items.values[i])} << 32U | raw.users.values[i]);
+    }
+  }
+  sort_distinct(pairs);
+  return pairs;
+}
+
+void ItemAudiences::add(std::span<const std::uint64_t> pairs) {
+  for (const std::uint64_t pair : pairs) ++users_[pair >> 32U];
+}
+
+EntryIndex ItemAudiences::drop_rare(std::vector<Part>& parts, const RawRatings& raw, std::uint32_t least) const {
+  EntryIndex dropped = 0;
+  for (std::size_t i = 0; i < parts.size(); ++i) {
+    if (parts[i] != Part::kTrain || users_[items_.rank(raw.items.values[i])] >= least) continue;
+    parts[i] = Part::kDropped;
+    ++dropped;
+  }
+  return dropped;
+}
+
+std::vector<Part> assign_parts(const RawRatings& raw, const DatasetOptions& options, BuildCounts& counts,
+                               const std::optional<SplitOptions>& test, const std::optional<SplitOptions>& validation,
+                               ThreadPool& pool) {
+  std::vector<Part> parts(raw.size(), Part::kTrain);
+  drop_by_value(parts, raw, options, counts);
+  if (options.min_item_entries > 1) {
+    ItemAudiences audiences(IdRanks::of(raw.items.values, pool));
+    audiences.add(audiences.pairs_of(parts, raw));
+    counts.of_rare_items = audiences.drop_rare(parts, raw, options.min_item_entries);
+  }
+  if (!test && !validation) return parts;
+  const auto draws = [](const std::optional<SplitOptions>& split) { return split && split->by != SplitBy::kTime; };
+  const IdHashes hashes = draws(test) || draws(validation) ? IdHashes(raw) : IdHashes(RawRatings());
+  const auto first = parts.begin() + static_cast<std::ptrdiff_t>(std::min(raw.first_never_held_out, raw.size()));
+  std::replace(first, parts.end(), Part::kTrain, Part::kNeverHeldOut);
+  if (test) split_off(parts, Part::kTest, raw, hashes, *test, pool);
+  if (validation) split_off(parts, Part::kValidation, raw, hashes, *validation, pool);
+  std::replace(first, parts.end(), Part::kNeverHeldOut, Part::kTrain);
+  return parts;
+}
+
+EntryIndex count_not_positive(const std::vector<float>& values, const DatasetOptions& options) {
+  if (options.use_values && !options.counts_not_positive) return 0;
+  const auto is_meant = [&](float value) { return value <= 0.0F && options.accepts(value); };
+  return static_cast<EntryIndex>(std::ranges::count_if(values, is_meant));
+}
+
+Error all_values_dropped(const std::string& what, const DatasetOptions& options) {
+  if (!options.min_value && !options.max_value)
+    return {ErrorCode::kBadInput, what + " have the weight 0; give one of their types a higher weight", "data.events"};
+  if (!options.max_value) return {ErrorCode::kBadInput, what + " are below the minimum value", "data.min_value"};
+  return {ErrorCode::kBadInput,
+          fmt::format("{} are {}above the maximum value", what, options.min_value ? "below the minimum or " : ""),
+          "data.max_value"};
+}
+
+void require_training_part(EntryIndex entries, const BuildCounts& counts, const DatasetOptions& options) {
+  const EntryIndex dropped = counts.below_min_value + counts.above_max_value;
+  if (dropped + counts.merged_duplicates == counts.read) {
+    throw all_values_dropped(fmt::format("all {} interactions", dropped), options);
+  }
+  if (counts.of_rare_items > 0 && entries + counts.held_out == 0) {
+    throw Error(ErrorCode::kBadInput, fmt::format("no item has at least {} users", options.min_item_entries),
+                "data.min_count");
+  }
+  if (counts.returned > 0 && entries == 0)
+    throw Error(ErrorCode::kBadInput,
+                "negative weights cancel all interactions; to treat them as dislikes, set model.alpha", "model.values");
+  if (entries == 0) throw Error(ErrorCode::kBadInput, "no interactions are left to train on", "data.split");
+}
+
+void require_held_out_part(EntryIndex entries, Part part) {
+  if (entries > 0) return;
+  const bool is_test = part == Part::kTest;
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("the fraction is so small that the {} set is empty", is_test ? "test" : "validation"),
+              is_test ? "data.split" : "data.validation");
+}
+
+}  // namespace concerto

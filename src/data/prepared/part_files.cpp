@@ -1,0 +1,70 @@
+// See part_files.hpp. A range is reopened for each read, because a large job has more ranges than a process may have
+// open files.
+#include "data/prepared/part_files.hpp"
+
+#include <algorithm>
+#include <numeric>
+
+#include "concerto/base/error.hpp"
+
+#include "io/storage/storage.hpp"
+
+namespace concerto::prepared {
+
+bool read_local_range(const std::filesystem::path& directory, const FileRange& range, std::uint64_t offset,
+                      std::span<std::byte> bytes) {
+  const std::filesystem::path path = part_folder(directory, range.part) / range.name;
+  if (!storage::is_file(path)) return false;
+  StoredInput(path).read_at(offset, bytes);
+  return true;
+}
+
+void copy_into_file(const std::filesystem::path& path, std::uint64_t bytes, const SharedKey& key,
+                    const std::function<void(std::uint64_t, std::span<std::byte>)>& read) {
+  constexpr std::uint64_t kCopiedTogether = std::uint64_t{1} << 20U;
+  StagedFile file(path);
+  StoredStream stream(key, [&file](std::span<const std::byte> piece) { file.write(piece); });
+  std::vector<std::byte> piece;
+  for (std::uint64_t offset = 0; offset < bytes; offset += piece.size()) {
+    piece.resize(std::min(kCopiedTogether, bytes - offset));
+    read(offset, piece);
+    stream.write(piece);
+  }
+  stream.finish();
+  file.commit();
+}
+
+std::vector<std::uint64_t> PartFiles::lengths(const std::string& name) const {
+  std::vector<std::uint64_t> all;
+  for (const FileRange& range : table_.ranges) {
+    if (range.whole == name) all.push_back(range.bytes);
+  }
+  return all;
+}
+
+void PartFiles::read_at(const std::string& name, std::uint64_t offset, std::span<std::byte> bytes) const {
+  std::uint64_t end = 0;
+  for (const FileRange& range : table_.ranges) {
+    if (range.whole != name) continue;
+    const std::uint64_t first = std::exchange(end, end + range.bytes);
+    if (bytes.empty() || offset >= end) continue;
+    const std::span<std::byte> some = bytes.first(std::min<std::uint64_t>(bytes.size(), end - offset));
+    if (!read_local_range(directory_, range, offset - first, some)) {
+      if (!read_remote_)
+        throw Error(ErrorCode::kCorrupt, "file is missing", part_folder(directory_, range.part) / range.name);
+      read_remote_(range, first, offset - first, some);
+    }
+    offset += some.size();
+    bytes = bytes.subspan(some.size());
+  }
+  if (!bytes.empty()) throw Error(ErrorCode::kCorrupt, "file is truncated", directory_ / name);
+}
+
+void PartFiles::assemble(const std::string& name) const {
+  const std::vector<std::uint64_t> all = lengths(name);
+  if (all.empty() || storage::is_file(directory_ / name)) return;
+  copy_into_file(directory_ / name, std::reduce(all.begin(), all.end()), key_,
+                 std::bind_front(&PartFiles::read_at, this, name));
+}
+
+}  // namespace concerto::prepared

@@ -1,0 +1,42 @@
+// Implements `LockFile` with flock on a file that the holder removes when it unlocks.
+#include "io/lock_file.hpp"
+
+#include <cerrno>
+#include <utility>
+
+#include <fcntl.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/progress/activity.hpp"
+
+namespace concerto {
+
+LockFile::LockFile(std::filesystem::path path) : path_(std::move(path)) {
+  constexpr int kFlags = O_CREAT | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC;
+  for (;;) {
+    // NFS can lock a file only if it is open for writing. However, another user's file may be read-only for us.
+    descriptor_ = ::open(path_.c_str(), O_RDWR | kFlags, 0666);
+    if (descriptor_ < 0) descriptor_ = ::open(path_.c_str(), O_RDONLY | kFlags, 0666);
+    if (descriptor_ < 0) return;
+    const OpaqueWait wait;
+    while (::flock(descriptor_, LOCK_EX) != 0) {
+      if (errno != EINTR && errno != ESTALE) return;
+      if (errno == ESTALE) break;
+    }
+    struct stat held {};
+    struct stat there {};
+    if (::fstat(descriptor_, &held) == 0 && ::stat(path_.c_str(), &there) == 0 && held.st_ino == there.st_ino) return;
+    ::close(descriptor_);  // The previous holder removed the file, so try again.
+  }
+}
+
+LockFile::~LockFile() {
+  if (descriptor_ < 0) return;
+  ::unlink(path_.c_str());
+  (void)::flock(descriptor_, LOCK_UN);  // Unlock explicitly, because a forked child may share the descriptor.
+  ::close(descriptor_);
+}
+
+}  // namespace concerto

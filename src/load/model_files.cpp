@@ -1,0 +1,134 @@
+// Loads models from their directories, either whole or as initial factors for training.
+#include "load/model_files.hpp"
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+
+#include "config/paths.hpp"
+#include "data/partition.hpp"
+#include "io/storage/listing_cache.hpp"
+#include "load/json_text.hpp"
+#include "machine/memory.hpp"
+#include "model/adjustments.hpp"
+
+namespace concerto {
+namespace {
+
+/// If a model's files are larger than this, its user factors are read on demand.
+constexpr std::uint64_t kMostLoadedBytes = std::uint64_t{256} << 20U;
+
+/// Calls `visit(row, old_row)` for the `wanted` rows of `ids` whose id is in `old_ids`. Both id maps are streamed, so
+/// neither stays in memory.
+template <class Visit>
+void match_ids(const IdMap& ids, std::span<const RowRange> wanted, const IdMap& old_ids, const Visit& visit) {
+  ids.stream([&](RowRange ranks) {
+    for (RowIndex rank = ranks.begin; rank < ranks.end; ++rank) {
+      const RowIndex row = ids.row_order()[rank];
+      if (!has_rows(wanted, {row, row + 1})) continue;
+      if (const auto known = old_ids.find_at(ids, rank)) visit(row, *known);
+    }
+    old_ids.stream([](RowRange) {});
+  });
+}
+
+RowIndex count_known(const IdMap& ids, const IdMap& old_ids) {
+  RowIndex count = 0;
+  match_ids(ids, std::vector<RowRange>{{0, ids.size()}}, old_ids,
+            [&](RowIndex row, RowIndex old_row) { count += ids.is_used(row) && old_ids.is_used(old_row) ? 1 : 0; });
+  return count;
+}
+
+void read_known_users(const Model& old, const IdMap& ids, FactorTable& users) {
+  std::vector<std::pair<RowIndex, RowIndex>> sources;
+  match_ids(ids, users.held(), old.user_ids,
+            [&](RowIndex row, RowIndex old_row) { sources.emplace_back(old_row, row); });
+  std::ranges::sort(sources);
+  auto next = sources.begin();
+  for (const RowRange batch : user_batches(old)) {
+    if (next == sources.end() || next->first >= batch.end) continue;
+    const FactorTable read = user_rows(old, batch);
+    for (; next != sources.end() && next->first < batch.end; ++next) {
+      users.copy_rows(read, {next->first - batch.begin, next->first - batch.begin + 1}, next->second);
+    }
+  }
+}
+
+}  // namespace
+
+Model open_model(const std::filesystem::path& path, const std::string& what, unsigned tables, SeenPart seen) {
+  const storage::ListingCache listings;
+  require_model(path, what);
+  const std::uint64_t of_seen = predict_seen_bytes(path);
+  const std::uint64_t of_tables = std::max(predict_model_bytes(path), of_seen) - of_seen;
+  if (of_tables + of_seen > kMostLoadedBytes) return load_model_lazily(path, seen);
+  require_memory(tables * of_tables + (seen == SeenPart::kNone ? 0 : of_seen), {}, "loading the model " + path.string(),
+                 "");
+  return load_model(path, seen);
+}
+
+void load_all_users(Model& model) {
+  if (!model.read_users) return;
+  require_memory(FactorTable::bytes(model.users.shape()), {}, "loading all user factors of the model", "");
+  model.users = std::exchange(model.read_users, {})({0, model.users.rows()});
+}
+
+TableShape shape_of_model(const std::filesystem::path& path) {
+  const std::string manifest = read_manifest(path);
+  TableShape shape;
+  shape.rank = static_cast<std::uint32_t>(json_number(manifest, "/rank").value_or(0.0));
+  shape.biases = json_flag(manifest, "/objective/biases").value_or(false);
+  return shape;
+}
+
+std::optional<WarmStartFactors> load_warm_start(const std::filesystem::path& path, const Dataset& data,
+                                                const TrainOptions& options, const Log* log) {
+  if (path.empty()) return std::nullopt;
+  const auto opened = std::make_shared<Model>(load_model_lazily(path, SeenPart::kNone));
+  if (adjustments_of(*opened).recency > 0.0) *opened = load_model_lazily(path, SeenPart::kPairsAndValues);
+  if (const RowReader& read = adjustments_of(*opened).trained_users) opened->read_users = read;
+  const Model& old = *opened;
+  const auto describe = [](std::uint32_t rank, bool biases) {
+    return fmt::format("rank {} {} biases", rank, biases ? "with" : "without");
+  };
+  if (old.users.rank() != options.rank || old.users.shape().biases != options.objective.biases) {
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("{} has {}, but this run uses {}", path.string(),
+                            describe(old.users.rank(), old.users.shape().biases),
+                            describe(options.rank, options.objective.biases)),
+                "model.warm_start");
+  }
+  WarmStartFactors warm{[opened, &data](FactorTable& users) { read_known_users(*opened, data.users(), users); },
+                        FactorTable({data.items().size(), options.rank, options.objective.biases}), old.trained_pairs,
+                        old.lineage};
+  initialize(warm.items, Side::kItems, options.seed, options.init_stddev);
+  match_ids(data.items(), warm.items.held(), old.item_ids, [&](RowIndex row, RowIndex old_row) {
+    warm.items.copy_rows(trained_items(old), {old_row, old_row + 1}, row);
+  });
+  opened->items = {};
+  opened->adjustments = nullptr;
+  if (log == nullptr) return warm;
+  const RowIndex users = count_known(data.users(), old.user_ids);
+  const RowIndex items = count_known(data.items(), old.item_ids);
+  const std::string taken = fmt::format("warm start from {}: found {} of {} users, {} of {} items", path.string(),
+                                        users, data.users().used(), items, data.items().used());
+  users == 0 || items == 0 ? log->warn(taken + "; check that the model and data.train use the same ids")
+                           : log->info(taken);
+  if (old.objective.is_implicit() != options.objective.is_implicit()) {
+    const auto name = [](const Objective& one) { return one.is_implicit() ? "implicit feedback" : "explicit ratings"; };
+    log->warn(fmt::format("{} was trained on {}, but this run uses {}, so its factors have a different meaning",
+                          path.string(), name(old.objective), name(options.objective)));
+  }
+  return warm;
+}
+
+std::optional<WarmStart> to_warm_start(const std::optional<WarmStartFactors>& warm) {
+  return warm ? std::optional<WarmStart>({nullptr, &warm->items, warm->read_users}) : std::nullopt;
+}
+
+}  // namespace concerto

@@ -1,0 +1,299 @@
+// Translates configuration values into the options of the data layer.
+#include "load/reading_rules.hpp"
+
+#include <algorithm>
+#include <array>
+#include <cctype>
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include "concerto/base/error.hpp"
+
+#include "config/parsing/condition.hpp"
+#include "config/parsing/period.hpp"
+#include "config/paths.hpp"
+#include "data/prepared/stored_lines.hpp"
+#include "load/prepared_source.hpp"
+#include "table/layout/column_names.hpp"
+#include "table/text/times.hpp"
+
+namespace concerto {
+namespace {
+
+// In the order of the enum `Duplicates`.
+constexpr std::array<std::string_view, 4> kDuplicatesNames = {"sum", "last", "keep", "error"};
+
+constexpr std::string_view kLastLine = "last_line";
+
+SplitBy parse_split_by(const std::string& name) {
+  if (name == "random") return SplitBy::kRandom;
+  if (name == "user") return SplitBy::kUser;
+  if (name == "last" || name == "last_basket") return SplitBy::kLast;
+  if (name == "time") return SplitBy::kTime;
+  if (name == "new_items") return SplitBy::kNewItems;
+  if (name == "new_users") return SplitBy::kNewUsers;
+  throw Error(ErrorCode::kBadInput, "must be random, user, last, last_basket, time, new_items or new_users",
+              fmt::format("data.split.by = \"{}\"", name));
+}
+
+bool has_guessed_times(const ReadAs& read_as, const DataConfig& data) {
+  return data.columns.time.empty() && !data::is_known_name(read_as.columns.time, data::ColumnRole::kTime);
+}
+
+/// Applies `suits_split_by_time` to `data.train`. A large file with a time column is accepted without being read,
+/// because the split will report any problem with its timestamps.
+bool file_suits_split_by_time(const DataConfig& data) {
+  constexpr EntryIndex kMostLines = 1'000'000;
+  ReadOptions options = layout_options(data);
+  const ReadAs read_as = recognize(data.train, options);
+  if (read_as.columns.time.empty()) return false;
+  if (!has_guessed_times(read_as, data) || estimate_entries(data.train) > kMostLines) return true;
+  options.keep_times = options.may_lack_values = true;
+  ThreadPool pool(1);
+  try {
+    return suits_split_by_time(read_ratings(data.train, options, pool), data);
+  } catch (const Error& error) {
+    if (error.code() != ErrorCode::kBadInput) throw;
+    return false;
+  }
+}
+
+bool is_name_of_ratings(std::string column) {
+  std::ranges::transform(column, column.begin(), [](unsigned char letter) { return std::tolower(letter); });
+  return column == "overall" || column == "rate" ||
+         std::ranges::any_of(std::array{"rating", "stars", "score", "grade", "vote"},
+                             [&](const char* word) { return column.find(word) != std::string::npos; });
+}
+
+}  // namespace
+
+bool suits_split_by_time(const RawRatings& lines, const DataConfig& data) {
+  if (lines.times.empty() || !has_guessed_times(lines.read_as, data)) return !lines.times.empty();
+  return (data.missing == "skip" || std::ranges::none_of(lines.times, data::is_missing_time)) &&
+         std::ranges::adjacent_find(lines.times, std::not_equal_to()) != lines.times.end();
+}
+
+ReadingRules reading_rules(const ModelConfig& model) {
+  ReadingRules rules;
+  rules.is_implicit = model.objective == "implicit";
+  rules.use_values = !rules.is_implicit || model.values == "weight";
+  rules.need_values = rules.use_values && !model.alpha;
+  if (!model.half_life.empty()) rules.half_life_seconds = parse_duration(model.half_life, "model.half_life");
+  rules.keep_times = model.uses_times();
+  rules.nets_returns = rules.is_implicit && rules.use_values && !model.alpha;
+  if (model.repeat_weight > 0.0) rules.key_requiring_times = "model.repeat_weight";
+  if (model.recency > 0.0) rules.key_requiring_times = "model.recency";
+  if (!model.trend.empty()) rules.key_requiring_times = "model.trend";
+  if (!model.half_life.empty()) rules.key_requiring_times = "model.half_life";
+  rules.keeps_repeats = model.repeats;
+  rules.is_automatic = model.automatic;
+  return rules;
+}
+
+ReadingRules reading_rules(const Config& config) {
+  ReadingRules rules = reading_rules(config.model);
+  const DataConfig& data = config.data;
+  rules.names_duplicates = std::ranges::count(config.named, "data.duplicates") > 0;
+  const bool may_test_later = (data.split && data.split->by == "time") || !data.test.empty();
+  const bool has_catalog = !data.item_features.empty();
+  rules.wants_times =
+      config.model.automatic || (rules.is_implicit && (may_test_later || has_catalog || config.model.repeats));
+  for (const std::string& condition : config.output.publish_if) {
+    const Condition::Reference reference = parse_condition(condition).reference;
+    if (reference < Condition::Reference::kRecentPopularity) continue;
+    if (reference == Condition::Reference::kOwnMostFrequent && !(rules.is_implicit && rules.keeps_repeats))
+      throw Error(ErrorCode::kBadInput, "own_most_frequent needs implicit feedback and model.repeats = true",
+                  "output.publish_if");
+    if (!rules.is_implicit)
+      throw Error(ErrorCode::kBadInput, R"(recent_popularity needs model.objective = "implicit")", "output.publish_if");
+    rules.keep_times = true;
+    rules.key_requiring_times = "output.publish_if";
+  }
+  return rules;
+}
+
+config::ValueKind detect_value_kind(const Config& config) {
+  using config::ValueKind;
+  const bool is_prepared = Dataset::is_prepared(config.data.train);
+  ThreadPool pool(1);
+  const SharedKey key = is_prepared ? AtRestKey::held_or_read(config.security.at_rest_key) : nullptr;
+  const auto source = is_prepared ? std::make_unique<PreparedSource>(config.data.train, pool) : nullptr;
+  ReadOptions options = layout_options(config.data);
+  const ReadAs read_as = source ? source->record.read_as : recognize(config.data.train, options);
+  if (source) {
+    if (!source->has_values()) return ValueKind::kNone;
+    if (source->record.names_objective && !source->record.is_implicit) return ValueKind::kRatings;
+    if (source->files->header().merging.duplicates == Duplicates::kSum) return ValueKind::kAmounts;
+  }
+  const std::string& name = read_as.columns.value;
+  if (!name.empty()) {
+    const bool is_unnamed = !source && read_as.encoding.empty()
+                                ? !read_as.is_parquet
+                                : name.find_first_not_of("0123456789") == std::string::npos;
+    return is_unnamed || is_name_of_ratings(name) ? ValueKind::kRatings : ValueKind::kAmounts;
+  }
+  if (!read_as.columns.user.empty()) return ValueKind::kNone;
+  // Matrix and adjacency files have no columns, so test whether they can be read with values.
+  options.need_values = true;
+  try {
+    (void)recognize(config.data.train, options);
+  } catch (const Error&) {
+    return ValueKind::kNone;
+  }
+  return ValueKind::kRatings;
+}
+
+Config with_data_defaults(Config config, std::optional<bool> has_times) {
+  DataConfig& data = config.data;
+  const bool is_open = std::ranges::count(config.named, "data.split.by") == 0;
+  if (!has_times && Dataset::is_prepared(data.train)) {
+    ThreadPool pool(1);
+    const SharedKey key = AtRestKey::held_or_read(config.security.at_rest_key);
+    const PreparedSource source(data.train, pool);
+    source.complete_settings(config);
+    if (source.record.settings.splits_test()) return config;
+    const bool lacks_some = source.record.has_undated_lines && data.missing != "skip";
+    has_times = source.has_times() && !(lacks_some && has_guessed_times(source.record.read_as, data));
+  }
+  if (!config.model.automatic || !is_open || !(data.splits_test() || data.splits_validation())) return config;
+  if (!has_times) require_data(data.train, "data.train");
+  if (has_times ? *has_times : file_suits_split_by_time(data))
+    (data.split ? *data.split : data.split.emplace()).by = "time";
+  return config;
+}
+
+std::string_view duplicates_name(Duplicates duplicates) {
+  return kDuplicatesNames[static_cast<std::size_t>(duplicates)];
+}
+
+Duplicates parse_duplicates(const std::string& name, bool is_implicit) {
+  if (name.empty()) return is_implicit ? Duplicates::kSum : Duplicates::kLast;
+  const auto* const known = std::ranges::find(kDuplicatesNames, name);
+  if (name == kLastLine) return Duplicates::kLast;
+  if (known != kDuplicatesNames.end()) return static_cast<Duplicates>(known - kDuplicatesNames.begin());
+  throw Error(ErrorCode::kBadInput, "must be one of sum, last, last_line, keep, error",
+              fmt::format("data.duplicates = \"{}\"", name));
+}
+
+void set_duplicates(DatasetOptions& options, const std::string& name, bool is_implicit) {
+  options.duplicates = parse_duplicates(name, is_implicit);
+  options.by_time = name != kLastLine;
+}
+
+FileFormat parse_format(const std::string& name) {
+  const auto& names = file_format_names();
+  const auto found = std::find(names.begin(), names.end(), name);
+  if (found == names.end()) {
+    throw Error(ErrorCode::kBadInput, fmt::format("must be one of {}", fmt::join(names, ", ")),
+                fmt::format("format \"{}\"", name));
+  }
+  return static_cast<FileFormat>(found - names.begin());
+}
+
+MissingEntries parse_missing(const std::string& name) {
+  if (name.empty() || name == "error") return MissingEntries::kError;
+  if (name == "skip") return MissingEntries::kSkip;
+  if (name == "keep") return MissingEntries::kKeep;
+  throw Error(ErrorCode::kBadInput, "must be error, skip or keep", fmt::format("missing \"{}\"", name));
+}
+
+bool has_value_column_setting(const DataConfig& data) {
+  return !data.columns.value.empty() && data.columns.value != "none";
+}
+
+ReadOptions layout_options(const DataConfig& data) {
+  ReadOptions options;
+  options.format = parse_format(data.format);
+  options.columns = {data.columns.user, data.columns.item, data.columns.value, data.columns.time, data.columns.event};
+  options.events = EventWeights(data.events);
+  if (!data.events.empty() && has_value_column_setting(data)) {
+    throw Error(ErrorCode::kBadInput,
+                "a value column cannot be combined with event weights; remove it, or select it as the event column if "
+                "it holds the event types",
+                "data.columns.value");
+  }
+  options.separator = data.separator;
+  options.encoding = data.encoding;
+  if (data.header == "yes") {
+    options.header = HeaderLine::kYes;
+  } else if (data.header == "no") {
+    options.header = HeaderLine::kNo;
+  } else if (data.header != "auto") {
+    throw Error(ErrorCode::kBadInput, "must be yes, no or auto", fmt::format("header \"{}\"", data.header));
+  }
+  options.missing = parse_missing(data.missing);
+  return options;
+}
+
+bool expects_cold_ids(const DataConfig& data) {
+  return !data.item_features.empty() || !data.user_features.empty();
+}
+
+bool splits_by_time(const DataConfig& data) {
+  return !data.validation_period.empty() ||
+         (data.split && (data.split->by.starts_with("last") || data.split->by == "time"));
+}
+
+Splits held_out_splits(const DataConfig& data) {
+  const SplitConfig manner = data.split.value_or(SplitConfig{});
+  const auto split_of = [&manner](double share, const std::string& period, const char* key) {
+    if (period.empty())
+      return SplitOptions{.share = share,
+                          .by = parse_split_by(manner.by),
+                          .seed = manner.seed,
+                          .keeps_baskets = manner.by == "last_basket"};
+    if (const std::optional<SplitOptions> split = config::parse_period(period)) return *split;
+    throw Error(ErrorCode::kBadInput,
+                fmt::format(R"("{}" is neither a duration such as 14d nor a date such as 2024-03-01)", period), key);
+  };
+  Splits splits;
+  if (data.splits_test()) splits.test = split_of(manner.test, manner.period, "data.split");
+  if (data.splits_validation())
+    splits.validation = split_of(data.validation_share, data.validation_period, "data.validation");
+  return splits;
+}
+
+ReadOptions read_options(const DataConfig& data, const ReadingRules& rules) {
+  ReadOptions options = layout_options(data);
+  options.need_values = rules.need_values || data.min_value || data.max_value;
+  if (rules.is_implicit && !data.events.empty()) options.need_values = false;  // A test file may list only pairs.
+  options.forces_indices = data.ids == "indices";
+  // Data that is prepared for later runs keeps lines with a missing value, because only runs that use values would skip
+  // them.
+  const bool spares_lines = rules.is_for_any_run && !rules.need_values && options.missing == MissingEntries::kSkip;
+  options.may_lack_values = (!rules.use_values || spares_lines) && !options.need_values;
+  if (spares_lines && rules.use_values) options.missing_value = prepared::kMissingValue;
+  options.may_lack_times = rules.is_for_any_run && !splits_by_time(data);
+  options.declared_users = data.users;
+  options.declared_items = data.items;
+  return options;
+}
+
+DatasetOptions dataset_options(const DataConfig& data, const ReadingRules& rules) {
+  DatasetOptions options;
+  set_duplicates(options, data.duplicates, rules.is_implicit);
+  options.use_values = rules.use_values;
+  options.keep_times = rules.keep_times;
+  options.keeps_repeats = rules.keeps_repeats;
+  options.keeps_merged = rules.is_for_any_run || rules.needs_repeat_times();
+  options.nets_returns = rules.nets_returns;
+  options.counts_not_positive = rules.is_for_any_run;
+  options.half_life_seconds = rules.half_life_seconds;
+  options.events = data.events;
+  options.min_value = data.min_value;
+  options.max_value = data.max_value;
+  options.outliers = data.outliers == "cap"    ? OutlierAction::kCap
+                     : data.outliers == "keep" ? OutlierAction::kKeep
+                                               : OutlierAction::kError;
+  options.has_ratings = !rules.is_implicit;
+  options.ids = data.ids == "auto" ? IdRule::kAuto : data.ids == "labels" ? IdRule::kLabels : IdRule::kIndices;
+  options.keep_left_out = rules.keep_left_out;
+  options.names_unknown = rules.is_for_any_run || expects_cold_ids(data);
+  options.min_item_entries = data.min_count;
+  options.declared_users = data.users;
+  options.declared_items = data.items;
+  return options;
+}
+
+}  // namespace concerto

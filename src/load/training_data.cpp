@@ -1,0 +1,598 @@
+// See training_data.hpp.
+#include "load/training_data.hpp"
+
+#include <algorithm>
+#include <array>
+#include <filesystem>
+#include <span>
+#include <system_error>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+
+#include "base/checksum.hpp"
+#include "base/system/pages.hpp"
+#include "data/build/held_out.hpp"
+#include "data/partition.hpp"
+#include "data/prepared/stored_lines.hpp"
+#include "data/times/time_batches.hpp"
+#include "events/interactions.hpp"
+#include "io/storage/listing_cache.hpp"
+#include "io/storage/storage.hpp"
+#include "load/prepared_source.hpp"
+#include "load/user_items.hpp"
+#include "load/value_checks.hpp"
+#include "train/metrics/metrics.hpp"
+
+namespace concerto {
+namespace {
+
+namespace fs = std::filesystem;
+
+constexpr std::uint64_t kBytesOfAge = 12;  // An entry then has a time and a weight.
+constexpr std::uint64_t kBytesOfStoredLine = 24;
+
+void require_loading_memory(std::uint64_t bytes, const MemoryBudget& budget, const std::string& file) {
+  const std::uint64_t have = memory_left(budget);
+  if (bytes <= have) return;
+  const auto percent = static_cast<unsigned>(100.0 * static_cast<double>(have) / static_cast<double>(bytes));
+  const std::string share = percent == 0 ? "" : fmt::format(" (at most {}% would fit)", percent);
+  throw memory_error(bytes, have, budget, "loading " + file,
+                     "training will need even more; to load the file, use less data" + share);
+}
+
+void end_if_stopped(const std::stop_token& stop) {
+  if (stop.stop_requested()) throw Error(ErrorCode::kCancelled, "stopped while loading data; nothing was saved");
+}
+
+std::uint64_t combined(std::uint64_t first, std::uint64_t second) {
+  const std::array<std::uint64_t, 2> both = {first, second};
+  return checksum(std::as_bytes(std::span(both)));
+}
+
+LoadedHeldOut set_in_memory(std::optional<HeldOut> entries) {
+  return entries ? LoadedHeldOut(std::make_shared<HeldOut>(*std::move(entries))) : LoadedHeldOut();
+}
+
+LoadedHeldOut stored_set(const Loader& loader, const PreparedSource& source, const std::string& name) {
+  const std::uint64_t unknown_users =
+      name == prepared::kTestPart ? source.files->header().test_unknown_users : source.record.unknown_validation_users;
+  LoadedHeldOut set(prepared::open_part(source.files, name, unknown_users));
+  if (!set.is_there()) return set;
+  if (!loader.rules.use_values) set.ignore_values();
+  if (expects_cold_ids(loader.data))
+    set.read_names = std::bind_front(&PreparedDirectory::named_unknown_of, source.files, name);
+  set.digest = source.files->digest_of(name, /*with_offsets=*/false);
+  return loader.role == LoaderRole::kSingleProcess ? set_in_memory(set.read()) : set;
+}
+
+/// With `train`, this also counts the pairs that are in both.
+PreparedTestFacts facts_of_set(const LoadedHeldOut& set, const Dataset* train = nullptr) {
+  PreparedTestFacts facts;
+  if (set.whole) facts = {0, 0, 0, 0, set.whole->user_ids, set.whole->item_ids, set.whole->not_positive};
+  if (set.whole && train == nullptr) prepared::count_held_out(set.whole->known.view(), nullptr, facts);
+  if (const RowIndex users = set.facts().users; train != nullptr && users > 0) {
+    for (const RowRange batch : cut_batches(users, 8 * (1 + train->entries() / users))) {
+      const std::vector rows{batch};
+      const SharedRows trained(train->local_rows(Side::kUsers, rows));
+      prepared::count_held_out(set.of_users(rows, false, LocalRows(rows)).known.view(), &trained.rows, facts);
+      train->drop_pages();
+    }
+  }
+  facts.known = set.facts().known_entries;
+  facts.entries = set.facts().entries();
+  return facts;
+}
+
+/// `by_user` may have only the offsets.
+void summarize(LoadedData& loaded, const CompressedRows& by_user) {
+  prepared::TrainingSummary& summary = loaded.summary;
+  summary.add(0, by_user);
+  summary.items = loaded.train.lengths(Side::kItems).rows_with_entries();
+  if (summary.has_dominant_user()) summary.busiest_user = loaded.train.users().text(summary.busiest_row);
+  summary.set_latest_time(data::TimeBatches::from_span(loaded.train.times().times).sample());
+  loaded.test_facts = facts_of_set(loaded.test);
+  loaded.validation_facts = facts_of_set(loaded.validation);
+  loaded.unknown_validation_users = loaded.validation.facts().unknown_users;
+  if (loaded.test.whole) loaded.test_visits = loaded.test.whole->visits;
+  if (loaded.validation.whole) loaded.validation_visits = loaded.validation.whole->visits;
+}
+
+/// Lets the pairs of `lines` count as seen. With `spares_trained`, those of the training set do not.
+void leave_out(RawRatings lines, bool spares_trained, LoadedData& loaded, ThreadPool& pool) {
+  if (lines.size() == 0) return;
+  lines.values = std::vector<float>();
+  CompressedMatrix known = take_known_pairs(lines, loaded.train.users(), loaded.train.items(), pool);
+  if (!known.columns.empty()) {
+    if (spares_trained) known = without_pairs(known.view(), loaded.train.by_user());
+    loaded.left_out.push_back(set_in_memory(HeldOut{std::move(known), {}}));
+  }
+  if (loaded.unknown_left_out.size() > 0) append(lines, std::move(loaded.unknown_left_out));
+  loaded.unknown_left_out = std::move(lines);
+}
+
+/// Reads a test or validation file into the rows of the training set, and sets its `facts`.
+LoadedHeldOut read_held_out_file(const Loader& loader, const std::string& file, const LoadedData& loaded,
+                                 PreparedTestFacts& facts, std::vector<VisitEntry>& visits) {
+  end_if_stopped(loader.stop);
+  const Dataset& train = loaded.train;
+  LoadedHeldOut set;
+  if (loader.role != LoaderRole::kSingleProcess && Dataset::is_prepared(file) && file != loader.data.train &&
+      has_same_ids(Dataset::open(file, *loader.pool).dataset, train.users(), train.items()))
+    set = stored_set(loader, PreparedSource(file, *loader.pool), prepared::kTestPart);
+  if (!set.is_there()) {
+    require_loading_memory(predict_part_bytes(file, loader.rules.use_values), loader.budget, file);
+    set = set_in_memory(load_with_id_maps(file, train.users(), train.items(),
+                                          loader.held_out_rules(loaded.format, loaded.read_as), PreparedPart::kTest,
+                                          *loader.pool));
+    visits = set.whole->visits;
+  }
+  facts = facts_of_set(set, loader.role == LoaderRole::kWorker ? nullptr : &train);
+  if (set.whole) facts.merged = set.whole->merged;
+  return set;
+}
+
+/// Reads data.test, unless it names the test set that came with the training data.
+void add_test_file(const Loader& loader, LoadedData& loaded) {
+  const std::string& file = loader.data.test;
+  if (!file.empty() && !(loaded.test.is_there() && is_same_directory(file, loader.data.train)))
+    loaded.test = read_held_out_file(loader, file, loaded, loaded.test_facts, loaded.test_visits);
+}
+
+/// Reads the lines of the validation file, without those of erased users. They get the columns that `like` has.
+RawRatings validation_lines(const Loader& loader, const RawRatings& like, FileFormat format, const ReadAs& training) {
+  const std::string& file = loader.data.validation_file;
+  const FileRules rules = loader.validation_rules(!like.times.empty(), !like.values.empty(), format, training);
+  RawRatings lines = read_entries(file, rules, *loader.pool);
+  // The stored filters and the stored split by time are applied again, and must leave these lines in the training set.
+  if (Dataset::is_prepared(loader.data.train)) {
+    if (const auto kept = loader.data.min_value ? loader.data.min_value : loader.data.max_value;
+        kept && lines.values.empty())
+      lines.values.assign(lines.size(), static_cast<float>(*kept));
+    if (lines.times.empty() && !like.times.empty() && splits_by_time(loader.data))
+      lines.times.assign(lines.size(), std::ranges::min(like.times));
+  }
+  add_interactions(lines, read_erasures(loader.data.event_store));
+  return lines;
+}
+
+/// Gives stored data the times that the run has a use for. Workers read them when they need them.
+void add_stored_times(const Loader& loader, const PreparedDirectory& files, Dataset& train) {
+  const ReadingRules& rules = loader.rules;
+  if (!files.header().has_times || loader.role != LoaderRole::kSingleProcess) return;
+  if (train.is_streamed() && !rules.keep_times) {
+    if (rules.is_automatic)
+      loader.log.warn(
+          "model.auto ignores the timestamps, because the data is streamed from disk; set model.trend to use them");
+    return;
+  }
+  EntryTimes times;
+  const bool are_used = rules.keep_times || rules.is_automatic ||
+                        (rules.wants_times && can_fit_timestamps(train.entries(), loader.budget));
+  if (are_used) times.times = files.times(train.by_user(), std::array{RowRange{0, files.header().users}});
+  if (rules.needs_repeat_times() && are_used) {
+    if (can_fit_timestamps(files.header().merging.merged, loader.budget)) {
+      for_each_repeat(train, &files, std::array{RowRange{0, files.header().users}},
+                      [&times](const MergedEntry& one) { times.merged.push_back(one); });
+    } else {
+      loader.log.warn("the data exceeds the memory, so only the latest time of each repeated pair is used");
+    }
+  }
+  train.set_times(std::move(times));
+}
+
+/// Makes up for the record that a directory lacks. A worker knows only the lengths of the rows.
+void survey_stored(const Loader& loader, LoadedData& loaded) {
+  const Dataset& train = loaded.train;
+  const RowLengths lengths = train.lengths(Side::kUsers);
+  const CompressedRows rows = loader.role == LoaderRole::kSingleProcess
+                                  ? train.by_user()
+                                  : CompressedRows{lengths.rows, 0, lengths.offsets, {}, {}};
+  summarize(loaded, rows);
+  loaded.counts.read = train.entries();
+  loaded.counts.not_positive =
+      static_cast<EntryIndex>(std::ranges::count_if(rows.values, [](float value) { return value <= 0.0F; }));
+  if (loader.rules.hides_held_out() && loaded.test.is_there()) loaded.left_out.push_back(loaded.test);
+  if (rows.values.empty() || !loader.rules.use_values || !loader.data.events.empty()) return;
+  log_outliers(rows, train.users(), train.items(), dataset_options(loader.data, loader.rules), loader.data.train,
+               R"(prepare the data again to cap outliers, or set data.outliers = "keep")", loader.log);
+}
+
+/// Maps a directory whose matrices suit the run, or opens it for a worker.
+LoadedData take_stored(const Loader& loader, const PreparedSource& source, bool streams) {
+  ThreadPool& pool = *loader.pool;
+  const PreparedDirectory& files = *source.files;
+  LoadedData loaded;
+  static_cast<DataRecord&>(loaded) = source.record;
+  loaded.merging = files.header().merging;
+  loaded.pairs = files.pairs();
+  if (loader.role != LoaderRole::kSingleProcess) {
+    loaded.train = Dataset::open(source.files).dataset;
+    loaded.stored = source.files;
+  } else {
+    const std::string& directory = loader.data.train;
+    loaded.train = (streams ? Dataset::map_streamed(directory, pool) : Dataset::map(directory, pool)).dataset;
+  }
+  add_stored_times(loader, files, loaded.train);
+  loaded.test = stored_set(loader, source, prepared::kTestPart);
+  loaded.validation = stored_set(loader, source, prepared::kValidationPart);
+  if (!source.has_record) survey_stored(loader, loaded);
+  if (loader.rules.keep_left_out) {
+    if (LoadedHeldOut set = stored_set(loader, source, prepared::kLeftOutPart); set.is_there())
+      loaded.left_out.push_back(std::move(set));
+    if (!loaded.stored && files.has_file(prepared::kLeftOutLines))
+      loaded.unknown_left_out = prepared::read_lines(files, prepared::kLeftOutLines);
+  }
+  if (!expects_cold_ids(loader.data)) loaded.counts.filtered_items.clear();
+  if (source.record.use_values && !loader.rules.use_values) {
+    loaded.train.ignore_values();
+    loaded.counts.capped = loaded.counts.late;
+    loaded.counts.outliers.resize(loaded.counts.late > 0 ? 1 : 0);
+  }
+  return loaded;
+}
+
+/// Describes the data for comparison with that of other workers. `digest` is that of the training set.
+std::vector<DataPart> data_parts(const LoadedData& loaded, const DataConfig& data, std::uint64_t digest) {
+  const Dataset& train = loaded.train;
+  std::vector<DataPart> parts{{"data.train", digest,
+                               fmt::format("{} users, {} items, {} entries", train.lengths(Side::kUsers).rows,
+                                           train.lengths(Side::kItems).rows, train.entries())}};
+  const auto add = [&](const char* key, const std::string& file, const LoadedHeldOut& set) {
+    if (!set.is_there()) return;
+    const EntryIndex entries = set.facts().entries();
+    const std::uint64_t of_pairs =
+        set.whole ? prepared::digest_of(set.whole->known.view(), /*with_offsets=*/false) : set.digest;
+    const std::uint64_t own = combined(of_pairs, entries);
+    if (file.empty()) {
+      parts.front().digest = combined(parts.front().digest, own);
+    } else {
+      parts.push_back({key, own, fmt::format("{} entries", entries)});
+    }
+  };
+  add("data.test", data.test, loaded.test);
+  add("data.validation", data.validation_file, loaded.validation);
+  return parts;
+}
+
+/// Outliers among held-out ratings are not capped, because that would falsify the metrics.
+void check_held_out_ratings(const Loader& loader, const std::string& file, const LoadedHeldOut& set,
+                            const Dataset& train) {
+  if (loader.rules.is_implicit || file.empty() || !set.is_there()) return;
+  const std::uint64_t bytes = 8 * set.facts().entries() + 32 * std::uint64_t{set.facts().users};
+  if (!set.whole && (loader.role == LoaderRole::kWorker || bytes > memory_left(loader.budget) / 2)) return;
+  const auto whole = set.whole ? set.whole : std::make_shared<HeldOut>(set.read());
+  log_outliers(whole->known.view(), train.users(), train.items(), dataset_options(loader.data, loader.rules), file,
+               "correct the file, because such a value dominates the error metrics", loader.log);
+}
+
+/// Adds the validation file and checks everything. A training set that is not in memory comes with its `digest`.
+LoadedData completed_data(const Loader& loader, LoadedData loaded, std::optional<std::uint64_t> digest = {}) {
+  const DataConfig& data = loader.data;
+  if (!data.validation_file.empty() && !loader.rules.trains_on_validation && !loaded.validation.is_there()) {
+    loaded.validation =
+        read_held_out_file(loader, data.validation_file, loaded, loaded.validation_facts, loaded.validation_visits);
+    if (loader.rules.hides_held_out()) loaded.left_out.push_back(loaded.validation);
+    if (loader.rules.hides_held_out() && !Dataset::is_prepared(data.validation_file))
+      leave_out(validation_lines(loader, {}, loaded.format, loaded.read_as), false, loaded, *loader.pool);
+  }
+  end_if_stopped(loader.stop);
+  check_held_out_ratings(loader, data.test, loaded.test, loaded.train);
+  check_held_out_ratings(loader, data.validation_file, loaded.validation, loaded.train);
+  check_data(loaded, data, loader.rules, loader.log);
+  if (loader.role != LoaderRole::kSingleProcess)
+    loaded.parts = data_parts(loaded, data, digest ? *digest : prepared::digest_of(loaded.train.by_user()));
+  release_freed_memory();
+  loaded.train.drop_pages();
+  return loaded;
+}
+
+/// Checks that data.train can be built in memory, and says that this begins. `source` is null unless it is prepared.
+void begin_building(const Loader& loader, const PreparedSource* source, bool has_times, EntryIndex entries) {
+  const DataConfig& data = loader.data;
+  const ReadingRules& rules = loader.rules;
+  std::uint64_t bytes = source != nullptr
+                            ? kBytesOfStoredLine * entries
+                            : predict_loading_bytes(data.train, rules.use_values, data.users + data.items);
+  if (has_times && (source != nullptr || rules.key_requiring_times != nullptr || rules.is_automatic))
+    bytes += kBytesOfAge * entries;
+  if (loader.joins_validation_file()) {
+    require_joinable_validation(data, rules, "data.validation");
+    bytes += predict_loading_bytes(data.validation_file, rules.use_values, 0);
+  }
+  const std::string name = source != nullptr ? source->name_with_reason(data, rules) : data.train;
+  require_loading_memory(bytes, loader.budget, name);
+  loader.log.info("reading " + name);
+}
+
+}  // namespace
+
+bool is_same_directory(const fs::path& one, const fs::path& other) {
+  std::error_code ignored;
+  return !one.empty() && Dataset::is_prepared(one) &&
+         (storage::normalize_path(one) == storage::normalize_path(other) || fs::equivalent(one, other, ignored));
+}
+
+bool needs_rebuild(const PreparedSource& source, const DataConfig& data, const ReadingRules& rules,
+                   const MemoryBudget& budget, const Log& log) {
+  const char* const key = source.rebuild_reason(data, rules);
+  if (key == nullptr) return false;
+  // Half of the memory stays for training. Workers must agree, so a configured limit counts whole.
+  const std::uint64_t room = budget.configured_bytes > 0 ? budget.configured_bytes : memory_left(budget);
+  const bool fits = (kBytesOfStoredLine + kBytesOfAge) * source.record.counts.read <= room / 2;
+  if (fits || source.rebuild_reason(data, rules, /*only_needs=*/true) != nullptr) return true;
+  log.warn(
+      fmt::format("{} is too large to be built again for {}, so it is used as it was prepared; prepare it with the "
+                  "settings of this "
+                  "run, and with --keep-times if the run uses timestamps",
+                  data.train, key));
+  return false;
+}
+
+HeldOut LoadedHeldOut::read(const data::OwnUsers& own) const {
+  if (whole && own.owns_all_users()) return *whole;
+  const auto is_own = [&own](RowIndex user) {
+    return user == kNoRow ? own.owns_last_user() : own.numbers.local(user) != kNoRow;
+  };
+  HeldOut part = of_users(own.rows(facts().users), own.owns_last_user(), own.numbers);
+  part.unknown_users = own.owns_last_user() ? facts().unknown_users : 0;
+  if (read_names) part.named_unknown = read_names(is_own);
+  for (std::size_t k = 0; whole && k < whole->named_unknown.size(); ++k) {
+    if (is_own(whole->unknown[k].user)) part.named_unknown.push_back(whole->named_unknown[k]);
+  }
+  return part;
+}
+
+UserItems LoadedData::left_out_pairs(const IdMap& users, const IdMap& items, const data::OwnUsers& own) const {
+  ThreadPool alone(1);
+  UserItems all;
+  if (own.team.index() == 0 && stored && stored->has_file(prepared::kLeftOutLines)) {
+    RawRatings lines = prepared::read_lines(*stored, prepared::kLeftOutLines);
+    if (unknown_left_out.size() > 0) append(lines, unknown_left_out);
+    all = untrained_pairs(lines, users, items, alone);
+  } else if (own.team.index() == 0) {
+    all = untrained_pairs(unknown_left_out, users, items, alone);
+  }
+  const RowIndex rows = own.team.gather(users.size()).front();
+  scatter_pairs(all, rows, own);
+  for (const LoadedHeldOut& set : left_out) {
+    const HeldOut part = set.whole && own.owns_all_users() ? HeldOut() : set.read(own);
+    const CompressedRows seen = (set.whole && own.owns_all_users() ? *set.whole : part).known.view();
+    add_pairs(all, EventWeights(merging.events).shows_some() ? pairs_not_shown(seen).view() : seen);
+  }
+  if (all.items.offsets.empty()) return all;
+  all.items.rows = own.numbers.count(rows) + all.other_users.size();
+  all.items.offsets.resize(all.items.rows + std::size_t{1}, all.items.columns.size());
+  all.items.column_count = items.size();
+  return all;
+}
+
+SharedRows own_rows(const Dataset& train, const data::OwnUsers& own) {
+  if (own.owns_all_users()) return train.all_by_user();
+  return SharedRows(train.local_rows(Side::kUsers, own.rows(train.lengths(Side::kUsers).rows)));
+}
+
+std::vector<std::int64_t> times_of_users(const Dataset& train, const PreparedDirectory* stored,
+                                         std::span<const RowRange> users) {
+  const RowLengths lengths = train.lengths(Side::kUsers);
+  if (stored != nullptr && stored->header().has_times) return stored->times(lengths, users);
+  std::vector<std::int64_t> times;
+  for (const RowRange rows : train.times().empty() ? std::span<const RowRange>() : users) {
+    const std::int64_t* const all = train.times().times.data();
+    times.insert(times.end(), all + lengths.offsets[rows.begin], all + lengths.offsets[rows.end]);
+  }
+  return times;
+}
+
+void for_each_repeat(const Dataset& train, const PreparedDirectory* stored, std::span<const RowRange> users,
+                     const std::function<void(const MergedEntry&)>& visit) {
+  const RowLengths lengths = train.lengths(Side::kUsers);
+  if (stored != nullptr) return stored->for_each_merged(lengths, users, visit);
+  const std::vector<MergedEntry>& all = train.times().merged;
+  EntryIndex before = 0;
+  for (const RowRange rows : users) {
+    const EntryIndex begin = lengths.offsets[rows.begin];
+    for (auto one = std::ranges::lower_bound(all, begin, {}, &MergedEntry::entry);
+         one != all.end() && one->entry < lengths.offsets[rows.end]; ++one)
+      visit({one->time, before + one->entry - begin, one->value});
+    before += lengths.offsets[rows.end] - begin;
+  }
+}
+
+bool Loader::has_usable_times() const {
+  if (!rules.wants_times && rules.key_requiring_times == nullptr) return false;
+  const bool has_times = !recognize(data.train, read_options(data, rules)).columns.time.empty();
+  if (has_times || rules.key_requiring_times == nullptr) return has_times;
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("timestamps are required, but no timestamp column was found in {}; set data.columns.time",
+                          data.train),
+              rules.key_requiring_times);
+}
+
+FileRules Loader::training_rules(DataRecord& record, bool has_times, EntryIndex entries, const data::Team& team) const {
+  record.settings = data;
+  record.is_implicit = rules.is_implicit;
+  record.use_values = rules.use_values;
+  record.keeps_repeats = rules.keeps_repeats;
+  record.names_objective = rules.names_objective;
+  FileRules how{read_options(data, rules), dataset_options(data, rules)};
+  how.log = Log([this, &record](LogLevel level, const std::string& line) {
+    level == LogLevel::kWarning ? log.warn(record.reading_warnings.emplace_back(line)) : log.info(line);
+  });
+  how.splits = held_out_splits(data);
+  if (rules.trains_on_validation) how.splits.validation.reset();
+  how.wants_times = rules.wants_times && has_times &&
+                    (rules.is_automatic || rules.is_for_any_run ||
+                     !team.any(!can_fit_timestamps(entries, {budget.configured_bytes})));
+  return how;
+}
+
+FileRules Loader::stored_line_rules(const PreparedSource& source, DataRecord& record, const data::Team& team) const {
+  source.check(data, rules, log);
+  FileRules how = training_rules(record, source.has_times(), source.line_count(), team);
+  if (!source.record.use_values) how.building.use_values = false;
+  how.reading.keep_times = source.has_times() && !source.has_record;  // Such lines are built in one attempt.
+  if (source.record.settings.splits_test()) how.splits.test = held_out_splits(source.record.settings).test;
+  return how;
+}
+
+FileRules Loader::held_out_rules(FileFormat format, const ReadAs& training) const {
+  // The settings that a prepared directory supplies were meant for another file.
+  const bool is_prepared = Dataset::is_prepared(data.train);
+  const ReadOptions stored =
+      is_prepared ? layout_options(PreparedSource(data.train, *pool).record.settings) : ReadOptions();
+  const FileLayouts layouts(training.is_by_contents ? data_config_to_store(data, format, training) : data,
+                            is_prepared && stored.columns == layout_options(data).columns);
+  FileRules beside{read_options(data, rules), dataset_options(data, rules), std::nullopt, layouts, log};
+  const bool is_detectable = stored.format != FileFormat::kAdjacency && stored.format != FileFormat::kLibmf;
+  if (beside.reading.format == stored.format && is_detectable) beside.reading.format = FileFormat::kAuto;
+  beside.reading.expects_adjacency = format == FileFormat::kAdjacency;
+  beside.reading.declared_users = beside.reading.declared_items = 0;  // Further ids are unknown, and no error.
+  beside.reading.need_values = beside.reading.need_values && (rules.need_values || !is_prepared);
+  beside.reading.missing_value = 1.0F;
+  beside.building.keep_times = false;
+  beside.wants_times = rules.is_implicit && rules.wants_times;  // They order the visits of new users.
+  return beside;
+}
+
+FileRules Loader::validation_rules(bool has_times, bool has_values, FileFormat format, const ReadAs& training) const {
+  const std::string& file = data.validation_file;
+  FileRules how = held_out_rules(format, training);
+  how.log = {};
+  how.wants_times = false;
+  const bool needs_times = rules.key_requiring_times != nullptr;
+  how.reading.keep_times =
+      has_times && (needs_times || !recognize(file, how.layouts.options_for(how.reading, file)).columns.time.empty());
+  how.reading.may_lack_times = !needs_times;
+  how.reading.need_values = rules.use_values && has_values;
+  return how;
+}
+
+StoredInteractions Loader::stored_events() const {
+  if (data.event_store.empty()) return {};
+  EventStore store(data.event_store);
+  StoredInteractions stored =
+      read_interactions(store, {}, data.event_position > 0 ? data.event_position : EventStore::kEnd,
+                        {dataset_options(data, rules), !rules.is_implicit}, log, data.event_archive);
+  if (rules.use_values && data.events.empty()) stored.cap = make_value_capper(!rules.is_implicit, store.address(), log);
+  return stored;
+}
+
+LoadedData Loader::build(std::optional<RawRatings> lines,
+                         const std::function<void(const RawRatings&)>& on_lines) const {
+  const auto source =
+      !lines && Dataset::is_prepared(data.train) ? std::make_unique<PreparedSource>(data.train, *pool) : nullptr;
+  LoadedData loaded;
+  const bool has_times = lines || (source ? source->has_times() : has_usable_times());
+  const EntryIndex entries = lines ? 0 : source ? source->line_count() : estimate_entries(data.train);
+  FileRules how = source ? stored_line_rules(*source, loaded) : training_rules(loaded, has_times, entries);
+  if (!lines) begin_building(*this, source.get(), has_times, entries);
+  how.building.keeps_places = on_lines != nullptr;
+  if (!source) how.reading.keep_times = lines.has_value();  // These are built in one attempt.
+
+  const StoredInteractions events = stored_events();
+  Log once = source ? Log() : how.log;
+  const auto read = [&](const ReadOptions& options) {
+    RawRatings raw = lines    ? *std::move(lines)
+                     : source ? source->raw_interactions(options)
+                              : read_ratings(data.train, options, *pool);
+    log_reading(raw.read_as, std::exchange(once, {}));
+    record_file_metadata(raw, !raw.times.empty(), loaded);
+    if (!data.event_store.empty()) add_interactions(raw, events);
+    if (joins_validation_file()) append(raw, validation_lines(*this, raw, raw.format, raw.read_as));
+    end_if_stopped(stop);
+    return raw;
+  };
+  BuiltDataset built = build_dataset_from_file(read, how, *pool, on_lines);
+  loaded.train = std::move(built.train);
+  loaded.test = set_in_memory(std::move(built.test));
+  loaded.validation = set_in_memory(std::move(built.validation));
+  loaded.counts = std::move(built.counts);
+  if (source && !source->record.use_values) loaded.counts.not_positive = source->record.counts.not_positive;
+  loaded.reference_time = built.reference_time;
+  loaded.merging = {how.building.duplicates, loaded.counts.merged_duplicates, data.events};
+  leave_out(std::move(built.left_out), rules.keeps_repeats && !how.building.hides_rejected(), loaded, *pool);
+  summarize(loaded, loaded.train.by_user());
+  if (source && source->has_separate_test()) {
+    loaded.test = read_held_out_file(*this, data.train, loaded, loaded.test_facts, loaded.test_visits);
+    loaded.test_facts.not_positive = source->record.test_facts.not_positive;
+    if (!source->has_record && rules.hides_held_out()) loaded.left_out.push_back(loaded.test);
+  }
+  add_test_file(*this, loaded);
+  return loaded;
+}
+
+LoadedData Loader::load(std::optional<RawRatings> lines) const {
+  const storage::ListingCache listings;
+  if (lines || !Dataset::is_prepared(data.train)) return completed_data(*this, build(std::move(lines)));
+  const PreparedSource source(data.train, *pool);
+  if (needs_rebuild(source, data, rules, budget, log)) return completed_data(*this, build({}));
+  source.check(data, rules, log);
+  const bool is_mapped = role == LoaderRole::kSingleProcess;
+  const bool streams = is_mapped && is_streamed(data.train, budget);
+  if (is_mapped)
+    require_loading_memory(streams ? predict_part_bytes(data.train, true)
+                                   : predict_mapped_bytes(data.train, rules.keep_times || rules.is_automatic),
+                           budget, data.train);
+  log.info((is_mapped ? "reading " : "opening ") + data.train +
+           (streams ? "; it is too large to stay in memory, so it is streamed from disk" : ""));
+  LoadedData loaded = take_stored(*this, source, streams);
+  add_test_file(*this, loaded);
+  const PreparedDirectory& files = *source.files;
+  const std::uint64_t of_ids = combined(files.digest_of("users"), files.digest_of("items"));
+  return completed_data(*this, std::move(loaded), combined(files.digest_of("by_user"), of_ids));
+}
+
+LoadedData Loader::load_prepared_for_job(const PreparedSource& source) const {
+  return completed_data(*this, take_stored(*this, source, false), source.files->digest_of("by_user"));
+}
+
+void record_file_metadata(const RawRatings& about, bool has_times, DataRecord& record) {
+  record.format = about.format;
+  record.read_as = about.read_as;
+  record.shape_users = about.shape_users;
+  record.shape_items = about.shape_items;
+  record.has_read_times = has_times;
+}
+
+void log_reading(const ReadAs& read_as, const Log& log) {
+  const std::string text = describe(read_as);
+  if (!text.empty()) log.info("read as: " + text);
+  if (!read_as.event_hint.empty()) log.warn(read_as.event_hint);
+}
+
+bool can_fit_timestamps(EntryIndex entries, const MemoryBudget& budget) {
+  constexpr std::uint64_t kBytesOfDatedEntry = 48;  // with the entry itself, and the copies that sorting needs
+  return 2 * kBytesOfDatedEntry * entries <= memory_left(budget);
+}
+
+void require_joinable_validation(const DataConfig& data, const ReadingRules& rules, const std::string& key) {
+  if (data.validation_file.empty()) return;
+  if (Dataset::is_prepared(data.validation_file)) {
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("cannot add data.validation to data.train because {} is a prepared directory; set "
+                            "data.validation to a file or a fraction",
+                            data.validation_file),
+                key);
+  }
+  ReadOptions reading = read_options(data, rules);
+  const bool is_prepared = Dataset::is_prepared(data.train);  // See validation_lines.
+  if (is_prepared) reading.need_values = rules.need_values;
+  const ColumnNames first = recognize(data.train, reading).columns;
+  const ColumnNames second =
+      recognize(data.validation_file, FileLayouts(data).options_for(reading, data.validation_file)).columns;
+  const auto require = [&](bool is_needed, const std::string& there, const std::string& here, const char* noun) {
+    if (!is_needed || there.empty() || !here.empty()) return;
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("cannot add {} to {} because the validation file has no {}", data.validation_file,
+                            data.train, noun),
+                key);
+  };
+  require(rules.use_values, first.value, second.value, "values");
+  require(rules.key_requiring_times != nullptr || (rules.is_automatic && rules.is_implicit) ||
+              (splits_by_time(data) && !is_prepared),
+          first.time, second.time, "timestamps");
+}
+
+}  // namespace concerto

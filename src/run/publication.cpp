@@ -1,0 +1,346 @@
+// Checks a trained model against the conditions of output.publish_if, and manages MODEL.partial (see publication.hpp).
+#include "run/publication.hpp"
+
+#include <algorithm>
+#include <cmath>
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include "concerto/base/error.hpp"
+#include "concerto/model/model.hpp"
+
+#include "config/parsing/condition.hpp"
+#include "io/storage/remote_directory.hpp"
+#include "io/storage/requests.hpp"
+#include "io/storage/storage.hpp"
+#include "load/fitted_settings.hpp"
+#include "load/json_text.hpp"
+#include "load/overlaps.hpp"
+#include "load/user_items.hpp"
+#include "model/losses.hpp"
+#include "run/evaluation/evaluation.hpp"
+#include "train/solvers/row_solver.hpp"
+
+namespace concerto {
+namespace {
+
+namespace fs = std::filesystem;
+
+std::string advice_for_rising_loss(const TrainOptions& options) {
+  if (options.solver == SolverKind::kSgd)
+    return fmt::format("lower solver.learning_rate ({:g})", options.learning_rate);
+  if (options.momentum > 0.0) return fmt::format("lower solver.momentum ({:g})", options.momentum);
+  return fmt::format("raise model.regularization ({:g})", options.objective.regularization);
+}
+
+/// The model that is currently at the output path.
+struct PreviousModel {
+  bool exists = false;
+  std::string manifest;  ///< Empty unless a condition needs the previous model's size.
+  Comparison comparison;
+  std::string caveats;  ///< The caveats of the comparison, each preceded by "; ".
+};
+
+PreviousModel inspect_previous_model(const fs::path& path, const std::vector<Condition>& conditions,
+                                     const PublicationInputs& facts, const CompareWithPrevious& compare,
+                                     const Log& log) {
+  const auto asks_for = [&](bool size) {
+    return std::ranges::any_of(conditions, [size](const Condition& one) {
+      return one.reference == Condition::Reference::kPrevious && one.is_of_size() == size;
+    });
+  };
+  PreviousModel previous;
+  previous.exists = is_model(path);
+  if (!previous.exists) return previous;
+  const Log noting([&](LogLevel level, const std::string& line) {
+    if (level == LogLevel::kWarning) previous.caveats += "; " + line;
+    level == LogLevel::kWarning ? log.warn(line) : log.info(line);
+  });
+  try {
+    if (asks_for(true)) previous.manifest = read_manifest(path);
+    if (asks_for(false) && facts.is_of_new_users) {
+      noting.warn(fmt::format("the previous model {} is not measured, because the conditions apply to new users",
+                              path.string()));
+      previous.comparison.is_waived = true;
+    } else if (asks_for(false)) {
+      previous.comparison = compare(noting);
+    }
+  } catch (const Error& error) {
+    noting.warn(std::string("cannot read the previous model: ") + error.what());
+    previous.comparison.is_waived = error.code() == ErrorCode::kCorrupt;
+  }
+  if (previous.comparison.is_waived && asks_for(false))
+    noting.warn("the better popularity baseline takes the place of the previous model in the conditions");
+  return previous;
+}
+
+JudgedCondition evaluate_size_condition(const Condition& condition, const PublicationInputs& facts,
+                                        const PreviousModel& previous) {
+  JudgedCondition judged{condition.text, json_number(facts.trained_json, "/" + condition.metric).value_or(0.0),
+                         std::nullopt, true};
+  if (condition.reference == Condition::Reference::kPrevious) {
+    const std::optional<double> size = json_number(previous.manifest, "/trained/" + condition.metric);
+    if (!size) return judged;  // There is no previous model, or it does not record its size.
+    judged.limit = condition.limit(*size);
+  } else {
+    judged.limit = condition.limit(0.0);
+  }
+  judged.holds = condition.holds(judged.value, *judged.limit);
+  return judged;
+}
+
+JudgedCondition evaluate_publish_condition(const Condition& condition, const PublicationInputs& facts,
+                                           const PreviousModel& previous) {
+  if (condition.is_of_size()) return evaluate_size_condition(condition, facts, previous);
+  const auto value_of = [&](const std::optional<MetricValues>& values) {
+    return values ? values->find(condition.metric) : std::nullopt;
+  };
+  JudgedCondition judged{condition.text, value_of(facts.test).value_or(std::nan("")), std::nullopt, true};
+  const bool is_of_previous = condition.reference == Condition::Reference::kPrevious;
+  std::optional<double> reference =
+      value_of(is_of_previous                                                   ? previous.comparison.previous
+               : condition.reference == Condition::Reference::kRecentPopularity ? facts.recent_popularity
+               : condition.reference == Condition::Reference::kOwnMostFrequent  ? facts.own_most_frequent
+                                                                                : facts.popularity);
+  if (is_of_previous && previous.comparison.is_waived)  // Recent popularity exists only for ranking metrics.
+    reference = std::max(value_of(facts.popularity), value_of(facts.recent_popularity));
+  if (is_of_previous && !reference) {
+    judged.holds = !previous.exists;
+    return judged;
+  }
+  if (is_of_previous) judged.value = value_of(previous.comparison.current).value_or(judged.value);
+  judged.limit = condition.limit(reference.value_or(std::nan("")));
+  judged.holds = condition.holds(judged.value, *judged.limit);
+  return judged;
+}
+
+/// Returns a sentence that explains why a condition rejects the model.
+std::string rejection_reason(const JudgedCondition& judged, const Condition& condition, const PreviousModel& previous) {
+  const std::string caveats = condition.reference == Condition::Reference::kPrevious ? previous.caveats : "";
+  if (!judged.limit) {
+    return fmt::format("{} cannot be evaluated for the previous model{}", judged.text, caveats);
+  }
+  const auto number = [&](double value) { return fmt::format("{:.{}f}", value, condition.is_of_size() ? 0 : 4); };
+  const std::optional<MetricValues>& now = previous.comparison.current;
+  const bool omits_new_users =
+      condition.reference == Condition::Reference::kPrevious && now && now->find(condition.metric);
+  return fmt::format("{} is not satisfied: {} is {}{}, and the threshold is {}{}", judged.text, condition.metric,
+                     number(judged.value), omits_new_users ? " for the users that both models know" : "",
+                     number(*judged.limit), condition.is_of_size() ? "" : caveats);
+}
+
+}  // namespace
+
+PublicationInputs PublicationInputs::from_outcome(const TrainingOutcome& outcome, const std::string& trained_json) {
+  const TrainResult& result = outcome.result;
+  PublicationInputs facts{outcome.last_epochs(),     result.kept_epoch,        result.final_loss,
+                          result.final_test,         outcome.popularity,       trained_json,
+                          outcome.recent_popularity, outcome.own_most_frequent};
+  facts.was_stopped = result.was_stopped;
+  const auto visits = std::ranges::find(outcome.parts, kNewUsersPart, &PartMetrics::name);
+  if (visits == outcome.parts.end()) return facts;
+  // In a log of anonymous visits, the few known users are those whose visit happened to span the time cutoff.
+  constexpr std::uint64_t kEnoughUsers = 100;
+  const std::uint64_t known = result.final_test ? result.final_test->users_evaluated : 0;
+  if (known >= kEnoughUsers || (known > 0 && visits->model.users_evaluated < 10 * known)) return facts;
+  facts.is_of_new_users = true;
+  facts.test = visits->model;
+  facts.popularity = facts.own_most_frequent = visits->popularity;
+  facts.recent_popularity = visits->recent_popularity;
+  return facts;
+}
+
+std::vector<std::string> find_training_problems(const PublicationInputs& facts, const TrainOptions& options,
+                                                double errors) {
+  constexpr double kMoreThanNoise = 0.01;
+  std::vector<std::string> doubts;
+  const auto first = std::ranges::find_if(facts.epochs, [](const EpochRecord& one) { return one.loss.has_value(); });
+  const std::optional<double> kept = facts.loss;
+  if (kept && first != facts.epochs.end() && !loss_of(options.objective).is_annealed &&
+      *kept > *first->loss + kMoreThanNoise * std::fabs(*first->loss)) {
+    doubts.push_back(fmt::format("the loss rose from {:.6g} in epoch {} to {:.6g} in epoch {}; {}", *first->loss,
+                                 first->epoch, *kept, facts.kept_epoch, advice_for_rising_loss(options)));
+  }
+  if (!facts.test || facts.test->values.empty()) return doubts;
+  const auto& [name, value] = facts.test->values.front();
+  const std::optional<double> simple = facts.popularity ? facts.popularity->find(name) : std::nullopt;
+  if (!simple) return doubts;
+  const auto error_of = [&name = name](const MetricValues& values) {
+    const auto found = std::ranges::find(values.standard_errors, name, &std::pair<std::string, double>::first);
+    return found != values.standard_errors.end() ? found->second : 0.0;
+  };
+  const double lead = parse_metric(name).higher_is_better() ? *simple - value : value - *simple;
+  if (lead > errors * std::hypot(error_of(*facts.test), error_of(facts.popularity.value()))) {
+    doubts.push_back(fmt::format(
+        "the popularity baseline has a better {} than the model ({:.4f} vs. {:.4f}); {}, or run `concerto tune`", name,
+        *simple, value, make_row_solver(options)->advice_on_quality()));
+  }
+  return doubts;
+}
+
+bool should_write_model(PublicationStatus fate, const OutputConfig& output) {
+  return fate != PublicationStatus::kRefused || !output.tag.empty();
+}
+
+Publication decide_publication(const OutputConfig& output, const PublicationInputs& facts, const TrainOptions& options,
+                               const CompareWithPrevious& compare, const Log& log) {
+  Publication publication;
+  if (facts.was_stopped) publication.status = PublicationStatus::kPartial;
+  publication.target =
+      facts.was_stopped ? ModelTarget(partial_path(output.model)) : ModelTarget(output.model, output.tag, true);
+  publication.model = publication.target.reference();
+  const std::vector<std::string> doubts = find_training_problems(facts, options);
+  if (output.publish_if.empty() || facts.was_stopped) {
+    for (const std::string& doubt : doubts) log.warn(doubt);
+    return publication;
+  }
+  std::vector<Condition> conditions;
+  conditions.reserve(output.publish_if.size());
+  for (const std::string& text : output.publish_if) conditions.push_back(parse_condition(text));
+  PreviousModel previous = inspect_previous_model(output.model, conditions, facts, compare, log);
+  constexpr double kErrorsOfNoise = 1.64;
+  publication.reasons = find_training_problems(facts, options, kErrorsOfNoise);
+  for (const std::string& doubt : doubts) {
+    if (std::ranges::count(publication.reasons, doubt) == 0) log.warn(doubt);
+  }
+  for (const Condition& condition : conditions) {
+    const JudgedCondition& judged =
+        publication.conditions.emplace_back(evaluate_publish_condition(condition, facts, previous));
+    if (const auto& now = previous.comparison.current; now && now->find(condition.metric) == judged.value)
+      log.info(fmt::format("{} is {:.4f} on the part of the test set that the previous model was measured on",
+                           condition.metric, judged.value));
+    if (!judged.holds) publication.reasons.push_back(rejection_reason(judged, condition, previous));
+  }
+  publication.previous = std::move(previous.comparison.previous);
+  if (publication.reasons.empty()) return publication;
+  publication.status = PublicationStatus::kRefused;
+  publication.target.becomes_current = false;
+  if (!should_write_model(publication.status, output)) publication.model.clear();
+  return publication;
+}
+
+void warn_of_model_problems(const Model& model, const TrainingOutcome& outcome, const Log& log) {
+  // Factors below this magnitude count as zero. Training converges before collapsing factors reach exactly zero.
+  constexpr float kVanishing = 3e-3F;
+  if (const std::optional<MetricValues>& test = outcome.result.final_test) {
+    warn_of_unranked_users(*test, log);
+    if (!outcome.result.was_stopped) warn_of_recent_popularity(model, *test, outcome.recent_popularity, log);
+  }
+  const Collapse collapse = make_row_solver(train_options_of(model))->detect_collapse(model.items);
+  if (collapse.degree != Collapse::Degree::kNone) log.warn("training has begun to collapse: " + collapse.advice);
+  constexpr RowIndex kMoreThanAnExample = 20;
+  if (!model.objective.is_implicit() || model.user_ids.used() < kMoreThanAnExample) return;
+  const FactorTable& held = model.read_items ? model.users : model.items;  // User and item factors vanish together.
+  for (RowIndex row = 0; row < held.rows(); ++row) {
+    if (std::ranges::any_of(held.row(row), [](float value) { return std::fabs(value) > kVanishing; })) return;
+  }
+  log.warn(fmt::format("all item factors are nearly zero, so the scores mean little; lower model.regularization ({:g})",
+                       model.objective.regularization));
+}
+
+namespace {
+
+/// Measures the model and its baseline again, if the test set has pairs that the model was trained on. Ranking metrics
+/// leave these out anyway.
+void leave_out_trained_pairs(const TrainOptions& options, const Model& model, TrainingOutcome& outcome, Engine& engine,
+                             const Log& log, const data::OwnUsers& own) {
+  HeldOut& test = *outcome.test;
+  const CompressedRows& trained = model.seen->trained.rows;
+  const EntryIndex count = own.team.sum(count_common(test.known.view(), trained));
+  if (count == 0) return;
+  log.info(fmt::format("output.publish_if is checked without the {} test interactions that were trained on", count));
+  test.known = without_pairs(test.known.view(), trained);
+  outcome.result.final_test =
+      measure_model(model, test, trained, options.metrics, options.clip_to_range, engine.backend(), own);
+  EvaluationTask task{test, {}, trained, {}, options.metrics, options.clip_to_range};
+  task.own = own;
+  outcome.popularity = evaluate_baselines(model, task, {}, engine.pool(), Log()).popularity;
+}
+
+Publication judge_model_in_team(const TrainingSetup& setup, const Model& model, TrainingOutcome& outcome,
+                                Engine& engine, const Log& log, const data::OwnUsers& own) {
+  const OutputConfig& output = setup.config.output;
+  const TrainOptions& options = setup.options;
+  const data::Team& team = own.team;
+  const bool is_first = team.index() == 0;  // The other workers may have no access to the model's path.
+  outcome.result.was_stopped = team.any(outcome.result.was_stopped);
+  if (!output.publish_if.empty() && !outcome.result.was_stopped && outcome.test && !wants_repeats(setup.config) &&
+      has_rating_metric(options.metrics))
+    leave_out_trained_pairs(options, model, outcome, engine, log, own);
+  const auto compare = [&](const Log& noting) {
+    Comparison comparison;
+    if (!outcome.test) return comparison;
+    const CompressedRows& seen = model.seen->trained.rows;
+    const bool clips = options.clip_to_range;
+    const ComparisonInputs run{seen, *outcome.test, options.metrics, clips, engine.backend(), engine.pool(), own};
+    team.run_together([&] { comparison = compare_with_previous(output.model, model, run, noting); });
+    return comparison;
+  };
+  if (!is_first) {
+    while (team.any(false)) {  // Each round, the first worker signals whether it needs a comparison.
+      try {
+        (void)compare(Log());
+      } catch (const Error&) {  // NOLINT(bugprone-empty-catch): The first member has the same error, and reports it.
+      }
+    }
+    return {};
+  }
+  warn_of_model_problems(model, outcome, log);
+  const auto facts = PublicationInputs::from_outcome(outcome, model.trained_json);
+  const auto ask_to_compare = [&](const Log& noting) {
+    (void)team.any(true);
+    return compare(noting);
+  };
+  Publication publication = decide_publication(output, facts, options, ask_to_compare, log);
+  (void)team.any(false);
+  publication.target.keeps_seen = output.keep_seen;
+  return publication;
+}
+
+}  // namespace
+
+Publication judge_model(const TrainingSetup& setup, const Model& model, TrainingOutcome& outcome,
+                        const ModelWriteHooks& writing, Engine& engine, const Log& log, const data::OwnUsers& own) try {
+  const storage::ExtendedRetryScope patience;
+  Publication publication;
+  own.team.run_together([&] { publication = judge_model_in_team(setup, model, outcome, engine, log, own); });
+  return publication;
+} catch (const Error& error) {
+  const OutputConfig& output = setup.config.output;
+  if (!storage::is_remote(output.model) || !storage::is_remote(error.where())) throw;
+  ModelTarget kept(writing.run_on_first_worker([&] { return storage::create_recovery_folder(output.model).string(); }));
+  kept.keeps_seen = output.keep_seen;
+  writing.write(kept);
+  throw Error(error.code(),
+              error.message() + "; the new model was not checked, and is kept in " + kept.directory.string(),
+              error.where())
+      .because(ErrorReason::kOutputKept);
+}
+
+std::string rejection_message(const std::string& model, const Publication& publication) {
+  if (!publication.target.tag.empty()) {
+    return fmt::format("{} was saved but not made current: {}", publication.model.string(),
+                       fmt::join(publication.reasons, "; "));
+  }
+  return fmt::format("{} was not {}: {}", model, is_model(model) ? "replaced" : "written",
+                     fmt::join(publication.reasons, "; "));
+}
+
+fs::path partial_path(const fs::path& model) {
+  return storage::normalize_path(model) += ".partial";
+}
+
+void remove_partial(const fs::path& model, const Log& log) {
+  const fs::path partial = partial_path(model);
+  try {
+    if (!is_model(partial)) return;
+    check_model_target(partial);
+    storage::remove_directory(partial);
+  } catch (const Error&) {
+    return;  // Leave it alone, because it may hold files that are not ours.
+  }
+  log.info(fmt::format("removed {}, left over from an earlier run", partial.string()));
+}
+
+}  // namespace concerto

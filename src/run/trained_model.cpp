@@ -1,0 +1,86 @@
+// Turns the result of training into a model (see trained_model.hpp).
+#include "run/trained_model.hpp"
+
+#include <algorithm>
+#include <limits>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+
+#include "config/paths.hpp"
+#include "load/json_text.hpp"
+#include "load/reading_rules.hpp"
+
+namespace concerto {
+
+std::string rounded_metrics_json(const std::optional<MetricValues>& measured) {
+  if (!measured) return "{}";
+  MetricValues settled = *measured;
+  for (auto& [name, value] : settled.values) value = std::stod(fmt::format("{:.9g}", value));
+  return metrics_to_json(settled);
+}
+
+std::vector<std::string> model_keys(std::vector<std::string> keys) {
+  std::erase_if(keys, [](const std::string& key) {
+    if (key.starts_with("data.event_")) return true;
+    if (key.starts_with("data.")) {
+      return key != "data.validation" && std::ranges::count(inputs_of({}), key, &NamedPath::what) > 0;
+    }
+    if (key.starts_with("output.")) return key != "output.keep_seen" && key != "output.publish_if";
+    return !key.starts_with("model.") && !key.starts_with("solver.") && !key.starts_with("evaluate.");
+  });
+  std::ranges::sort(keys);
+  return keys;
+}
+
+Model trained_model(TrainResult& result, const TrainOptions& options, const Dataset& train, const Config& config) {
+  Model model;
+  model.objective = options.objective;
+  model.objective.mean = result.mean;
+  model.users = std::move(result.users);
+  model.items = std::move(result.items);
+  // `train` can have values even if those of the input were ignored, because time decay stores its weights as values.
+  model.values_ignored = !train.has_values() || !reading_rules(config.model).use_values;
+  model.lowest_value = result.lowest_value;
+  model.highest_value = result.highest_value;
+  model.config_json = config_to_json(config);
+  model.given_keys = model_keys(config.named);
+  model.metrics_json = rounded_metrics_json(result.final_test);
+  model.key = AtRestKey::held_or_read(config.security.at_rest_key);
+  return model;
+}
+
+void add_training_facts(const DataSource& source, const Dataset& train, std::uint32_t epochs, Model& model,
+                        bool with_user_ids) {
+  constexpr EntryIndex kMostCount = std::numeric_limits<std::uint32_t>::max();
+  if (with_user_ids) model.user_ids = train.users();
+  model.item_ids = train.items();
+  model.trained_json = provenance_json(source, train, epochs);
+  train.drop_pages();
+  const RowLengths items = train.lengths(Side::kItems);
+  model.item_counts.resize(items.rows);
+  for (RowIndex item = 0; item < items.rows; ++item) {
+    model.item_counts[item] = static_cast<std::uint32_t>(std::min<EntryIndex>(items.count(item), kMostCount));
+  }
+}
+
+void TrainingOutcome::mark_as_refit(TrainResult first, EntryIndex entries) {
+  refit = {result.epochs, entries};
+  if (!first.epochs.empty()) result.epochs = std::move(first.epochs);  // A worker that joined late may have no history.
+  result.stopped_early = first.stopped_early;
+  result.converged = first.converged;
+  if (!result.was_stopped) result.final_validation = std::move(first.final_validation);
+}
+
+void add_run_facts(const TrainingSetup& setup, const LoadedData& data, std::uint32_t epochs, Model& model,
+                   bool with_user_ids) {
+  add_training_facts(setup.source, data.train, epochs, model, with_user_ids);
+  model.reference_time = data.reference_time;
+  model.lineage = setup.lineage;
+  std::tie(model.user_id_type, model.item_id_type) = setup.id_types;
+}
+
+}  // namespace concerto

@@ -1,0 +1,32 @@
+// Divides the files of a table among workers by byte ranges.
+#pragma once
+
+#include <cstdint>
+#include <filesystem>
+#include <span>
+#include <vector>
+
+#include "base/team.hpp"
+#include "table/bytes/part_files.hpp"
+
+namespace concerto::data {
+
+struct ByteRange {
+  std::uint64_t begin = 0;
+  std::uint64_t end = 0;
+  [[nodiscard]] bool empty() const noexcept { return begin >= end; }
+};
+
+/// Treats the files as one concatenated byte sequence that is divided among the workers. Returns the range of each file
+/// that belongs to one worker's `share`.
+[[nodiscard]] std::vector<ByteRange> share_byte_ranges(std::span<const PartFile> files, Share share);
+
+/// Returns the offset just after the first newline at or after `offset`, or the file size if there is none.
+[[nodiscard]] std::uint64_t next_line_start(const PartFile& file, std::uint64_t offset);
+[[nodiscard]] std::uint64_t lines_before(const std::filesystem::path& file, std::uint64_t offset);
+
+/// Returns whether all members of `team` see identical data at `path`. If the sizes and modification times all match,
+/// only samples of the contents are compared.
+[[nodiscard]] bool have_same_files(const Team& team, const std::filesystem::path& path);
+
+}  // namespace concerto::data

@@ -1,0 +1,586 @@
+// Chooses columns (see columns.hpp) by settings first, then by standard names, then by position and words in names.
+#include "table/layout/columns.hpp"
+
+#include <algorithm>
+#include <array>
+
+#include <fmt/format.h>
+
+#include "table/layout/column_errors.hpp"
+#include "table/layout/column_names.hpp"
+#include "table/layout/contents.hpp"
+#include "table/layout/events.hpp"
+#include "table/layout/header.hpp"
+#include "table/text/times.hpp"
+#include "table/text/values.hpp"
+
+namespace concerto::data {
+namespace {
+
+constexpr std::size_t kMaxPositionalColumns = 4;
+/// The number of repeated cells in a column below which the repeats may be due to chance.
+constexpr std::size_t kEnoughRepeats = 10;
+constexpr std::size_t kMinReliableLines = 100;
+
+struct RoleSetting {
+  ColumnRole role;
+  const char* name;
+  std::string ColumnNames::*setting;
+  unsigned ColumnAssignment::*place;
+};
+constexpr std::array<RoleSetting, 4> kRoles = {
+    {{ColumnRole::kUser, "user", &ColumnNames::user, &ColumnAssignment::user},
+     {ColumnRole::kItem, "item", &ColumnNames::item, &ColumnAssignment::item},
+     {ColumnRole::kValue, "value", &ColumnNames::value, &ColumnAssignment::value},
+     {ColumnRole::kTime, "time", &ColumnNames::time, &ColumnAssignment::time}}};
+
+bool is_long_number(std::string_view cell) {
+  return cell.size() > 2 && is_digits(cell);
+}
+
+bool is_flag(std::string_view cell) {
+  return cell == "0" || cell == "1" || is_boolean(cell);
+}
+
+/// Returns whether the name of a boolean column suggests feedback, as "clicked" does and "is_mobile" does not.
+bool is_feedback_name(std::string_view name) {
+  std::string key = name_key(name);
+  if (key.starts_with("is")) key.erase(0, 2);
+  return is_in_word_list(
+      key,
+      "liked like likes clicked click purchased bought watched favorite favourite recommend recommended "
+      "thumbsup votedup positive label");
+}
+
+bool is_column_selection(const std::string& setting) {
+  return !setting.empty() && setting != kNoValueColumn;
+}
+
+class ColumnChooser {
+ public:
+  ColumnChooser(const TableSample& table, ColumnNames settings) : table_(table), settings_(std::move(settings)) {}
+
+  ColumnAssignment choose() &&;
+
+ private:
+  [[nodiscard]] std::string_view name(unsigned column) const {
+    return table_.names.empty() ? std::string_view() : table_.names[column];
+  }
+  [[nodiscard]] bool is_partition(unsigned column) const {
+    return std::ranges::count(table_.partitions, name(column)) > 0;
+  }
+  [[nodiscard]] bool is_unassigned(unsigned column) const {
+    return !places_.uses_column(column) && column != reserved_column_;
+  }
+  [[nodiscard]] bool has_ids() const { return places_.user != kNoColumn && places_.item != kNoColumn; }
+
+  /// Returns the first of the free columns with the highest positive score, or kNoColumn.
+  template <class Score>
+  [[nodiscard]] unsigned best_column(const Score& score) const {
+    std::pair best(0, kNoColumn);
+    for (unsigned column = 0; column < table_.columns; ++column) {
+      if (const int own = is_unassigned(column) ? score(column) : 0; own > best.first) best = {own, column};
+    }
+    return best.second;
+  }
+
+  [[nodiscard]] unsigned column_of_setting(const char* role, const std::string& wanted) const;
+  [[nodiscard]] bool clear_if_none(std::string& setting) const;
+  void apply_settings();
+  [[nodiscard]] int known_name_score(unsigned column, ColumnRole role) const;
+  [[nodiscard]] bool looks_like_time(unsigned column) const;
+  [[nodiscard]] bool is_third_column_feedback() const;
+  void assign_third_column(ColumnAssignment& places) const;
+  [[nodiscard]] bool has_row_names() const;
+  [[nodiscard]] std::optional<ColumnAssignment> assign_by_position() const;
+  [[nodiscard]] int id_score(unsigned column, ColumnRole role) const;
+  [[nodiscard]] std::pair<unsigned, unsigned> find_id_by_name(ColumnRole role) const;
+  [[nodiscard]] unsigned find_basket_column() const;
+  void choose_id_columns();
+  void warn_about_user_column();
+  void replace_row_key_item();
+  [[nodiscard]] int time_score(unsigned column) const;
+  [[nodiscard]] bool is_attribute_of(unsigned time, unsigned ids) const;
+  void choose_time_column();
+  void choose_value_column(bool may_guess);
+  void warn_unused_column(unsigned column, const RoleSetting& role, const char* contents);
+
+  const TableSample& table_;
+  ColumnNames settings_;
+  ColumnAssignment places_{kNoColumn, kNoColumn};
+  // The column of event types or separately passed values. It is excluded when the other columns are chosen.
+  unsigned reserved_column_ = kNoColumn;
+  std::vector<unsigned> order_;  // The columns that may get a role by their position.
+};
+
+unsigned ColumnChooser::column_of_setting(const char* role, const std::string& wanted) const {
+  if (is_digits(wanted)) {
+    const auto number = digits_value(wanted);
+    if (number && *number >= 1 && *number <= table_.columns) return static_cast<unsigned>(*number - 1);
+    throw_column_error(table_, fmt::format("there is no column {} for the {}", wanted, role), places_);
+  }
+  auto found = std::ranges::find(table_.names, wanted);
+  if (const std::string key = name_key(wanted); found == table_.names.end() && !key.empty())
+    found = std::ranges::find(table_.names, key, name_key);
+  if (found != table_.names.end()) return static_cast<unsigned>(found - table_.names.begin());
+  throw_column_error(table_,
+                     table_.names.empty()
+                         ? fmt::format("cannot find column {} because there is no header", quote(wanted))
+                         : fmt::format("there is no column {} for the {}", quote(wanted), role),
+                     places_);
+}
+
+/// If `setting` is "none", which means that the role has no column, clears it and returns true.
+bool ColumnChooser::clear_if_none(std::string& setting) const {
+  // For a table from Python, "none" is never a name. A column with that name is selected by its position.
+  const bool is_name = !table_.is_in_memory && std::ranges::count(table_.names, kNoValueColumn, name_key) > 0;
+  if (setting != kNoValueColumn || is_name) return false;
+  setting.clear();
+  return true;
+}
+
+void ColumnChooser::apply_settings() {
+  for (const RoleSetting& role : kRoles) {
+    const std::string& wanted = settings_.*role.setting;
+    if (wanted.empty()) continue;
+    const unsigned column = column_of_setting(role.name, wanted);
+    if (column == reserved_column_)
+      throw_column_error(table_, fmt::format("{} and event are the same column", role.name), places_);
+    for (const RoleSetting& other : kRoles) {
+      if (places_.*other.place == column)
+        throw_column_error(table_, fmt::format("{} and {} are the same column", other.name, role.name), places_);
+    }
+    places_.*role.place = column;
+  }
+}
+
+int ColumnChooser::known_name_score(unsigned column, ColumnRole role) const {
+  if (!is_known_name(name(column), role))
+    return std::ranges::count(table_.lists, column) > 0 ? list_name_score(name(column), role) : 0;
+  const int score = name_score(name(column), role);
+  if (is_partition(column)) return role == ColumnRole::kTime ? 0 : score - kKnownNameScore / 2;
+  // If the date and the time of day are separate columns, prefer the date.
+  return role == ColumnRole::kTime && holds_times(table_, column) ? score + kKnownNameScore : score;
+}
+
+bool ColumnChooser::looks_like_time(unsigned column) const {
+  const std::string key = name_key(name(column));
+  return key == "t" || key.find("time") != std::string::npos || key.find("date") != std::string::npos ||
+         holds_times(table_, column);
+}
+
+bool ColumnChooser::is_third_column_feedback() const {
+  return order_.size() >= 3 && is_feedback_name(name(order_[2])) &&
+         most_cells_match(table_, order_[2], is_boolean, false);
+}
+
+/// Assigns a role to the third column. It is the time if its name or cells suggest so, and otherwise the value if it is
+/// numeric. Numbers under a name such as "category_id" or "add_to_cart_order" get no role.
+void ColumnChooser::assign_third_column(ColumnAssignment& places) const {
+  if (order_.size() < 3 || places.value != kNoColumn || places.uses_column(order_[2])) return;
+  const unsigned third = order_[2];
+  const std::string key = name_key(name(third));
+  const bool is_position = (key.ends_with("order") && has_listed_word(name(third), "order")) ||
+                           has_listed_word(name(third), "key seq sequence");
+  const bool is_amount =
+      has_listed_word(name(third), "qty quantity count items units amount total value score rating per");
+  const bool is_key = key.ends_with("id") || (is_position && !is_amount);
+  if (looks_like_time(third)) {
+    if (places.time == kNoColumn) places.time = third;
+  } else if ((!is_key && most_cells_match(table_, third, is_number)) ||
+             (table_.names.empty() && most_cells_match(table_, third, is_boolean)) || is_third_column_feedback()) {
+    places.value = third;
+  }
+}
+
+/// Returns whether the first column holds row numbers or row names. Unlike ids, these never repeat.
+bool ColumnChooser::has_row_names() const {
+  const unsigned first = order_.front();
+  const bool counts = is_row_counter(table_, first) && digits_value(table_.lines.front()[first]) <= 1U;
+  // Without a header, look for signs that row numbers have shifted the other columns by one. The third column then
+  // holds ids instead of values, or the fourth holds values instead of times.
+  if (table_.names.empty()) {
+    return counts && (order_.size() == 3 ? most_cells_match(table_, order_[2], is_long_number)
+                                         : order_.size() == 4 && !holds_times(table_, order_[3]));
+  }
+  const bool is_named =
+      name(first).empty() ||
+      is_in_word_list(name_key(name(first)), "unnamed0 index rownames rowname rownumber rowid row id");
+  return (counts && order_.size() > 2) || (is_named && count_cells(table_, first).repeats() == 0);
+}
+
+/// Returns the columns as `user item [value [time]]`, unless the contents or the roles chosen so far contradict that.
+std::optional<ColumnAssignment> ColumnChooser::assign_by_position() const {
+  if (order_.size() < 2 || order_.size() > kMaxPositionalColumns) return std::nullopt;
+  if (settings_ != ColumnNames{}) {  // Roles that the settings do not assign keep their usual positions.
+    ColumnAssignment places = places_;
+    if (places.user == kNoColumn) places.user = order_[places.uses_column(order_[0]) ? 1 : 0];
+    if (places.item == kNoColumn) places.item = order_[places.uses_column(order_[1]) ? 0 : 1];
+    if (table_.names.empty() && settings_.user.empty() && settings_.item.empty()) assign_third_column(places);
+    const auto is_shared = [&](unsigned id) { return id == places.value || id == places.time; };
+    return places.user == places.item || is_shared(places.user) || is_shared(places.item) ? std::nullopt
+                                                                                          : std::optional(places);
+  }
+  if (has_row_names() || !may_hold_ids(table_, order_[0]) || !may_hold_ids(table_, order_[1])) return std::nullopt;
+  ColumnAssignment places{order_[0], order_[1]};
+  if (order_.size() == 3) {
+    assign_third_column(places);
+    if (!places.uses_column(order_[2])) return std::nullopt;
+  } else if (order_.size() == 4) {
+    const unsigned third = places.value = order_[2];
+    const unsigned fourth = order_[3];
+    // Without a header, any integers are accepted as times, because times may count from the first interaction. With a
+    // header, small numbers are more likely positions in a shopping cart.
+    if (looks_like_time(fourth) || most_cells_match(table_, fourth, table_.names.empty() ? is_digits : is_long_number))
+      places.time = fourth;
+    const bool has_values =
+        most_cells_match(table_, third, is_number, false) || most_cells_match(table_, third, is_boolean, false);
+    const bool has_other_numbers = places.time == kNoColumn && most_cells_match(table_, fourth, is_number);
+    if (!has_values || has_other_numbers || (holds_times(table_, third) && !holds_times(table_, fourth)))
+      return std::nullopt;
+  }
+  const auto agrees = [&](const RoleSetting& role) {
+    return places_.*role.place == kNoColumn || places_.*role.place == places.*role.place;
+  };
+  return std::ranges::all_of(kRoles, agrees) ? std::optional(places) : std::nullopt;
+}
+
+int ColumnChooser::id_score(unsigned column, ColumnRole role) const {
+  const int score = name_score(name(column), role);
+  if (score == 0 || !may_hold_ids(table_, column)) return 0;
+  if (score >= kClearNameScore) return score;
+  // A column with few distinct values in many lines holds categories rather than ids, unless its name suggests ids or
+  // the lines are grouped by its values.
+  const CellCounts counts = count_cells(table_, column);
+  const bool has_kinds = counts.distinct < kEnoughRepeats && counts.filled >= kMinReliableLines &&
+                         !has_listed_word(name(column), "name title id") && !is_grouped_by(table_, column);
+  return has_kinds || most_cells_match(table_, column, is_flag) ? 0 : score;
+}
+
+/// Returns the column whose name best suggests the ids of `role`, and a second column with an equally good name that
+/// groups the lines differently. Either may be kNoColumn.
+std::pair<unsigned, unsigned> ColumnChooser::find_id_by_name(ColumnRole role) const {
+  const unsigned best = best_column([&](unsigned column) { return id_score(column, role); });
+  if (best == kNoColumn) return {best, best};
+  const int highest = id_score(best, role);
+  const auto is_rival = [&](unsigned other) {
+    return other != best && id_score(other, role) == highest &&
+           (count_cells(table_, best).repeats() == 0 || !is_determined_by(table_, other, best) ||
+            !is_determined_by(table_, best, other));
+  };
+  return {best, best_column([&](unsigned column) { return is_rival(column) ? 1 : 0; })};
+}
+
+/// Returns a column of order or basket ids that can stand in for the user ids. Returns kNoColumn if there is none, or
+/// if another column might identify the customers.
+unsigned ColumnChooser::find_basket_column() const {
+  const unsigned basket = best_column([&](unsigned column) {
+    const bool may_be = may_hold_ids(table_, column) && count_cells(table_, column).repeats() >= kEnoughRepeats;
+    return may_be ? basket_name_score(name(column)) : 0;
+  });
+  if (basket == kNoColumn) return basket;
+  const auto may_name_customers = [&](unsigned column) {
+    const bool is_other = column != basket && may_hold_ids(table_, column) && !holds_times(table_, column) &&
+                          name_score(name(column), ColumnRole::kTime) <= 0;
+    return is_other && count_cells(table_, column).distinct >= kEnoughRepeats &&
+           is_determined_by(table_, column, basket);
+  };
+  return best_column([&](unsigned column) { return may_name_customers(column) ? 1 : 0; }) == kNoColumn ? basket
+                                                                                                       : kNoColumn;
+}
+
+void ColumnChooser::choose_id_columns() {
+  const std::optional<ColumnAssignment> placed = assign_by_position();
+  std::string problem;
+  bool overrules_places = false;
+  unsigned basket = kNoColumn;
+  for (const RoleSetting& role : std::span(kRoles).first(2)) {
+    if (places_.*role.place != kNoColumn) continue;
+    auto [best, rival] = find_id_by_name(role.role);
+    if (best == kNoColumn && role.role == ColumnRole::kUser && !placed) basket = best = find_basket_column();
+    places_.*role.place = best;
+    if (problem.empty() && (best == kNoColumn || rival != kNoColumn)) {
+      problem = fmt::format("cannot identify the {} column", role.name);
+      if (rival != kNoColumn) problem += fmt::format(", which may be {} or {}", quote(name(best)), quote(name(rival)));
+    }
+    if (placed && best != kNoColumn && rival == kNoColumn && best != (*placed).*role.place)
+      overrules_places =
+          overrules_places || id_score(best, role.role) >= kClearNameScore || best == order_[0] || best == order_[1];
+  }
+  if (problem.empty() && basket != kNoColumn) {
+    places_.warnings.push_back(
+        fmt::format("no column names the users, so each {} counts as one; confirm or correct this with {}",
+                    quote(name(basket)), format_columns_setting(table_, places_)));
+  }
+  if (problem.empty() && (!placed || overrules_places)) return;
+  if (!placed) {
+    const auto value_score = [&](unsigned column) {
+      return name_score(name(column), ColumnRole::kValue) - kClearNameScore + 1;
+    };
+    if (places_.value == kNoColumn && reserved_column_ == kNoColumn) places_.value = best_column(value_score);
+    if (places_.time == kNoColumn) places_.time = best_column([&](unsigned column) { return time_score(column); });
+    throw_column_error(table_, problem, places_);
+  }
+  const bool is_by_place = places_.user == kNoColumn && places_.item == kNoColumn && settings_ == ColumnNames{};
+  places_ = *placed;
+  places_.is_by_position = is_by_place;
+  if (!overrules_places && (!is_by_place || table_.names.empty() || order_.size() <= 2)) return;
+  std::vector<std::string> assigned;
+  for (const RoleSetting& role : kRoles) {
+    if (places_.*role.place != kNoColumn)
+      assigned.push_back(
+          fmt::format("{} = {}", role.name, on_one_line(column_name(table_.names, places_.*role.place))));
+  }
+  places_.warnings.push_back(fmt::format("columns were assigned by position ({}); confirm or correct them with {}",
+                                         fmt::join(assigned, ", "), format_columns_setting(table_, places_)));
+}
+
+/// Warns if another column is more likely to hold the users. A column "user_id" may identify only a shop's few clerks,
+/// or the few visitors who have logged in.
+void ColumnChooser::warn_about_user_column() {
+  const unsigned chosen = places_.user;
+  const CellCounts own = count_cells(table_, chosen);
+  const auto score = [&](unsigned rival) {
+    if (id_score(rival, ColumnRole::kUser) == 0) return 0;
+    const CellCounts other = count_cells(table_, rival);
+    const bool has_more =
+        own.distinct < kEnoughRepeats && other.distinct >= kEnoughRepeats && !is_determined_by(table_, chosen, rival);
+    const bool is_likelier = has_more || 2 * own.filled < other.filled || has_listed_word(name(rival), "unique");
+    return is_likelier ? id_score(rival, ColumnRole::kUser) : 0;
+  };
+  if (table_.lines.size() >= kMinReliableLines) warn_unused_column(best_column(score), kRoles[0], "users");
+}
+
+/// Switches to another item column if the chosen one is only a row key. In a table of order lines, "item_id" may be
+/// such a key, which never repeats or just counts the lines of each order.
+void ColumnChooser::replace_row_key_item() {
+  const unsigned rival = best_column([&](unsigned column) {
+    const int score = id_score(column, ColumnRole::kItem);
+    const bool is_group =
+        has_listed_word(name(column), "artist album artistid albumid") || score < kClearNameScore * 2 / 3;
+    return !is_group && count_cells(table_, column).repeats() >= kEnoughRepeats ? score : 0;
+  });
+  if (rival == kNoColumn) return;
+  const unsigned chosen = places_.item;
+  const bool is_generic = name_key(name(chosen)).find("item") != std::string::npos;
+  const bool names_products = has_listed_word(name(rival), "product productid sku asin isbn article stock stockcode");
+  const bool are_synonyms = is_generic && names_products;
+  // The names alone do not decide, so another file with the same header might get the other item column.
+  places_.is_by_contents = are_synonyms;
+  if (table_.lines.size() < kMinReliableLines) return;
+  const bool is_counter = is_row_counter(table_, chosen) ||
+                          (is_order_line_counter(table_, chosen) && !is_determined_by(table_, rival, chosen));
+  // Items that never repeat suggest a row key, but only if the sample has enough users. The first lines of a log that
+  // is sorted by user may cover so few users that real items do not repeat either.
+  const bool never_repeats =
+      count_cells(table_, chosen).repeats() == 0 && count_cells(table_, places_.user).distinct >= kEnoughRepeats;
+  const bool may_be_key = is_generic || (names_products && id_score(rival, ColumnRole::kItem) >= kClearNameScore);
+  if ((is_counter && may_be_key) || (never_repeats && are_synonyms)) {
+    places_.item = rival;
+    places_.is_by_contents = true;
+  } else if (never_repeats) {
+    // Only warn, because the items of a large catalog may start to repeat after the sampled lines.
+    warn_unused_column(rival, kRoles[1], "items");
+  }
+}
+
+int ColumnChooser::time_score(unsigned column) const {
+  const int score = name_score(name(column), ColumnRole::kTime);
+  if (is_partition(column) && score >= kKnownNameScore) return score;
+  // If the name does not suggest a time, accept only dates written out in at least 8 characters. A long number may be
+  // an id, and "1.2.10" may be a version.
+  const auto is_written_date = [](std::string_view cell) { return cell.size() >= 8 && !is_number(cell); };
+  if (score < 0 || (score == 0 && !most_cells_match(table_, column, is_written_date)) || !holds_times(table_, column))
+    return 0;
+  return score == 0 ? kClearNameScore / 4 : score;
+}
+
+/// Returns whether the column `time` is an attribute of the ids in the column `ids`. For example, the creation date of
+/// an account or a product is the same in all of its lines.
+bool ColumnChooser::is_attribute_of(unsigned time, unsigned ids) const {
+  return count_cells(table_, ids).repeats() >= kEnoughRepeats && is_determined_by(table_, time, ids) &&
+         !is_in_time_order(table_, time);
+}
+
+void ColumnChooser::choose_time_column() {
+  const auto usable_score = [&](unsigned column) {
+    const int score = time_score(column);
+    if (score >= kKnownNameScore) return score;
+    if (score <= 1) return 0;  // A name such as "ship_date" does not refer to the time of the interaction.
+    const CellCounts counts = count_cells(table_, column);
+    const bool is_filled = 10 * counts.filled >= 9 * table_.lines.size();
+    // If all lines have the same date, it may be the date of the export, so require a name that clearly means a time.
+    return is_filled && (counts.distinct > 1 || score >= kClearNameScore) ? score : 0;
+  };
+  if (places_.time == kNoColumn) places_.time = best_column(usable_score);
+  const unsigned chosen = places_.time;
+  const auto may_hold_times = [&](unsigned column) {
+    const auto is_recent = [](std::string_view cell) { return is_unix_time(cell) && cell.starts_with('1'); };
+    const bool is_open = name_score(name(column), ColumnRole::kTime) == 0 && !name_key(name(column)).ends_with("id") &&
+                         !has_listed_word(name(column), "key no number code phone");
+    const auto has_date = [column](const Fields& line) {
+      return static_cast<bool>(read_date_both_ways(cell_at(line, column)));
+    };
+    const bool has_some =
+        name_score(name(column), ColumnRole::kTime) > 1 && std::ranges::any_of(table_.lines, has_date);
+    return time_score(column) + (has_some || (is_open && most_cells_match(table_, column, is_recent, false)) ? 1 : 0);
+  };
+  if (chosen == kNoColumn) return warn_unused_column(best_column(may_hold_times), kRoles[3], "times");
+  const unsigned rival = best_column([&](unsigned column) { return is_partition(column) ? 0 : usable_score(column); });
+  if (rival == kNoColumn || time_score(rival) < std::min(kClearNameScore / 2, std::max(time_score(chosen), 1))) {
+    // A date that is constant for each user may be a user attribute. However, the "users" may be sessions, which also
+    // have one date each. Reject such a column only if its name hardly suggests a time.
+    const int score = table_.names.empty() ? 0 : time_score(chosen);
+    const bool is_of_users = score < kClearNameScore / 2 && is_attribute_of(chosen, places_.user);
+    if (score > 1 && score < kClearNameScore && (is_of_users || is_attribute_of(chosen, places_.item))) {
+      places_.time = kNoColumn;
+      warn_unused_column(chosen, kRoles[3], "times");
+    }
+    return;
+  }
+  const auto loses_for = [&](unsigned ids) {
+    return is_attribute_of(chosen, ids) && (!is_determined_by(table_, rival, ids) || is_in_time_order(table_, rival));
+  };
+  const bool is_time_of_day = !holds_times(table_, chosen) && !most_cells_match(table_, chosen, is_number, false);
+  const bool stands_still = count_cells(table_, chosen).distinct == 1 && time_score(rival) >= kClearNameScore &&
+                            count_cells(table_, rival).distinct >= kEnoughRepeats;
+  const bool is_doubtful = stands_still || loses_for(places_.user) || loses_for(places_.item);
+  // A time that is constant for each user can still be correct, because the "users" may be baskets. A column with a
+  // clear name such as "timestamp" is therefore kept.
+  const bool has_weaker_name = time_score(chosen) < kClearNameScore ||
+                               (has_listed_word(name(chosen), "created") && time_score(rival) >= kClearNameScore);
+  if (is_time_of_day || (is_doubtful && has_weaker_name)) {
+    places_.time = rival;
+    places_.is_by_contents = !is_time_of_day || places_.is_by_contents;
+  } else if (is_doubtful || time_score(rival) >= time_score(chosen)) {
+    warn_unused_column(rival, kRoles[3], "times");
+  }
+}
+
+/// Chooses the value column. Having values changes the default training objective, so `may_guess` is false if the user
+/// and item columns were found from the settings or by standard names.
+void ColumnChooser::choose_value_column(bool may_guess) {
+  if (settings_ == ColumnNames{} && is_third_column_feedback() && is_unassigned(order_[2])) places_.value = order_[2];
+  const unsigned best = best_column([&](unsigned column) {
+    const int score = name_score(name(column), ColumnRole::kValue);
+    return score > 0 && !is_partition(column) && most_cells_match(table_, column, is_number, false) ? score : 0;
+  });
+  if (places_.value != kNoColumn) return;
+  // Warn about an unused flag such as "clicked". In a log of impressions, only the flagged lines are interactions.
+  if (best == kNoColumn) {
+    const auto marks_some = [&](unsigned column) {
+      const bool is_feedback = is_feedback_name(name(column)) && most_cells_match(table_, column, is_flag, false);
+      return is_feedback && count_cells(table_, column).distinct > 1 ? 1 : 0;
+    };
+    return warn_unused_column(best_column(marks_some), kRoles[2], "feedback");
+  }
+  const int score = name_score(name(best), ColumnRole::kValue);
+  const bool is_complete =
+      std::ranges::all_of(table_.lines, [best](const Fields& line) { return is_number(cell_at(line, best)); });
+  const bool describes_items = count_cells(table_, places_.item).repeats() >= kEnoughRepeats &&
+                               count_cells(table_, best).distinct > 1 && is_determined_by(table_, best, places_.item);
+  if (describes_items) return;
+  if (may_guess && score >= kClearNameScore && is_complete && settings_ == ColumnNames{}) {
+    places_.value = best;
+  } else {
+    warn_unused_column(best, kRoles[2], "ratings or counts");
+  }
+}
+
+void ColumnChooser::warn_unused_column(unsigned column, const RoleSetting& role, const char* contents) {
+  if (column == kNoColumn) return;
+  ColumnAssignment with_it = places_;
+  with_it.*role.place = column;
+  const unsigned chosen = places_.*role.place;
+  places_.warnings.push_back(fmt::format(
+      "column {} looks like {}, but is not used; select it with {}, or set the {} column to {}",
+      quote(column_name(table_.names, column)), contents, format_columns_setting(table_, with_it), role.name,
+      quote(chosen == kNoColumn ? std::string(kNoValueColumn) : column_name(table_.names, chosen))));
+}
+
+ColumnAssignment ColumnChooser::choose() && {
+  if (table_.has_given_values) {
+    reserved_column_ = table_.columns - 1;
+  } else if (is_column_selection(settings_.event)) {
+    reserved_column_ = column_of_setting("event types", settings_.event);
+  } else if (settings_.event.empty() && !table_.events.empty()) {
+    reserved_column_ = detect_event_column(table_, table_.events);
+  }
+  if (reserved_column_ != kNoColumn && table_.columns < 3 && !table_.has_given_values)
+    throw_column_error(table_, "expected columns for the user, the item and the event type", places_);
+  const bool has_no_value = clear_if_none(settings_.value) || reserved_column_ != kNoColumn;
+  const bool has_no_time = clear_if_none(settings_.time);
+  if (has_no_value) settings_.value.clear();
+  settings_.event.clear();
+
+  apply_settings();
+  for (const RoleSetting& role : kRoles) {
+    if (places_.*role.place == kNoColumn)
+      places_.*role.place = best_column([&](unsigned column) { return known_name_score(column, role.role); });
+  }
+  for (unsigned column = 0; column < table_.columns; ++column) {
+    if (column != reserved_column_ && (!is_partition(column) || places_.uses_column(column) || order_.size() < 2))
+      order_.push_back(column);
+  }
+  const bool has_known_ids = has_ids();
+  if (!has_known_ids) choose_id_columns();
+  const bool is_swapped = !has_known_ids && places_.user == order_[1] && places_.item == order_[0];
+  const bool has_ids_first = is_swapped || (places_.user == order_[0] && places_.item == order_[1]);
+  if (has_ids_first && order_.size() <= kMaxPositionalColumns && settings_ == ColumnNames{})
+    assign_third_column(places_);
+  if (settings_.user.empty()) warn_about_user_column();
+  if (settings_.item.empty()) replace_row_key_item();
+
+  if (has_no_value) places_.value = table_.has_given_values ? kNoColumn : reserved_column_;
+  places_.has_events = reserved_column_ != kNoColumn && (!table_.has_given_values || !table_.events.empty());
+  if (has_no_time) places_.time = kNoColumn;
+  if (!has_no_time && settings_.time.empty()) choose_time_column();
+  if (!has_no_value && places_.value == kNoColumn) choose_value_column(!has_known_ids);
+  if (table_.has_given_values) places_.value = reserved_column_;
+  return std::move(places_);
+}
+
+}  // namespace
+
+std::string ColumnAssignment::joined_warnings() const {
+  return fmt::format("{}", fmt::join(warnings, "; also, "));
+}
+
+ColumnAssignment find_columns(const TableSample& table, const ColumnNames& settings) {
+  ColumnAssignment places = ColumnChooser(table, settings).choose();
+  if (std::string hint = event_hint(table, settings, places); !hint.empty()) places.warnings.push_back(std::move(hint));
+  return places;
+}
+
+bool selects_columns(const ColumnNames& settings) {
+  return !settings.user.empty() || !settings.item.empty() || is_column_selection(settings.value) ||
+         is_column_selection(settings.time) || is_column_selection(settings.event);
+}
+
+bool contains_configured_names(const Fields& line, const ColumnNames& settings) {
+  bool has_name =
+      is_column_selection(settings.event) && !is_digits(settings.event) && std::ranges::count(line, settings.event) > 0;
+  for (const RoleSetting& role : kRoles) {
+    const std::string& wanted = settings.*role.setting;
+    if (wanted.empty() || is_digits(wanted)) continue;
+    if (role.role >= ColumnRole::kValue && wanted == kNoValueColumn) {
+      // A cell "none" is more likely a missing value than a column name, so check for the usual user and item names
+      // instead.
+      has_name = has_name || has_user_and_item_names(line);
+      continue;
+    }
+    const std::string key = name_key(wanted);
+    const auto names = [&](std::string_view field) {
+      return field == wanted || (!key.empty() && name_key(field) == key);
+    };
+    if (std::none_of(line.begin(), line.end(), names)) return false;
+    has_name = true;
+  }
+  return has_name;
+}
+
+std::string column_name(const std::vector<std::string>& names, unsigned column) {
+  return column < names.size() && !names[column].empty() ? names[column] : std::to_string(column + 1);
+}
+
+}  // namespace concerto::data

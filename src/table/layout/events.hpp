@@ -1,0 +1,25 @@
+// Detects the column of event types in a table, and formats the related messages.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "table/layout/columns.hpp"
+
+namespace concerto::data {
+
+/// Returns whether `name` is a common name for a column of event types.
+[[nodiscard]] bool is_event_column_name(std::string_view name);
+
+/// Returns the column that most likely holds the types that `events` lists, or kNoColumn.
+[[nodiscard]] unsigned detect_event_column(const TableSample& table, const EventWeights& events);
+
+/// Returns a hint for the user if a column seems to hold event types for which no weights are configured, and otherwise
+/// an empty string.
+[[nodiscard]] std::string event_hint(const TableSample& table, const ColumnNames& settings,
+                                     const ColumnAssignment& places);
+
+/// Returns the error message for a type that has no weight.
+[[nodiscard]] std::string unlisted_event_message(std::string_view type, bool is_in_memory);
+
+}  // namespace concerto::data

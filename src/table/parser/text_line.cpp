@@ -1,0 +1,402 @@
+// The parser's general path, which handles any line. It defines which lines are valid, which are skipped, and what the
+// error messages say.
+#include <algorithm>
+#include <utility>
+
+#include "base/check.hpp"
+#include "table/layout/events.hpp"
+#include "table/layout/sample.hpp"
+#include "table/parser/text_parser.hpp"
+#include "table/text/ids.hpp"
+#include "table/text/missing.hpp"
+#include "table/text/parse_number.hpp"
+#include "table/text/times.hpp"
+
+namespace concerto::data {
+namespace {
+
+constexpr std::array<const char*, 2> kSides = {"user", "item"};
+
+const char* skip_lines_hint(const TextLayout& layout) {
+  return layout.read_as.is_frame ? R"(; drop such rows, or give the estimator settings={"data.missing": "skip"})"
+                                 : kSkipMissingHint;
+}
+
+/// Returns whether `line` repeats the header, as happens in concatenated files.
+bool is_repeated_header(const TextLayout& layout, std::string_view line) noexcept {
+  if (line.ends_with('\r')) line.remove_suffix(1);
+  if (line.starts_with("\xef\xbb\xbf")) line.remove_prefix(3);
+  return !layout.header.empty() && line == layout.header;
+}
+
+/// Returns the roles of the columns in file order, as in " (user, item, value)". Returns an empty string if some column
+/// has no role.
+std::string column_roles(const TextLayout& layout) {
+  const ColumnAssignment& places = layout.places;
+  std::string roles;
+  for (unsigned column = 0; column < layout.columns; ++column) {
+    if (!places.uses_column(column)) return {};
+    roles += column == 0 ? " (" : ", ";
+    roles += column == places.user    ? "user"
+             : column == places.item  ? "item"
+             : column == places.value ? (places.has_events ? "event" : "value")
+                                      : "time";
+  }
+  return roles + ")";
+}
+
+std::string field_count_message(const TextLayout& layout, std::size_t found, std::string_view line) {
+  if (line.ends_with('\r')) line.remove_suffix(1);
+  return "expected " + counted(layout.columns, "field") + column_roles(layout) + ", found " + std::to_string(found) +
+         ": " + quote(line);
+}
+
+/// Returns whether a quoted field spans many lines that look like complete records, which indicates two stray quotes.
+bool encloses_records(std::string_view text, const TextLayout& layout) {
+  constexpr std::size_t kManyLines = 20;
+  Fields fields;
+  std::size_t records = 0;
+  for (std::size_t end = text.find('\n'); end != std::string_view::npos && records < kManyLines; ++records) {
+    text.remove_prefix(end + 1);
+    end = text.find('\n');
+    split_fields(text.substr(0, end), layout.delimiter, fields);
+    if (fields.size() != layout.columns) return false;
+  }
+  return records == kManyLines;
+}
+
+std::string non_flat_list_message(std::string_view field, ListKind kind) {
+  if (kind == ListKind::kAbbreviated) {
+    return quote(field) +
+           " is a list that was shortened or cut off; export it in full, for example by "
+           "converting NumPy arrays with tolist()";
+  }
+  return quote(field) +
+         " is a list of lists, objects or pairs; write one interaction per line, or one flat list each "
+         "for the items, the values and the times";
+}
+
+}  // namespace
+
+bool TextParser::take_line(const char*& at, const char* end) {
+  const TextLayout& layout = rules_.layout;
+  const std::string_view text(at, static_cast<std::size_t>(end - at));
+  std::size_t length = layout.has_line_breaks ? quoted_line_end(text, layout.delimiter, true) : text.find('\n');
+  length = std::min(length, text.size() - 1);
+  const std::string_view line = text.substr(0, length);
+  const QuoteFacts quotes = split_line(line, layout, fields_, scratch_);
+  if (quotes.is_open && !layout.has_line_breaks) {
+    saw_line_break_ = true;
+    return false;
+  }
+  if (layout.has_line_breaks && encloses_records(line, layout))
+    return fail(0, "a quote that opens here encloses many lines of interactions; remove it, or close it on this line");
+  if (quotes.has_escapes) unescape_quotes(line, fields_, unescaped_);
+  const auto is_empty = [](std::string_view field) { return field.empty(); };
+  const bool is_entry = !std::all_of(fields_.begin(), fields_.end(), is_empty) && !is_repeated_header(layout, line) &&
+                        !(is_comment_line(line) && fields_.size() != layout.columns) && !is_sql_client_decoration(line);
+  if (is_entry && !(layout.format == FileFormat::kAdjacency ? take_adjacency() : take_row(line))) {
+    CONCERTO_CHECK(problem_ || needs_labels_[0] || needs_labels_[1], "the rest of a chunk would be lost");
+    return false;
+  }
+  lines_ += 1 + (layout.has_line_breaks ? static_cast<std::uint64_t>(std::count(line.begin(), line.end(), '\n')) : 0);
+  at += length + 1;
+  return true;
+}
+
+void TextParser::tidy_key(std::size_t side, unsigned field) {
+  Key& key = keys_[side];
+  key.text = normalize_id(fields_[field], key.scratch);
+  key.is_blank = (rules_.keeps_any_id() ? fields_[field] : key.text).empty();
+  key.is_damaged = !rules_.keeps_any_id() && !rules_.layout.is_index && has_control_character(key.text);
+}
+
+bool TextParser::check_key(std::size_t side, unsigned field) {
+  return !keys_[side].is_damaged ||
+         reject_line(field + 1, quote(keys_[side].text) + " is not a valid id: it contains a control character");
+}
+
+bool TextParser::is_missing(std::size_t side) const {
+  const std::string_view cell = keys_[side].text;
+  if (keys_[side].is_blank) return true;
+  if (rules_.missing == MissingEntries::kKeep) return false;
+  const CellKind kind = cell_kind(cell);
+  if (kind != CellKind::kMissingAmongNumbers) return kind == CellKind::kMissing;
+  const std::vector<std::string>& words = rules_.missing_words[side];
+  return rules_.are_numbers[side] || std::ranges::find(words, cell) != words.end();
+}
+
+std::optional<unsigned> TextParser::missing_field() const {
+  const TextLayout& layout = rules_.layout;
+  if (layout.is_index) return std::nullopt;
+  const ColumnAssignment& places = layout.places;
+  if (is_missing(0)) return places.user;
+  if (is_missing(1)) return places.item;
+  if (layout.has_values() && !places.has_events && !rules_.missing_value &&
+      cell_kind(fields_[places.value]) != CellKind::kData) {
+    return places.value;
+  }
+  if (rules_.keep_times && !rules_.may_lack_times && is_missing_time_cell(fields_[places.time])) {
+    return places.time;
+  }
+  return std::nullopt;
+}
+
+bool TextParser::skip_missing(unsigned field) {
+  if (rules_.missing == MissingEntries::kSkip) {
+    ++skipped_;
+    return true;
+  }
+  const ColumnAssignment& places = rules_.layout.places;
+  const std::string_view user = fields_[places.user];
+  const std::string_view text = fields_[field];
+  if (places.has_events && field == places.value)
+    return fail(field + 1, std::string("the event type is missing") + skip_lines_hint(rules_.layout));
+  std::string what = field == places.user    ? "the user is missing"
+                     : field == places.value ? "the value is missing"
+                     : field == places.time  ? "the timestamp is missing"
+                                             : "the item is missing";
+  if (is_total(user)) {
+    what = quote(user) + " marks a row of totals, not an interaction";
+  } else if (field == places.value && parse_float(text).kind == NumberKind::kNotFinite) {
+    what = quote(text) + " is not a finite number";
+  } else if (!text.empty()) {
+    what += ": " + quote(text);
+  }
+  what += skip_lines_hint(rules_.layout);
+  if (field == places.value && !is_total(user) && !rules_.layout.read_as.is_frame)
+    what += "; to ignore all values, use --columns value=none";
+  return fail(field + 1, std::move(what));
+}
+
+bool TextParser::take_row(std::string_view line) {
+  const TextLayout& layout = rules_.layout;
+  const std::size_t found = fields_.size();
+  const std::size_t least = layout.filled_columns == 0 ? layout.columns : layout.filled_columns;
+  const auto is_empty = [](std::string_view field) { return field.empty(); };
+  const std::size_t known = std::min<std::size_t>(found, layout.columns);
+  if (found < least || !std::all_of(fields_.begin() + static_cast<std::ptrdiff_t>(known), fields_.end(), is_empty)) {
+    return reject_line(0, field_count_message(layout, found, line)) || !problem_;
+  }
+  return layout.lists.empty() ? take_entry() : take_lists();
+}
+
+void TextParser::begin_elements(std::array<bool, 2> is_repeated) {
+  is_repeated_ = is_repeated;
+  repeated_label_ = {};
+  if (is_repeated[0]) tidy_key(0, rules_.layout.places.user);
+  if (is_repeated[1]) tidy_key(1, rules_.layout.places.item);
+}
+
+// Adds one interaction for each list element. The lists of a line are read in parallel, and its other fields apply to
+// all elements.
+bool TextParser::take_lists() {
+  const TextLayout& layout = rules_.layout;
+  std::array<unsigned, 4> columns{};
+  std::size_t lists = 0;
+  begin_elements({true, true});
+  for (const unsigned column : layout.lists) {
+    if (column == layout.places.time && !rules_.keep_times) continue;
+    const ListKind kind = lists_[lists].split_in_list_column(fields_[column]);
+    if (kind == ListKind::kNone) continue;
+    if (kind != ListKind::kFlat)
+      return reject_line(column + 1, non_flat_list_message(fields_[column], kind)) || !problem_;
+    if (column == layout.places.user) is_repeated_[0] = false;
+    if (column == layout.places.item) is_repeated_[1] = false;
+    columns[lists++] = column;
+  }
+  const auto length_of = [&](std::size_t list) { return lists_[list].elements().size(); };
+  std::size_t length = 1;
+  for (std::size_t list = 0; list < lists; ++list) {
+    if (columns[list] == layout.places.user || columns[list] == layout.places.item) length = length_of(list);
+  }
+  for (std::size_t list = 0; list < lists; ++list) {
+    if (length_of(list) == length) continue;
+    if (const auto field = missing_field()) return skip_missing(*field);
+    return reject_line(columns[list] + 1, "the list has " + counted(length_of(list), "element") +
+                                              ", but the line has " + counted(length, "interaction") +
+                                              "; give all lists of a line the same length") ||
+           !problem_;
+  }
+  for (std::size_t element = 0; element < length; ++element) {
+    for (std::size_t list = 0; list < lists; ++list) {
+      const bool is_id = columns[list] == layout.places.user || columns[list] == layout.places.item;
+      fields_[columns[list]] = is_id ? lists_[list].elements()[element] : trimmed(lists_[list].elements()[element]);
+    }
+    if (!take_entry()) return false;
+  }
+  return true;
+}
+
+bool TextParser::take_entry() {
+  const TextLayout& layout = rules_.layout;
+  float value = 1.0F;
+  if (layout.places.has_events) {  // Check the event type first, since a skipped event may have no item.
+    const std::string_view type = fields_[layout.places.value];
+    if (cell_kind(type) != CellKind::kData && !rules_.events.listed(type)) return skip_missing(layout.places.value);
+    const std::optional<float> weight = rules_.events.weight_of(type);
+    if (!weight) return fail(layout.places.value + 1, unlisted_event_message(type, layout.read_as.is_frame));
+    if (*weight == EventWeights::kSkip) {
+      ++skipped_events_;
+      return true;
+    }
+    value = *weight;
+  }
+  if (!is_repeated_[0]) tidy_key(0, layout.places.user);
+  if (!is_repeated_[1]) tidy_key(1, layout.places.item);
+  if (const auto field = missing_field()) return skip_missing(*field);
+  std::uint32_t user = 0;
+  std::uint32_t item = 0;
+  std::int64_t time = 0;
+  // The ids are stored last, so that a skipped line leaves none behind.
+  const bool is_readable =
+      check_key(0, layout.places.user) && check_key(1, layout.places.item) &&
+      (!layout.has_values() || layout.places.has_events || take_value(layout.places.value, value)) &&
+      (!rules_.keep_times || take_time(layout.places.time, time));
+  if (!is_readable) return !problem_;
+  const bool user_fits = take_id(0, layout.places.user, user);
+  if (!user_fits && problem_) return false;
+  if (!take_id(1, layout.places.item, item) || !user_fits) return false;
+  ids_[0][count_] = user;
+  ids_[1][count_] = item;
+  if (layout.has_values()) values_[count_] = value;
+  if (rules_.keep_times) times_[count_] = time;
+  ++count_;
+  return true;
+}
+
+bool TextParser::take_adjacency() {
+  while (fields_.back().empty()) fields_.pop_back();  // Drop a spreadsheet's padding. At least one field is not empty.
+  tidy_key(0, 0);
+  if (is_missing(0)) return skip_missing(0);
+  if (!check_key(0, 0)) return !problem_;
+  std::uint32_t user = 0;
+  const bool user_fits = take_id(0, 0, user);
+  if (problem_) return false;
+  bool fits = user_fits;
+  for (unsigned field = 1; field < fields_.size(); ++field) {
+    tidy_key(1, field);
+    if (is_missing(1)) (void)skip_missing(field);
+    if (is_missing(1) || !check_key(1, field)) {
+      if (problem_) return false;
+      continue;
+    }
+    std::uint32_t item = 0;
+    fits = take_id(1, field, item) && fits;
+    if (problem_) return false;
+    ids_[0][count_] = user;
+    ids_[1][count_] = item;
+    ++count_;
+  }
+  return fits;
+}
+
+bool TextParser::take_id(std::size_t side, unsigned field, std::uint32_t& id) {
+  const std::string_view text = keys_[side].text;
+  if (rules_.is_label[side]) return take_label(side, field, id);
+  if (rules_.layout.is_index) return take_index(side, field, id);
+  const std::string_view whole = whole_number(text);
+  const bool is_padded = whole.size() > 1 && whole[0] == '0' && !rules_.is_declared[side];  // "007" is a string id.
+  const auto number = is_digits(whole) && !is_padded ? digits_value(whole) : exact_integer(text);
+  if (number && *number < rules_.limit[side]) {
+    id = static_cast<std::uint32_t>(*number);
+    if (!rules_.keeps_spellings() || fields_[field] == std::to_string(id)) return true;
+  } else if (number && rules_.is_declared[side]) {
+    return fail(field + 1, beyond_limit(side, text));
+  }
+  needs_labels_[side] = true;
+  return false;
+}
+
+bool TextParser::take_index(std::size_t side, unsigned field, std::uint32_t& id) {
+  const std::string_view text = fields_[field];
+  const std::uint32_t base = rules_.layout.index_base;
+  if (!is_digits(text)) {
+    const bool is_negative = text[0] == '-' && is_digits(text.substr(1));
+    return fail(field + 1, quote(text) + (is_negative ? " is negative; indices start at " + std::to_string(base)
+                                                      : std::string(" is not an index")));
+  }
+  const auto number = digits_value(text);
+  if (number && *number < base) return fail(field + 1, quote(text) + " is not an index; indices start at 1");
+  if (!number || *number - base >= rules_.limit[side]) return fail(field + 1, beyond_limit(side, text));
+  id = static_cast<std::uint32_t>(*number - base);
+  return true;
+}
+
+bool TextParser::take_label(std::size_t side, unsigned field, std::uint32_t& id) {
+  if (repeated_label_[side]) {
+    id = *repeated_label_[side];
+    return true;
+  }
+  const std::string_view text = keys_[side].text;
+  if (rules_.missing != MissingEntries::kKeep && cell_kind(text) == CellKind::kMissingAmongNumbers) {
+    if (!no_number_[side]) {
+      const std::string what = is_total(text) ? quote(text) + " marks a row of totals, not an interaction"
+                                              : std::string("the ") + kSides[side] + " is missing: " + quote(text);
+      no_number_[side] = LineProblem{lines_, field + 1, what + skip_lines_hint(rules_.layout)};
+    }
+  } else {
+    saw_text_[side] = saw_text_[side] || (whole_number(text).empty() && !has_exponent(text));
+  }
+  if (text.ends_with('0')) saw_decimal_[side] = saw_decimal_[side] || text.find('.') != std::string_view::npos;
+  id = labels_[side].insert(rules_.keeps_spellings() ? fields_[field] : text);
+  if (is_repeated_[side]) repeated_label_[side] = id;
+  return true;
+}
+
+bool TextParser::take_value(unsigned field, float& value) {
+  const std::string_view text = fields_[field];
+  if (const std::optional<bool> flag = rules_.layout.has_booleans ? parse_boolean(text) : std::nullopt) {
+    value = *flag ? 1.0F : 0.0F;
+    return true;
+  }
+  const ParsedFloat parsed = parse_value(text, rules_.layout.decimal_mark);
+  value = parsed.kind == NumberKind::kFinite ? parsed.value : rules_.missing_value.value_or(1.0F);
+  // If values are optional, text such as "not rated" is acceptable. But if no header was detected, such text may belong
+  // to an undetected header, so it is still checked unless it is a marker for a missing value.
+  if (rules_.missing_value && (rules_.layout.read_as.has_header || cell_kind(text) != CellKind::kData)) return true;
+  switch (parsed.kind) {
+    case NumberKind::kFinite:
+      return true;
+    case NumberKind::kNotANumber:
+      return reject_line(field + 1, text.empty() ? std::string("the value is missing") : invalid_number_message(text));
+    case NumberKind::kNotFinite:
+      return reject_line(field + 1, quote(text) + " is not a finite number");
+    case NumberKind::kTooLarge:
+      return reject_line(field + 1, quote(text) + " is too large: the limit is 3.4e38");
+  }
+  return false;
+}
+
+bool TextParser::take_time(unsigned field, std::int64_t& time) {
+  const std::optional<std::int64_t> parsed = read_time(fields_[field]);
+  time = parsed.value_or(kMissingTime);
+  if (parsed || is_missing_time_cell(fields_[field])) return true;
+  reject_line(field + 1, quote(fields_[field]) + " " + kNoTimestamp);
+  if (problem_ || !rules_.may_lack_times) return false;
+  --skipped_;  // Undo the count of `reject_line`. Times are optional, so the line is kept as if its time were missing.
+  return true;
+}
+
+bool TextParser::reject_line(unsigned field, std::string message) {
+  if (rules_.missing != MissingEntries::kSkip || rules_.layout.is_index)
+    return fail(field, message + (rules_.layout.is_index ? "" : skip_lines_hint(rules_.layout)));
+  if (unreadable_++ == 0) first_unreadable_ = LineProblem{lines_, field, std::move(message)};
+  ++skipped_;
+  return false;
+}
+
+bool TextParser::fail(unsigned field, std::string message) {
+  problem_ = LineProblem{lines_, field, std::move(message)};
+  return false;
+}
+
+std::string TextParser::beyond_limit(std::size_t side, std::string_view text) const {
+  const std::uint64_t last = std::uint64_t{rules_.limit[side]} - 1 + rules_.layout.index_base;
+  if (!rules_.is_declared[side])
+    return quote(text) + " is too large: the largest allowed index is " + std::to_string(last);
+  return quote(text) + " is out of range for the declared " + counted(rules_.limit[side], kSides[side]) +
+         " (the last index is " + std::to_string(last) + ")";
+}
+
+}  // namespace concerto::data
