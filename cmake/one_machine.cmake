@@ -7,7 +7,7 @@ set_source_files_properties(src/io/storage/arrow_module.cpp PROPERTIES SKIP_PREC
 concerto_layer(table src/table USES ZLIB::ZLIB PkgConfig::LIBZIP Iconv::Iconv PkgConfig::SIMDJSON PkgConfig::UTF8PROC)
 concerto_layer(data src/data src/events USES concerto_table PkgConfig::UTF8PROC)
 target_include_directories(concerto_data SYSTEM PRIVATE ${SQLITE_HEADERS} ${LIBPQ_HEADERS})
-concerto_layer(model src/model USES concerto_data nlohmann_json::nlohmann_json)
+concerto_layer(model src/model src/keys USES concerto_data nlohmann_json::nlohmann_json)
 
 concerto_layer(kernels_reference kernels/reference USES concerto_model concerto_data)
 concerto_layer(kernels_cpu kernels/cpu USES concerto_model concerto_data PkgConfig::HWY)

@@ -19,7 +19,8 @@ model = {{defaults = "fixed", rank = 5, biases = true, regularization = 0.05}}
 solver = {{{solver}, epochs = 3}}
 compute = {{backend = "cpu", threads = 1, deterministic = true}}
 cluster = {{dead_after_ms = 120000, stalled_after_ms = 120000}}
-output = {{model = "the.model", snapshots = "the.snapshots", snapshot_every = 1, snapshot_keep = 2, keep_seen = false}}
+output = {{model = "the.model", checkpoints = "the.snapshots", checkpoint_every = 1, checkpoint_keep = 2,
+           keep_seen = false}}
 """
 MODEL, SNAPSHOTS = "the.model", "the.snapshots"  # the dot keeps them from being part of a drawn folder's name
 FIRST, SECOND, THIRD = (f"00000{n}-epoch-{n}" for n in (1, 2, 3))
@@ -71,11 +72,11 @@ class Scene:
         (folder / "run.toml").write_text(CONFIG.format(solver=solver))
         self.train = "train ../run.toml" + (" --set output.tag=new" if ranks > 1 else "")
         self.run_well("synth --users 200 --items 130 --entries 2000 --out ../data")
-        self.run_well(f"{self.train} --set output.snapshot_keep=3", ranks=ranks)
+        self.run_well(f"{self.train} --set output.checkpoint_keep=3", ranks=ranks)
         self.new = self.exported()
         shutil.rmtree(self.work / SNAPSHOTS / THIRD)
         shutil.rmtree(self.work / MODEL)
-        self.run_well(self.train.replace("=new", "=old") + " --set model.seed=2 --set output.snapshots=../earlier")
+        self.run_well(self.train.replace("=new", "=old") + " --set model.seed=2 --set output.checkpoints=../earlier")
         self.old = self.exported()
         shutil.copytree(self.work, self.start)
 
@@ -101,7 +102,7 @@ class Scene:
 
     def exported(self) -> dict[str, bytes]:
         """Ids, factors and biases as a reader of the model gets them."""
-        self.run_well(f"export {MODEL} --format npy --out export")
+        self.run_well(f"export {MODEL} --output-format npy --out export")
         files = {path.name: path.read_bytes() for path in (self.work / "export").iterdir()}
         shutil.rmtree(self.work / "export")
         return files
@@ -116,7 +117,7 @@ class Scene:
 
     def newest(self, writer: Finished) -> str:
         """All snapshots must be whole, and none be lost that is to be kept or that `writer` has announced."""
-        verified = json.loads(self.run_well(f"snapshot verify {SNAPSHOTS} --json").stdout)
+        verified = json.loads(self.run_well(f"checkpoint verify {SNAPSHOTS} --json").stdout)
         names = [one["name"] for one in verified["snapshots"]]
         require(names in ([SECOND, FIRST], [THIRD, SECOND, FIRST], [THIRD, SECOND]), f"there are {names}", writer)
         require(THIRD in names or f"{THIRD} is written" not in writer.stderr, "an announced one is lost", writer)
@@ -137,7 +138,7 @@ class Scene:
     def damage_model(self, how: str, draw: random.Random) -> str:
         self.reset()
         file = spoil(self.work / MODEL, how, draw)
-        finished = self.call(f"export {MODEL} --format npy --out export")
+        finished = self.call(f"export {MODEL} --output-format npy --out export")
         require(finished.returncode == 2 and MODEL in finished.stderr, f"damage of {file} is not told", finished)
         return "an error"
 

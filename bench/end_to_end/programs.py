@@ -99,7 +99,7 @@ class Concerto:
     def export_npy(self, folder: pathlib.Path) -> pathlib.Path:
         """Writes users.npy and items.npy of the model that `train` left in `folder`; returns where they are."""
         out = pathlib.Path(folder) / "exported"
-        self.run("export", pathlib.Path(folder) / "model", "--format", "npy", "--out", out)
+        self.run("export", pathlib.Path(folder) / "model", "--output-format", "npy", "--out", out)
         return out
 
 
@@ -132,7 +132,8 @@ class Libmf:
               quiet: bool = False) -> LibmfRun:
         """Not quiet, it prints a line an iteration and sums the regularization for it (a percent or two); the first
         interval is lost with the header, so there is one interval less than iterations."""
-        command: list[Word] = [self.program, "-f", 0, "-k", rank, "-l2", l2, "-r", rate, "-t", iterations, "-s", self.threads]
+        command: list[Word] = [self.program, "-f", 0, "-k", rank, "-l2", l2, "-r", rate, "-t", iterations, "-s",
+                               self.threads]
         finished = run_process(command + (["--quiet"] if quiet else []) + [data, model])
         numbered = [at for at, line in zip(finished.line_times, finished.output.split("\n"))
                     if line.split()[:1] and line.split()[0].isdigit()]

@@ -35,18 +35,13 @@ class DefaultText(str):
 DEFAULT_OBJECTIVE = DefaultText("explicit")
 
 
-def current_key(key: str) -> str:
-    """Converts an old "output.snapshot*" key to "output.checkpoint*", the name that this package looks up."""
-    return str(key).replace("output.snapshot", "output.checkpoint")
-
-
 def engine_settings(parameters: Mapping[str, Any], settings: Mapping[str, Any] | None,
                     value_kind: str = "ratings") -> list[tuple[str, _engine.SettingValue]]:
     """Converts the parameters in `KEYS` and `settings` to (key, value) pairs, without None and with a few defaults."""
     found = {key: parameters[name] for name, key in KEYS.items() if parameters[name] is not None}
     if not found.get("model.auto", True):
         del found["model.auto"]
-    for key, value in {current_key(name): value for name, value in (settings or {}).items()}.items():
+    for key, value in (settings or {}).items():
         if value is None:
             continue
         if key in found:

@@ -373,7 +373,7 @@ void bind_model_accessors(nb::class_<Recommender>& type) {
           },
           "of_users"_a)
       .def("mean", [](const Recommender& self) { return self.model().objective.mean; })
-      .def("config", [](const Recommender& self) { return self.model().config_json; })
+      .def("config", [](const Recommender& self) { return self.model().config.json(); })
       .def("is_implicit", [](const Recommender& self) { return self.model().objective.is_implicit(); })
       .def(
           "unused",

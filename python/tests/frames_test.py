@@ -102,7 +102,8 @@ def test_an_inner_product_index_gives_the_lists_of_the_model(tmp_path):
     data = stars()
     model = Factorization(rank=6).fit(data[data["item"] != 5])  # Item 5 keeps a row without interactions.
     model.save(tmp_path / "model")
-    subprocess.run([os.environ["CONCERTO_PROGRAM"], "export", tmp_path / "model", "--format", "npy", "--for-index",
+    subprocess.run([os.environ["CONCERTO_PROGRAM"], "export", tmp_path / "model", "--output-format", "npy",
+                    "--for-index",
                     "--out", tmp_path / "out"], check=True)
     exported = [np.load(tmp_path / f"out/{side}s.npy") for side in ("user", "item")]
     exported += [np.loadtxt(tmp_path / f"out/{side}_ids.txt", dtype=int) for side in ("user", "item")]

@@ -133,7 +133,7 @@ def ask_command(question):
     if "users" in question:
         words += ["--users", ",".join(question["users"])]
     words += ["--include-seen"] * ("include_seen" in question) + ["--fallback", "popular"] * ("fallback" in question)
-    out, said = run(*words, "--top", question["top"], "--format", "json")
+    out, said = run(*words, "--top", question["top"], "--output-format", "json")
     return {line["id"]: [(one["item"], one["score"]) for one in line["items"]]
             for line in map(json.loads, out.splitlines())}, said
 

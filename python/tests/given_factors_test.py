@@ -88,7 +88,7 @@ def test_the_mean_stays_zero(parameters):
 def test_the_mean_stays_zero_after_a_search_and_a_checkpoint(tmp_path):
     ratings = stars()
     model = Factorization(rank=4, settings={"model.center": False}).tune(ratings, epochs=10)
-    model.set_params(epochs=2, checkpoints=tmp_path, settings=model.settings | {"output.snapshot_every": 1})
+    model.set_params(epochs=2, checkpoints=tmp_path, settings=model.settings | {"output.checkpoint_every": 1})
     assert model.fit(ratings).mean_ == 0 and model.set_params(epochs=4).fit(ratings, resume=True).mean_ == 0
     with pytest.raises(ValueError, match=r"model\.center was false and is now true"):
         model.set_params(settings=model.settings | {"model.center": True}).fit(ratings, resume=True)

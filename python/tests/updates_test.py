@@ -220,7 +220,7 @@ def test_a_resumed_warm_start_conflicts_with_a_later_update(tmp_path):
     path = tmp_path / "model"
     Factorization("implicit", rank=8).fit(tastes()).save(path)
     model = Factorization("implicit", rank=8, epochs=2, checkpoints=tmp_path / "checkpoints",
-                          settings={"output.snapshot_every": 1}).fit(tastes(), init_model=path, resume=True)
+                          settings={"output.checkpoint_every": 1}).fit(tastes(), init_model=path, resume=True)
     Factorization.open(path).remove(users="u2").save(path)
     with pytest.raises(ConflictError):
         model.set_params(epochs=4).fit(tastes(), init_model=path, resume=True).save(path)

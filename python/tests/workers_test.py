@@ -125,7 +125,7 @@ def test_errors_of_workers_are_python_errors():
 
 @pytest.mark.parametrize("workers", [1, 2])
 def test_training_resumes_from_a_checkpoint(workers, tmp_path):
-    settings = {"solver.inner": "cholesky", "output.snapshot_every": 1} | (EXACT if workers > 1 else {})
+    settings = {"solver.inner": "cholesky", "output.checkpoint_every": 1} | (EXACT if workers > 1 else {})
     model = Factorization("implicit", rank=4, epochs=3, workers=workers, checkpoints=tmp_path / "saved",
                           settings=settings)
     model.fit(tastes(), resume=True)
@@ -192,8 +192,7 @@ def test_the_test_set_of_prepared_data_is_used(tmp_path):
     assert one.evaluate(tmp_path / "p")["rmse"] == pytest.approx(one.metrics_["rmse"], rel=1e-4)
 
 
-@pytest.mark.parametrize("name", ["checkpoint", "snapshot"])
-def test_the_checkpoint_keys_have_two_names(name, tmp_path):
-    settings = {f"output.{name}s": tmp_path, f"output.{name}_every": 1, f"output.{name}_keep": 2}
+def test_checkpoints_can_be_given_as_settings(tmp_path):
+    settings = {"output.checkpoints": tmp_path, "output.checkpoint_every": 1, "output.checkpoint_keep": 2}
     Factorization("implicit", rank=2, epochs=3, settings=settings).fit([(1, 1), (1, 2), (2, 2), (3, 3)])
     assert len(list(tmp_path.glob("0*"))) == 2

@@ -194,9 +194,9 @@ Recommender Recommender::from_factors(const GivenFactors& users, const GivenFact
   model.values_ignored = !reading_rules(settled.model).use_values;
   model.lowest_value = model.values_ignored ? 1.0F : -kUnknownValueBound;
   model.highest_value = model.values_ignored ? 1.0F : kUnknownValueBound;
-  model.config_json = config_to_json(settled);
+  model.config = StoredConfig(config_to_json(settled));
   model.given_keys = model_keys(settled.named);
-  model.metrics_json = model.trained_json = "{}";
+
   model.key = AtRestKey::held_or_read(settled.security.at_rest_key);
   return from_model(std::move(model), settled.compute);
 }

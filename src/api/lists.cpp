@@ -346,7 +346,7 @@ RowLists Recommender::similar_rows(Side side, std::span<const RowIndex> rows, st
     mirrored.objective = model().objective;
     mirrored.items = trained_users(model());
     mirrored.item_ids = model().user_ids;
-    mirrored.config_json = model().config_json;
+    mirrored.config = model().config;
     state_->user_factors.emplace(state_->user_catalog.emplace(std::move(mirrored), model().users.rank()),
                                  state_->engine.backend());
   }

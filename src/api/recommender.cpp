@@ -10,13 +10,12 @@
 #include "config/train_options.hpp"
 #include "data/spellings.hpp"
 #include "io/storage/storage.hpp"
-#include "load/json_text.hpp"
 #include "load/model_files.hpp"
 #include "load/prepared_source.hpp"
-#include "load/provenance.hpp"
 #include "load/user_items.hpp"
 #include "model/adjustments.hpp"
 #include "model/export/index_vectors.hpp"
+#include "model/manifest.hpp"
 #include "recommend/adjust/cold_share.hpp"
 #include "recommend/cold_rows.hpp"
 #include "recommend/histories.hpp"
@@ -40,14 +39,13 @@ HeldOut to_model_rows(const Model& model, const RawRatings& raw, ThreadPool& poo
 }
 
 bool has_publish_conditions(const Model& model) {
-  return json_string_at(model.config_json, "/output/publish_if/0").has_value();
+  return !model.config->output.publish_if.empty();
 }
 
 /// Returns whether `own` was made by updating the model at `path`. That model has already passed the publication
 /// conditions.
 bool is_update_of(const Model& own, const std::filesystem::path& path) {
-  return own.lineage->digest_at(path) && json_string_at(own.trained_json, "/trained_at") ==
-                                             time_of_training(json_object(read_manifest(path), "/trained"));
+  return own.lineage->digest_at(path) && own.trained.trained_at == load_manifest(path).trained.time_of_training();
 }
 
 }  // namespace
@@ -387,10 +385,7 @@ Evaluation Recommender::test_evaluation() const {
 }
 
 std::vector<std::pair<std::string, double>> Recommender::metrics() const {
-  std::vector<std::pair<std::string, double>> values;
-  for (const auto& [name, text] : json_leaves(model().metrics_json, "metrics"))
-    values.emplace_back(name, std::stod(text));
-  return values;
+  return model().metrics;
 }
 
 }  // namespace concerto

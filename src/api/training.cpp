@@ -195,7 +195,7 @@ class LibraryTraining {
     if (refit_failure) std::rethrow_exception(refit_failure);
     warn_of_model_problems(model, outcome, log);
     for (const std::string& doubt :
-         find_training_problems(PublicationInputs::from_outcome(outcome, model.trained_json), setup.options))
+         find_training_problems(PublicationInputs::from_outcome(outcome, model.trained), setup.options))
       log.warn(doubt);
     std::optional<MetricValues> item_to_item;
     if (config.evaluate.item_to_item && outcome.test && has_ranking(setup.options.metrics)) {
@@ -226,8 +226,8 @@ class LibraryTraining {
     Recommender::State& state = *model.state_;
     Recommender::State::Run run{TrainingSetup(with_data_defaults(config)), {}, {}};
     TrainingSetup& setup = run.setup;
-    setup.continue_from(state.model().config_json);
-    for (const auto& [store, place] : event_cursors_of(state.model().trained_json))
+    setup.continue_from(state.model().config);
+    for (const auto& [store, place] : event_cursors_of(state.model().trained))
       setup.config.data.event_position = place.position;
     // Drop the conditions for now. `Recommender::publish` later computes the metrics that they need.
     setup.config.output.publish_if.clear();

@@ -1,35 +1,11 @@
-// The options and help texts of the commands for serving, job control and security: job, serve, token, audit and key.
+// The options and help texts of the commands for clusters and for security.
 #include "cli/cli_options.hpp"
+#include "cli/commands/access/access.hpp"
 
 namespace concerto::cli {
 namespace {
 
-void add_job_location_options(CLI::App& command, JobLocation& place) {
-  auto* file = command.add_option("--control-file", place.control_file,
-                                  "The control file that the first launcher was given. NAME is then optional");
-  auto* access = command
-                     .add_option("--access-file", place.access_file,
-                                 "An access file from concerto job grant. NAME is then optional")
-                     ->excludes(file);
-  command.add_option("--rendezvous", place.rendezvous, "Address of the job's etcd: etcd://HOST:PORT[,HOST:PORT...]")
-      ->excludes(file)
-      ->excludes(access);
-  const auto add = [&command](const char* name, const char* variable, std::string& path, const char* help) {
-    command.add_option(name, path, help)->envname(variable);
-  };
-  StoreFiles& files = place.store_files;
-  add("--store-authority", "CONCERTO_STORE_AUTHORITY", files.authority, "Certificate authority of etcd (PEM file)");
-  add("--store-certificate", "CONCERTO_STORE_CERTIFICATE", files.certificate, "Client certificate for etcd (PEM file)");
-  add("--store-key", "CONCERTO_STORE_KEY", files.private_key, "Private key of the client certificate (PEM file)");
-  add("--store-credentials", "CONCERTO_STORE_CREDENTIALS", files.credentials, "File with USER:PASSWORD for etcd");
-  command.add_flag("--trusted-fabric", place.is_trusted_fabric,
-                   "Allow an unencrypted connection to an etcd on another machine");
-}
-
-}  // namespace
-
-void add_job_command(CLI::App& program, JobArguments& arguments) {
-  CLI::App& command = *program.add_subcommand("job", "Inspect and control a running distributed job");
+void declare_job(CLI::App& command, JobArguments& arguments) {
   command.add_option("ACTION", arguments.action, "One of the actions below")->required();
   command.add_option("NAME", arguments.positionals, "Name of the job, followed by the arguments of the action");
   add_job_location_options(command, arguments.location);
@@ -64,76 +40,62 @@ void add_job_command(CLI::App& program, JobArguments& arguments) {
       "ends first.");
 }
 
-void add_serve(CLI::App& program, ServeArguments& arguments) {
-  constexpr std::uint64_t kMostCount = 10'000'000;
-  CLI::App& command =
-      *program.add_subcommand("serve", "Serve recommendations over HTTP, from a model or a running job");
-  const auto add = [&command](const char* name, auto& value, const char* help) {
-    return command.add_option(name, value, help)->capture_default_str();
+void declare_doctor(CLI::App& command, DoctorArguments& arguments) {
+  command.add_option(
+      "INPUT", arguments.config,
+      "Data file or TOML configuration, whose data, memory needs, store and output paths are checked too");
+  add_set_option(command, arguments.overrides);
+  const auto add_override = [&arguments](const config::KeyFlag& flag) {
+    arguments.overrides.push_back(text_override(flag.key, flag.value));
   };
-  command.add_option("SOURCE", arguments.source, "Model directory, MODEL@VERSION, or the name of a running job");
-  add("--listen", arguments.listen,
-      "HOST:PORT to listen on; port 0 chooses a free port. An address other than loopback needs --certificate, "
-      "--private-key and --tokens");
-  add("--certificate", arguments.certificate, "TLS certificate chain of the server (PEM file)");
-  add("--private-key", arguments.private_key, "Private key of the certificate (PEM file)");
-  add("--tokens", arguments.tokens, "Token file from concerto token. Requests must then carry one of its tokens");
-  command
-      .add_option(
-          "--allow-host", arguments.allowed_hosts,
-          "Accept this name in the Host header, in addition to localhost, for example behind a proxy. Can be repeated")
-      ->type_name("NAME")
-      ->allow_extra_args(false)
-      ->delimiter(',');
-  add("--drain-delay", arguments.drain_delay,
-      "After SIGTERM, keep answering requests for this time, such as 5s, while /readyz reports 503");
-  add("--audit-log", arguments.audit_log,
-      "File in which denied requests, erasures, merges and requests by operators are recorded");
-  add("--exclude", arguments.exclude,
-      "Do not recommend items that the user has interacted with in this file, in addition to those that the model "
-      "stores as seen");
-  command.add_flag("--include-seen", arguments.include_seen,
-                   "Allow the items that the model stores as seen by the user");
-  add("--items-file", arguments.items_file,
-      "Recommend only the items in this file, which has one id per line or an item column");
-  add("--exclude-items-file", arguments.exclude_items_file, "Never recommend the items in this file");
-  add_min_count_option(command, arguments.min_count);
-  add_catalog_options(command, arguments.catalog);
-  add_overlap_option(command, arguments.overlap);
-  add("--event-store", arguments.event_store,
-      "Accept writes, and record them in this SQLite file or at this postgresql:// URL")
-      ->type_name("STORE");
-  add("--event-cache", arguments.event_cache, "Memory for the latest events of the users who were asked for last");
-  add("--cache", arguments.cache,
-      "Memory for factors, such as 1GiB; other factors are read on demand. For a running job this limits only the user "
-      "factors");
-  add("--max-body", arguments.max_body, "Maximum size of a request body");
-  add("--max-list", arguments.max_list_length, "Maximum length of an id list or a batch, and the maximum of top")
-      ->check(integer_validator(1, kMostCount));
-  add("--max-connections", arguments.max_connections,
-      "Maximum number of connections. Beyond it, the connection that has been idle longest is closed")
-      ->check(integer_validator(1, kMostCount));
-  add("--rate", arguments.rate, "Maximum requests per second for each token or client address; 0 means no limit")
-      ->check(integer_validator(0, kMostCount));
-  add("--time-limit", arguments.time_limit,
-      "Timeout that applies separately to receiving a request, computing the response, and sending it");
-  add("--refresh", arguments.refresh, "For a running job: how often the item factors are fetched at level eventual");
-  add("--checkpoints,--snapshots", arguments.snapshots,
-      "For a running job: the path of its checkpoint directory on this machine, for requests with at=");
-  add_job_location_options(command, arguments.job);
-  add_layout_options(command, "--input-format", arguments.files);
-  add_threads_option(command, arguments.compute);
+  add_key_options(command, add_override, {"model.objective", "security.at_rest_key"});
+  command.add_flag("--json", arguments.is_json, "Print one line of JSON");
   command.footer(
-      "Example:\n"
-      "  concerto serve my.model &\n"
-      "  curl 'localhost:8080/recommend?user=1&top=3'\n\n"
-      "The page at / lets you explore the model. If the model is replaced, the new one is served within about two\n"
-      "seconds. The server exits with status 0 on SIGTERM or Ctrl-C, or when the job finishes training.\n"
-      "SIGHUP reloads the certificate, the tokens, the catalog and the files with exclusions.");
+      "Under concerto-launch it checks every worker and the connection between every pair of workers, and\n"
+      "rank 0 prints the result.\n\n"
+      "Examples:\n"
+      "  concerto doctor run.toml\n"
+      "  concerto-launch --nproc-per-node 4 -- concerto doctor run.toml\n\n"
+      "The exit status is 1 if there is a problem. Warnings do not change it.");
 }
 
-void add_token_command(CLI::App& program, TokenArguments& arguments) {
-  CLI::App& command = *program.add_subcommand("token", "Create, list and revoke access tokens for serve");
+void declare_bench(CLI::App& command, BenchArguments& arguments) {
+  constexpr std::uint64_t kMostRepeats = 1000;
+  command.add_option("FILE", arguments.sweep, "TOML file with the cases, and the levels to compare in each")
+      ->required();
+  command.add_option("--out", arguments.out, "New or empty directory for the results. The default is NAME.bench")
+      ->type_name("DIR");
+  command.add_option("--case", arguments.cases, "Run only this case. Can be repeated")->allow_extra_args(false);
+  command.add_option("--level", arguments.levels, "Run only this level and the baseline. Can be repeated")
+      ->allow_extra_args(false);
+  command.add_option("--repeats", arguments.repeats, "Number of runs of each level. The default comes from the file")
+      ->check(integer_validator(1, kMostRepeats));
+  add_set_option(command, arguments.overrides);
+  command.footer(
+      "Runs are started with concerto-launch, one at a time. The result of a run is the time it needs to\n"
+      "reach the final quality of the baseline, divided by the baseline's own time in the same repeat.\n"
+      "Quality is the test error for ratings, and the training loss for implicit feedback. Runs with the\n"
+      "softmax loss are timed to their end, and must be within 1 % of the baseline on the test set.\n"
+      "DIR/results.json and DIR/index.html are updated after each run, and DIR/runs keeps the logs and\n"
+      "reports. If the machine is too busy for the emulated pace, the run is marked void, ignored, and\n"
+      "repeated once at the end of its case.\n\n"
+      "Examples:\n"
+      "  concerto bench configs/levels.toml\n"
+      "  concerto bench configs/levels.toml --case one-slow --repeats 1 --out try\n\n"
+      "Ctrl-C ends the current run and keeps the finished ones; a second Ctrl-C exits at once.\n"
+      "The exit status is 1 if a run failed.");
+}
+
+void declare_bench_page(CLI::App& command, BenchPageArguments& arguments) {
+  command.add_option("RESULTS", arguments.results, "The results.json that concerto bench wrote")->required();
+  add_file_option(command, "--out", arguments.out, "HTML file to write")->required();
+  command.footer(
+      "The page is a single file that works offline. The benchmark does not need to be finished.\n\n"
+      "Example:\n"
+      "  concerto bench-page try/results.json --out results.html");
+}
+
+void declare_token(CLI::App& command, TokenArguments& arguments) {
   command.add_option("ACTION", arguments.action, "One of the actions below")->required();
   command
       .add_option("FILE", arguments.file, "The file for serve --tokens. It stores hashes, not the tokens themselves")
@@ -155,26 +117,7 @@ void add_token_command(CLI::App& program, TokenArguments& arguments) {
       "  concerto token new tokens shop --out shop.token");
 }
 
-void add_audit(CLI::App& program, AuditArguments& arguments) {
-  CLI::App& command = *program.add_subcommand("audit", "Verify that an audit log has not been altered");
-  command.add_option("ACTION", arguments.action, "The only action is verify")->required();
-  command.add_option("LOG", arguments.log, "The audit log (security.audit_log or --audit-log)")->required();
-  command
-      .add_option("--report", arguments.reports,
-                  "A file with a hash of the log to compare with: a run's report, or the saved output of job status "
-                  "--json or of serve. Can be repeated")
-      ->allow_extra_args(false);
-  command.footer(
-      "Actions:\n"
-      "  verify LOG  Find records that were changed, removed or reordered\n\n"
-      "With --report, this also detects a log that was rewritten completely.\n\n"
-      "Example:\n"
-      "  concerto audit verify night.audit --report report.json\n\n"
-      "The exit status is 2 if the log was altered.");
-}
-
-void add_key_command(CLI::App& program, KeyArguments& arguments) {
-  CLI::App& command = *program.add_subcommand("key", "Create and rotate keys for encryption at rest");
+void declare_key(CLI::App& command, KeyArguments& arguments) {
   command.add_option("ACTION", arguments.action, "One of the actions below")->required();
   command
       .add_option(
@@ -191,6 +134,40 @@ void add_key_command(CLI::App& program, KeyArguments& arguments) {
       "  concerto key new new.key\n"
       "  concerto key change my.model --at-rest-key old.key --to new.key\n\n"
       "If you lose a key, the files that it encrypted cannot be recovered.");
+}
+
+void declare_audit(CLI::App& command, AuditArguments& arguments) {
+  command.add_option("ACTION", arguments.action, "The only action is verify")->required();
+  command.add_option("LOG", arguments.log, "The audit log (security.audit_log or --audit-log)")->required();
+  command
+      .add_option("--report", arguments.reports,
+                  "A file with a hash of the log to compare with: a run's report, or the saved output of job status "
+                  "--json or of serve. Can be repeated")
+      ->allow_extra_args(false);
+  command.footer(
+      "Actions:\n"
+      "  verify LOG  Find records that were changed, removed or reordered\n\n"
+      "With --report, this also detects a log that was rewritten completely.\n\n"
+      "Example:\n"
+      "  concerto audit verify night.audit --report report.json\n\n"
+      "The exit status is 2 if the log was altered.");
+}
+
+}  // namespace
+
+void add_cluster_commands(Commands& commands) {
+  commands.heading = "Cluster commands";
+  commands.add("job", "Inspect and control a running distributed job", declare_job, run_job_action);
+  commands.add("doctor", "Check that a machine or a cluster is ready for training", declare_doctor, run_doctor);
+  commands.add("bench", "Benchmark the consistency levels against each other", declare_bench, run_bench);
+  commands.add("bench-page", "Create an HTML page from the results of bench", declare_bench_page, run_bench_page);
+}
+
+void add_security_commands(Commands& commands) {
+  commands.heading = "Security commands";
+  commands.add("token", "Create, list and revoke access tokens for serve", declare_token, run_token);
+  commands.add("key", "Create and rotate keys for encryption at rest", declare_key, run_key);
+  commands.add("audit", "Verify that an audit log has not been altered", declare_audit, run_audit);
 }
 
 }  // namespace concerto::cli

@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 
 #include "cli/cli_options.hpp"
+#include "cli/commands/access/access.hpp"
 
 namespace concerto::cli {
 namespace {
@@ -20,7 +21,7 @@ void add_top_option(CLI::App& command, std::uint32_t& top, const char* help) {
 
 void add_list_output(CLI::App& command, ListArguments& list) {
   command
-      .add_option("--output-format,--format", list.format,
+      .add_option("--output-format", list.format,
                   "Output format: tsv, csv, json (one object per line), excel (an .xlsx workbook in which ids stay "
                   "text), or parquet")
       ->each([&list](const std::string&) { list.is_format_given = true; })
@@ -47,13 +48,10 @@ void add_item_list_options(CLI::App& command, ItemListArguments& arguments, cons
   add_list_output(command, arguments.list);
   add_strict_flag(command, arguments.is_strict);
   add_backend_option(command, arguments.compute);
-  add_layout_options(command, "--input-format", arguments.files);
+  add_layout_options(command, into(arguments.files));
 }
 
-}  // namespace
-
-void add_recommend(CLI::App& program, RecommendArguments& arguments) {
-  CLI::App& command = *program.add_subcommand("recommend", "Print the top-N recommendations for users");
+void declare_recommend(CLI::App& command, RecommendArguments& arguments) {
   command.add_option("MODEL", arguments.model, kModelHelp)->required();
   add_id_list_option(command, "--users", arguments.users, "User");
   add_file_option(
@@ -88,8 +86,7 @@ void add_recommend(CLI::App& program, RecommendArguments& arguments) {
       "  concerto recommend my.model --history new-users.csv");
 }
 
-void add_similar(CLI::App& program, SimilarArguments& arguments) {
-  CLI::App& command = *program.add_subcommand("similar", "Print the most similar items, by cosine similarity");
+void declare_similar(CLI::App& command, SimilarArguments& arguments) {
   command.add_option("MODEL", arguments.model, kModelHelp)->required();
   add_id_list_option(command, "--items", arguments.items, "Item")->required();
   add_top_option(command, arguments.top, "Number of similar items for each item");
@@ -105,8 +102,7 @@ void add_similar(CLI::App& program, SimilarArguments& arguments) {
       "  concerto similar my.model --items 260 --top 5");
 }
 
-void add_audience(CLI::App& program, AudienceArguments& arguments) {
-  CLI::App& command = *program.add_subcommand("audience", "Print the users who score highest for items");
+void declare_audience(CLI::App& command, AudienceArguments& arguments) {
   command.add_option("MODEL", arguments.model, kModelHelp)->required();
   add_id_list_option(command, "--items", arguments.items, "Item")->required();
   add_top_option(command, arguments.top, "Number of users for each item");
@@ -123,51 +119,7 @@ void add_audience(CLI::App& program, AudienceArguments& arguments) {
       "  concerto audience my.model --items 260 --top 1000");
 }
 
-void add_prune(CLI::App& program, PruneArguments& arguments) {
-  CLI::App& command = *program.add_subcommand("prune", "Delete old events from the event store of a server");
-  command.add_option("STORE", arguments.store, "SQLite file or postgresql:// URL")->required();
-  command
-      .add_option("MODEL", arguments.models,
-                  "The models that use the store, besides followed ones. An event is kept until all their versions "
-                  "have learned it")
-      ->required();
-  command
-      .add_option("--older-than", arguments.older_than,
-                  "Keep the events that were received within this time, which may be 0")
-      ->capture_default_str();
-  add_file_option(command, "--out", arguments.out, "Write the events to this new, unencrypted CSV file first");
-  command
-      .add_option("--archive", arguments.archive,
-                  "Move the events to this directory. The store records it, so training and later prunes use it too")
-      ->type_name("DIR");
-  command.footer(
-      "If the store has no archive, later training runs have the deleted events only if you add them to\n"
-      "the data.\n\n"
-      "Example:\n"
-      "  concerto prune events.db my.model --older-than 90d --out old-events.csv");
-}
-
-void add_store(CLI::App& program, StoreArguments& arguments) {
-  CLI::App& command = *program.add_subcommand("store", "Move an event store, or change what it records");
-  command.add_option("ACTION", arguments.action, "One of the actions below")
-      ->check(CLI::IsMember({"move", "adopt", "forget", "retire"}))
-      ->required();
-  command.add_option("STORE", arguments.store, "SQLite file or postgresql:// URL")->required();
-  command.add_option("ARGUMENT", arguments.argument, "See the actions")->required();
-  command.footer(
-      "Actions:\n"
-      "  move STORE TARGET   Move everything to a new or empty store, and close STORE. Stop its servers\n"
-      "                      first. Models and the archive need no change. Repeat it if interrupted\n"
-      "  adopt STORE NAME    Accept the models of the store with this name, which a refusal shows. That\n"
-      "                      store's events, archive and erasures are not taken over\n"
-      "  forget STORE DIR    Do without the events whose files are missing from the archive DIR\n"
-      "  retire STORE MODEL  Let pruning no longer wait for a model that train --follow has kept fresh\n\n"
-      "Example:\n"
-      "  concerto store move events.db postgresql://shop@db.example/shop");
-}
-
-void add_explain(CLI::App& program, ExplainArguments& arguments) {
-  CLI::App& command = *program.add_subcommand("explain", "Show which interactions led to a recommendation");
+void declare_explain(CLI::App& command, ExplainArguments& arguments) {
   command.add_option("MODEL", arguments.model, kModelHelp)->required();
   command.add_option("--user", arguments.user, "User id")->required();
   command.add_option("--item", arguments.item, "Id of the item whose score is explained")->required();
@@ -176,7 +128,7 @@ void add_explain(CLI::App& program, ExplainArguments& arguments) {
   add_catalog_options(command, arguments.catalog);
   add_list_output(command, arguments.list);
   add_backend_option(command, arguments.compute);
-  add_layout_options(command, "--input-format", arguments.files);
+  add_layout_options(command, into(arguments.files));
   command.footer(
       "Each line of the output has an item that the user interacted with, and its contribution to the score.\n"
       "A softmax model gives the cosine similarity of each of the user's items instead. Otherwise,\n"
@@ -186,10 +138,77 @@ void add_explain(CLI::App& program, ExplainArguments& arguments) {
       "  concerto explain my.model --user 1 --item 318");
 }
 
-void add_export(CLI::App& program, ExportArguments& arguments) {
-  CLI::App& command = *program.add_subcommand("export", "Export the user and item embeddings");
+void declare_serve(CLI::App& command, ServeArguments& arguments) {
+  constexpr std::uint64_t kMostCount = 10'000'000;
+  const auto add = [&command](const char* name, auto& value, const char* help) {
+    return command.add_option(name, value, help)->capture_default_str();
+  };
+  command.add_option("SOURCE", arguments.source, "Model directory, MODEL@VERSION, or the name of a running job");
+  add("--listen", arguments.listen,
+      "HOST:PORT to listen on; port 0 chooses a free port. An address other than loopback needs --certificate, "
+      "--private-key and --tokens");
+  add("--certificate", arguments.certificate, "TLS certificate chain of the server (PEM file)");
+  add("--private-key", arguments.private_key, "Private key of the certificate (PEM file)");
+  add("--tokens", arguments.tokens, "Token file from concerto token. Requests must then carry one of its tokens");
+  command
+      .add_option(
+          "--allow-host", arguments.allowed_hosts,
+          "Accept this name in the Host header, in addition to localhost, for example behind a proxy. Can be repeated")
+      ->type_name("NAME")
+      ->allow_extra_args(false)
+      ->delimiter(',');
+  add("--drain-delay", arguments.drain_delay,
+      "After SIGTERM, keep answering requests for this time, such as 5s, while /readyz reports 503");
+  add("--audit-log", arguments.audit_log,
+      "File in which denied requests, erasures, merges and requests by operators are recorded");
+  add("--exclude", arguments.exclude,
+      "Do not recommend items that the user has interacted with in this file, in addition to those that the model "
+      "stores as seen");
+  command.add_flag("--include-seen", arguments.include_seen,
+                   "Allow the items that the model stores as seen by the user");
+  add("--items-file", arguments.items_file,
+      "Recommend only the items in this file, which has one id per line or an item column");
+  add("--exclude-items-file", arguments.exclude_items_file, "Never recommend the items in this file");
+  add_min_count_option(command, arguments.min_count);
+  add_catalog_options(command, arguments.catalog);
+  add_overlap_option(command, arguments.overlap);
+  add("--event-store", arguments.event_store,
+      "Accept writes, and record them in this SQLite file or at this postgresql:// URL")
+      ->type_name("STORE");
+  add("--event-cache", arguments.event_cache, "Memory for the latest events of the users who were asked for last");
+  add("--cache", arguments.cache,
+      "Memory for factors, such as 1GiB; other factors are read on demand. For a running job this limits only the user "
+      "factors");
+  add("--max-body", arguments.max_body, "Maximum size of a request body");
+  add("--max-list", arguments.max_list_length, "Maximum length of an id list or a batch, and the maximum of top")
+      ->check(integer_validator(1, kMostCount));
+  add("--max-connections", arguments.max_connections,
+      "Maximum number of connections. Beyond it, the connection that has been idle longest is closed")
+      ->check(integer_validator(1, kMostCount));
+  add("--rate", arguments.rate, "Maximum requests per second for each token or client address; 0 means no limit")
+      ->check(integer_validator(0, kMostCount));
+  add("--time-limit", arguments.time_limit,
+      "Timeout that applies separately to receiving a request, computing the response, and sending it");
+  add("--refresh", arguments.refresh, "For a running job: how often the item factors are fetched at level eventual");
+  add("--checkpoints", arguments.snapshots,
+      "For a running job: the path of its checkpoint directory on this machine, for requests with at=");
+  add_job_location_options(command, arguments.job);
+  add_layout_options(command, into(arguments.files));
+  add_threads_option(command, arguments.compute);
+  add_key_options(command, [&arguments](const config::KeyFlag& flag) { arguments.at_rest_key = flag.value; },
+                  {"security.at_rest_key"});
+  command.footer(
+      "Example:\n"
+      "  concerto serve my.model &\n"
+      "  curl 'localhost:8080/recommend?user=1&top=3'\n\n"
+      "The page at / lets you explore the model. If the model is replaced, the new one is served within about two\n"
+      "seconds. The server exits with status 0 on SIGTERM or Ctrl-C, or when the job finishes training.\n"
+      "SIGHUP reloads the certificate, the tokens, the catalog and the files with exclusions.");
+}
+
+void declare_export(CLI::App& command, ExportArguments& arguments) {
   command.add_option("MODEL", arguments.model, kModelHelp)->required();
-  command.add_option("--output-format,--format", arguments.format,
+  command.add_option("--output-format", arguments.format,
                      "Output format: npy, safetensors, text or parquet. Required unless --out ends in .parquet");
   command.add_option("--out", arguments.out, "Directory to write, or a file for safetensors and parquet")
       ->type_name("PATH")
@@ -201,8 +220,7 @@ void add_export(CLI::App& program, ExportArguments& arguments) {
       "  concerto export my.model --output-format npy --out factors");
 }
 
-void add_import(CLI::App& program, ImportArguments& arguments) {
-  CLI::App& command = *program.add_subcommand("import", "Make a model from user and item embeddings");
+void declare_import(CLI::App& command, ImportArguments& arguments) {
   command.add_option("FACTORS", arguments.factors, "What export writes in the format npy, text or parquet")->required();
   command.add_option("--out", arguments.out, "Model directory to write")->type_name("PATH")->required();
   command.add_option("--tag", arguments.tag, "Write the model as a version with this name")->type_name("NAME");
@@ -218,8 +236,7 @@ void add_import(CLI::App& program, ImportArguments& arguments) {
       "  concerto import factors --out my.model --set model.alpha=1 --set model.regularization=0.05");
 }
 
-void add_update(CLI::App& program, UpdateArguments& arguments) {
-  CLI::App& command = *program.add_subcommand("update", "Add new interactions to a model, or remove users and items");
+void declare_update(CLI::App& command, UpdateArguments& arguments) {
   command.add_option("MODEL", arguments.model, kModelHelp)->required();
   command.add_option("DATA", arguments.data, "File with the new interactions");
   command.add_option("--out", arguments.out, "Model directory to write, which may be MODEL")
@@ -244,21 +261,19 @@ void add_update(CLI::App& program, UpdateArguments& arguments) {
   };
   add_removal("users", arguments.remove_users);
   add_removal("items", arguments.remove_items);
-  command.add_option("--backend", arguments.compute.backend,
-                     "Where to compute: cpu, cuda or cuda:N. The default, auto, uses a GPU for a large update");
-  add_threads_option(command, arguments.compute);
-  add_layout_options(command, "--input-format", arguments.files);
+  add_key_options(command, into(arguments.compute), {"compute.backend", "compute.threads"});
+  add_layout_options(command, into(arguments.files));
   command.footer(
       "Only the users and items in DATA are computed again, which is much faster than training. The\n"
       "result stores all interactions, so it can be updated again without --history. If another process\n"
-      "replaces MODEL in the meantime, the update starts again from that model.\n\n"
+      "replaces MODEL in the meantime, the update starts again from that model. The backend\n"
+      "auto uses a GPU only for a large update, and reference is not available.\n\n"
       "Examples:\n"
       "  concerto update my.model today.csv --out my.model\n"
       "  concerto update my.model --remove-users ann,bob --out my.model");
 }
 
-void add_cold_rows_command(CLI::App& program, AddArguments& arguments) {
-  CLI::App& command = *program.add_subcommand("add", "Add new items or users to a model from their features");
+void declare_add(CLI::App& command, AddArguments& arguments) {
   command.add_option("MODEL", arguments.model, kModelHelp)->required();
   add_file_option(command, "--item-features", arguments.item_features, "File with the features of the new items");
   add_file_option(command, "--user-features", arguments.user_features, "File with the features of the new users");
@@ -271,8 +286,7 @@ void add_cold_rows_command(CLI::App& program, AddArguments& arguments) {
       "  concerto add my.model --item-features new-products.csv");
 }
 
-void add_versions(CLI::App& program, VersionsArguments& arguments) {
-  CLI::App& command = *program.add_subcommand("versions", "List, compare and switch the versions of a model");
+void declare_versions(CLI::App& command, VersionsArguments& arguments) {
   command.add_option("MODEL", arguments.model, "Model directory that was written with output.tag")->required();
   command.add_option("ACTION", arguments.action, "One of the actions below. The default is list");
   command.add_option("NAME", arguments.names, "Version names");
@@ -294,6 +308,22 @@ void add_versions(CLI::App& program, VersionsArguments& arguments) {
       "bytes, trained, metrics and config. Corruption is reported in a field problem.\n\n"
       "Example:\n"
       "  concerto versions my.model diff 2026-01-30");
+}
+
+}  // namespace
+
+void add_model_commands(Commands& commands) {
+  commands.heading = "Model commands";
+  commands.add("recommend", "Print the top-N recommendations for users", declare_recommend, run_recommend);
+  commands.add("similar", "Print the most similar items, by cosine similarity", declare_similar, run_similar);
+  commands.add("audience", "Print the users who score highest for items", declare_audience, run_audience);
+  commands.add("explain", "Show which interactions led to a recommendation", declare_explain, run_explain);
+  commands.add("serve", "Serve recommendations over HTTP, from a model or a running job", declare_serve, run_serve);
+  commands.add("export", "Export the user and item embeddings", declare_export, run_export);
+  commands.add("import", "Make a model from user and item embeddings", declare_import, run_import);
+  commands.add("update", "Add new interactions to a model, or remove users and items", declare_update, run_update);
+  commands.add("add", "Add new items or users to a model from their features", declare_add, run_add);
+  commands.add("versions", "List, compare and switch the versions of a model", declare_versions, run_versions);
 }
 
 }  // namespace concerto::cli

@@ -1,58 +1,26 @@
 // Defines the validators and options that several commands share.
 #include "cli/cli_options.hpp"
 
-#include <array>
 #include <cmath>
 #include <cstdlib>
-#include <functional>
-#include <system_error>
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
 #include "base/codec/decimal.hpp"
-#include "events/event_store.hpp"
-#include "table/reader.hpp"
+#include "keys/keys.hpp"
 
 namespace concerto::cli {
 namespace {
 
-constexpr const char* kLayoutGroup = "Input file options";
-constexpr const char* kColumnsHelp =
-    "Columns of text files, by name or by number, such as user=userId,item=2,value=3,time=4. event=COLUMN selects the "
-    "event types";
-
-struct LayoutOption {
-  const char* flag;
-  const char* key;
-  std::string DataConfig::*member;
-  const char* help;
-};
-
-constexpr auto kLayoutOptions = std::to_array<LayoutOption>({
-    {"--events", "data.events", &DataConfig::events,
-     "Weights of event types, such as view=1,purchase=10. 0 only marks an item as seen, and skip leaves a type out"},
-    {"--separator", "data.separator", &DataConfig::separator,
-     "Field separator: comma, semicolon, tab, space, pipe, colons, or the character itself"},
-    {"--header", "data.header", &DataConfig::header,
-     "Whether the first line of an input file has the column names: yes, no or auto"},
-    {"--encoding", "data.encoding", &DataConfig::encoding,
-     "Character encoding, as iconv names it. UTF-8, UTF-16 and Windows-1252 are detected"},
-    {"--missing", "data.missing", &DataConfig::missing,
-     "What to do with lines that lack an id or a value: error, skip, or keep (treat words such as NULL as ids)"},
-});
-
-std::string format_help() {
-  return fmt::format("Format of the data files: {}", fmt::join(file_format_names(), ", "));
-}
-
-void add_column_options(CLI::App& command, const std::function<void(const ColumnsConfig&)>& take) {
-  const auto parse = [take](const std::vector<std::string>& parts) {
-    take(parse_columns(fmt::format("{}", fmt::join(parts, ",")), "--columns"));
+template <class Table>
+TakeFlag into_table(Table& table, Table Config::*member) {
+  return [&table, member](const config::KeyFlag& flag) {
+    Config config;
+    config.*member = table;
+    assign_flag(flag, config);
+    table = config.*member;
   };
-  command.add_option_function<std::vector<std::string>>("--columns", parse, kColumnsHelp)
-      ->allow_extra_args(false)
-      ->group(kLayoutGroup);
 }
 
 }  // namespace
@@ -80,36 +48,53 @@ CLI::Validator finite_number_validator() {
   return real_validator([](double) { return true; }, "");
 }
 
-void add_layout_options(CLI::App& command, const char* format_option, DataConfig& files) {
-  command.add_option(format_option, files.format, format_help())->group(kLayoutGroup);
-  add_column_options(command, [&files](const ColumnsConfig& columns) { files.columns = columns; });
-  for (const LayoutOption& option : kLayoutOptions) {
-    command.add_option(option.flag, files.*option.member, option.help)->group(kLayoutGroup);
+TakeFlag into(config::RunSettings& settings) {
+  return [&settings](const config::KeyFlag& flag) { settings.flags.push_back(flag); };
+}
+
+TakeFlag into(DataConfig& data) {
+  return into_table(data, &Config::data);
+}
+
+TakeFlag into(ComputeConfig& compute) {
+  return into_table(compute, &Config::compute);
+}
+
+void add_key_options(CLI::App& command, const TakeFlag& take, const std::vector<const char*>& keys, const char* group) {
+  for (const char* key : keys) {
+    const config::KeyOption& option = config::find_key(key)->option;
+    const std::string name(option.name);
+    const std::string help = fmt::format("{} ({})", option.help, key);
+    const auto set = [take, name, key](const std::string& value) { take({name, key, value}); };
+    CLI::Option* const added =
+        option.value_name.empty()
+            ? command.add_flag_callback(
+                  name, [set] { set("true"); }, help)
+            : command.add_option_function<std::string>(name, set, help)->type_name(std::string(option.value_name));
+    added->group(group);
   }
 }
 
-void add_layout_options(CLI::App& command, std::vector<config::KeyFlag>& flags) {
-  add_key_flag(command, "--input-format,--format", "data.format", format_help(), flags)->group(kLayoutGroup);
-  add_column_options(command, [&flags](const ColumnsConfig& columns) {
-    const auto set = [&flags](const char* key, const std::string& column) {
-      if (!column.empty()) flags.push_back({"--columns", key, column});
-    };
-    set("data.columns.user", columns.user);
-    set("data.columns.item", columns.item);
-    set("data.columns.value", columns.value);
-    set("data.columns.time", columns.time);
-    set("data.columns.event", columns.event);
-  });
-  for (const LayoutOption& option : kLayoutOptions) {
-    add_key_flag(command, option.flag, option.key, option.help, flags)->group(kLayoutGroup);
-  }
-}
-
-CLI::Option* add_key_flag(CLI::App& command, const char* flag, const char* key, const std::string& help,
-                          std::vector<config::KeyFlag>& flags) {
-  const std::string name = CLI::detail::split_names(flag).front();
-  const auto set = [&flags, name, key](const std::string& value) { flags.push_back({name, key, value}); };
-  return command.add_option_function<std::string>(flag, set, fmt::format("{} ({})", help, key));
+void add_layout_options(CLI::App& command, const TakeFlag& take) {
+  constexpr const char* kGroup = "Input file options";
+  add_key_options(command, take, {"data.format"}, kGroup);
+  const auto set_columns = [take](const std::vector<std::string>& parts) {
+    Config config;
+    config.data.columns = parse_columns(fmt::format("{}", fmt::join(parts, ",")), "--columns");
+    for (const config::Key& key : config::keys_of(config)) {
+      if (key.name.starts_with("data.columns.") && !has_default(key))
+        take({"--columns", std::string(key.name), value_of(key).get<std::string>()});
+    }
+  };
+  command
+      .add_option_function<std::vector<std::string>>(
+          "--columns", set_columns,
+          "Columns of text files, by name or by number, such as user=userId,item=2,value=3,time=4. event=COLUMN "
+          "selects the event types")
+      ->allow_extra_args(false)
+      ->group(kGroup);
+  add_key_options(command, take, {"data.events", "data.separator", "data.header", "data.encoding", "data.missing"},
+                  kGroup);
 }
 
 CLI::Option* add_file_option(CLI::App& command, const std::string& name, std::string& file, const std::string& help) {
@@ -126,15 +111,11 @@ void add_set_option(CLI::App& command, std::vector<std::string>& overrides) {
 }
 
 void add_threads_option(CLI::App& command, ComputeConfig& compute) {
-  command.add_option("--threads", compute.threads, "Number of threads. The default, 0, uses all available cores")
-      ->check(integer_validator(0, kMaxUint32));
+  add_key_options(command, into(compute), {"compute.threads"});
 }
 
 void add_backend_option(CLI::App& command, ComputeConfig& compute) {
-  add_threads_option(command, compute);
-  command.add_option("--backend", compute.backend, "Where to compute: auto, cpu, cuda, cuda:N or reference");
-  command.add_option("--gather", compute.gather, "Precision in which a GPU reads factors: auto, bf16 or fp32")
-      ->capture_default_str();
+  add_key_options(command, into(compute), {"compute.threads", "compute.backend", "compute.gather"});
 }
 
 void add_min_count_option(CLI::App& command, std::uint32_t& count) {
@@ -187,19 +168,26 @@ void add_overlap_option(CLI::App& command, double& overlap) {
       ->check(real_validator([](double value) { return value > 0.0 && value <= 1.0; }, " above 0 and at most 1"));
 }
 
-std::vector<std::string> rewrite_events_option(std::vector<std::string> words) {
-  constexpr std::string_view kOption = "--events";
-  const bool serves = std::ranges::count(words, "serve") > 0;
-  for (std::size_t k = 0; k < words.size(); ++k) {
-    const bool is_joined = words[k].starts_with("--events=");
-    if (!is_joined && (words[k] != kOption || k + 1 == words.size())) continue;
-    const std::string value = is_joined ? words[k].substr(kOption.size() + 1) : words[k + 1];
-    const bool is_path =
-        value.find('=') == std::string::npos && (serves || value.find_first_of("./") != std::string::npos);
-    const bool is_connection = value.find("://") != std::string::npos || value.find(" password=") != std::string::npos;
-    if (is_path || is_connection || is_event_store_address(value)) words[k].replace(0, kOption.size(), "--event-store");
-  }
-  return words;
+void add_job_location_options(CLI::App& command, JobLocation& place) {
+  auto* file = command.add_option("--control-file", place.control_file,
+                                  "The control file that the first launcher was given. NAME is then optional");
+  auto* access = command
+                     .add_option("--access-file", place.access_file,
+                                 "An access file from concerto job grant. NAME is then optional")
+                     ->excludes(file);
+  command.add_option("--rendezvous", place.rendezvous, "Address of the job's etcd: etcd://HOST:PORT[,HOST:PORT...]")
+      ->excludes(file)
+      ->excludes(access);
+  const auto add = [&command](const char* name, const char* variable, std::string& path, const char* help) {
+    command.add_option(name, path, help)->envname(variable);
+  };
+  StoreFiles& files = place.store_files;
+  add("--store-authority", "CONCERTO_STORE_AUTHORITY", files.authority, "Certificate authority of etcd (PEM file)");
+  add("--store-certificate", "CONCERTO_STORE_CERTIFICATE", files.certificate, "Client certificate for etcd (PEM file)");
+  add("--store-key", "CONCERTO_STORE_KEY", files.private_key, "Private key of the client certificate (PEM file)");
+  add("--store-credentials", "CONCERTO_STORE_CREDENTIALS", files.credentials, "File with USER:PASSWORD for etcd");
+  command.add_flag("--trusted-fabric", place.is_trusted_fabric,
+                   "Allow an unencrypted connection to an etcd on another machine");
 }
 
 }  // namespace concerto::cli

@@ -27,6 +27,9 @@ constexpr auto kOptionSynonyms = std::to_array<OptionSynonym>({{"n", "--top", ""
                                                                {"filter_already_liked_items", "--exclude", ""},
                                                                {"test", "--data", ""},
                                                                {"output", "--out", ""},
+                                                               {"format", "--output-format", ""},
+                                                               {"format", "--input-format", ""},
+                                                               {"snapshots", "--checkpoints", ""},
                                                                {"sep", "--separator", ""},
                                                                {"catalog", "--item-features", ""},
                                                                {"implicit", "--objective", " implicit"},
@@ -49,13 +52,13 @@ std::string_view closest_known_word(const std::string& word, const std::vector<s
 
 std::string command_hint(const std::string& word, const std::vector<std::string>& known) {
   if (word == "fit") return format_did_you_mean("train");
-  if (word == "snapshots") return format_did_you_mean("checkpoint");
+  if (word.starts_with("snapshot")) return format_did_you_mean("checkpoint");
   const std::string_view meant = closest_known_word(word, known);
   return meant.empty() ? fmt::format("; the commands are {}", fmt::join(known, ", ")) : format_did_you_mean(meant);
 }
 
 /// Returns a suggestion for the unknown option `name`, or an empty string. If the command has --set, `name` may also
-/// mean a configuration key. The flag for such a key is found by its help text, which ends with the key.
+/// mean a configuration key.
 std::string option_hint(const CLI::App& command, const std::string& name, const std::vector<std::string>& known) {
   for (const OptionSynonym& one : kOptionSynonyms) {
     if (one.given != name || command.get_option_no_throw(std::string(one.option)) == nullptr) continue;

@@ -1,99 +1,98 @@
-// A Config from settings that are given one by one, and what follows from other keys.
+// Converts a `Config` from and to settings, TOML and JSON.
 #include "concerto/config/config.hpp"
 
 #include <algorithm>
-#include <optional>
 #include <utility>
 #include <variant>
 
+#include <fmt/format.h>
+
+#include "config/checks.hpp"
 #include "config/config_builder.hpp"
-#include "config/keys.hpp"
-#include "config/unset_keys.hpp"
 #include "config/values.hpp"
+#include "events/address.hpp"
+#include "keys/keys.hpp"
 
 namespace concerto {
 namespace {
 
-using config::KeyRule;
+using config::Key;
 
-bool follows_from_data(std::string_view key) {
-  const auto fitted = config::data_dependent_keys();
-  return std::ranges::find(fitted, key) != fitted.end();
+/// Returns the keys from which `config` can be made again. It omits those that have their fixed defaults.
+std::vector<config::Entry> entries_to_save(Config config) {
+  if (config.model.defaults.empty() && config.model.regularization) config.model.defaults = "fixed";
+  std::vector<config::Entry> entries;
+  for (const Key& key : config::keys_of(config)) {
+    const Json value = value_of(key);
+    if (!value.is_null() && (!config::has_default(key) || config::must_be_saved(key.name, config)))
+      entries.push_back({std::string(key.name), value});
+  }
+  return entries;
 }
 
-struct ToValue {
-  config::Value operator()(const std::vector<std::string>& texts) const {
-    return config::List(texts.begin(), texts.end());
-  }
-  template <class Scalar>
-  config::Value operator()(const Scalar& scalar) const {
-    return scalar;
-  }
-};
-
-SettingValue setting_of(const config::Value& value) {
-  if (const auto* list = std::get_if<config::List>(&value)) {
-    std::vector<std::string> texts;
-    for (const config::Scalar& text : *list) texts.push_back(std::get<std::string>(text));
-    return texts;
-  }
-  if (const bool* flag = std::get_if<bool>(&value)) return *flag;
-  if (const auto* number = std::get_if<std::int64_t>(&value)) return *number;
-  if (const double* number = std::get_if<double>(&value)) return *number;
-  return std::get<std::string>(value);
+SettingValue setting_of(const Json& value) {
+  if (value.is_array()) return value.get<std::vector<std::string>>();
+  if (value.is_boolean()) return value.get<bool>();
+  if (value.is_number_integer()) return value.get<std::int64_t>();
+  if (value.is_number()) return value.get<double>();
+  return value.get<std::string>();
 }
 
 }  // namespace
 
 Config make_config(const Settings& settings, ConfigUse use) {
   config::ConfigBuilder given;
-  for (const auto& [key, value] : settings) {
-    given.add_with_table({.name = key, .value = std::visit(ToValue{}, value), .where = {}});
-  }
+  for (const auto& [key, value] : settings)
+    given.add_with_table({key, std::visit([](const auto& one) { return Json(one); }, value)});
   return given.build(use, "settings");
-}
-
-config::ConfigBuilder::ConfigBuilder(const Config& config, const Config& defaults) {
-  for (const KeyRule& rule : key_rules()) {
-    if (rule.name.starts_with("data.split") && !config.data.split) continue;
-    std::optional<Value> value = value_of(rule, config);
-    const bool is_named = std::ranges::find(config.named, rule.name) != config.named.end();
-    const bool differs =
-        toml_text(rule, config) != toml_text(rule, rule.name == "model.objective" ? Config() : defaults);
-    if (!value || !(is_named || differs)) continue;
-    add_with_table({.name = std::string(rule.name), .value = std::move(*value), .where = {}});
-  }
 }
 
 Config as_given(const Config& config, const Config& defaults) {
   config::ConfigBuilder given(config, defaults);
-  given.add({.name = "model.objective", .value = config.model.objective, .where = {}});
+  given.add({"model.objective", config.model.objective});
   return given.build(ConfigUse::kAny, "config");
 }
 
 Settings config_to_settings(const Config& given) {
-  const Config config = config::for_saving(given);
   Settings settings;
-  for (const KeyRule& rule : config::key_rules()) {
-    if (rule.name.starts_with("data.split") && !config.data.split) continue;
-    if (std::holds_alternative<config::PhaseListKey>(rule.kind)) continue;  // settings have no tables
-    const std::optional<config::Value> value = config::value_of(rule, config);
-    const bool is_default = config::toml_text(rule, config) == config::toml_text(rule, Config{});
-    if (!value || (is_default && !config::must_be_saved(rule.name, config))) continue;
-    settings.emplace_back(rule.name, setting_of(*value));
+  for (const config::Entry& entry : entries_to_save(given)) {
+    if (entry.name != "emulation.phases") settings.emplace_back(entry.name, setting_of(entry.value));
   }
   return settings;
+}
+
+std::string config_to_toml(const Config& given) {
+  const std::vector<config::Entry> entries = entries_to_save(given);
+  std::string text;
+  for (const std::string_view table : config::table_names()) {
+    std::string members;
+    for (const config::Entry& entry : entries) {
+      if (config::table_of(entry.name) == table)
+        members += fmt::format("{} = {}\n", entry.name.substr(table.size() + 1), config::toml_text(entry.value));
+    }
+    if (!members.empty()) text += fmt::format("{}[{}]\n{}", text.empty() ? "" : "\n", table, members);
+  }
+  return text;
+}
+
+std::string config_to_json(const Config& config) {
+  Config resolved = resolve_defaults(config);
+  if (resolved.model.defaults.empty()) resolved.model.defaults = "auto";
+  resolved.data.event_store = public_address(resolved.data.event_store);
+  Json json;
+  for (const Key& key : config::keys_of(resolved)) json[pointer_to(key.name)] = value_of(key);
+  for (const char* name : {"split", "columns"}) {
+    if (Json& table = json["data"][name]; std::ranges::all_of(table, &Json::is_null)) table = nullptr;
+  }
+  return json_line(json);
 }
 
 const std::vector<ConfigKey>& config_keys() {
   static const std::vector<ConfigKey> kKeys = [] {
     std::vector<ConfigKey> keys;
-    for (const KeyRule& rule : config::key_rules()) {
-      // No share is the default: the key is required there.
-      const bool has_none = rule.name == "data.split.test" || follows_from_data(rule.name);
-      keys.push_back({std::string(rule.name), has_none ? std::string() : config::toml_text(rule, Config{}),
-                      std::string(rule.help)});
-    }
+    for (const Key& key : config::default_keys())
+      keys.push_back(
+          {std::string(key.name), key.is_fitted ? "" : config::toml_text(value_of(key)), std::string(key.help)});
     return keys;
   }();
   return kKeys;

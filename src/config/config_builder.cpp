@@ -7,48 +7,34 @@
 
 #include "concerto/base/error.hpp"
 
-#include "config/keys.hpp"
 #include "config/suggestions.hpp"
-#include "config/unset_keys.hpp"
 #include "config/values.hpp"
+#include "keys/keys.hpp"
 #include "table/reader.hpp"
 
 namespace concerto::config {
 namespace {
 
-bool is_table_name(std::string_view name) {
-  const auto tables = table_names();
-  return std::find(tables.begin(), tables.end(), name) != tables.end();
-}
-
-[[noreturn]] void fail(const Entry& entry, const std::string& message) {
-  throw Error(ErrorCode::kBadInput, message, entry.where);
-}
-
 [[noreturn]] void reject_unknown(const Entry& entry) {
-  const bool is_table = std::holds_alternative<TableMark>(entry.value);
-  if (is_planned(entry.name)) {
-    throw Error(ErrorCode::kUnsupported,
-                is_table ? fmt::format("this version does not support the table [{}]", entry.name)
-                         : fmt::format("this version does not support {}", entry.name),
-                entry.where);
-  }
-  if (is_table) fail(entry, fmt::format("unknown table [{}]{}", entry.name, table_hint(entry.name)));
-  fail(entry, fmt::format("unknown key {}{}", entry.name, key_hint(entry.name)));
+  throw Error(ErrorCode::kBadInput,
+              entry.value.is_object() ? fmt::format("unknown table [{}]{}", entry.name, table_hint(entry.name))
+                                      : fmt::format("unknown key {}{}", entry.name, key_hint(entry.name)),
+              entry.where);
 }
 
 /// Returns true for a known table and false for a known key. Throws for an unknown name, or if a table is given a plain
 /// value or a key is given a table.
 bool is_known_table(const Entry& entry) {
-  const bool is_table = std::holds_alternative<TableMark>(entry.value);
-  if (is_table_name(entry.name)) {
-    if (!is_table) fail(entry, fmt::format("{} must be a table, not {}", entry.name, type_name(entry.value)));
+  const bool is_table = entry.value.is_object();
+  if (!is_key_or_table(entry.name)) reject_unknown(entry);
+  if (find_key(entry.name) == nullptr) {
+    if (!is_table) entry.reject_type("a table");
     return true;
   }
-  if (find_rule(entry.name) == nullptr) reject_unknown(entry);
+
   if (is_table && entry.name == "data.events")
-    fail(entry, R"(data.events must be a string, such as "view=1,purchase=10", not a table)");
-  if (is_table) fail(entry, fmt::format("{} is a key, not a table", entry.name));
+    entry.fail(R"(must be a string, such as "view=1,purchase=10", not a table)");
+  if (is_table) entry.fail("is a key, not a table");
   return false;
 }
 
@@ -82,6 +68,18 @@ void apply_events(Config& config, const Places& places) {
 
 }  // namespace
 
+ConfigBuilder::ConfigBuilder(Config config, Config defaults) {
+  defaults.model.objective = ModelConfig().objective;
+  if (!defaults.data.split) defaults.data.split.emplace();
+  const std::vector<Key> usual = keys_of(defaults);
+  for (const Key& key : keys_of(config)) {
+    const Json value = value_of(key);
+    const bool differs = value != value_of(*std::ranges::find(usual, key.name, &Key::name));
+    if (!value.is_null() && (differs || std::ranges::count(config.named, key.name) > 0))
+      add_with_table({std::string(key.name), value});
+  }
+}
+
 void ConfigBuilder::add(const Entry& entry) {
   if (is_known_table(entry)) {
     if (entry.name.find('.') != std::string::npos) places_.insert_or_assign(entry.name, entry.where);
@@ -89,26 +87,22 @@ void ConfigBuilder::add(const Entry& entry) {
   }
   remove(entry.name);
   entries_.push_back(entry);
-  const std::string* text = std::get_if<std::string>(&entry.value);
-  if (text == nullptr || !text->empty())
-    places_.insert_or_assign(std::string(documented_name(entry.name)), entry.where);
+  if (entry.value != "") places_.insert_or_assign(entry.name, entry.where);
 }
 
 void ConfigBuilder::add_with_table(const Entry& entry) {
   add(entry);
-  const std::string parent = entry.name.substr(0, entry.name.rfind('.'));
+  const std::string parent(table_of(entry.name));
   if (parent.find('.') != std::string::npos) places_.try_emplace(parent, entry.where);
 }
 
 void ConfigBuilder::reset(const std::string& name, const std::string& where) {
-  if (find_rule(name) == nullptr && !is_table_name(name)) reject_unknown({.name = name, .value = {}, .where = where});
+  if (!is_key_or_table(name)) reject_unknown({name, {}, where});
   remove(name);
 }
 
 void ConfigBuilder::remove(const std::string& name) {
-  const auto is_within = [&](const std::string& other) {
-    return stored_name(other) == stored_name(name) || other.starts_with(name + ".");
-  };
+  const auto is_within = [&](const std::string& other) { return other == name || other.starts_with(name + "."); };
   std::erase_if(entries_, [&](const Entry& entry) { return is_within(entry.name); });
   std::erase_if(places_, [&](const auto& place) { return is_within(place.first); });
 }
@@ -116,8 +110,8 @@ void ConfigBuilder::remove(const std::string& name) {
 std::string ConfigBuilder::infer_objective(const std::function<ValueKind(const Config&)>& look) {
   if (has("model.objective") || has("data.events")) return {};
   ConfigBuilder implicit = *this;
-  implicit.add({.name = "model.objective", .value = std::string("implicit"), .where = {}});
-  if (!has("model.auto")) implicit.add({.name = "model.auto", .value = true, .where = {}});
+  implicit.add({"model.objective", "implicit"});
+  if (!has("model.auto")) implicit.add({"model.auto", true});
   try {
     const Config config = implicit.build(ConfigUse::kAny, "");
     const ValueKind kind = look(config);
@@ -150,8 +144,8 @@ void ConfigBuilder::require_choice_of_defaults(const ConfigBuilder& source) cons
 Config ConfigBuilder::assigned() const {
   Config result;
   for (const Entry& entry : entries_) {
-    assign(*find_rule(entry.name), entry, result);
-    result.named.emplace_back(stored_name(entry.name));
+    assign(key_of(result, entry.name), entry);
+    result.named.push_back(entry.name);
   }
   return result;
 }

@@ -10,7 +10,7 @@
 
 #include "config/checks.hpp"
 #include "config/parsing/value_kind.hpp"
-#include "config/value.hpp"
+#include "config/values.hpp"
 
 namespace concerto::config {
 
@@ -19,12 +19,11 @@ class ConfigBuilder {
  public:
   ConfigBuilder() = default;
   /// Collects the keys in `config.named` and those in which `config` differs from `defaults`.
-  ConfigBuilder(const Config& config, const Config& defaults);
+  ConfigBuilder(Config config, Config defaults);
 
   [[nodiscard]] bool has(std::string_view key) const { return places_.contains(key); }
 
-  /// Adds a key or a table. Throws Error{kBadInput} for an unknown name, or Error{kUnsupported} for one that this
-  /// version does not support yet.
+  /// Adds a key or a table. Throws Error{kBadInput} for an unknown name.
   void add(const Entry& entry);
   /// Works like `add`, but also marks the enclosing nested table as set, such as `data.split` for `data.split.test`.
   void add_with_table(const Entry& entry);

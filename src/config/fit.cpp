@@ -5,36 +5,17 @@
 #include <array>
 #include <cmath>
 #include <string_view>
-#include <variant>
 
 #include <fmt/format.h>
 
+#include "config/checks.hpp"
 #include "config/losses.hpp"
-#include "config/unset_keys.hpp"
 #include "config/values.hpp"
+#include "keys/keys.hpp"
 
 namespace concerto {
 namespace config {
 namespace {
-
-constexpr std::array<std::string_view, 16> kDataDependentKeys{
-    "solver.kind",
-    "model.biases",
-    "model.regularization",
-    "model.regularization_exponent",
-    "model.bias_regularization",
-    "model.unobserved_weight",
-    "model.temperature",
-    "model.balance",
-    "model.popularity",
-    "model.init_stddev",
-    "solver.learning_rate",
-    "solver.decay",
-    "solver.value_scale",
-    "solver.inner",
-    "solver.epochs",
-    "solver.tolerance",
-};
 
 /// Each of these keys selects plain conjugate gradient, unless solver.inner is set.
 constexpr std::array<std::string_view, 4> kPlainCgKeys{"solver.cg_steps", "solver.cg_tolerance", "solver.momentum",
@@ -48,30 +29,23 @@ constexpr std::array<std::string_view, 7> kRowSolverKeys{
 
 }  // namespace
 
-std::span<const std::string_view> data_dependent_keys() {
-  return kDataDependentKeys;
-}
-
 bool must_be_saved(std::string_view key, const Config& config) {
   if (key == "model.objective") return !config.data.events.empty();
   if (key == "model.values") return !config.data.events.empty() && config.model.objective == "implicit";
+  if (key == "replication.level") return config.replication.control == "sentinel";
   return config.model.loss == "softmax" && (key == "solver.epochs" || key == "model.popularity") &&
          std::ranges::count(config.unnamed, key) == 0;
-}
-
-Config for_saving(Config config) {
-  if (config.model.defaults.empty() && config.model.regularization) config.model.defaults = "fixed";
-  return config;
 }
 
 void record_unset_keys(Config& config, const Places& places) {
   const auto is_named = [&](std::string_view key) { return places.contains(key); };
   if (!is_named("model.rank")) config.unnamed.emplace_back("model.rank");
   const bool is_fixed = is_named("model.regularization") && config.model.defaults == "fixed";
-  for (const std::string_view key : kDataDependentKeys) {
-    const bool is_open = !is_fixed || std::ranges::count(keys_unsupported_by("squared"), key) > 0;
-    const bool is_foreign = std::ranges::count(keys_unsupported_by(config.model.loss), key) > 0;
-    if (!is_named(key) && is_open && !is_foreign) config.unnamed.emplace_back(key);
+  for (const Key& key : default_keys()) {
+    if (!key.is_fitted || is_named(key.name)) continue;
+    const bool is_open = !is_fixed || std::ranges::count(keys_unsupported_by("squared"), key.name) > 0;
+    const bool is_foreign = std::ranges::count(keys_unsupported_by(config.model.loss), key.name) > 0;
+    if (is_open && !is_foreign) config.unnamed.emplace_back(key.name);
   }
   if (std::ranges::any_of(kPlainCgKeys, is_named)) std::erase(config.unnamed, "solver.inner");
   if (is_fixed || config.model.objective != "explicit") return;
@@ -311,15 +285,11 @@ Config fit_to_data(Config config, const DataShape& shape) {
 
 Config with_loss(Config config, const std::string& loss) {
   config.model.loss = loss;
-  Config blank;
+
   for (const std::string_view key : config::keys_unsupported_by(loss)) {
     std::erase(config.named, key);
     std::erase(config.unnamed, key);
-    std::visit(
-        [&](const auto& kind) {
-          if constexpr (requires { kind.at; }) kind.at(config) = kind.at(blank);
-        },
-        config::find_rule(key)->kind);
+    set_value(config::key_of(config, key), value_of(*config::find_key(key)));
   }
   for (const std::string key : {"model.temperature", "model.balance", "model.popularity", "solver.epochs"}) {
     if (loss == "softmax" && std::ranges::count(config.named, key) + std::ranges::count(config.unnamed, key) == 0)
@@ -328,23 +298,20 @@ Config with_loss(Config config, const std::string& loss) {
   return resolve_defaults(std::move(config));
 }
 
-Config with_earlier_values(Config config, const std::function<std::optional<double>(std::string_view key)>& earlier) {
-  for (const std::string_view key : config::data_dependent_keys()) {
-    const std::optional<double> value = earlier(key);
-    const bool is_of_length = key == "solver.epochs" || key == "solver.tolerance";
-    if (!value || *value < 0.0 || is_of_length || std::erase(config.unnamed, key) == 0) continue;
-    const config::KeyKind& kind = config::find_rule(key)->kind;
-    if (const auto* real = std::get_if<config::RealKey>(&kind)) real->at(config) = *value;
-    if (const auto* real = std::get_if<config::OptionalRealKey>(&kind)) real->at(config) = value;
+Config with_earlier_values(Config config, Config earlier) {
+  for (const config::Key& key : config::keys_of(earlier)) {
+    const Json value = value_of(key);
+    if (!key.is_fitted || !value.is_number_float() || key.name == "solver.tolerance") continue;
+    if (std::erase(config.unnamed, key.name) > 0) set_value(config::key_of(config, key.name), value);
   }
   return config;
 }
 
-std::string describe_unnamed(const Config& config) {
+std::string describe_unnamed(Config config) {
   std::string text;
-  for (const std::string& key : config.unnamed) {
-    if (!affects_run(key, config)) continue;
-    text += fmt::format("{}{} = {}", text.empty() ? "" : ", ", key, config::toml_text(*config::find_rule(key), config));
+  for (const config::Key& key : config::keys_of(config)) {
+    if (std::ranges::count(config.unnamed, key.name) == 0 || !affects_run(key.name, config)) continue;
+    text += fmt::format("{}{} = {}", text.empty() ? "" : ", ", key.name, config::toml_text(value_of(key)));
   }
   return text;
 }

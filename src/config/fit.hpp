@@ -10,10 +10,7 @@
 #pragma once
 
 #include <cstdint>
-#include <functional>
-#include <optional>
 #include <string>
-#include <string_view>
 
 #include "concerto/config/config.hpp"
 
@@ -40,13 +37,12 @@ struct DataShape {
 /// Replaces model.loss = "auto" with "squared" or "softmax", and removes the keys of the other loss.
 [[nodiscard]] Config with_loss(Config config, const std::string& loss);
 
-/// Returns `config` with each unset real-valued key set to the non-negative value that `earlier` returns for its name,
-/// if any. Such a key is removed from `config.unnamed`. `solver.epochs` and `solver.tolerance` are left unchanged.
-[[nodiscard]] Config with_earlier_values(Config config,
-                                         const std::function<std::optional<double>(std::string_view key)>& earlier);
+/// Returns `config` with each unset real-valued hyperparameter taken from `earlier`, if it has one, and removed from
+/// `config.unnamed`. `solver.tolerance` is left unchanged.
+[[nodiscard]] Config with_earlier_values(Config config, Config earlier);
 
 /// Lists the keys in `config.unnamed` that affect this run, except `model.rank`, as "model.biases = true,
 /// model.regularization = 0.41, ...". Returns an empty string if there are none.
-[[nodiscard]] std::string describe_unnamed(const Config& config);
+[[nodiscard]] std::string describe_unnamed(Config config);
 
 }  // namespace concerto

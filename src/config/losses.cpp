@@ -5,8 +5,7 @@
 
 #include <fmt/format.h>
 
-#include "config/keys.hpp"
-#include "config/values.hpp"
+#include "keys/keys.hpp"
 
 namespace concerto::config {
 
@@ -21,10 +20,9 @@ std::vector<std::string_view> keys_unsupported_by(std::string_view loss) {
   return keys;
 }
 
-bool is_in_use(const SettingSupport& row, const Config& config) {
-  const KeyRule& rule = *find_rule(row.key);
-  const std::string value = toml_text(rule, config);
-  return row.value.empty() ? value != toml_text(rule, Config{}) : value == fmt::format(R"("{}")", row.value);
+bool is_in_use(const SettingSupport& row, Config config) {
+  const Key key = key_of(config, row.key);
+  return row.value.empty() ? !has_default(key) : value_of(key) == Json(row.value);
 }
 
 std::string solvers_that_support(const SettingSupport& row) {

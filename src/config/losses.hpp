@@ -20,7 +20,7 @@ namespace concerto::config {
 
 /// Returns true if `config` uses the setting in `row`: the key has `row.value` or, if that is empty, any non-default
 /// value.
-[[nodiscard]] bool is_in_use(const SettingSupport& row, const Config& config);
+[[nodiscard]] bool is_in_use(const SettingSupport& row, Config config);
 
 /// Returns the settings that select a solver which supports the setting in `row`, such as `solver.kind = "als" or
 /// "sgd"`.

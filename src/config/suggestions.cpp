@@ -10,7 +10,7 @@
 #include <fmt/ranges.h>
 
 #include "base/nearest.hpp"
-#include "config/keys.hpp"
+#include "keys/keys.hpp"
 
 namespace concerto::config {
 namespace {
@@ -51,8 +51,10 @@ constexpr auto kKeySynonyms = std::to_array<KeySynonyms>({
     {"data.split.test", "the fraction of the data in the test set", "testsize testpercentage"},
     {"data.validation", "the validation set", "validationfraction evalset"},
     {"evaluate.metrics", "the list of metrics, such as recall@20,", "evalmetric scoring k"},
-    {"output.checkpoints", "the checkpoint directory", "checkpointdir snapshot"},
-    {"output.checkpoint_every", "the checkpoint interval", "checkpointinterval"},
+    {"output.checkpoints", "the checkpoint directory", "checkpointdir snapshot snapshots"},
+    {"output.checkpoint_every", "the checkpoint interval", "checkpointinterval snapshotevery"},
+    {"output.checkpoint_keep", "the number of checkpoints to keep", "snapshotkeep"},
+    {"output.factor_log", "the log of factors over time", "versions"},
     {"replication.level", "the consistency level", "consistency"},
     {"replication.max_lag", "the staleness bound", "staleness maxstaleness"},
 });
@@ -116,11 +118,6 @@ bool is_misspelling(std::string_view name, std::string_view known) {
   return edit_distance(given, meant) <= std::max<std::size_t>(1, given.size() / 3);
 }
 
-std::string_view table_of(std::string_view name) {
-  const std::size_t dot = name.rfind('.');
-  return dot == std::string_view::npos ? std::string_view() : name.substr(0, dot);
-}
-
 /// Returns the name in `known` that `name` misspells, or an empty view. A dotted name may have a misspelled last part
 /// or be in the wrong table, but not both.
 std::string_view find_intended_name(std::string_view name, std::span<const std::string_view> known) {
@@ -153,7 +150,7 @@ std::string valid_names_hint(std::string_view what, std::span<const std::string_
 std::string_view suggest_key(std::string_view name) {
   if (name == "seed") return "model.seed";  // Three tables have a seed.
   const KeySynonyms* synonyms = find_synonyms(name);
-  return synonyms != nullptr ? synonyms->key : find_intended_name(name, key_names());
+  return synonyms != nullptr ? synonyms->key : find_intended_name(name, names_of(default_keys()));
 }
 
 std::string key_hint(std::string_view name) {
@@ -165,7 +162,7 @@ std::string key_hint(std::string_view name) {
   if (const std::string_view meant = suggest_key(name); !meant.empty()) return fmt::format("; did you mean {}?", meant);
   const std::string_view table = table_of(name);
   std::vector<std::string_view> siblings;
-  for (const std::string_view key : key_names()) {
+  for (const std::string_view key : names_of(default_keys())) {
     if (table_of(key) == table) siblings.push_back(last_part(key));
   }
   return valid_names_hint(fmt::format("keys of [{}]", table), siblings);

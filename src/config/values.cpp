@@ -1,9 +1,8 @@
-// One overload a kind of key, for reading and for printing.
+// Checks and formats the values of keys, with one overload for each kind of key.
 #include "config/values.hpp"
 
 #include <algorithm>
-#include <charconv>
-#include <cmath>
+#include <filesystem>
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -15,326 +14,239 @@
 #include "config/parsing/period.hpp"
 #include "config/parsing/snapshot_interval.hpp"
 #include "config/suggestions.hpp"
-#include "config/text.hpp"
 #include "data/features/column_roles.hpp"
 #include "train/metrics/metrics.hpp"
 
 namespace concerto::config {
 namespace {
 
-/// "64" as "64", 65536 as "65,536".
+/// Returns 65536 as "65,536".
 std::string grouped(std::uint64_t number) {
-  std::string text = fmt::format("{}", number);
+  std::string text = std::to_string(number);
   for (std::size_t place = text.size(); place > 3; place -= 3) text.insert(place - 3, ",");
   return text;
 }
 
-constexpr std::uint64_t kMostColumns = 1'000'000;
+std::string_view type_name(const Json& value) {
+  if (value.is_boolean()) return "a boolean";
+  if (value.is_number()) return value.is_number_integer() ? "an integer" : "a number";
+  if (value.is_string()) return "a string";
+  if (value.is_array()) return "a list";
+  return value.is_object() ? "a table" : "a date or time";
+}
 
-class Reader {
- public:
-  Reader(const KeyRule& rule, const Entry& entry, Config& config) : rule_(rule), entry_(entry), config_(config) {}
+struct KeyAssigner {
+  const Entry& entry;
 
-  void operator()(const TextKey& key) const { key.at(config_) = text("a string"); }
-
-  void operator()(const ColumnKey& key) const {
-    if (std::holds_alternative<std::int64_t>(entry_.value)) {
-      key.at(config_) = fmt::format("{}", count(1, kMostColumns));
+  void operator()(const TextKey& key) const {
+    constexpr std::uint64_t kMostColumns = 1'000'000;
+    const bool is_integer = entry.value.is_number_integer();
+    if (key.kind == TextKind::kColumn) {
+      key.field = is_integer ? std::to_string(entry.count(1, kMostColumns))
+                             : entry.text("a column name, or a column number starting at 1");
+    } else if (key.kind == TextKind::kInterval) {
+      key.field = is_integer ? entry.value.dump() : entry.text(R"(a number of epochs or a duration such as "60s")");
     } else {
-      key.at(config_) = text("a column name, or a column number starting at 1");
+      key.field = entry.text(key.kind == TextKind::kMetric ? "a metric name" : "a string");
     }
+    check(key.kind, {key.field});
   }
 
-  void operator()(const IntervalKey& key) const {
-    const auto* epochs = std::get_if<std::int64_t>(&entry_.value);
-    key.at(config_) =
-        epochs != nullptr ? std::to_string(*epochs) : text("a number of epochs or a duration such as \"60s\"");
-    check([&] { (void)parse_snapshot_interval(key.at(config_)); });
+  void operator()(const TextListKey& key) const {
+    key.field =
+        entry.texts(key.kind == TextKind::kMetric ? R"(a list of metrics, such as ["rmse"])"
+                    : key.kind == TextKind::kRole ? R"(a list of roles, such as ["year=number", "title=ignore"])"
+                                                  : R"(a list of conditions, such as ["rmse < popularity"])");
+    check(key.kind, key.field);
   }
 
   void operator()(const WordKey& key) const {
-    const std::string& word = text("a string");
-    for (const std::string_view known : key.words) {
-      if (word == known || (known == "cuda" && parse_gpu_index(word))) {
-        key.at(config_) = word;
-        return;
-      }
+    const std::string& word = key.field = entry.text();
+    if (std::ranges::count(key.words, word) > 0) return;
+    const std::string shown = format_config_value(word);
+    if (word.starts_with("cuda:") && entry.name == "compute.backend") {
+      if (parse_gpu_index(word)) return;
+      entry.fail(shown + R"( does not name a GPU; give its number, as in "cuda:0")");
     }
-    if (word.starts_with("cuda:") && entry_.name == "compute.backend") {
-      fail(
-          fmt::format(R"({} does not name a GPU; give its number, as in "cuda:0")", format_config_value(entry_.value)));
-    }
-    fail(fmt::format("{} is not one of {}{}", format_config_value(entry_.value), fmt::join(key.words, ", "),
-                     value_hint(entry_.name, word, key.words)));
-  }
-
-  void operator()(const MetricKey& key) const {
-    const std::string& name = text("a metric name");
-    check([&] { (void)parse_metric(name); });
-    key.at(config_) = name;
-  }
-
-  void operator()(const MetricListKey& key) const {
-    std::vector<std::string> metrics = texts("a list of metrics, such as [\"rmse\"]");
-    for (const std::string& name : metrics) check([&] { (void)parse_metric(name); });
-    key.at(config_) = std::move(metrics);
-  }
-
-  void operator()(const ConditionListKey& key) const {
-    std::vector<std::string> conditions = texts("a list of conditions, such as [\"rmse < popularity\"]");
-    for (const std::string& condition : conditions) check([&] { (void)parse_condition(condition); });
-    key.at(config_) = std::move(conditions);
-  }
-
-  void operator()(const RoleListKey& key) const {
-    std::vector<std::string> roles = texts(R"(a list of roles, such as ["year=number", "title=ignore"])");
-    check([&] { (void)parse_column_roles(roles); });
-    key.at(config_) = std::move(roles);
+    entry.fail(fmt::format("{} is not one of {}{}", shown, fmt::join(key.words, ", "),
+                           value_hint(entry.name, word, key.words)));
   }
 
   void operator()(const FlagKey& key) const {
-    const bool* flag = std::get_if<bool>(&entry_.value);
-    if (flag == nullptr) wrong_type("true or false");
-    key.at(config_) = *flag;
+    if (!entry.value.is_boolean()) entry.reject_type("true or false");
+    entry.value.get_to(key.field);
   }
 
-  void operator()(const CountKey& key) const {
-    const std::string* word = std::get_if<std::string>(&entry_.value);
-    if (word != nullptr && !key.word.empty()) {
-      if (*word != key.word) fail(fmt::format("must be an integer or \"{}\"", key.word));
-      key.at(config_) = key.highest;
-      return;
-    }
-    key.at(config_) = static_cast<std::uint32_t>(count(key.lowest, key.highest));
+  template <class Field>
+  void operator()(const CountKey<Field>& key) const {
+    const bool is_word = entry.value.is_string() && !key.word.empty();
+    if (is_word && entry.text() != key.word) entry.fail(fmt::format(R"(must be an integer or "{}")", key.word));
+    key.field = static_cast<Field>(is_word ? key.highest : entry.count(key.lowest, key.highest));
   }
-  void operator()(const LongCountKey& key) const { key.at(config_) = count(0, key.highest); }
-  void operator()(const RealKey& key) const { key.at(config_) = real(key.range, "a number"); }
-  void operator()(const OptionalRealKey& key) const { key.at(config_) = real(key.range, "a number"); }
 
-  void operator()(const FileOrShareKey& key) const {
-    if (key.file != nullptr) key.file(config_).clear();
-    key.period(config_).clear();
-    key.share(config_) = 0.0;
-    const std::string* word = std::get_if<std::string>(&entry_.value);
-    const bool may_be_file = word != nullptr && key.file != nullptr;
+  template <class Field>
+  void operator()(const RealKey<Field>& key) const {
+    key.field = entry.real(key.range);
+  }
+
+  void operator()(const HeldOutKey& key) const {
+    const std::string text = entry.value.is_string() ? entry.text() : "";
+    const bool may_be_file = entry.value.is_string() && key.file != nullptr;
     std::error_code ignored;
-    if (word != nullptr && parse_period(*word) && !(may_be_file && std::filesystem::exists(*word, ignored))) {
-      key.period(config_) = *word;
+    if (entry.value.is_string() && parse_period(text) && !(may_be_file && std::filesystem::exists(text, ignored))) {
+      key.period = text;
     } else if (may_be_file) {
-      key.file(config_) = *word;
-    } else if (const auto* days = std::get_if<std::int64_t>(&entry_.value); days != nullptr && *days > 1) {
-      fail(fmt::format("must be {0}, not {1}; for the last {1} days, write {1}d", key.range.text, *days));
+      *key.file = text;
+    } else if (entry.value.is_number_integer() && entry.value > 1) {
+      entry.fail(
+          fmt::format("must be {0}, not {1}; for the last {1} days, write {1}d", kShare.text, entry.value.dump()));
     } else {
-      key.share(config_) =
-          real(key.range, fmt::format("{}a fraction, a duration such as 14d or a date such as 2024-03-01",
-                                      key.file != nullptr ? "a file name, " : ""));
+      key.share = entry.real(kShare, fmt::format("{}a fraction, a duration such as 14d or a date such as 2024-03-01",
+                                                 key.file != nullptr ? "a file name, " : ""));
     }
   }
 
   void operator()(const PhaseListKey& key) const {
     constexpr std::string_view kWanted =
         "a list of tables, such as [{from_seconds = 5, slow_ranks = 1, slow_factor = 3}]";
-    const List* list = std::get_if<List>(&entry_.value);
-    if (list == nullptr) wrong_type(kWanted);
-    auto& phases = key.at(config_);
-    phases.clear();
-    for (const Scalar& element : *list) {
-      const Record* record = std::get_if<Record>(&element);
-      if (record == nullptr) fail(fmt::format("must be {}, but one element is not a table", kWanted));
+    if (!entry.value.is_array()) entry.reject_type(kWanted);
+    auto& phases = key.field;
+    for (const Json& table : entry.value) {
+      if (!table.is_object()) entry.fail(fmt::format("must be {}, but one element is not a table", kWanted));
       const double before = phases.empty() ? -1.0 : phases.back().from_seconds;
       phases.push_back({.from_seconds = before});
-      for (const auto& [name, value] : *record) read_of_phase(phases.size(), name, value);
+      const std::vector<Key> members = phase_keys(phases.back());
+      for (const auto& [name, value] : table.items()) {
+        const auto member = std::ranges::find(members, name, &Key::name);
+        if (member == members.end()) {
+          entry.fail(fmt::format("has the unknown key {} in phase {}; the keys of a phase are {}", name, phases.size(),
+                                 fmt::join(names_of(members), ", ")));
+        }
+        assign(*member, {fmt::format("{}: {} of phase {}", entry.name, name, phases.size()), value, entry.where});
+      }
       if (phases.back().from_seconds > before) continue;
-      fail(fmt::format("needs from_seconds in phase {}, and it must be later than in the previous phase",
-                       phases.size()));
+      entry.fail(fmt::format("needs from_seconds in phase {}, and it must be later than in the previous phase",
+                             phases.size()));
     }
   }
 
- private:
-  void read_of_phase(std::size_t number, const std::string& name, const PlainValue& value) const {
-    const auto rules = phase_rules();
-    const auto rule = std::ranges::find(rules, name, &KeyRule::name);
-    if (rule == rules.end()) {
-      std::vector<std::string_view> names;
-      for (const KeyRule& known : rules) names.push_back(known.name);
-      fail(fmt::format("has the unknown key {} in phase {}; the keys of a phase are {}", name, number,
-                       fmt::join(names, ", ")));
+  /// Parses `texts`, and reports a failure as an error of this key.
+  void check(TextKind kind, const std::vector<std::string>& texts) const try {
+    if (kind == TextKind::kRole) (void)parse_column_roles(texts);
+    for (const std::string& text : texts) {
+      if (kind == TextKind::kInterval) (void)parse_snapshot_interval(text);
+      if (kind == TextKind::kMetric) (void)parse_metric(text);
+      if (kind == TextKind::kCondition) (void)parse_condition(text);
     }
-    const std::string called = fmt::format("{}: {} of phase {}", rule_.name, name, number);
-    assign({called, rule->kind, {}}, {name, widen_value<Value>(value), entry_.where}, config_);
+  } catch (const Error& error) {
+    entry.fail("is invalid: " + one_line(error.what()));
   }
-
-  [[noreturn]] void fail(const std::string& problem) const {
-    throw Error(ErrorCode::kBadInput, fmt::format("{} {}", documented_name(rule_.name), problem), entry_.where);
-  }
-
-  [[noreturn]] void wrong_type(std::string_view wanted) const {
-    const std::string value = format_config_value(entry_.value);
-    fail(fmt::format("must be {}, not {}{}", wanted, type_name(entry_.value),
-                     value.empty() ? std::string() : fmt::format(" ({})", value)));
-  }
-
-  [[nodiscard]] const std::string& text(std::string_view wanted) const {
-    const std::string* found = std::get_if<std::string>(&entry_.value);
-    if (found == nullptr) wrong_type(wanted);
-    if (found->find('\0') != std::string::npos) fail("contains a NUL character");
-    return *found;
-  }
-
-  [[nodiscard]] std::vector<std::string> texts(std::string_view wanted) const {
-    const List* list = std::get_if<List>(&entry_.value);
-    if (list == nullptr) wrong_type(wanted);
-    std::vector<std::string> found;
-    for (const Scalar& element : *list) {
-      const std::string* one = std::get_if<std::string>(&element);
-      if (one == nullptr) fail(fmt::format("must be {}, but one element is not a string", wanted));
-      found.push_back(*one);
-    }
-    return found;
-  }
-
-  /// What `parse` throws, as an error of this key.
-  template <class Parse>
-  void check(const Parse& parse) const {
-    try {
-      parse();
-    } catch (const Error& error) {
-      fail(fmt::format("is invalid: {}", one_line(error.what())));
-    }
-  }
-
-  [[nodiscard]] std::uint64_t count(std::uint64_t lowest, std::uint64_t highest) const {
-    const std::int64_t* number = std::get_if<std::int64_t>(&entry_.value);
-    if (number == nullptr) wrong_type("an integer");
-    if (*number < 0 || static_cast<std::uint64_t>(*number) < lowest || static_cast<std::uint64_t>(*number) > highest) {
-      fail(fmt::format("must be from {} to {}, not {}", lowest, grouped(highest), *number));
-    }
-    return static_cast<std::uint64_t>(*number);
-  }
-
-  [[nodiscard]] double real(const Range& range, std::string_view wanted) const {
-    double number = 0.0;
-    if (const auto* whole = std::get_if<std::int64_t>(&entry_.value)) {
-      number = static_cast<double>(*whole);
-    } else if (const auto* real = std::get_if<double>(&entry_.value)) {
-      number = *real;
-    } else {
-      wrong_type(wanted);
-    }
-    const bool above = range.lowest_open ? number > range.lowest : number >= range.lowest;
-    const bool below = range.highest_open ? number < range.highest : number <= range.highest;
-    if (!(above && below)) fail(fmt::format("must be {}, not {}", range.text, format_config_value(entry_.value)));
-    return number;
-  }
-
-  const KeyRule& rule_;
-  const Entry& entry_;
-  Config& config_;
 };
 
-class Getter {
- public:
-  explicit Getter(Config& config) : config_(config) {}
-
-  std::optional<Value> operator()(const TextKey& key) const { return text(key.at(config_)); }
-  std::optional<Value> operator()(const ColumnKey& key) const { return text(key.at(config_)); }
-  std::optional<Value> operator()(const IntervalKey& key) const {
-    const std::string& every = key.at(config_);
-    std::int64_t epochs = 0;
-    (void)std::from_chars(every.data(), every.data() + every.size(), epochs);
-    return std::to_string(epochs) == every ? std::optional<Value>(epochs) : text(every);
+struct ValueDescriber {
+  std::string operator()(const TextKey& key) const {
+    return key.kind == TextKind::kColumn     ? "string or integer"
+           : key.kind == TextKind::kInterval ? "integer or duration"
+                                             : "string";
   }
-  std::optional<Value> operator()(const WordKey& key) const { return text(key.at(config_)); }
-  std::optional<Value> operator()(const MetricKey& key) const { return text(key.at(config_)); }
-  std::optional<Value> operator()(const MetricListKey& key) const { return texts(key.at(config_)); }
-  std::optional<Value> operator()(const ConditionListKey& key) const { return texts(key.at(config_)); }
-  std::optional<Value> operator()(const RoleListKey& key) const { return texts(key.at(config_)); }
-  std::optional<Value> operator()(const FlagKey& key) const { return key.at(config_); }
-  std::optional<Value> operator()(const CountKey& key) const { return std::int64_t{key.at(config_)}; }
-  std::optional<Value> operator()(const LongCountKey& key) const {
-    return static_cast<std::int64_t>(key.at(config_));  // at most TOML's highest, by the rules
+  std::string operator()(const TextListKey&) const { return "list of strings"; }
+  std::string operator()(const WordKey& key) const { return fmt::format(R"("{}")", fmt::join(key.words, R"(" | ")")); }
+  std::string operator()(const FlagKey&) const { return "boolean"; }
+  std::string operator()(const CountKey<std::uint64_t>&) const { return "non-negative integer"; }
+  template <class Field>
+  std::string operator()(const CountKey<Field>& key) const {
+    return fmt::format("integer from {} to {}{}", key.lowest, key.highest,
+                       key.word.empty() ? "" : fmt::format(R"( or "{}")", key.word));
   }
-  std::optional<Value> operator()(const RealKey& key) const { return real(key.at(config_)); }
-  std::optional<Value> operator()(const OptionalRealKey& key) const {
-    const std::optional<double>& number = key.at(config_);
-    return number ? real(*number) : std::nullopt;
+  template <class Field>
+  std::string operator()(const RealKey<Field>& key) const {
+    return std::string(key.range.text.substr(2));  // Without "a ".
   }
-  std::optional<Value> operator()(const FileOrShareKey& key) const {
-    if (!key.period(config_).empty()) return text(key.period(config_));
-    if (key.file != nullptr && !key.file(config_).empty()) return text(key.file(config_));
-    return key.share(config_) != 0.0 ? real(key.share(config_)) : std::nullopt;
-  }
-  std::optional<Value> operator()(const PhaseListKey& key) const {
-    List list;
-    for (const EmulationConfig::Phase& phase : key.at(config_)) {
-      Record record{{"from_seconds", phase.from_seconds},
-                    {"slow_ranks", std::int64_t{phase.slow_ranks}},
-                    {"slow_factor", phase.slow_factor},
-                    {"slow_share", phase.slow_share}};
-      if (phase.first_slow_rank) record.emplace_back("first_slow_rank", std::int64_t{*phase.first_slow_rank});
-      list.emplace_back(std::move(record));
-    }
-    return list.empty() ? std::nullopt : std::optional<Value>(std::move(list));
-  }
-
- private:
-  static std::optional<Value> text(const std::string& value) {
-    return value.empty() ? std::nullopt : std::optional<Value>(value);
-  }
-  static std::optional<Value> texts(const std::vector<std::string>& elements) {
-    return elements.empty() ? std::nullopt : std::optional<Value>(List(elements.begin(), elements.end()));
-  }
-  static std::optional<Value> real(double number) {
-    return std::isfinite(number) ? std::optional<Value>(number) : std::nullopt;
-  }
-
-  Config& config_;
+  std::string operator()(const HeldOutKey&) const { return fmt::format("string, or {}", kShare.text); }
+  std::string operator()(const PhaseListKey&) const { return "list of tables"; }
 };
-
-enum class Syntax : std::uint8_t { kToml, kJson };
-
-std::string element_literal(const Scalar& element, Syntax syntax) {
-  const Record* record = std::get_if<Record>(&element);
-  if (record == nullptr) return string_literal(std::get<std::string>(element));
-  std::vector<std::string> members;
-  for (const auto& [name, number] : *record) {
-    members.push_back((syntax == Syntax::kJson ? string_literal(name) + ": " : name + " = ") +
-                      format_config_value(widen_value<Value>(number)));
-  }
-  return fmt::format("{{{}}}", fmt::join(members, ", "));
-}
-
-/// A value that a key has, whole. Numbers and texts look the same in TOML and JSON.
-std::string literal(const Value& value, Syntax syntax) {
-  if (const auto* text = std::get_if<std::string>(&value)) return string_literal(*text);
-  const List* list = std::get_if<List>(&value);
-  if (list == nullptr) return format_config_value(value);
-  std::string elements;
-  for (const Scalar& element : *list) {
-    elements += (elements.empty() ? "" : ", ") + element_literal(element, syntax);
-  }
-  return fmt::format("[{}]", elements);
-}
 
 }  // namespace
 
-void assign(const KeyRule& rule, const Entry& entry, Config& config) {
-  std::visit(Reader(rule, entry, config), rule.kind);
+void Entry::fail(const std::string& problem) const {
+  throw Error(ErrorCode::kBadInput, name + " " + problem, where);
 }
 
-std::optional<Value> value_of(const KeyRule& rule, const Config& config) {
-  Config copy = config;  // the rules' accessors give references to change
-  return std::visit(Getter(copy), rule.kind);
+void Entry::reject_type(std::string_view wanted) const {
+  const std::string shown = format_config_value(value);
+  fail(fmt::format("must be {}, not {}{}", wanted, type_name(value), shown.empty() ? "" : " (" + shown + ")"));
 }
 
-std::string toml_text(const KeyRule& rule, const Config& config) {
-  const std::optional<Value> value = value_of(rule, config);
-  return value ? literal(*value, Syntax::kToml) : std::string();
+std::string Entry::text(std::string_view wanted) const {
+  if (!value.is_string()) reject_type(wanted);
+  auto found = value.get<std::string>();
+  if (found.find('\0') != std::string::npos) fail("contains a NUL character");
+  return found;
 }
 
-std::string json_text(const KeyRule& rule, const Config& config) {
-  const std::optional<Value> value = value_of(rule, config);
-  return value ? literal(*value, Syntax::kJson) : "null";
+std::vector<std::string> Entry::texts(std::string_view wanted) const {
+  if (!value.is_array()) reject_type(wanted);
+  if (!std::ranges::all_of(value, &Json::is_string))
+    fail(fmt::format("must be {}, but one element is not a string", wanted));
+  return value.get<std::vector<std::string>>();
+}
+
+std::uint64_t Entry::count(std::uint64_t lowest, std::uint64_t highest) const {
+  if (!value.is_number_integer()) reject_type("an integer");
+  const auto number = value.get<std::uint64_t>();  // A negative number wraps around, to beyond every limit.
+  if (number < lowest || number > highest)
+    fail(fmt::format("must be from {} to {}, not {}", lowest, grouped(highest), value.dump()));
+  return number;
+}
+
+double Entry::real(const Range& range, std::string_view wanted) const {
+  if (!value.is_number()) reject_type(wanted);
+  const auto number = value.get<double>();
+  const bool is_above = range.excludes_lowest ? number > range.lowest : number >= range.lowest;
+  const bool is_below = range.excludes_highest ? number < range.highest : number <= range.highest;
+  if (!is_above || !is_below) fail(fmt::format("must be {}, not {}", range.text, toml_text(value)));
+  return number;
+}
+
+void assign(const Key& key, const Entry& entry) {
+  std::visit(KeyAssigner{entry}, key.kind);
+}
+
+std::string describe_values(const Key& key) {
+  return std::visit(ValueDescriber(), key.kind);
+}
+
+std::string toml_text(const Json& value) {
+  if (value.is_null()) return {};
+  if (value.is_number_float()) {
+    const std::string text = fmt::format("{}", value.get<double>());
+    return text.find_first_not_of("-0123456789") == std::string::npos ? text + ".0" : text;
+  }
+  if (value.is_primitive()) {
+    std::string text = json_line(value);
+    // Unlike JSON, TOML requires an escape for the character DEL.
+    for (std::size_t at = 0; (at = text.find('\x7F', at)) != std::string::npos;) text.replace(at, 1, "\\u007F");
+    return text;
+  }
+  std::vector<std::string> parts;
+  for (const auto& [name, member] : value.items())
+    parts.push_back((value.is_object() ? name + " = " : "") + toml_text(member));
+  const std::string list = fmt::format("{}", fmt::join(parts, ", "));
+  return value.is_object() ? "{" + list + "}" : "[" + list + "]";
+}
+
+std::string format_config_value(const Json& value) {
+  constexpr std::size_t kMostBytes = 80;
+  if (!value.is_string()) return value.is_structured() ? "" : toml_text(value);
+  const auto text = value.get<std::string>();
+  return toml_text(text.size() > kMostBytes ? text.substr(0, kMostBytes) + "..." : text);
+}
+
+std::string one_line(std::string_view text) {
+  std::string line(text);
+  std::ranges::replace_if(
+      line, [](unsigned char c) { return c < 0x20 || c == 0x7F; }, '?');
+  return line;
 }
 
 }  // namespace concerto::config

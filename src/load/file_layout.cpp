@@ -8,7 +8,6 @@
 #include "concerto/base/error.hpp"
 
 #include "data/dataset.hpp"
-#include "load/json_text.hpp"
 #include "load/reading_rules.hpp"
 #include "table/text/parse_number.hpp"
 
@@ -83,13 +82,12 @@ std::vector<ReadOptions> with_fewer_columns(ReadOptions layout) {
 }  // namespace
 
 ReadOptions stored_layout(const Model& model) {
-  const auto text = [&model](const char* key) { return json_string_at(model.config_json, key).value_or(""); };
+  const DataConfig& stored = model.config->data;
   DataConfig data;
-  data.columns = {text("/data/columns/user"), text("/data/columns/item"), text("/data/columns/value"),
-                  text("/data/columns/time"), text("/data/columns/event")};
-  data.separator = text("/data/separator");
-  data.encoding = text("/data/encoding");
-  if (const std::string header = text("/data/header"); !header.empty()) data.header = header;
+  data.columns = stored.columns;
+  data.separator = stored.separator;
+  data.encoding = stored.encoding;
+  data.header = stored.header;
   ReadOptions layout = layout_options(data);
   layout.prefers_utf8 = true;
   return layout;

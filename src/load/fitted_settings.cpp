@@ -13,9 +13,8 @@
 #include "base/checksum.hpp"
 #include "data/outliers/extremes.hpp"
 #include "data/partition.hpp"
-#include "load/json_text.hpp"
-#include "load/model_files.hpp"
 #include "model/lineage.hpp"
+#include "model/manifest.hpp"
 #include "model/snapshot/snapshot.hpp"
 #include "train/solvers/support.hpp"
 
@@ -73,68 +72,56 @@ DataShape measure_data_shape(const Dataset& train, const ModelConfig& model, std
 
 Config with_warm_start_shape(Config config) {
   if (config.model.warm_start.empty()) return config;
-  const TableShape warm = shape_of_model(config.model.warm_start);
+  const model::Manifest warm = load_manifest(config.model.warm_start);
   const auto take = [&config](std::string_view key, auto& place, auto value) {
     if (std::erase(config.unnamed, key) > 0) place = value;
   };
   take("model.rank", config.model.rank, warm.rank);
-  if (config.model.objective == "explicit") take("model.biases", config.model.biases, warm.biases);
+  if (config.model.objective == "explicit") take("model.biases", config.model.biases, warm.objective.biases);
   return config;
 }
 
-Config with_inner_solver_from(Config config, const std::string& json) {
-  const std::string inner = json_string_at(json, "/solver/inner").value_or("cg");
+Config with_inner_solver_from(Config config, const Config& earlier) {
+  const std::string& inner = earlier.solver.inner;
   if (inner != "cholesky" && std::erase(config.unnamed, "solver.inner") > 0) config.solver.inner = inner;
   return config;
 }
 
-Config with_settings_from(Config config, const std::string& json) {
-  if (json_string_at(json, "/model/objective") != config.model.objective) return config;
-  const std::string loss = json_string_at(json, "/model/loss").value_or("squared");
-  const auto is_chosen = [&config](const char* key) {
-    return config.model.automatic && std::ranges::count(config.named, key) == 0;
-  };
-  if (is_chosen("model.trend")) config.model.trend = json_string_at(json, "/model/trend").value_or("");
-  if (is_chosen("model.recency")) config.model.recency = json_number(json, "/model/recency").value_or(0.0);
-  if (is_chosen("model.repeat_weight") && config.model.repeats && config.output.keep_seen)
-    config.model.repeat_weight = json_number(json, "/model/repeat_weight").value_or(0.0);
-  if (is_chosen("model.repeat_half_life"))
-    config.model.repeat_half_life = json_string_at(json, "/model/repeat_half_life").value_or("");
-  if (is_chosen("model.bestseller_weight") && config.model.repeat_weight > 0.0)
-    config.model.bestseller_weight = json_number(json, "/model/bestseller_weight").value_or(0.0);
-  if (is_chosen("model.cold_share")) config.model.cold_share = json_number(json, "/model/cold_share");
-  double& strength = config.model.feature_strength;
-  strength =
-      is_chosen("model.feature_strength") ? json_number(json, "/model/feature_strength").value_or(strength) : strength;
-  if (config.model.loss == "auto" || is_chosen("model.loss"))
-    config = with_loss(std::move(config), std::string(loss_named(loss).name));
-  if (config.model.loss != loss) return config;
-  if (std::ranges::count(config.named, "model.center") == 0) {
-    config.model.center = json_flag(json, "/model/center").value_or(config.model.center);
-  }
-  return with_earlier_values(with_inner_solver_from(std::move(config), json), [&json](std::string_view key) {
-    std::string pointer = "/" + std::string(key);
-    std::ranges::replace(pointer, '.', '/');
-    return json_number(json, pointer);
-  });
+Config with_settings_from(Config config, const StoredConfig& stored) {
+  ModelConfig& model = config.model;
+  const ModelConfig& earlier = stored->model;
+  if (stored.empty() || earlier.objective != model.objective) return config;
+  const auto is_chosen = [&](const char* key) { return model.automatic && std::ranges::count(config.named, key) == 0; };
+  if (is_chosen("model.trend")) model.trend = earlier.trend;
+  if (is_chosen("model.recency")) model.recency = earlier.recency;
+  if (is_chosen("model.repeat_weight") && model.repeats && config.output.keep_seen)
+    model.repeat_weight = earlier.repeat_weight;
+  if (is_chosen("model.repeat_half_life")) model.repeat_half_life = earlier.repeat_half_life;
+  if (is_chosen("model.bestseller_weight") && model.repeat_weight > 0.0)
+    model.bestseller_weight = earlier.bestseller_weight;
+  if (is_chosen("model.cold_share")) model.cold_share = earlier.cold_share;
+  if (is_chosen("model.feature_strength")) model.feature_strength = earlier.feature_strength;
+  if (model.loss == "auto" || is_chosen("model.loss"))
+    config = with_loss(std::move(config), std::string(loss_named(earlier.loss).name));
+  if (model.loss != earlier.loss) return config;
+  if (std::ranges::count(config.named, "model.center") == 0) model.center = earlier.center;
+  return with_earlier_values(with_inner_solver_from(std::move(config), *stored), *stored);
 }
 
 TrainOptions train_options_of(const Model& model) {
   TrainOptions options;
   options.objective = model.objective;
   options.rank = model.items.rank();
-  options.solver =
-      solver_named(loss_of(model.objective).name, json_string_at(model.config_json, "/solver/kind").value_or("")).kind;
-  options.nonnegative =
-      model.objective.nonnegative || json_flag(model.config_json, "/model/nonnegative").value_or(false);
+  options.solver = solver_named(loss_of(model.objective).name, model.config->solver.kind).kind;
+  options.nonnegative = model.objective.nonnegative || model.config->model.nonnegative;
   return options;
 }
 
 TrainOptions fold_in_options_of(const Model& model) {
   TrainOptions options = train_options_of(model);
   if (options.nonnegative && !model.objective.nonnegative) {
-    const std::string version = json_string_at(model.trained_json, "/version").value_or("0.1.0");
-    options.nonnegative = version != "0.1.0" && version != "0.2.0" && version != "0.3.0";
+    const std::string& version = model.trained.version;
+    options.nonnegative = !version.empty() && version != "0.1.0" && version != "0.2.0" && version != "0.3.0";
   }
   return options;
 }
@@ -147,19 +134,17 @@ std::string settings_for_checkpoint(const Config& config, const Lineage* lineage
   return json;
 }
 
-bool was_updated_since(const std::string& checkpoint_settings, const std::string& warm_start) {
-  const std::optional<std::string> started_from = json_string_at(checkpoint_settings, "/started_from/checksum");
+bool was_updated_since(const StoredConfig& checkpoint, const std::string& warm_start) {
   const std::filesystem::path directory = split_reference(warm_start).directory;
-  if (!started_from || warm_start.empty() || !is_model(directory)) return false;
-  const std::string manifest = read_manifest(directory);
-  return json_string_at(manifest, "/trained/trained_at") &&
-         checksum_text(checksum(std::as_bytes(std::span(manifest)))) != *started_from;
+  if (checkpoint.started_from().empty() || warm_start.empty() || !is_model(directory)) return false;
+  const model::Manifest manifest = load_manifest(directory);
+  return manifest.trained.trained_at && checksum_text(manifest.digest) != checkpoint.started_from();
 }
 
-std::string settings_of_checkpoint(const std::string& folder) {
+StoredConfig settings_of_checkpoint(const std::string& folder) {
   for (const SnapshotEntry& entry : list_snapshots(folder)) {
     try {
-      if (!entry.is_set_aside) return read_snapshot(entry.path).head.config;
+      if (!entry.is_set_aside) return StoredConfig(read_snapshot(entry.path).head.config);
     } catch (const Error&) {  // NOLINT(bugprone-empty-catch): resuming reports the damage
     }
   }

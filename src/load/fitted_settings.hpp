@@ -30,18 +30,18 @@ namespace concerto {
 /// Applies `with_warm_start_shape`, and then chooses the other unset hyperparameters for `train`.
 [[nodiscard]] Config fit_settings(Config config, const Dataset& train, std::span<const float> values = {});
 
-/// Returns `config` with the conjugate gradient variant of the earlier configuration `json`, unless `solver.inner` is
+/// Returns `config` with the conjugate gradient variant of the configuration `earlier`, unless `solver.inner` is
 /// set.
-[[nodiscard]] Config with_inner_solver_from(Config config, const std::string& json);
+[[nodiscard]] Config with_inner_solver_from(Config config, const Config& earlier);
 
-/// Returns `config` with its unset hyperparameters, and its loss if that is "auto", taken from `json`, an earlier
-/// configuration of the same run. `solver.epochs` and `solver.tolerance` are never taken. Nothing is taken if `json` is
-/// empty or has another objective, and the hyperparameters that depend on the loss are not taken if it has another
+/// Returns `config` with its unset hyperparameters, and its loss if that is "auto", taken from `stored`, an earlier
+/// configuration of the same run. `solver.epochs` and `solver.tolerance` are never taken. Nothing is taken if `stored`
+/// is empty or has another objective, and the hyperparameters that depend on the loss are not taken if it has another
 /// loss.
-[[nodiscard]] Config with_settings_from(Config config, const std::string& json);
+[[nodiscard]] Config with_settings_from(Config config, const StoredConfig& stored);
 
-/// Returns the configuration of the newest readable checkpoint in `folder` as JSON, or an empty string.
-[[nodiscard]] std::string settings_of_checkpoint(const std::string& folder);
+/// Returns the configuration of the newest readable checkpoint in `folder`. It is empty if there is none.
+[[nodiscard]] StoredConfig settings_of_checkpoint(const std::string& folder);
 
 /// Returns the configuration as JSON for a checkpoint, with the checksum of the model that the run started from.
 /// `lineage` may be null.
@@ -49,7 +49,7 @@ namespace concerto {
 
 /// Returns true if the model at `warm_start` has been updated since the checkpoint's run started from it. A newly
 /// trained model does not count, because the run may have saved it when it was stopped.
-[[nodiscard]] bool was_updated_since(const std::string& checkpoint_settings, const std::string& warm_start);
+[[nodiscard]] bool was_updated_since(const StoredConfig& checkpoint, const std::string& warm_start);
 
 /// Returns the training options for computing additional rows of `model`.
 [[nodiscard]] TrainOptions train_options_of(const Model& model);

@@ -13,7 +13,6 @@
 #include "config/paths.hpp"
 #include "data/partition.hpp"
 #include "io/storage/listing_cache.hpp"
-#include "load/json_text.hpp"
 #include "machine/memory.hpp"
 #include "model/adjustments.hpp"
 
@@ -76,14 +75,6 @@ void load_all_users(Model& model) {
   if (!model.read_users) return;
   require_memory(FactorTable::bytes(model.users.shape()), {}, "loading all user factors of the model", "");
   model.users = std::exchange(model.read_users, {})({0, model.users.rows()});
-}
-
-TableShape shape_of_model(const std::filesystem::path& path) {
-  const std::string manifest = read_manifest(path);
-  TableShape shape;
-  shape.rank = static_cast<std::uint32_t>(json_number(manifest, "/rank").value_or(0.0));
-  shape.biases = json_flag(manifest, "/objective/biases").value_or(false);
-  return shape;
 }
 
 std::optional<WarmStartFactors> load_warm_start(const std::filesystem::path& path, const Dataset& data,

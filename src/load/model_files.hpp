@@ -24,10 +24,6 @@ namespace concerto {
 /// Loads all user factors into memory if the model reads them on demand. Throws Error{kOutOfMemory} if they do not fit.
 void load_all_users(Model& model);
 
-/// Reads a model's rank and whether it has biases from its manifest. The result has 0 rows. Errors from `read_manifest`
-/// propagate.
-[[nodiscard]] TableShape shape_of_model(const std::filesystem::path& path);
-
 /// The factors of an earlier model, mapped to the rows of a new data set. The data set must outlive this object.
 struct WarmStartFactors {
   /// Overwrites the rows of the users that the model knows. See `WarmStart::read_users`.

@@ -1,4 +1,4 @@
-// Builds and reads the provenance JSON of a model.
+// Records and reads the provenance of a model.
 #include "load/provenance.hpp"
 
 #include <cstdlib>
@@ -6,11 +6,9 @@
 
 #include <fmt/chrono.h>
 #include <fmt/format.h>
-#include <nlohmann/json.hpp>
 #include <sys/stat.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/model/model.hpp"
 
 #include "base/checksum.hpp"
 #include "base/codec/decimal.hpp"
@@ -18,13 +16,11 @@
 #include "data/features/feature_table.hpp"
 #include "events/address.hpp"
 #include "io/storage/storage.hpp"
-#include "load/json_text.hpp"
 #include "model/adjustments.hpp"
+#include "model/manifest.hpp"
 
 namespace concerto {
 namespace {
-
-using Json = nlohmann::ordered_json;
 
 constexpr const char* kEpochVariable = "SOURCE_DATE_EPOCH";
 
@@ -61,58 +57,45 @@ DataSource inspect_data_source(const std::string& path) {
   return source;
 }
 
-std::string provenance_json(const DataSource& source, const Dataset& train, std::uint32_t epochs) {
-  Json json;
-  json["at"] = format_utc_time(source.epoch.value_or(std::time(nullptr)));
-  json["version"] = CONCERTO_VERSION;
-  json["data"] = source.path;
-  if (source.bytes) json["data_bytes"] = *source.bytes;
-  if (source.modified) json["data_modified"] = format_utc_time(*source.modified);
-  json["users"] = train.lengths(Side::kUsers).rows_with_entries();
-  json["items"] = train.lengths(Side::kItems).rows_with_entries();
-  json["entries"] = train.entries();
-  json["epochs"] = epochs;
-  return with_event_cursors(json.dump(-1, ' ', false, Json::error_handler_t::replace), source.events);
+void record_training(Provenance& provenance, const DataSource& source, const Dataset& train) {
+  provenance.at = format_utc_time(source.epoch.value_or(std::time(nullptr)));
+  provenance.version = CONCERTO_VERSION;
+  provenance.data = source.path;
+  provenance.data_bytes = source.bytes;
+  provenance.data_modified = source.modified ? format_utc_time(*source.modified) : "";
+  provenance.users = train.lengths(Side::kUsers).rows_with_entries();
+  provenance.items = train.lengths(Side::kItems).rows_with_entries();
+  provenance.entries = train.entries();
+  for (const auto& [store, cursor] : source.events) record_event_cursor(provenance, store, cursor);
 }
 
-std::string provenance_of_update(const std::string& before, const DataSource& source, const Dataset& all,
-                                 const std::string& digest) {
+Provenance provenance_of_update(Provenance provenance, const DataSource& source, const Dataset& all,
+                                const std::string& digest) {
   constexpr std::size_t kMostInputs = 1000;
-  const auto count = [&before](const char* name) {
-    return static_cast<std::uint32_t>(json_number(before, name).value_or(0.0));
-  };
-  auto json = Json::parse(provenance_json(source, all, count("/epochs")));
-  json["trained_at"] = time_of_training(before);
-  json["updates"] = count("/updates") + 1;
-  std::vector<std::string> inputs = update_input_digests(before);
+  provenance.trained_at = provenance.time_of_training();
+  record_training(provenance, source, all);
+  provenance.epochs = provenance.epochs.value_or(0);
+  ++provenance.updates;
+  std::vector<std::string>& inputs = provenance.update_digests;
   if (!digest.empty()) inputs.push_back(digest);
   if (inputs.size() > kMostInputs) inputs.erase(inputs.begin());
-  if (!inputs.empty()) json["update_digests"] = inputs;
-  return with_event_cursors(with_removals(json.dump(), removals_of(before)), event_cursors_of(before),
-                            event_notes_of(before));
+  // These describe the model before the update.
+  provenance.log_end.reset();
+  provenance.failed_run.clear();
+  provenance.other_fields.clear();
+  return provenance;
+}
+
+void record_change(Provenance& provenance) {
+  provenance.trained_at = provenance.time_of_training();
+  provenance.at = format_utc_time(source_date_epoch().value_or(std::time(nullptr)));
 }
 
 bool was_updated(const Model& model) {
-  const bool has_test_set = json_number(model.config_json, "/data/split/test") ||
-                            !json_string_at(model.config_json, "/data/test").value_or("").empty();
+  const DataConfig& data = model.config->data;
+  const bool has_test_set = (data.split && data.split->test > 0.0) || !data.test.empty();
   // Version 0.3 did not count updates, but an update cleared the metrics.
-  return json_number(model.trained_json, "/updates") || (model.metrics_json == "{}" && has_test_set);
-}
-
-std::string provenance_of_change(const std::string& before) {
-  auto json = Json::parse(json_object(before, ""));
-  json["trained_at"] = time_of_training(before);
-  json["at"] = format_utc_time(source_date_epoch().value_or(std::time(nullptr)));
-  return json.dump();
-}
-
-std::string provenance_of_removal(const std::string& before, RowIndex users, RowIndex items,
-                                  std::optional<EntryIndex> entries) {
-  auto json = Json::parse(provenance_of_change(before));
-  json["users"] = users;
-  json["items"] = items;
-  if (entries) json["entries"] = *entries;
-  return json.dump();
+  return model.trained.updates > 0 || (model.metrics.empty() && has_test_set);
 }
 
 std::string removal_key(Side side, std::string_view id) {
@@ -121,24 +104,8 @@ std::string removal_key(Side side, std::string_view id) {
   return checksum_text(checksum(std::as_bytes(std::span(text))));
 }
 
-Removals removals_of(const std::string& provenance) {
-  return Json::parse(json_object(provenance, "")).value("removed", Removals());
-}
-
-std::string with_removals(const std::string& provenance, const Removals& removals) {
-  auto json = Json::parse(json_object(provenance, ""));
-  json["removed"] = removals;
-  if (removals.empty()) json.erase("removed");
-  return json.dump();
-}
-
-std::string time_of_training(const std::string& provenance) {
-  return json_string_at(provenance, "/trained_at").value_or(json_string_at(provenance, "/at").value_or(""));
-}
-
 data::LogEnd history_end_time(const Model& model) {
-  if (const std::optional<double> seconds = json_number(model.trained_json, "/log_end/seconds"))
-    return {*seconds, static_cast<std::uint64_t>(json_number(model.trained_json, "/log_end/last_week").value_or(0.0))};
+  if (const auto& end = model.trained.log_end) return {end->seconds, end->last_week};
   const SharedTimestamps& seconds = adjustments_of(model).seconds;
   if (!seconds) return {model.reference_time.value_or(data::kUndated)};
   const data::LogEnd end = data::HourlyCounts(*seconds).end();
@@ -146,38 +113,30 @@ data::LogEnd history_end_time(const Model& model) {
   return end;
 }
 
-std::string with_history_end(const std::string& provenance, const data::LogEnd& end, unsigned doubts) {
-  if (end.seconds <= data::kUndated) return provenance;
-  auto json = Json::parse(json_object(provenance, ""));
-  json["log_end"] = {{"seconds", end.seconds}, {"last_week", end.last_week}};
-  if (doubts > 0) json["log_end"]["doubts"] = doubts;
-  return json.dump();
+void record_history_end(Provenance& provenance, const data::LogEnd& end, unsigned doubts) {
+  if (end.seconds > data::kUndated) provenance.log_end = {end.seconds, end.last_week, doubts};
 }
 
-std::vector<std::string> update_input_digests(const std::string& provenance) {
-  std::vector<std::string> digests;
-  for (const auto& digest : Json::parse(json_object(provenance, "")).value("update_digests", Json())) {
-    if (digest.is_string()) digests.push_back(digest.get<std::string>());
-  }
-  return digests;
-}
-
-EventCursorsByStore event_cursors_of(const std::string& provenance) {
-  const auto positions = Json::parse(json_object(provenance, "/event_positions"));
-  const auto stamps = Json::parse(json_object(provenance, "/event_stamps"));
-  EventCursorsByStore mark;
-  for (const auto& [store, position] : positions.items()) {
-    mark[store].position = position.get<EventPosition>();
+EventCursorsByStore event_cursors_of(const Provenance& provenance) {
+  EventCursorsByStore cursors;
+  for (const auto& [store, position] : provenance.event_positions) {
+    cursors[store].position = position;
     // Use the stored commit time (stamp) only if it belongs to this position. An update by version 0.4 moves the
     // position but not the stamp.
-    if (stamps.contains(store) && stamps[store][0] == position)
-      mark[store].stamp = stamps[store][1].get<std::int64_t>();
+    const auto stamp = provenance.event_stamps.find(store);
+    if (stamp != provenance.event_stamps.end() && stamp->second.first == position)
+      cursors[store].stamp = stamp->second.second;
   }
-  return mark;
+  return cursors;
 }
 
-std::string provenance_of_model(const std::string& path) {
-  return is_model(path) ? json_object(read_manifest(path), "/trained") : "{}";
+void record_event_cursor(Provenance& provenance, const std::string& store, const EventCursor& cursor) {
+  provenance.event_positions[store] = cursor.position;
+  if (cursor.stamp) provenance.event_stamps[store] = {cursor.position, *cursor.stamp};
+}
+
+Provenance provenance_of_model(const std::string& path) {
+  return is_model(path) ? load_manifest(path).trained : Provenance();
 }
 
 EventCursorsByStore event_cursors_of_model(const std::string& path) try {
@@ -185,24 +144,6 @@ EventCursorsByStore event_cursors_of_model(const std::string& path) try {
 } catch (const Error& error) {
   if (error.code() == ErrorCode::kIo) throw;
   return {};
-}
-
-std::string with_event_cursors(const std::string& provenance, const EventCursorsByStore& mark,
-                               const EventUpdateStats& notes) {
-  if (mark.empty()) return provenance;
-  auto json = Json::parse(json_object(provenance, ""));
-  for (const auto& [store, place] : mark) {
-    json["event_positions"][store] = place.position;
-    if (place.stamp) json["event_stamps"][store] = {place.position, *place.stamp};
-  }
-  if (notes.skipped > 0) json["skipped_events"] = notes.skipped;
-  if (notes.value_limit) json["event_value_limit"] = *notes.value_limit;
-  return json.dump();
-}
-
-EventUpdateStats event_notes_of(const std::string& provenance) {
-  return {static_cast<std::uint64_t>(json_number(provenance, "/skipped_events").value_or(0.0)),
-          json_number(provenance, "/event_value_limit")};
 }
 
 }  // namespace concerto

@@ -9,18 +9,16 @@
 #include <utility>
 
 #include <fmt/format.h>
-#include <nlohmann/json.hpp>
 
 #include "concerto/base/error.hpp"
 
-#include "base/check.hpp"
 #include "base/checksum.hpp"
+#include "base/json.hpp"
 #include "model/losses.hpp"
+#include "model/metadata.hpp"
 
 namespace concerto::model {
 namespace {
-
-using Json = nlohmann::ordered_json;
 
 constexpr std::string_view kFormat = "concerto-model";
 /// 2: files of rows have a checksum for each piece. 3: says what the model was trained on, with two files for that.
@@ -29,7 +27,6 @@ constexpr std::uint64_t kOldestVersion = 1;
 constexpr std::string_view kChecksumMember = ",\n  \"manifest_checksum\": \"";
 constexpr std::string_view kTextEnd = "\"\n}\n";
 constexpr std::size_t kChecksumDigits = 16;  // of each checksum, the manifest's own and those of pieces
-constexpr int kDeepest = 64;                 // of nesting; printing is recursive
 
 constexpr std::array<std::pair<Confidence, std::string_view>, 2> kConfidences{
     {{Confidence::kOnePlus, "one_plus"}, {Confidence::kProduct, "product"}}};
@@ -53,18 +50,6 @@ std::string_view name_of(const Names& names, Value value) {
 
 std::string checksum_of(std::string_view text) {
   return checksum_text(checksum(std::as_bytes(std::span(text.data(), text.size()))));
-}
-
-Json parse_json(std::string_view text, std::string_view where) {
-  const auto bounded = [&](int depth, nlohmann::json::parse_event_t, const Json&) {
-    if (depth > kDeepest) throw Error(ErrorCode::kCorrupt, "JSON is nested too deeply", std::string(where));
-    return true;
-  };
-  try {
-    return Json::parse(text.begin(), text.end(), bounded);
-  } catch (const Json::exception&) {
-    throw Error(ErrorCode::kCorrupt, "file is not valid JSON; it is truncated or corrupt", std::string(where));
-  }
 }
 
 /// A member of a JSON object with its path for messages; every access is checked.
@@ -137,10 +122,9 @@ class Member {
 
   [[nodiscard]] bool has(const char* name) const { return value_.is_object() && value_.contains(name); }
 
-  /// An object, as text of its own.
-  [[nodiscard]] std::string object_text() const {
+  [[nodiscard]] const Json& object() const {
     if (!value_.is_object()) fail("must be an object");
-    return value_.dump();
+    return value_;
   }
 
   template <class Names>
@@ -154,8 +138,7 @@ class Member {
 
   template <class Body>
   void for_each(const Body& body) const {
-    if (!value_.is_object()) fail("must be an object");
-    for (const auto& [name, value] : value_.items())
+    for (const auto& [name, value] : object().items())
       body(name, Member(value, fmt::format("{}.{}", path_, name), where_));
   }
 
@@ -201,13 +184,6 @@ Objective objective_from(const Member& json) {
   return objective;
 }
 
-/// JSON that a caller hands over as text; what is no object is a bug of the caller.
-Json embedded(const std::string& text) {
-  Json json = text.empty() ? Json::object() : Json::parse(text, nullptr, false);
-  CONCERTO_CHECK(json.is_object(), "a model's configuration and metrics are JSON objects");
-  return json;
-}
-
 Json file_json(const FileRecord& file) {
   std::string checksums;
   for (const std::uint64_t value : file.checksums) checksums += checksum_text(value);
@@ -224,7 +200,7 @@ FileRecord file_from(const std::string& name, const Member& json) {
 }
 
 Json checked_version(std::string_view text, std::string_view where) {
-  Json json = parse_json(text, where);
+  Json json = parse_stored_json(text, where);
   const Member top(json, {}, where);
   if (!json.is_object() || !json.contains("format") || json["format"] != kFormat) {
     throw Error(ErrorCode::kBadInput, "file is not a model manifest", std::string(where));
@@ -261,9 +237,9 @@ std::string manifest_text(const Manifest& manifest) {
   json["values_ignored"] = manifest.values_ignored;
   json["lowest_value"] = manifest.lowest_value;
   json["highest_value"] = manifest.highest_value;
-  json["config"] = embedded(manifest.config_json);
-  json["metrics"] = embedded(manifest.metrics_json);
-  json["trained"] = embedded(manifest.trained_json);
+  json["config"] = Json::parse(manifest.config.json());
+  json["metrics"] = metrics_json(manifest.metrics);
+  json["trained"] = provenance_json(manifest.trained);
   if (manifest.reference_time) json["reference_time"] = *manifest.reference_time;
   if (manifest.given_keys) json["given_keys"] = *manifest.given_keys;
   if (manifest.user_id_type != IdType::kUnknown) json["user_id_type"] = name_of(kIdTypes, manifest.user_id_type);
@@ -283,17 +259,19 @@ Manifest parse_manifest(std::string_view text, std::string_view where) {
   const Json json = checked_version(text, where);
   check_checksum(text, where);
   const Member top(json, {}, where);
-  Manifest manifest{.users = static_cast<RowIndex>(top.at("users").count(kMaxRows)),
-                    .items = static_cast<RowIndex>(top.at("items").count(kMaxRows)),
-                    .rank = static_cast<std::uint32_t>(top.at("rank").count(kHighestRank)),
-                    .objective = objective_from(top.at("objective")),
-                    .values_ignored = top.at("values_ignored").flag(),
-                    .lowest_value = top.at("lowest_value").single(),
-                    .highest_value = top.at("highest_value").single(),
-                    .config_json = top.at("config").object_text(),
-                    .metrics_json = top.at("metrics").object_text(),
-                    .trained_json = top.has("trained") ? top.at("trained").object_text() : "{}",
-                    .files = {}};
+  Manifest manifest;
+  manifest.digest = checksum(std::as_bytes(std::span(text)));
+  manifest.users = static_cast<RowIndex>(top.at("users").count(kMaxRows));
+  manifest.items = static_cast<RowIndex>(top.at("items").count(kMaxRows));
+  manifest.rank = static_cast<std::uint32_t>(top.at("rank").count(kHighestRank));
+  manifest.objective = objective_from(top.at("objective"));
+  manifest.values_ignored = top.at("values_ignored").flag();
+  manifest.lowest_value = top.at("lowest_value").single();
+  manifest.highest_value = top.at("highest_value").single();
+  manifest.config = StoredConfig(top.at("config").object().dump(), where);
+  for (const auto& [name, value] : top.at("metrics").object().items())
+    manifest.metrics.emplace_back(name, value.is_number() ? value.get<double>() : std::nan(""));
+  if (top.has("trained")) manifest.trained = parse_provenance(top.at("trained").object());
   if (const std::uint32_t least = loss_of(manifest.objective).min_factors; manifest.rank < least)
     throw Error(ErrorCode::kCorrupt, fmt::format("rank must be at least {}", least), std::string(where));
   if (manifest.objective.temperature == 0.0)

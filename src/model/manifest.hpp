@@ -2,14 +2,13 @@
 #pragma once
 
 #include <cstdint>
-#include <optional>
+#include <filesystem>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "concerto/base/ids.hpp"
 #include "concerto/model/model.hpp"
-#include "concerto/model/objective.hpp"
 
 namespace concerto::model {
 
@@ -23,25 +22,15 @@ struct FileRecord {
   std::vector<std::uint64_t> checksums;  ///< of the pieces, in order
 };
 
-struct Manifest {
+struct Manifest : ModelMetadata {
   RowIndex users = 0;
   RowIndex items = 0;
   std::uint32_t rank = 0;
-  Objective objective;
-  bool values_ignored = false;
-  float lowest_value = 0.0F;
-  float highest_value = 0.0F;
-  std::string config_json;
-  std::string metrics_json;
-  std::string trained_json;
   std::vector<FileRecord> files;
-  std::vector<FileRecord> seen_files{};
-  IdType user_id_type = IdType::kUnknown;
-  IdType item_id_type = IdType::kUnknown;
-  std::optional<std::vector<std::string>> given_keys{};
-  std::vector<FileRecord> feature_files{};
-  std::optional<double> reference_time{};
-  std::vector<FileRecord> adjustment_files{};
+  std::vector<FileRecord> seen_files;
+  std::vector<FileRecord> feature_files;
+  std::vector<FileRecord> adjustment_files;
+  std::uint64_t digest = 0;  ///< The checksum of the text that was read, which identifies the model.
 };
 
 /// The text of a manifest, its own checksum at its end.
@@ -56,3 +45,10 @@ struct Manifest {
 void check_manifest_text(std::string_view text, std::string_view where);
 
 }  // namespace concerto::model
+
+namespace concerto {
+
+/// Reads only the manifest of the model that `path` means. Throws the errors of `load_model`.
+[[nodiscard]] model::Manifest load_manifest(const std::filesystem::path& path);
+
+}  // namespace concerto

@@ -139,6 +139,13 @@ bool is_model(const fs::path& path) {
   return true;
 }
 
+model::Manifest load_manifest(const fs::path& path) {
+  return read_what_is_meant(path, [](const fs::path& folder) {
+    return model::parse_manifest(model::open_manifest(storage::resolve_contents(folder)).text(),
+                                 (folder / model::kManifestName).string());
+  });
+}
+
 std::string read_manifest(const fs::path& path) {
   return read_what_is_meant(path, [](const fs::path& folder) {
     std::string text = model::open_manifest(storage::resolve_contents(folder)).text();

@@ -59,10 +59,10 @@ class ModelReader::Impl {
       : folder_(storage::resolve_contents(folder)), uses_mmap_(arrays == Arrays::kMapped) {
     const storage::ListingCache listings;
     const StoredInput file = model::open_manifest(folder_);
-    const std::string text = file.text();
+
     key_ = file.key();
-    digest_ = checksum(std::as_bytes(std::span(text)));
-    manifest_ = model::parse_manifest(text, (folder_ / model::kManifestName).string());
+
+    manifest_ = model::parse_manifest(file.text(), (folder_ / model::kManifestName).string());
     readership_ = storage::note_source(model::readership_of(folder));
     check_file_list();
     prefetch_files();
@@ -78,7 +78,7 @@ class ModelReader::Impl {
     }
   }
 
-  [[nodiscard]] std::uint64_t digest() const noexcept { return digest_; }
+  [[nodiscard]] std::uint64_t digest() const noexcept { return manifest_.digest; }
   [[nodiscard]] TableShape shape(Side side) const noexcept {
     return {side == Side::kUsers ? manifest_.users : manifest_.items, manifest_.rank, manifest_.objective.biases};
   }
@@ -86,23 +86,13 @@ class ModelReader::Impl {
 
   [[nodiscard]] Model without_factors() const {
     Model result;
-    result.objective = manifest_.objective;
-    result.values_ignored = manifest_.values_ignored;
-    result.lowest_value = manifest_.lowest_value;
-    result.highest_value = manifest_.highest_value;
-    result.config_json = manifest_.config_json;
-    result.metrics_json = manifest_.metrics_json;
-    result.trained_json = manifest_.trained_json;
+    result.metadata() = manifest_;
     result.user_ids = ids(Side::kUsers);
     result.item_ids = ids(Side::kItems);
     result.item_counts = read_array<std::uint32_t>(model::kItemCounts);
     result.trained_pairs.lowest = read_array<std::uint64_t>(model::kTrainedPairs);
     result.key = key_;
     result.readership = readership_;
-    result.user_id_type = manifest_.user_id_type;
-    result.item_id_type = manifest_.item_id_type;
-    result.given_keys = manifest_.given_keys;
-    result.reference_time = manifest_.reference_time;
     if (files_.contains(model::kAdjustments)) {
       result.adjustments = std::make_shared<const Adjustments>(model::read_adjustments(
           read_content(model::kAdjustments).bytes(), shape(Side::kItems), (folder_ / model::kAdjustments).string()));
@@ -482,7 +472,7 @@ class ModelReader::Impl {
   bool uses_mmap_;
   SharedKey key_;
   Readership readership_;
-  std::uint64_t digest_ = 0;
+
   model::Manifest manifest_;
   std::map<std::string_view, File> files_;
   std::array<RowIndex, 2> piece_rows_{};  ///< Indexed by `Side`.

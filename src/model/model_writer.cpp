@@ -298,21 +298,11 @@ void StagedModel::commit(const Model& model, const PieceChecksums& checksums) {
 
 void StagedModel::commit(const Model& model, const std::vector<FileRecord>& written) {
   check_shapes(model);
-  Manifest manifest{.users = model.users.rows(),
-                    .items = model.items.rows(),
-                    .rank = model.users.rank(),
-                    .objective = model.objective,
-                    .values_ignored = model.values_ignored,
-                    .lowest_value = model.lowest_value,
-                    .highest_value = model.highest_value,
-                    .config_json = model.config_json,
-                    .metrics_json = model.metrics_json,
-                    .trained_json = model.trained_json,
-                    .files = {},
-                    .user_id_type = model.user_id_type,
-                    .item_id_type = model.item_id_type,
-                    .given_keys = model.given_keys,
-                    .reference_time = model.reference_time};
+  Manifest manifest;
+  manifest.metadata() = model;
+  manifest.users = model.users.rows();
+  manifest.items = model.items.rows();
+  manifest.rank = model.users.rank();
   const RemainingFiles out(folder(), model.key, written);
   for (const Side side : {Side::kUsers, Side::kItems}) {
     for (const std::string_view name : {names_of(side).factors, names_of(side).biases}) out.list(manifest.files, name);

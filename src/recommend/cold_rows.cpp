@@ -14,7 +14,6 @@
 #include "data/extended_ids.hpp"
 #include "data/spellings.hpp"
 #include "load/fitted_settings.hpp"
-#include "load/json_text.hpp"
 #include "load/model_files.hpp"
 #include "load/more_rows.hpp"
 #include "load/provenance.hpp"
@@ -133,7 +132,7 @@ FeatureTable read_model_features(const Model& model, Side side, const std::files
   options.id_names = {map->encoding.id_column};
   for (const ColumnEncoding& column : map->encoding.columns) options.column_names.push_back(column.name);
   options.column_names.push_back(map->encoding.id_column);
-  options.encoding = json_string_at(model.config_json, "/data/encoding").value_or("");
+  options.encoding = model.config->data.encoding;
   FeatureTable table = read_feature_table(path, options);
   if (table.lines_without_id > 0)
     log.warn(fmt::format("{}: skipped {} lines without an id", table.source, table.lines_without_id));
@@ -148,7 +147,7 @@ void add_feature_file(Model& model, Side side, const std::filesystem::path& path
   const IdMap& ids = side == Side::kUsers ? model.user_ids : model.item_ids;
   const FeatureEncoding& encoding = model.features_of(side).map->encoding;
   const RowIndex used = ids.used();
-  Removals removals = removals_of(model.trained_json);
+  Removals removals = model.trained.removed;
   for (const std::string& id : adjustments_of(model).filtered_items) removals.insert(removal_key(Side::kItems, id));
   EncodedRows cold;
   std::vector<RowIndex> rows;
@@ -193,7 +192,7 @@ void add_feature_file(Model& model, Side side, const std::filesystem::path& path
 void add_feature_files(Model& model, const std::filesystem::path& items, const std::filesystem::path& users,
                        const Log& log) {
   model.lineage = Lineage::derived_from(model.lineage);
-  model.trained_json = provenance_of_change(model.trained_json);
+  record_change(model.trained);
   if (!items.empty()) add_feature_file(model, Side::kItems, items, log);
   if (!users.empty()) add_feature_file(model, Side::kUsers, users, log);
 }

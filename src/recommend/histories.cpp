@@ -14,7 +14,6 @@
 #include "data/times/timeline.hpp"
 #include "load/dataset_from_file.hpp"
 #include "load/fitted_settings.hpp"
-#include "load/json_text.hpp"
 #include "load/provenance.hpp"
 #include "load/reading_rules.hpp"
 #include "load/user_items.hpp"
@@ -107,7 +106,7 @@ FoldedUsers users_with(IdMap ids, const RawRatings& raw, const DatasetOptions& r
 }
 
 double half_life_of(const Model& model) {
-  const std::string half_life = json_string_at(model.config_json, "/model/half_life").value_or("");
+  const std::string& half_life = model.config->model.half_life;
   return half_life.empty() ? 0.0 : parse_duration(half_life, "model.half_life");
 }
 
@@ -155,7 +154,7 @@ FileRules of_pairs(FileRules rules) {
 }
 
 bool recommends_repeats(const Model& model) {
-  return json_flag(model.config_json, "/model/repeats").value_or(false);
+  return model.config->model.repeats;
 }
 
 std::optional<data::RepeatCountRule> day_counting_of(const Model& model) {
@@ -179,13 +178,12 @@ CompressedMatrix stored_history(const Model& model, RowIndex user) {
 DatasetOptions entry_rules(const Model& model, std::optional<double> min_value) {
   DatasetOptions rules;
   rules.use_values = !model.values_ignored;
-  set_duplicates(rules, json_string_at(model.config_json, "/data/duplicates").value_or(""),
-                 model.objective.is_implicit());
-  rules.min_value = min_value ? min_value : json_number(model.config_json, "/data/min_value");
-  rules.max_value = json_number(model.config_json, "/data/max_value");
+  set_duplicates(rules, model.config->data.duplicates, model.objective.is_implicit());
+  rules.min_value = min_value ? min_value : model.config->data.min_value;
+  rules.max_value = model.config->data.max_value;
   rules.keeps_repeats = recommends_repeats(model);
   rules.nets_returns = rules.use_values && !has_meaning(-1.0F, model.objective);
-  rules.events = json_string_at(model.config_json, "/data/events").value_or("");
+  rules.events = model.config->data.events;
   return rules;
 }
 
@@ -195,10 +193,10 @@ FileRules file_rules(const Model& model, const DataConfig& layout, const std::ve
   rules.log = log;
   rules.reading = layout_options(layout);
   if (layout.missing.empty()) {
-    rules.reading.missing = parse_missing(json_string_at(model.config_json, "/data/missing").value_or("error"));
+    rules.reading.missing = parse_missing(model.config->data.missing);
   }
   if (const double end = history_end_time(model).seconds; end > data::kUndated) rules.reading.end_of_log = end;
-  rules.reading.expects_adjacency = json_string_at(model.config_json, "/data/format") == "adjacency";
+  rules.reading.expects_adjacency = model.config->data.format == "adjacency";
   rules.reading.need_values = !model.objective.is_implicit() || min_value.has_value();
   rules.building = entry_rules(model, min_value);
   DataConfig given = layout;

@@ -11,8 +11,8 @@
 #include "data/partition.hpp"
 #include "data/times/timeline.hpp"
 #include "load/fitted_settings.hpp"
-#include "load/json_text.hpp"
 #include "load/more_rows.hpp"
+#include "model/manifest.hpp"
 #include "recommend/adjust/adjust.hpp"
 #include "run/choice_data.hpp"
 #include "run/evaluation/cold_evaluation.hpp"
@@ -41,8 +41,7 @@ std::vector<std::string> usable_losses(const Config& config, const Dataset& samp
     return !config.model.nonnegative || supports(solver_named(loss, config.solver.kind).kind, "model.nonnegative");
   };
   if (const std::string& start = config.model.warm_start; !start.empty()) {
-    const std::string_view loss =
-        loss_named(json_string_at(read_manifest(start), "/config/model/loss").value_or("")).name;
+    const std::string_view loss = loss_named(load_manifest(start).config->model.loss).name;
     if (!can_train(loss))
       throw Error(ErrorCode::kBadInput,
                   fmt::format("the {} loss of the warm-start model does not support this setting; remove it", loss),

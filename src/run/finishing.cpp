@@ -117,7 +117,7 @@ void evaluate_finished_model(Model& model, const TrainingSetup& setup, const Loa
     result.final_validation = measure(*validation);
   if (!outcome.test) return;
   result.final_test = measure(*outcome.test);
-  model.metrics_json = rounded_metrics_json(result.final_test);
+  model.metrics = rounded_metrics(result.final_test);
   if (!result.final_test) return;
   EvaluationTask task{*outcome.test, {}, seen, {}, options.metrics, options.clip_to_range};
   task.own = own;
@@ -136,7 +136,7 @@ void complete_metrics(Model& model, const TrainingSetup& setup, const LoadedData
     log.warn(
         "there are no ranking metrics, because every test interaction of a known user is also in the training set");
     if (test->values.empty()) test.reset();
-    model.metrics_json = rounded_metrics_json(test);
+    model.metrics = rounded_metrics(test);
   }
   std::erase_if(outcome.parts, [](const PartMetrics& part) { return part.name == kNewUsersPart; });
   if (team.any(outcome.result.was_stopped || model.read_items != nullptr)) return;

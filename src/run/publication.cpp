@@ -15,10 +15,10 @@
 #include "io/storage/requests.hpp"
 #include "io/storage/storage.hpp"
 #include "load/fitted_settings.hpp"
-#include "load/json_text.hpp"
 #include "load/overlaps.hpp"
 #include "load/user_items.hpp"
 #include "model/losses.hpp"
+#include "model/manifest.hpp"
 #include "run/evaluation/evaluation.hpp"
 #include "train/solvers/row_solver.hpp"
 
@@ -37,7 +37,7 @@ std::string advice_for_rising_loss(const TrainOptions& options) {
 /// The model that is currently at the output path.
 struct PreviousModel {
   bool exists = false;
-  std::string manifest;  ///< Empty unless a condition needs the previous model's size.
+  Provenance trained;  ///< Empty unless a condition needs the previous model's size.
   Comparison comparison;
   std::string caveats;  ///< The caveats of the comparison, each preceded by "; ".
 };
@@ -58,7 +58,7 @@ PreviousModel inspect_previous_model(const fs::path& path, const std::vector<Con
     level == LogLevel::kWarning ? log.warn(line) : log.info(line);
   });
   try {
-    if (asks_for(true)) previous.manifest = read_manifest(path);
+    if (asks_for(true)) previous.trained = load_manifest(path).trained;
     if (asks_for(false) && facts.is_of_new_users) {
       noting.warn(fmt::format("the previous model {} is not measured, because the conditions apply to new users",
                               path.string()));
@@ -77,10 +77,12 @@ PreviousModel inspect_previous_model(const fs::path& path, const std::vector<Con
 
 JudgedCondition evaluate_size_condition(const Condition& condition, const PublicationInputs& facts,
                                         const PreviousModel& previous) {
-  JudgedCondition judged{condition.text, json_number(facts.trained_json, "/" + condition.metric).value_or(0.0),
-                         std::nullopt, true};
+  const auto size_of = [&name = condition.metric](const Provenance& trained) -> std::optional<double> {
+    return name == "users" ? trained.users : name == "items" ? trained.items : trained.entries;
+  };
+  JudgedCondition judged{condition.text, size_of(facts.trained).value_or(0.0), std::nullopt, true};
   if (condition.reference == Condition::Reference::kPrevious) {
-    const std::optional<double> size = json_number(previous.manifest, "/trained/" + condition.metric);
+    const std::optional<double> size = size_of(previous.trained);
     if (!size) return judged;  // There is no previous model, or it does not record its size.
     judged.limit = condition.limit(*size);
   } else {
@@ -132,10 +134,10 @@ std::string rejection_reason(const JudgedCondition& judged, const Condition& con
 
 }  // namespace
 
-PublicationInputs PublicationInputs::from_outcome(const TrainingOutcome& outcome, const std::string& trained_json) {
+PublicationInputs PublicationInputs::from_outcome(const TrainingOutcome& outcome, const Provenance& trained) {
   const TrainResult& result = outcome.result;
   PublicationInputs facts{outcome.last_epochs(),     result.kept_epoch,        result.final_loss,
-                          result.final_test,         outcome.popularity,       trained_json,
+                          result.final_test,         outcome.popularity,       trained,
                           outcome.recent_popularity, outcome.own_most_frequent};
   facts.was_stopped = result.was_stopped;
   const auto visits = std::ranges::find(outcome.parts, kNewUsersPart, &PartMetrics::name);
@@ -287,7 +289,7 @@ Publication judge_model_in_team(const TrainingSetup& setup, const Model& model, 
     return {};
   }
   warn_of_model_problems(model, outcome, log);
-  const auto facts = PublicationInputs::from_outcome(outcome, model.trained_json);
+  const auto facts = PublicationInputs::from_outcome(outcome, model.trained);
   const auto ask_to_compare = [&](const Log& noting) {
     (void)team.any(true);
     return compare(noting);

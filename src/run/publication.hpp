@@ -10,6 +10,7 @@
 
 #include "concerto/base/log.hpp"
 #include "concerto/config/config.hpp"
+#include "concerto/model/model.hpp"
 #include "concerto/model/versions.hpp"
 
 #include "run/evaluation/comparison.hpp"
@@ -55,7 +56,7 @@ struct PublicationInputs {
   std::optional<double> loss;
   std::optional<MetricValues> test;
   std::optional<MetricValues> popularity;
-  const std::string& trained_json;  ///< The value of `Model::trained_json` (see setup/provenance.hpp).
+  const Provenance& trained;
   std::optional<MetricValues> recent_popularity;
   std::optional<MetricValues> own_most_frequent;
   bool is_of_new_users = false;
@@ -63,7 +64,7 @@ struct PublicationInputs {
 
   /// Collects the results from `outcome`. If the test set has hardly any known users, the metrics of its new users are
   /// used instead.
-  [[nodiscard]] static PublicationInputs from_outcome(const TrainingOutcome& outcome, const std::string& trained_json);
+  [[nodiscard]] static PublicationInputs from_outcome(const TrainingOutcome& outcome, const Provenance& trained);
 };
 
 /// Compares the new model with the previous one. Warnings sent to `log` are caveats of the comparison.

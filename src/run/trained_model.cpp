@@ -11,16 +11,14 @@
 #include <fmt/format.h>
 
 #include "config/paths.hpp"
-#include "load/json_text.hpp"
 #include "load/reading_rules.hpp"
 
 namespace concerto {
 
-std::string rounded_metrics_json(const std::optional<MetricValues>& measured) {
-  if (!measured) return "{}";
-  MetricValues settled = *measured;
-  for (auto& [name, value] : settled.values) value = std::stod(fmt::format("{:.9g}", value));
-  return metrics_to_json(settled);
+NamedMetrics rounded_metrics(const std::optional<MetricValues>& measured) {
+  NamedMetrics metrics = measured ? measured->values : NamedMetrics();
+  for (auto& [name, value] : metrics) value = std::stod(fmt::format("{:.9g}", value));
+  return metrics;
 }
 
 std::vector<std::string> model_keys(std::vector<std::string> keys) {
@@ -46,9 +44,9 @@ Model trained_model(TrainResult& result, const TrainOptions& options, const Data
   model.values_ignored = !train.has_values() || !reading_rules(config.model).use_values;
   model.lowest_value = result.lowest_value;
   model.highest_value = result.highest_value;
-  model.config_json = config_to_json(config);
+  model.config = StoredConfig(config_to_json(config));
   model.given_keys = model_keys(config.named);
-  model.metrics_json = rounded_metrics_json(result.final_test);
+  model.metrics = rounded_metrics(result.final_test);
   model.key = AtRestKey::held_or_read(config.security.at_rest_key);
   return model;
 }
@@ -58,7 +56,8 @@ void add_training_facts(const DataSource& source, const Dataset& train, std::uin
   constexpr EntryIndex kMostCount = std::numeric_limits<std::uint32_t>::max();
   if (with_user_ids) model.user_ids = train.users();
   model.item_ids = train.items();
-  model.trained_json = provenance_json(source, train, epochs);
+  record_training(model.trained, source, train);
+  model.trained.epochs = epochs;
   train.drop_pages();
   const RowLengths items = train.lengths(Side::kItems);
   model.item_counts.resize(items.rows);

@@ -44,12 +44,12 @@ struct TrainingOutcome {
 /// Returns those of `keys` that describe the model, as opposed to the files and machines of one run.
 [[nodiscard]] std::vector<std::string> model_keys(std::vector<std::string> keys);
 
-/// Returns the text for `Model::metrics_json`. Values are rounded to nine digits, so that they do not depend on the
+/// Returns the value for `Model::metrics`. Values are rounded to nine digits, so that they do not depend on the
 /// number of workers that summed them.
-[[nodiscard]] std::string rounded_metrics_json(const std::optional<MetricValues>& measured);
+[[nodiscard]] NamedMetrics rounded_metrics(const std::optional<MetricValues>& measured);
 
 /// Builds a model by moving the factor matrices out of `result`. The caller, which may be one of several workers, adds
-/// the id maps. The metrics are rounded by `rounded_metrics_json`. `config` is the configuration that the model
+/// the id maps. The metrics are rounded by `rounded_metrics`. `config` is the configuration that the model
 /// records.
 [[nodiscard]] Model trained_model(TrainResult& result, const TrainOptions& options, const Dataset& train,
                                   const Config& config);

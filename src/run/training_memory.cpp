@@ -8,9 +8,9 @@
 #include "concerto/model/model.hpp"
 
 #include "config/parsing/condition.hpp"
-#include "load/json_text.hpp"
 #include "machine/machine.hpp"
 #include "machine/memory.hpp"
+#include "model/manifest.hpp"
 #include "train/features/row_priors.hpp"
 
 namespace concerto {
@@ -62,19 +62,19 @@ PreviousModelSizes::PreviousModelSizes(const TableShape& previous, RowIndex user
 std::uint64_t predict_comparison_bytes(const Config& config, const MemoryShape& shape) {
   const OutputConfig& output = config.output;
   if (std::ranges::none_of(output.publish_if, needs_previous_metrics) || !is_model(output.model)) return 0;
-  std::string manifest;
+  model::Manifest manifest;
   try {
-    manifest = read_manifest(output.model);
+    manifest = load_manifest(output.model);
   } catch (const Error&) {
     return 0;  // The error is reported later, when the models are compared.
   }
-  const auto count = [&](const char* name) { return static_cast<RowIndex>(json_number(manifest, name).value_or(1.0)); };
-  const TableShape users{count("/users"), count("/rank"), true};
+
+  const TableShape users{manifest.users, manifest.rank, true};
   const PreviousModelSizes sizes(users, shape.users, shape.entries);
   constexpr std::uint64_t kIdBytes = 64;  // The bytes for one id in both models.
   return std::min(sizes.group_bytes, shape.users * sizes.user_bytes) + shape.users * sizeof(RowIndex) +
          std::min(kBatchBytes, FactorTable::bytes(users)) + std::min(kBatchBytes, shape.users * kIdBytes) +
-         3 * FactorTable::bytes({count("/items"), users.rank, true});
+         3 * FactorTable::bytes({manifest.items, users.rank, true});
 }
 
 std::uint64_t memory_to_request(const std::filesystem::path& prepared, std::uint64_t need_bytes) {

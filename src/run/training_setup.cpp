@@ -17,7 +17,6 @@
 #include "events/event_store.hpp"
 #include "load/file_layout.hpp"
 #include "load/fitted_settings.hpp"
-#include "load/json_text.hpp"
 #include "load/overlaps.hpp"
 #include "load/user_items.hpp"
 #include "load/value_checks.hpp"
@@ -128,37 +127,37 @@ TrainingSetup::TrainingSetup(const Config& given)
   rules.keep_left_out = given.output.keep_seen;
 }
 
-void TrainingSetup::pin_events(const std::string& json) {
+void TrainingSetup::pin_events(const StoredConfig& earlier) {
   if (config.data.event_store.empty()) return;
   EventStore store(config.data.event_store);
   if (const std::string& model = config.output.model; !model.empty())
     store.require_same_store(event_cursors_of_model(model), model);
   const EventState bounds = store.bounds();
   EventPosition& position = config.data.event_position;
-  if (!json.empty()) position = static_cast<EventPosition>(json_number(json, "/data/event_position").value_or(0.0));
+  if (!earlier.empty()) position = earlier->data.event_position;
   position = position == 0 ? bounds.head : std::clamp(position, bounds.pruned, bounds.head);
   source.events = {{store.name(), {position, bounds.stamp}}};
 }
 
-bool TrainingSetup::would_undo_update(const std::string& json) const {
-  if (!was_updated_since(json, config.model.warm_start)) return false;
+bool TrainingSetup::would_undo_update(const StoredConfig& earlier) const {
+  if (!was_updated_since(earlier, config.model.warm_start)) return false;
   Lineage start;
   start.record_current_digest(config.model.warm_start);
   return start.digest_at(config.output.model).has_value();
 }
 
-void TrainingSetup::continue_from(const std::string& json) {
-  if (json.empty()) return;
-  if (would_undo_update(json)) {
+void TrainingSetup::continue_from(const StoredConfig& earlier) {
+  if (earlier.empty()) return;
+  if (would_undo_update(earlier)) {
     throw Error(ErrorCode::kIo,
                 "the model was updated after this run began, and resuming would undo that; start a new run, or write "
                 "to another path",
                 config.output.model)
         .because(ErrorReason::kSuperseded);
   }
-  config = with_settings_from(std::move(config), json);
+  config = with_settings_from(std::move(config), earlier);
   is_choice_open = config.model.loss == "auto";
-  began_warm = !json_string_at(json, "/model/warm_start").value_or("").empty();
+  began_warm = !earlier->model.warm_start.empty();
 }
 
 void TrainingSetup::prepare_data(LoadedData& data, Engine& engine, const Log& log) {

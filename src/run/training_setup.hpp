@@ -9,6 +9,7 @@
 
 #include "concerto/base/log.hpp"
 #include "concerto/config/config.hpp"
+#include "concerto/model/model.hpp"
 
 #include "data/dataset.hpp"
 #include "load/model_files.hpp"
@@ -30,13 +31,13 @@ struct TrainingSetup {
     return {.configured_bytes = config.compute.memory_limit_bytes, .ranks = local_ranks};
   }
 
-  /// Adopts the settings `json` of an earlier part of this run, as `with_settings_from` does. Call this before
-  /// `resolve_defaults_from_data()`. Throws an Error with the reason `kSuperseded` if `would_undo_update(json)`.
-  void continue_from(const std::string& json);
+  /// Adopts the settings of an `earlier` part of this run, as `with_settings_from` does. Call this before
+  /// `resolve_defaults_from_data()`. Throws an Error with the reason `kSuperseded` if `would_undo_update(earlier)`.
+  void continue_from(const StoredConfig& earlier);
   /// Fixes the position up to which data.event_store is read. Call this before the data is loaded. The position comes
-  /// from the settings `json` of an earlier part of this run, or else from data.event_position, or else is the newest
+  /// from the settings of an `earlier` part of this run, or else from data.event_position, or else is the newest
   /// one.
-  void pin_events(const std::string& json = {});
+  void pin_events(const StoredConfig& earlier = {});
   /// Adds the side features to loaded data, and checks that there is something to learn and to score.
   void prepare_data(LoadedData& data, Engine& engine, const Log& log);
   /// Throws the errors of `training_times` now instead of after training. All workers of a team call this together.
@@ -55,9 +56,9 @@ struct TrainingSetup {
   /// Warns if the warm-start model was trained on the held-out sets. All workers of a team call this together.
   void check_held_out_sets(const WarmStartFactors& warm, const LoadedData& data, ThreadPool& pool, const Log& log,
                            const data::Team& team = {}) const;
-  /// Returns whether resuming from a checkpoint with the settings `json` would overwrite a model update that the
+  /// Returns whether resuming from a checkpoint with the settings `earlier` would overwrite a model update that the
   /// checkpoint lacks.
-  [[nodiscard]] bool would_undo_update(const std::string& json) const;
+  [[nodiscard]] bool would_undo_update(const StoredConfig& earlier) const;
 
   /// Returns the setup for the refit, the second training run that solver.refit requests.
   [[nodiscard]] TrainingSetup for_refit(std::uint32_t epochs) const;

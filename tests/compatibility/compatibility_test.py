@@ -11,6 +11,7 @@ import unittest
 
 import answers
 import matching
+import renamed
 import scenarios
 import stored
 
@@ -32,7 +33,7 @@ class CompatibilityTest(unittest.TestCase):
 
     def test_stored_models_and_data_give_the_same_answers(self) -> None:
         for release, folder in self.releases("answers.json"):
-            for command, kept in json.loads((release / "answers.json").read_text(encoding="ascii")):
+            for command, kept in renamed.current(json.loads((release / "answers.json").read_bytes())):
                 with self.subTest(f"{release.name}: {' '.join(command)}"):
                     now = answers.answer(PROGRAMS, command, folder)
                     self.assertEqual(answers.difference(command[0], kept, now), "")
@@ -55,7 +56,7 @@ class CompatibilityTest(unittest.TestCase):
     def test_every_flag_and_key_is_taken(self) -> None:
         made = []  # Release 0.2.0 repeats the calls of 0.1.0.
         for release, folder in self.releases("accepted.json"):
-            for call in json.loads((release / "accepted.json").read_text(encoding="ascii")):
+            for call in renamed.current(json.loads((release / "accepted.json").read_bytes())):
                 if call in made:
                     continue
                 made.append(call)
@@ -74,7 +75,7 @@ class CompatibilityTest(unittest.TestCase):
         for release, folder in self.releases("reports"):
             for path in sorted((release / "reports").glob("*.json")):
                 with self.subTest(f"{release.name}: {path.stem}"):
-                    kept = json.loads(path.read_text(encoding="ascii"))
+                    kept = renamed.current(json.loads(path.read_bytes()))
                     now = answers.report(PROGRAMS, kept["call"], folder)
                     self.assertEqual(answers.lacking(kept["report"], now), [])
 

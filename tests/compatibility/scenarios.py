@@ -24,6 +24,7 @@ from collections.abc import Callable
 
 import answers
 import matching
+import renamed
 from answers import Json
 
 Step = dict[str, Json]
@@ -186,7 +187,7 @@ class Player:
 def first_mismatch(programs: answers.Programs, recorded: list[list[Json]], folder: pathlib.Path) -> str:
     """Plays recorded pairs [step, answer], and describes the first step that answers differently. "" if none does."""
     with Player(programs, folder) as player:
-        for step, kept in recorded:
+        for step, kept in renamed.current(recorded):
             answer = player.play(step)
             # The releases ended a stopped training with status 0 if it wrote the first model. The changelog says so.
             is_stopped = kept == {"status": 0} and "stop" in step and "the run did not finish" in player.errors

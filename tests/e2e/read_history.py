@@ -1,4 +1,4 @@
-"""Holds what readers of a job were answered against what its ranks wrote into `output.versions`."""
+"""Holds what readers of a job were answered against what its ranks wrote into `output.factor_log`."""
 import collections
 import dataclasses
 import math

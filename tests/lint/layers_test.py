@@ -13,9 +13,9 @@ from includes import INCLUDE, SOURCES, include_graph, resolve
 from repository import PlantedTree, repository
 
 # The modules from the lowest to the highest. A module includes only itself and those before it.
-ORDER = ["include", "src/base", "src/io", "src/page", "src/http_client", "src/table", "src/data", "src/events", "src/model",
-         "src/compute", "src/train", "src/config", "src/machine", "src/load", "src/recommend", "src/run", "src/api",
-         "src/comm", "src/http", "src/monitor", "src/cluster", "src/legacy", "src/serve", "src/cli"]
+ORDER = ["include", "src/base", "src/io", "src/page", "src/http_client", "src/table", "src/data", "src/events", "src/keys",
+         "src/model", "src/compute", "src/train", "src/config", "src/machine", "src/load", "src/recommend", "src/run",
+         "src/api", "src/comm", "src/http", "src/monitor", "src/cluster", "src/legacy", "src/serve", "src/cli"]
 
 # What these folders may include besides their own files, instead of all lower modules. The longest that fits counts.
 BASE = ["include", "src/base", "src/io"]
@@ -77,7 +77,7 @@ VENDOR_USERS = {
     **dict.fromkeys(["libzip", "iconv", "simdjson"], ["src/table"]),
     "utf8proc": ["src/table", "src/data/features"],
     "databases": ["src/events"],
-    "nlohmann": ["src/model", "src/load", "src/run/tune", "src/comm/audit", "src/comm/etcd", "src/http", "src/monitor",
+    "nlohmann": ["src/base/json.hpp", "src/run/tune", "src/comm/audit", "src/comm/etcd", "src/http", "src/monitor",
                  "src/cluster", "src/serve", "src/cli/output", "src/cli/bench", "src/cli/doctor", "launcher"],
     "toml++": ["src/config/toml"],
     "highway": ["kernels/cpu"],

@@ -198,7 +198,6 @@ struct ClusterConfig {
 };
 
 struct SecurityConfig {
-  bool require_encryption = true;
   bool trusted_fabric = false;  ///< whoever runs the network says that nobody listens there
   bool plain_channel = false;   ///< channels among ranks are not encrypted
   // Files by which ranks show etcd who they are (comm/stores.hpp); empty: as the launcher says, or none.
@@ -221,13 +220,13 @@ struct EvaluateConfig {
 
 struct OutputConfig {
   std::string model;
-  std::string report;    ///< empty: no report file
-  std::string versions;  ///< a folder for the versions of factors over time (model/version_log.hpp); empty: none
+  std::string report;                   ///< empty: no report file
+  std::string versions;                 ///< output.factor_log: a folder for the factors over time; empty: none
   std::vector<std::string> publish_if;  ///< conditions (condition.hpp) without which the model is not written
   std::string tag{};                    ///< the name of this version in the model's directory; empty: a plain model
-  std::string snapshots{};              ///< a folder; empty: none are taken
-  std::string snapshot_every = "10m";   ///< a number of epochs, or a time as parse_duration reads it
-  std::uint32_t snapshot_keep = 3;      ///< the newest so many stay
+  std::string snapshots{};              ///< output.checkpoints: a folder; empty: none are written
+  std::string snapshot_every = "10m";   ///< output.checkpoint_every: a number of epochs, or a duration
+  std::uint32_t snapshot_keep = 3;      ///< output.checkpoint_keep
   bool keep_seen = true;                ///< whether the model stores the items that each user has seen
 };
 
@@ -276,9 +275,8 @@ enum class ConfigUse {
 /// Reads a TOML file and applies `overrides` in order ("table.key=value", the value in TOML syntax; a bare word is
 /// text, `a,b` is a list where the key takes one; nothing after `=` puts the key back to its default). Relative paths
 /// in the file are relative to the working directory. Validates: every problem is Error{kBadInput} naming file and line
-/// (or the override) and, for an unknown key, a likely candidate. What the design names and this version does not
-/// serve yet (block_rows) is Error{kUnsupported}. Defaults that depend
-/// on other keys are filled in as by resolve_defaults.
+/// (or the override) and, for an unknown key, a likely candidate. Defaults that depend on other keys are filled in as
+/// by resolve_defaults.
 [[nodiscard]] Config load_config(const std::filesystem::path& file, const std::vector<std::string>& overrides,
                                  ConfigUse use = ConfigUse::kTraining);
 

@@ -1,12 +1,12 @@
 // A trained model, and the directory it is kept in.
 //
-// A model directory holds manifest.json (format version, shapes, objective, training configuration and metrics as JSON
-// text, every file's length and checksums), user_factors.bin and item_factors.bin (raw little-endian fp32, rows x rank,
-// no padding, memory-mappable), user_biases.bin and item_biases.bin where the model has biases, user_ids.bin and
-// item_ids.bin; since format 3 also item_counts.bin (training entries of each item, 32 bits each) and trained_pairs.bin
-// (a sample of the pairs that were trained on). Files of rows have a checksum for each chunk of rows, so that parts of
-// them can be written and verified apart. It is written under a temporary name, fsynced and renamed; loading verifies
-// every length and checksum.
+// A model directory holds manifest.json (format version, shapes, objective, training configuration, metrics, every
+// file's length and checksums), user_factors.bin and item_factors.bin (raw little-endian fp32, rows x rank, no padding,
+// memory-mappable), user_biases.bin and item_biases.bin where the model has biases, user_ids.bin and item_ids.bin;
+// since format 3 also item_counts.bin (training entries of each item, 32 bits each) and trained_pairs.bin (a sample of
+// the pairs that were trained on). Files of rows have a checksum for each chunk of rows, so that parts of them can be
+// written and verified apart. It is written under a temporary name, fsynced and renamed; loading verifies every length
+// and checksum.
 //
 // The files seen_*.bin, *_features.bin and adjustment*.bin are optional. The manifest lists them apart from the others,
 // so older readers ignore them.
@@ -17,15 +17,19 @@
 #include <array>
 #include <cstdint>
 #include <filesystem>
+#include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "concerto/base/at_rest_key.hpp"
 #include "concerto/base/file.hpp"
+#include "concerto/config/config.hpp"
 #include "concerto/data/id_map.hpp"
 #include "concerto/data/ratings.hpp"
 #include "concerto/model/factors.hpp"
@@ -73,31 +77,107 @@ struct SideFeatures {
   SharedRows rows{};
 };
 
-struct Model {
+/// The configuration that a model or a checkpoint has recorded.
+class StoredConfig {
+ public:
+  /// Reads the JSON of `config_to_json`, also that of other versions. Empty text means that nothing is recorded. Throws
+  /// Error{kCorrupt} at `where` unless the text is a JSON object.
+  explicit StoredConfig(std::string_view text, std::string_view where = "stored configuration");
+  StoredConfig() = default;
+
+  [[nodiscard]] bool empty() const noexcept { return json_ == "{}"; }
+  /// A key that is not recorded has its default. But if the record is older than these keys, model.defaults is "fixed"
+  /// and data.outliers is empty. Any text of data.validation is in `validation_file`.
+  const Config& operator*() const noexcept { return config_; }
+  const Config* operator->() const noexcept { return &config_; }
+  /// Returns all recorded keys, including those that this version does not know.
+  [[nodiscard]] const std::string& json() const noexcept { return json_; }
+  /// For a checkpoint of a run with a warm start, returns the checksum of that model's manifest.
+  [[nodiscard]] const std::string& started_from() const noexcept { return started_from_; }
+
+ private:
+  Config config_;
+  std::string json_ = "{}";
+  std::string started_from_;
+};
+
+/// The users and items that were removed from a model and must stay out of it, each as a hash of its id.
+using Removals = std::set<std::string>;
+
+/// When and from which data a model was trained, and how it has changed since. An imported model and a model of format
+/// 1 or 2 have none of this. Times are in UTC, such as "2026-01-31T03:00:12Z".
+struct Provenance {
+  /// The end of the interaction history.
+  struct LogEnd {
+    double seconds = 0.0;
+    std::uint64_t last_week = 0;  ///< The number of interactions in the week up to the end.
+    unsigned doubts = 0;          ///< The number of recent updates whose timestamps were too far ahead to move the end.
+    bool operator==(const LogEnd&) const = default;
+  };
+
+  std::string at;       ///< The time of the training or of the last change.
+  std::string version;  ///< The version of Concerto.
+  /// The data of the training or of the last update. It has a size and a time only if it is a single file.
+  std::optional<std::string> data;
+  std::optional<std::uint64_t> data_bytes;
+  std::string data_modified;
+  std::optional<std::uint64_t> users;  ///< The number of users with interactions.
+  std::optional<std::uint64_t> items;
+  std::optional<std::uint64_t> entries;
+  std::optional<std::uint32_t> epochs;
+  std::optional<std::string> trained_at;  ///< The time of the training, if the model has changed since.
+  std::uint32_t updates = 0;
+  std::vector<std::string> update_digests;  ///< The digests of the latest inputs of updates that had timestamps.
+  Removals removed;
+  /// By the name of an event store: how far it has been learned, and a position with the time of its commit.
+  std::map<std::string, std::uint64_t> event_positions;
+  std::map<std::string, std::pair<std::uint64_t, std::int64_t>> event_stamps;
+  std::uint64_t skipped_events = 0;  ///< The number of events that updates could not use.
+  /// The cap on event values. It is stored, so that extreme values cannot raise it from one update to the next.
+  std::optional<double> event_value_limit;
+  std::optional<LogEnd> log_end;
+  std::string failed_run;  ///< Identifies the job, if a survivor of its failure saved the model.
+  /// The names and the JSON of the fields that this version does not know.
+  std::vector<std::pair<std::string, std::string>> other_fields;
+
+  /// Returns the time of the last full training, which updates do not change, or an empty string.
+  [[nodiscard]] std::string time_of_training() const { return trained_at.value_or(at); }
+  bool operator==(const Provenance&) const = default;
+};
+
+using NamedMetrics = std::vector<std::pair<std::string, double>>;
+
+/// What the manifest of a model says about it, apart from its shape and its files.
+struct ModelMetadata {
   Objective objective;
+  bool values_ignored = false;  ///< Whether every value was taken as 1. Histories are then read in the same way.
+  float lowest_value = 0.0F;    ///< The range of the training values, for clipping.
+  float highest_value = 0.0F;
+  StoredConfig config;
+  /// The keys of `config` that the user set. Older models do not record them.
+  std::optional<std::vector<std::string>> given_keys;
+  NamedMetrics metrics;  ///< The final metrics on the test set.
+  Provenance trained;
+  IdType user_id_type = IdType::kUnknown;
+  IdType item_id_type = IdType::kUnknown;
+  /// With model.half_life, the time in seconds at which an interaction has its full weight.
+  std::optional<double> reference_time;
+
+  [[nodiscard]] ModelMetadata& metadata() noexcept { return *this; }
+};
+
+struct Model : ModelMetadata {
   FactorTable users;
   FactorTable items;
   IdMap user_ids;
   IdMap item_ids;
-  bool values_ignored = false;  ///< trained with every value taken as 1: histories are read the same way
-  float lowest_value = 0.0F;    ///< range of training values, for clipping
-  float highest_value = 0.0F;
-  std::string config_json;                 ///< the configuration in full; "{}" if unknown
-  std::string metrics_json;                ///< final metrics; "{}" if none
-  std::string trained_json;                ///< when, by what and from what it was trained; "{}" if unknown
   std::vector<std::uint32_t> item_counts;  ///< training entries of each item, by row; empty: unknown
   PairSample trained_pairs;                ///< empty: unknown
   SharedKey key{};  ///< that it was read with, and that it is written with (base/stored_file.hpp); null: plain files
   std::shared_ptr<const SeenItems> seen{};  ///< null if they are not stored or were not loaded
-  IdType user_id_type = IdType::kUnknown;
-  IdType item_id_type = IdType::kUnknown;
-  /// The keys of `config_json` that the user set. Older models do not record them.
-  std::optional<std::vector<std::string>> given_keys{};
   /// If this is set, `users` has only its shape, and the user factors come from here. See user_rows.
   RowReader read_users{};
   std::array<SideFeatures, 2> features{};  ///< by side
-  /// With model.half_life, the time in seconds at which an interaction has its full weight.
-  std::optional<double> reference_time{};
   /// The stored models that this one was read from or written to. A model that is derived from one of them replaces it
   /// only if it is still current; otherwise saving throws an Error with ErrorReason::kSuperseded.
   std::shared_ptr<Lineage> lineage{};

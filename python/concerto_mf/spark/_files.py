@@ -47,7 +47,8 @@ def prepare(names: tuple[str, str, str], settings: dict[str, Any], threads: int,
     with Workspace() as space:
         try:
             _write_text(Path(space.path("text")), names, interactions)
-            _run_concerto(space, "prepare", space.path("text"), "--out", space.path("prepared"), "--format", "text",
+            _run_concerto(space, "prepare", space.path("text"), "--out", space.path("prepared"), "--input-format",
+                          "text",
                           "--separator", "comma", "--header", "no", "--columns", "user=1,item=2,value=3",
                           "--threads", str(task_threads(threads)), *_preparing_options(settings))
         except (MemoryError, RuntimeError, ValueError) as error:
@@ -73,7 +74,7 @@ def receive(space: Workspace, pieces: Iterable[Piece]) -> None:
 def export(space: Workspace, rows: ResultRows) -> Iterator[pa.RecordBatch]:
     """Streams the factors from the folder "model"."""
     out = space.path("factors")
-    _run_concerto(space, "export", space.path("model"), "--format", "npy", "--out", out)
+    _run_concerto(space, "export", space.path("model"), "--output-format", "npy", "--out", out)
     for side in ("user", "item"):
         is_text = pa.types.is_string(rows.schema.field(side).type)
         with open(f"{out}/{side}_ids.txt", encoding="ascii") as lines, open(f"{out}/{side}s.npy", "rb") as file:

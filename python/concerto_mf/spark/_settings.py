@@ -6,7 +6,7 @@ import re
 from typing import Any
 
 from .. import _engine
-from .._settings import KEYS, current_key, engine_settings
+from .._settings import KEYS,  engine_settings
 from ._params import EstimatorParams
 
 _MINIMUMS = {"rank": 1, "maxIter": 1, "regParam": 0, "alpha": 0, "numUserBlocks": 1, "numItemBlocks": 1,
@@ -31,7 +31,7 @@ def training_settings(params: EstimatorParams) -> dict[str, Any]:
         settings |= {"model.loss": "softmax", "model.defaults": "auto"}
         if params.isSet(params.maxIter):
             settings["solver.epochs"] = params.getMaxIter()
-    settings |= {current_key(key): value for key, value in params.getSettings().items()}
+    settings |= params.getSettings()
     try:
         plain = engine_settings(dict.fromkeys(KEYS), settings)
         _engine.full_config(plain)

@@ -34,18 +34,15 @@ struct FollowArguments {
 
 struct TrainArguments {
   config::RunSettings settings;
-  bool lists_keys = false;  ///< Call run_list_keys instead of training.
-  std::string report;       ///< overrides output.report
+  bool lists_keys = false;  ///< Describe the keys instead of training.
   std::string page;
   monitor::MetricsOptions metrics;
-  bool refit = false;        ///< sets solver.refit
   bool resume = false;       ///< goes on from the newest snapshot
   bool auto_resume = false;  ///< does so only if it is of an unfinished run with the same data and settings
   FollowArguments follow{};
 };
 /// Returns the exit status: 3 where the conditions of output.publish_if do not hold, 4 if a signal stopped the run.
 [[nodiscard]] int run_train(const TrainArguments& arguments, Console& console);
-void run_list_keys(Console& console);
 
 struct TuneArguments {
   config::RunSettings settings;
@@ -269,17 +266,10 @@ struct BenchPageArguments {
 void run_bench_page(const BenchPageArguments& arguments, Console& console);
 
 struct PrepareArguments {
-  DataConfig data;  ///< `train` is what is prepared
-  bool is_implicit = false;
-  std::string values;  ///< empty: they are kept if they can be read
+  std::string data;
+  config::RunSettings settings;  ///< Has only flags.
   bool keep_times = false;
-  bool is_automatic = false;
-  bool keeps_repeats = false;
-  bool names_objective = false;
-  bool names_split_by = false;
   std::string out;
-  ComputeConfig compute;
-  std::string at_rest_key;  ///< its source
 };
 void run_prepare(const PrepareArguments& arguments, Console& console);
 

@@ -9,15 +9,15 @@
 #include "concerto/model/versions.hpp"
 
 #include "base/checksum.hpp"
+#include "base/json.hpp"
+#include "base/json_text.hpp"
 #include "cli/commands/commands.hpp"
 #include "cli/output/data_json.hpp"
-#include "cli/output/model_json.hpp"
 #include "cli/output/summary.hpp"
 #include "config/paths.hpp"
 #include "io/storage/listing_cache.hpp"
 #include "io/storage/storage.hpp"
 #include "load/dataset_from_file.hpp"
-#include "load/json_text.hpp"
 #include "load/model_files.hpp"
 #include "load/reading_rules.hpp"
 #include "load/training_data.hpp"
@@ -53,6 +53,19 @@ std::string id_text(const IdMap& ids) {
   if (ids.kind() == IdKind::kIndex) kind = fmt::format("indices from {}", ids.base());
   if (ids.kind() == IdKind::kInteger) kind = "integers";
   return fmt::format("{} ({})", ids.used(), kind);
+}
+
+/// Returns the `manifest` as one line of JSON, without the list of files and the checksum. "users" and "items" count
+/// only the ids in use, which include cold users and items. `tag` is the model's version name, or empty.
+std::string model_to_json(const Model& model, const std::string& manifest, const std::string& tag) {
+  Json json = Json::parse(manifest);
+  json.erase("files");
+  json.erase("manifest_checksum");
+  json["users"] = model.user_ids.used();
+  json["items"] = model.item_ids.used();
+  json["config"] = Json::parse(model.config.json());
+  if (!tag.empty()) json["tag"] = tag;
+  return json_line(json);
 }
 
 void inspect_model(const std::string& path, bool is_json, std::ostream& out) {
@@ -96,20 +109,17 @@ void inspect_model(const std::string& path, bool is_json, std::ostream& out) {
     const EntryIndex pairs = model.seen->trained.rows.entries() + model.seen->untrained.items.columns.size();
     print_row(out, "seen items", fmt::format("{} interactions are stored", pairs));
   }
-  if (const auto trained = json_string_at(model.trained_json, "/trained_at")) {
-    if (!trained->empty()) print_row(out, "trained", *trained);
-    print_row(out, "updated",
-              fmt::format("{}; updates since training: {}", json_string_at(model.trained_json, "/at").value_or(""),
-                          json_number(model.trained_json, "/updates").value_or(0.0)));
-  } else if (const auto at = json_string_at(model.trained_json, "/at")) {
-    print_row(
-        out, "trained",
-        fmt::format("{}, on {} interactions from {}", *at, json_number(model.trained_json, "/entries").value_or(0.0),
-                    json_string_at(model.trained_json, "/data").value_or("")));
+  if (const Provenance& trained = model.trained; trained.trained_at) {
+    if (!trained.trained_at->empty()) print_row(out, "trained", *trained.trained_at);
+    print_row(out, "updated", fmt::format("{}; updates since training: {}", trained.at, trained.updates));
+  } else if (!trained.at.empty()) {
+    print_row(out, "trained",
+              fmt::format("{}, on {} interactions from {}", trained.at, trained.entries.value_or(0),
+                          trained.data.value_or("")));
   }
-  for (const auto& [name, value] : json_leaves(model.metrics_json, path)) print_row(out, "test " + name, value);
+  for (const auto& [name, value] : model.metrics) print_row(out, "test " + name, Json(value).dump());
   out << "\nconfiguration\n";
-  for (const auto& [name, value] : json_leaves(model.config_json, path)) print_setting(out, name, value);
+  for (const auto& [name, value] : json_leaves(model.config.json(), path)) print_setting(out, name, value);
 }
 
 /// "0 empty; 10th percentile 3, median 17, 90th percentile 96, maximum 2314". Percentiles are of the non-empty rows.

@@ -1,4 +1,6 @@
 // `concerto prepare DATA --out DIR`: reads once, keeps both orientations in the form that `train` maps.
+#include <algorithm>
+
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
@@ -16,21 +18,15 @@ namespace {
 
 /// Returns the settings of the run that `train` would make of the same options.
 Config config_of_run(const PrepareArguments& arguments, const Log& log) {
-  Config config;
-  config.data = arguments.data;
-  if (arguments.names_split_by) config.named.emplace_back("data.split.by");
-  ModelConfig& model = config.model;
-  model.automatic = arguments.is_automatic;
-  model.repeats = arguments.keeps_repeats;
-  model.values = arguments.values.empty() && !arguments.data.events.empty() ? "weight" : arguments.values;
-  if (arguments.is_implicit) model.objective = "implicit";
-  const config::ValueKind kind = arguments.names_objective ? config::ValueKind::kRatings : detect_value_kind(config);
-  if (kind == config::ValueKind::kNone || (kind == config::ValueKind::kAmounts && model.automatic)) {
-    log.info("the data has no column of ratings, so it is prepared as implicit feedback");
-    model.objective = "implicit";
-    model.automatic = true;
-  }
-  return with_data_defaults(config);
+  config::RunSettings settings = arguments.settings;
+  settings.flags.push_back({"DATA", "data.train", arguments.data});
+  auto [config, file, note] = config::load_run_config(settings, ConfigUse::kAny, detect_value_kind);
+  if (!note.empty()) log.info("the data has no column of ratings, so it is prepared as implicit feedback");
+  const auto is_open = [&named = config.named](const char* key) { return std::ranges::count(named, key) == 0; };
+  if (is_open("data.duplicates")) config.data.duplicates.clear();  // Each run chooses by its objective.
+  // An empty value keeps the values if they can be read.
+  if (is_open("model.values")) config.model.values = config.data.events.empty() ? "" : "weight";
+  return config;
 }
 
 /// Keeps the counts, because a run with model.alpha uses them. Other runs ignore them, so they need not be valid.
@@ -53,34 +49,26 @@ DataRecord prepare_with_counts(const Preparation& task) {
 
 void run_prepare(const PrepareArguments& arguments, Console& console) {
   const storage::ListingCache listings;
-  if (!arguments.values.empty() && arguments.values != "ignore" && arguments.values != "weight") {
-    throw Error(ErrorCode::kBadInput, "must be ignore or weight", "--values " + arguments.values);
-  }
-  if (arguments.data.split && !arguments.data.test.empty()) {
-    throw Error(ErrorCode::kBadInput, "a test file cannot be combined with --split; pass only one of them", "--test");
-  }
-  if (arguments.data.ids == "labels" && arguments.data.users + arguments.data.items > 0) {
-    throw Error(ErrorCode::kBadInput, "contradicts --users and --items, which count row numbers", "--ids labels");
-  }
-  require_data(arguments.data.train, "DATA");
-  if (!arguments.data.test.empty()) require_data(arguments.data.test, "--test");
-  require_output_parent(arguments.out, "--out");
-  require_no_overlap({"--out", arguments.out}, {{"DATA", arguments.data.train}, {"--test", arguments.data.test}});
-  const SharedKey key = AtRestKey::held_or_read(arguments.at_rest_key);
-  Dataset::check_target(arguments.out, key);
-  if (Dataset::is_prepared(arguments.data.train)) {
-    throw Error(ErrorCode::kBadInput, "the data is already prepared", arguments.data.train);
-  }
   StopSignals signals(console.err);
-  ThreadPool pool(arguments.compute.threads);
-  const Config config = config_of_run(arguments, console.log);
+  const Config given = config_of_run(arguments, console.log);
+  require_data(arguments.data, "DATA");
+  if (Dataset::is_prepared(arguments.data))
+    throw Error(ErrorCode::kBadInput, "the data is already prepared", arguments.data);
+  const Config config = with_data_defaults(given);
+  if (!config.data.test.empty()) require_data(config.data.test, "--test");
+  require_output_parent(arguments.out, "--out");
+  require_no_overlap({"--out", arguments.out}, {{"DATA", arguments.data}, {"--test", config.data.test}});
+  const SharedKey key = AtRestKey::held_or_read(config.security.at_rest_key);
+  Dataset::check_target(arguments.out, key);
+  ThreadPool pool(config.compute.threads);
   const std::string& values = config.model.values;
   ReadingRules rules = reading_rules(config);
   rules.is_for_any_run = rules.keep_left_out = true;
-  rules.names_objective = arguments.names_objective;
+  rules.names_objective = !config.data.events.empty() ||
+                          std::ranges::count(arguments.settings.flags, "model.objective", &config::KeyFlag::key) > 0;
   rules.keep_times = arguments.keep_times;
-  if (values == "ignore") log_ignored_weights(arguments.data, "remove --values ignore", console.log);
-  const MemoryBudget budget{arguments.compute.memory_limit_bytes, "--memory-limit"};
+  if (values == "ignore") log_ignored_weights(config.data, "remove --values ignore", console.log);
+  const MemoryBudget budget{config.compute.memory_limit_bytes, "--memory-limit"};
   const auto on_last_step = [&signals] { signals.leaves("the prepared directory will be completed first"); };
   const Preparation task{
       {config.data, rules, budget, &pool, console.log, signals.token()}, arguments.out, key, on_last_step};

@@ -6,7 +6,7 @@
 
 #include <fmt/format.h>
 
-#include "load/json_text.hpp"
+#include "base/json_text.hpp"
 
 namespace concerto {
 namespace {

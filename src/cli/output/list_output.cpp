@@ -17,8 +17,8 @@
 #include "concerto/base/file.hpp"
 
 #include "base/delimited.hpp"
+#include "base/json_text.hpp"
 #include "cli/output/number_text.hpp"
-#include "load/json_text.hpp"
 
 namespace concerto {
 namespace {

@@ -9,7 +9,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/model/model.hpp"
 
-#include "load/json_text.hpp"
+#include "base/json_text.hpp"
 
 namespace concerto {
 

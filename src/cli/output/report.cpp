@@ -5,25 +5,17 @@
 #include <cmath>
 #include <numeric>
 
-#include <nlohmann/json.hpp>
-
 #include "base/gpu/device_counters.hpp"
+#include "base/json.hpp"
 #include "cluster/metrics/level_names.hpp"
 #include "cluster/metrics/propagation_delay.hpp"
+#include "model/metadata.hpp"
 
 namespace concerto {
 namespace {
 
-using Json = nlohmann::ordered_json;
-
 /// Paths and ids may hold any bytes; a report is UTF-8.
 constexpr auto kReplaceInvalid = Json::error_handler_t::replace;
-
-Json pairs_json(const std::vector<std::pair<std::string, double>>& values) {
-  Json json = Json::object();
-  for (const auto& [name, value] : values) json[name] = value;
-  return json;
-}
 
 Json counts_json(const MetricValues& values) {
   return {{"users_evaluated", values.users_evaluated},
@@ -38,10 +30,10 @@ Json parts_json(const std::vector<PartMetrics>& parts) {
   for (const PartMetrics& part : parts) {
     Json& one = json[part.name];
     one = {{"interactions", part.interactions},
-           {"metrics", pairs_json(part.model.values)},
+           {"metrics", metrics_json(part.model.values)},
            {"evaluated", counts_json(part.model)}};
     for (const auto& [name, member] : kPartBaselines) {
-      if (const auto& baseline = part.*member) one[name] = pairs_json(baseline->values);
+      if (const auto& baseline = part.*member) one[name] = metrics_json(baseline->values);
     }
   }
   return json;
@@ -50,9 +42,9 @@ Json parts_json(const std::vector<PartMetrics>& parts) {
 Json epoch_json(const EpochRecord& record) {
   Json json = {{"epoch", record.epoch}, {"seconds", record.seconds}, {"eval_seconds", record.eval_seconds}};
   json["loss"] = record.loss ? Json(*record.loss) : Json(nullptr);
-  json["metrics"] = pairs_json(record.test);
+  json["metrics"] = metrics_json(record.test);
   json["ranked_one_in"] = record.ranked_one_in;
-  json["validation"] = pairs_json(record.validation);
+  json["validation"] = metrics_json(record.validation);
   return json;
 }
 
@@ -92,7 +84,7 @@ void add_publication(const Publication& publication, Json& json) {
   json["published"] = publication.status == PublicationStatus::kPublished;
   json["model"] = publication.model.empty() ? Json(nullptr) : Json(publication.model.string());
   if (!publication.target.tag.empty()) json["tag"] = publication.target.tag;
-  if (publication.previous) json["previous"] = pairs_json(publication.previous->values);
+  if (publication.previous) json["previous"] = metrics_json(publication.previous->values);
   if (publication.conditions.empty()) return;
   json["conditions"] = Json::array();
   for (const JudgedCondition& condition : publication.conditions) {
@@ -104,13 +96,13 @@ void add_publication(const Publication& publication, Json& json) {
 Json final_json(const TrainReport& report) {
   const double per_epoch = seconds_per_epoch(report.epochs);
   Json json;
-  json["metrics"] = report.test ? pairs_json(report.test->values) : Json::object();
-  json["validation"] = report.validation ? pairs_json(report.validation->values) : Json::object();
-  json["popularity"] = report.popularity ? pairs_json(report.popularity->values) : Json::object();
-  if (report.test) json["standard_errors"] = pairs_json(report.test->standard_errors);
-  if (report.recent_popularity) json["recent_popularity"] = pairs_json(report.recent_popularity->values);
-  if (report.own_most_frequent) json["own_most_frequent"] = pairs_json(report.own_most_frequent->values);
-  if (report.item_to_item) json["item_to_item"] = pairs_json(report.item_to_item->values);
+  json["metrics"] = report.test ? metrics_json(report.test->values) : Json::object();
+  json["validation"] = report.validation ? metrics_json(report.validation->values) : Json::object();
+  json["popularity"] = report.popularity ? metrics_json(report.popularity->values) : Json::object();
+  if (report.test) json["standard_errors"] = metrics_json(report.test->standard_errors);
+  if (report.recent_popularity) json["recent_popularity"] = metrics_json(report.recent_popularity->values);
+  if (report.own_most_frequent) json["own_most_frequent"] = metrics_json(report.own_most_frequent->values);
+  if (report.item_to_item) json["item_to_item"] = metrics_json(report.item_to_item->values);
   if (!report.parts.empty()) json["parts"] = parts_json(report.parts);
   if (report.test) json["evaluated"] = counts_json(*report.test);
   json["loss"] = report.loss ? Json(*report.loss) : Json(nullptr);
@@ -381,7 +373,7 @@ std::string to_json(const TrainReport& report) {
   Json json;
   json["schema_version"] = kReportSchemaVersion;
   json["command"] = "train";
-  json["config"] = Json::parse(report.config_json);
+  json["config"] = Json::parse(report.config.json());
   json["machine"] = machine_json(report.machine);
   json["data"] = data_json(report.data);
   json["epochs"] = Json::array();
@@ -399,7 +391,7 @@ std::string to_json(const TrainReport& report) {
                                {"chosen", choice.is_chosen},
                                {"text", describe(choice)}});
   }
-  if (!report.trained_json.empty()) json["trained"] = Json::parse(report.trained_json);
+  if (!report.trained.at.empty()) json["trained"] = provenance_json(report.trained);
   if (report.replication) json["replication"] = replication_json(*report.replication);
   if (report.membership) json["membership"] = membership_json(*report.membership);
   if (report.snapshots) json["snapshots"] = snapshot_facts_json(*report.snapshots);
@@ -418,17 +410,17 @@ std::string to_json(const EvaluateReport& report) {
                      {"format", report.format},
                      {"min_value", report.min_value ? Json(*report.min_value) : Json(nullptr)},
                      {"clip", report.clip}};
-  json["final"] = {{"metrics", pairs_json(report.values.values)},
-                   {"popularity", report.popularity ? pairs_json(report.popularity->values) : Json::object()},
+  json["final"] = {{"metrics", metrics_json(report.values.values)},
+                   {"popularity", report.popularity ? metrics_json(report.popularity->values) : Json::object()},
                    {"evaluated", counts_json(report.values)},
                    {"folded_in_users", report.folded_in_users},
                    {"total_seconds", report.total_seconds}};
   if (!report.parts.empty()) json["final"]["parts"] = parts_json(report.parts);
-  json["final"]["standard_errors"] = pairs_json(report.values.standard_errors);
-  if (report.recent_popularity) json["final"]["recent_popularity"] = pairs_json(report.recent_popularity->values);
-  if (report.own_most_frequent) json["final"]["own_most_frequent"] = pairs_json(report.own_most_frequent->values);
-  if (report.other_lists) json["final"]["other_lists"] = pairs_json(report.other_lists->values);
-  if (report.item_to_item) json["final"]["item_to_item"] = pairs_json(report.item_to_item->values);
+  json["final"]["standard_errors"] = metrics_json(report.values.standard_errors);
+  if (report.recent_popularity) json["final"]["recent_popularity"] = metrics_json(report.recent_popularity->values);
+  if (report.own_most_frequent) json["final"]["own_most_frequent"] = metrics_json(report.own_most_frequent->values);
+  if (report.other_lists) json["final"]["other_lists"] = metrics_json(report.other_lists->values);
+  if (report.item_to_item) json["final"]["item_to_item"] = metrics_json(report.item_to_item->values);
   return text_of(json);
 }
 

@@ -8,6 +8,8 @@
 #include <utility>
 #include <vector>
 
+#include "concerto/model/model.hpp"
+
 #include "cluster/metrics/membership_facts.hpp"
 #include "cluster/metrics/replication_facts.hpp"
 #include "cluster/metrics/snapshot_facts.hpp"
@@ -46,8 +48,8 @@ struct DataFacts {
 };
 
 struct TrainReport {
-  std::string config_json;
-  std::string trained_json;  ///< as the model has it (setup/provenance.hpp)
+  StoredConfig config;
+  Provenance trained;
   MachineFacts machine;
   DataFacts data;
   std::vector<EpochRecord> epochs;

@@ -16,8 +16,8 @@
 #include "concerto/base/error.hpp"
 
 #include "base/checksum.hpp"
+#include "base/json_text.hpp"
 #include "data/partition.hpp"
-#include "load/json_text.hpp"
 
 namespace concerto {
 namespace {

@@ -48,12 +48,12 @@ constexpr auto kLayoutCodec =
     });
 
 /// Lists the fields of a description that precede the ids.
-void description_fields(auto& fields, auto& description) {
+void description_fields(auto& fields, auto& description, auto& config) {
   auto& objective = description.model.objective;
   fields(description.rank, objective.kind, objective.confidence, objective.regularization,
          objective.regularization_exponent, objective.bias_regularization, objective.mean, objective.unobserved_weight,
          objective.alpha, objective.biases, description.model.values_ignored);
-  fields(description.model.config_json, description.snapshots, description.data);
+  fields(config, description.snapshots, description.data);
   for (const LossParameter& parameter : loss_of(objective).parameters) fields(objective.*parameter.member);
 }
 
@@ -99,7 +99,7 @@ std::uint64_t block_layout_checksum(std::span<const BlockRows> blocks, const std
 std::vector<std::byte> encode_description(const JobDescription& description) {
   const Model& model = description.model;
   RecordEncoder fields;
-  description_fields(fields, description);
+  description_fields(fields, description, model.config.json());
   fields(model.user_ids.serialize(), model.item_ids.serialize(), model.item_counts);
   fields.to_end(kLayoutCodec.encode(description.blocks));
   fields.last_flag(model.objective.nonnegative);
@@ -112,7 +112,9 @@ JobDescription parse_description(std::span<const std::byte> bytes) {
   Model& model = description.model;
   Objective& objective = model.objective;
   RecordDecoder fields(bytes);
-  description_fields(fields, description);
+  std::string config;
+  description_fields(fields, description, config);
+  model.config = StoredConfig(config, kDescriptionErrorContext);
   for (IdMap* ids : {&model.user_ids, &model.item_ids})
     *ids = IdMap::deserialize(fields.next<std::span<const std::byte>>(), kDescriptionErrorContext);
   fields(model.item_counts);

@@ -179,7 +179,7 @@ ReadResponse ReplicaServer::part_of_description(SourceRegistration& offer, std::
     Config shown;
     shown.data = inputs_.config.data;
     shown.model = inputs_.config.model;
-    made.model.config_json = config_to_json(shown);
+    made.model.config = StoredConfig(config_to_json(shown));
     made.model.user_ids = train.users();
     made.model.item_ids = train.items();
     const RowLengths items = train.lengths(Side::kItems);

@@ -6,7 +6,6 @@
 #include <utility>
 
 #include <fcntl.h>
-#include <nlohmann/json.hpp>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -45,12 +44,6 @@ bool SurvivorLock::try_lock_file() {
 
 SurvivorLock::~SurvivorLock() {
   unlink(file_.c_str());
-}
-
-void mark_as_salvaged(Model& model, const std::string& mark) {
-  auto trained = nlohmann::ordered_json::parse(model.trained_json);
-  trained["failed_run"] = mark;
-  model.trained_json = trained.dump();
 }
 
 FileIdentity identity_of_model(const std::filesystem::path& path) try {

@@ -31,9 +31,6 @@ class SurvivorLock {
   Descriptor descriptor_;
 };
 
-/// Records in the model's manifest that the run with the identifier `mark` has failed.
-void mark_as_salvaged(Model& model, const std::string& mark);
-
 /// Returns a value that changes whenever the model or version at `path` is written.
 [[nodiscard]] FileIdentity identity_of_model(const std::filesystem::path& path);
 

@@ -13,9 +13,9 @@
 #include "concerto/base/error.hpp"
 
 #include "base/checksum.hpp"
+#include "base/json_text.hpp"
 #include "comm/patient_calls.hpp"
 #include "comm/run_keys.hpp"
-#include "load/json_text.hpp"
 
 namespace concerto {
 namespace {

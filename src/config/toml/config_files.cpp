@@ -15,30 +15,25 @@
 #include "concerto/config/config.hpp"
 
 #include "config/config_builder.hpp"
-#include "config/keys.hpp"
-#include "config/text.hpp"
 #include "config/toml/document.hpp"
 #include "config/toml/run_settings.hpp"
+#include "config/values.hpp"
 #include "io/storage/storage.hpp"
+#include "keys/keys.hpp"
 #include "table/reader.hpp"
 
 namespace concerto {
 namespace {
 
 using config::BareWords;
-using config::KeyRule;
 
-template <class... Kinds>
-bool is_any_kind(const KeyRule& rule) {
-  return (std::holds_alternative<Kinds>(rule.kind) || ...);
-}
-
-/// Returns how to interpret an unquoted value in an override of this key.
-BareWords bare_word_mode(const KeyRule* rule) {
-  if (rule == nullptr) return BareWords::kValue;
-  if (is_any_kind<config::MetricListKey, config::ConditionListKey, config::RoleListKey>(*rule)) return BareWords::kList;
+/// Returns how to interpret an unquoted value of the key `name`.
+BareWords bare_word_mode(std::string_view name) {
+  const config::Key* const key = config::find_key(name);
+  if (key == nullptr) return BareWords::kValue;
+  if (std::holds_alternative<config::TextListKey>(key->kind)) return BareWords::kList;
   const bool is_text =
-      is_any_kind<config::TextKey, config::ColumnKey, config::IntervalKey, config::WordKey, config::MetricKey>(*rule);
+      std::holds_alternative<config::TextKey>(key->kind) || std::holds_alternative<config::WordKey>(key->kind);
   return is_text ? BareWords::kText : BareWords::kValue;
 }
 
@@ -48,14 +43,14 @@ void add_override(const std::string& text, config::ConfigBuilder& given) {
     given.reset(name, config::override_place(text));
     return;
   }
-  for (const config::Entry& entry : config::read_override(text, bare_word_mode(config::find_rule(name)))) {
+  for (const config::Entry& entry : config::read_override(text, bare_word_mode(name))) {
     given.add_with_table(entry);
   }
 }
 
 /// Parses a flag's value as `true`, an integer or a real number, and otherwise keeps it as a string. Unlike TOML, it
 /// accepts numbers such as ".1" or "04".
-config::Value parse_flag_value(const std::string& text) {
+Json parse_flag_value(const std::string& text) {
   const auto parses = [&text](auto& number) {
     const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
     return error == std::errc{} && end == text.data() + text.size();
@@ -66,14 +61,17 @@ config::Value parse_flag_value(const std::string& text) {
   return text;
 }
 
+config::Entry entry_of(const config::KeyFlag& flag) {
+  const bool is_text = bare_word_mode(flag.key) == BareWords::kText;
+  return {flag.key, is_text ? Json(flag.value) : parse_flag_value(flag.value),
+          fmt::format("{} {}", flag.flag, config::one_line(flag.value))};
+}
+
 void add_flag(const config::KeyFlag& flag, config::ConfigBuilder& given) {
-  const std::string where = fmt::format("{} {}", flag.flag, config::one_line(flag.value));
   // A test file and a test split exclude each other, so a flag for one discards an earlier setting of the other.
-  if (flag.key == "data.test") given.reset("data.split", where);
-  if (flag.key == "data.split.test") given.reset("data.test", where);
-  const bool is_text = bare_word_mode(config::find_rule(flag.key)) == BareWords::kText;
-  given.add_with_table(
-      {.name = flag.key, .value = is_text ? flag.value : parse_flag_value(flag.value), .where = where});
+  if (flag.key == "data.test") given.reset("data.split", flag.flag);
+  if (flag.key == "data.split.test") given.reset("data.test", flag.flag);
+  given.add_with_table(entry_of(flag));
 }
 
 /// Returns true if `line` starts one of Concerto's tables or sets one of its keys. No line of a data file does.
@@ -85,8 +83,7 @@ bool is_line_of_configuration(std::string_view line) {
   std::string name(line.substr(0, end));
   std::erase_if(name, [](char letter) { return letter == ' ' || letter == '\t'; });
   if (line[end] == ']') name = name.starts_with('[') ? name.substr(1) : std::string();
-  const auto tables = config::table_names();
-  return config::find_rule(name) != nullptr || std::ranges::find(tables, name) != tables.end();
+  return config::is_key_or_table(name);
 }
 
 bool has_line_of_configuration(std::string_view text) {
@@ -99,6 +96,10 @@ bool has_line_of_configuration(std::string_view text) {
 }
 
 }  // namespace
+
+void config::assign_flag(const KeyFlag& flag, Config& config) {
+  assign(key_of(config, flag.key), entry_of(flag));
+}
 
 bool config::is_configuration(const std::filesystem::path& input, bool if_empty) {
   namespace fs = std::filesystem;
@@ -135,7 +136,7 @@ config::RunConfig config::load_run_config(const RunSettings& settings, ConfigUse
   if (!file.empty()) {
     for (const Entry& entry : read_document(read_document_file(file, "configuration"), file)) given.add(entry);
   } else if (!input.empty()) {
-    given.add({.name = "data.train", .value = input, .where = one_line(input)});
+    given.add({"data.train", input, one_line(input)});
   }
   const ConfigBuilder of_file = given;
   std::vector<KeyFlag> flags = settings.flags;  // --test comes first, because it resets data.split.

@@ -13,8 +13,6 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
 
-#include "config/text.hpp"
-
 namespace concerto::config {
 namespace {
 
@@ -26,45 +24,37 @@ std::string_view trimmed(std::string_view text) {
   return text.substr(begin, text.find_last_not_of(" \t") - begin + 1);
 }
 
-PlainValue plain_of(const toml::node& node) {
-  switch (node.type()) {
-    case toml::node_type::boolean:
-      return node.as_boolean()->get();
-    case toml::node_type::integer:
-      return node.as_integer()->get();
-    case toml::node_type::floating_point:
-      return node.as_floating_point()->get();
-    case toml::node_type::string:
-      return node.as_string()->get();
-    case toml::node_type::array:
-      return UnsupportedValue{"a list"};
-    case toml::node_type::table:
-      return UnsupportedValue{"a table"};
-    case toml::node_type::date: {
-      const toml::date date = node.as_date()->get();
-      return fmt::format("{:04}-{:02}-{:02}", date.year, date.month, date.day);
+/// Returns a key as it stands in a TOML file: bare where it may be, and otherwise quoted.
+std::string key_text(std::string_view key) {
+  const auto is_bare = [](char c) {
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_' || c == '-';
+  };
+  return !key.empty() && std::ranges::all_of(key, is_bare) ? std::string(key) : toml_text(key);
+}
+
+/// Converts `levels` of nested lists and tables, and leaves deeper ones empty. Two levels suffice for a list of tables.
+Json value_of(const toml::node& node, int levels = 2) {
+  if (const toml::table* table = node.as_table()) {
+    Json::object_t members;
+    for (const auto& [key, member] : *table) {
+      if (levels > 0) members.emplace_back(key_text(key.str()), value_of(member, levels - 1));
     }
-    default:
-      return UnsupportedValue{"a date or time"};
+    return members;
   }
-}
-
-Scalar scalar_of(const toml::node& node) {
-  const toml::table* table = node.as_table();
-  if (table == nullptr) return widen_value<Scalar>(plain_of(node));
-  Record record;
-  for (const auto& [key, member] : *table) record.emplace_back(key_text(key.str()), plain_of(member));
-  return record;
-}
-
-Value value_of(const toml::node& node) {
-  if (node.is_table()) return TableMark{};
   if (const toml::array* array = node.as_array()) {
-    List list;
-    for (const toml::node& element : *array) list.push_back(scalar_of(element));
+    Json list = Json::array();
+    for (const toml::node& element : *array) {
+      if (levels > 0) list.push_back(value_of(element, levels - 1));
+    }
     return list;
   }
-  return widen_value<Value>(plain_of(node));
+  if (node.is_boolean()) return node.as_boolean()->get();
+  if (node.is_integer()) return node.as_integer()->get();
+  if (node.is_floating_point()) return node.as_floating_point()->get();
+  if (node.is_string()) return node.as_string()->get();
+  if (!node.is_date()) return nullptr;
+  const toml::date date = node.as_date()->get();
+  return fmt::format("{:04}-{:02}-{:02}", date.year, date.month, date.day);
 }
 
 /// Tables within tables are followed no deeper than this: no key lies so deep, and their outermost unknown is what
@@ -75,7 +65,7 @@ void flatten(const toml::table& table, const std::string& prefix, int depth, std
   for (const auto& [key, node] : table) {
     const std::string part = key_text(key.str());
     const std::string name = prefix.empty() ? part : fmt::format("{}.{}", prefix, part);
-    entries.push_back({.name = name, .value = value_of(node), .where = {}, .line = key.source().begin.line});
+    entries.push_back({name, value_of(node), {}, key.source().begin.line});
     const toml::table* inner = node.as_table();
     if (inner != nullptr && depth < kDeepest) flatten(*inner, name, depth + 1, entries);
   }
@@ -102,11 +92,7 @@ TableNode tree_of(const toml::table& table, std::string_view name, int depth) {
   TableNode tree{.members = {}, .where = fmt::format("{}:{}", name, table.source().begin.line)};
   for (const auto& [key, node] : table) {
     const std::uint32_t line = key.source().begin.line;
-    TableNode::Member member{.name = key_text(key.str()),
-                             .value = value_of(node),
-                             .tables = {},
-                             .where = fmt::format("{}:{}", name, line),
-                             .line = line};
+    TableNode::Member member{{key_text(key.str()), value_of(node), fmt::format("{}:{}", name, line), line}, {}};
     if (depth < kDeepest) {
       if (const toml::table* inner = node.as_table()) member.tables.push_back(tree_of(*inner, name, depth + 1));
       if (const toml::array* array = node.as_array(); array != nullptr && array->is_homogeneous<toml::table>()) {
@@ -144,11 +130,11 @@ std::optional<toml::table> parse_value(std::string_view value) {
   }
 }
 
-List comma_list(std::string_view text) {
-  List list;
+Json comma_list(std::string_view text) {
+  Json list;
   for (std::size_t begin = 0; begin <= text.size();) {
     const std::size_t end = std::min(text.find(',', begin), text.size());
-    list.emplace_back(std::string(trimmed(text.substr(begin, end - begin))));
+    list.push_back(trimmed(text.substr(begin, end - begin)));
     begin = end + 1;
   }
   return list;
@@ -205,23 +191,14 @@ bool is_reset(const std::string& text) {
 std::vector<Entry> read_override(const std::string& text, BareWords bare_words) {
   const std::string where = override_place(text);
   check_size(text, where);
-  Entry entry{.name = override_name(text), .value = {}, .where = where, .line = 0};
   const std::string_view written = trimmed(std::string_view(text).substr(text.find('=') + 1));
+  Entry entry{override_name(text), written, where};
   const bool is_bare = written.find_first_of("\"'[{") != 0;
-  if (is_bare && bare_words == BareWords::kText) {
-    entry.value = std::string(written);
-    return {entry};
-  }
-  if (is_bare && bare_words == BareWords::kList) {
-    entry.value = comma_list(written);
-    return {entry};
-  }
+  if (is_bare && bare_words == BareWords::kList) entry.value = comma_list(written);
+  if (is_bare && bare_words != BareWords::kValue) return {entry};
   const std::optional<toml::table> table = parse_value(written);
   if (!table && !is_bare) throw Error(ErrorCode::kBadInput, "the value is not valid TOML", where);
-  if (!table || (is_bare && std::holds_alternative<UnsupportedValue>(value_of(*table->get("value"))))) {
-    entry.value = std::string(written);
-    return {entry};
-  }
+  if (!table || value_of(*table->get("value")).is_null()) return {entry};
   const toml::node& node = *table->get("value");
   entry.value = value_of(node);
   std::vector<Entry> entries{entry};

@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include "config/value.hpp"
+#include "config/values.hpp"
 
 namespace concerto::config {
 
@@ -20,12 +20,8 @@ inline constexpr std::size_t kMostDocumentBytes = std::size_t{1} << 20U;
 
 /// A table with its members in the order of their lines, for texts with lists of tables in them.
 struct TableNode {
-  struct Member {
-    std::string name;
-    Value value;
+  struct Member : Entry {
     std::vector<TableNode> tables;  ///< of a table itself; of a list of tables, all of them
-    std::string where;              ///< "sweep.toml:3"
-    std::uint32_t line = 0;
   };
   std::vector<Member> members;
   std::string where;

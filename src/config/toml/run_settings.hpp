@@ -19,6 +19,9 @@ struct KeyFlag {
   std::string value;
 };
 
+/// Stores the value of a flag in `config`. Throws Error{kBadInput} if its key does not take the value.
+void assign_flag(const KeyFlag& flag, Config& config);
+
 struct RunSettings {
   std::string input;                   ///< The path of a configuration file or of the training data. May be empty.
   std::vector<KeyFlag> flags;          ///< Flags that override the file.

@@ -11,24 +11,25 @@
 
 #include "concerto/base/error.hpp"
 
-#include "config/keys.hpp"
 #include "config/suggestions.hpp"
-#include "config/text.hpp"
 #include "config/toml/document.hpp"
+#include "config/values.hpp"
+#include "keys/keys.hpp"
 
 namespace concerto {
 namespace {
 
+using config::kNotNegative;
+using config::kPositive;
 using config::TableNode;
 using Member = TableNode::Member;
 
 constexpr std::uint32_t kMostRepeats = 1000;
 constexpr std::uint32_t kMostRanks = 4096;
 constexpr std::size_t kLongestName = 64;
-constexpr double kInfinity = std::numeric_limits<double>::infinity();
 
 /// What the runner decides for each run.
-constexpr std::array<std::string_view, 4> kRunners{"output.model", "output.report", "output.versions",
+constexpr std::array<std::string_view, 4> kRunners{"output.model", "output.report", "output.factor_log",
                                                    "evaluate.every"};
 /// And besides, with a network.
 constexpr std::array<std::string_view, 3> kRunnersOfNetwork{"cluster.channel_port", "cluster.channel_reached_at",
@@ -42,7 +43,7 @@ constexpr std::array<std::string_view, 3> kRunnersOfNetwork{"cluster.channel_por
 class Reader {
  public:
   /// `title`: what messages call the table, such as "[[case]]"; empty: the document itself.
-  Reader(const TableNode& table, std::string_view title, std::span<const std::string_view> known)
+  Reader(const TableNode& table, std::string_view title, const std::vector<std::string_view>& known)
       : table_(table), title_(title) {
     for (const Member& member : table.members) {
       if (std::find(known.begin(), known.end(), member.name) != known.end()) continue;
@@ -64,12 +65,7 @@ class Reader {
   }
 
   void text(std::string_view name, std::string& value) const {
-    const Member* member = find(name);
-    if (member == nullptr) return;
-    const std::string* given = std::get_if<std::string>(&member->value);
-    if (given == nullptr) wrong_type(*member, "a string");
-    if (given->find('\0') != std::string::npos) fail(member->where, fmt::format("{} contains a NUL character", name));
-    value = *given;
+    if (const Member* member = find(name)) value = member->text();
   }
 
   /// A name, which must be given.
@@ -89,95 +85,54 @@ class Reader {
   }
 
   void count(std::string_view name, std::uint32_t lowest, std::uint32_t highest, auto& value) const {
-    const Member* member = find(name);
-    if (member == nullptr) return;
-    const std::int64_t* number = std::get_if<std::int64_t>(&member->value);
-    if (number == nullptr) wrong_type(*member, "an integer");
-    if (*number < lowest || *number > highest) {
-      fail(member->where, fmt::format("{} must be from {} to {}, not {}", name, lowest, highest, *number));
-    }
-    value = static_cast<std::uint32_t>(*number);
+    if (const Member* member = find(name)) value = static_cast<std::uint32_t>(member->count(lowest, highest));
   }
 
   void real(const config::Range& range, std::string_view name, double& value) const {
-    const Member* member = find(name);
-    if (member == nullptr) return;
-    double number = 0.0;
-    if (const auto* whole = std::get_if<std::int64_t>(&member->value)) {
-      number = static_cast<double>(*whole);
-    } else if (const auto* given = std::get_if<double>(&member->value)) {
-      number = *given;
-    } else {
-      wrong_type(*member, "a number");
-    }
-    const bool above = range.lowest_open ? number > range.lowest : number >= range.lowest;
-    const bool below = range.highest_open ? number < range.highest : number <= range.highest;
-    if (!(above && below)) {
-      fail(member->where,
-           fmt::format("{} must be {}, not {}", name, range.text, config::format_config_value(member->value)));
-    }
-    value = number;
+    if (const Member* member = find(name)) value = member->real(range);
   }
 
   /// Texts "table.key=value" with keys that there are and that nobody else sets.
   void settings(std::vector<std::string>& value) const {
     const Member* member = find("settings");
     if (member == nullptr) return;
-    const config::List* list = std::get_if<config::List>(&member->value);
-    if (list == nullptr) wrong_type(*member, "a list of settings, such as [\"solver.epochs=12\"]");
-    for (const config::Scalar& element : *list) {
-      const std::string* setting = std::get_if<std::string>(&element);
-      if (setting == nullptr)
-        fail(member->where, "settings must be a list of strings, but one element is not a string");
-      check_setting(*setting, member->where);
-      value.push_back(*setting);
-    }
+    value = member->texts(R"(a list of settings, such as ["solver.epochs=12"])");
+    for (const std::string& setting : value) check_setting(setting, member->where);
   }
 
   /// The tables of a list of tables; none where it is not given.
   [[nodiscard]] std::span<const TableNode> tables(std::string_view name) const {
     const Member* member = find(name);
     if (member == nullptr) return {};
-    const config::List* list = std::get_if<config::List>(&member->value);
-    if (list == nullptr || list->size() != member->tables.size()) wrong_type(*member, "a list of tables");
+    if (!member->value.is_array() || member->value.size() != member->tables.size())
+      member->reject_type("a list of tables");
     return member->tables;
   }
   [[nodiscard]] const TableNode* table(std::string_view name) const {
     const Member* member = find(name);
     if (member == nullptr) return nullptr;
-    if (!std::holds_alternative<config::TableMark>(member->value)) wrong_type(*member, "a table");
+    if (!member->value.is_object()) member->reject_type("a table");
     return &member->tables.front();
   }
 
  private:
-  [[noreturn]] static void wrong_type(const Member& member, std::string_view wanted) {
-    const std::string value = config::format_config_value(member.value);
-    fail(member.where, fmt::format("{} must be {}, not {}{}", member.name, wanted, config::type_name(member.value),
-                                   value.empty() ? std::string() : fmt::format(" ({})", value)));
-  }
-
   static void check_setting(const std::string& setting, const std::string& where) {
     if (setting.find('=') == std::string::npos) {
       fail(where,
            fmt::format("a setting must have the form table.key=value, not {}", config::format_config_value(setting)));
     }
     const std::string name = config::override_name(setting);
-    const auto tables = config::table_names();
+
     if (is_decided_by_runner(setting, false)) {
       fail(where, fmt::format("{} cannot be set, because concerto bench sets it for each run", name));
     }
-    const bool is_table = std::find(tables.begin(), tables.end(), name) != tables.end();
-    if (is_table || config::find_rule(name) != nullptr || config::is_planned(name)) return;
+    if (config::is_key_or_table(name)) return;
     fail(where, fmt::format("unknown key {} in a setting{}", name, config::key_hint(name)));
   }
 
   const TableNode& table_;
   std::string_view title_;
 };
-
-constexpr config::Range kPositive{0.0, kInfinity, true, true, "a finite number above 0"};
-constexpr config::Range kNotNegative{0.0, kInfinity, false, true, "a finite number of at least 0"};
-constexpr config::Range kShare{0.0, 1.0, true, true, "a number above 0 and below 1"};
 
 /// `names`: that are allowed besides.
 void require_level(const SweepCase& of, const std::string& level, const std::string& where,
@@ -189,11 +144,10 @@ void require_level(const SweepCase& of, const std::string& level, const std::str
 }
 
 std::vector<SweepLevel> read_levels(const Reader& parent, std::string_view title) {
-  static constexpr std::array<std::string_view, 2> kKnown{"name", "settings"};
   std::vector<SweepLevel> levels;
   std::set<std::string> names;
   for (const TableNode& table : parent.tables("level")) {
-    const Reader reader(table, title, kKnown);
+    const Reader reader(table, title, {"name", "settings"});
     SweepLevel level;
     reader.required_name("name", level.name);
     if (!names.insert(level.name).second) {
@@ -206,8 +160,7 @@ std::vector<SweepLevel> read_levels(const Reader& parent, std::string_view title
 }
 
 SweepLimit read_limit(const TableNode& table, const SweepCase& of) {
-  static constexpr std::array<std::string_view, 4> kKnown{"level", "at_most", "aim", "against"};
-  const Reader reader(table, "limits", kKnown);
+  const Reader reader(table, "limits", {"level", "at_most", "aim", "against"});
   SweepLimit limit;
   reader.required_name("level", limit.level);
   require_level(of, limit.level, reader.where("level"));
@@ -234,8 +187,7 @@ SweepLimit read_limit(const TableNode& table, const SweepCase& of) {
 
 /// The phase after those that `network` has.
 SweepNetwork::Phase read_network_phase(const TableNode& table, const SweepNetwork& network) {
-  static constexpr std::array<std::string_view, 4> kKnown{"from_seconds", "delay_ms", "jitter_ms", "rate_mbit"};
-  const Reader reader(table, "network.phases", kKnown);
+  const Reader reader(table, "network.phases", {"from_seconds", "delay_ms", "jitter_ms", "rate_mbit"});
   const std::string& where = reader.where("from_seconds");
   if (reader.find("from_seconds") == nullptr) fail(where, "a phase needs from_seconds: the time since training began");
   SweepNetwork::Phase phase{0.0, network.delay_ms, network.jitter_ms, network.rate_mbit};
@@ -251,9 +203,7 @@ SweepNetwork::Phase read_network_phase(const TableNode& table, const SweepNetwor
 }
 
 SweepNetwork read_network(const TableNode& table) {
-  static constexpr std::array<std::string_view, 5> kKnown{"delay_ms", "jitter_ms", "rate_mbit", "compute_to_bytes",
-                                                          "phases"};
-  const Reader reader(table, "network", kKnown);
+  const Reader reader(table, "network", {"delay_ms", "jitter_ms", "rate_mbit", "compute_to_bytes", "phases"});
   SweepNetwork network;
   reader.real(kNotNegative, "delay_ms", network.delay_ms);
   reader.real(kNotNegative, "jitter_ms", network.jitter_ms);
@@ -277,9 +227,9 @@ void check_network_settings(const std::vector<std::string>& settings, const std:
 }
 
 SweepCase read_case(const TableNode& table, const Sweep& sweep, const std::vector<SweepLevel>& levels) {
-  static constexpr std::array<std::string_view, 10> kKnown{"name",     "title",  "about",   "ranks", "settings",
-                                                           "baseline", "limits", "network", "level", "epoch_seconds"};
-  const Reader reader(table, "[[case]]", kKnown);
+  const Reader reader(
+      table, "[[case]]",
+      {"name", "title", "about", "ranks", "settings", "baseline", "limits", "network", "level", "epoch_seconds"});
   SweepCase one;
   reader.required_name("name", one.name);
   one.title = one.name;
@@ -315,9 +265,8 @@ SweepCase read_case(const TableNode& table, const Sweep& sweep, const std::vecto
 }
 
 SynthOptions read_generate(const TableNode& table) {
-  static constexpr std::array<std::string_view, 5> kKnown{"users", "items", "entries", "rank", "seed"};
   constexpr std::uint32_t kMost = std::numeric_limits<std::uint32_t>::max();
-  const Reader reader(table, "[generate]", kKnown);
+  const Reader reader(table, "[generate]", {"users", "items", "entries", "rank", "seed"});
   SynthOptions options;
   reader.count("users", 1, kMost, options.users);
   reader.count("items", 1, kMost, options.items);
@@ -330,16 +279,15 @@ SynthOptions read_generate(const TableNode& table) {
 }  // namespace
 
 bool is_decided_by_runner(const std::string& setting, bool has_network) {
-  const std::string name(config::stored_name(config::override_name(setting)));
+  const std::string name = config::override_name(setting);
   const auto is_among = [&](const auto& names) { return std::find(names.begin(), names.end(), name) != names.end(); };
   return is_among(kRunners) || (has_network && is_among(kRunnersOfNetwork));
 }
 
 Sweep parse_sweep(std::string_view text, std::string_view name) {
-  static constexpr std::array<std::string_view, 9> kKnown{"name",     "about", "repeats", "target_within", "train",
-                                                          "settings", "level", "case",    "generate"};
   const TableNode document = config::read_tables(text, name);
-  const Reader reader(document, "", kKnown);
+  const Reader reader(document, "",
+                      {"name", "about", "repeats", "target_within", "train", "settings", "level", "case", "generate"});
   Sweep sweep;
   const auto require = [&](std::string_view key, std::string_view what) {
     if (reader.find(key) == nullptr) {
@@ -350,7 +298,7 @@ Sweep parse_sweep(std::string_view text, std::string_view name) {
   reader.required_name("name", sweep.name);
   reader.text("about", sweep.about);
   reader.count("repeats", 1, kMostRepeats, sweep.repeats);
-  reader.real(kShare, "target_within", sweep.target_within);
+  reader.real(config::kShare, "target_within", sweep.target_within);
   require("train", "the configuration file of each run");
   reader.text("train", sweep.train);
   reader.settings(sweep.settings);

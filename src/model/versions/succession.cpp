@@ -14,6 +14,7 @@
 #include "io/lock_file.hpp"
 #include "io/lock_probe.hpp"
 #include "io/storage/storage.hpp"
+#include "model/metadata.hpp"
 #include "model/version_files.hpp"
 
 namespace concerto {
@@ -38,8 +39,9 @@ bool is_stored_at(const Model& model, const fs::path& place) {
   try {
     const Model there = load_model_lazily(place, SeenPart::kNone);
     const auto is_same = [&](RowRange rows) { return has_same_rows(user_rows(there, rows), rows, model.users); };
-    return there.trained_json == model.trained_json && there.users.shape() == model.users.shape() &&
-           there.items.shape() == model.items.shape() &&
+    // The text is compared, because invalid UTF-8 in a path has been replaced in the stored model.
+    return json_line(provenance_json(there.trained)) == json_line(provenance_json(model.trained)) &&
+           there.users.shape() == model.users.shape() && there.items.shape() == model.items.shape() &&
            has_same_rows(there.items, {0, there.items.rows()}, model.items) &&
            (model.read_users || std::ranges::all_of(user_batches(there), is_same));
   } catch (const Error&) {

@@ -24,7 +24,7 @@ class RecencyFoldIn {
         exponent_(adjustments_of(model).recency),
         backend_(std::move(backend)) {
     model_.objective = model.objective;
-    model_.config_json = model.config_json;
+    model_.config = model.config;
     model_.items = trained_items(model);
     model_.item_ids = model.item_ids;
     model_.features = model.features;
@@ -128,7 +128,7 @@ void adjust_model(Model& model, const Config& config, const DatedRows& data, Eng
     adjustments.recency = config.model.recency;
     if (!config.model.trend.empty()) adjustments.trend_half_life = parse_duration(config.model.trend, "model.trend");
     if (data.earlier) count_own_items(adjustments, config.model, data);
-    model.trained_json = with_history_end(model.trained_json, data.end);
+    record_history_end(model.trained, data.end);
     apply_recency(model, data, wanted.value_or(data.by_user.rows), engine);
     if (!wanted) store_recent_counts(model, data);
     apply_times_to_items(model, data);

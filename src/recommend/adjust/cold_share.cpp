@@ -10,7 +10,6 @@
 
 #include "base/checksum.hpp"
 #include "data/times/timeline.hpp"
-#include "load/json_text.hpp"
 #include "model/adjustments.hpp"
 #include "model/feature_map.hpp"
 #include "model/losses.hpp"
@@ -222,7 +221,7 @@ void limit_added_items(Model& model, const Model& before) {
         model.seen && !recommends_repeats(model) ? model.seen->trained.rows : CompressedRows());
   };
   // The target share of list positions holds before model.cold_scale multiplies the factors.
-  const auto given = static_cast<float>(json_number(model.config_json, "/model/cold_scale").value_or(1.0));
+  const auto given = static_cast<float>(model.config->model.cold_scale);
   const float usual = given * exposure_of(std::move(all_scaled)).largest_scale(*share, 1.0F / given);
   // The earlier cold items may already fill the target share of list positions. So the total may grow toward
   // `kWithReserve` times that share, and each call may use `kPartOfReserve` of the remaining room.

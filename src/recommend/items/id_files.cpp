@@ -7,7 +7,6 @@
 
 #include "data/lists/list_options.hpp"
 #include "load/file_layout.hpp"
-#include "load/json_text.hpp"
 #include "load/reading_rules.hpp"
 
 namespace concerto {
@@ -15,7 +14,7 @@ namespace concerto {
 IdFiles::IdFiles(const Model& model, DataConfig layout, std::vector<std::string> interaction_files, const Log& log)
     : model_(model), layout_(std::move(layout)), interaction_files_(std::move(interaction_files)), log_(log) {
   std::erase(interaction_files_, "");
-  if (layout_.missing.empty()) layout_.missing = json_string_at(model.config_json, "/data/missing").value_or("");
+  if (layout_.missing.empty()) layout_.missing = model.config->data.missing;
 }
 
 IdList IdFiles::read(const std::string& file, Side side, bool has_sibling, bool must_be_certain) {

@@ -12,7 +12,6 @@
 #include "data/features/cells.hpp"
 #include "data/features/long_rows.hpp"
 #include "data/features/words.hpp"
-#include "load/json_text.hpp"
 #include "load/training_features.hpp"
 #include "model/feature_map.hpp"
 
@@ -40,8 +39,8 @@ ItemTable::ItemTable(const std::string& path, const Model& model, const std::str
   require_data(path, "catalog");
   FeatureFileOptions options{Side::kItems, &model.item_ids};
   if (const auto& map = model.features_of(Side::kItems).map) options.id_names.push_back(map->encoding.id_column);
-  options.id_names.push_back(json_string_at(model.config_json, "/data/columns/item").value_or(""));
-  options.encoding = encoding.empty() ? json_string_at(model.config_json, "/data/encoding").value_or("") : encoding;
+  options.id_names.push_back(model.config->data.columns.item);
+  options.encoding = encoding.empty() ? model.config->data.encoding : encoding;
   options.require_memory = feature_memory_check(path, 0);
   options.takes_roles = false;
   table_ = read_feature_table(path, options);

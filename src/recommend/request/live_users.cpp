@@ -25,7 +25,7 @@ double event_value_limit(const Model& model) {
   const double limit = model.values_ignored ? std::numeric_limits<float>::max()
                                             : max_value_magnitude(model.lowest_value, model.highest_value,
                                                                   !model.objective.is_implicit());
-  return event_notes_of(model.trained_json).value_limit.value_or(limit);
+  return model.trained.event_value_limit.value_or(limit);
 }
 
 EventValues event_values_of(const Model& model) {

@@ -14,7 +14,6 @@
 #include "data/read_ahead.hpp"
 #include "data/times/age_weights.hpp"
 #include "data/times/timeline.hpp"
-#include "load/json_text.hpp"
 #include "load/provenance.hpp"
 #include "model/adjustments.hpp"
 #include "recommend/histories.hpp"
@@ -154,7 +153,7 @@ UpdatedLogEnd log_end_after_update(const Model& old, const UpdateData& data, con
   data::LogEnd before = history_end_time(old);
   if (before.seconds <= data::kUndated && !old.seen)
     before = data::HourlyCounts(data::times_to_seconds(data.history->times)).end();
-  const auto doubts = static_cast<unsigned>(json_number(old.trained_json, "/log_end/doubts").value_or(0.0));
+  const unsigned doubts = old.trained.log_end ? old.trained.log_end->doubts : 0;
   const std::vector<double> seconds = data::times_to_seconds(data.added.times);
   UpdatedLogEnd result = advance_log_end(before, doubts, data.added, seconds);
   if (result.end.seconds <= data::kUndated ||
@@ -225,8 +224,7 @@ DecayFactors compute_decay_factors(const Model& old, const UpdateData& data, dou
 std::vector<float> update_times(const Model& old, const Model& model, const UpdateData& data, DatedRows& all,
                                 ThreadPool& pool, const Log& log) {
   const Adjustments& adjustments = adjustments_of(old);
-  if (!old.adjustments &&
-      (json_string_at(old.config_json, "/model/trend") > "" || json_number(old.config_json, "/model/recency") > 0.0))
+  if (!old.adjustments && (!old.config->model.trend.empty() || old.config->model.recency > 0.0))
     log.warn(
         "the trend and recency are not updated, because an earlier version has rewritten this model; train it again");
   const bool has_counts = adjustments.own_counts.owner != nullptr;

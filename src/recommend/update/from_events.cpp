@@ -10,7 +10,6 @@
 #include "base/system/pages.hpp"
 #include "data/extended_ids.hpp"
 #include "events/interactions.hpp"
-#include "load/json_text.hpp"
 #include "load/provenance.hpp"
 #include "model/lineage.hpp"
 #include "recommend/histories.hpp"
@@ -63,11 +62,13 @@ void clamp_event_times(const Model& model, RawRatings& events, const std::string
 
 /// Replaces the settings that reject duplicates or outliers by their defaults, because a stored event cannot be
 /// corrected.
-std::string without_strict_settings(std::string config) {
-  for (const auto& [key, value] : {std::pair("/data/duplicates", ""), std::pair("/data/outliers", "cap")}) {
-    if (json_string_at(config, key) == "error") config = with_json_string(config, key, value);
-  }
-  return config;
+StoredConfig without_strict_settings(const StoredConfig& stored) {
+  Config config = *stored;
+  DataConfig& data = config.data;
+  if (data.duplicates != "error" && data.outliers != "error") return stored;
+  if (data.duplicates == "error") data.duplicates.clear();
+  if (data.outliers == "error") data.outliers = "cap";
+  return StoredConfig(config_to_json(config));
 }
 
 std::vector<std::string> users_to_remove(const Model& model, const EventState& state) {
@@ -98,14 +99,14 @@ void require_continuous_events(const EventStore& store, const EventCursor& place
 Model updated_from_events(const Model& old, const std::string& address, const UpdateData& data, ThreadPool& pool,
                           const Log& log) {
   EventStore store(address);
-  const EventCursorsByStore mark = event_cursors_of(old.trained_json);
+  const EventCursorsByStore mark = event_cursors_of(old.trained);
   const EventCursor place = store.model_cursor(mark);
   store.require_same_store(mark, "the model");
   const bool has_files = data.added.size() > 0 || data.history != nullptr;
   StoredInteractions stored = read_interactions(store, place, EventStore::kEnd, event_values_of(old), log, "",
                                                 has_files ? EventStore::Merges::kAll : EventStore::Merges::kNew);
   const EventState state = stored.state;
-  const EventUpdateStats notes{event_notes_of(old.trained_json).skipped + stored.unusable, event_value_limit(old)};
+  const std::uint64_t skipped = old.trained.skipped_events + stored.unusable;
   require_continuous_events(store, place, state, log);
 
   Model model = old;
@@ -120,7 +121,7 @@ Model updated_from_events(const Model& old, const std::string& address, const Up
   keep_leading_zeros(model.user_ids, stored.interactions.users);
   keep_leading_zeros(model.item_ids, stored.interactions.items);
   clamp_event_times(model, stored.interactions, store.address(), log);
-  if (added.size() == 0) model.config_json = without_strict_settings(old.config_json);
+  if (added.size() == 0) model.config = without_strict_settings(old.config);
   add_interactions(added, std::move(stored));
   if (added.size() > 0) {
     RawRatings history = data.history != nullptr ? *data.history : RawRatings();
@@ -129,11 +130,13 @@ Model updated_from_events(const Model& old, const std::string& address, const Up
                                {added, data.added.size() > 0 ? data.name : store.address(),
                                 data.history != nullptr ? &history : nullptr, false, data.backend},
                                digest, pool, log);
-    apply_removals(model, removals_of(old.trained_json), pool, log);
+    apply_removals(model, old.trained.removed, pool, log);
   }
-  model.config_json = old.config_json;
-  model.trained_json =
-      with_event_cursors(provenance_of_change(model.trained_json), {{store.name(), state.head_cursor()}}, notes);
+  model.config = old.config;
+  record_change(model.trained);
+  record_event_cursor(model.trained, store.name(), state.head_cursor());
+  model.trained.skipped_events = skipped;
+  model.trained.event_value_limit = event_value_limit(old);
   return model;
 }
 

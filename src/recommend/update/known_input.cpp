@@ -71,8 +71,7 @@ std::string digest_of_input(const RawRatings& lines) {
 bool skips_known_input(const Model& model, const UpdateData& data, const std::string& digest, ThreadPool& pool,
                        const Log& log) {
   if (digest.empty() || data.learns_again) return false;
-  if (std::ranges::count(update_input_digests(model.trained_json), digest) == 0 &&
-      !repeats_whole_history(model, data, pool, log))
+  if (std::ranges::count(model.trained.update_digests, digest) == 0 && !repeats_whole_history(model, data, pool, log))
     return false;
   log.warn(data.name +
            ": the model has already learned these interactions, so they are skipped; to count them twice, pass "

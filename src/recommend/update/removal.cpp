@@ -177,14 +177,14 @@ Model without_ids(const Model& old, std::span<const std::string> users, std::spa
   const auto warm = [&model](Side side, const IdMap& ids) {
     return ids.used() - static_cast<RowIndex>(model.features_of(side).cold_rows.size());
   };
-  model.trained_json =
-      provenance_of_removal(old.trained_json, warm(Side::kUsers, model.user_ids), warm(Side::kItems, model.item_ids),
-                            model.seen ? std::optional(model.seen->trained.rows.entries()) : std::nullopt);
+  Provenance& trained = model.trained;
+  record_change(trained);
+  trained.users = warm(Side::kUsers, model.user_ids);
+  trained.items = warm(Side::kItems, model.item_ids);
+  if (model.seen) trained.entries = model.seen->trained.rows.entries();
   if (!is_lasting) return model;
-  Removals removals = removals_of(old.trained_json);
-  for (const std::string& id : users) removals.insert(removal_key(Side::kUsers, id));
-  for (const std::string& id : items) removals.insert(removal_key(Side::kItems, id));
-  model.trained_json = with_removals(model.trained_json, removals);
+  for (const std::string& id : users) trained.removed.insert(removal_key(Side::kUsers, id));
+  for (const std::string& id : items) trained.removed.insert(removal_key(Side::kItems, id));
   return model;
 }
 

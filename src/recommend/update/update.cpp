@@ -32,7 +32,6 @@
 #include "data/times/timeline.hpp"
 #include "events/address.hpp"
 #include "load/fitted_settings.hpp"
-#include "load/json_text.hpp"
 #include "load/more_rows.hpp"
 #include "load/provenance.hpp"
 #include "load/user_items.hpp"
@@ -55,25 +54,18 @@ namespace {
 
 /// Returns `history` without the interactions that the model's splits held out, unless it seems to lack them already.
 RawRatings without_held_out(RawRatings history, const Model& model, ThreadPool& pool) {
-  const std::string& config = model.config_json;
+  const DataConfig& stored = model.config->data;
   DataConfig settings;
-  if (json_string_at(config, "/data/split/by")) {
-    SplitConfig& split = settings.split.emplace();
-    split.test = json_number(config, "/data/split/test").value_or(0.0);
-    split.period = json_string_at(config, "/data/split/test").value_or("");
-    split.by = json_string_at(config, "/data/split/by").value_or(split.by);
-    split.seed = static_cast<std::uint64_t>(json_number(config, "/data/split/seed").value_or(1.0));
-  }
-  if (json_flag(config, "/solver/refit") != true) {
-    settings.validation_share = json_number(config, "/data/validation").value_or(0.0);
-    if (const auto text = json_string_at(config, "/data/validation"); text && config::parse_period(*text))
-      settings.validation_period = *text;
+  settings.split = stored.split;
+  if (!model.config->solver.refit) {
+    settings.validation_share = stored.validation_share;
+    if (config::parse_period(stored.validation_file)) settings.validation_period = stored.validation_file;
   }
   const auto [test, validation] = held_out_splits(settings);
   if (!test && !validation) return history;
 
   DatasetOptions rules = history_rules(model, history);
-  rules.min_item_entries = static_cast<std::uint32_t>(json_number(config, "/data/min_count").value_or(1.0));
+  rules.min_item_entries = stored.min_count;
   BuildCounts counts;
   std::vector<Part> parts;
   try {
@@ -84,7 +76,7 @@ RawRatings without_held_out(RawRatings history, const Model& model, ThreadPool& 
   }
   RawRatings part = history;
   keep_training_part(part, parts);
-  const double trained = json_number(model.trained_json, "/entries").value_or(0.0);
+  const auto trained = static_cast<double>(model.trained.entries.value_or(0));
   const auto misfit = [&](const RawRatings& raw) {
     const HeldOut pairs = build_held_out(raw, model.user_ids, model.item_ids, rules, pool);
     return std::fabs(static_cast<double>(pairs.known.columns.size()) - trained);
@@ -207,8 +199,9 @@ CompressedMatrix merge_update_interactions(const CompressedRows& before, const C
 
 /// Applies data.outliers as training does, to the earlier and the new values together.
 void handle_outliers(std::span<float> values, const Model& model, const std::string& name, const Log& log) {
-  const std::string action = json_string_at(model.config_json, "/data/outliers").value_or("keep");
-  if (action == "keep" || model.values_ignored || !entry_rules(model, std::nullopt).events.empty()) return;
+  const std::string& action = model.config->data.outliers;
+  if (action.empty() || action == "keep" || model.values_ignored || !entry_rules(model, std::nullopt).events.empty())
+    return;
   data::OrdinaryRange range = data::ordinary_range(values, !model.objective.is_implicit());
   if (!range.has_outliers) return;
   const float worst = std::ranges::max(values, {}, [&range](float value) { return range.excess(value); });
@@ -228,10 +221,10 @@ void handle_outliers(std::span<float> values, const Model& model, const std::str
 void cap_extreme_sums(CompressedMatrix& all, const CompressedRows& before, const Model& model, const UpdateData& data,
                       const Log& log) {
   DatasetOptions rules = entry_rules(model, std::nullopt);
-  const std::string action = json_string_at(model.config_json, "/data/outliers").value_or("cap");
-  rules.outliers = action == "keep"  ? OutlierAction::kKeep
-                   : action == "cap" ? OutlierAction::kCap
-                                     : OutlierAction::kError;
+  const std::string& action = model.config->data.outliers;
+  rules.outliers = action == "keep"    ? OutlierAction::kKeep
+                   : action == "error" ? OutlierAction::kError
+                                       : OutlierAction::kCap;
   rules.has_ratings = !model.objective.is_implicit();
   if (!data::PairWeightCapping::is_enabled(rules)) return;
   data::PairWeightCapping saturation(rules);
@@ -261,7 +254,7 @@ CompressedMatrix earlier_interactions(const Model& old, const Model& model, cons
   };
   CompressedMatrix given =
       select_entries(to_update_matrix(model, history, "history", pool).view(), added.column_count, if_known);
-  const double trained = json_number(old.trained_json, "/entries").value_or(old.user_ids.used());
+  const auto trained = static_cast<double>(old.trained.entries.value_or(old.user_ids.used()));
   if (static_cast<double>(given.columns.size()) < 0.95 * trained) {
     log.warn(
         fmt::format("the history has {} usable interactions, but the model was trained on {}; pass all of them, "
@@ -324,8 +317,8 @@ Model model_with_extended_ids(const Model& old, const RawRatings& added) {
   model.values_ignored = old.values_ignored;
   model.lowest_value = old.lowest_value;
   model.highest_value = old.highest_value;
-  model.config_json = old.config_json;
-  model.metrics_json = "{}";
+  model.config = old.config;
+
   model.key = old.key;
   model.user_id_type = old.user_id_type;
   model.item_id_type = old.item_id_type;
@@ -356,14 +349,14 @@ Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, 
     return same;
   }
   // Passing interactions of a removed user or item is the way to bring it back.
-  Removals removals = removals_of(old.trained_json);
+  Removals removals = old.trained.removed;
   const RawRatings& added = data.added;
   for (EntryIndex line = 0; line < added.size() && !removals.empty(); ++line) {
     removals.erase(removal_key(Side::kUsers, added.users.text(added.users.values[line])));
     removals.erase(removal_key(Side::kItems, added.items.text(added.items.values[line])));
   }
   Model model = learn_interactions(old, data, digest, pool, log);
-  model.trained_json = with_removals(model.trained_json, removals);
+  model.trained.removed = std::move(removals);
   return model;
 }
 
@@ -445,9 +438,9 @@ Model learn_interactions(const Model& old, const UpdateData& given, const std::s
     model.trained_pairs =
         sample_of_all(std::array{old.trained_pairs, sample_pairs(added.view(), model.user_ids, model.item_ids, pool)});
   }
-  model.trained_json = with_history_end(
-      provenance_of_update(old.trained_json, inspect_data_source(data.name), Dataset(by_user, item_lengths), digest),
-      dated.end, ending.far_updates);
+  model.trained =
+      provenance_of_update(old.trained, inspect_data_source(data.name), Dataset(by_user, item_lengths), digest);
+  record_history_end(model.trained, dated.end, ending.far_updates);
 
   model.seen = std::make_shared<const SeenItems>(
       SeenItems{{by_user, all}, updated_untrained_pairs(old, model, by_user, added.view(), data, pool)});

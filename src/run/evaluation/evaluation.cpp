@@ -8,7 +8,6 @@
 
 #include "data/pair_sample.hpp"
 #include "data/times/timeline.hpp"
-#include "load/json_text.hpp"
 #include "load/provenance.hpp"
 #include "load/user_items.hpp"
 #include "load/value_checks.hpp"
@@ -256,7 +255,7 @@ void warn_of_recent_popularity(const Model& model, const MetricValues& values,
   const double simple = recent->at(name);
   const double own = values.find(name).value_or(1.0);
   if (own > simple || own == 1.0 || simple == 0.0) return;
-  const bool was_chosen = json_flag(model.config_json, "/model/auto").value_or(false);
+  const bool was_chosen = model.config->model.automatic;
   log.warn(fmt::format("the model does not beat recent popularity: its {} is {:.4f}, against {:.4f}; {}", name, own,
                        simple,
                        was_chosen ? "try a shorter model.trend, or run `concerto tune`"

@@ -9,8 +9,8 @@
 
 #include "concerto/base/error.hpp"
 
+#include "base/json_text.hpp"
 #include "events/interactions.hpp"
-#include "load/json_text.hpp"
 #include "recommend/request/audience.hpp"
 #include "recommend/request/list_resolver.hpp"
 #include "serve/answers/browsing.hpp"

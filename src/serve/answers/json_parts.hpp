@@ -7,7 +7,7 @@
 #include <fmt/compile.h>
 #include <fmt/format.h>
 
-#include "load/json_text.hpp"
+#include "base/json_text.hpp"
 #include "recommend/catalog.hpp"
 
 namespace concerto::serve {

@@ -22,7 +22,6 @@
 #include "io/storage/remote_directory.hpp"
 #include "io/storage/requests.hpp"
 #include "io/storage/storage.hpp"
-#include "load/provenance.hpp"
 #include "recommend/lists.hpp"
 #include "serve/views/model_views.hpp"
 
@@ -77,7 +76,7 @@ struct LoadedModel {
 /// Returns the training time in seconds since 1970, or nullopt for models in format 1, which do not record it.
 std::optional<std::int64_t> time_of_training(const Model& model) {
   std::tm time{};
-  std::istringstream text(concerto::time_of_training(model.trained_json));
+  std::istringstream text(model.trained.time_of_training());
   return text >> std::get_time(&time, "%Y-%m-%dT%H:%M:%S") ? std::optional<std::int64_t>(timegm(&time)) : std::nullopt;
 }
 

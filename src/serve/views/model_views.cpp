@@ -201,7 +201,7 @@ class FilteredView final : public View {
         model_(std::move(model)),
         catalog_(model_->catalog().model(), model_->catalog().shape(0).rank, rules, log, before) {
     overlap = model_->overlap;
-    mark = event_cursors_of(catalog_.model().trained_json);
+    mark = event_cursors_of(catalog_.model().trained);
     event_values = event_values_of(catalog_.model());
     if (!catalog_.model().item_counts.empty()) (void)catalog_.popular();
   }

@@ -319,7 +319,7 @@ bool LiveEvents::is_stale() const {
 
 void LiveEvents::add_metrics(PrometheusText& text, const View* served) const {
   const EventCursor model = served != nullptr ? store_.model_cursor(served->mark) : EventCursor();
-  const std::uint64_t skipped = served != nullptr ? event_notes_of(served->catalog().model().trained_json).skipped : 0;
+  const std::uint64_t skipped = served != nullptr ? served->catalog().model().trained.skipped_events : 0;
   text.family("event_store_up", "1 if the event store can be read and written; otherwise 0.").add(!is_stale());
   const std::scoped_lock lock(mutex_);
   text.family("events_recorded_total", "Number of events that this server has committed.").add(counts_.events);

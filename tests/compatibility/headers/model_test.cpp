@@ -37,8 +37,8 @@ concerto::Model small_model() {
   model.values_ignored = false;
   model.lowest_value = 1.0F;
   model.highest_value = 5.0F;
-  model.config_json = R"({"model":{"rank":3}})";
-  model.metrics_json = R"({"rmse":0.5})";
+  model.config = concerto::StoredConfig(R"({"model":{"rank":3}})");
+  model.metrics = {{"rmse", 0.5}};
   return model;
 }
 
@@ -76,8 +76,8 @@ TEST(Models, AreWrittenLoadedAndExported) {
   EXPECT_EQ(loaded.lowest_value, 1.0F);
   EXPECT_EQ(loaded.highest_value, 5.0F);
   EXPECT_FALSE(loaded.values_ignored);
-  EXPECT_EQ(loaded.config_json, model.config_json);
-  EXPECT_EQ(loaded.metrics_json, model.metrics_json);
+  EXPECT_EQ(loaded.config.json(), model.config.json());
+  EXPECT_EQ(loaded.metrics, model.metrics);
 
   concerto::export_model(loaded, concerto::ExportFormat::kNpy, scratch / "npy");
   concerto::export_model(loaded, concerto::ExportFormat::kText, scratch / "text");

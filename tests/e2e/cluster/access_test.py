@@ -14,7 +14,7 @@ from training_jobs import train_command
 
 AUDITED = ("security.audit_log=audit.log", "emulation.pace=20", "cluster.dead_after_ms=60000",
            "replication.control=manual")
-SNAPSHOTS = ("output.snapshots=snaps", "output.snapshot_every=2", "output.snapshot_keep=1000")
+SNAPSHOTS = ("output.checkpoints=snaps", "output.checkpoint_every=2", "output.checkpoint_keep=1000")
 ELASTIC = ("--max-restarts", 0, "--min-ranks", 1, "--max-ranks", 4)
 
 
@@ -188,7 +188,7 @@ class AccessTest(ElasticJobsTest):
         self.assert_records("opened: ", "snapshot: ", "model: .*out/model", "closed: ")
         self.verify("first.json", "report.json")
         (self.scratch / "audit.log").unlink()
-        self.train(0, *settings, *SNAPSHOTS, "output.snapshots=others")
+        self.train(0, *settings, *SNAPSHOTS, "output.checkpoints=others")
         self.verify("report.json")
         self.assertIn("the log was rewritten", self.verify("first.json", status=2).stderr)
 

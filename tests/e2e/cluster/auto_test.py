@@ -138,7 +138,8 @@ class ImplicitAuto(ElasticJobsTest):
     @long_only
     def test_the_new_layout_outlives_a_lost_worker_and_a_rollback(self):
         self.use_shape(3000, 100)
-        job = self.start_training("output.snapshots=snaps", "output.snapshot_every=2", "output.snapshot_keep=1000",
+        job = self.start_training("output.checkpoints=snaps", "output.checkpoint_every=2",
+                                  "output.checkpoint_keep=1000",
                                   options=("--max-restarts", 1, "--min-ranks", 1))
         snapshot = job.await_line(r"snapshot (\S+) is written", since=0)[1]
         self.control("rollback", snapshot)
@@ -151,7 +152,7 @@ class ImplicitAuto(ElasticJobsTest):
         job.await_epoch()
         job.stop()
         self.assertEqual(self.reported("final_level", "layout", "ranks"), ("eventual", "replicated", 3))
-        job = self.start_job(2, AUTO, *ENDLESS, "output.snapshots=snaps", "output.model=resumed", "--resume")
+        job = self.start_job(2, AUTO, *ENDLESS, "output.checkpoints=snaps", "output.model=resumed", "--resume")
         job.await_epoch()
         job.stop()
         self.assertEqual(self.reported("level", "layout"), ("strong", "partitioned"))

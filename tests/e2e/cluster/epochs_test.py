@@ -66,7 +66,7 @@ class EpochsTest(ElasticJobsTest):
         self.assertFalse(any(one.get("loss") for one in self.read_json("report.json")["epochs"][:-1]))
 
     def test_records_and_the_best_epoch_outlive_the_coordinator_and_a_stop(self):
-        settings = (MANUAL, *OVERFITTING, "solver.stop_after=100000", "output.snapshots=snapshots")
+        settings = (MANUAL, *OVERFITTING, "solver.stop_after=100000", "output.checkpoints=snapshots")
         job = self.start_job(3, *settings, "emulation.pace=10", options=SURVIVING)
         job.await_line("epoch 12/")
         self.signal_rank(0)

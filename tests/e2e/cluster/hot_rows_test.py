@@ -5,7 +5,7 @@ import unittest
 from elastic_jobs import ElasticJobsTest
 
 HOT = ("replication.items.hot.rows=0.05", "replication.items.hot.max_lag=0")
-SNAPSHOTS = ("output.snapshots=snapshots", "output.snapshot_every=2")
+SNAPSHOTS = ("output.checkpoints=snapshots", "output.checkpoint_every=2")
 
 
 class HotRowsTest(ElasticJobsTest):
@@ -40,7 +40,7 @@ class HotRowsTest(ElasticJobsTest):
         self.signal_rank(0)
         job.await_end(1, 137)
         epochs = f"solver.epochs={len(job.lines) + 10}"  # more than were done
-        self.assertIn("resum", self.train(0, *common, epochs, "output.snapshot_every=1h", "--resume"))
+        self.assertIn("resum", self.train(0, *common, epochs, "output.checkpoint_every=1h", "--resume"))
         resumed = self.rmse()
         self.train(0, "solver.kind=als", "solver.epochs=8")
         self.assertLess(resumed, 1.15 * self.rmse())

@@ -75,7 +75,7 @@ class JobFeaturesTest(ElasticJobsTest):
     def test_a_run_resumes_from_a_checkpoint(self):
         self.train(0, "solver.epochs=20")
         loss = self.final()["loss"]
-        snapshots = ("output.snapshots=snaps", "output.snapshot_every=4")
+        snapshots = ("output.checkpoints=snaps", "output.checkpoint_every=4")
         self.train(2, *snapshots, *PARTITIONED, "solver.epochs=8")
         self.assertIn("data.item_features was", self.train(0, *snapshots, "data.item_features=", "--resume", status=2))
         self.train(3, *snapshots, *PARTITIONED, "solver.epochs=20", "--resume")

@@ -146,7 +146,8 @@ class RunningJobTest(ElasticJobsTest):
         job.stop()
 
     def test_a_rollback_is_done_or_refused(self):
-        job = self.start_job(2, *PACED, "output.snapshots=kept", "output.snapshot_every=2", "output.snapshot_keep=1000")
+        job = self.start_job(2, *PACED, "output.checkpoints=kept", "output.checkpoint_every=2",
+                             "output.checkpoint_keep=1000")
         self.await_that((self.scratch / "kept" / "000001-epoch-2").exists, "a snapshot")
         self.assertIn("999999", self.control("rollback", 999999, status=2).stderr)
         self.assertEqual(self.control("rollback", "000001-epoch-2").stdout, "rolled back to 000001-epoch-2\n")

@@ -160,7 +160,7 @@ class LevelsTest(LaunchingTest):
 
     def test_paced_steps_and_logs_of_versions_are_for_ranks_and_reported(self):
         asked = ("--set", "emulation.pace=1.5", "--set", "emulation.slow_ranks=1", "--set", "emulation.slow_factor=3",
-                 "--set", "output.versions=versions")
+                 "--set", "output.factor_log=versions")
         for level in ("strong", "eventual"):
             with self.subTest(level=level):
                 finished = self.train(3, "als", level, epochs=4, options=asked)
@@ -172,7 +172,8 @@ class LevelsTest(LaunchingTest):
                 self.assertEqual(sorted(path.name for path in (self.scratch / "versions").iterdir()),
                                  [f"rank-{rank}.versions" for rank in range(3)])
                 shutil.rmtree(self.scratch / "versions")
-        for key, option in (("emulation.pace", "emulation.pace=2"), ("output.factor_log", "output.versions=versions")):
+        for key, option in (("emulation.pace", "emulation.pace=2"), ("output.factor_log",
+                                                                     "output.factor_log=versions")):
             alone = subprocess.run([PROGRAM, "train", "run.toml", "--set", option], cwd=self.scratch, text=True,
                                    capture_output=True, timeout=60, env=clean_environment())
             self.assertEqual(alone.returncode, 2)

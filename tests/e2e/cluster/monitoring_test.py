@@ -80,7 +80,7 @@ class MonitoringTest(ElasticJobsTest):
                                        delta=1e-6 if level == "strong" else 0.5)
 
     def test_a_restart_and_a_change_of_level_are_shown(self):
-        job = self.start_job(2, "emulation.pace=20", "replication.control=manual", "output.snapshots=snaps",
+        job = self.start_job(2, "emulation.pace=20", "replication.control=manual", "output.checkpoints=snaps",
                              options=("--metrics-listen", "localhost:0"))
         port = self.port_of(job)
         job.await_epoch()

@@ -10,7 +10,7 @@ from long_runs import long_only
 from training_jobs import CONFIG
 
 PARTITIONED = ("replication.layout=partitioned", "solver.inner=cg", "solver.accelerate=false")
-SNAPSHOTS = ("output.snapshots=snaps", "output.snapshot_every=2")
+SNAPSHOTS = ("output.checkpoints=snaps", "output.checkpoint_every=2")
 # Each worker of four holds 20 MB of users, and a checkpoint takes several batches.
 WIDE = ("model.rank=512", "solver.inner=cg", "solver.cg_steps=1")
 

@@ -88,7 +88,7 @@ class PreparingTest(ElasticJobsTest):
                 self.write("train.csv", [line.replace("article-", item) for line in interactions(60_000, 1, user)[1:]
                                          if not line.startswith("0")])
                 self.train(0, IMPLICIT)
-                server = Server(self, "out/model", "--events", f"{number}.db")
+                server = Server(self, "out/model", "--event-store", f"{number}.db")
                 for erased in (3, 900):
                     server.answer(f"/users/{user.format(erased)}", method="DELETE")
                 server.answer("/interactions", [{"user": who, "item": what, "value": 2, "time": "2001-12-01"}

@@ -87,7 +87,7 @@ class ScaleTest(TrainingJobsTest):
                       ["model.loss=softmax", "solver.negatives=32", *SHOP],
                       ["data.validation=0.1", "solver.stop_after=1", "solver.refit=true"],
                       [*FILES, "solver.refit=true"],
-                      ["output.snapshots=snapshots"], ["replication.placement=leased"], ["replication.control=auto"],
+                      ["output.checkpoints=snapshots"], ["replication.placement=leased"], ["replication.control=auto"],
                       ["model.auto=true", "data.item_features=items.csv", "compute.memory_limit_bytes=100000000"],
                       [*RATINGS, "solver.kind=als"], [*RATINGS, "solver.kind=sgd"],
                       [*RATINGS, "solver.kind=sgd", "replication.level=bounded"]]):
@@ -128,7 +128,7 @@ class ScaleTest(TrainingJobsTest):
     @long_only
     def test_an_event_store(self):
         self.call(PROGRAM, "train", "data", "--objective", "implicit", "--out", "served")
-        server = Server(self, "served", "--events", "events.db")
+        server = Server(self, "served", "--event-store", "events.db")
         server.answer("/interactions", [{"user": "visitor", "item": "1"}])
         server.stop()
         self.expect_no_growth("data.event_store=events.db", *SHOP)

@@ -84,7 +84,8 @@ class SimulatedGpuTest(SimulatedJobs):
         settings = ("data.train=text/train.txt", "data.validation=text/test.txt", "solver.stop_after=2",
                     "solver.epochs=8", "model.regularization=0.001")
         self.assertEqual(self.train(2, *settings, *REPLICATED), self.train(1, *settings))
-        settings = (*PARTITIONED, "solver.accelerate=false", "output.snapshots=snapshots", "output.snapshot_every=2")
+        settings = (*PARTITIONED, "solver.accelerate=false", "output.checkpoints=snapshots",
+                    "output.checkpoint_every=2")
         self.train(2, *settings, "solver.epochs=2")
         arguments, environment = self.job(2, (*settings, "solver.epochs=4"), "late", ())
         finished = self.launch(*arguments, "--resume", environment=environment)
@@ -96,8 +97,8 @@ class SimulatedGpuTest(SimulatedJobs):
         self.make_data()
         for workers, settings in variants((1, IMPLICIT), long=[(1, SGD), (2, REPLICATED)]):
             with self.subTest(workers=workers, settings=settings):
-                settings = (*settings, "solver.epochs=5", f"output.snapshots=snapshots{workers}{len(settings)}",
-                            "output.snapshot_every=3")
+                settings = (*settings, "solver.epochs=5", f"output.checkpoints=snapshots{workers}{len(settings)}",
+                            "output.checkpoint_every=3")
                 expected = self.train(workers, *settings)[0]
                 arguments, environment = self.job(workers, settings, "late", ())
                 finished = self.launch(*arguments, "--resume", environment=environment)

@@ -20,7 +20,7 @@ output = {model = "out/model", report = "report.json"}
 """
 REPLICATED = ("replication.layout=replicated", "replication.collective=factors")
 PARTITIONED = ("replication.layout=partitioned",)
-SNAPSHOTS = ("output.snapshots=snaps", "output.snapshot_every=8")
+SNAPSHOTS = ("output.checkpoints=snaps", "output.checkpoint_every=8")
 
 
 def clicks(users=1500, groups=40, size=25):
@@ -100,7 +100,7 @@ class SoftmaxTest(ElasticJobsTest):
 
     def test_a_resumed_run_takes_unset_hyperparameters_from_its_checkpoint(self):
         for ranks, loss, key in ((0, "squared", "regularization"), (2, "softmax", "temperature")):
-            folder = (f"output.snapshots={loss}", SNAPSHOTS[1])
+            folder = (f"output.checkpoints={loss}", SNAPSHOTS[1])
             self.train(ranks, *folder, f"model.loss={loss}", f"model.{key}=0.31", "model.defaults=auto")
             expected = self.factors()
             self.assertNotIn("comparing", self.train(ranks, *folder, "model.loss=auto", "--resume"))
@@ -124,7 +124,7 @@ class SoftmaxTest(ElasticJobsTest):
         self.assertEqual(len(items), 10)
         (self.scratch / "history.txt").write_text("new i900\nnew i51\n")
         explained = self.call(PROGRAM, "explain", "out/model", "--user", "new", "--item", "i60", "--history",
-                              "history.txt", "--format", "json")
+                              "history.txt", "--output-format", "json")
         near, far = json.loads(explained.stdout)["entries"]
         self.assertEqual((near["item"], far["item"]), ("i51", "i900"))
         self.assertGreater(near["cosine"], far["cosine"] + 0.3)

@@ -67,7 +67,8 @@ class WideDataTest(ElasticJobsTest):
         self.train(0, *settings, "solver.epochs=6")
         expected = self.final()
         for epochs, ranks in ((2, 3), (4, 0), (6, 2)):
-            self.train(ranks, *settings, "output.snapshots=snaps", "output.snapshot_every=2", f"solver.epochs={epochs}",
+            self.train(ranks, *settings, "output.checkpoints=snaps", "output.checkpoint_every=2",
+                       f"solver.epochs={epochs}",
                        "--resume")
         self.assertEqual(self.read_json("report.json")["snapshots"]["resumed_epoch"], 4)
         self.expect_near(self.final(), expected, 2e-4)

@@ -14,11 +14,11 @@ data = {train = "data", test = "data"}
 model = {defaults = "fixed", rank = 6, regularization = 0.05, biases = true}
 solver = {epochs = 4, inner = "cholesky"}
 compute = {backend = "cpu", threads = 1, deterministic = true}
-output = {model = "model", snapshots = "snaps", snapshot_every = 1, snapshot_keep = 10}
+output = {model = "model", checkpoints = "snaps", checkpoint_every = 1, checkpoint_keep = 10}
 """
 KEY = ("--at-rest-key", "key")
 PREPARE = ("prepare", "ratings.csv", "--split", 0.1, "--threads", 2)
-PLAIN = ("data.train=plain-data", "data.test=plain-data", "output.model=plain", "output.snapshots=plain-snaps")
+PLAIN = ("data.train=plain-data", "data.test=plain-data", "output.model=plain", "output.checkpoints=plain-snaps")
 FOLDERS = ("data", "model", "snaps")
 HEADER_BYTES = 1536
 
@@ -62,7 +62,7 @@ class AtRestTest(LaunchingTest):
 
     def factors(self, model, *key):
         shutil.rmtree(self.scratch / "exported", ignore_errors=True)
-        self.call("export", model, "--format", "npy", "--out", "exported", *key)
+        self.call("export", model, "--output-format", "npy", "--out", "exported", *key)
         found = {name: content for name, content in self.files("exported").items() if name.endswith(".npy")}
         self.assertGreaterEqual(len(found), 2)
         return found
@@ -94,12 +94,13 @@ class AtRestTest(LaunchingTest):
         self.assertTrue(b"customer" in b"".join(self.files("plain").values()))
         self.assertIn("NOT encrypted", self.call("key", "show", "plain").stdout)
         self.assertTrue(self.factors("model", *KEY) == self.factors("plain"))
-        self.assertIn("NOT encrypted", self.call("export", "model", "--format", "text", "--out", "text", *KEY).stderr)
+        self.assertIn("NOT encrypted", self.call("export", "model", "--output-format", "text", "--out", "text",
+                                                 *KEY).stderr)
         for command in ("recommend {} --users all --top 3 --exclude {}", "evaluate {} --data {} --metrics rmse",
                         "similar {} --items 1"):
             self.assertEqual(self.call(*command.format("model", "data").split(), *KEY).stdout,
                              self.call(*command.format("plain", "plain-data").split()).stdout)
-        self.call("snapshot", "verify", "snaps", *KEY)
+        self.call("checkpoint", "verify", "snaps", *KEY)
 
     def test_a_key_comes_from_a_file_a_command_or_the_environment(self):
         self.train(CONCERTO_AT_REST_KEY="command:echo >> asked; cat key")
@@ -119,7 +120,8 @@ class AtRestTest(LaunchingTest):
         self.call(*PREPARE, "--out", "plain-data")
         self.assertRegex(self.train(*KEY, *PLAIN), "plain-data contains .* NOT encrypted")
         self.new_key("other")
-        self.assertIn("key change", self.train("--at-rest-key", "other", *PLAIN[:2], "output.snapshots=new", status=2))
+        self.assertIn("key change", self.train("--at-rest-key", "other", *PLAIN[:2], "output.checkpoints=new",
+                                               status=2))
 
     def test_data_that_went_through_the_disk_is_encrypted(self):
         items, limit = (1_000_000, 320_000_000) if IS_SANITIZED else (200_000, 64_000_000)
@@ -129,7 +131,7 @@ class AtRestTest(LaunchingTest):
         self.assert_encrypted("spilled")
         for data, key in (("spilled", KEY), ("whole", ())):
             self.train(f"data.train={data}", f"data.test={data}", f"output.model=of-{data}", "solver.epochs=1",
-                       f"output.snapshots=snaps-{data}", *key)
+                       f"output.checkpoints=snaps-{data}", *key)
         self.assertTrue(self.factors("of-spilled", *KEY) == self.factors("of-whole"))
 
     def test_ranks_read_their_part_and_resume_from_the_snapshots_of_others(self):
@@ -144,21 +146,21 @@ class AtRestTest(LaunchingTest):
     def test_versions_are_encrypted_and_get_no_plain_one(self):
         self.train_plain()
         self.train("output.tag=a", *KEY)
-        self.train("output.tag=b", "output.snapshots=more", "model.warm_start=model@a", *KEY)
+        self.train("output.tag=b", "output.checkpoints=more", "model.warm_start=model@a", *KEY)
         self.assert_encrypted("model")
         self.assertRegex(self.call("versions", "model", *KEY).stdout, r"(?s)\ba\b.*\bb\b")
         self.assertTrue(self.factors("model@a", *KEY) == self.factors("plain"))
         self.assertIn("the new files would not be",
-                      self.train(*PLAIN, "output.snapshots=none", "output.model=model", "output.tag=c", status=2))
+                      self.train(*PLAIN, "output.checkpoints=none", "output.model=model", "output.tag=c", status=2))
         self.assert_encrypted("model")
 
     def test_a_missing_or_wrong_key_is_one_error_that_says_a_lost_key_is_final(self):
         self.train(*KEY)
         self.new_key("other")
         before = self.files()
-        for command in ("inspect model", "inspect data", "recommend model --users all", "snapshot verify snaps",
-                        "evaluate model --data ratings.csv", "export model --format npy --out exported",
-                        "train run.toml --set output.model=new --set output.snapshots=new-snaps",
+        for command in ("inspect model", "inspect data", "recommend model --users all", "checkpoint verify snaps",
+                        "evaluate model --data ratings.csv", "export model --output-format npy --out exported",
+                        "train run.toml --set output.model=new --set output.checkpoints=new-snaps",
                         "key change model --to other"):
             for key in ((), ("--at-rest-key", "other")):
                 with self.subTest(command=command, key=key):
@@ -174,15 +176,15 @@ class AtRestTest(LaunchingTest):
         self.assertIn("the new files would not be", self.call(*PREPARE, "--out", "data", status=2).stderr)
         for ranks in (0, 2):
             self.assertIn("the new files would not be",
-                          self.train(*PLAIN, "output.snapshots=none", "output.model=model", status=2, ranks=ranks))
+                          self.train(*PLAIN, "output.checkpoints=none", "output.model=model", status=2, ranks=ranks))
             self.assertIn("is encrypted",
-                          self.train(*PLAIN, "output.snapshots=snaps", "--resume", status=2, ranks=ranks))
-        self.train(*PLAIN, "output.snapshots=snaps", status=2)
-        self.assertIn("unencrypted factors", self.train("output.versions=blocks", *KEY, status=2, ranks=2))
+                          self.train(*PLAIN, "output.checkpoints=snaps", "--resume", status=2, ranks=ranks))
+        self.train(*PLAIN, "output.checkpoints=snaps", status=2)
+        self.assertIn("unencrypted factors", self.train("output.factor_log=blocks", *KEY, status=2, ranks=2))
         for source, problem in (("command:cat key; exit 3", "status 3"), ("command:true", "not a valid key"),
                                 ("absent", "absent")):
             self.assertIn(problem, self.call(*PREPARE, "--out", "new", "--at-rest-key", source, status=2).stderr)
-            self.assertIn(problem, self.train(*PLAIN, "output.model=new", "output.snapshots=none", status=2,
+            self.assertIn(problem, self.train(*PLAIN, "output.model=new", "output.checkpoints=none", status=2,
                                               CONCERTO_AT_REST_KEY=source))
         self.assertTrue(self.files() == before)
 

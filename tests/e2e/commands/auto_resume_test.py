@@ -4,7 +4,7 @@ import unittest
 
 from training_jobs import TrainingJobsTest
 
-SETTINGS = ("solver.epochs=6", "solver.kind=als", "output.snapshots=snaps", "output.snapshot_every=2")
+SETTINGS = ("solver.epochs=6", "solver.kind=als", "output.checkpoints=snaps", "output.checkpoint_every=2")
 
 
 class AutoResumeTest(TrainingJobsTest):

@@ -112,7 +112,8 @@ class BadInputTest(ProgramTest):
 
     def test_compressed_files(self):
         packed = gzip.compress(GOOD.encode())
-        for name, content in (("truncated", packed[:len(packed) // 2]), ("altered", packed[:60] + b"\x55" * 20 + packed[80:])):
+        for name, content in (("truncated", packed[:len(packed) // 2]), ("altered",
+                                                                         packed[:60] + b"\x55" * 20 + packed[80:])):
             with self.subTest(name):
                 (self.scratch / "ratings.txt.gz").write_bytes(content)
                 self.refuse(["train", "run.toml", *settings(data={"train": "ratings.txt.gz"})], ["ratings.txt.gz"])
@@ -125,9 +126,11 @@ class BadInputTest(ProgramTest):
 
     def test_a_full_output_is_an_error_unless_the_result_is_in_files(self):
         self.run_well("train", "run.toml")
-        commands = (["similar", "model", "--items", "1"], ["recommend", "model", "--users", "all"], ["inspect", "model"],
+        commands = (["similar", "model", "--items", "1"], ["recommend", "model", "--users", "all"], ["inspect",
+                                                                                                     "model"],
                     ["evaluate", "model", "--data", "ratings.txt"], ["prepare", "ratings.txt", "--out", "prepared"],
-                    ["export", "model", "--format", "npy", "--out", "exported"], ["--help"], ["train", "run.toml"],
+                    ["export", "model", "--output-format", "npy", "--out", "exported"], ["--help"], ["train",
+                                                                                                     "run.toml"],
                     ["synth", "--users", 9, "--items", 9, "--entries", 20, "--out", "generated"])
         for command in commands:
             with self.subTest(command[0]), open("/dev/full", "w") as full:
@@ -142,7 +145,7 @@ class BadInputTest(ProgramTest):
     def test_models(self):
         self.run_well("train", "run.toml", "--set", "output.keep_seen=false")  # Not every command reads seen items.
         commands = (["inspect", "model"], ["recommend", "model", "--users", "1"], ["similar", "model", "--items", "1"],
-                    ["export", "model", "--format", "npy", "--out", "exported"],
+                    ["export", "model", "--output-format", "npy", "--out", "exported"],
                     ["evaluate", "model", "--data", "ratings.txt", "--metrics", "rmse"],
                     ["train", "run.toml", *settings(model={"warm_start": "model"}, output={"model": "second"})])
         for file in sorted((self.scratch / "model").iterdir()):
@@ -158,7 +161,8 @@ class BadInputTest(ProgramTest):
                             self.refuse(command, ["model"])
             file.write_bytes(content)
         self.run_well("inspect", "model")
-        self.refuse(["train", "run.toml", *settings(model={"warm_start": "model", "rank": 5}, output={"model": "second"})],
+        self.refuse(["train", "run.toml", *settings(model={"warm_start": "model", "rank": 5},
+                                                    output={"model": "second"})],
                     ["model.warm_start"])
 
     def test_prepared_directories(self):

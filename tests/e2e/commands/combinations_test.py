@@ -201,7 +201,7 @@ class CombinationsTest(ProgramTest):
             with self.subTest(name):
                 self.train(*kind)
                 rules, store = ("--catalog", "items.csv", "--cap", "genre=3"), f"{number}.db"
-                server = Server(self, "m", *rules, "--events", store)
+                server = Server(self, "m", *rules, "--event-store", store)
                 reasons = server.answer("/explain?user=u2&items=i14&top=3")["items"][0]["because"]
                 for one, line in zip(reasons, self.lines("explain", "m", "--user=u2", "--item=i14", "--top=3"),
                                      strict=True):
@@ -216,7 +216,7 @@ class CombinationsTest(ProgramTest):
                                           self.lines("recommend", "m", *rules, "--recent", "recent.csv")])
                 if number % 2 == 0:
                     self.train(*kind, f"data.event_store={store}", *JOBS[list(JOBS)[number // 2 % 4]])
-                self.run_well("update", "m", "--events", store, "--out", "m")
+                self.run_well("update", "m", "--event-store", store, "--out", "m")
                 history = server.answer("/history?user=u9005&strong")["items"]
                 self.assertEqual(["recent" in one for one in history], [False] * 3)
                 self.assertEqual(self.call("recommend", "m", "--users", "u1").returncode, 2)

@@ -10,7 +10,7 @@ from program import PROGRAM, SECONDS, ProgramTest
 
 TRAIN = ("train", "data/train.txt", "--objective", "implicit", "--out", "m", "--report", "report.json",
          "--set", "compute.backend=cpu")
-CHECKPOINTS = ("output.snapshots=snapshots", "output.snapshot_every=1", "output.snapshot_keep=20")
+CHECKPOINTS = ("output.checkpoints=snapshots", "output.checkpoint_every=1", "output.checkpoint_keep=20")
 
 
 class ConvergenceTest(ProgramTest):

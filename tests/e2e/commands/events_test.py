@@ -75,7 +75,7 @@ class EventsTest(ProgramTest):
     def test_weight_zero_is_seen_and_a_skipped_event_is_not(self):
         self.log("log.csv", [*events(), (41, 1, "view"), (41, 2, "dislike"), (41, 3, "search"), (41, "", "search")])
         self.train("log.csv", *EVENTS)
-        listed = json.loads(self.run_well("recommend", "model", "--users", 41, "--top", 30, "--format", "json"))
+        listed = json.loads(self.run_well("recommend", "model", "--users", 41, "--top", 30, "--output-format", "json"))
         self.assertEqual({int(entry["item"]) for entry in listed["items"]}, set(range(3, 31)))
 
     def test_a_test_file_may_list_only_pairs(self):

@@ -224,7 +224,7 @@ class FirstModelTest(ProgramTest):
             ("train --factor 8", "; did you mean --factors?"),
             ("train --lambda 1", "; did you mean --regularization?"),
             ("recommend m --output x", "; did you mean --out?"),
-            ("snapshot list c --jsn", "; did you mean --json?"),
+            ("checkpoint list c --jsn", "; did you mean --json?"),
             ("train --quiet --colour", "train has no option --colour"),
             ("train --seed 1", "; did you mean --set model.seed=VALUE?"),
             ("train --test-size 0.1", "; did you mean --split?"),
@@ -245,16 +245,17 @@ class FirstModelTest(ProgramTest):
         self.assertRegex(self.error_of("train", "ratings.csv", "--out", "m", "--solver", "ials++"),
                          '^--solver .*"subspace"')
 
-    def test_former_names_work_but_are_not_shown(self):
-        for option, name in (("--input-format", "checkpoint"), ("--format", "snapshot")):
-            config = self.config_of("ratings.csv", "--out", "m", option, "text", "--set", f"output.{name}s={name}",
-                                    "--set", f"output.{name}_every=5")
-            self.assertEqual((config["data"]["format"], config["output"]["snapshots"]), ("text", name))
-            self.assertIn("used by --resume", self.run_well(name, "list", name))
-        lists = ("recommend", "m", "--users", "all")
-        self.assertEqual(self.run_well(*lists, "--output-format", "csv"), self.run_well(*lists, "--format", "csv"))
-        self.assertIn("output.snapshot_every", self.run_well("inspect", "m"))  # Programs read these names.
-        for words in ("--help", "train --help", "train --list-keys", "export --help", "serve --help", "snapshot -h"):
+    def test_former_names_lead_to_the_present_ones(self):
+        train = "train ratings.csv --out m"
+        for words, name in ((f"{train} --format text", "--input-format"), ("export m --format npy", "--output-format"),
+                            ("snapshot list s", "checkpoint"), ("serve m --snapshots s", "--checkpoints"),
+                            (f"{train} --set output.snapshots=s", "output.checkpoints"),
+                            (f"{train} --set output.snapshot_every=1", "output.checkpoint_every"),
+                            (f"{train} --set output.snapshot_keep=1", "output.checkpoint_keep"),
+                            (f"{train} --set output.versions=v", "output.factor_log")):
+            self.assertRegex(self.error_of(*words.split()), f"(did you mean| is) {name}")
+        for words in ("--help", "train --help", "train --list-keys", "export --help", "serve --help",
+                      "checkpoint -h"):
             self.assertNotRegex(self.run_well(*words.split()), r"(?i)snapshot|--format|output\.versions")
 
     def test_a_misleading_file_name_gets_a_warning(self):
@@ -262,9 +263,9 @@ class FirstModelTest(ProgramTest):
         for name, options, warning in (
             ("x.csv", [], "--output-format csv"),
             ("X.JSON", [], "--output-format json"),
-            ("x.parquet", ["--format", "tsv"], "tab-separated"),
-            ("x.tsv", ["--format", "csv"], "--output-format tsv"),
-            ("x.csv", ["--format", "csv"], None),
+            ("x.parquet", ["--output-format", "tsv"], "tab-separated"),
+            ("x.tsv", ["--output-format", "csv"], "--output-format tsv"),
+            ("x.csv", ["--output-format", "csv"], None),
             ("x.tsv", [], None),
             ("x.txt", [], None),
         ):
@@ -286,10 +287,10 @@ class FirstModelTest(ProgramTest):
                 self.run_well(*command, "--write-header"), header.replace(",", "\t") + self.run_well(*command)
             )
             self.assertEqual(
-                self.run_well(*command, "--write-header", "--format", "csv"),
-                header + self.run_well(*command, "--format", "csv"),
+                self.run_well(*command, "--write-header", "--output-format", "csv"),
+                header + self.run_well(*command, "--output-format", "csv"),
             )
-            self.assertIn("JSON has no header", self.error_of(*command, "--write-header", "--format", "json"))
+            self.assertIn("JSON has no header", self.error_of(*command, "--write-header", "--output-format", "json"))
         self.error_of("recommend", "m", "--users", "nobody", "--write-header")
 
     def test_every_command_is_in_a_group_and_has_an_example(self):

@@ -132,13 +132,14 @@ class IdsTest(ProgramTest):
         self.assertEqual((said["user_ids"], said["item_ids"]), (sorted(ODD_USERS), sorted(ODD_ITEMS, key=str.encode)))
         pairs = {(user, item) for user in ODD_USERS for item in ODD_ITEMS}
         for name, separator in (("tsv", "\t"), ("csv", ",")):
-            text = self.run_well("recommend", "model", "--users", "all", "--format", name)
+            text = self.run_well("recommend", "model", "--users", "all", "--output-format", name)
             self.assertEqual({tuple(row[:2]) for row in csv.reader(io.StringIO(text), delimiter=separator)}, pairs)
-        lists = map(json.loads, self.run_well("recommend", "model", "--users", "all", "--format", "json").splitlines())
+        lists = map(json.loads, self.run_well("recommend", "model", "--users", "all", "--output-format",
+                                              "json").splitlines())
         self.assertEqual({(one["id"], place["item"]) for one in lists for place in one["items"]}, pairs)
         for user in ODD_USERS:
             self.assertEqual(len(self.recommended("--users", user)), len(ODD_ITEMS))
-        self.run_well("export", "model", "--format", "text", "--out", "exported")
+        self.run_well("export", "model", "--output-format", "text", "--out", "exported")
         with open(self.scratch / "exported/items.txt", newline="") as file:
             self.assertEqual({row[0] for row in csv.reader(file, delimiter="\t")}, set(ODD_ITEMS))
         self.assertFalse((self.scratch / "x").exists())

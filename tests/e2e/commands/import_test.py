@@ -30,13 +30,13 @@ class ImportTest(ProgramTest):
                           *own)
             for form in ("npy", "text"):
                 with self.subTest(objective=objective, form=form):
-                    self.run_well("export", "trained", "--format", form, "--out", form)
+                    self.run_well("export", "trained", "--output-format", form, "--out", form)
                     self.assertIn("30 users and 19 items with 4 factors",
                                   self.run_well("import", form, "--out", "imported", *common, *own))
                     for who in (["--users", "all", "--include-seen"], ["--history", "data.csv"]):
                         self.assertEqual(self.run_well("recommend", "imported", *who),
                                          self.run_well("recommend", "trained", *who))
-                    self.run_well("export", "imported", "--format", form, "--out", f"{form}-again")
+                    self.run_well("export", "imported", "--output-format", form, "--out", f"{form}-again")
                     self.assertEqual(self.digests(f"{form}-again"), self.digests(form))
 
     def test_text_needs_no_other_files_and_ratings_are_not_clipped(self):
@@ -71,7 +71,7 @@ class ImportTest(ProgramTest):
             self.assertIn(message, self.error_of("factors"))
         self.write_factors("a\t1\t2\n")
         self.run_well("import", "factors", "--out", "model")
-        self.run_well("export", "model", "--format", "npy", "--out", "arrays")
+        self.run_well("export", "model", "--output-format", "npy", "--out", "arrays")
         self.write("arrays/item_ids.txt", "x\n")
         self.assertIn("1 ids for 2 rows", self.error_of("arrays"))
         array = self.scratch / "arrays/users.npy"

@@ -153,12 +153,12 @@ class ListsTest(ProgramTest):
 
     def test_files_are_written_whole_or_not_at_all(self):
         self.run_well("recommend", "model", "--users", "u1", "--out", "lists.tsv")
-        self.run_well("export", "model", "--format", "safetensors", "--out", "factors")
+        self.run_well("export", "model", "--output-format", "safetensors", "--out", "factors")
         before = {name: (self.scratch / name).read_bytes() for name in self.names() if (self.scratch / name).is_file()}
         self.run_well("train", "run.toml", *settings(output={"model": "bigger"}, model={"rank": 16}))
         for words in (["recommend", "bigger", "--users", "all", "--out", "lists.tsv"],
                       ["similar", "bigger", "--items", "all", "--out", "lists.tsv"],
-                      ["export", "bigger", "--format", "safetensors", "--out", "factors"]):
+                      ["export", "bigger", "--output-format", "safetensors", "--out", "factors"]):
             finished = self.limited(*words)
             self.assertEqual(finished.returncode, 1, finished.stderr)
             after = {name: (self.scratch / name).read_bytes() for name in before}

@@ -48,7 +48,7 @@ class PermissionsTest(ProgramTest):
                     "of_prepared": ("train", "prepared", *SMALL),
                     "warm": ("train", "more.csv", *SMALL, "--set", "model.warm_start=m"),
                     "updated": ("update", "m", "more.csv"),
-                    "exported": ("export", "versioned", "--format", "npy"),
+                    "exported": ("export", "versioned", "--output-format", "npy"),
                     "lists.tsv": ("recommend", "m", "--users", "all")}
         for out, command in commands.items():
             with self.subTest(out):

@@ -64,7 +64,8 @@ class PipelineTest(ProgramTest):
         inspected = self.run_well("inspect", "model")
         self.assertIn("1500 (indices from 0)", inspected)
         self.assertIn("model.rank", inspected)
-        similar = [line.split("\t") for line in self.run_well("similar", "model", "--items", 5, "--top", 3).splitlines()]
+        similar = [line.split("\t") for line in self.run_well("similar", "model", "--items", 5, "--top",
+                                                              3).splitlines()]
         self.assertEqual([line[0] for line in similar], ["5"] * 3)
         self.assertTrue(all(line[1] != "5" and -1.0 <= float(line[2]) <= 1.0 for line in similar))
 
@@ -74,7 +75,8 @@ class PipelineTest(ProgramTest):
         self.assertEqual(report["config"]["compute"]["backend"], "auto")
         for key in ("cpu", "threads", "instruction_set", "memory_bytes", "concerto_version"):
             self.assertTrue(report["machine"][key], key)
-        entries = {name: len((self.scratch / "data" / f"{name}.txt").read_text().splitlines()) for name in ("train", "test")}
+        entries = {name: len((self.scratch / "data" / f"{name}.txt").read_text().splitlines()) for name in ("train",
+                                                                                                            "test")}
         self.assertEqual(report["data"]["train_entries"], entries["train"])
         self.assertEqual(report["data"]["test_entries"], entries["test"])
         self.assertEqual(report["data"]["items"], 600)
@@ -113,12 +115,12 @@ class PipelineTest(ProgramTest):
         self.assertTrue(all(line.split("\t")[1] not in seen[user] for line in folded))
 
     def check_export(self):
-        self.run_well("export", "model", "--format", "npy", "--out", "exported")
+        self.run_well("export", "model", "--output-format", "npy", "--out", "exported")
         shape, values = read_npy(self.scratch / "exported" / "items.npy")
         self.assertEqual(shape, (600, 12))
-        self.run_well("export", "model", "--format", "safetensors", "--out", "model.safetensors")
+        self.run_well("export", "model", "--output-format", "safetensors", "--out", "model.safetensors")
         self.assertTrue((self.scratch / "model.safetensors").is_file())
-        self.run_well("export", "model", "--format", "text", "--out", "text")
+        self.run_well("export", "model", "--output-format", "text", "--out", "text")
         first = next(path for path in (self.scratch / "text").iterdir() if path.name.startswith("items"))
         numbers = first.read_text().splitlines()[0].split()
         self.assertEqual(numbers[0], "0")
@@ -130,9 +132,11 @@ class PipelineTest(ProgramTest):
         self.train()
         self.run_well("prepare", "data/train.txt", "--test", "data/test.txt", "--out", "prepared")
         self.assertIn("held out", self.run_well("inspect", "prepared"))
-        self.train(*settings(data={"train": "prepared", "test": ""}, output={"model": "mapped", "report": "mapped.json"}))
+        self.train(*settings(data={"train": "prepared", "test": ""}, output={"model": "mapped",
+                                                                             "report": "mapped.json"}))
         self.assertEqual(self.digests("model"), self.digests("mapped"))
-        metrics = [json.loads((self.scratch / name).read_text())["final"]["metrics"] for name in ("report.json", "mapped.json")]
+        metrics = [json.loads((self.scratch / name).read_text())["final"]["metrics"] for name in ("report.json",
+                                                                                                  "mapped.json")]
         self.assertEqual(metrics[0], metrics[1])
         evaluated = [self.run_well("evaluate", "model", "--data", data, "--exclude", train, "--metrics", "ndcg@10")
                      for data, train in (("data/test.txt", "data/train.txt"), ("prepared", "prepared"))]
@@ -158,7 +162,8 @@ class PipelineTest(ProgramTest):
         common = ("evaluate", "model", "--data", "data/test.txt", "--exclude", "old.txt", "--metrics", "rmse,recall@20")
         self.run_well(*common, "--report", "without.json")
         self.run_well(*common, "--history", "new.txt", "--report", "with.json")
-        without, folded = (json.loads((self.scratch / f"{name}.json").read_text())["final"] for name in ("without", "with"))
+        without, folded = (json.loads((self.scratch / f"{name}.json").read_text())["final"] for name in ("without",
+                                                                                                         "with"))
         self.assertGreater(without["evaluated"]["unknown_users"], 100)
         self.assertEqual(folded["evaluated"]["unknown_users"], 0)
         self.assertGreater(folded["folded_in_users"], 100)

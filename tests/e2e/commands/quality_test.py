@@ -124,7 +124,8 @@ class QualityTest(ProgramTest):
         lines = [line.split("\t") for line in finished.stdout.splitlines()]
         self.assertEqual(len(lines), 3)
         self.assertTrue(all(item.startswith("g0-") for item, _ in lines), lines)
-        answer = json.loads(self.run_well("explain", "model", "--user", "u000", "--item", "g0-01", "--format", "json",
+        answer = json.loads(self.run_well("explain", "model", "--user", "u000", "--item", "g0-01", "--output-format",
+                                          "json",
                                           "--top", "100"))
         self.assertAlmostEqual(sum(entry["adds"] for entry in answer["entries"]), answer["score"], places=4)
         (self.scratch / "clicks.csv").unlink()
@@ -144,7 +145,8 @@ class QualityTest(ProgramTest):
         self.assertIn("g2-", self.run_well("recommend", "model", "--history", "new.csv", "--top", "1"))
         self.train(*settings(model={"half_life": '"30 days"'}))
         known = self.run_well("recommend", "model", "--users", "u000", "--top", "1").split()
-        answer = json.loads(self.run_well("explain", "model", "--user", "u000", "--item", known[1], "--format", "json"))
+        answer = json.loads(self.run_well("explain", "model", "--user", "u000", "--item", known[1], "--output-format",
+                                          "json"))
         self.assertAlmostEqual(answer["score"], float(known[2]), delta=0.02)
 
     def test_prepared_data_can_be_weighed_by_age(self):

@@ -8,7 +8,7 @@ import unittest
 from launching import clean_environment
 from training_jobs import TrainingJobsTest, train_command
 
-SNAPSHOTS = ("output.snapshots=out/snaps", "output.snapshot_every=2")
+SNAPSHOTS = ("output.checkpoints=out/snaps", "output.checkpoint_every=2")
 EXACT = ("solver.inner=cholesky", "compute.deterministic=true")
 
 
@@ -53,7 +53,7 @@ class ResumeTest(TrainingJobsTest):
         self.assert_as_undisturbed(0, *EXACT, self.resume(2, *EXACT))
 
     def test_a_signal_leaves_a_snapshot_of_the_kept_epoch(self):
-        settings = ("solver.kind=sgd", "output.snapshots=out/snaps")
+        settings = ("solver.kind=sgd", "output.checkpoints=out/snaps")
         for ranks, level in ((0, "strong"), (2, "strong"), (2, "bounded")):
             with self.subTest(ranks=ranks, level=level):
                 if ranks == 0:
@@ -74,7 +74,7 @@ class ResumeTest(TrainingJobsTest):
                 shutil.rmtree(self.scratch / "out/snaps")
 
     def check_killed_level(self, *settings, **how):
-        process = self.start_ranks(2, *SNAPSHOTS, "output.snapshot_every=30", *settings, **how)
+        process = self.start_ranks(2, *SNAPSHOTS, "output.checkpoint_every=30", *settings, **how)
         self.await_words(process, "is written")
         ranks = self.await_files("pid.0", "pid.1")
         self.signal_rank(1, signal.SIGSTOP)  # or it might have ended by itself when its turn comes

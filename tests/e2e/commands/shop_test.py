@@ -294,7 +294,7 @@ class AutoTest(ShopTest):
     @long_only
     def test_jobs_and_resumed_runs_make_the_same_choices(self):
         options = ("--auto", *CATALOG, "--split", "14d")
-        checkpoints = ("--set", "output.snapshots=checkpoints", "--set", "output.snapshot_every=4")
+        checkpoints = ("--set", "output.checkpoints=checkpoints", "--set", "output.checkpoint_every=4")
         alone = self.train(*options, *checkpoints)
         reports = [self.train(*options, "--set", f"replication.{setting}", workers=2)
                    for setting in ("layout=partitioned", "level=bounded")]

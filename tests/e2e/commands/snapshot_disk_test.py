@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Snapshots on a disk that fails, under a process that is killed at each call, and `concerto snapshot`."""
+"""Snapshots on a disk that fails, under a process that is killed at each call, and `concerto checkpoint`."""
 import json
 import os
 import pathlib
@@ -37,7 +37,7 @@ class SnapshotDiskTest(ProgramTest):
         self.scratch = self.scene.work
 
     def answer(self, command, *name):
-        return json.loads(self.run_well("snapshot", command, SNAPSHOTS, *name, "--json"))
+        return json.loads(self.run_well("checkpoint", command, SNAPSHOTS, *name, "--json"))
 
     def refused(self, words, *arguments):
         finished = self.call(*arguments)
@@ -83,44 +83,45 @@ class SnapshotDiskTest(ProgramTest):
         self.assertEqual((sum(result["outcomes"].values()), result["wrong"]), (24, []))
 
     def test_list_show_and_verify(self):
-        self.assertRegex(self.run_well("snapshot", "list", SNAPSHOTS), f"{SECOND} .* used by --resume\n{FIRST} ")
-        self.assertRegex(self.run_well("snapshot", "show", SNAPSHOTS), r"(?s)epoch +2\n.*model.rank +5\n")
+        self.assertRegex(self.run_well("checkpoint", "list", SNAPSHOTS), f"{SECOND} .* used by --resume\n{FIRST} ")
+        self.assertRegex(self.run_well("checkpoint", "show", SNAPSHOTS), r"(?s)epoch +2\n.*model.rank +5\n")
         shown = self.answer("show", 1)
         self.assertEqual((shown["name"], shown["epoch"], shown["config"]["model"]["rank"]), (FIRST, 1, 5))
         self.assertEqual(shown["bytes"], sum(4 * table["rows"] * table["width"] for table in shown["tables"]))
         part = self.scratch / SNAPSHOTS / SECOND / "part-0.bin"
         part.write_bytes(part.read_bytes()[::-1])
-        finished = self.call("snapshot", "verify", SNAPSHOTS)
+        finished = self.call("checkpoint", "verify", SNAPSHOTS)
         self.assertEqual(finished.returncode, 2)
         self.assertRegex(finished.stdout, f"{SECOND} +corrupt: .*part-0.bin: rows 0 to .*\n{FIRST} +intact\n")
         os.truncate(part, 3)
         self.assertEqual(self.answer("list")["resume"], FIRST)
-        self.refused("has 3 bytes instead of", "snapshot", "show", SNAPSHOTS, SECOND)
-        self.refused(f"no checkpoint named 9 (available: {SECOND}, {FIRST})", "snapshot", "rollback", SNAPSHOTS, 9)
-        self.refused("not a directory", "snapshot", "list", "absent")
-        self.refused("is a single checkpoint", "snapshot", "verify", f"{SNAPSHOTS}/{FIRST}")
-        self.refused("contains no checkpoints", "snapshot", "verify", ".")
+        self.refused("has 3 bytes instead of", "checkpoint", "show", SNAPSHOTS, SECOND)
+        self.refused(f"no checkpoint named 9 (available: {SECOND}, {FIRST})", "checkpoint", "rollback", SNAPSHOTS, 9)
+        self.refused("not a directory", "checkpoint", "list", "absent")
+        self.refused("is a single checkpoint", "checkpoint", "verify", f"{SNAPSHOTS}/{FIRST}")
+        self.refused("contains no checkpoints", "checkpoint", "verify", ".")
 
     def test_a_rollback_has_happened_or_has_not(self):
-        self.run_well("train", "../run.toml", "--resume", "--set", "output.snapshot_keep=3")
+        self.run_well("train", "../run.toml", "--resume", "--set", "output.checkpoint_keep=3")
         for call, taken in enumerate((THIRD, THIRD, THIRD, FIRST), 1):
             shutil.copytree(self.scratch / SNAPSHOTS, self.scratch / f"copy.{call}")
-            killed = self.scene.call(f"snapshot rollback copy.{call} 1", f"kill {call} copy.")
+            killed = self.scene.call(f"checkpoint rollback copy.{call} 1", f"kill {call} copy.")
             self.assertEqual(killed.returncode, -signal.SIGKILL)
-            self.assertEqual(json.loads(self.run_well("snapshot", "verify", f"copy.{call}", "--json"))["resume"], taken)
+            self.assertEqual(json.loads(self.run_well("checkpoint", "verify", f"copy.{call}", "--json"))["resume"],
+                             taken)
         self.assertEqual(self.answer("rollback", 1), {"resume": FIRST, "set_aside": [SECOND, THIRD]})
         self.scene.resume(FIRST)
         self.assertEqual([one["name"] for one in self.answer("list")["snapshots"] if one["set_aside"]], [THIRD, SECOND])
 
     def test_the_folder_of_a_running_job_is_only_read(self):
-        train = ("train", "../run.toml", "--set", "output.snapshots=live", "--set", "solver.epochs=1000000",
-                 "--set", "output.snapshot_keep=1000000")
+        train = ("train", "../run.toml", "--set", "output.checkpoints=live", "--set", "solver.epochs=1000000",
+                 "--set", "output.checkpoint_keep=1000000")
         running = self.start(*train)
         self.assertTrue(any(f"{FIRST} is written" in line for line in running.stderr))
         running.send_signal(signal.SIGSTOP)
-        self.refused("a running job is writing checkpoints", "snapshot", "rollback", "live", 1)
+        self.refused("a running job is writing checkpoints", "checkpoint", "rollback", "live", 1)
         self.refused("another run is writing checkpoints", *train, "--resume")
-        self.run_well("snapshot", "verify", "live", 1)
+        self.run_well("checkpoint", "verify", "live", 1)
 
 
 if __name__ == "__main__":

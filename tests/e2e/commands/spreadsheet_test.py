@@ -49,11 +49,11 @@ class SpreadsheetTest(ProgramTest):
         self.train(["=ann", "007"], IDS)
         for command in (["recommend", "m", "--users", "all", "--include-seen"], ["similar", "m", "--items", "all"],
                         ["explain", "m", "--user", "007", "--item", "007"]):
-            text = self.run_well(*command, "--top", 99, "--format", "csv", "--write-header")
+            text = self.run_well(*command, "--top", 99, "--output-format", "csv", "--write-header")
             header, *rows = csv.reader(io.StringIO(text))
             rows = [[*row[:-1], float(row[-1])] for row in rows]
             for flags, expected in (([], rows), (["--write-header"], [header, *rows])):
-                finished = self.call(*command, "--top", 99, "--format", "excel", "--out", "top.xlsx", *flags)
+                finished = self.call(*command, "--top", 99, "--output-format", "excel", "--out", "top.xlsx", *flags)
                 self.assertNotIn("warning", finished.stderr)
                 self.assertEqual(self.cells("top.xlsx"), expected)
             if command[0] == "recommend":
@@ -61,7 +61,7 @@ class SpreadsheetTest(ProgramTest):
 
     def test_ids_with_control_characters_and_ids_that_do_not_fit(self):
         self.train(["ann", "bob"], ["mug", "cap"])
-        command = ["recommend", "m", "--fallback", "popular", "--top", "1", "--format", "excel"]
+        command = ["recommend", "m", "--fallback", "popular", "--top", "1", "--output-format", "excel"]
         self.run_well(*command, "--users", " a\r\nb\x01", "--out", "top.xlsx")
         self.assertEqual(self.cells("top.xlsx")[0][0], " a\r\nb\x01")
         for user, message in (("x" * 32768, "at most 32,767"), (os.fsdecode(b"caf\xe9"), "not valid UTF-8")):
@@ -71,7 +71,8 @@ class SpreadsheetTest(ProgramTest):
     @long_only
     def test_more_rows_than_a_sheet_holds(self):
         self.train([f"u{k}" for k in range(1025)] * 2, [f"i{k}" for k in range(1100)])
-        said = self.refused("recommend", "m", "--users", "all", "--top", 1024, "--format", "excel", "--out", "top.xlsx")
+        said = self.refused("recommend", "m", "--users", "all", "--top", 1024, "--output-format", "excel", "--out",
+                            "top.xlsx")
         self.assertIn("1,048,576 rows", said)
         self.assertNotIn("top.xlsx", self.names())
 
@@ -80,10 +81,10 @@ class SpreadsheetTest(ProgramTest):
         command = ["recommend", "m", "--users", "all"]
         self.assertIn("pass --output-format excel", self.call(*command, "--out", "top.xlsx").stderr)
         for name in ("top.csv", "top.xls", "top"):
-            self.assertIn("ends in .xlsx", self.call(*command, "--format", "excel", "--out", name).stderr)
+            self.assertIn("ends in .xlsx", self.call(*command, "--output-format", "excel", "--out", name).stderr)
 
         def write_to(output):
-            return subprocess.run([PROGRAM, *command, "--format", "excel"], cwd=self.scratch, stdout=output,
+            return subprocess.run([PROGRAM, *command, "--output-format", "excel"], cwd=self.scratch, stdout=output,
                                   stderr=subprocess.PIPE, check=False, timeout=60)
 
         self.assertEqual(write_to(subprocess.PIPE).stdout, (self.scratch / "top").read_bytes())
@@ -100,7 +101,7 @@ class SpreadsheetTest(ProgramTest):
         self.train(["ann", "bob"], ["mug", "cap"])
         formulas = ["=1+1", "+1", "@x", "-x", "-1+2", "-inf"]
         for user in [*formulas, "-1", "-1.5", "-1e5", "-", "a=b", "007"]:
-            finished = self.call("recommend", "m", f"--users={user}", "--fallback", "popular", "--format", "csv")
+            finished = self.call("recommend", "m", f"--users={user}", "--fallback", "popular", "--output-format", "csv")
             self.assertEqual([line.split(",")[0] for line in finished.stdout.splitlines()], [user, user])
             self.assertEqual(finished.stderr.count("as a formula"), int(user in formulas), user)
         self.assertNotIn("formula", self.call("recommend", "m", "--users==1+1", "--fallback", "popular").stderr)

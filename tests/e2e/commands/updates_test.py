@@ -276,7 +276,7 @@ class OverlapTest(ModelTest):
 
     def test_a_resumed_warm_start_does_not_undo_an_update(self):
         warm = ("train", "train.csv", *USUAL, "--epochs", 10**6, "--out", "plain", "--set", "model.warm_start=plain",
-                "--set", "output.snapshots=checkpoints")
+                "--set", "output.checkpoints=checkpoints")
 
         def interrupt(*words):
             process, said = self.start(*warm, *words), ""

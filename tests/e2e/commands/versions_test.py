@@ -60,7 +60,7 @@ class VersionsTest(ProgramTest):
 
         def answers(model):
             said = [self.run_well(command, model, *words) for command, *words in commands]
-            self.run_well("export", model, "--format", "npy", "--out", "exported")
+            self.run_well("export", model, "--output-format", "npy", "--out", "exported")
             return [*said, self.digests("exported")]
         self.train(None)
         plain, files = answers("m"), self.digests("m", leave_out=())

@@ -57,7 +57,7 @@ class KeepingTest(TrainingJobsTest):
         self.await_kept(bounded, "out/model.partial")
         self.assertLess(self.rmse("out/model.partial"), 1.1 * self.rmse("whole"))
         # Only a snapshot tells that the slowest rank has come so far.
-        eventual = self.lose(1, "replication.level=eventual", "output.snapshots=snaps", "output.snapshot_every=20",
+        eventual = self.lose(1, "replication.level=eventual", "output.checkpoints=snaps", "output.checkpoint_every=20",
                              after="is written")
         self.await_kept(eventual, "out/model.partial")
         self.assertLess(self.rmse("out/model.partial"), 1.1 * self.rmse("whole"))

@@ -26,7 +26,7 @@ class LateRanksTest(ElasticJobsTest):
         self.assertTrue(self.factors(final["model"]) == self.factors("whole"))
 
     def test_the_report_tells_of_the_time_before_its_writer_joined(self):
-        job = self.start_job(3, PACED, "output.tag=monday", "output.snapshots=snaps", "output.snapshot_every=2")
+        job = self.start_job(3, PACED, "output.tag=monday", "output.checkpoints=snaps", "output.checkpoint_every=2")
         job.await_line("epoch 10/")
         for rank in (1, 0):
             self.restart(job, rank)

@@ -34,7 +34,8 @@ class EarlyLossTest(PartitionedSgdTest):
     def lose_a_worker_before_it_publishes(self, *settings):
         """Checks the model and the first checkpoint, which is taken right after the loss. Returns the log."""
         self.use_tall_data(2000, 60000)  # enough blocks that some go to a worker without their replica
-        settings = (*SGD, "output.snapshots=snaps", "output.snapshot_every=1", "output.snapshot_keep=1000", *settings)
+        settings = (*SGD, "output.checkpoints=snaps", "output.checkpoint_every=1", "output.checkpoint_keep=1000",
+                    *settings)
         # The others wait after one sweep, when the initial values still count as a current copy.
         job = self.start_job(4, *settings, *STUCK, "replication.level=bounded", "replication.max_lag=0",
                              options=NO_RESTARTS)
@@ -47,7 +48,7 @@ class EarlyLossTest(PartitionedSgdTest):
         self.assertEqual(self.zero_users("out/model.partial"), 0)
 
         first = min(self.scratch.glob("snaps/0*-epoch-*")).name
-        self.call(PROGRAM, "snapshot", "rollback", "snaps", first)
+        self.call(PROGRAM, "checkpoint", "rollback", "snaps", first)
         self.train(0, *settings, f"solver.epochs={int(first.split('-')[2])}", "output.model=out/first", "--resume")
         self.assertEqual(self.zero_users("out/first"), 0)
         return said

@@ -59,8 +59,8 @@ class RecoveryTest(ElasticJobsTest):
         self.assertEqual([membership["blocks_recomputed"], membership["blocks_restored"]], [0, 0])
 
     def test_sgd_without_replicas_takes_the_lost_users_from_a_snapshot(self):
-        job = self.start_endless(2, (*SGD, "replication.replicas=1", "output.snapshots=snaps",
-                                     "output.snapshot_every=2"), epochs=8)
+        job = self.start_endless(2, (*SGD, "replication.replicas=1", "output.checkpoints=snaps",
+                                     "output.checkpoint_every=2"), epochs=8)
         self.signal_rank(1)
         self.await_ranks(job, 1)
         job.stop()

@@ -22,7 +22,7 @@ class RefitTest(ElasticJobsTest):
 
     def test_early_stopping_sets_the_epochs_of_the_refit(self):
         stopping = ("solver.stop_after=2", "solver.epochs=200", "model.regularization=0.005")
-        self.train(3, *REFIT, *EXACT, *stopping, "output.snapshots=snaps", "output.snapshot_every=1")
+        self.train(3, *REFIT, *EXACT, *stopping, "output.checkpoints=snaps", "output.checkpoint_every=1")
         self.assert_as_in_one_process(*stopping)
         job, alone = self.read_json("report.json"), self.read_json("alone.json")
         self.assertEqual(job["final"]["ended"], "early")

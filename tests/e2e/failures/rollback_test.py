@@ -6,7 +6,7 @@ import unittest
 from elastic_jobs import ElasticJobsTest
 from launching import PROGRAM
 
-SNAPSHOTS = ("output.snapshots=snaps", "output.snapshot_every=2", "output.snapshot_keep=1000")
+SNAPSHOTS = ("output.checkpoints=snaps", "output.checkpoint_every=2", "output.checkpoint_keep=1000")
 EXACT = ("solver.inner=cholesky", "compute.deterministic=true")
 PACED = "emulation.pace=20"
 WRITTEN = r"snapshot (\d+-epoch-\d+) is written"
@@ -37,9 +37,10 @@ class RollbackTest(ElasticJobsTest):
         self.control("rollback", first)
         self.signal_rank(0)
         self.await_snapshot_by(job, 1, 2, after=later)
-        self.assertIn("concerto job rollback", self.call(PROGRAM, "snapshot", "rollback", "snaps", 1, status=2).stderr)
+        self.assertIn("concerto job rollback", self.call(PROGRAM, "checkpoint", "rollback", "snaps", 1,
+                                                         status=2).stderr)
         job.stop()
-        self.call(PROGRAM, "snapshot", "verify", "snaps")
+        self.call(PROGRAM, "checkpoint", "verify", "snaps")
         names = {path.name for path in (self.scratch / "snaps").iterdir()}
         self.assertLessEqual({first, f"{later}.set-aside"}, names)
         self.assertEqual([name for name in names if name.startswith(".")], [".lock"])

@@ -60,7 +60,7 @@ class StatusesTest(ElasticJobsTest):
                 with self.subTest(ranks=ranks, name=name):
                     shutil.rmtree(self.scratch / "snaps", ignore_errors=True)
                     finished = self.with_fault(f"enospc {4 if name == 'snaps' else 1} {name}", self.training(
-                        ranks, "--page", "run.html", "output.snapshots=snaps", "output.snapshot_every=1"))
+                        ranks, "--page", "run.html", "output.checkpoints=snaps", "output.checkpoint_every=1"))
                     self.assertIn("warning: ", finished.stderr)
                     self.assertEqual((self.scratch / name).exists(), name == "snaps")
                     self.assert_replaced(finished)
@@ -131,7 +131,7 @@ class StatusesTest(ElasticJobsTest):
         key = ("--at-rest-key", "old.key")
         self.call(PROGRAM, "prepare", "text/train.txt", "--test", "text/test.txt", "--out", "data", *key)
         self.train(0, "solver.epochs=1", *key)
-        job = self.start_job(2, "output.snapshots=snaps", "output.snapshot_every=1", *key)
+        job = self.start_job(2, "output.checkpoints=snaps", "output.checkpoint_every=1", *key)
         job.await_line("snapshot .* is written")
         for path in ("out/model", "out", "snaps", "data"):
             refused = self.call(PROGRAM, "key", "change", path, *key, "--to", "new.key", status=2)

@@ -75,8 +75,8 @@ class TakeOverTest(ElasticJobsTest):
         self.assertEqual(report["membership"]["blocks_recomputed"], int(blocks))
 
     def test_users_without_a_copy_come_from_the_last_snapshot(self):
-        job = self.start_trained(2, *BOUNDED, *SGD, "replication.replicas=1", "output.snapshots=snapshots",
-                                 f"output.snapshot_every={TRAINED}", options=NO_RESTARTS)
+        job = self.start_trained(2, *BOUNDED, *SGD, "replication.replicas=1", "output.checkpoints=snapshots",
+                                 f"output.checkpoint_every={TRAINED}", options=NO_RESTARTS)
         while not any(self.scratch.glob("snapshots/0*-epoch-*")):
             self.assertLess(job.await_epoch(), 200 * TRAINED, "no snapshot is taken")
         self.signal_rank(0)
@@ -86,8 +86,8 @@ class TakeOverTest(ElasticJobsTest):
     @long_only
     def test_a_fifth_rank_takes_its_share_and_no_more(self):
         solver = ("solver.kind=subspace", "solver.slice=3")
-        job = self.start_trained(4, *BOUNDED, *solver, "output.versions=versions")
-        fifth = self.join(*BOUNDED, *solver, "output.versions=versions")
+        job = self.start_trained(4, *BOUNDED, *solver, "output.factor_log=versions")
+        fifth = self.join(*BOUNDED, *solver, "output.factor_log=versions")
         fifth.await_line("training continues with 5 workers")
         report, _ = self.finish(job, *solver)
         fifth.await_end(4)

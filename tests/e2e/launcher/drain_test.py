@@ -9,7 +9,7 @@ from launching import clean_environment
 from long_runs import long_only
 
 EPOCHS = 400
-SETTINGS = (f"solver.epochs={EPOCHS}", "solver.kind=als", "solver.inner=cholesky", "output.snapshots=out/snapshots",
+SETTINGS = (f"solver.epochs={EPOCHS}", "solver.kind=als", "solver.inner=cholesky", "output.checkpoints=out/snapshots",
             "cluster.dead_after_ms=60000", "--auto-resume")
 
 
@@ -56,7 +56,7 @@ class DrainTest(ElasticJobsTest):
         self.assertEqual(report["snapshots"]["resumed_epoch"], len(stopped["epochs"]))
         self.assertEqual([epoch["epoch"] for epoch in report["epochs"]], list(range(1, EPOCHS + 1)))
         self.assertEqual(stopped["membership"]["ranks_lost"], 0)
-        self.train(0, *SETTINGS, "output.model=out/alone", "output.snapshots=")
+        self.train(0, *SETTINGS, "output.model=out/alone", "output.checkpoints=")
         self.assertTrue(self.factors() == self.factors("out/alone"))
         return stopped
 

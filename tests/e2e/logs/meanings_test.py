@@ -76,10 +76,10 @@ class ReturnsTest(LogTest):
     def test_posted_returns_are_netted_by_the_next_update(self):
         entries = self.train(self.log("bought.csv", self.bought, QUANTITIES), WEIGHTS)["data"]["train_entries"]
         user, item, *_ = self.bought[0]
-        server = Server(self, "m", "--events", "events.db")
+        server = Server(self, "m", "--event-store", "events.db")
         server.answer("/interactions", [{"user": user, "item": item, "value": -500}])
         self.assertEqual(len(server.answer(f"/recommend?user={user}&level=strong")["items"]), 10)
-        self.run_well("update", "m", "--events", "events.db", "--out", "m")
+        self.run_well("update", "m", "--event-store", "events.db", "--out", "m")
         self.assertEqual(self.json("m/manifest.json")["trained"]["entries"], entries - 1)
 
 

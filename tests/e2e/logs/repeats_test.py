@@ -58,7 +58,7 @@ class RepeatsTest(LogTest):
     def test_updates_and_events_advance_the_counts(self):
         self.train("log.csv", "--repeats", out="plain")
         self.train("log.csv", *COUNTS)
-        server = Server(self, "m", "--events", "events.db")
+        server = Server(self, "m", "--event-store", "events.db")
         before = {one["item"]: one["score"] for one in server.answer("/recommend?user=c1&top=240")["items"]}
         last = list(before)[-1]
         server.answer("/interactions", [{"user": "c1", "item": last, "time": day(k)} for k in (120, 120, 121, 122)])

@@ -85,7 +85,7 @@ class CatalogTest(ProgramTest):
         self.assertCountEqual([one["user"] for one in audience], scores)
         for one, best in zip(audience, sorted(scores.values(), reverse=True), strict=True):
             self.assertAlmostEqual(one["score"], best, places=4)
-        printed = json.loads(self.run_well("audience", "m", "--items", "i7", "--format", "json"))
+        printed = json.loads(self.run_well("audience", "m", "--items", "i7", "--output-format", "json"))
         self.assertEqual([one["user"] for one in printed["users"]], [one["user"] for one in audience[:10]])
 
     def test_approximate_lists_reach_their_overlap_and_do_not_depend_on_other_requests(self):

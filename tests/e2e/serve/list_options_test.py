@@ -153,7 +153,7 @@ class ListOptionsTest(ProgramTest):
         self.run_well("train", "train.csv", "--objective", "implicit", "--factors", 16, "--user-features", "users.csv",
                       "--out", "f")
         self.write("h.csv", "user,item\nu1203,i1\nstranger,i1\n")
-        lines = self.run_well("recommend", "f", "--history", "h.csv", "--format", "json").splitlines()
+        lines = self.run_well("recommend", "f", "--history", "h.csv", "--output-format", "json").splitlines()
         lists = {one["id"]: one["items"] for one in map(json.loads, lines)}
         server = Server(self, "f")
         features = next(row for row in csv.DictReader((self.scratch / "users.csv").read_text().splitlines())

@@ -33,7 +33,7 @@ class PagesTest(ProgramTest):
     def test_a_person_explores_the_model_with_a_token(self):
         self.write("items.csv", (self.scratch / "items.csv").read_text().replace("The story", MARKUP))
         token = self.run_well("token", "new", "tokens", "person", "--role", "writer").strip()
-        server = Server(self, "m", "--catalog", "items.csv", "--tokens", "tokens", "--events", "events.db")
+        server = Server(self, "m", "--catalog", "items.csv", "--tokens", "tokens", "--event-store", "events.db")
         page = self.browser
 
         def assert_shows(selector, path):

@@ -53,7 +53,7 @@ class ServeJobTest(ElasticJobsTest):
 
     def read_amid_a_kill(self, level, *settings):
         """By level, how many reads were so many states behind."""
-        job = self.start_job(4, PACED, "output.versions=log", f"replication.level={level}", *settings,
+        job = self.start_job(4, PACED, "output.factor_log=log", f"replication.level={level}", *settings,
                              options=("--max-restarts", 0, "--min-ranks", 2))
         server = self.serve(job)
         answers, refusals = {level: [] for level in LEVELS}, []
@@ -124,8 +124,8 @@ class ServeJobTest(ElasticJobsTest):
                     self.assertEqual(rows_in(answer), rows_in(Server(self, "out/model").answer(question)))
 
     def test_a_snapshot_stays_and_a_rollback_is_followed(self):
-        job = self.start_job(2, PACED, *EXACT, "output.snapshots=snaps", "output.snapshot_every=2",
-                             "output.snapshot_keep=1000", options=("--min-ranks", 1))
+        job = self.start_job(2, PACED, *EXACT, "output.checkpoints=snaps", "output.checkpoint_every=2",
+                             "output.checkpoint_keep=1000", options=("--min-ranks", 1))
         name, epoch = job.await_line(r"snapshot (\d+-epoch-(\d+)) is written").groups()
         server = self.serve(job)
         question = f"/factors?users={IDS}&items={IDS}"

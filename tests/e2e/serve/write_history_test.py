@@ -85,10 +85,10 @@ class WriteHistoryTest(ProgramTest):
                       "--set", "model.values=weight", "--set", "output.tag=first")
 
     def serve(self, store, port, *words):
-        return Server(self, "m", "--events", store, "--threads", 1, *words, listen=f"127.0.0.1:{port}")
+        return Server(self, "m", "--event-store", store, "--threads", 1, *words, listen=f"127.0.0.1:{port}")
 
     def update(self, store, tag):
-        self.run_well("update", "m", "--events", store, "--out", "m", "--tag", tag)
+        self.run_well("update", "m", "--event-store", store, "--out", "m", "--tag", tag)
 
     def fail_over(self, witness, store, ports, kill):
         """Loses events and an erasure. In two of three cases, the model learns them first."""

@@ -14,7 +14,7 @@ from catalogs import write_catalog
 from program import ProgramTest
 from serving import Server
 
-EVENTS = ("--events", "events.db")
+EVENTS = ("--event-store", "events.db")
 
 
 def items(answer):
@@ -121,11 +121,11 @@ class WritesTest(ProgramTest):
             settings = ("--set", "model.half_life=10d", "--split", "2d")
             self.train(*settings, data="all.csv")
             expected = self.digests("m")
-            server = Server(self, "m", "--events", f"{unit}.db")
+            server = Server(self, "m", "--event-store", f"{unit}.db")
             server.answer("/interactions", [dict(zip(("user", "item", "time"), one, strict=True))
                                             for one in lines[700:]])
             server.answer("/users/5", method="DELETE")
-            self.train(*settings, "--events", f"{unit}.db", data="early.csv")
+            self.train(*settings, "--event-store", f"{unit}.db", data="early.csv")
             self.assertEqual(self.digests("m"), expected)
 
     def test_an_id_with_leading_zeros_is_never_taken_for_an_integer(self):
@@ -155,9 +155,9 @@ class WritesTest(ProgramTest):
     def test_an_erasure_covers_the_writes_that_wait_on_another_server(self):
         self.train()
         database = self.enterContext(postgres.Postgres())
-        Server(self, "m", "--events", database.url).stop()
+        Server(self, "m", "--event-store", database.url).stop()
         database.query("DROP TABLE concerto_erasure_times")  # The next server adds it to such a store.
-        one, other = (Server(self, "m", "--events", database.url) for _ in range(2))
+        one, other = (Server(self, "m", "--event-store", database.url) for _ in range(2))
         database.query("ALTER TABLE concerto_events ADD CONSTRAINT blocked CHECK (item_id <> 'i1')")
         one.ask("/interactions?eventual", clicks("u0", "i1") + clicks("new", "i1"))
         time.sleep(1)
@@ -170,8 +170,8 @@ class WritesTest(ProgramTest):
     def test_a_resumed_run_reads_the_events_that_it_began_with(self):
         self.train()
         server = Server(self, "m", *EVENTS)
-        words = ("train", "train.csv", *EVENTS, "--out", "m", "--set", "output.snapshots=checkpoints",
-                 "--set", "output.snapshot_every=1")
+        words = ("train", "train.csv", *EVENTS, "--out", "m", "--set", "output.checkpoints=checkpoints",
+                 "--set", "output.checkpoint_every=1")
         for item, more in (("i1", ("--epochs", 2)), ("i2", ("--epochs", 4, "--resume"))):
             server.answer("/interactions", clicks("new", item))
             server.answer(f"/users/u{item[1:]}", method="DELETE")
@@ -205,10 +205,10 @@ class WritesTest(ProgramTest):
                          [True, False])
         server.answer("/interactions", clicks("u1", "i2") + clicks("new", "i2"))
         self.update()
-        refused = self.call("serve", "m", "--events", "typo.db", "--listen", "127.0.0.1:0")
+        refused = self.call("serve", "m", "--event-store", "typo.db", "--listen", "127.0.0.1:0")
         self.assertEqual(refused.returncode, 2)
         self.run_well("store", "adopt", "typo.db", re.search(r"store adopt typo.db (\w+)", refused.stderr)[1])
-        self.run_well("update", "m", "--events", "typo.db", "--out", "m")
+        self.run_well("update", "m", "--event-store", "typo.db", "--out", "m")
         self.update()
         histories = server.answer("/history?users=u1,new&strong")["results"]
         self.assertEqual([one["items"] for one in histories], [[{"item": "i2", "value": 4}]] * 2)
@@ -255,7 +255,8 @@ class WritesTest(ProgramTest):
     def test_postgresql_that_is_down_frozen_or_slow_to_commit(self):
         self.train()
         database = self.enterContext(postgres.Postgres())
-        one, other = (Server(self, "m", "--events", database.url, "--time-limit", limit) for limit in ("1s", "60s"))
+        one, other = (Server(self, "m", "--event-store", database.url, "--time-limit", limit) for limit in ("1s",
+                                                                                                            "60s"))
         for fail, recover in ((database.kill, database.start),
                               (lambda: database.signal(signal.SIGSTOP), lambda: database.signal(signal.SIGCONT))):
             fail()
@@ -276,17 +277,17 @@ class WritesTest(ProgramTest):
         self.assertCountEqual(items(other.await_reply(f"/history?user=new&after={token}")),
                               ["i1", "i1", "late", "early"])
 
-        self.run_well("update", "m", "--events", database.url, "--out", "m")
+        self.run_well("update", "m", "--event-store", database.url, "--out", "m")
         self.run_well("prune", database.url, "m", "--older-than", 0)
         self.assertEqual(database.query("SELECT COUNT(*) FROM concerto_events"), [("0",)])
-        self.run_well("tune", "train.csv", "--events", database.url, "--budget", "5 epochs", "--factors", 4)
+        self.run_well("tune", "train.csv", "--event-store", database.url, "--budget", "5 epochs", "--factors", 4)
         said = one.said() + self.call("update", "m", database.url, "--out", "m").stderr
         said += self.stored_bytes("*.toml").decode()
         for url in (database.url, database.url + "x", database.url.replace("shop:", "shop:a@"), "my" + database.url,
                     database.url.replace("shop:", "shop:%zz")):
-            done = self.call("train", "train.csv", "--events", url, "--out", "m", "--report", "m.json")
+            done = self.call("train", "train.csv", "--event-store", url, "--out", "m", "--report", "m.json")
             self.assertEqual(done.returncode == 0, url == database.url, done.stderr)
-            said += done.stdout + done.stderr + self.call("similar", "m", "--items", 1, "--events", url).stderr
+            said += done.stdout + done.stderr + self.call("similar", "m", "--items", 1, "--event-store", url).stderr
         self.assertNotIn(postgres.PASSWORD.encode(), said.encode() + self.stored_bytes("**/*.json"))
 
 

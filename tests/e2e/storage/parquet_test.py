@@ -357,13 +357,14 @@ class ParquetTest(ProgramTest):
             for row, (first, second, score) in zip(table.to_pylist(), expected, strict=True):
                 self.assertEqual([str(cell) for cell in row.values()][:2], [first, second])
                 self.assertAlmostEqual(list(row.values())[2], float(score), places=4)
-        self.run_well("recommend", "model", "--users", "7,nobody", "--fallback", "popular", "--format", "parquet",
+        self.run_well("recommend", "model", "--users", "7,nobody", "--fallback", "popular", "--output-format",
+                      "parquet",
                       "--out", "x")
         self.assertEqual(set(pq.read_table(self.scratch / "x")["user"].to_pylist()), {"7", "nobody"})
 
     def test_factors_are_exported_as_parquet(self):
         self.model_of(self.write_parquet("data.parquet", interactions()))
-        self.run_well("export", "model", "--format", "text", "--out", "text")
+        self.run_well("export", "model", "--output-format", "text", "--out", "text")
         for _ in range(2):
             self.run_well("export", "model", "--out", "factors.parquet")
         table = pq.read_table(self.scratch / "factors.parquet")

@@ -86,7 +86,7 @@ class BucketTest(LaunchingTest):
         return self.call("train", data, "--out", model, *QUICK, *options, **how)
 
     def factors(self, model, *options):
-        self.call("export", model, "--format", "safetensors", "--out", "factors", *options)
+        self.call("export", model, "--output-format", "safetensors", "--out", "factors", *options)
         return (self.scratch / "factors").read_bytes()
 
     def local_factors(self, *options):
@@ -174,8 +174,8 @@ class S3Test(BucketTest):
 
     def test_checkpoints_are_kept_rolled_back_and_resumed(self):
         folder = f"{self.s3}/checkpoints"
-        saving = ("--set", f"output.snapshots={folder}", "--set", "output.snapshot_every=1", "--set",
-                  "output.snapshot_keep=2")
+        saving = ("--set", f"output.checkpoints={folder}", "--set", "output.checkpoint_every=1", "--set",
+                  "output.checkpoint_keep=2")
         for workers in (0, 2):
             with self.subTest(workers=workers):
                 self.store.delete_dir_contents(f"{self.bucket}/checkpoints", missing_dir_ok=True)
@@ -183,12 +183,12 @@ class S3Test(BucketTest):
                     self.train("data.csv", "model", *saving, "--resume", "--set", f"solver.epochs={epochs}",
                                workers=workers)
                 expected = self.factors("model")
-                listed = json.loads(self.call("snapshot", "list", folder, "--json").stdout)["snapshots"]
+                listed = json.loads(self.call("checkpoint", "list", folder, "--json").stdout)["snapshots"]
                 self.assertEqual(len(listed), 2)
                 self.assertEqual(len({name.split("/")[1] for name in self.objects("checkpoints") if ".parts" in name}),
                                  2)
-                self.call("snapshot", "verify", folder)
-                self.call("snapshot", "rollback", folder, min(one["name"] for one in listed))
+                self.call("checkpoint", "verify", folder)
+                self.call("checkpoint", "rollback", folder, min(one["name"] for one in listed))
                 said = self.train("data.csv", "model", *saving, "--resume", "--set", "solver.epochs=6", workers=workers)
                 self.assertIn(f"read checkpoint {min(one['name'] for one in listed)}", said.stderr)
                 self.assertEqual(self.factors("model"), expected)
@@ -197,7 +197,7 @@ class S3Test(BucketTest):
         self.call("key", "new", "key")
         key = ("--at-rest-key", "key")
         self.call("prepare", "data.csv", "--out", f"{self.s3}/secret/prepared", *key)
-        saving = ("--set", f"output.snapshots={self.s3}/secret/checkpoints", "--set", "output.snapshot_every=1")
+        saving = ("--set", f"output.checkpoints={self.s3}/secret/checkpoints", "--set", "output.checkpoint_every=1")
         self.train(f"{self.s3}/secret/prepared", f"{self.s3}/secret/model", *key, *saving)
         self.train(f"{self.s3}/secret/prepared", f"{self.s3}/secret/model", *key, *saving, "--resume", "--set",
                    "solver.epochs=5")
@@ -315,7 +315,7 @@ class S3Test(BucketTest):
     def test_a_model_that_cannot_be_checked_is_kept(self):
         has_trained = (self.scratch / "checkpoints").exists
         proxy = self.proxy(lambda method, path: "deny" if has_trained() else None)
-        said = self.train("data.csv", f"{self.s3}/model", "--set", "output.snapshots=checkpoints", "--set",
+        said = self.train("data.csv", f"{self.s3}/model", "--set", "output.checkpoints=checkpoints", "--set",
                           'output.publish_if=["entries >= 0.9 * previous"]', status=2, AWS_ENDPOINT_URL=proxy.url)
         self.assertEqual(self.factors(said.stderr.partition("is kept in ")[2].strip()), self.local_factors())
 
@@ -323,7 +323,7 @@ class S3Test(BucketTest):
         proxy = self.proxy(lambda method, path: "deny" if method != "GET" else None)
         for words in (("train", "--out", f"{self.s3}/model"), ("prepare", "--out", f"{self.s3}/prepared"),
                       ("train", "--out", "model", "--report", f"{self.s3}/report.json"),
-                      ("train", "--out", "model", "--set", f"output.snapshots={self.s3}/checkpoints")):
+                      ("train", "--out", "model", "--set", f"output.checkpoints={self.s3}/checkpoints")):
             said = self.call(words[0], "data.csv", *words[1:], status=2, AWS_ENDPOINT_URL=proxy.url).stderr
             self.assertIn("cannot write: access denied", said)
             self.assertNotIn("interactions", said)
@@ -331,7 +331,8 @@ class S3Test(BucketTest):
     def test_other_schemes_are_rejected(self):
         self.train("data.csv", "model")
         for words in ("train {} --out m", "train data.csv --out {}", "train data.csv --out m --report {}", "serve {}",
-                      "train data.csv --out m --set output.snapshots={}", "prepare data.csv --out {}", "synth --out {}",
+                      "train data.csv --out m --set output.checkpoints={}", "prepare data.csv --out {}",
+                      "synth --out {}",
                       "recommend model --users all --out {}", "export model --out {}.parquet", "versions {}",
                       "update model data.csv --out {}", "inspect {}", "key new {}"):
             with self.subTest(words):

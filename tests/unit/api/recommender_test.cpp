@@ -242,7 +242,7 @@ TEST(Recommender, TrainsAddedPairsAsImplicitFeedback) {
   Ratings pairs;
   for (int entry = 0; entry < 200; ++entry) pairs.add(std::to_string(entry / 5), std::to_string(entry % 17));
   const Recommender model = concerto::train(pairs, concerto::default_config());
-  EXPECT_THAT(model.model().config_json, testing::ContainsRegex("\"objective\": ?\"implicit\""));
+  EXPECT_EQ(model.model().config->model.objective, "implicit");
 }
 
 TEST(Recommender, KnowsWhatItWasTrainedOn) {

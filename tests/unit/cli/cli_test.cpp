@@ -6,8 +6,8 @@
 
 #include "concerto/base/file.hpp"
 
+#include "base/json_text.hpp"
 #include "data/dataset.hpp"
-#include "load/json_text.hpp"
 #include "unit/cli/program.hpp"
 
 namespace concerto {
@@ -57,7 +57,7 @@ TEST_F(CliTest, WrongArguments) {
   expect_refused({"train", path("missing.toml")}, "missing.toml");
   expect_refused({"evaluate", path("none"), "--data", "x"}, path("none") + " does not exist");
   expect_refused({"recommend", path("none")}, "--users");
-  expect_refused({"export", path("none"), "--format", "csv", "--out", path("o")}, "--output-format csv");
+  expect_refused({"export", path("none"), "--output-format", "csv", "--out", path("o")}, "--output-format csv");
   expect_refused({"synth", "--out", path("no/such/place")}, path("no/such"));
   expect_refused({"inspect", path("nothing")}, path("nothing") + " does not exist");
   expect_refused({"inspect", scratch_.string()}, "neither a model nor prepared data");
@@ -72,21 +72,28 @@ TEST_F(CliTest, NumbersOutOfRangeAreRefusedInPlainWords) {
     arguments.push_back(value);
     expect_refused(arguments, "command line: " + option + ": must be " + words + ", not " + value);
   };
-  for (const char* value : {"nan", "inf", "much", ""}) refused(prepare, "--min-value", value, "a number");
+  const auto key_refused = [&](std::vector<std::string> arguments, const std::string& option, const std::string& value,
+                               const std::string& words) {
+    arguments.insert(arguments.end(), {option, value});
+    expect_refused(arguments, option + " " + value + ": " + words);
+  };
+  for (const char* value : {"nan", "inf"})
+    key_refused(prepare, "--min-value", value, "data.min_value must be a finite number");
+  for (const char* value : {"much", ""}) key_refused(prepare, "--min-value", value, "data.min_value must be a number");
   refused({"evaluate", path("m"), "--data", path("d")}, "--min-value", "nan", "a number");
   refused({"recommend", path("m")}, "--top", "0", "an integer from 1 to 4294967295");
   refused({"similar", path("m"), "--items", "1"}, "--top", "2.5", "an integer from 1 to 4294967295");
-  refused({"inspect", path("m")}, "--threads", "-1", "an integer from 0 to 4294967295");
-  refused(prepare, "--users", "-5", "an integer from 0 to 4294967295");
+  key_refused({"inspect", path("m")}, "--threads", "-1", "compute.threads must be from 0 to 4,096, not -1");
+  key_refused(prepare, "--users", "-5", "data.users must be from 0 to 4,294,967,295, not -5");
   refused(prepare, "--memory-limit", "-1", "a size, such as 500MB or 1GiB");
-  refused(prepare, "--split", "1", "a number above 0 and below 1, a duration or a date");
+  key_refused(prepare, "--split", "1", "data.split.test must be a number above 0 and below 1, not 1");
   refused(synth, "--seed", "-1", "an integer from 0 to 18446744073709551615");
   refused(synth, "--users", "0", "an integer from 1 to 4294967294");
   refused(synth, "--zipf", "-0.5", "a number of at least 0");
   refused(synth, "--test-share", "1", "a number of at least 0 and below 1");
   std::vector<std::string> weighted = prepare;
-  weighted.insert(weighted.end(), {"--values", "weight"});
-  expect_refused(weighted, "--values requires --implicit");
+  weighted.insert(weighted.end(), {"--objective", "explicit", "--values", "weight"});
+  expect_refused(weighted, R"(--values weight: model.values needs model.objective = "implicit")");
 }
 
 TEST_F(CliTest, ATrainedModelAnswersEveryCommand) {
@@ -121,7 +128,8 @@ TEST_F(CliTest, RecommendationsLeaveOutWhatWasSeen) {
   }
   // User 0 has rated every item that is no multiple of 3.
   EXPECT_THAT(items, testing::UnorderedElementsAre(0, 3, 6, 9, 12, 15, 18));
-  const Finished everyone = run({"recommend", path("model"), "--users", "all", "--top", "2", "--format", "json"});
+  const Finished everyone =
+      run({"recommend", path("model"), "--users", "all", "--top", "2", "--output-format", "json"});
   EXPECT_EQ(std::count(everyone.out.begin(), everyone.out.end(), '\n'), 30);
   EXPECT_THAT(everyone.out, testing::StartsWith("{\"id\": \"0\", \"items\": [{\"item\": "));
 }
@@ -360,7 +368,7 @@ TEST_F(CliTest, NoInputIsOverwritten) {
   refused(with(evaluate, "--report", path("./model/../link.txt")), "--report", "--data");
   refused(with(evaluate, "--report", path("model/manifest.json")), "--report", "MODEL");
   expect_refused(with(evaluate, "--report", path("prepared")), "--report: ");
-  refused({"export", path("model"), "--format", "npy", "--out", path("model")}, "--out", "MODEL");
+  refused({"export", path("model"), "--output-format", "npy", "--out", path("model")}, "--out", "MODEL");
   write("prepared/more.txt", "1 1 1\n");
   refused({"prepare", path("prepared/more.txt"), "--out", path("prepared")}, "--out", "DATA");
   refused({"prepare", path("ratings.txt"), "--out", path("ratings.txt")}, "--out", "DATA");
@@ -389,7 +397,7 @@ TEST_F(CliTest, TheReportOfAnEvaluationRecordsItsOptions) {
   const std::string data = write_ratings("bad\xff.txt");
   const std::string report = path("e.json");
   const Finished evaluated = run({"evaluate", path("model"), "--data", data, "--report", report, "--clip", "range",
-                                  "--exclude", path("ratings.txt"), "--format", "text"});
+                                  "--exclude", path("ratings.txt"), "--input-format", "text"});
   ASSERT_EQ(evaluated.status, 0) << evaluated.err;
   std::map<std::string, std::string> values;
   for (const auto& [name, value] : json_leaves(read_file(report), report)) values[name] = value;

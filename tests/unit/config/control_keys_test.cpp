@@ -47,9 +47,9 @@ TEST(PhaseKeys, ComeBackAsTheyWereGiven) {
       "[[emulation.phases]]\nfrom_seconds = 2.5\n",
       {"emulation.pace=2", "compute.threads=1", "model.defaults=fixed"});
   const std::string json = config_to_json(config);
-  EXPECT_THAT(json, HasSubstr(R"("phases": [{"from_seconds": 0.0, "slow_ranks": 1, "slow_factor": 3.0, )"
-                              R"("slow_share": 1.0, "first_slow_rank": 0}, {"from_seconds": 2.5, "slow_ranks": 0, )"
-                              R"("slow_factor": 1.0, "slow_share": 1.0}])"));
+  EXPECT_THAT(json, HasSubstr(R"("phases":[{"from_seconds":0.0,"slow_ranks":1,"slow_factor":3.0,)"
+                              R"("slow_share":1.0,"first_slow_rank":0},{"from_seconds":2.5,"slow_ranks":0,)"
+                              R"("slow_factor":1.0,"slow_share":1.0}])"));
   EXPECT_EQ(config_to_json(parse_config(config_to_toml(config), "again.toml", {})), json);
 }
 

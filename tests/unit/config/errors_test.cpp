@@ -183,9 +183,9 @@ TEST(ConfigErrors, Overrides) {
   EXPECT_EQ(error_of("", {"model.rank"}), "--set model.rank: expected table.key=value, such as model.rank=128");
   EXPECT_EQ(error_of("", {"=3"}), "--set =3: expected table.key=value, such as model.rank=128");
   EXPECT_EQ(error_of("", {"evaluate.metrics=[rmse"}), "--set evaluate.metrics=[rmse: the value is not valid TOML");
-  EXPECT_EQ(error_of("", {"model=3"}), "--set model=3: model must be a table, not an integer");
+  EXPECT_EQ(error_of("", {"model=3"}), "--set model=3: model must be a table, not an integer (3)");
   EXPECT_EQ(error_of("", {"modle.rank="}), "--set modle.rank=: unknown key modle.rank; did you mean model.rank?");
-  EXPECT_EQ(error_of("", {"data.split=0.1"}), "--set data.split=0.1: data.split must be a table, not a number");
+  EXPECT_EQ(error_of("", {"data.split=0.1"}), "--set data.split=0.1: data.split must be a table, not a number (0.1)");
 }
 
 TEST(ConfigErrors, Metrics) {
@@ -261,12 +261,6 @@ TEST(ConfigErrors, LevelsOfTables) {
             "run.toml:6: unknown key replication.items.max_lagg; did you mean replication.items.max_lag?");
 }
 
-TEST(ConfigErrors, TablesOfLaterVersions) {
-  const auto unsupported = [](const std::string& text) { return error_of(text, {}, ErrorCode::kUnsupported); };
-  EXPECT_EQ(unsupported("[replication]\nblock_rows = 2\n"),
-            "run.toml:6: this version does not support replication.block_rows");
-}
-
 TEST(ConfigErrors, ReplicasAreANumberOrAll) {
   EXPECT_EQ(error_of("[replication]\nreplicas = \"some\"\n", {}),
             R"(run.toml:6: replication.replicas must be an integer or "all")");
@@ -312,10 +306,10 @@ TEST(ConfigErrors, WhatIsNoConfigurationAtAll) {
 
 TEST(ConfigErrors, StayOneLineWhateverTheTextHolds) {
   EXPECT_THAT(error_of("[model]\n\"ra\\nnk\" = 3\n"),
-              ::testing::StartsWith(R"(run.toml:6: unknown key model."ra\u000Ank"; the keys of [model] are )"));
+              ::testing::StartsWith(R"(run.toml:6: unknown key model."ra\nnk"; the keys of [model] are )"));
   EXPECT_EQ(error_of("", {"ra\nnk=3"}), "--set ra?nk=3: unknown key ra?nk; did you mean model.rank?");
   EXPECT_EQ(error_of("[solver]\nkind = \"a\\nls\"\n"),
-            R"(run.toml:6: solver.kind "a\u000Als" is not one of als, subspace, sgd; did you mean "als"?)");
+            R"(run.toml:6: solver.kind "a\nls" is not one of als, subspace, sgd; did you mean "als"?)");
   const std::string metric = error_of("[evaluate]\nmetrics = [\"a\\nb\"]\n");
   EXPECT_EQ(metric.find('\n'), std::string::npos) << metric;
   EXPECT_EQ(error_of("[model]\nrank = \"" + std::string(100, 'x') + "\"\n"),

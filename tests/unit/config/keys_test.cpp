@@ -83,52 +83,51 @@ TEST(ConfigToJson, HasEveryKeyWithDefaultsFilledIn) {
   config.output.model = "out";
   EXPECT_EQ(
       config_to_json(config),
-      R"({"data": {"train": "in.txt", "test": null, "validation": null, "format": "auto", "events": null, )"
-      R"("event_store": null, "event_position": 0, "event_archive": null, )"
-      R"("separator": null, )"
-      R"("header": "auto", "encoding": null, "missing": "error", "duplicates": "last", )"
-      R"("min_value": null, "max_value": null, "outliers": "cap", "min_count": 1, "ids": "auto", "users": 0, "items": 0, )"
-      R"("item_features": null, "user_features": null, "item_feature_roles": null, "user_feature_roles": null, "split": null, )"
-      R"("columns": null}, )"
-      R"("model": {"objective": "explicit", "auto": false, "loss": "squared", "rank": 64, "defaults": "auto", )"
-      R"("feature_regularization": 2.0, "feature_strength": 0.5, "calibrate": true, "cold_share": null, "cold_scale": 1.0, "biases": false, "bias_regularization": null, )"
-      R"("regularization": 0.07, "regularization_exponent": 1.0, "values": "ignore", "unobserved_weight": null, )"
-      R"("alpha": null, "confidence": "one_plus", "temperature": null, "balance": null, "popularity": 0.6, )"
-      R"("nonnegative": false, "center": true, "seed": 1, "init_stddev": 0.1, )"
-      R"("warm_start": null, "half_life": null, "trend": null, "recency": 0.0, "repeats": false, )"
-      R"("repeat_weight": 0.0, "repeat_half_life": null, "bestseller_weight": 0.0}, )"
-      R"("solver": {"kind": "als", "inner": "cg", "cg_steps": 3, "cg_tolerance": 0.0, "slice": 128, "negatives": 512, )"
-      R"("momentum": 0.0, "accelerate": false, "epochs": 15, "tolerance": 0.0, )"
-      R"("learning_rate": 0.05, "decay": 0.0, "value_scale": 1.0, "stop_after": 0, "stop_metric": null, "refit": false}, )"
-      R"("compute": {"backend": "auto", "threads": 0, "deterministic": false, "gather": "auto", )"
-      R"("memory_limit_bytes": 0}, )"
-      R"("replication": {"level": "strong", "max_lag": 2, "layout": "auto", "collective": "auto", "rounds": 0, "digest_every": 5, )"
-      R"("replicas": 2, "window_kib": 1024, "precision": "int16", "sample_seconds": 1.0, )"
-      R"("control": "fixed", "placement": "ring", )"
-      R"("items": {"level": "same", "max_lag": 2, "hot": {"rows": 0.0, "max_lag": 0}}, )"
-      R"("users": {"level": "same", "max_lag": 2, "hot": {"rows": 0.0, "max_lag": 0}}, )"
-      R"("sentinel": {"max_drift": 0.05, "within_ms": 2000, "max_loss_gap": 0.05}}, )"
-      R"("cluster": {"store": "embedded", "collectives": "auto", "network_interface": null, "channel_port": 0, )"
-      R"("channel_reached_at": null, "meet_limit_ms": 60000, )"
-      R"("operation_limit_ms": 120000, "heartbeat_ms": 1000, "dead_after_ms": 5000, "stalled_after_ms": 30000, )"
-      R"("store_silence_ms": 60000, "ports": null}, )"
-      R"("security": {"require_encryption": true, "trusted_fabric": false, "plain_channel": false, "authority": null, "certificate": null, )"
-      R"("private_key": null, "credentials": null, "at_rest_key": null, "audit_log": null}, )"
-      R"("evaluate": {"metrics": ["rmse", "mae"], "every": 1, "sampled_users": 300, "final_users": 0, )"
-      R"("clip": "none", "item_to_item": false}, )"
-      R"("output": {"model": "out", "keep_seen": true, "report": null, "publish_if": null, "versions": null, "tag": null, )"
-      R"("snapshots": null, "snapshot_every": "10m", "snapshot_keep": 3}, )"
-      R"("emulation": {"pace": 0.0, "slow_ranks": 0, "slow_factor": 1.0, "slow_share": 1.0, "seed": 1, "phases": null}})");
+      R"({"data":{"train":"in.txt","test":null,"validation":null,"format":"auto","columns":null,"events":null,)"
+      R"("event_store":null,"event_position":0,"event_archive":null,)"
+      R"("separator":null,)"
+      R"("header":"auto","encoding":null,"missing":"error","duplicates":"last",)"
+      R"("min_value":null,"max_value":null,"outliers":"cap","min_count":1,"ids":"auto","users":0,"items":0,)"
+      R"("item_features":null,"user_features":null,"item_feature_roles":null,"user_feature_roles":null,"split":null},)"
+      R"("model":{"objective":"explicit","auto":false,"loss":"squared","rank":64,"defaults":"auto",)"
+      R"("feature_regularization":2.0,"feature_strength":0.5,"calibrate":true,"cold_share":null,"cold_scale":1.0,"biases":false,"bias_regularization":null,)"
+      R"("regularization":0.07,"regularization_exponent":1.0,"values":"ignore","unobserved_weight":null,)"
+      R"("alpha":null,"confidence":"one_plus","temperature":null,"balance":null,"popularity":0.6,)"
+      R"("nonnegative":false,"center":true,"seed":1,"init_stddev":0.1,)"
+      R"("warm_start":null,"half_life":null,"trend":null,"recency":0.0,"repeats":false,)"
+      R"("repeat_weight":0.0,"repeat_half_life":null,"bestseller_weight":0.0},)"
+      R"("solver":{"kind":"als","inner":"cg","cg_steps":3,"cg_tolerance":0.0,"slice":128,"negatives":512,)"
+      R"("momentum":0.0,"accelerate":false,"epochs":15,"tolerance":0.0,)"
+      R"("learning_rate":0.05,"decay":0.0,"value_scale":1.0,"stop_after":0,"stop_metric":null,"refit":false},)"
+      R"("compute":{"backend":"auto","threads":0,"deterministic":false,"gather":"auto",)"
+      R"("memory_limit_bytes":0},)"
+      R"("replication":{"level":"strong","max_lag":2,"layout":"auto","collective":"auto","rounds":0,"digest_every":5,)"
+      R"("replicas":2,"window_kib":1024,"precision":"int16","sample_seconds":1.0,)"
+      R"("items":{"level":"same","max_lag":2,"hot":{"rows":0.0,"max_lag":0}},)"
+      R"("users":{"level":"same","max_lag":2,"hot":{"rows":0.0,"max_lag":0}},)"
+      R"("control":"fixed","placement":"ring",)"
+      R"("sentinel":{"max_drift":0.05,"within_ms":2000,"max_loss_gap":0.05}},)"
+      R"("cluster":{"store":"embedded","collectives":"auto","network_interface":null,"channel_port":0,)"
+      R"("channel_reached_at":null,"meet_limit_ms":60000,)"
+      R"("operation_limit_ms":120000,"heartbeat_ms":1000,"dead_after_ms":5000,"stalled_after_ms":30000,)"
+      R"("store_silence_ms":60000,"ports":null},)"
+      R"("security":{"trusted_fabric":false,"plain_channel":false,"authority":null,"certificate":null,)"
+      R"("private_key":null,"credentials":null,"at_rest_key":null,"audit_log":null},)"
+      R"("evaluate":{"metrics":["rmse","mae"],"every":1,"sampled_users":300,"final_users":0,)"
+      R"("clip":"none","item_to_item":false},)"
+      R"("output":{"model":"out","keep_seen":true,"report":null,"publish_if":null,"factor_log":null,"tag":null,)"
+      R"("checkpoints":null,"checkpoint_every":"10m","checkpoint_keep":3},)"
+      R"("emulation":{"pace":0.0,"slow_ranks":0,"slow_factor":1.0,"slow_share":1.0,"seed":1,"phases":null}})");
 }
 
 TEST(SnapshotKeys, AnIntervalIsEpochsOrATimeAndComesBackAsItWasGiven) {
   for (const std::string literal : {"5", "\"60s\"", "\"1.5 hours\""}) {
-    const Config config = parse("snapshots = \"s\"\nsnapshot_every = " + literal + "\n");
+    const Config config = parse("checkpoints = \"s\"\ncheckpoint_every = " + literal + "\n");
     const std::string& every = config.output.snapshot_every;
-    EXPECT_THAT(config_to_json(config), HasSubstr("\"snapshot_every\": " + literal + ","));
+    EXPECT_THAT(config_to_json(config), HasSubstr("\"checkpoint_every\":" + literal + ","));
     EXPECT_EQ(parse_config(config_to_toml(config), "again.toml", {}).output.snapshot_every, every);
     EXPECT_EQ(make_config(config_to_settings(config)).output.snapshot_every, every);
-    EXPECT_EQ(parse("", {"output.snapshots=s", "output.snapshot_every=" + every}).output.snapshot_every, every);
+    EXPECT_EQ(parse("", {"output.checkpoints=s", "output.checkpoint_every=" + every}).output.snapshot_every, every);
   }
   EXPECT_EQ(parse_snapshot_interval("5").epochs, 5U);
   EXPECT_EQ(parse_snapshot_interval("5").seconds, 0.0);
@@ -136,43 +135,25 @@ TEST(SnapshotKeys, AnIntervalIsEpochsOrATimeAndComesBackAsItWasGiven) {
   EXPECT_EQ(parse_snapshot_interval("2m").seconds, 120.0);
 }
 
-TEST(RenamedKeys, BothNamesGiveTheSameStoredSettings) {
-  const Config former = parse("snapshots = \"7\"\nsnapshot_every = 2\nsnapshot_keep = 5\nversions = \"log\"\n");
-  for (const Config& config :
-       {parse("checkpoints = \"7\"\ncheckpoint_every = 2\ncheckpoint_keep = 5\nfactor_log = \"log\"\n"),
-        parse("", {"output.checkpoints=7", "output.checkpoint_every=2", "output.checkpoint_keep=5",
-                   "output.factor_log=log"})}) {
-    EXPECT_EQ(config_to_json(config), config_to_json(former));
-    EXPECT_EQ(config.named, former.named);
-  }
-  EXPECT_EQ(make_config({{"output.checkpoints", std::string("c")}}).output.snapshots, "c");
-}
-
-TEST(RenamedKeys, EitherNameOverridesAndResetsTheOther) {
-  EXPECT_EQ(parse("snapshots = \"a\"\n", {"output.checkpoints=b"}).output.snapshots, "b");
-  EXPECT_EQ(parse("snapshots = \"a\"\n", {"output.checkpoints="}).output.snapshots, "");
-  EXPECT_EQ(parse("checkpoints = \"a\"\n", {"output.snapshots="}).output.snapshots, "");
-}
-
-TEST(RenamedKeys, MessagesUseTheDocumentedName) {
+TEST(SnapshotKeys, MessagesNameTheKey) {
   EXPECT_THAT(error_of("checkpoint_keep = 0\n"), HasSubstr("run.toml:5: output.checkpoint_keep must be"));
   EXPECT_THAT(error_of("checkpoint_kep = 1\n"), HasSubstr("did you mean output.checkpoint_keep?"));
 }
 
 TEST(SnapshotKeys, WhatCannotBeMeantIsRefused) {
   for (const std::string literal : {"0", "-1", "1.5", "true", "99999999999", "\"\"", "\"0s\"", "\"often\""}) {
-    EXPECT_THAT(error_of("snapshots = \"s\"\nsnapshot_every = " + literal + "\n"),
+    EXPECT_THAT(error_of("checkpoints = \"s\"\ncheckpoint_every = " + literal + "\n"),
                 HasSubstr("run.toml:6: output.checkpoint_every "));
   }
-  EXPECT_EQ(error_of("snapshot_every = 2\n"),
+  EXPECT_EQ(error_of("checkpoint_every = 2\n"),
             "run.toml:5: output.checkpoint_every needs output.checkpoints, the checkpoint directory");
-  EXPECT_EQ(error_of("snapshot_keep = 2\n"),
+  EXPECT_EQ(error_of("checkpoint_keep = 2\n"),
             "run.toml:5: output.checkpoint_keep needs output.checkpoints, the checkpoint directory");
-  EXPECT_THAT(error_of("snapshots = \"s\"\nsnapshot_keep = 0\n"), HasSubstr("must be from 1 to"));
+  EXPECT_THAT(error_of("checkpoints = \"s\"\ncheckpoint_keep = 0\n"), HasSubstr("must be from 1 to"));
   for (const std::string folder : {"out", "./out/", "out/a/b"}) {
-    EXPECT_THAT(error_of("", {"output.snapshots=" + folder}), HasSubstr("is inside output.model"));
+    EXPECT_THAT(error_of("", {"output.checkpoints=" + folder}), HasSubstr("is inside output.model"));
   }
-  EXPECT_EQ(parse("", {"output.snapshots=out.snapshots"}).output.snapshots, "out.snapshots");
+  EXPECT_EQ(parse("", {"output.checkpoints=out.snapshots"}).output.snapshots, "out.snapshots");
 }
 
 TEST(VersionKeys, ATagIsTheNameOfAVersion) {
@@ -186,7 +167,7 @@ TEST(Columns, AreNamesOrNumbers) {
   EXPECT_EQ(config.data.columns.item, "movieId");
   EXPECT_EQ(config.data.columns.time, "4");
   EXPECT_THAT(config_to_json(config),
-              HasSubstr(R"("columns": {"user": "2", "item": "movieId", "value": null, "time": "4", "event": null})"));
+              HasSubstr(R"("columns":{"user":"2","item":"movieId","value":null,"time":"4","event":null})"));
   EXPECT_THAT(error_of("[data.columns]\nuser = 0\n"), HasSubstr("must be from 1 to"));
   EXPECT_THAT(error_of("[data.columns]\nuser = true\n"), HasSubstr("a column name, or a column number starting at 1"));
 }
@@ -204,27 +185,29 @@ TEST(Columns, AreGivenOnTheCommandLine) {
 TEST(ConfigToJson, ShowsASplitAndAShare) {
   const std::string json =
       config_to_json(parse("", {"data.split={test = 0.25, by = \"user\"}", "data.validation=0.1"}));
-  EXPECT_THAT(json, HasSubstr(R"("split": {"test": 0.25, "by": "user", "seed": 1})"));
-  EXPECT_THAT(json, HasSubstr(R"("validation": 0.1,)"));
-  EXPECT_THAT(config_to_json(parse("", {"data.validation=v.txt"})), HasSubstr(R"("validation": "v.txt",)"));
+  EXPECT_THAT(json, HasSubstr(R"("split":{"test":0.25,"by":"user","seed":1})"));
+  EXPECT_THAT(json, HasSubstr(R"("validation":0.1,)"));
+  EXPECT_THAT(config_to_json(parse("", {"data.validation=v.txt"})), HasSubstr(R"("validation":"v.txt",)"));
 }
 
 TEST(ConfigToJson, EscapesText) {
   Config config;
   config.data.train = "a\"b\\c\n\x01\x7f d\xc3\xa9 \xff\xed\xa0\x80 \xf0\x9f\x8e\xb5";
   EXPECT_THAT(config_to_json(config),
-              HasSubstr("\"train\": \"a\\\"b\\\\c\\u000A\\u0001\\u007F d\xc3\xa9 \\uFFFD\\uFFFD\\uFFFD\\uFFFD "
+              HasSubstr("\"train\":\"a\\\"b\\\\c\\n\\u0001\x7f d\xc3\xa9 \uFFFD\uFFFD\uFFFD\uFFFD "
                         "\xf0\x9f\x8e\xb5\""));
+  config.data.train = "a\"b\\c\n\x01\x7f d\xc3\xa9";
+  EXPECT_EQ(parse_config(config_to_toml(config), "again.toml", {}, ConfigUse::kAny).data.train, config.data.train);
 }
 
 TEST(ConfigToJson, NumbersThatJsonLacksAreNull) {
   Config config;
   config.model.regularization = std::numeric_limits<double>::infinity();
-  EXPECT_THAT(config_to_json(config), HasSubstr("\"regularization\": null"));
+  EXPECT_THAT(config_to_json(config), HasSubstr("\"regularization\":null"));
   config.model.regularization = 1e300;
-  EXPECT_THAT(config_to_json(config), HasSubstr("\"regularization\": 1e+300"));
+  EXPECT_THAT(config_to_json(config), HasSubstr("\"regularization\":1e+300"));
   config.model.regularization = 0.1 + 0.2;
-  EXPECT_THAT(config_to_json(config), HasSubstr("\"regularization\": 0.30000000000000004"));
+  EXPECT_THAT(config_to_json(config), HasSubstr("\"regularization\":0.30000000000000004"));
 }
 
 /// Every run of a sweep has a configuration that is right.

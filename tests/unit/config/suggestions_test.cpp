@@ -10,7 +10,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/config/config.hpp"
 
-#include "config/keys.hpp"
+#include "keys/keys.hpp"
 
 namespace concerto::config {
 namespace {
@@ -47,7 +47,7 @@ TEST(Suggestions, FindMisspelledMisplacedAndForeignKeys) {
 }
 
 TEST(Suggestions, EveryKeyMeansItself) {
-  for (const std::string_view key : key_names()) EXPECT_EQ(suggest_key(key), key);
+  for (const std::string_view key : names_of(default_keys())) EXPECT_EQ(suggest_key(key), key);
 }
 
 TEST(Suggestions, UnrelatedNamesGetNone) {

@@ -123,7 +123,7 @@ TEST(ParseSweep, ReadsTheShapeOfGeneratedData) {
   EXPECT_EQ(error_of(kRequired + "generate = {user = 3}\n" + kCase),
             "sweep.toml:3: unknown key user in [generate]; did you mean users?");
   EXPECT_EQ(error_of(kRequired + "generate = {items = 0}\n" + kCase),
-            "sweep.toml:3: items must be from 1 to 4294967295, not 0");
+            "sweep.toml:3: items must be from 1 to 4,294,967,295, not 0");
 }
 
 struct Case {
@@ -156,7 +156,7 @@ INSTANTIATE_TEST_SUITE_P(
              "sweep.toml:3: case must be a list of tables, not a table"},
         Case{"NameIsNoFolder", "name = \"a/b\"\n",
              "sweep.toml:1: name must be 1 to 64 letters, digits, '-' and '_', not \"a/b\""},
-        Case{"Repeats", kRequired + "repeats = 0\n" + kCase, "sweep.toml:3: repeats must be from 1 to 1000, not 0"},
+        Case{"Repeats", kRequired + "repeats = 0\n" + kCase, "sweep.toml:3: repeats must be from 1 to 1,000, not 0"},
         Case{"RepeatsText", kRequired + "repeats = \"five\"\n" + kCase,
              "sweep.toml:3: repeats must be an integer, not a string (\"five\")"},
         Case{"Within", kRequired + "target_within = 1\n" + kCase,
@@ -171,7 +171,8 @@ INSTANTIATE_TEST_SUITE_P(
         Case{"NoValue", kRequired + "settings = [\"model.rank\"]\n" + kCase,
              "sweep.toml:3: a setting must have the form table.key=value, not \"model.rank\""},
         Case{"NoText", kRequired + "settings = [3]\n" + kCase,
-             "sweep.toml:3: settings must be a list of strings, but one element is not a string"},
+             "sweep.toml:3: settings must be a list of settings, such as [\"solver.epochs=12\"], but one element is "
+             "not a string"},
         Case{"NoList", kRequired + "settings = \"model.rank=3\"\n" + kCase,
              "sweep.toml:3: settings must be a list of settings, such as [\"solver.epochs=12\"], not a string "
              "(\"model.rank=3\")"},
@@ -200,7 +201,7 @@ INSTANTIATE_TEST_SUITE_P(
         Case{"DefaultBaseline", kRequired + "[[case]]\nname = \"b\"\nlevel = [{name = \"eventual\"}]\n",
              "sweep.toml:3: case b has no level \"strong\"; expected one of: eventual"},
         Case{"Ranks", kRequired + "[[case]]\nname = \"b\"\nranks = 0\n",
-             "sweep.toml:5: ranks must be from 1 to 4096, not 0"},
+             "sweep.toml:5: ranks must be from 1 to 4,096, not 0"},
         Case{"LimitOfNoLevel",
              kRequired + "[[case]]\nname = \"b\"\nlimits = [{level = \"x\", at_most = 1}]\n" +
                  "level = [{name = \"strong\"}]\n",

@@ -53,7 +53,7 @@ TEST_F(ItemListTest, AllInOneLine) {
   EXPECT_THAT(read("Godfather, The"), ElementsAre("Godfather, The"));
 }
 
-/// As `recommend --format csv` writes them.
+/// As `recommend --output-format csv` writes them.
 TEST_F(ItemListTest, UsersAreNoItems) {
   items_ = IdMap::indices(2000, 1, 1);
   EXPECT_THAT(read("5,1574,0.56\n5,346,0.49\n5,12,0.4\n"), ElementsAre("12", "1574", "346"));

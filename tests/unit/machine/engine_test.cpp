@@ -86,7 +86,8 @@ TEST(Engine, AGpuAskedForIsNeverReplaced) {
 TEST(Engine, UnknownWordsAreNamed) {
   EXPECT_STREQ(refusal(compute("gpu")).what(), R"(compute.backend = "gpu": must be one of auto, reference, cpu, cuda)");
   for (const std::string backend : {"auto", "cpu", "reference", "cuda"}) {
-    EXPECT_STREQ(refusal(compute(backend, "fp16")).what(), R"(compute.gather = "fp16": must be auto, bf16 or fp32)");
+    EXPECT_STREQ(refusal(compute(backend, "fp16")).what(),
+                 R"(--gather fp16: compute.gather "fp16" is not one of auto, bf16, fp32)");
   }
 }
 
@@ -122,7 +123,7 @@ TEST_F(BackendOptions, OfCommandsThatMeasureAndRank) {
     EXPECT_EQ(with({"--backend", "auto"}).status, 0);
     const test::Finished wrong = with({"--gather", "fp16"});
     EXPECT_EQ(wrong.status, 2);
-    EXPECT_THAT(wrong.err, HasSubstr(R"(compute.gather = "fp16": must be auto, bf16 or fp32)"));
+    EXPECT_THAT(wrong.err, HasSubstr(R"(--gather fp16: compute.gather "fp16" is not one of auto, bf16, fp32)"));
     if (!cuda_obstacle().empty()) {
       const test::Finished refused = with({"--backend", "cuda", "--gather", "fp32"});
       EXPECT_EQ(refused.status, 2);

@@ -58,8 +58,8 @@ inline Model small_model() {
   model.item_ids = IdMap::labels({"alpha", "beta", "gamma ray"}, kRowOrderSeed, 1);
   model.lowest_value = 0.5F;
   model.highest_value = 5.0F;
-  model.config_json = R"({"model": {"rank": 3, "regularization": 0.07}})";
-  model.metrics_json = R"({"rmse": 0.8434})";
+  model.config = StoredConfig(R"({"model": {"rank": 3, "regularization": 0.07}})");
+  model.metrics = {{"rmse", 0.8434}};
   return model;
 }
 

@@ -72,8 +72,9 @@ TEST(Model, RoundTrips) {
   EXPECT_FALSE(loaded.values_ignored);
   EXPECT_EQ(loaded.lowest_value, 0.5F);
   EXPECT_EQ(loaded.highest_value, 5.0F);
-  EXPECT_EQ(loaded.config_json, R"({"model":{"rank":3,"regularization":0.07}})");
-  EXPECT_EQ(loaded.metrics_json, R"({"rmse":0.8434})");
+  EXPECT_EQ(loaded.config->model.rank, 3U);
+  EXPECT_EQ(loaded.config.json(), R"({"model":{"rank":3,"regularization":0.07}})");
+  EXPECT_EQ(loaded.metrics, (NamedMetrics{{"rmse", 0.8434}}));
 }
 
 TEST(Model, RoundTripsEveryObjective) {
@@ -88,8 +89,8 @@ TEST(Model, RoundTripsEveryObjective) {
     model.users = FactorTable({.rows = 5, .rank = 3, .biases = false});
     model.items = FactorTable({.rows = 3, .rank = 3, .biases = false});
     model.values_ignored = true;
-    model.config_json.clear();
-    model.metrics_json.clear();
+    model.config = {};
+    model.metrics.clear();
     save_model(model, folder / "m");
     EXPECT_FALSE(fs::exists(folder / "m" / "user_biases.bin"));
     const Model loaded = load_model(folder / "m");
@@ -98,8 +99,8 @@ TEST(Model, RoundTripsEveryObjective) {
     EXPECT_EQ(loaded.objective.alpha, 40.0);
     EXPECT_EQ(loaded.objective.confidence, Confidence::kProduct);
     EXPECT_TRUE(loaded.values_ignored);
-    EXPECT_EQ(loaded.config_json, "{}");
-    EXPECT_EQ(loaded.metrics_json, "{}");
+    EXPECT_TRUE(loaded.config.empty());
+    EXPECT_TRUE(loaded.metrics.empty());
     expect_equal(loaded.users, model.users);
   }
 }
@@ -362,12 +363,13 @@ TEST(Model, TheManifestIsText) {
 TEST(Model, KeepsWhatItWasTrainedOn) {
   const TemporaryFolder folder;
   Model model = small_model();
-  model.trained_json = R"({"at":"2026-01-31T03:00:00Z","entries":9})";
+  model.trained.at = "2026-01-31T03:00:00Z";
+  model.trained.entries = 9;
   model.item_counts = {4, 0, 5};
   model.trained_pairs.lowest = {7, 11, 1ULL << 63U};
   save_model(model, folder / "m");
   const Model loaded = load_model(folder / "m");
-  EXPECT_EQ(loaded.trained_json, model.trained_json);
+  EXPECT_EQ(loaded.trained, model.trained);
   EXPECT_EQ(loaded.item_counts, model.item_counts);
   EXPECT_EQ(loaded.trained_pairs.lowest, model.trained_pairs.lowest);
   put_file(folder / "m" / "item_counts.bin", std::string(12, 'x'));

@@ -58,7 +58,7 @@ TEST_F(LocalTrainingTest, TheModelKnowsWhatItWasTrainedOn) {
   EXPECT_TRUE(trained.model.values_ignored);
   EXPECT_EQ(trained.model.item_counts.size(), 40U);
   EXPECT_FALSE(trained.model.trained_pairs.empty());
-  EXPECT_THAT(trained.model.trained_json, HasSubstr("clicks.csv"));
+  EXPECT_THAT(trained.model.trained.data.value(), HasSubstr("clicks.csv"));
 }
 
 TEST_F(LocalTrainingTest, GoesOnFromAnEarlierModel) {

@@ -31,6 +31,7 @@ class PublicationTest : public testing::Test {
   PublicationTest() {
     output_.model = (folder_ / "model").string();
     options_.objective.kind = ObjectiveKind::kImplicitUnobserved;
+    trained_.entries = 1000;
   }
 
   Publication decide(const std::vector<std::string>& conditions, double recall, bool was_stopped = false) {
@@ -58,7 +59,7 @@ class PublicationTest : public testing::Test {
     model.items = FactorTable({.rows = 1, .rank = 1});
     model.user_ids = IdMap::indices(1, kRowOrderSeed, 0);
     model.item_ids = IdMap::indices(1, kRowOrderSeed, 0);
-    model.trained_json = R"({"entries": 2000})";
+    model.trained.entries = 2000;
     save_model(model, output_.model);
   }
 
@@ -71,7 +72,7 @@ class PublicationTest : public testing::Test {
   std::optional<MetricValues> recent_;
   bool is_waived_ = false;
   std::string caveat_;
-  std::string trained_ = R"({"entries": 1000})";
+  Provenance trained_;
   std::vector<std::string> warnings_;
   int asked_ = 0;
 };

@@ -4,9 +4,9 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
 
+#include "base/json.hpp"
 #include "cli/commands/access/access.hpp"
 #include "comm/audit/audit_log.hpp"
-#include "load/json_text.hpp"
 
 namespace concerto {
 namespace {
@@ -23,7 +23,9 @@ AuditHead read_reported_audit_head(const std::string& path) {
   const std::string text = read_file(path);
   const std::string last = text.substr(text.rfind('\n', text.find_last_not_of("\r\n")) + 1);
   for (const std::string* json : {&text, &last}) {
-    if (const auto head = parse_audit_head(json_object(*json, "/audit"))) return *head;
+    const Json report = Json::parse(*json, nullptr, false);
+    if (!report.contains("audit")) continue;
+    if (const auto head = parse_audit_head(json_line(report["audit"]))) return *head;
   }
   throw Error(
       ErrorCode::kBadInput,

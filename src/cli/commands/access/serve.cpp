@@ -23,7 +23,6 @@
 #include "config/paths.hpp"
 #include "http/periodic_task.hpp"
 #include "io/storage/storage.hpp"
-#include "load/json_text.hpp"
 #include "serve/service.hpp"
 #include "serve/sources/job_source.hpp"
 #include "serve/sources/model_source.hpp"
@@ -160,8 +159,9 @@ class ItemFileWatcher {
 };
 
 void start_event_writes(serve::LiveEvents& events, const serve::View& view) {
-  for (const std::string key : {"duplicates", "outliers"}) {
-    if (json_string_at(view.catalog().model().config_json, "/data/" + key) != "error") continue;
+  const DataConfig& data = view.catalog().model().config->data;
+  for (const auto& [key, value] : {std::pair("duplicates", data.duplicates), std::pair("outliers", data.outliers)}) {
+    if (value != "error") continue;
     throw Error(
         ErrorCode::kBadInput,
         fmt::format(R"(with data.{} = "error", one event could block all updates; train the model with another value)",

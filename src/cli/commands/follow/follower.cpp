@@ -23,6 +23,7 @@
 #include "concerto/model/versions.hpp"
 
 #include "base/checksum.hpp"
+#include "base/json.hpp"
 #include "base/system/descriptor.hpp"
 #include "cli/commands/follow/follow.hpp"
 #include "cli/commands/follow/steps.hpp"
@@ -32,8 +33,9 @@
 #include "events/event_store.hpp"
 #include "http/periodic_task.hpp"
 #include "io/storage/storage.hpp"
-#include "load/json_text.hpp"
 #include "load/provenance.hpp"
+#include "model/manifest.hpp"
+#include "model/metadata.hpp"
 #include "monitor/progress.hpp"
 
 namespace concerto {
@@ -237,9 +239,9 @@ class Follower {
   }
 
   /// Runs a step, unless the fingerprint of its inputs, which `look` computes, is the same as before its last success.
-  void run_step_if_changed(const std::string& step, const std::function<std::string(const std::string&)>& look) {
+  void run_step_if_changed(const std::string& step, const std::function<std::string(const model::Manifest&)>& look) {
     run_and_record(step, [&] {
-      const std::string inputs = look(json_object(read_manifest(plan_.model()), "/trained"));
+      const std::string inputs = look(load_manifest(plan_.model()));
       const int status = inputs == inputs_[step] ? 0 : run_process(step);
       if (status == 0) inputs_[step] = inputs;
       return status;
@@ -251,19 +253,19 @@ class Follower {
   void update_model() {
     const std::scoped_lock lock(writing_);
     if (!plan_.config.data.item_features.empty()) {
-      run_step_if_changed("add", [&](const std::string& trained) {
-        return fmt::format("{} {} {}", fingerprint_files(plan_.config.data.item_features), time_of_training(trained),
-                           json_number(read_manifest(plan_.model()), "/items").value_or(0.0));
+      run_step_if_changed("add", [&](const model::Manifest& manifest) {
+        return fmt::format("{} {} {}", fingerprint_files(plan_.config.data.item_features),
+                           manifest.trained.time_of_training(), manifest.items);
       });
     }
     if (store_) {
-      run_step_if_changed("update", [&](const std::string& trained) {
+      run_step_if_changed("update", [&](const model::Manifest& manifest) {
         const EventState state = store_->bounds();
-        return fmt::format("{} {} {}", state.head, state.stamp, trained);
+        return fmt::format("{} {} {}", state.head, state.stamp, json_line(provenance_json(manifest.trained)));
       });
     }
-    run_step_if_changed("forget", [&](const std::string& trained) {
-      return fmt::format("{} {} {}", store_ ? store_->bounds().stamp : 0, trained,
+    run_step_if_changed("forget", [&](const model::Manifest& manifest) {
+      return fmt::format("{} {} {}", store_ ? store_->bounds().stamp : 0, json_line(provenance_json(manifest.trained)),
                          fingerprint_files(plan_.candidate_path()));
     });
     if (plan_.kept_versions > 0) run_and_record("remove", [&] { return remove_old_versions(plan_, log_), 0; });
@@ -272,12 +274,12 @@ class Follower {
   [[nodiscard]] std::string state_file() const { return plan_.folder + "/state.json"; }
 
   void read_state() {
-    const std::string state = storage::is_file(state_file()) ? read_file(state_file()) : "{}";
-    if (const std::optional<double> time = json_number(state, "/tested_at"); time && plan_.retrains()) {
-      retrain_due_ = plan_.next_retraining_time(*time);
-      tested_data_ = json_string_at(state, "/data").value_or("");
+    const Json state = Json::parse(storage::is_file(state_file()) ? read_file(state_file()) : "{}", nullptr, false);
+    if (state.contains("tested_at") && state["tested_at"].is_number() && plan_.retrains()) {
+      retrain_due_ = plan_.next_retraining_time(state["tested_at"].get<double>());
+      tested_data_ = state.value("data", "");
       const std::scoped_lock lock(mutex_);
-      records_["test"].is_up = json_flag(state, "/passed").value_or(true);
+      records_["test"].is_up = state.value("passed", true);
     }
   }
 

@@ -10,7 +10,6 @@
 #include "data/times/log_end.hpp"
 #include "io/storage/storage.hpp"
 #include "load/entry_files.hpp"
-#include "load/json_text.hpp"
 #include "load/prepared_source.hpp"
 #include "load/provenance.hpp"
 #include "load/training_data.hpp"
@@ -125,8 +124,8 @@ bool check_input_sizes(const FollowPlan& plan, const std::string& step, ThreadPo
     entries_per_line = 0.0;
     // The lines may all be there, but be duplicates or filtered out, or have been missing during training.
     if (publishes && key == "data.train" && has >= kLeastShare * had) {
-      has = json_number(provenance_of_model(model), "/entries").value_or(0.0);
-      had = std::min(json_number(provenance_of_model(plan.model()), "/entries").value_or(0.0), expected);
+      has = static_cast<double>(provenance_of_model(model).entries.value_or(0));
+      had = std::min(static_cast<double>(provenance_of_model(plan.model()).entries.value_or(0)), expected);
       entries_per_line = has / std::max(total_lines(now), 1.0);
     }
     if (!is_meant && has < kLeastShare * had) {

@@ -17,12 +17,12 @@
 #include "config/paths.hpp"
 #include "events/event_store.hpp"
 #include "io/storage/storage.hpp"
-#include "load/json_text.hpp"
 #include "load/model_files.hpp"
 #include "load/prepared_source.hpp"
 #include "load/reading_rules.hpp"
 #include "load/user_items.hpp"
 #include "model/lineage.hpp"
+#include "model/manifest.hpp"
 #include "model/version_files.hpp"
 #include "recommend/cold_rows.hpp"
 #include "recommend/histories.hpp"
@@ -58,10 +58,10 @@ std::vector<std::string> default_test_overrides(const TrainArguments& arguments,
                                                    : "ndcg@20 > popularity"};
   // A model trained on scrambled data can still match the popularity baseline, so also require half of the previous
   // candidate's score.
-  if (const auto usual = is_model(plan.candidate_path())
-                             ? json_number(read_manifest(plan.candidate_path()), "/metrics/ndcg@20")
-                             : std::nullopt)
-    conditions.push_back(fmt::format("ndcg@20 > {:.4f}", *usual / 2));
+  const std::string candidate = plan.candidate_path();
+  for (const auto& [name, usual] : is_model(candidate) ? load_manifest(candidate).metrics : NamedMetrics()) {
+    if (name == "ndcg@20" && usual >= 0.0) conditions.push_back(fmt::format("ndcg@20 > {:.4f}", usual / 2));
+  }
   settings.push_back(fmt::format(R"(output.publish_if=["{}"])", fmt::join(conditions, R"(",")")));
   return settings;
 }
@@ -73,7 +73,7 @@ int run_training(TrainArguments arguments, const FollowPlan& plan, Console& cons
     settings = default_test_overrides(arguments, plan);
     settings.insert(settings.end(), {text_override("output.model", plan.candidate_path()),
                                      "output.checkpoints=", "output.factor_log="});
-    arguments.report = plan.candidate_path() + ".json";
+    settings.push_back(text_override("output.report", plan.candidate_path() + ".json"));
     arguments.page.clear();
   } else {
     const bool keeps_split = data.splits_validation() || plan.config.model.automatic;
@@ -105,12 +105,12 @@ void save_without_removed(const std::string& source, const ModelTarget& target, 
     Model model = open_model(source, "--out", 2, SeenPart::kPairsAndValues);
     model.lineage = Lineage::derived_from(model.lineage);
     model.lineage->record_current_digest(plan.model());
-    Removals removals = removals_of(provenance_of_model(plan.model()));
-    model.trained_json = with_removals(model.trained_json, removals);
+    Removals removals = provenance_of_model(plan.model()).removed;
+    model.trained.removed = removals;
     if (!plan.config.data.event_store.empty()) {
       EventStore store(plan.config.data.event_store);
       const EventState state =
-          store.read(store.model_cursor(event_cursors_of(model.trained_json)), 0, {}, EventStore::Merges::kNew);
+          store.read(store.model_cursor(event_cursors_of(model.trained)), 0, {}, EventStore::Merges::kNew);
       for (const auto& [user, erasure] : state.erasures) {
         if (erasure.hides_user_at(state.common)) removals.insert(removal_key(Side::kUsers, user));
       }

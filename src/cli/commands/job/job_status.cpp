@@ -8,11 +8,11 @@
 
 #include <fmt/format.h>
 
+#include "base/json_text.hpp"
 #include "cli/output/progress.hpp"
 #include "cli/output/report.hpp"
 #include "cluster/control/level_change/level_state.hpp"
 #include "cluster/rendezvous/run_origin.hpp"
-#include "load/json_text.hpp"
 #include "monitor/job_page.hpp"
 
 namespace concerto {

@@ -10,13 +10,13 @@
 #include "concerto/base/error.hpp"
 #include "concerto/model/model.hpp"
 
+#include "base/json_text.hpp"
 #include "cli/commands/commands.hpp"
 #include "cli/output/list_output.hpp"
 #include "cli/output/lists.hpp"
 #include "config/paths.hpp"
 #include "io/storage/storage.hpp"
 #include "load/entry_files.hpp"
-#include "load/json_text.hpp"
 #include "load/model_files.hpp"
 #include "machine/engine.hpp"
 #include "machine/memory.hpp"
@@ -36,7 +36,7 @@ std::string find_history_file(const Model& model, const std::string& given) {
     require_data(given, "--history");
     return given;
   }
-  std::string trained_on = json_string_at(model.config_json, "/data/train").value_or("");
+  std::string trained_on = model.config->data.train;
   if (trained_on.empty()) {
     throw Error(ErrorCode::kBadInput,
                 "the model does not name its training data; pass a file with the user's interactions", "--history");

@@ -15,8 +15,8 @@
 #include "events/archive.hpp"
 #include "events/interactions.hpp"
 #include "io/storage/storage.hpp"
-#include "load/json_text.hpp"
 #include "load/provenance.hpp"
+#include "model/manifest.hpp"
 #include "recommend/histories.hpp"
 #include "table/text/times.hpp"
 
@@ -45,17 +45,13 @@ LearningProgress find_learning_progress(EventStore& store, std::vector<std::stri
   LearningProgress learners;
   std::set<std::string> settings;
   const auto add = [&](const std::string& model) {
-    const std::string manifest = read_manifest(model);
-    const EventPosition position =
-        store.bounds(store.model_cursor(event_cursors_of(json_object(manifest, "/trained")))).common;
+    const auto manifest = load_manifest(model);
+    const EventPosition position = store.bounds(store.model_cursor(event_cursors_of(manifest.trained))).common;
     if (position < learners.position) std::tie(learners.position, learners.oldest) = std::tie(position, model);
     Model rules;
-    rules.config_json = json_object(manifest, "/config");
-    const auto is_integer = [&](const char* key) {
-      return json_string_at(manifest, key).value_or("string") != "string";
-    };
-    const bool has_ratings = json_string_at(rules.config_json, "/model/objective") == "explicit";
-    const EventValues::IntegerIds ids{is_integer("/user_id_type"), is_integer("/item_id_type")};
+    rules.config = manifest.config;
+    const bool has_ratings = !manifest.objective.is_implicit();
+    const EventValues::IntegerIds ids{is_integer(manifest.user_id_type), is_integer(manifest.item_id_type)};
     const std::string setting =
         fmt::format("{} {} {} {}", entry_rules(rules, std::nullopt).events, has_ratings, ids.users, ids.items);
     if (settings.insert(setting).second)

@@ -16,14 +16,15 @@
 #include <fmt/ranges.h>
 
 #include "concerto/base/error.hpp"
+#include "concerto/model/model.hpp"
 
 #include "base/checksum.hpp"
+#include "base/json_text.hpp"
 #include "base/thread_pool.hpp"
 #include "cli/output/summary.hpp"
 #include "comm/audit/audit_log.hpp"
 #include "io/storage/remote_directory.hpp"
 #include "io/storage/storage.hpp"
-#include "load/json_text.hpp"
 #include "machine/memory.hpp"
 #include "model/snapshot/snapshot.hpp"
 
@@ -189,8 +190,7 @@ int run_snapshot_show(const SnapshotArguments& arguments, Console& console) {
   const InspectedSnapshot& seen = resumed != nullptr ? *resumed : all.front();
   if (!seen.snapshot) throw Error(ErrorCode::kCorrupt, seen.damage);
   const SnapshotHead& head = seen.snapshot->head;
-  const std::string config = head.config.empty() ? "{}" : head.config;
-  const auto settings = json_leaves(config, seen.entry.path.string() + ": configuration");
+  const std::string config = StoredConfig(head.config, seen.entry.path.string()).json();
   if (arguments.is_json) {
     console.out << fmt::format(R"({{{},"data":{},"tables":{},"config":{}}})", snapshot_json_fields(seen),
                                json_quote(head.data), snapshot_tables_json(*seen.snapshot), config)
@@ -198,7 +198,7 @@ int run_snapshot_show(const SnapshotArguments& arguments, Console& console) {
   } else {
     print_snapshot(console.out, *seen.snapshot);
     console.out << "\nconfiguration\n";
-    for (const auto& [name, value] : settings) print_setting(console.out, name, value);
+    for (const auto& [name, value] : json_leaves(config, "configuration")) print_setting(console.out, name, value);
   }
   console.out << std::flush;
   return 0;

@@ -65,7 +65,7 @@ void run_update(const UpdateArguments& arguments, Console& console) {
       throw Error(ErrorCode::kBadInput,
                   "stored events get the weights of the model; leave out these weights, or train again with them",
                   "--events");
-    const std::string provenance = model.model().trained_json;
+    const Provenance provenance = model.model().trained;
     if (learns) {
       std::optional<Ratings> history;
       const auto read = [&](const std::string& file) {
@@ -80,8 +80,7 @@ void run_update(const UpdateArguments& arguments, Console& console) {
     }
     const auto ids = [&](Side side) { return ids_to_remove(model.model(), side, arguments, console.log); };
     if (removes) model = model.without({ids(Side::kUsers), ids(Side::kItems), console.log});
-    is_written =
-        removes || model.model().trained_json != provenance || !(replaces_input || arguments.skips_if_unchanged);
+    is_written = removes || model.model().trained != provenance || !(replaces_input || arguments.skips_if_unchanged);
     if (is_written) save_model(model.model(), target);
   });
   console.begin_summary();

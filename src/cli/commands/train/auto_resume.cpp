@@ -13,7 +13,6 @@
 #include "cli/commands/train/train_run.hpp"
 #include "cluster/checkpoint/snapshot_compatibility.hpp"
 #include "load/fitted_settings.hpp"
-#include "load/json_text.hpp"
 #include "model/snapshot/earlier_runs.hpp"
 
 namespace concerto {
@@ -22,21 +21,19 @@ namespace {
 /// Describes each setting in which the checkpoint differs from a fresh run. Settings that are chosen automatically by
 /// trial runs, such as the loss, are taken from the checkpoint and are not chosen again.
 std::vector<std::string> changed_settings(TrainingSetup fresh, const Dataset& train, const Snapshot& snapshot) {
-  const std::string& earlier = snapshot.head.config;
+  const StoredConfig earlier(snapshot.head.config);
   if (fresh.config.model.automatic) fresh.config = with_settings_from(fresh.config, earlier);
-  if (fresh.config.model.loss == "auto")
-    fresh.config = with_loss(fresh.config, json_string_at(earlier, "/model/loss").value_or("squared"));
+  if (fresh.config.model.loss == "auto") fresh.config = with_loss(fresh.config, earlier->model.loss);
   // A run that began without a warm start continues without one.
-  if (json_string_at(earlier, "/model/warm_start").value_or("").empty()) fresh.config.model.warm_start.clear();
-  fresh.config = with_inner_solver_from(fresh.config, earlier);
+  if (earlier->model.warm_start.empty()) fresh.config.model.warm_start.clear();
+  fresh.config = with_inner_solver_from(fresh.config, *earlier);
   fresh.resolve_defaults_from_data(train, Log{});
   std::vector<std::string> changes = differing_settings(snapshot, fresh.config);
-  const auto compare = [&](const std::string& key, double now) {
-    const double before = json_number(earlier, "/solver/" + key).value_or(0.0);
+  const auto compare = [&](const char* key, double before, double now) {
     if (before != now) changes.push_back(fmt::format("solver.{} was {} and is now {}", key, before, now));
   };
-  compare("epochs", fresh.config.solver.epochs);
-  compare("tolerance", fresh.config.solver.tolerance);
+  compare("epochs", earlier->solver.epochs, fresh.config.solver.epochs);
+  compare("tolerance", earlier->solver.tolerance, fresh.config.solver.tolerance);
   return changes;
 }
 
@@ -44,7 +41,8 @@ std::vector<std::string> changed_settings(TrainingSetup fresh, const Dataset& tr
 std::string reason_not_to_resume(TrainRun& run, const Dataset& train, const SharedHeldOut& validation,
                                  const Snapshot& snapshot) {
   if (!run.config.output.versions.empty()) return "output.factor_log must cover a whole run";
-  if (run.would_undo_update(snapshot.head.config)) return "the model that it started from has been updated";
+  if (run.would_undo_update(StoredConfig(snapshot.head.config)))
+    return "the model that it started from has been updated";
   if (snapshot.head.data != describe_training_data(train, validation, run.engine.pool())) return "the data has changed";
   return fmt::format("{}", fmt::join(changed_settings(static_cast<const TrainingSetup&>(run), train, snapshot), "; "));
 }
@@ -75,7 +73,7 @@ void prepare_auto_resume(TrainRun& run, const Dataset& train, const SharedHeldOu
   const std::string why =
       newest ? reason_not_to_resume(run, train, validation, *newest) : "all checkpoints are damaged";
   run.resumes = why.empty();
-  if (newest && run.resumes) return run.continue_from(newest->head.config);
+  if (newest && run.resumes) return run.continue_from(StoredConfig(newest->head.config));
   const std::string spared = newest ? newest->path.filename().string() : first->name;
   log.warn(fmt::format(
       "starting a new run instead of the unfinished one in {}, because {}; its checkpoint {} will be set aside",

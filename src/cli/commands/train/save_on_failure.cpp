@@ -18,7 +18,7 @@
 #include "config/paths.hpp"
 #include "io/storage/requests.hpp"
 #include "io/storage/storage.hpp"
-#include "load/json_text.hpp"
+#include "model/manifest.hpp"
 #include "run/finishing.hpp"
 #include "run/trained_model.hpp"
 #include "train/salvage.hpp"
@@ -94,7 +94,7 @@ void LastEpochSaver::write_under_lock(WorkerResults achieved) {
                             identity_of_model(output_) != earlier_output_;
   // The run may continue without a worker that was cut off, so the survivor with the latest epoch wins.
   if (is_published || (identity_of_model(partial) != earlier_partial_ && is_model(partial) &&
-                       json_number(read_manifest(partial), "/trained/epochs") >= training_.kept_epoch())) {
+                       load_manifest(partial).trained.epochs >= training_.kept_epoch())) {
     log.info("this run's model is already saved in " + (is_published ? output_ : partial).string());
     return;
   }
@@ -111,7 +111,7 @@ void LastEpochSaver::write_under_lock(WorkerResults achieved) {
   } catch (const Error&) {  // Damaged interactions must not cost the factors.
     finish_model(model, run_, data, false, nullptr, run_.engine, Log());
   }
-  mark_as_salvaged(model, training_.mark());
+  model.trained.failed_run = training_.mark();
   save_model(model, partial);
   log.warn(fmt::format("training failed: epoch {}, the {} epoch, was saved to {}{}", training_.kept_epoch(),
                        training_.inputs().options.stop_after > 0 ? "best" : "last complete", partial.string(),

@@ -16,6 +16,7 @@
 #include "concerto/model/model.hpp"
 #include "concerto/model/versions.hpp"
 
+#include "base/json_text.hpp"
 #include "base/progress/long_step.hpp"
 #include "cli/commands/access/access.hpp"
 #include "cli/commands/commands.hpp"
@@ -32,7 +33,6 @@
 #include "io/storage/replacing.hpp"
 #include "io/storage/storage.hpp"
 #include "load/fitted_settings.hpp"
-#include "load/json_text.hpp"
 #include "machine/engine.hpp"
 #include "model/snapshot/earlier_runs.hpp"
 #include "run/publication.hpp"
@@ -92,17 +92,14 @@ std::string text_override(const std::string& key, const std::string& text) {
 int run_train(const TrainArguments& arguments, Console& console) {
   StopSignals signals(console.err);
   config::RunSettings settings = arguments.settings;
-  std::vector<std::string>& overrides = settings.overrides;
-  if (!arguments.report.empty()) overrides.push_back(text_override("output.report", arguments.report));
-  if (arguments.refit) overrides.emplace_back("solver.refit=true");
   SharedKey key;  // held for all that the run reads and writes
   settings.resumed_defaults = [&](const Config& given) -> std::string {
     const std::string& checkpoints = given.output.snapshots;
     if (checkpoints.empty() || (!arguments.resume && !arguments.auto_resume)) return {};
     key = AtRestKey::read(given.security.at_rest_key);
-    const std::string stored = settings_of_checkpoint(checkpoints);
+    const StoredConfig stored = settings_of_checkpoint(checkpoints);
     if (stored.empty() || (!arguments.resume && !has_unfinished_run(checkpoints))) return {};
-    return json_string_at(stored, "/model/defaults").value_or("fixed");
+    return stored->model.defaults;
   };
   auto [config, config_file, note] =
       config::load_run_config(settings, ConfigUse::kTraining, make_value_kind_detector(key));
@@ -140,7 +137,7 @@ int run_train(const TrainArguments& arguments, Console& console) {
                 "the model must store the events that it has learned; set output.keep_seen = true", "data.event_store");
   const bool may_resume =
       is_first && (arguments.resume || (is_automatic && has_unfinished_run(config.output.snapshots)));
-  setup.pin_events(may_resume ? settings_of_checkpoint(config.output.snapshots) : "");
+  setup.pin_events(may_resume ? settings_of_checkpoint(config.output.snapshots) : StoredConfig());
   if (key && is_first) warn_of_what_stays_plain(config, console.log);
   if (job && parse_gpu_index(config.compute.backend) > 0) {
     throw Error(

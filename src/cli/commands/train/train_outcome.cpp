@@ -9,10 +9,11 @@
 #include "concerto/base/file.hpp"
 
 #include "base/gpu/device_counters.hpp"
+#include "base/json.hpp"
 #include "cluster/run/progress_reporter.hpp"
 #include "compute/backends.hpp"
-#include "load/json_text.hpp"
 #include "machine/machine.hpp"
+#include "model/metadata.hpp"
 #include "model/snapshot/earlier_runs.hpp"
 #include "monitor/job_page.hpp"
 
@@ -63,11 +64,14 @@ void write_or_warn(const std::string& path, const char* what, const std::string&
 /// Returns the HTML page of the finished run. The learning curve is taken from `result`, which also has the epochs from
 /// before a resume.
 std::string final_page_html(const TrainRun& run, const TrainResult& result, const TrainReport& report) {
-  const std::string facts =
-      fmt::format(R"({{"users":{},"items":{},"train":{},"test":{},"popularity":{},"model":{},"solver":{}}})",
-                  report.data.users, report.data.items, report.data.train_entries, report.data.test_entries,
-                  metrics_to_json(report.popularity.value_or(MetricValues())),
-                  json_object(report.config_json, "/model"), json_object(report.config_json, "/solver"));
+  const Json config = Json::parse(report.config.json());
+  const std::string facts = json_line({{"users", report.data.users},
+                                       {"items", report.data.items},
+                                       {"train", report.data.train_entries},
+                                       {"test", report.data.test_entries},
+                                       {"popularity", metrics_json(report.popularity.value_or(MetricValues()).values)},
+                                       {"model", config["model"]},
+                                       {"solver", config["solver"]}});
   const auto page_of = [&](monitor::JobHistory history) {
     for (const EpochRecord& record : result.epochs) {
       if (record.loss || !record.test.empty() || !record.validation.empty()) history.record(make_epoch_point(record));
@@ -138,7 +142,7 @@ void complete_report(TrainRun& run, const TrainingOutcome& outcome, TrainReport&
   report.refit = outcome.refit;
   Config shown = run.recorded_config;  // The report is not encrypted, and a key command may contain a secret.
   if (shown.security.at_rest_key.starts_with("command:")) shown.security.at_rest_key = "command:...";
-  report.config_json = config_to_json(shown);
+  report.config = StoredConfig(config_to_json(shown));
   report.machine = machine_facts(run.engine);
   report.data.mean = result.mean;
   report.epochs = result.epochs;

@@ -11,6 +11,7 @@
 #include <fmt/ranges.h>
 
 #include "base/codec/record.hpp"
+#include "base/json.hpp"
 #include "base/progress/activity.hpp"
 #include "base/progress/long_step.hpp"
 #include "base/system/processors.hpp"
@@ -27,6 +28,7 @@
 #include "data/pair_sample.hpp"
 #include "io/storage/requests.hpp"
 #include "io/storage/storage.hpp"
+#include "model/metadata.hpp"
 #include "model/versions/succession.hpp"
 #include "run/fallback_save.hpp"
 #include "run/finishing.hpp"
@@ -45,7 +47,7 @@ constexpr auto kVerdictCodec = make_codec<ModelVerdict>([](auto& fields, auto& v
   };
   auto& publication = verdict.publication;
   auto& target = publication.target;
-  fields(verdict.trained_json, publication.status, publication.model, target.directory, target.tag,
+  fields(verdict.provenance, publication.status, publication.model, target.directory, target.tag,
          target.becomes_current);
   fields.each(publication.conditions,
               [&](auto& condition) { fields(condition.text, condition.value, condition.holds, condition.limit); });
@@ -191,7 +193,7 @@ void DistributedPublisher::finalize_and_judge(const data::Team& team, const Mode
   ModelVerdict verdict = verdict_;
   if (team.any(is_first_ && !has_verdict_)) {
     Publication publication = judge_model(run_, model, outcome_, writing, run_.engine, log, own);
-    verdict = {std::move(publication), result.final_test, model.trained_json};
+    verdict = {std::move(publication), result.final_test, json_line(provenance_json(model.trained))};
   }
   outcome_.test.reset();
   const std::string encoded = team.gather(is_first_ ? kVerdictCodec.encode_text(verdict) : "").front();
@@ -199,7 +201,7 @@ void DistributedPublisher::finalize_and_judge(const data::Team& team, const Mode
   verdict_.publication.target.keeps_seen = output.keep_seen;
   has_verdict_ = true;
   report_.publication = verdict_.publication;
-  report_.trained_json = model_.trained_json = model.trained_json = verdict_.trained_json;
+  report_.trained = model_.trained = model.trained = parse_provenance(Json::parse(verdict_.provenance));
   result.final_test = verdict_.test;
 }
 

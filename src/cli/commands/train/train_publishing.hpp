@@ -23,7 +23,7 @@ struct ModelVerdict {
   Publication publication;
   std::optional<MetricValues> test;  ///< The test metrics that the decision was based on.
   /// The coordinator's copy of the model's provenance, so that all workers record the same time.
-  std::string trained_json;
+  std::string provenance;
 };
 
 class DistributedPublisher {

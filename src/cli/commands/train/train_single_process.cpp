@@ -159,7 +159,7 @@ int train_single_process(TrainRun& run) {
   report.publication = publish_locally(run, model, outcome, run.engine, log, true);
   log_publication(config.output.model, report.publication, log);
   if (refit_failure) std::rethrow_exception(refit_failure);
-  report.trained_json = model.trained_json;
+  report.trained = model.trained;
   if (config.evaluate.item_to_item) {
     const EvaluationTask task{*outcome.test, {}, model.seen->trained.rows, {}, run.options.metrics, false, true};
     report.item_to_item = evaluate_baselines(model, task, run.budget(), run.engine.pool(), log, stop).item_to_item;

@@ -189,7 +189,7 @@ void WorkerStart::join_training() {
     // Other workers may be waiting for this load, because this worker is already a member if training began just as it
     // joined.
     const AwaitedWork owed;
-    run_.pin_events(settled->settings);
+    run_.pin_events(StoredConfig(settled->settings));
     load_job_datasets({}, run_.signals.token());
     adopt_initial_settings(*settled);
     gpu_link_ = settled->founder.gpu_link;
@@ -283,7 +283,7 @@ void WorkerStart::agree_on_settings(RankSteps& steps, const data::Team& team, co
   RecordDecoder(decision).read_trusted(settings, run_.resumes, spares, spared, choices);
   run_.choices = kChoicesCodec.decode_or_throw(choices, "choices of model.auto");
   if (spares) run_.spared_checkpoint = spared;
-  if (follows) run_.continue_from(settings);
+  if (follows) run_.continue_from(StoredConfig(settings));
   resolve_settings(job_.world_size, Log());
 }
 
@@ -328,7 +328,7 @@ void WorkerStart::choose_model_jointly(RankSteps& steps, const data::Team& team,
 /// settings that depend on that model from `settled`.
 void WorkerStart::adopt_initial_settings(const FinalRunSettings& settled) {
   Config& config = run_.config;
-  run_.continue_from(settled.settings);
+  run_.continue_from(StoredConfig(settled.settings));
   run_.choices = kChoicesCodec.decode_or_throw(settled.choices, "choices of model.auto");
   const std::string start = std::exchange(config.model.warm_start, "");
   const bool was_warm = !start.empty() && settled.founder.warm_rank > 0;

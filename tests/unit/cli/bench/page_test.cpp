@@ -10,7 +10,8 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
 
-#include "load/json_text.hpp"
+#include "base/json_text.hpp"
+#include "support/json_values.hpp"
 #include "unit/cli/program.hpp"
 
 namespace concerto {

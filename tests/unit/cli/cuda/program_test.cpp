@@ -6,7 +6,7 @@
 
 #include "concerto/base/file.hpp"
 
-#include "load/json_text.hpp"
+#include "support/json_values.hpp"
 
 namespace concerto {
 namespace {

@@ -7,11 +7,12 @@
 
 #include "concerto/base/error.hpp"
 
+#include "base/json_text.hpp"
 #include "cli/output/progress.hpp"
 #include "cluster/run/sizing/rank_memory.hpp"
-#include "load/json_text.hpp"
 #include "machine/machine.hpp"
 #include "machine/memory.hpp"
+#include "support/json_values.hpp"
 #include "unit/cli/program.hpp"
 
 namespace concerto {
@@ -38,7 +39,7 @@ TEST(Report, SecondsOfAnEpochAreTheMedianWithoutTheFirst) {
 
 TEST(Report, HoldsWhatTheRunSaid) {
   TrainReport report;
-  report.config_json = R"({"model": {"rank": 3}})";
+  report.config = StoredConfig(R"({"model": {"rank": 3}})");
   report.data.train_entries = 600;
   report.epochs = epochs_of({3.0, 2.0});
   report.epochs[1].loss = 12.5;
@@ -69,7 +70,7 @@ TEST(Report, HoldsWhatTheRunSaid) {
 
 TEST(Report, HoldsWhatLevelsButStrongMeasure) {
   TrainReport report;
-  report.config_json = "{}";
+
   ConsistencyMetrics& metrics = report.replication.emplace().consistency.emplace();
   const auto at = [&](const std::string& pointer) { return json_number(to_json(report), "/replication/" + pointer); };
   const auto has = [&](const std::string& text) {

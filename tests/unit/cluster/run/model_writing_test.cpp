@@ -39,7 +39,7 @@ Model whole_model(bool biases) {
   for (std::size_t row = 0; row < model.users.biases().size(); ++row) model.users.biases()[row] = 0.25F;
   model.user_ids = IdMap::indices(700, kRowOrderSeed, 0);
   model.item_ids = IdMap::indices(130, kRowOrderSeed, 1);
-  model.metrics_json = R"({"rmse": 0.8})";
+  model.metrics = {{"rmse", 0.8}};
   return model;
 }
 
@@ -89,7 +89,7 @@ class ModelWriting : public testing::Test {
           own.objective = model.objective;
           own.user_ids = model.user_ids;
           own.item_ids = model.item_ids;
-          own.metrics_json = model.metrics_json;
+          own.metrics = model.metrics;
         }
         if (change) change(r, own);
         try {

@@ -18,7 +18,7 @@ namespace {
 TEST(Succession, AFencedWriterHoldsNobodyUpAndReplacesNothing) {
   const TemporaryFolder scratch;
   Model model = small_model();
-  model.trained_json = "{}";
+
   StagedModel frozen(scratch / "m");
   StagedFile report(scratch / "report");
   const StagedModel of_another_run(scratch / "m");
@@ -48,11 +48,11 @@ TEST(Succession, OnlyTheSameModelIsMadeCurrent) {
   const TemporaryFolder scratch;
   const ModelTarget target(scratch / "m", "a", true);
   Model model = small_model();
-  model.trained_json = R"({"epochs":2})";
+  model.trained.epochs = 2;
   EXPECT_FALSE(complete_if_placed(model, target));
   save_model(model, {target.directory, target.tag, false});
   Model other = small_model();
-  other.trained_json = model.trained_json;
+  other.trained = model.trained;
   other.items.row(2)[1] += 1.0F;
   EXPECT_FALSE(complete_if_placed(other, target));
   EXPECT_FALSE(current_version(target.directory));

@@ -19,7 +19,7 @@ class SimulatedRanks final : public ReaderLinks {
  public:
   explicit SimulatedRanks(unsigned seed) : draw(seed) {
     description.rank = 4;
-    description.model.config_json = "{}";
+
     description.model.user_ids = description.model.item_ids = IdMap::indices(kRowsOfTable, seed, 0);
     description.model.item_counts.assign(kRowsOfTable, 1);
     for (const Side side : {Side::kUsers, Side::kItems}) {
