@@ -48,6 +48,17 @@ bool is_update_of(const Model& own, const std::filesystem::path& path) {
   return own.lineage->digest_at(path) && own.trained.trained_at == load_manifest(path).trained.time_of_training();
 }
 
+Evaluation to_evaluation(EvaluationResult evaluated) {
+  auto& [values, baselines, parts] = evaluated;
+  return {std::move(values),
+          std::move(baselines.popularity),
+          std::move(baselines.item_to_item),
+          std::move(parts),
+          std::move(baselines.recent_popularity),
+          std::move(baselines.other_lists),
+          std::move(baselines.own_most_frequent)};
+}
+
 }  // namespace
 
 Recommender::Recommender(std::unique_ptr<State> state) : state_(std::move(state)) {}
@@ -198,7 +209,7 @@ Ratings Recommender::read_lists(const std::filesystem::path& file) const {
 std::vector<std::string> Recommender::choices() const {
   std::vector<std::string> lines;
   if (!state_->run) return lines;
-  for (const tune::TriedChange& choice : state_->run->setup.choices.choices) lines.push_back(describe(choice));
+  for (const tune::TriedChange& choice : state_->run->choices.choices) lines.push_back(describe(choice));
   return lines;
 }
 
@@ -257,12 +268,11 @@ void Recommender::publish(const std::filesystem::path& model, const PublishOptio
     const Log silent;
     EvaluationResult again = evaluate_model(own, task, state_->engine, MismatchReporter(silent));
     outcome.result.final_test = std::move(again.values);
-    outcome.popularity = std::move(again.baselines.popularity);
-    outcome.recent_popularity = std::move(again.baselines.recent_popularity);
-    outcome.own_most_frequent = std::move(again.baselines.own_most_frequent);
+    outcome.baselines = std::move(again.baselines);
   }
   outcome.result.was_stopped = false;  // The program has seen the stop, and saves the model all the same.
-  const Publication publication = publish_locally(setup, own, outcome, state_->engine, options.log);
+  const Publication publication = judge_model(setup, own, outcome, {}, state_->engine, options.log);
+  if (should_write_model(publication.status, output)) save_model(own, publication.target);
   if (publication.status == PublicationStatus::kRefused) {
     throw Error(ErrorCode::kBadInput, rejection_message(output.model, publication), "output.publish_if");
   }
@@ -350,13 +360,7 @@ Evaluation Recommender::State::evaluate(const Ratings& held_out, const EvaluateO
   translate_options(options.recommend, options.log, question);
   apply_list_options(task, *factors, question.query, question.inputs, options.recommend.overlap, pool, options.log);
   EvaluationResult evaluated = evaluate_model(model(), task, engine, MismatchReporter(options.log));
-  return {std::move(evaluated.values),
-          std::move(evaluated.baselines.popularity),
-          std::move(evaluated.baselines.item_to_item),
-          std::move(evaluated.parts),
-          std::move(evaluated.baselines.recent_popularity),
-          std::move(evaluated.baselines.other_lists),
-          std::move(evaluated.baselines.own_most_frequent)};
+  return to_evaluation(std::move(evaluated));
 }
 
 std::vector<std::pair<std::string, double>> Recommender::evaluate(const Ratings& held_out, const Ratings& trained,
@@ -372,13 +376,8 @@ std::vector<std::pair<std::string, double>> Recommender::evaluate(const Ratings&
 Evaluation Recommender::test_evaluation() const {
   Evaluation evaluation;
   if (const std::optional<State::Run>& run = state_->run) {
-    evaluation = {run->outcome.result.final_test.value_or(MetricValues()),
-                  run->outcome.popularity,
-                  run->item_to_item,
-                  run->outcome.parts,
-                  run->outcome.recent_popularity,
-                  std::nullopt,
-                  run->outcome.own_most_frequent};
+    const TrainingOutcome& outcome = run->outcome;
+    evaluation = to_evaluation({outcome.result.final_test.value_or(MetricValues()), outcome.baselines, outcome.parts});
   }
   evaluation.model.values = metrics();
   return evaluation;

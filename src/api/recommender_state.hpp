@@ -15,7 +15,7 @@
 #include "machine/engine.hpp"
 #include "model/lineage.hpp"
 #include "recommend/request/list_resolver.hpp"
-#include "run/local_training.hpp"
+#include "run/run.hpp"
 
 namespace concerto {
 
@@ -73,7 +73,7 @@ struct Recommender::State {
   struct Run {
     TrainingSetup setup;
     TrainingOutcome outcome;
-    std::optional<MetricValues> item_to_item;
+    SelectionReport choices;
   };
 
   ComputeConfig compute;

@@ -12,22 +12,19 @@
 #include "api/entries.hpp"
 #include "api/named_keys.hpp"
 #include "api/recommender_state.hpp"
-#include "api/setting_search.hpp"
 #include "config/config_builder.hpp"
 #include "config/paths.hpp"
-#include "config/train_options.hpp"
 #include "data/handoff_file.hpp"
 #include "data/spellings.hpp"
 #include "load/fitted_settings.hpp"
 #include "load/training_data.hpp"
-#include "run/evaluation/evaluation.hpp"
 #include "run/feature_fitting.hpp"
-#include "run/local_training.hpp"
+#include "run/run.hpp"
+#include "run/setting_search.hpp"
 #include "table/text/ids.hpp"
 #include "table/text/missing.hpp"
 #include "table/text/text_fields.hpp"
 #include "table/text/times.hpp"
-#include "train/trainer.hpp"
 
 namespace concerto {
 namespace {
@@ -149,9 +146,9 @@ TrainingControl make_training_control(const OnEpoch& on_epoch, const std::stop_t
 class LibraryTraining {
  public:
   /// Trains a model. `owned` is either null or points to `ratings`, in which case the interactions are moved out of it.
-  static Recommender run(const Ratings& ratings, Ratings* owned, const Config& given, const TrainingControl& control) {
+  static Recommender train(const Ratings& ratings, Ratings* owned, const Config& given,
+                           const TrainingControl& control) {
     const Log& log = control.log;
-    const std::stop_token& stop = control.stop;
     const RatingsOrigin& origin = ratings.entries_->origin;
     TrainingSetup setup(resolve_config(given, ratings));
     warn_of_unused_settings(
@@ -160,53 +157,39 @@ class LibraryTraining {
     setup.rules.keep_left_out = true;
     setup.id_types = {origin.user_id_type, origin.item_id_type};
     setup.source = inspect_data_source(origin.file);
-    const Config& config = setup.config;
     // Keeps the encryption key loaded until the model holds it.
-    const SharedKey key = AtRestKey::read(config.security.at_rest_key);
+    const SharedKey key = AtRestKey::read(setup.config.security.at_rest_key);
     setup.pin_events();
     const Log warnings([&log](LogLevel level, const std::string& line) {
       if (level == LogLevel::kWarning) log.warn(line);
     });
-    auto state = std::make_unique<Recommender::State>(config.compute, warnings);
-    Engine& engine = state->engine;
-    const auto load = [&](const ReadingRules& rules, bool is_last, const Log& messages) {
-      const DataConfig& data = config.data;
-      if (ratings.entries_->is_prepared()) return load_data(data, rules, setup.budget(), engine.pool(), messages);
-      RawRatings entries = is_last && owned != nullptr ? owned->entries_->release_all() : ratings.entries_->copy_all();
-      return load_in_memory_data(std::move(entries), origin, data, rules, engine.pool(), messages);
-    };
+    auto state = std::make_unique<Recommender::State>(setup.config.compute, warnings);
     std::stop_source stops;
-    const std::stop_callback also_stops(stop, [&] { stops.request_stop(); });
-    TrainingHooks hooks{.begin = {}, .wants_seen = true};
-    hooks.begin = [&](const LoadedData&, const HeldOut*, const TrainOptions& options, bool) {
-      EpochControl of_epochs;
-      of_epochs.observer.on_epoch = [&, epochs = options.epochs](const EpochRecord& record) {
-        if (control.on_epoch && !control.on_epoch(record, record.last_epoch > 0 ? record.last_epoch : epochs))
-          stops.request_stop();
+    const std::stop_callback also_stops(control.stop, [&] { stops.request_stop(); });
+    Run run{std::move(setup), {}, state->engine, log, control.stop, stops.get_token()};
+    if (!ratings.entries_->is_prepared()) {
+      run.read_data = [&](const Log& messages) {
+        const bool is_last_use = owned != nullptr && !run.config.solver.refit;
+        return load_in_memory_data(is_last_use ? owned->entries_->release_all() : ratings.entries_->copy_all(), origin,
+                                   run.config.data, run.rules, run.engine.pool(), messages);
       };
-      return of_epochs;
-    };
-    hooks.reload = [&] {
-      return load(setup.for_refit(0).rules, true, Log());  // Do not repeat the warnings.
-    };
-    TrainedRun trained =
-        train_locally(setup, load(setup.rules, !config.solver.refit, log), hooks, engine, log, stops.get_token());
-    auto& [model, outcome, refit_failure] = trained;
-    if (refit_failure) std::rethrow_exception(refit_failure);
-    warn_of_model_problems(model, outcome, log);
-    for (const std::string& doubt :
-         find_training_problems(PublicationInputs::from_outcome(outcome, model.trained), setup.options))
-      log.warn(doubt);
-    std::optional<MetricValues> item_to_item;
-    if (config.evaluate.item_to_item && outcome.test && has_ranking(setup.options.metrics)) {
-      const EvaluationTask task{*outcome.test, {}, model.seen->trained.rows, {}, setup.options.metrics, false, true};
-      item_to_item = evaluate_baselines(model, task, setup.budget(), engine.pool(), log, stop).item_to_item;
     }
-    model.readership =
+    run.observe = [&](std::uint32_t epochs, EntryIndex) {
+      return TrainObserver{
+          {}, [&, epochs](const EpochRecord& record) {
+            if (control.on_epoch && !control.on_epoch(record, record.last_epoch > 0 ? record.last_epoch : epochs))
+              stops.request_stop();
+          }};
+    };
+    RunDriver driver(run);
+    run_training(run, driver);
+    warn_of_problems(run.model, run.outcome, run.options, log);
+    const Config& config = run.config;
+    run.model.readership =
         note_inputs(inputs_of(config.data, {{"", config.data.event_store}, {"", config.model.warm_start}}));
-    restore_id_types(model, ratings);
-    state->set_model(std::move(model));
-    state->run = {std::move(setup), std::move(outcome), std::move(item_to_item)};
+    restore_id_types(run.model, ratings);
+    state->set_model(std::move(run.model));
+    state->run = {static_cast<const TrainingSetup&>(run), std::move(run.outcome), std::move(run.choices)};
     state->log = {};  // The caller's log need not outlive this call.
     return Recommender(std::move(state));
   }
@@ -255,21 +238,18 @@ class LibraryTraining {
     const DataConfig with_validation =
         is_prepared ? search_data_config(config)
                     : search_data_config(config, suits_split_by_time(ratings.entries_->read, config.data));
-    const bool is_borrowed = !config.data.has_validation();
+    const SharedKey held_key = AtRestKey::read(config.security.at_rest_key);
     Engine engine(config.compute, log);
     LoadedData data = is_prepared ? load_data(with_validation, reading_rules(config), {}, engine.pool(), log)
                                   : load_in_memory_data(ratings.entries_->copy_all(), ratings.entries_->origin,
                                                         with_validation, reading_rules(config), engine.pool(), log);
-    const Metric judge = metric.empty() ? train_options(config).metrics.front() : parse_metric(metric);
-    SettingSearch search(config, engine, {data.train, *data.validation.whole, is_borrowed, data.read_as.columns}, judge,
-                         budget, stop, log);
-    const tune::Outcome outcome = search.run([&](const tune::Trial& trial) {
-      if (on_trial) on_trial({search.space().settings(trial.point), trial.epochs, trial.score, trial.seconds});
-    });
+    const SearchResult result =
+        search_settings(config, std::move(data), {search_metric(config, metric), budget, on_trial, stop}, engine, log);
+    const tune::Outcome& outcome = result.outcome;
     if (outcome.trials.empty()) {
       throw Error(ErrorCode::kCancelled, "stopped before the first trial finished", "find_settings");
     }
-    Config best = search.whole_space().at(outcome.trials[outcome.best].point);
+    Config best = result.whole_space.at(outcome.trials[outcome.best].point);
     for (const auto& [key, value] : config_to_settings(best)) {
       if (std::ranges::count(best.named, key) == 0) best.named.push_back(key);
     }
@@ -310,7 +290,7 @@ class LibraryTraining {
 
 Recommender train(const Ratings& ratings, const Config& config, const OnEpoch& on_epoch, const std::stop_token& stop,
                   const Log& log) {
-  return LibraryTraining::run(ratings, nullptr, config, make_training_control(on_epoch, stop, log));
+  return LibraryTraining::train(ratings, nullptr, config, make_training_control(on_epoch, stop, log));
 }
 
 Recommender train(Ratings&& ratings, const Config& config, const OnEpoch& on_epoch, const std::stop_token& stop,
@@ -319,7 +299,7 @@ Recommender train(Ratings&& ratings, const Config& config, const OnEpoch& on_epo
 }
 
 Recommender train_with(Ratings&& ratings, const Config& config, const TrainingControl& control) {
-  return LibraryTraining::run(ratings, &ratings, config, control);
+  return LibraryTraining::train(ratings, &ratings, config, control);
 }
 
 void restore_ids(Model& model, const Ratings& ratings) {
@@ -338,20 +318,6 @@ Config find_settings(const Ratings& ratings, const Config& config, const SearchB
                      const std::string& metric, const std::function<void(const SearchTrial&)>& on_trial,
                      const std::stop_token& stop, const Log& log) {
   return LibraryTraining::search(ratings, config, budget, metric, on_trial, stop, log);
-}
-
-Recommender train(const Ratings& ratings, const Config& config, const OnEpoch& on_epoch, const std::stop_token& stop) {
-  return train(ratings, config, on_epoch, stop, {});
-}
-
-Recommender train(Ratings&& ratings, const Config& config, const OnEpoch& on_epoch, const std::stop_token& stop) {
-  return train(std::move(ratings), config, on_epoch, stop, {});
-}
-
-Config find_settings(const Ratings& ratings, const Config& config, const SearchBudget& budget,
-                     const std::string& metric, const std::function<void(const SearchTrial&)>& on_trial,
-                     const std::stop_token& stop) {
-  return find_settings(ratings, config, budget, metric, on_trial, stop, {});
 }
 
 Config implied_by_named_keys(const Config& config) {

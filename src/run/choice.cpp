@@ -11,14 +11,9 @@
 #include "data/partition.hpp"
 #include "data/times/timeline.hpp"
 #include "load/fitted_settings.hpp"
-#include "load/more_rows.hpp"
 #include "model/manifest.hpp"
-#include "recommend/adjust/adjust.hpp"
 #include "run/choice_data.hpp"
-#include "run/evaluation/cold_evaluation.hpp"
-#include "run/evaluation/measuring.hpp"
 #include "run/feature_fitting.hpp"
-#include "run/training_memory.hpp"
 
 namespace concerto {
 namespace {
@@ -140,103 +135,32 @@ DatedRows own_training_rows(const ModelSelectionData& data, const data::OwnUsers
   return part;
 }
 
-class CandidateScorer {
- public:
-  CandidateScorer(const Config& config, const ModelSelectionData& data, TrainingFeatures features, Engine& engine,
-                  const Log& log, std::stop_token stop, const SelectionWorkers& workers)
-      : data_(data),
-        workers_(workers),
-        trained_(own_training_rows(data, round_robin_users(workers.team, data.train.lengths(Side::kUsers).rows),
-                                   config.model.repeats)),
-        validation_{local_rows(data.validation.known.view(), trained_.own.rows(data.validation.known.rows)), {}},
-        features_(std::move(features)),
-        metric_(selection_metric(config)),
-        shape_(measure_data_shape(data.train, config.model, data.train.by_user().values)),
-        engine_(engine),
-        log_(log),
-        stop_(std::move(stop)) {}
-
-  tune::EvaluatedCandidate operator()(const tune::Candidate& candidate, const tune::EvaluatedCandidate* best) const
-      try {
-    Config config = fit_to_data(candidate.for_data(shape_), shape_);
-    config.output = {};
-    config.model.warm_start.clear();  // The warm-start model may have seen the validation set.
-    const auto training_of = [](const tune::Candidate& one) {
-      return std::tie(one.config.model.loss, one.config.model.feature_strength);
-    };
-    const Model* const similar =
-        best != nullptr && training_of(best->candidate) == training_of(candidate) ? best->base_model.get() : nullptr;
-    const bool is_trained = similar != nullptr && best->candidate.regularization == candidate.regularization;
-    tune::EvaluatedCandidate scored{
-        candidate, 0.0, {}, is_trained ? best->base_model : train_candidate(config, similar)};
-    if (workers_.team.any(stop_.stop_requested()))
-      throw Error(ErrorCode::kCancelled, "stopped while choosing the settings; nothing was saved");
-
-    const data::OwnUsers& own = trained_.own;
-    Model model = *scored.base_model;
-    if (candidate.has_cold_items) add_features(model, features_, data_.train, train_options(config), engine_.pool());
-    const HeldOut validation = with_cold_entries(validation_, model, own);
-    DatedRows seen = trained_;
-    seen.by_user = with_more_rows(seen.by_user, validation.known.rows, model.item_ids.size());
-    adjust_model(model, config, seen, engine_, Log(), validation.known.view());
-    MetricValues values;
-    if (data_.validation.entries() > 0) {
-      values = measure_model(model, validation, seen.by_user.rows, {metric_}, config.evaluate.clip == "range",
-                             engine_.backend(), own);
-      scored.score = values.values.front().second;
-      if (!values.by_user.empty()) scored.by_user = std::move(values.by_user.front().second);
-    }
-    if (const auto visits = evaluate_visits(model, data_.visits, {metric_}, engine_, own.team)) {
-      const MetricValues& more = visits->model;
-      const auto users = static_cast<double>(std::max<std::uint64_t>(values.users_evaluated + more.users_evaluated, 1));
-      scored.score += (more.values.front().second - scored.score) * static_cast<double>(more.users_evaluated) / users;
-      if (!more.by_user.empty()) std::ranges::copy(more.by_user.front().second, std::back_inserter(scored.by_user));
-    }
-    return scored;
-  } catch (const Error& error) {
-    if (error.reason() != ErrorReason::kDiverged) throw;
-    log_.warn(error.what());
-    return {candidate};
-  }
-
- private:
-  /// Trains a candidate. Solvers that solve linear systems adapt to a new penalty within a few epochs, so they start
-  /// from the factors of a `similar` model if there is one, unless the loss is annealed.
-  [[nodiscard]] std::shared_ptr<const Model> train_candidate(const Config& config, const Model* similar) const {
+/// Scores a candidate. It reuses the model of `best` if only the adjustments differ. Solvers that solve linear systems
+/// adapt to a new penalty within a few epochs, so they start from that model's factors if only the penalty differs.
+tune::EvaluatedCandidate score_candidate(const TrialRunner& trials, const TrainingFeatures& features,
+                                         const DataShape& shape, const Log& log, const tune::Candidate& candidate,
+                                         const tune::EvaluatedCandidate* best) try {
+  Config config = fit_to_data(candidate.for_data(shape), shape);
+  config.output = {};
+  config.model.warm_start.clear();  // The warm-start model may have seen the validation set.
+  const auto training_of = [](const tune::Candidate& one) {
+    return std::tie(one.config.model.loss, one.config.model.feature_strength);
+  };
+  std::shared_ptr<const Model> model =
+      best != nullptr && training_of(best->candidate) == training_of(candidate) ? best->base_model : nullptr;
+  if (!model || best->candidate.regularization != candidate.regularization) {
     TrainOptions options = trial_options(config);
-    set_feature_priors(features_, options);
-    std::optional<WarmStart> start;
-    FactorTable start_users;
-    if (similar != nullptr && options.traits().solves_rows && !loss_of(options.objective).is_annealed) {
-      start_users = trained_users(*similar);
-      start = WarmStart{&start_users, &similar->items};
-      options.epochs = (options.epochs + 2) / 3;
-      options.is_warm = true;
-    }
-    require_training_memory(config, memory_shape(options, data_.train, engine_.pool().size()), engine_, false,
-                            features_.fitting_bytes(options), options);
-    TrainResult result = workers_.train
-                             ? workers_.train(data_.train, options, start)
-                             : train(engine_.backend(), data_.train, nullptr, nullptr, options, start, {}, stop_);
-    const auto model = std::make_shared<Model>(trained_model(result, options, data_.train, config));
-    add_training_facts({}, data_.train, options.epochs, *model);
-    // Only the first users are evaluated, so each candidate reads them on demand instead of copying all users.
-    if (!model->read_users)
-      model->read_users = make_row_reader(std::exchange(model->users, FactorTable::partial(model->users.shape())));
-    return model;
+    if (!can_continue_trials(options)) model = nullptr;
+    if (model) options.epochs = (options.epochs + 2) / 3;
+    model = trials.train(config, options, features, model.get());
   }
-
-  const ModelSelectionData& data_;
-  const SelectionWorkers& workers_;
-  DatedRows trained_;
-  HeldOut validation_;
-  TrainingFeatures features_;
-  Metric metric_;
-  DataShape shape_;
-  Engine& engine_;
-  const Log& log_;
-  std::stop_token stop_;
-};
+  TrialScore score = trials.score(*model, config, candidate.has_cold_items ? features : TrainingFeatures());
+  return {candidate, score.value, std::move(score.by_user), model};
+} catch (const Error& error) {
+  if (error.reason() != ErrorReason::kDiverged) throw;
+  log.warn(error.what());
+  return {candidate};
+}
 
 tune::Plan make_selection_plan(const Config& config, const ModelSelectionData& data, const TrainingFeatures& features,
                                const Log& log) {
@@ -266,8 +190,7 @@ std::string describe(const tune::TriedChange& choice) {
                      choice.is_chosen ? "chosen" : "not chosen");
 }
 
-SelectionReport choose_settings(Config& config, const Dataset& train, const SharedHeldOut& validation,
-                                const TrainingFeatures& features, Engine& engine, const Log& log,
+SelectionReport choose_settings(Config& config, const LoadedData& loaded, Engine& engine, const Log& log,
                                 const std::stop_token& stop, const SelectionWorkers& workers) {
   constexpr EntryIndex kFewestForErrors = 30;
   const bool is_automatic = config.model.automatic;
@@ -275,11 +198,10 @@ SelectionReport choose_settings(Config& config, const Dataset& train, const Shar
   // same sample.
   const std::uint64_t limit = config.compute.memory_limit_bytes;
   const std::uint64_t room = workers.team.min(limit > 0 ? limit / 2 : memory_left({.ranks = workers.local_workers}));
-  const ModelSelectionData data = make_selection_data(config, train, workers.stored, validation,
-                                                      workers.validation_visits, room, engine.pool(), log);
+  const ModelSelectionData data = make_selection_data(config, loaded, room, engine.pool(), log);
   const EntryIndex held_out = data.validation.entries() + static_cast<EntryIndex>(std::ranges::count(
                                                               data.visits, VisitEntry::kHeldOut, &VisitEntry::place));
-  const tune::Plan plan = make_selection_plan(config, data, features, log);
+  const tune::Plan plan = make_selection_plan(config, data, loaded.features, log);
   if (const bool is_small = held_out < (is_automatic ? kFewestForErrors : 1);
       is_small || (!is_automatic && plan.losses.size() == 1)) {
     if (is_small)
@@ -290,12 +212,24 @@ SelectionReport choose_settings(Config& config, const Dataset& train, const Shar
   SelectionReport report{
       fmt::format("{} on {} interactions {}", selection_metric(config).name, held_out, data.description), {}};
   log.info(fmt::format("comparing {} by {}", is_automatic ? "settings" : "the two losses", report.basis));
-  const CandidateScorer scorer(
-      config, data, is_automatic ? features_of_sample(features, train, data.train, engine.pool()) : TrainingFeatures(),
-      engine, log, stop, workers);
+  const data::OwnUsers own = round_robin_users(workers.team, data.train.lengths(Side::kUsers).rows);
+  const TrialRunner trials{
+      .data = data.train,
+      .trained = own_training_rows(data, own, config.model.repeats),
+      .validation = {local_rows(data.validation.known.view(), own.rows(data.validation.known.rows)), {}},
+      .metric = selection_metric(config),
+      .engine = engine,
+      .stop = stop,
+      .scores_few_users = true,
+      .visits = data.visits,
+      .train_together = workers.train};
+  const TrainingFeatures features =
+      is_automatic ? features_of_sample(loaded.features, loaded.train, data.train, engine.pool()) : TrainingFeatures();
+  const auto score = std::bind_front(score_candidate, std::cref(trials), std::cref(features),
+                                     measure_data_shape(data.train, config.model, data.train.by_user().values), log);
   const auto tell = [&](const tune::TriedChange& choice) { log.info(describe(report.choices.emplace_back(choice))); };
-  config = tune::select_greedily(with_warm_start_shape(config), plan, std::cref(scorer), tell)
-               .for_data(measure_data_shape(train, config.model));
+  config = tune::select_greedily(with_warm_start_shape(config), plan, score, tell)
+               .for_data(measure_data_shape(loaded.train, config.model));
   if (!is_automatic) log.info(fmt::format("the other loss is no better, so the {} loss is used", config.model.loss));
   return report;
 }

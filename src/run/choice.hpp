@@ -1,16 +1,12 @@
 // Implements model.auto and model.loss = "auto" by training and scoring the candidates of tune/plan.hpp.
 #pragma once
 
-#include <functional>
 #include <stop_token>
 #include <string>
 #include <vector>
 
-#include "concerto/base/log.hpp"
-#include "concerto/config/config.hpp"
-
-#include "load/training_data.hpp"
-#include "machine/engine.hpp"
+#include "base/codec/record.hpp"
+#include "run/trials.hpp"
 #include "run/tune/plan.hpp"
 
 namespace concerto {
@@ -20,16 +16,19 @@ struct SelectionReport {
   std::vector<tune::TriedChange> choices;
 };
 
+/// Every worker gets the comparisons, because any of them may have to write the report.
+inline constexpr auto kChoicesCodec = make_codec<SelectionReport>([](auto& record, auto& report) {
+  record(report.basis);
+  record.each(report.choices, [&record](auto& choice) {
+    record(choice.name, choice.score, choice.gain, choice.standard_error, choice.is_chosen);
+  });
+});
+
 /// The workers of a job that compare the candidates together. Each holds the whole sample and all of its factors.
 struct SelectionWorkers {
   data::Team team{};
-  /// Trains on all workers together, and gives each the result that a single process would get. If it is empty, each
-  /// worker trains alone.
-  std::function<TrainResult(const Dataset&, const TrainOptions&, const std::optional<WarmStart>&)> train{};
+  TrainTrial train{};
   unsigned local_workers = 1;  ///< The number of workers that share this machine's memory.
-  /// The prepared directory from which a worker reads timestamps on demand, or null.
-  const PreparedDirectory* stored = nullptr;
-  std::span<const VisitEntry> validation_visits{};
 };
 
 /// Returns a line such as "trend of 7d: 0.1200 (gain +0.0359, standard error 0.0041), chosen".
@@ -38,8 +37,7 @@ struct SelectionWorkers {
 /// Compares the candidates, and writes the chosen settings into `config`. If the loss is to be chosen, a warm start
 /// keeps that of its model. On large data, only a sample of the users is used. Throws Error{kCancelled} after a stop
 /// request. All `workers` call this together.
-SelectionReport choose_settings(Config& config, const Dataset& train, const SharedHeldOut& validation,
-                                const TrainingFeatures& features, Engine& engine, const Log& log,
+SelectionReport choose_settings(Config& config, const LoadedData& loaded, Engine& engine, const Log& log,
                                 const std::stop_token& stop, const SelectionWorkers& workers = {});
 
 }  // namespace concerto

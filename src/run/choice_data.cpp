@@ -229,9 +229,10 @@ void keep_measured_users(ModelSelectionData& data, RowIndex users) {
 
 }  // namespace
 
-ModelSelectionData make_selection_data(const Config& config, const Dataset& data, const PreparedDirectory* stored,
-                                       const SharedHeldOut& validation, std::span<const VisitEntry> visits,
-                                       std::uint64_t room, ThreadPool& pool, const Log& log) {
+ModelSelectionData make_selection_data(const Config& config, const LoadedData& loaded, std::uint64_t room,
+                                       ThreadPool& pool, const Log& log) {
+  const Dataset& data = loaded.train;
+  const PreparedDirectory* const stored = loaded.stored.get();
   constexpr RowIndex kMeasuredUsers = 10'000;
   const bool is_automatic = config.model.automatic;
   const std::vector users{sample_of_users(config, data, room, log)};
@@ -252,7 +253,7 @@ ModelSelectionData make_selection_data(const Config& config, const Dataset& data
 
   HeldOutCounts cut;
   std::string description = "of the validation set";
-  const bool is_given = is_automatic && validation.is_there();
+  const bool is_given = is_automatic && loaded.validation.is_there();
   if (is_given) {
     cut.resize(pairs.columns.size());
   } else if (!sample.times.empty()) {
@@ -271,10 +272,10 @@ ModelSelectionData make_selection_data(const Config& config, const Dataset& data
     description = "held out at random from the training data";
   }
   ModelSelectionData result = split_sample(sample, cut, data.items(), config.model.repeats, pool);
-  if (is_given) result.validation = validation.of_users(users, false, LocalRows(users));
+  if (is_given) result.validation = loaded.validation.of_users(users, false, LocalRows(users));
   keep_measured_users(result, kMeasuredUsers);
   if (!sample.times.empty() && !sample.has_ratings)
-    result.visits = is_given ? std::vector(visits.begin(), visits.end()) : visits_after_cut(sample, cut);
+    result.visits = is_given ? loaded.validation_visits : visits_after_cut(sample, cut);
   const RowIndex known = result.validation.facts().known_users;
   const std::size_t new_users = data::count_visits(result.visits);
   if (new_users >= kFewestScoredUsers && (known < kFewestScoredUsers || new_users > 3 * std::size_t{known})) {

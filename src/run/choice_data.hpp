@@ -5,9 +5,6 @@
 #include <string>
 #include <vector>
 
-#include "concerto/config/config.hpp"
-
-#include "data/dataset.hpp"
 #include "data/times/timeline.hpp"
 #include "load/training_data.hpp"
 
@@ -27,14 +24,11 @@ struct ModelSelectionData {
   std::vector<VisitEntry> visits{};
 };
 
-/// Builds the sample and its validation set. With model.auto, it uses `validation` and its `visits` if that set exists,
-/// and otherwise holds out interactions in the manner of data.split, by default by time. Without model.auto or usable
-/// timestamps, it holds them out at random. The result does not depend on the number of threads. `room` is the memory
-/// budget in bytes for the sample and its models, which large item factors can exceed. For `stored`, see
-/// `LoadedData::stored`.
-[[nodiscard]] ModelSelectionData make_selection_data(const Config& config, const Dataset& data,
-                                                     const PreparedDirectory* stored, const SharedHeldOut& validation,
-                                                     std::span<const VisitEntry> visits, std::uint64_t room,
+/// Builds the sample and its validation set. With model.auto, it uses the validation set and its visits if that set
+/// exists, and otherwise holds out interactions in the manner of data.split, by default by time. Without model.auto or
+/// usable timestamps, it holds them out at random. The result does not depend on the number of threads. `room` is the
+/// memory budget in bytes for the sample and its models, which large item factors can exceed.
+[[nodiscard]] ModelSelectionData make_selection_data(const Config& config, const LoadedData& loaded, std::uint64_t room,
                                                      ThreadPool& pool, const Log& log);
 
 }  // namespace concerto

@@ -2,15 +2,11 @@
 // users and items to the model.
 #pragma once
 
-#include <optional>
-#include <vector>
-
 #include "concerto/config/config.hpp"
 #include "concerto/model/model.hpp"
 
-#include "load/training_features.hpp"
-#include "run/evaluation/measuring.hpp"
-#include "run/trained_model.hpp"
+#include "load/training_data.hpp"
+#include "train/trainer.hpp"
 
 namespace concerto {
 

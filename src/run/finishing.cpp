@@ -1,6 +1,7 @@
 // Completes a trained model and computes its final metrics (see finishing.hpp).
 #include "run/finishing.hpp"
 
+#include <tuple>
 #include <utility>
 
 #include <fmt/format.h>
@@ -12,6 +13,7 @@
 #include "load/more_rows.hpp"
 #include "load/own_rows.hpp"
 #include "load/user_items.hpp"
+#include "recommend/adjust/adjust.hpp"
 #include "recommend/cold_rows.hpp"
 #include "run/evaluation/cold_evaluation.hpp"
 #include "run/evaluation/evaluation.hpp"
@@ -25,8 +27,8 @@ bool finishing_alters_rows(const Config& config, const TrainingFeatures& feature
   return !features.empty() || config.model.uses_times();
 }
 
-bool finishing_alters_rows(const Config& config, const LoadedData& data) {
-  return finishing_alters_rows(config, data.features);
+bool finishing_alters_rows(const Run& run) {
+  return finishing_alters_rows(run.config, run.data->features);
 }
 
 DatedRows training_times(const Config& config, const Dataset& train, const PreparedDirectory* stored,
@@ -77,104 +79,125 @@ DatedRows training_times(const Config& config, const Dataset& train, const Prepa
 
 namespace {
 
-SharedRows own_training_matrix(const Model& model, const Dataset& train, const data::OwnUsers& own) {
-  return with_more_rows(own_rows(train, own), own.numbers.count(model.users.rows()), model.items.rows());
+/// Returns the sample of all training pairs. Prepared data has one, so that its workers need no ids.
+PairSample sample_training_pairs(const LoadedData& data, const DatedRows& trained, ThreadPool& pool) {
+  const PairSample own = data.pairs.empty() ? sample_pairs(trained.by_user.rows, trained.own.numbers,
+                                                           data.train.users(), data.train.items(), pool)
+                                            : data.pairs;
+  std::vector<PairSample> all;
+  for (std::vector<std::uint64_t>& lowest : trained.own.team.gather(own.lowest)) all.push_back({std::move(lowest)});
+  return sample_of_all(all);
 }
 
-void evaluate_finished_model(Model& model, const TrainingSetup& setup, const LoadedData& data, const DatedRows& trained,
-                             TrainingOutcome& outcome, Engine& engine, const Log& log) {
-  const TrainOptions& options = setup.options;
-  const data::OwnUsers& own = trained.own;
-  const CompressedRows& seen = trained.by_user.rows;
-  const auto in_model = [&](const LoadedHeldOut& warm, const LoadedHeldOut& cold) -> std::optional<HeldOut> {
-    const LoadedHeldOut& set = warm.is_there() ? warm : cold;
-    if (!set.is_there()) return std::nullopt;
-    HeldOut part = set.read(own);
-    if (data.features.empty()) return part;
-    if (own.team.any(part.named_unknown.size() != part.unknown.size())) {
-      log.warn(
-          fmt::format("{} test interactions count as unknown, because this prepared directory does not store the ids "
-                      "of cold users and items; prepare it again, or pass the test set as a file",
-                      set.facts().unknown_entries));
-    }
-    return with_cold_entries(part, model, own);
-  };
-  outcome.test = in_model(data.test, data.cold_test);
-  TrainResult& result = outcome.result;
-  const DataConfig& source = setup.config.data;
-  const bool may_be_later = !source.splits_test() || splits_by_time(source);
-  if (outcome.test && (may_be_later || setup.rules.keep_times)) {
-    outcome.recent_popularity = evaluate_recent_popularity(model, *outcome.test, seen, options.metrics, own);
-    outcome.own_most_frequent = evaluate_own_most_frequent(model, *outcome.test, seen, options.metrics, own);
+/// Returns this worker's part of a held-out set in the rows of the finished model, or nothing if there is no such set.
+std::optional<HeldOut> held_out_in_model(const Run& run, const LoadedHeldOut& warm, const LoadedHeldOut& cold,
+                                         const data::OwnUsers& own) {
+  const LoadedHeldOut& set = warm.is_there() ? warm : cold;
+  if (!set.is_there()) return std::nullopt;
+  HeldOut part = set.read(own);
+  if (run.data->features.empty()) return part;
+  if (own.team.any(part.named_unknown.size() != part.unknown.size())) {
+    run.first_log().warn(
+        fmt::format("{} test interactions count as unknown, because this prepared directory does not store the ids "
+                    "of cold users and items; prepare it again, or pass the test set as a file",
+                    set.facts().unknown_entries));
   }
-  // After a stop request, do not make the user wait for metrics.
-  if (!finishing_alters_rows(setup.config, data) || own.team.any(result.was_stopped)) return;
+  return with_cold_entries(part, run.model, own);
+}
+
+void evaluate_held_out_sets(Run& run, const CompressedRows& seen, const data::OwnUsers& own) {
+  const LoadedData& data = *run.data;
+  const Model& model = run.model;
+  const std::vector<Metric>& metrics = run.options.metrics;
+  const bool clips = run.options.clip_to_range;
+  TrainingOutcome& outcome = run.outcome;
+  TrainResult& result = outcome.result;
   const auto measure = [&](const HeldOut& part) -> std::optional<MetricValues> {
-    if (has_ranking(options.metrics) && !own.team.any(part.facts().has_known_user)) return std::nullopt;
-    return measure_model(model, part, seen, options.metrics, options.clip_to_range, engine.backend(), own);
+    if (has_ranking(metrics) && !own.team.any(part.facts().has_known_user)) return std::nullopt;
+    return measure_model(model, part, seen, metrics, clips, run.engine.backend(), own);
   };
-  if (const auto validation = in_model(data.validation, data.cold_validation))
-    result.final_validation = measure(*validation);
+  // After a stop request, do not make the user wait for metrics.
+  const bool measures_again = finishing_alters_rows(run) && !result.was_stopped;
+  if (measures_again) {
+    if (const auto validation = held_out_in_model(run, data.validation, data.cold_validation, own))
+      result.final_validation = measure(*validation);
+  }
+  outcome.test = held_out_in_model(run, data.test, data.cold_test, own);
   if (!outcome.test) return;
-  result.final_test = measure(*outcome.test);
-  model.metrics = rounded_metrics(result.final_test);
-  if (!result.final_test) return;
-  EvaluationTask task{*outcome.test, {}, seen, {}, options.metrics, options.clip_to_range};
+  if (!run.config.data.splits_test() || splits_by_time(run.config.data) || run.rules.keep_times) {
+    outcome.baselines.recent_popularity = evaluate_recent_popularity(model, *outcome.test, seen, metrics, own);
+    outcome.baselines.own_most_frequent = evaluate_own_most_frequent(model, *outcome.test, seen, metrics, own);
+  }
+  if (measures_again) {
+    result.final_test = measure(*outcome.test);
+    run.model.metrics = rounded_metrics(result.final_test);
+  }
+  if (!data.test.is_there() && !result.final_test) return;
+  outcome.baselines.popularity =
+      popularity_baseline(*outcome.test, seen, seen, model.item_ids.rank_order(), metrics, own);
+  if (!measures_again) return;
+  EvaluationTask task{*outcome.test, {}, seen, {}, metrics, clips};
   task.own = own;
   task.item_content = [&rows = model.features_of(Side::kItems).rows.rows] {
     return rows.rows > 0 ? local_rows(rows, std::array{RowRange{0, rows.rows}}) : CompressedMatrix();
   };
-  outcome.popularity = evaluate_baselines(model, task, {}, engine.pool(), Log()).popularity;
-  outcome.parts = evaluate_parts(model, task, engine.backend(), engine.pool());
+  outcome.parts = evaluate_parts(model, task, run.engine.backend(), run.engine.pool());
 }
 
-/// Evaluates the new users of the test set, and removes ranking metrics that cover no users.
-void complete_metrics(Model& model, const TrainingSetup& setup, const LoadedData& data, TrainingOutcome& outcome,
-                      Engine& engine, const Log& log, const data::Team& team) {
-  std::optional<MetricValues>& test = outcome.result.final_test;
+void evaluate_finished_model(Run& run, const CompressedRows& seen, const data::OwnUsers& own) {
+  TrainResult& result = run.outcome.result;
+  result.was_stopped = own.team.any(result.was_stopped);
+  run.outcome.test.reset();
+  run.outcome.parts.clear();
+  evaluate_held_out_sets(run, seen, own);
+  std::optional<MetricValues>& test = result.final_test;
   if (test && drop_empty_rankings(*test)) {
-    log.warn(
+    run.first_log().warn(
         "there are no ranking metrics, because every test interaction of a known user is also in the training set");
     if (test->values.empty()) test.reset();
-    model.metrics = rounded_metrics(test);
+    run.model.metrics = rounded_metrics(test);
   }
-  std::erase_if(outcome.parts, [](const PartMetrics& part) { return part.name == kNewUsersPart; });
-  if (team.any(outcome.result.was_stopped || model.read_items != nullptr)) return;
-  if (auto part = evaluate_visits(model, data.test_visits, setup.options.metrics, engine, team))
-    outcome.parts.push_back(*std::move(part));
+  if (own.team.any(result.was_stopped || run.model.read_items != nullptr)) return;
+  if (auto part = evaluate_visits(run.model, run.data->test_visits, run.options.metrics, run.engine, own.team))
+    run.outcome.parts.push_back(*std::move(part));
 }
 
 }  // namespace
 
-void finalize_factors(Model& model, const Config& config, const Dataset& train, const TrainingFeatures& features,
-                      DatedRows& data, Engine& engine, const Log& log) {
-  add_features(model, features, train, train_options(config), engine.pool(), data.own);
-  data.by_user = own_training_matrix(model, train, data.own);
-  adjust_model(model, config, data, engine, log);
-  // Cache the users only in a team of several workers. A single worker that saves a failed job lacks the memory for all
-  // users, and reads them only once.
-  if (config.model.recency > 0.0 && data.own.team.size() > 1) cache_own_users(model, data.own);
-}
-
-void finish_model(Model& model, const TrainingSetup& setup, const LoadedData& data, bool keeps_seen,
-                  TrainingOutcome* outcome, Engine& engine, const Log& log, const data::OwnUsers& own) {
+void finish_model(Run& run, bool keeps_seen, bool evaluates, const data::OwnUsers& own) {
+  const Config& config = run.config;
+  const LoadedData& data = *run.data;
+  Model& model = run.model;
+  const bool needs_user_ids =
+      own.team.index() == 0 || !config.output.publish_if.empty() || data.features.for_side(Side::kUsers);
+  add_training_facts(run.source, data.train, run.outcome.result.kept_epoch, model, needs_user_ids);
+  model.reference_time = data.reference_time;
+  model.lineage = run.lineage;
+  std::tie(model.user_id_type, model.item_id_type) = run.id_types;
   model.seen = nullptr;
-  const bool is_rewritten = finishing_alters_rows(setup.config, data);
+
+  const bool alters_rows = finishing_alters_rows(run);
   DatedRows trained{{}, nullptr, own};
-  if (outcome != nullptr || is_rewritten) trained = training_times(setup.config, data.train, data.stored.get(), own);
-  if (trained.seconds || is_rewritten) {
-    finalize_factors(model, setup.config, data.train, data.features, trained, engine, log);
+  if (evaluates || alters_rows) trained = training_times(config, data.train, data.stored.get(), own);
+  const bool adjusts = trained.seconds || alters_rows;
+  if (adjusts || keeps_seen || (evaluates && (data.test.is_there() || data.pairs.empty())))
+    trained.by_user = own_rows(data.train, own);
+  if (evaluates) model.trained_pairs = sample_training_pairs(data, trained, run.engine.pool());
+  if (adjusts) {
+    add_features(model, data.features, data.train, train_options(config), run.engine.pool(), own);
+    trained.by_user = with_more_rows(trained.by_user, own.numbers.count(model.users.rows()), model.items.rows());
+    adjust_model(model, config, trained, run.engine, evaluates ? run.first_log() : Log());
+    // Cache the users only in a team of several workers. A single worker that saves a failed job lacks the memory for
+    // all users, and reads them only once.
+    if (config.model.recency > 0.0 && own.team.size() > 1) cache_own_users(model, own);
     trained.seconds = nullptr;
     trained.earlier = nullptr;
     if (!data.counts.filtered_items.empty()) mutable_adjustments(model).filtered_items = data.counts.filtered_items;
-    if (outcome != nullptr) evaluate_finished_model(model, setup, data, trained, *outcome, engine, log);
-  } else if (keeps_seen) {
-    trained.by_user = own_training_matrix(model, data.train, own);
   }
-  if (outcome != nullptr) complete_metrics(model, setup, data, *outcome, engine, log, own.team);
+  if (evaluates) evaluate_finished_model(run, trained.by_user.rows, own);
   if (keeps_seen) {
     UserItems hidden = data.left_out_pairs(model.user_ids, model.item_ids, own);
-    if (!setup.rules.keeps_repeats && EventWeights(setup.config.data.events).shows_some())
+    if (!run.rules.keeps_repeats && EventWeights(config.data.events).shows_some())
       add_pairs(hidden, pairs_not_shown(trained.by_user.rows).view());
     model.seen = std::make_shared<const SeenItems>(SeenItems{trained.by_user, std::move(hidden)});
   }

@@ -1,4 +1,4 @@
-// Decides whether a newly trained model is published, replacing the model at the output path.
+// Decides whether a newly trained model replaces the model at the output path, and writes it.
 #pragma once
 
 #include <cstdint>
@@ -8,24 +8,22 @@
 #include <string>
 #include <vector>
 
-#include "concerto/base/log.hpp"
-#include "concerto/config/config.hpp"
-#include "concerto/model/model.hpp"
+#include "concerto/base/error.hpp"
 #include "concerto/model/versions.hpp"
 
 #include "run/evaluation/comparison.hpp"
-#include "run/fallback_save.hpp"
 #include "run/trained_model.hpp"
-#include "train/trainer.hpp"
+#include "run/training_setup.hpp"
 
 namespace concerto {
 
+/// The values are the exit statuses of a run.
 enum class PublicationStatus : std::uint8_t {
-  kPublished,
+  kPublished = 0,
   /// The model failed the checks of output.publish_if. It is discarded, or saved as a version that is not current.
-  kRefused,
+  kRefused = 3,
   /// The run was stopped, or its refit failed. Its last complete epoch is saved as MODEL.partial.
-  kPartial,
+  kPartial = 4,
 };
 
 struct JudgedCondition {
@@ -46,50 +44,44 @@ struct Publication {
   ModelTarget target{};                  ///< Where the model is written.
 };
 
+/// How a team writes a model. The defaults are those of one process.
+struct ModelWriteHooks {
+  /// Writes the model to a target. Throws Error on failure.
+  std::function<void(const Model&, const ModelTarget&)> write = [](const Model& model, const ModelTarget& target) {
+    save_model(model, target);
+  };
+  /// Calls its argument on the first worker, and gives the result to all workers.
+  std::function<std::string(const std::function<std::string()>&)> run_on_first_worker = [](const auto& ask) {
+    return ask();
+  };
+  /// Returns whether all workers received this error, so that they can recover from it together.
+  std::function<bool(const Error&)> is_shared = [](const Error&) { return true; };
+  /// Throws the error on all workers.
+  // NOLINTNEXTLINE(bugprone-exception-copy-constructor-throws,cert-err60-cpp): Error is always thrown by value
+  std::function<void(const Error&)> fail = [](const Error& error) { throw error; };
+};
+
 /// Returns whether the model is saved. A tagged version is saved even if it is rejected.
 [[nodiscard]] bool should_write_model(PublicationStatus fate, const OutputConfig& output);
-
-/// The results of a run on which the decision to publish is based.
-struct PublicationInputs {
-  const std::vector<EpochRecord>& epochs;
-  std::uint32_t kept_epoch = 0;
-  std::optional<double> loss;
-  std::optional<MetricValues> test;
-  std::optional<MetricValues> popularity;
-  const Provenance& trained;
-  std::optional<MetricValues> recent_popularity;
-  std::optional<MetricValues> own_most_frequent;
-  bool is_of_new_users = false;
-  bool was_stopped = false;
-
-  /// Collects the results from `outcome`. If the test set has hardly any known users, the metrics of its new users are
-  /// used instead.
-  [[nodiscard]] static PublicationInputs from_outcome(const TrainingOutcome& outcome, const Provenance& trained);
-};
 
 /// Compares the new model with the previous one. Warnings sent to `log` are caveats of the comparison.
 using CompareWithPrevious = std::function<Comparison(const Log& log)>;
 
-/// Returns the signs that training went wrong, each as a sentence that names a setting to change. They are a loss that
-/// rose, and a popularity baseline that wins on the first metric by more than `errors` standard errors.
-[[nodiscard]] std::vector<std::string> find_training_problems(const PublicationInputs& facts,
-                                                              const TrainOptions& options, double errors = 0.0);
-
 /// Decides whether to publish a model. If the run did not finish, the result is `kPartial` and no conditions are
 /// checked.
 ///
-/// Each problem from `find_training_problems` is logged as a warning. If the conditions of output.publish_if are
-/// checked, a problem that is larger than noise rejects the model instead.
+/// A loss that rose, and a popularity baseline that wins on the first metric, are logged as warnings. If the conditions
+/// of output.publish_if are checked, such a problem rejects the model instead, unless it may be noise.
 ///
 /// A condition that refers to the previous model holds if there is no previous model. If that model is damaged or
 /// cannot be evaluated fairly, the better popularity baseline takes its place in conditions on metrics. `compare` is
 /// called only if a condition needs it.
-[[nodiscard]] Publication decide_publication(const OutputConfig& output, const PublicationInputs& facts,
-                                             const TrainOptions& options, const CompareWithPrevious& compare,
-                                             const Log& log);
+[[nodiscard]] Publication decide_publication(const OutputConfig& output, const TrainingOutcome& outcome,
+                                             const Provenance& trained, const TrainOptions& options,
+                                             const CompareWithPrevious& compare, const Log& log);
 
-/// Warns of problems that the finished model and its test metrics show, whether or not it is published.
-void warn_of_model_problems(const Model& model, const TrainingOutcome& outcome, const Log& log);
+/// Warns of the problems that the model and its outcome show, as `judge_model` does if there are no conditions.
+void warn_of_problems(const Model& model, const TrainingOutcome& outcome, const TrainOptions& options, const Log& log);
 
 /// Calls `decide_publication` at the end of a run. If there are conditions, test pairs that were trained on are first
 /// removed from `outcome` and its metrics, unless repeats are wanted. Conditions on metrics need `Model::seen` and
@@ -98,6 +90,18 @@ void warn_of_model_problems(const Model& model, const TrainingOutcome& outcome, 
 [[nodiscard]] Publication judge_model(const TrainingSetup& setup, const Model& model, TrainingOutcome& outcome,
                                       const ModelWriteHooks& writing, Engine& engine, const Log& log,
                                       const data::OwnUsers& own = {});
+
+/// Writes the model to `target`. An error that occurs after a local model is in place only causes a warning. Otherwise,
+/// unless the model was already kept somewhere, this tries to save it as MODEL.unpublished (for a local target) and
+/// then in the temporary directory, and throws an error that says where it was saved. The original error is rethrown if
+/// that fails too, or if not all workers received it.
+void publish_with_fallback(const Model& model, const ModelTarget& target, const ModelWriteHooks& writing,
+                           const Log& log);
+
+/// Logs where the model was written, or why it was rejected. If the model was published, removes a MODEL.partial left
+/// by an earlier run. `writers` is appended to the message, to say how many workers wrote the model.
+void log_publication(const std::string& model, const Publication& publication, const Log& log,
+                     const std::string& writers = "");
 
 /// Returns the message for a rejected model, such as "my.model was not replaced: " or "my.model@b was saved but not
 /// made current: ", followed by the reasons.

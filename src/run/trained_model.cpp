@@ -66,20 +66,12 @@ void add_training_facts(const DataSource& source, const Dataset& train, std::uin
   }
 }
 
-void TrainingOutcome::mark_as_refit(TrainResult first, EntryIndex entries) {
+void TrainingOutcome::mark_as_refit(const TrainResult& first, EntryIndex entries) {
   refit = {result.epochs, entries};
-  if (!first.epochs.empty()) result.epochs = std::move(first.epochs);  // A worker that joined late may have no history.
+  if (!first.epochs.empty()) result.epochs = first.epochs;  // A worker that joined late may have no history.
   result.stopped_early = first.stopped_early;
   result.converged = first.converged;
-  if (!result.was_stopped) result.final_validation = std::move(first.final_validation);
-}
-
-void add_run_facts(const TrainingSetup& setup, const LoadedData& data, std::uint32_t epochs, Model& model,
-                   bool with_user_ids) {
-  add_training_facts(setup.source, data.train, epochs, model, with_user_ids);
-  model.reference_time = data.reference_time;
-  model.lineage = setup.lineage;
-  std::tie(model.user_id_type, model.item_id_type) = setup.id_types;
+  if (!result.was_stopped) result.final_validation = first.final_validation;
 }
 
 }  // namespace concerto

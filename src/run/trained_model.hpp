@@ -10,8 +10,7 @@
 
 #include "data/dataset.hpp"
 #include "load/provenance.hpp"
-#include "load/training_data.hpp"
-#include "run/training_setup.hpp"
+#include "run/evaluation/evaluation.hpp"
 #include "train/trainer.hpp"
 
 namespace concerto {
@@ -29,16 +28,14 @@ struct RefitFacts {
 struct TrainingOutcome {
   TrainResult result;  ///< Its factors have been moved into the model.
   std::optional<HeldOut> test;
-  std::optional<MetricValues> popularity;
+  Baselines baselines;
   std::optional<RefitFacts> refit;
   std::vector<PartMetrics> parts;  ///< The metrics of the test set's parts, if it has cold or new users, or cold items.
-  std::optional<MetricValues> recent_popularity;
-  std::optional<MetricValues> own_most_frequent;
 
   [[nodiscard]] const std::vector<EpochRecord>& last_epochs() const { return refit ? refit->epochs : result.epochs; }
   /// Marks this as the outcome of a refit on `entries` interactions, and takes over the history of the `first`
   /// training.
-  void mark_as_refit(TrainResult first, EntryIndex entries);
+  void mark_as_refit(const TrainResult& first, EntryIndex entries);
 };
 
 /// Returns those of `keys` that describe the model, as opposed to the files and machines of one run.
@@ -58,9 +55,5 @@ struct TrainingOutcome {
 /// source it was trained. Most workers of a job do not need the user ids.
 void add_training_facts(const DataSource& source, const Dataset& train, std::uint32_t epochs, Model& model,
                         bool with_user_ids = true);
-
-/// Calls `add_training_facts`, and also adds the lineage, the reference time and the types of the ids.
-void add_run_facts(const TrainingSetup& setup, const LoadedData& data, std::uint32_t epochs, Model& model,
-                   bool with_user_ids = true);
 
 }  // namespace concerto

@@ -9,11 +9,9 @@
 
 #include "concerto/base/error.hpp"
 
-#include "base/system/pages.hpp"
 #include "config/losses.hpp"
 #include "config/parsing/condition.hpp"
 #include "config/train_options.hpp"
-#include "data/pair_sample.hpp"
 #include "events/event_store.hpp"
 #include "load/file_layout.hpp"
 #include "load/fitted_settings.hpp"
@@ -23,7 +21,6 @@
 #include "model/lineage.hpp"
 #include "run/evaluation/evaluation.hpp"
 #include "run/feature_fitting.hpp"
-#include "run/finishing.hpp"
 
 namespace concerto {
 namespace {
@@ -160,6 +157,15 @@ void TrainingSetup::continue_from(const StoredConfig& earlier) {
   began_warm = !earlier->model.warm_start.empty();
 }
 
+std::string TrainingSetup::shared_settings() const {
+  Config shared;
+  shared.model = config.model;
+  shared.solver = config.solver;
+  shared.data.event_position = config.data.event_position;
+  shared.model.warm_start = options.is_warm ? "a model" : "";
+  return config_to_json(shared);
+}
+
 void TrainingSetup::prepare_data(LoadedData& data, Engine& engine, const Log& log) {
   is_on_gpu = engine.backend().name() == "cuda";
   multiplies_bf16 = engine.backend().description().ends_with("bf16 gathers and products");
@@ -170,11 +176,6 @@ void TrainingSetup::prepare_data(LoadedData& data, Engine& engine, const Log& lo
   require_something_to_score(*this, data);
   load_run_features(config, data, engine.pool(), log);
   set_feature_priors(data.features, options);
-}
-
-void TrainingSetup::check_times(const LoadedData& data, const data::Team& team) const {
-  const data::OwnUsers own = data::OwnUsers::divide_evenly(team, data.train.lengths(Side::kUsers).rows);
-  if (rules.keep_times) (void)training_times(config, data.train, data.stored.get(), own);
 }
 
 std::optional<WarmStartFactors> TrainingSetup::load_warm_start_tables(const LoadedData& data, const Log* log) {
@@ -205,15 +206,6 @@ TrainingSetup TrainingSetup::for_refit(std::uint32_t epochs) const {
   refit.options.tolerance = 0.0;
   refit.options.stop_metric.reset();
   return refit;
-}
-
-void TrainingSetup::choose_auto_settings(const LoadedData& data, Engine& engine, const Log& log,
-                                         const std::stop_token& stop, SelectionWorkers workers) {
-  workers.stored = data.stored.get();
-  workers.validation_visits = data.validation_visits;
-  if (!std::exchange(is_choice_open, false)) return;
-  choices = choose_settings(config, data.train, data.validation, data.features, engine, log, stop, workers);
-  release_freed_memory();  // The memory check before training must not count the sample.
 }
 
 void TrainingSetup::resolve_defaults_from_data(const Dataset& train, const Log& log, std::span<const float> values) {

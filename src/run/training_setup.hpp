@@ -4,7 +4,6 @@
 #include <functional>
 #include <optional>
 #include <span>
-#include <stop_token>
 #include <string>
 
 #include "concerto/base/log.hpp"
@@ -18,7 +17,6 @@
 #include "load/training_data.hpp"
 #include "machine/engine.hpp"
 #include "machine/memory.hpp"
-#include "run/choice.hpp"
 #include "train/trainer.hpp"
 
 namespace concerto {
@@ -34,18 +32,14 @@ struct TrainingSetup {
   /// Adopts the settings of an `earlier` part of this run, as `with_settings_from` does. Call this before
   /// `resolve_defaults_from_data()`. Throws an Error with the reason `kSuperseded` if `would_undo_update(earlier)`.
   void continue_from(const StoredConfig& earlier);
+  /// Returns the settings that other workers cannot derive from the data, for `continue_from`.
+  [[nodiscard]] std::string shared_settings() const;
   /// Fixes the position up to which data.event_store is read. Call this before the data is loaded. The position comes
   /// from the settings of an `earlier` part of this run, or else from data.event_position, or else is the newest
   /// one.
   void pin_events(const StoredConfig& earlier = {});
   /// Adds the side features to loaded data, and checks that there is something to learn and to score.
   void prepare_data(LoadedData& data, Engine& engine, const Log& log);
-  /// Throws the errors of `training_times` now instead of after training. All workers of a team call this together.
-  void check_times(const LoadedData& data, const data::Team& team = {}) const;
-  /// Makes the choices of model.auto and model.loss = "auto", unless they are already made. Call this before
-  /// `resolve_defaults_from_data()`. Throws the errors of `choose_settings`.
-  void choose_auto_settings(const LoadedData& data, Engine& engine, const Log& log, const std::stop_token& stop,
-                            SelectionWorkers workers = {});
 
   /// Resolves the data-dependent settings, logs them, and warns of settings without effect. `values` is passed to
   /// `measure_data_shape`.
@@ -74,7 +68,6 @@ struct TrainingSetup {
   std::pair<IdType, IdType> id_types{};  ///< The types of the user ids and of the item ids.
   std::shared_ptr<Lineage> lineage;      ///< Set by load_warm_start_tables().
   bool is_choice_open = config.model.needs_trials();
-  SelectionReport choices;
 };
 
 /// Returns whether a held-out pair counts although it is also in the training set.

@@ -30,6 +30,7 @@ using OnEpoch = std::function<bool(std::uint32_t epoch, std::uint32_t epochs)>;
 ///                  keys that filter or merge interactions apply, as do split, validation and solver.refit.
 /// @param on_epoch  called after each epoch; may be empty
 /// @param stop      ends training without waiting for the current epoch, and keeps the last complete epoch
+/// @param log       gets the messages and warnings that `concerto train` would print
 /// @throws Error{kBadInput} if the data or the configuration is invalid, if training diverges, or if the regularization
 ///         or the learning rate is set without model.defaults
 /// @throws Error{kUnsupported} for a setting that the library does not support, such as a test file,
@@ -37,19 +38,13 @@ using OnEpoch = std::function<bool(std::uint32_t epoch, std::uint32_t epochs)>;
 /// @throws Error{kOutOfMemory} if training does not fit in memory
 /// @throws Error{kCancelled} if `stop` is requested before the first epoch is complete
 [[nodiscard]] Recommender train(const Ratings& ratings, const Config& config, const OnEpoch& on_epoch = {},
-                                const std::stop_token& stop = {});
+                                const std::stop_token& stop = {}, const Log& log = {});
 
 /// Trains a model as `concerto train` does. Takes ownership of the interactions, which avoids a copy and saves memory.
 ///
 /// The other parameters and the errors are those of train(const Ratings&, ...).
 [[nodiscard]] Recommender train(Ratings&& ratings, const Config& config, const OnEpoch& on_epoch = {},
-                                const std::stop_token& stop = {});
-
-/// These overloads of train() also take a log, which gets the messages and warnings that `concerto train` would print.
-[[nodiscard]] Recommender train(const Ratings& ratings, const Config& config, const OnEpoch& on_epoch,
-                                const std::stop_token& stop, const Log& log);
-[[nodiscard]] Recommender train(Ratings&& ratings, const Config& config, const OnEpoch& on_epoch,
-                                const std::stop_token& stop, const Log& log);
+                                const std::stop_token& stop = {}, const Log& log = {});
 
 /// How train_with is observed and stopped.
 struct TrainingControl {
@@ -105,19 +100,14 @@ struct SearchTrial {
 /// @param metric    the metric to optimize, or empty for the first of evaluate.metrics
 /// @param on_trial  called after each trial; may be empty
 /// @param stop      ends the search, which then returns the best result so far
+/// @param log       gets the messages and warnings that `concerto tune` would print
 /// @return          `config` with the best hyperparameters, ready for train()
 /// @throws Error{kBadInput, kUnsupported, kOutOfMemory} for the same reasons as train()
 /// @throws Error{kCancelled} if `stop` is requested before the first trial is complete
 [[nodiscard]] Config find_settings(const Ratings& ratings, const Config& config, const SearchBudget& budget = {},
                                    const std::string& metric = {},
                                    const std::function<void(const SearchTrial&)>& on_trial = {},
-                                   const std::stop_token& stop = {});
-
-/// Searches for hyperparameters like the overload without a log. `log` gets the messages and warnings that `concerto
-/// tune` would print.
-[[nodiscard]] Config find_settings(const Ratings& ratings, const Config& config, const SearchBudget& budget,
-                                   const std::string& metric, const std::function<void(const SearchTrial&)>& on_trial,
-                                   const std::stop_token& stop, const Log& log);
+                                   const std::stop_token& stop = {}, const Log& log = {});
 
 /// Attaches the test set to a model that workers have just trained with `config`, so that Recommender::publish can
 /// check its conditions. This reads `config.data` again.

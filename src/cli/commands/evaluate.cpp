@@ -26,7 +26,6 @@
 #include "run/baselines/other_lists.hpp"
 #include "run/evaluation/evaluation.hpp"
 #include "run/evaluation/list_evaluation.hpp"
-#include "run/evaluation/updated_pairs.hpp"
 
 namespace concerto {
 namespace {
@@ -63,14 +62,9 @@ void check_arguments(const EvaluateArguments& arguments) {
 
 void show_results(const EvaluateReport& report, const Model& model, const EvaluateArguments& arguments,
                   Console& console) {
-  const auto measured = [](const std::optional<MetricValues>& values) { return values ? &*values : nullptr; };
-  const std::vector<Baseline> baselines = {{"popularity", measured(report.popularity)},
-                                           {"recent popularity", measured(report.recent_popularity), false},
-                                           {"own most frequent", measured(report.own_most_frequent), false},
-                                           {"item-to-item", measured(report.item_to_item)},
-                                           {"other lists", measured(report.other_lists), false}};
+  const std::vector<Baseline> baselines = named_baselines(report.baselines);
   if (!report.values.values.empty()) print_metrics(console.out, report.values, baselines);
-  if (report.other_lists) print_differences(console.out, report.values, *report.other_lists);
+  if (report.baselines.other_lists) print_differences(console.out, report.values, *report.baselines.other_lists);
   print_parts(console.out, report.parts);
   if (!arguments.per_user.empty())
     write_file(arguments.per_user, per_user_table(model.user_ids, report.values, baselines));
@@ -192,14 +186,7 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
   if (!arguments.lists.empty()) task.other_lists = &lists.emplace(read_external_lists(arguments.lists, rules, pool));
   const std::uint32_t rank = model.items.rank();
   Catalog catalog(std::move(model), rank);
-  const auto [values, baselines, parts] = evaluate_with_options(arguments, catalog, task, rules, engine, fit);
-  report.parts = parts;
-  report.values = values;
-  report.popularity = baselines.popularity;
-  report.recent_popularity = baselines.recent_popularity;
-  report.own_most_frequent = baselines.own_most_frequent;
-  report.other_lists = baselines.other_lists;
-  report.item_to_item = baselines.item_to_item;
+  static_cast<EvaluationResult&>(report) = evaluate_with_options(arguments, catalog, task, rules, engine, fit);
   report.model = arguments.model;
   report.data = arguments.data;
   report.exclude = arguments.exclude;

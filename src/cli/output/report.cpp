@@ -9,13 +9,31 @@
 #include "base/json.hpp"
 #include "cluster/metrics/level_names.hpp"
 #include "cluster/metrics/propagation_delay.hpp"
-#include "model/metadata.hpp"
+#include "compute/backends.hpp"
+#include "machine/machine.hpp"
 
 namespace concerto {
 namespace {
 
 /// Paths and ids may hold any bytes; a report is UTF-8.
 constexpr auto kReplaceInvalid = Json::error_handler_t::replace;
+
+Json optional_json(const std::optional<double>& value) {
+  return value ? Json(*value) : Json(nullptr);
+}
+
+Json measured_json(const std::optional<MetricValues>& measured) {
+  return measured ? metrics_json(measured->values) : Json::object();
+}
+
+/// Adds the baselines that were measured, and popularity in any case.
+void add_baselines(const Baselines& baselines, Json& json) {
+  json["popularity"] = measured_json(baselines.popularity);
+  if (baselines.recent_popularity) json["recent_popularity"] = measured_json(baselines.recent_popularity);
+  if (baselines.own_most_frequent) json["own_most_frequent"] = measured_json(baselines.own_most_frequent);
+  if (baselines.other_lists) json["other_lists"] = measured_json(baselines.other_lists);
+  if (baselines.item_to_item) json["item_to_item"] = measured_json(baselines.item_to_item);
+}
 
 Json counts_json(const MetricValues& values) {
   return {{"users_evaluated", values.users_evaluated},
@@ -39,36 +57,45 @@ Json parts_json(const std::vector<PartMetrics>& parts) {
   return json;
 }
 
-Json epoch_json(const EpochRecord& record) {
-  Json json = {{"epoch", record.epoch}, {"seconds", record.seconds}, {"eval_seconds", record.eval_seconds}};
-  json["loss"] = record.loss ? Json(*record.loss) : Json(nullptr);
-  json["metrics"] = metrics_json(record.test);
-  json["ranked_one_in"] = record.ranked_one_in;
-  json["validation"] = metrics_json(record.validation);
+Json epochs_json(const std::vector<EpochRecord>& epochs) {
+  Json json = Json::array();
+  for (const EpochRecord& record : epochs) {
+    json.push_back({{"epoch", record.epoch},
+                    {"seconds", record.seconds},
+                    {"eval_seconds", record.eval_seconds},
+                    {"loss", optional_json(record.loss)},
+                    {"metrics", metrics_json(record.test)},
+                    {"ranked_one_in", record.ranked_one_in},
+                    {"validation", metrics_json(record.validation)}});
+  }
   return json;
 }
 
-Json machine_json(const MachineFacts& machine) {
-  return {{"cpu", machine.cpu},
-          {"threads", machine.threads},
-          {"instruction_set", machine.instruction_set},
-          {"memory_bytes", machine.memory_bytes},
-          {"backend", machine.backend},
+Json machine_json(Engine& engine) {
+  const std::string_view backend = engine.backend().name();
+  const auto sets = cpu_instruction_sets();
+  std::string instruction_set = backend == "cuda" ? "cuda" : "scalar";
+  if (backend == "cpu" && !sets.empty()) instruction_set = sets.front();
+  return {{"cpu", cpu_model()},
+          {"threads", engine.pool().size()},
+          {"instruction_set", instruction_set},
+          {"memory_bytes", physical_memory_bytes()},
+          {"backend", engine.backend().description()},
           {"concerto_version", CONCERTO_VERSION}};
 }
 
-Json data_json(const DataFacts& data) {
+Json data_json(const DataFacts& data, double mean) {
   return {{"users", data.users},
           {"items", data.items},
           {"train_entries", data.train_entries},
           {"test_entries", data.test_entries},
           {"validation_entries", data.validation_entries},
-          {"merged_duplicates", data.merged_duplicates},
-          {"below_min_value", data.below_min_value},
-          {"above_max_value", data.above_max_value},
-          {"capped_outliers", data.capped},
-          {"of_rare_items", data.of_rare_items},
-          {"mean", data.mean}};
+          {"merged_duplicates", data.counts.merged_duplicates},
+          {"below_min_value", data.counts.below_min_value},
+          {"above_max_value", data.counts.above_max_value},
+          {"capped_outliers", data.counts.capped},
+          {"of_rare_items", data.counts.of_rare_items},
+          {"mean", mean}};
 }
 
 Json condition_json(const JudgedCondition& condition) {
@@ -93,34 +120,32 @@ void add_publication(const Publication& publication, Json& json) {
   json["reasons"] = publication.reasons;
 }
 
-Json final_json(const TrainReport& report) {
-  const double per_epoch = seconds_per_epoch(report.epochs);
-  Json json;
-  json["metrics"] = report.test ? metrics_json(report.test->values) : Json::object();
-  json["validation"] = report.validation ? metrics_json(report.validation->values) : Json::object();
-  json["popularity"] = report.popularity ? metrics_json(report.popularity->values) : Json::object();
-  if (report.test) json["standard_errors"] = metrics_json(report.test->standard_errors);
-  if (report.recent_popularity) json["recent_popularity"] = metrics_json(report.recent_popularity->values);
-  if (report.own_most_frequent) json["own_most_frequent"] = metrics_json(report.own_most_frequent->values);
-  if (report.item_to_item) json["item_to_item"] = metrics_json(report.item_to_item->values);
-  if (!report.parts.empty()) json["parts"] = parts_json(report.parts);
-  if (report.test) json["evaluated"] = counts_json(*report.test);
-  json["loss"] = report.loss ? Json(*report.loss) : Json(nullptr);
-  json["kept_epoch"] = report.kept_epoch;
-  json["ended"] = report.ended;
-  json["converged"] = report.converged;
-  json["train_seconds"] = train_seconds(report.epochs);
-  json["seconds_per_epoch"] = per_epoch;
-  json["load_seconds"] = report.load_seconds;
-  json["total_seconds"] = report.total_seconds;
-  json["updates_per_second"] = per_epoch > 0.0 ? static_cast<double>(report.data.train_entries) / per_epoch : 0.0;
-  json["peak_rss_bytes"] = report.peak_rss_bytes;
-  json["device_bytes"] = report.device_bytes;
-  json["device_counts"] = nullptr;
-  for (std::size_t k = 0; k < report.device_counts.size(); ++k) {
-    json["device_counts"][std::string(kDeviceCountNames[k])] = report.device_counts[k];
+Json final_json(const ProgramRun& run) {
+  const TrainResult& result = run.outcome.result;
+  const double per_epoch = seconds_per_epoch(result.epochs);
+  Json json = {{"metrics", measured_json(result.final_test)}, {"validation", measured_json(result.final_validation)}};
+  add_baselines(run.outcome.baselines, json);
+  if (!run.outcome.parts.empty()) json["parts"] = parts_json(run.outcome.parts);
+  if (result.final_test) {
+    json["standard_errors"] = metrics_json(result.final_test->standard_errors);
+    json["evaluated"] = counts_json(*result.final_test);
   }
-  add_publication(report.publication, json);
+  const std::uint64_t device_bytes = run.engine.backend().peak_device_bytes();
+  json.update({{"loss", optional_json(result.final_loss)},
+               {"kept_epoch", result.kept_epoch},
+               {"ended", result.was_stopped ? "stopped" : (result.stopped_early ? "early" : "epochs")},
+               {"converged", result.converged},
+               {"train_seconds", train_seconds(result.epochs)},
+               {"seconds_per_epoch", per_epoch},
+               {"load_seconds", run.load_seconds},
+               {"total_seconds", run.total_seconds},
+               {"updates_per_second", per_epoch > 0.0 ? static_cast<double>(run.sizes.train_entries) / per_epoch : 0.0},
+               {"peak_rss_bytes", peak_resident_bytes()},
+               {"device_bytes", device_bytes},
+               {"device_counts", nullptr}});
+  for (std::size_t k = 0; device_bytes > 0 && k < kDeviceCountNames.size(); ++k)
+    json["device_counts"][std::string(kDeviceCountNames[k])] = std::uint64_t{device_counts()[k]};
+  add_publication(run.verdict, json);
   return json;
 }
 
@@ -159,10 +184,6 @@ Json common_replication_json(const ReplicationFacts& facts) {
 /// "max" and "at_most": the share of reads with a lag of at most 0, 1, 2, ...
 Json lag_json(const std::vector<std::uint64_t>& lags) {
   return {{"histogram", lags}, {"max", lags.empty() ? 0 : lags.size() - 1}, {"at_most", shares_at_most(lags)}};
-}
-
-Json optional_json(const std::optional<double>& value) {
-  return value ? Json(*value) : Json(nullptr);
 }
 
 void add_consistency(const ConsistencyMetrics& metrics, Json& json) {
@@ -369,21 +390,20 @@ double seconds_per_epoch(const std::vector<EpochRecord>& epochs) {
   return seconds.size() % 2 == 1 ? seconds[middle] : 0.5 * (seconds[middle - 1] + seconds[middle]);
 }
 
-std::string to_json(const TrainReport& report) {
-  Json json;
-  json["schema_version"] = kReportSchemaVersion;
-  json["command"] = "train";
-  json["config"] = Json::parse(report.config.json());
-  json["machine"] = machine_json(report.machine);
-  json["data"] = data_json(report.data);
-  json["epochs"] = Json::array();
-  for (const EpochRecord& record : report.epochs) json["epochs"].push_back(epoch_json(record));
-  if (report.refit) {
-    json["refit"] = {{"train_entries", report.refit->train_entries}, {"epochs", Json::array()}};
-    for (const EpochRecord& record : report.refit->epochs) json["refit"]["epochs"].push_back(epoch_json(record));
-  }
-  json["final"] = final_json(report);
-  for (const tune::TriedChange& choice : report.choices.choices) {
+std::string to_json(const ProgramRun& run) {
+  const TrainingOutcome& outcome = run.outcome;
+  Config shown = run.recorded_config;  // The report is not encrypted, and a key command may contain a secret.
+  if (shown.security.at_rest_key.starts_with("command:")) shown.security.at_rest_key = "command:...";
+  Json json = {{"schema_version", kReportSchemaVersion},
+               {"command", "train"},
+               {"config", Json::parse(config_to_json(shown))},
+               {"machine", machine_json(run.engine)},
+               {"data", data_json(run.sizes, outcome.result.mean)},
+               {"epochs", epochs_json(outcome.result.epochs)}};
+  if (outcome.refit)
+    json["refit"] = {{"train_entries", outcome.refit->train_entries}, {"epochs", epochs_json(outcome.refit->epochs)}};
+  json["final"] = final_json(run);
+  for (const tune::TriedChange& choice : run.choices.choices) {
     json["choices"].push_back({{"name", choice.name},
                                {"score", choice.score},
                                {"gain", choice.gain},
@@ -391,11 +411,11 @@ std::string to_json(const TrainReport& report) {
                                {"chosen", choice.is_chosen},
                                {"text", describe(choice)}});
   }
-  if (!report.trained.at.empty()) json["trained"] = provenance_json(report.trained);
-  if (report.replication) json["replication"] = replication_json(*report.replication);
-  if (report.membership) json["membership"] = membership_json(*report.membership);
-  if (report.snapshots) json["snapshots"] = snapshot_facts_json(*report.snapshots);
-  if (report.audit) json["audit"] = Json::parse(encode_audit_head(*report.audit));
+  if (!run.verdict.provenance.empty()) json["trained"] = Json::parse(run.verdict.provenance);
+  if (run.replication) json["replication"] = replication_json(*run.replication);
+  if (run.membership) json["membership"] = membership_json(*run.membership);
+  if (run.snapshots) json["snapshots"] = snapshot_facts_json(*run.snapshots);
+  if (run.audit) json["audit"] = Json::parse(encode_audit_head(*run.audit));
   return text_of(json);
 }
 
@@ -411,16 +431,12 @@ std::string to_json(const EvaluateReport& report) {
                      {"min_value", report.min_value ? Json(*report.min_value) : Json(nullptr)},
                      {"clip", report.clip}};
   json["final"] = {{"metrics", metrics_json(report.values.values)},
-                   {"popularity", report.popularity ? metrics_json(report.popularity->values) : Json::object()},
                    {"evaluated", counts_json(report.values)},
                    {"folded_in_users", report.folded_in_users},
                    {"total_seconds", report.total_seconds}};
   if (!report.parts.empty()) json["final"]["parts"] = parts_json(report.parts);
   json["final"]["standard_errors"] = metrics_json(report.values.standard_errors);
-  if (report.recent_popularity) json["final"]["recent_popularity"] = metrics_json(report.recent_popularity->values);
-  if (report.own_most_frequent) json["final"]["own_most_frequent"] = metrics_json(report.own_most_frequent->values);
-  if (report.other_lists) json["final"]["other_lists"] = metrics_json(report.other_lists->values);
-  if (report.item_to_item) json["final"]["item_to_item"] = metrics_json(report.item_to_item->values);
+  add_baselines(report.baselines, json["final"]);
   return text_of(json);
 }
 

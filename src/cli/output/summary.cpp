@@ -15,16 +15,11 @@ namespace concerto {
 
 namespace {
 
-const double* value_of(const MetricValues& values, const std::string& name) {
-  const auto found = std::ranges::find(values.values, name, &std::pair<std::string, double>::first);
-  return found == values.values.end() ? nullptr : &found->second;
-}
-
 /// Says that a simple model does better, which a table may hide.
 void print_better(std::ostream& out, const MetricValues& model, const Baseline& baseline) {
   for (const auto& [name, value] : model.values) {
-    const double* const simple = value_of(*baseline.values, name);
-    if (simple == nullptr) continue;
+    const std::optional<double> simple = baseline.values.value().find(name);
+    if (!simple) continue;
     constexpr double kRounding = 1e-11;
     const bool is_better = (parse_metric(name).higher_is_better() ? *simple - value : value - *simple) > kRounding;
     if (is_better && baseline.suggests_tuning) {
@@ -41,15 +36,15 @@ std::vector<Baseline> print_table(std::ostream& out, const MetricValues& model,
                                   const std::vector<Baseline>& baselines) {
   std::vector<Baseline> measured;
   std::ranges::copy_if(baselines, std::back_inserter(measured),
-                       [](const Baseline& one) { return one.values != nullptr; });
+                       [](const Baseline& one) { return one.values.has_value(); });
   out << fmt::format("{:<20}{:>12}", "", "model");
   for (const Baseline& one : measured) out << fmt::format("  {:>12}", one.name);
   out << '\n';
   for (const auto& [name, value] : model.values) {
     out << fmt::format("{:<20}{:>12.4f}", name, value);
     for (const Baseline& one : measured) {
-      const double* const beside = value_of(*one.values, name);
-      out << fmt::format("  {:>{}}", beside != nullptr ? fmt::format("{:.4f}", *beside) : "-",
+      const std::optional<double> beside = one.values.value().find(name);
+      out << fmt::format("  {:>{}}", beside ? fmt::format("{:.4f}", *beside) : "-",
                          std::max<std::size_t>(one.name.size(), 12));
     }
     out << '\n';
@@ -58,6 +53,14 @@ std::vector<Baseline> print_table(std::ostream& out, const MetricValues& model,
 }
 
 }  // namespace
+
+std::vector<Baseline> named_baselines(const Baselines& baselines) {
+  return {{"popularity", baselines.popularity},
+          {"recent popularity", baselines.recent_popularity, false},
+          {"own most frequent", baselines.own_most_frequent, false},
+          {"item-to-item", baselines.item_to_item},
+          {"other lists", baselines.other_lists, false}};
+}
 
 void print_metrics(std::ostream& out, const MetricValues& model, const std::vector<Baseline>& baselines,
                    bool may_be_sampled) {
@@ -105,7 +108,7 @@ std::string per_user_table(const IdMap& users, const MetricValues& model, const 
   };
   add("", model);
   for (const Baseline& baseline : baselines) {
-    if (baseline.values != nullptr) add(baseline.name + "_", *baseline.values);
+    if (baseline.values) add(baseline.name + "_", *baseline.values);
   }
   std::vector<std::size_t> order(model.users.size());
   std::iota(order.begin(), order.end(), std::size_t{0});
@@ -122,17 +125,14 @@ void print_parts(std::ostream& out, const std::vector<PartMetrics>& parts) {
     if (part.name == kNewUsersPart) {
       out << fmt::format("\non {} new users, who are folded in from up to three items:\n", part.model.users_evaluated);
       (void)print_table(out, part.model,
-                        {{"popularity", part.popularity ? &*part.popularity : nullptr},
-                         {"recent popularity", part.recent_popularity ? &*part.recent_popularity : nullptr}});
+                        {{"popularity", part.popularity}, {"recent popularity", part.recent_popularity}});
       continue;
     }
     const char* const name = part.name == "warm"         ? "warm users and items"
                              : part.name == "cold_items" ? "cold items"
                                                          : "cold users";
     out << fmt::format("\non the {} ({} interactions):\n", name, part.interactions);
-    (void)print_table(out, part.model,
-                      {{"no features", part.without_features ? &*part.without_features : nullptr},
-                       {"content only", part.content_only ? &*part.content_only : nullptr}});
+    (void)print_table(out, part.model, {{"no features", part.without_features}, {"content only", part.content_only}});
     if (part.name == "cold_items" && part.model.users_evaluated > 0)
       out << "these metrics rank the cold items of the test set only against each other\n";
     if (!do_features_help(part))

@@ -1,20 +1,23 @@
 // Summaries for people, on standard output.
 #pragma once
 
+#include <optional>
 #include <ostream>
 #include <string>
 #include <vector>
 
-#include "train/metrics/metrics.hpp"
+#include "run/evaluation/evaluation.hpp"
 
 namespace concerto {
 
 /// A simple model beside ours. It may have fewer metrics.
 struct Baseline {
   std::string name;
-  const MetricValues* values = nullptr;  ///< null: it was not measured
-  bool suggests_tuning = true;           ///< if it beats the model
+  std::optional<MetricValues> values;  ///< nothing: it was not measured
+  bool suggests_tuning = true;         ///< if it beats the model
 };
+
+[[nodiscard]] std::vector<Baseline> named_baselines(const Baselines& baselines);
 
 /// A table of metrics with a column for the model and one for each baseline that was measured, and a line where one of
 /// them is better by the first metric that both have.

@@ -16,25 +16,28 @@ namespace {
 
 /// Returns a one-line summary, such as "my.model: epoch 12 of 15, recall@20 0.3046 (popularity 0.1203, previous
 /// 0.3011), 3.2 s".
-std::string one_line_summary(const Config& config, const TrainReport& report) {
-  const Publication& publication = report.publication;
+std::string one_line_summary(const ProgramRun& run) {
+  const Config& config = run.config;
+  const TrainResult& result = run.outcome.result;
+  const Publication& publication = run.verdict;
   if (publication.status == PublicationStatus::kRefused) return rejection_message(config.output.model, publication);
   std::string line =
-      fmt::format("{}: epoch {} of {}", publication.model.string(), report.kept_epoch, config.solver.epochs);
-  const std::optional<MetricValues>& measured = report.test ? report.test : report.validation;
+      fmt::format("{}: epoch {} of {}", publication.model.string(), result.kept_epoch, config.solver.epochs);
+  const std::optional<MetricValues>& measured = result.final_test ? result.final_test : result.final_validation;
   if (measured && !measured->values.empty()) {
     const auto& [name, value] = measured->values.front();
     line += fmt::format(", {} {:.4f}", name, value);
-    std::string others;
-    const auto popularity = report.popularity ? report.popularity->find(name) : std::nullopt;
-    const auto previous = publication.previous ? publication.previous->find(name) : std::nullopt;
-    if (popularity) others += fmt::format("popularity {:.4f}", *popularity);
-    if (const auto recent = report.recent_popularity ? report.recent_popularity->find(name) : std::nullopt)
-      others += fmt::format(", recent popularity {:.4f}", *recent);
-    if (previous) others += fmt::format("{}previous {:.4f}", others.empty() ? "" : ", ", *previous);
-    if (!others.empty()) line += fmt::format(" ({})", others);
+    std::vector<std::string> others;
+    const Baselines& baselines = run.outcome.baselines;
+    for (const Baseline& other : {Baseline{"popularity", baselines.popularity},
+                                  {"recent popularity", baselines.recent_popularity},
+                                  {"previous", publication.previous}}) {
+      if (const auto beside = other.values ? other.values->find(name) : std::nullopt)
+        others.push_back(fmt::format("{} {:.4f}", other.name, *beside));
+    }
+    if (!others.empty()) line += fmt::format(" ({})", fmt::join(others, ", "));
   }
-  line += ", " + duration_text(report.total_seconds);
+  line += ", " + duration_text(run.total_seconds);
   if (publication.status == PublicationStatus::kPartial) line += "; the run did not finish";
   return line;
 }
@@ -75,13 +78,16 @@ void print_model_selection(std::ostream& out, const SelectionReport& report) {
 
 /// Returns a `concerto recommend` command that can be pasted into a shell. An encryption key of the form "command:..."
 /// is shown as KEY, because it may contain a secret.
-std::string recommend_command(const Config& config, const TrainReport& report) {
-  const std::string& user = report.data.first_user;
+std::string recommend_command(const ProgramRun& run) {
+  const Config& config = run.config;
+  const IdMap& users = run.model.user_ids;
+  const auto rows = users.row_order();
+  const auto row = std::ranges::find_if(rows, [&](RowIndex one) { return users.is_used(one); });
+  const std::string user = row == rows.end() ? std::string() : users.text(*row);
   const auto is_control = [](unsigned char letter) { return letter < ' ' || letter == 0x7F; };
   const bool is_printable = !user.empty() && std::ranges::none_of(user, is_control);
-  std::string command =
-      fmt::format("concerto recommend {} --users{}{}", shell_quote_path(report.publication.model.string()),
-                  user.starts_with('-') ? "=" : " ", is_printable ? shell_quote(user) : "all");
+  std::string command = fmt::format("concerto recommend {} --users{}{}", shell_quote_path(run.verdict.model.string()),
+                                    user.starts_with('-') ? "=" : " ", is_printable ? shell_quote(user) : "all");
   if (!config.output.keep_seen && !config.model.repeats) command += " --exclude " + shell_quote_path(config.data.train);
   if (const std::string& key = config.security.at_rest_key; !key.empty()) {
     command += " --at-rest-key " + (key.starts_with("command:") ? "KEY" : shell_quote_path(key));
@@ -91,66 +97,64 @@ std::string recommend_command(const Config& config, const TrainReport& report) {
 
 }  // namespace
 
-void print_summary(const Config& config, const TrainReport& report, Console& console) {
+void print_summary(const ProgramRun& run, Console& console) {
+  const Config& config = run.config;
+  const TrainResult& result = run.outcome.result;
   std::ostream& out = console.out;
   if (events::is_json()) {
-    events::Fields fields = {{"model", report.publication.model.string()}, {"epoch", std::uint64_t{report.kept_epoch}}};
-    if (report.test) fields.emplace_back("test", report.test->values);
-    if (report.validation) fields.emplace_back("validation", report.validation->values);
-    for (const PartMetrics& part : report.parts) fields.emplace_back(part.name, part.model.values);
-    return print_result(console, "summary", one_line_summary(config, report), fields);
+    events::Fields fields = {{"model", run.verdict.model.string()}, {"epoch", std::uint64_t{result.kept_epoch}}};
+    if (result.final_test) fields.emplace_back("test", result.final_test->values);
+    if (result.final_validation) fields.emplace_back("validation", result.final_validation->values);
+    for (const PartMetrics& part : run.outcome.parts) fields.emplace_back(part.name, part.model.values);
+    return print_result(console, "summary", one_line_summary(run), fields);
   }
   if (console.is_quiet) {
-    if (report.publication.status == PublicationStatus::kPublished)
-      out << one_line_summary(config, report) << std::endl;
+    if (run.verdict.status == PublicationStatus::kPublished) out << one_line_summary(run) << std::endl;
     return;  // If the model was not published, the log already says why.
   }
   out << fmt::format(
       "trained {} with {} factors: {} epoch{} in {} ({} per epoch, {} updates/s)\n",
       solver_named(config.model.loss, {}).key == "model.loss" ? "the " + config.model.loss + " loss"
                                                               : config.solver.kind,
-      config.model.rank, report.epochs.size(), report.epochs.size() == 1 ? "" : "s",
-      duration_text(train_seconds(report.epochs)), duration_text(seconds_per_epoch(report.epochs)),
-      count_text(static_cast<double>(report.data.train_entries) / std::max(seconds_per_epoch(report.epochs), 1e-9)));
-  if (report.ended == "stopped") out << fmt::format("stopped on request; epoch {} is kept\n", report.kept_epoch);
-  if (report.converged && report.kept_epoch < report.epochs.size()) {
-    out << fmt::format("the loss has converged; the best epoch, {}, is kept\n", report.kept_epoch);
-  } else if (report.converged) {
+      config.model.rank, result.epochs.size(), result.epochs.size() == 1 ? "" : "s",
+      duration_text(train_seconds(result.epochs)), duration_text(seconds_per_epoch(result.epochs)),
+      count_text(static_cast<double>(run.sizes.train_entries) / std::max(seconds_per_epoch(result.epochs), 1e-9)));
+  if (result.was_stopped) out << fmt::format("stopped on request; epoch {} is kept\n", result.kept_epoch);
+  if (result.converged && result.kept_epoch < result.epochs.size()) {
+    out << fmt::format("the loss has converged; the best epoch, {}, is kept\n", result.kept_epoch);
+  } else if (result.converged) {
     const bool is_set = std::ranges::count(config.named, "solver.tolerance") > 0;
     out << fmt::format("the loss has converged; to train for longer, {}\n",
                        is_set ? "lower solver.tolerance" : "pass --epochs");
   }
-  if (report.ended == "early") out << fmt::format("stopped early; the best epoch, {}, is kept\n", report.kept_epoch);
-  if (report.membership && !report.membership->changes.empty()) {
-    const MembershipFacts& facts = *report.membership;
+  if (result.stopped_early && !result.was_stopped)
+    out << fmt::format("stopped early; the best epoch, {}, is kept\n", result.kept_epoch);
+  if (run.membership && !run.membership->changes.empty()) {
+    const MembershipFacts& facts = *run.membership;
     out << fmt::format("workers: {} lost, {} joined, {} left, {} at the end{}\n", facts.ranks_lost, facts.ranks_joined,
                        facts.ranks_left, facts.members.size(),
                        facts.rollbacks > 0 ? fmt::format("; rollbacks: {}", facts.rollbacks) : "");
   }
-  if (report.replication && !report.replication->level_control.changes.empty())
-    out << level_changes_line(report.replication->level_control);
-  if (report.refit) {
+  if (run.replication && !run.replication->level_control.changes.empty())
+    out << level_changes_line(run.replication->level_control);
+  if (run.outcome.refit) {
     out << fmt::format("trained again for {} epochs, on {} training and validation interactions\n",
-                       report.refit->epochs.size(), report.refit->train_entries);
+                       run.outcome.refit->epochs.size(), run.outcome.refit->train_entries);
   }
-  print_model_selection(out, report.choices);
-  if (report.test) {
+  print_model_selection(out, run.choices);
+  if (result.final_test) {
     const std::uint64_t sample = config.evaluate.sampled_users;
-    const bool may_be_sampled =
-        report.ended == "stopped" && sample > 0 && report.test->users_evaluated + report.test->users_skipped > sample;
+    const bool may_be_sampled = result.was_stopped && sample > 0 &&
+                                result.final_test->users_evaluated + result.final_test->users_skipped > sample;
     out << "\non the test set:\n";
-    print_metrics(out, *report.test,
-                  {{"popularity", report.popularity ? &*report.popularity : nullptr},
-                   {"recent popularity", report.recent_popularity ? &*report.recent_popularity : nullptr, false},
-                   {"own most frequent", report.own_most_frequent ? &*report.own_most_frequent : nullptr, false},
-                   {"item-to-item", report.item_to_item ? &*report.item_to_item : nullptr},
-                   {"previous", report.publication.previous ? &*report.publication.previous : nullptr}},
-                  may_be_sampled);
+    std::vector<Baseline> baselines = named_baselines(run.outcome.baselines);
+    baselines.push_back({"previous", run.verdict.previous});
+    print_metrics(out, *result.final_test, baselines, may_be_sampled);
   }
-  print_parts(out, report.parts);
-  if (report.validation) {
-    out << (report.refit ? "\non the validation set, before the refit:\n" : "\non the validation set:\n");
-    print_metrics(out, *report.validation, {});
+  print_parts(out, run.outcome.parts);
+  if (result.final_validation) {
+    out << (run.outcome.refit ? "\non the validation set, before the refit:\n" : "\non the validation set:\n");
+    print_metrics(out, *result.final_validation, {});
   }
   if (config.model.objective == "explicit" && !config.model.automatic &&
       std::ranges::count(config.named, "model.objective") == 0)
@@ -160,12 +164,12 @@ void print_summary(const Config& config, const TrainReport& report, Console& con
            "--auto\n";
   }
   out << '\n';
-  if (!report.publication.model.empty()) print_row(out, "model", report.publication.model.string());
+  if (!run.verdict.model.empty()) print_row(out, "model", run.verdict.model.string());
   if (!config.output.report.empty()) print_row(out, "report", config.output.report);
-  if (report.publication.status == PublicationStatus::kPublished) {
-    out << "\nTo get recommendations, run:\n  " << recommend_command(config, report) << '\n';
+  if (run.verdict.status == PublicationStatus::kPublished) {
+    out << "\nTo get recommendations, run:\n  " << recommend_command(run) << '\n';
   } else {
-    out << one_line_summary(config, report) << '\n';
+    out << one_line_summary(run) << '\n';
   }
   out << std::flush;
 }

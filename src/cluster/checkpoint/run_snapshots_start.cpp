@@ -12,9 +12,9 @@
 #include "concerto/base/error.hpp"
 
 #include "cluster/checkpoint/run_snapshots.hpp"
-#include "cluster/checkpoint/snapshot_compatibility.hpp"
 #include "cluster/exchange/gathered_values.hpp"
 #include "model/snapshot/earlier_runs.hpp"
+#include "run/snapshot_compatibility.hpp"
 
 namespace concerto {
 namespace {

@@ -11,9 +11,9 @@
 #include "concerto/base/error.hpp"
 
 #include "cluster/checkpoint/run_snapshots.hpp"
-#include "cluster/checkpoint/snapshot_compatibility.hpp"
 #include "cluster/exchange/gathered_values.hpp"
 #include "config/paths.hpp"
+#include "run/snapshot_compatibility.hpp"
 
 namespace concerto {
 namespace {

@@ -205,7 +205,7 @@ std::string RankedTraining::refuse_rollback(const std::string& snapshot) const {
 
 // -- the loop --
 
-void RankedTraining::run(const TrainObserver& shown, const Publish& publish) {
+TrainResult RankedTraining::train(const TrainObserver& shown) {
   TrainObserver observer = shown;
   observer.on_epoch = [&](const EpochRecord& record) {
     reporter_.meter().record_epoch(make_epoch_point(record), record.last_epoch);
@@ -224,31 +224,19 @@ void RankedTraining::run(const TrainObserver& shown, const Publish& publish) {
       log_.warn("the GPUs exchange their factors through TCP and host memory, which is much slower than NCCL: " +
                 links.why_not_nccl);
   }
-  bool has_nccl = facts_.collectives == "nccl";
-  for (bool is_done = false; !is_done;) {
+  has_nccl_ = facts_.collectives == "nccl";
+  while (!has_result_) {
     attempt([&] {
       const Roster now = roster();
-      is_done = now.stage == RunStage::kDone && now.has(job_.rank, job_.incarnation);
-      if (is_done) return;
-      require_membership(*group_, now);
-      require_enough_workers(now, origin_.least_workers);
-      if (has_nccl && group_->links(now).collectives != "nccl") {
-        has_nccl = false;
-        log_.warn("the workers have stopped using NCCL: " + group_->links(now).why_not_nccl);
-      }
+      check_roster(now);
       if (now.stage != RunStage::kStarting) gathered_.reset();
       if (!reporting_ && now.stage != RunStage::kStarting)
         reporting_ = reporter_.start(*group_, origin_.level_control.setting, !is_asynchronous());
       if (now.stage == RunStage::kStarting) {
         if (!is_refitting() && refit_epochs_of(now) > 0) begin_refit(now, observer);
         start(now);
-      } else if (now.stage == RunStage::kPublishing) {
-        if (!has_result_) take_result(observer);
-        reporter_.flush();
-        Communicator& communicator = assembly_->communicator_for(now);
-        gather_facts(now, communicator);
-        const int status = publish(now, communicator);
-        is_done = group_->advance(now, RunStage::kDone, std::to_string(status)).stage == RunStage::kDone;
+      } else if (now.stage >= RunStage::kPublishing) {
+        take_result(observer);
       } else if (has_too_few_workers(now, origin_.least_workers)) {
         await_more_workers(*group_, now, origin_.least_workers, stop_);
       } else if (now.stage == RunStage::kTraining && is_asynchronous()) {
@@ -257,6 +245,32 @@ void RankedTraining::run(const TrainObserver& shown, const Publish& publish) {
         train_by_collectives(now, observer);
       }
     });
+  }
+  return std::move(result_);
+}
+
+void RankedTraining::publish(const std::function<int(const Roster&, Communicator&)>& work) {
+  for (bool is_done = false; !is_done;) {
+    attempt([&] {
+      const Roster now = roster();
+      is_done = now.stage == RunStage::kDone && now.has(job_.rank, job_.incarnation);
+      if (is_done) return;
+      check_roster(now);
+      reporter_.flush();
+      Communicator& communicator = assembly_->communicator_for(now);
+      gather_facts(now, communicator);
+      const int status = work(now, communicator);
+      is_done = group_->advance(now, RunStage::kDone, std::to_string(status)).stage == RunStage::kDone;
+    });
+  }
+}
+
+void RankedTraining::check_roster(const Roster& now) {
+  require_membership(*group_, now);
+  require_enough_workers(now, origin_.least_workers);
+  if (has_nccl_ && group_->links(now).collectives != "nccl") {
+    has_nccl_ = false;
+    log_.warn("the workers have stopped using NCCL: " + group_->links(now).why_not_nccl);
   }
 }
 

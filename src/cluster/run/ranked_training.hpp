@@ -43,11 +43,12 @@ class RankedTraining {
   /// See GroupSetup::rollback_refusal.
   [[nodiscard]] std::string refuse_rollback(const std::string& snapshot) const;
 
-  /// What all members of a roster do with the result; called again after a loss. Returns the run's exit status, and on
-  /// no member before all is written.
-  using Publish = std::function<int(const Roster&, Communicator&)>;
-  /// Until the run is done. Else throws why it is over for this rank, which the others know by then.
-  void run(const TrainObserver& shown, const Publish& publish);
+  /// Trains until the run has a result, which is the same on all members, except that a partitioned matrix is a partial
+  /// table. Otherwise throws why the run is over for this rank, which the others know by then.
+  [[nodiscard]] TrainResult train(const TrainObserver& shown);
+  /// Calls `work` with all members until the run is done, and again after each loss. `work` returns the run's exit
+  /// status, and on no member before all is written. Throws as `train` does.
+  void publish(const std::function<int(const Roster&, Communicator&)>& work);
 
   /// Those of the refit, once it has begun.
   [[nodiscard]] const WorkerInputs& inputs() const noexcept { return refit_inputs_ ? *refit_inputs_ : first_inputs_; }
@@ -66,12 +67,10 @@ class RankedTraining {
   [[nodiscard]] Side partitioned_side() const noexcept { return layout_.partitioned_side(); }
   [[nodiscard]] bool has_ended(GroupEnd::Kind kind) const;
 
-  // From the first call of `publish` on.
-  /// The same on all members, except that partitioned users are a partial table.
-  [[nodiscard]] TrainResult& result() noexcept { return result_; }
+  // Once `train` has returned.
   /// With the plan and the share of the roster.
   [[nodiscard]] const ShardedTrainer& trainer() const { return strong_->trainer(); }
-  /// Frees that share. It is read again if `publish` is called again.
+  /// Frees that share. It is read again after a loss.
   void release_share() { strong_->trainer().release_entries(); }
   /// The roster under which publishing began.
   [[nodiscard]] Roster first_of_publishing() const;
@@ -85,7 +84,7 @@ class RankedTraining {
   /// Before what cannot be taken back: throws if the run may have gone on without this rank.
   void confirm();
 
-  // After run() has thrown; each rank by itself.
+  // After train() or publish() has thrown; each rank by itself.
   /// Was a rank or the store lost, rather than some rank's own work in vain?
   [[nodiscard]] bool has_lost_touch() const noexcept { return has_lost_touch_; }
   /// As of ShardedTrainer.
@@ -101,6 +100,8 @@ class RankedTraining {
   [[nodiscard]] std::string transport_name(Communicator& communicator) const;
 
   void attempt(const std::function<void()>& stage);
+  /// Throws unless this worker can work under `now`.
+  void check_roster(const Roster& now);
 
   void start(const Roster& roster);
   void end_training(const Roster& roster);
@@ -150,6 +151,7 @@ class RankedTraining {
   TrainResult result_;
   bool has_result_ = false;
   bool has_lost_touch_ = false;
+  bool has_nccl_ = false;
   ReplicationFacts facts_;
   BlocksWithoutCopy without_copy_;
 

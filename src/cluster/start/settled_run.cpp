@@ -68,15 +68,6 @@ RankFacts facts_of_worker(const JobEnvironment& job, const JobStore& meeting_pla
   return facts;
 }
 
-std::string shared_settings(const Config& config, bool began_warm) {
-  Config shared;
-  shared.model = config.model;
-  shared.solver = config.solver;
-  shared.data.event_position = config.data.event_position;
-  shared.model.warm_start = began_warm ? "a model" : "";
-  return config_to_json(shared);
-}
-
 void record_final_settings(Store& store, Rank rank, const ClusterConfig& cluster, const FinalRunSettings& run) {
   RecordEncoder record;
   record(run.settings, facts_to_json(run.facts), run.choices);

@@ -19,11 +19,8 @@ namespace concerto {
 [[nodiscard]] RankFacts facts_of_worker(const JobEnvironment& job, const JobStore& meeting_place, const Config& config,
                                         Engine& engine);
 
-/// Returns the settings that other workers cannot derive from the data, for TrainingSetup::continue_from.
-[[nodiscard]] std::string shared_settings(const Config& config, bool began_warm);
-
 struct FinalRunSettings {
-  std::string settings;  ///< The result of `shared_settings`.
+  std::string settings;  ///< The result of `TrainingSetup::shared_settings`.
   RankFacts facts;       ///< The first worker's facts, with its final configuration and its data.
   std::string choices;   ///< The encoded results of the trials of model.auto, for the report.
   FounderOrigin founder{};

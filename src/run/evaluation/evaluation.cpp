@@ -6,7 +6,8 @@
 
 #include <fmt/format.h>
 
-#include "data/pair_sample.hpp"
+#include "compute/row_copies.hpp"
+#include "data/read_ahead.hpp"
 #include "data/times/timeline.hpp"
 #include "load/provenance.hpp"
 #include "load/user_items.hpp"
@@ -18,7 +19,6 @@
 #include "run/baselines/other_lists.hpp"
 #include "run/evaluation/cold_evaluation.hpp"
 #include "run/evaluation/measuring.hpp"
-#include "run/evaluation/updated_pairs.hpp"
 #include "train/metrics/ranking.hpp"
 
 namespace concerto {
@@ -130,22 +130,22 @@ MetricValues measure_ranking(const ItemPopularity& popularity, const HeldOut& te
   return reduce_metric_values(sums, metrics, whole, own.team);
 }
 
-/// Evaluates the popularity baseline like `evaluate_popularity`, but needs no second copy of the training set by item.
-MetricValues popularity_baseline(const HeldOut& test, const CompressedRows& trained, const CompressedRows& excluded,
-                                 std::span<const RowIndex> order, const std::vector<Metric>& metrics,
-                                 const data::OwnUsers& own) {
-  require_measurable(data::gather_held_out_facts(test, own.team), metrics);
-  std::vector<EntryIndex> offsets(trained.column_count + std::size_t{1});
-  std::vector<double> value_sums(trained.column_count);
-  for (EntryIndex e = 0; e < trained.entries(); ++e) {
-    ++offsets[trained.columns[e] + 1];
-    value_sums[trained.columns[e]] += trained.value(e);
-  }
-  own.team.reduce(std::span(offsets));
-  own.team.reduce(std::span(value_sums));
-  std::inclusive_scan(offsets.begin(), offsets.end(), offsets.begin());
-  return measure_ranking(ItemPopularity({trained.column_count, offsets}, value_sums, order), test, excluded, metrics,
-                         own);
+/// Removes from `test` the pairs that `updated` stores as trained, and returns them. An update trains on all pairs that
+/// it is given, including those that a later split holds out. `test` and the result use the row numbers of `tested`.
+CompressedMatrix take_trained_pairs(HeldOut& test, const Model& tested, const Model& updated) {
+  const std::vector<RowIndex> users = match_rows_by_id(tested.user_ids, updated.user_ids);
+  const std::vector<RowIndex> items = match_rows_by_id(tested.item_ids, updated.item_ids);
+  const auto select = [&](bool wants_trained) {
+    return select_entries(test.known.view(), test.known.column_count, [&](RowIndex user, RowIndex item) {
+      const bool is_trained =
+          users[user] != kNoRow &&
+          std::ranges::binary_search(updated.seen->trained.rows.row_columns(users[user]), items[item]);
+      return is_trained == wants_trained ? item : kNoRow;
+    });
+  };
+  CompressedMatrix taken = select(true);
+  test.known = select(false);
+  return taken;
 }
 
 /// Removes ranking metrics that cover no user. Throws if no other metric remains.
@@ -218,6 +218,25 @@ void set_exclusions(EvaluationTask& task, const Model& model, std::optional<bool
   task.trained_name =
       *include_seen ? "the excluded pairs" : "the excluded pairs, which include those that a split held out";
   if (!task.trained && given != nullptr && !given->columns.empty()) task.trained = given->view();
+}
+
+MetricValues popularity_baseline(const HeldOut& test, const CompressedRows& trained, const CompressedRows& excluded,
+                                 std::span<const RowIndex> order, const std::vector<Metric>& metrics,
+                                 const data::OwnUsers& own) {
+  require_measurable(data::gather_held_out_facts(test, own.team), metrics);
+  std::vector<EntryIndex> offsets(trained.column_count + std::size_t{1});
+  std::vector<double> value_sums(trained.column_count);
+  stream_rows(trained, [&](RowRange rows) {
+    for (EntryIndex e = trained.offsets[rows.begin]; e < trained.offsets[rows.end]; ++e) {
+      ++offsets[trained.columns[e] + 1];
+      value_sums[trained.columns[e]] += trained.value(e);
+    }
+  });
+  own.team.reduce(std::span(offsets));
+  own.team.reduce(std::span(value_sums));
+  std::inclusive_scan(offsets.begin(), offsets.end(), offsets.begin());
+  return measure_ranking(ItemPopularity({trained.column_count, offsets}, value_sums, order), test, excluded, metrics,
+                         own);
 }
 
 std::optional<MetricValues> evaluate_recent_popularity(const Model& model, const HeldOut& test,

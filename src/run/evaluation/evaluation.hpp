@@ -67,6 +67,11 @@ struct EvaluationTask {
 void set_exclusions(EvaluationTask& task, const Model& model, std::optional<bool> include_seen,
                     const CompressedMatrix* given);
 
+/// Evaluates the popularity baseline, which learns from `trained`. `order` breaks ties, as `Scorer::item_order` does.
+[[nodiscard]] MetricValues popularity_baseline(const HeldOut& test, const CompressedRows& trained,
+                                               const CompressedRows& excluded, std::span<const RowIndex> order,
+                                               const std::vector<Metric>& metrics, const data::OwnUsers& own);
+
 /// Evaluates the recent-popularity baseline. Returns nothing unless there is a ranking metric, the model has recent
 /// counts of its items, and the test set has a known user.
 [[nodiscard]] std::optional<MetricValues> evaluate_recent_popularity(const Model& model, const HeldOut& test,

@@ -14,8 +14,8 @@ struct SearchSummary {
   std::string data;   ///< A description of the training data and its size.
   std::string metric;
   bool higher_is_better = true;
-  std::string result;                                         ///< The path of the file with the best settings.
-  std::vector<std::pair<std::string, std::string>> settings;  ///< The best settings, as written to that file.
+  std::string result;                                           ///< The path of the file with the best settings.
+  std::vector<std::pair<std::string, std::string>> settings{};  ///< The best settings, as written to that file.
   double seconds = 0.0;
 };
 

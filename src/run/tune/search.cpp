@@ -116,10 +116,6 @@ class Search {
 
  private:
   [[nodiscard]] bool is_better(double a, double b) const { return higher_is_better_ ? a > b : a < b; }
-  /// Returns whether `a` beats `b` by more than a different validation set would change the score.
-  [[nodiscard]] bool is_clearly_better(double a, double b) const {
-    return higher_is_better_ ? a > 1.003 * b : a < 0.9995 * b;
-  }
 
   /// Returns the score of a point after `epochs` epochs, by training it or from an earlier identical trial. Returns
   /// nothing if the time is up.
@@ -157,7 +153,8 @@ class Search {
       const double of_centre = ranked.front().first;
       std::ranges::stable_sort(ranked, [this](const auto& a, const auto& b) { return is_better(a.first, b.first); });
       if (share == 1)
-        return is_clearly_better(ranked.front().first, of_centre) ? points[ranked.front().second] : centre;
+        return is_clearly_better(ranked.front().first, of_centre, higher_is_better_) ? points[ranked.front().second]
+                                                                                     : centre;
       std::vector<Point> better = {centre};
       for (const auto& [score, k] : std::span(ranked).first((points.size() + 2) / 3)) {
         if (k != 0) better.push_back(points[k]);
@@ -175,7 +172,8 @@ class Search {
     outcome_.best = static_cast<std::size_t>(&first - trials.data());
     if (!had_all_epochs(first)) return;
     for (std::size_t k = 0; k < trials.size(); ++k) {
-      const bool may_be = had_all_epochs(trials[k]) && is_clearly_better(trials[k].score, first.score);
+      const bool may_be =
+          had_all_epochs(trials[k]) && is_clearly_better(trials[k].score, first.score, higher_is_better_);
       if (may_be && is_better(trials[k].score, trials[outcome_.best].score)) outcome_.best = k;
     }
   }

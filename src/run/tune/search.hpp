@@ -67,6 +67,11 @@ struct Trial {
   double seconds = 0.0;
 };
 
+/// Returns whether the score `a` beats `b` by more than a different validation set would change it.
+[[nodiscard]] inline bool is_clearly_better(double a, double b, bool higher_is_better) {
+  return higher_is_better ? a > 1.003 * b : a < 0.9995 * b;
+}
+
 /// Trains `config`, the configuration at `point`, for `epochs` epochs and scores it. Returns nothing if the time is up.
 using ScoreTrial = std::function<std::optional<Trial>(const Point& point, const Config& config, std::uint32_t epochs)>;
 

@@ -10,7 +10,7 @@
 #include "machine/machine.hpp"
 #include "machine/memory.hpp"
 #include "run/disk_space.hpp"
-#include "run/local_training.hpp"
+#include "run/run.hpp"
 #include "support/planted_system.hpp"
 #include "unit/model/model_support.hpp"
 
@@ -65,14 +65,17 @@ void expect_predicted_size(const std::string& objective, const std::string& id_p
   }
   const Log log;
   Engine engine(config.compute, log);
-  TrainingSetup setup(config);
+  Run run{TrainingSetup(config), {}, engine, log};
   ModelSize size;
-  const TrainingHooks hooks{.begin = [&](const LoadedData& data, const HeldOut*, const TrainOptions& options, bool) {
-    size = predict_model_size(data.train, options, config);
-    return EpochControl();
-  }};
-  LoadedData data = load_data(config.data, setup.rules, {}, engine.pool(), log);
-  save_model(train_locally(setup, std::move(data), hooks, engine, log, {}).model, folder / "m");
+  run.observe = [&](auto...) {
+    size = predict_model_size(run.data->train, run.options, config);
+    return TrainObserver();
+  };
+  RunDriver driver(run);
+  run_training(run, driver);
+  ModelTarget target(folder / "m");
+  target.keeps_seen = false;
+  save_model(run.model, target);
   EXPECT_EQ(size.bytes(), predict_model_bytes(folder / "m") - std::filesystem::file_size(folder / "m/manifest.json"))
       << objective << ' ' << id_prefix;
   EXPECT_TRUE(disk_of_model(folder / "m").has_old_model);

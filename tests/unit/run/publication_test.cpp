@@ -38,13 +38,19 @@ class PublicationTest : public testing::Test {
     output_.publish_if = conditions;
     MetricValues test = metrics(recall);
     test.standard_errors = {{"recall@20", 0.01}};
-    const std::optional<MetricValues> popularity = metrics(0.1);
+    TrainingOutcome outcome;
+    outcome.result.epochs = epochs_;
+    outcome.result.kept_epoch = 2;
+    outcome.result.final_loss = epochs_.back().loss;
+    outcome.result.final_test = test;
+    outcome.result.was_stopped = was_stopped;
+    outcome.baselines.popularity = metrics(0.1);
+    outcome.baselines.recent_popularity = recent_;
     const Log log([this](LogLevel level, const std::string& line) {
       if (level == LogLevel::kWarning) warnings_.push_back(line);
     });
     return decide_publication(
-        output_, {epochs_, 2, epochs_.back().loss, test, popularity, trained_, recent_, {}, false, was_stopped},
-        options_,
+        output_, outcome, trained_, options_,
         [this](const Log& noting) {
           ++asked_;
           if (!caveat_.empty()) noting.warn(caveat_);

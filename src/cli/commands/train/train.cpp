@@ -2,51 +2,37 @@
 //
 // Everything that can be refused is refused before training: configuration, paths, memory, disk, data. The model is
 // written before the report, so a report tells of a model that is there.
-#include <array>
 #include <filesystem>
+#include <memory>
 #include <optional>
 #include <string>
-#include <utility>
+#include <system_error>
 #include <vector>
 
 #include <fmt/format.h>
-#include <unistd.h>
 
-#include "concerto/base/error.hpp"
-#include "concerto/model/model.hpp"
-#include "concerto/model/versions.hpp"
+#include "concerto/base/file.hpp"
 
+#include "base/json.hpp"
 #include "base/json_text.hpp"
 #include "base/progress/long_step.hpp"
 #include "cli/commands/access/access.hpp"
 #include "cli/commands/commands.hpp"
-#include "cli/commands/train/train_checks.hpp"
-#include "cli/commands/train/train_run.hpp"
+#include "cli/output/progress.hpp"
+#include "cli/output/report.hpp"
+#include "cli/output/train_summary.hpp"
 #include "cli/process/signals.hpp"
-#include "cluster/checkpoint/snapshot_compatibility.hpp"
 #include "cluster/rendezvous/job_store.hpp"
-#include "comm/job_environment.hpp"
-#include "config/parsing/gpu_name.hpp"
-#include "config/paths.hpp"
-#include "data/dataset.hpp"
-#include "io/storage/directory_in_use.hpp"
-#include "io/storage/replacing.hpp"
+#include "cluster/run/progress_reporter.hpp"
 #include "io/storage/storage.hpp"
 #include "load/fitted_settings.hpp"
-#include "machine/engine.hpp"
-#include "model/snapshot/earlier_runs.hpp"
-#include "run/publication.hpp"
+#include "model/metadata.hpp"
+#include "monitor/job_page.hpp"
+#include "run/resuming.hpp"
+#include "run/run_checks.hpp"
 
 namespace concerto {
 namespace {
-
-/// Versions are written inside their directory, an unfinished run's epoch beside it.
-void warn_of_no_place_beside(const std::string& model, const Log& log) {
-  const std::filesystem::path partial = std::filesystem::absolute(partial_path(model));
-  if (storage::is_remote(model) || !has_versions(model) || access(partial.parent_path().c_str(), W_OK) == 0) return;
-  log.warn(fmt::format("after a stop or a worker failure, the last epoch could not be saved in {}; make {} writable",
-                       partial.string(), partial.parent_path().string()));
-}
 
 void warn_of_what_stays_plain(const Config& config, const Log& log) {
   if (Dataset::is_prepared(config.data.train)) warn_of_unencrypted_files(config.data.train, log);
@@ -54,32 +40,71 @@ void warn_of_what_stays_plain(const Config& config, const Log& log) {
   if (storage::is_folder(config.output.snapshots)) warn_of_unencrypted_files(config.output.snapshots, log);
 }
 
-bool has_unfinished_run(const std::string& checkpoints) try {
-  const std::vector<SnapshotEntry> entries = list_snapshots(checkpoints);
-  const auto newest = std::ranges::find(entries, false, &SnapshotEntry::is_set_aside);
-  return newest != entries.end() && !is_of_finished_run(read_snapshot(newest->path));
-} catch (const Error&) {
-  return true;  // An older checkpoint may be intact.
+/// Writes `text` to `path`, or logs a warning. On failure, an earlier run's file is removed, so that it is not mistaken
+/// for this run's.
+void write_or_warn(const std::string& path, const char* what, const std::string& text,
+                   const std::function<void()>& confirm, const Log& log) {
+  try {
+    StagedFile file(path);
+    confirm();
+    file.write(text);
+    file.commit();
+  } catch (const Error& error) {
+    confirm();  // If the error came from `confirm`, this throws it again, so that no file is removed.
+    std::error_code ignored;
+    const bool is_stream = path.starts_with("/dev/std") || path.starts_with("/dev/fd/") || path.starts_with("/proc/");
+    // Remove a link's target, not the link.
+    const std::filesystem::path file = std::filesystem::canonical(path, ignored);
+    const bool is_removed =
+        !is_stream && std::filesystem::is_regular_file(file, ignored) && std::filesystem::remove(file, ignored);
+    log.warn(fmt::format("{} was not written{}: {}", what, is_removed ? ", and the previous one was removed" : "",
+                         error.what()));
+  }
 }
 
-void check_monitoring(const TrainArguments& arguments, const Config& config, const std::string& config_file,
-                      bool is_rank, bool is_first) {
-  arguments.metrics.check();
-  if (is_rank && !arguments.metrics.listen.empty())
-    throw Error(ErrorCode::kBadInput, "pass this option to concerto-launch, which serves the metrics of all workers",
-                "--metrics-listen");
-  if (arguments.page.empty() || !is_first) return;
-  require_file_target(arguments.page, "--page");
-  require_no_overlap({"--page", arguments.page},
-                     inputs_of(config.data, {{"CONFIG", config_file},
-                                             {"output.model", config.output.model},
-                                             {"output.report", config.output.report},
-                                             {"security.audit_log", config.security.audit_log}}));
-  for (const std::string& other : {config.output.model, config.output.report}) {
-    if (!other.empty() && is_same_path(arguments.page, other))
-      throw Error(ErrorCode::kBadInput, "the model or the report is written to this path; choose another one",
-                  "--page");
-  }
+/// Returns the HTML page of the finished run. The learning curve is taken from the result, which also has the epochs
+/// from before a resume.
+std::string final_page_html(const ProgramRun& run) {
+  const TrainResult& result = run.outcome.result;
+  const Json config = Json::parse(config_to_json(run.recorded_config));
+  const MetricValues popularity = run.outcome.baselines.popularity.value_or(MetricValues());
+  const std::string facts = json_line({{"users", run.sizes.users},
+                                       {"items", run.sizes.items},
+                                       {"train", run.sizes.train_entries},
+                                       {"test", run.sizes.test_entries},
+                                       {"popularity", metrics_json(popularity.values)},
+                                       {"model", config["model"]},
+                                       {"solver", config["solver"]}});
+  const auto page_of = [&](monitor::JobHistory history) {
+    for (const EpochRecord& record : result.epochs) {
+      if (record.loss || !record.test.empty() || !record.validation.empty()) history.record(make_epoch_point(record));
+    }
+    history.set_stage(result.was_stopped ? "stopped" : "done");
+    return monitor::page_html(history, monitor::seconds_since_1970(), false, facts);
+  };
+  return run.watch != nullptr ? run.watch->with_history(page_of) : page_of({run.config.output.model, ""});
+}
+
+/// Connects a run to the console, the signals and the files of its reports.
+void connect_outputs(ProgramRun& run, StopSignals& signals, Console& console) {
+  run.observe = [&console](std::uint32_t epochs, EntryIndex entries) {
+    const auto progress = std::make_shared<Progress>(console, epochs, entries);
+    TrainObserver observer = progress->observer();
+    observer.on_epoch = [progress, show = observer.on_epoch](const EpochRecord& record) { show(record); };
+    return observer;
+  };
+  run.leaves = std::bind_front(&StopSignals::leaves, &signals);
+  run.cuts_short = std::bind_front(&StopSignals::cuts_short, &signals);
+  run.announce_saving = [&console] { events::announce_saving(console.err); };
+  run.write_reports = [&run](const std::function<void()>& confirm) {
+    const std::string& report = run.config.output.report;
+    if (!report.empty()) write_or_warn(report, "the report", to_json(run), confirm, run.log);
+    if (!run.page.empty()) write_or_warn(run.page, "the page", final_page_html(run), confirm, run.log);
+  };
+  run.print_summary = [&run, &console] {
+    console.begin_summary();
+    print_summary(run, console);
+  };
 }
 
 }  // namespace
@@ -105,56 +130,26 @@ int run_train(const TrainArguments& arguments, Console& console) {
       config::load_run_config(settings, ConfigUse::kTraining, make_value_kind_detector(key));
   if (!key) key = AtRestKey::read(config.security.at_rest_key);
   const std::optional<JobEnvironment> job = job_of_this_process();
-  const bool joins = job && job->joins;
-  const bool is_automatic = arguments.auto_resume && !arguments.resume && !config.output.snapshots.empty();
-  if (!joins && (!job || job->rank == 0) && storage::find_displaced_directory(config.output.model))
-    remove_stale_temporaries(config.output.model, console.log);
-  const std::array uses = {storage::DirectoryInUse::lock_shared(config.output.model),
-                           storage::DirectoryInUse::lock_shared(config.data.train),
-                           storage::DirectoryInUse::lock_shared(config.model.warm_start)};
-  if (!joins) drop_missing_warm_start(config, console.log);
-  TrainingSetup setup(with_data_defaults(config));
-  // What a rank that joins finds at the outputs is the work of its own run.
-  const bool is_first = !job || (job->rank == 0 && !joins);
-  if (is_first && !note.empty()) console.log.info(note);
-  check_paths(config, config_file, is_first);
-  check_monitoring(arguments, config, config_file, job.has_value(), is_first);
-  if (is_first) require_key_to_follow(config.output.model, key);
-  if (key && !config.output.versions.empty()) {
-    throw Error(ErrorCode::kUnsupported,
-                "the factor log would contain unencrypted factors; remove this setting if you use encryption at rest",
-                "output.factor_log");
+  RunRequest request{.publishes = true, .page = arguments.page};
+  request.resumes_automatically = arguments.auto_resume && !arguments.resume && !config.output.snapshots.empty();
+  request.resumes = arguments.resume || request.resumes_automatically;
+  if (job) {
+    request.is_worker = true;
+    request.joins = job->joins;
+    request.is_first = job->rank == 0 && !job->joins;  // What a worker that joins finds is the work of its own run.
+    request.local_workers = job->local_size;
   }
-  if (!joins && !config.model.warm_start.empty()) require_model(config.model.warm_start, "model.warm_start");
-  if (is_first) check_snapshot_folder_use(config.output, arguments.resume || is_automatic);
-  if (arguments.resume && !config.output.versions.empty()) {
-    throw Error(ErrorCode::kUnsupported,
-                "the factor log must cover a whole run; remove this setting if you pass --resume", "output.factor_log");
-  }
-  if (arguments.resume && is_first) setup.continue_from(settings_of_checkpoint(config.output.snapshots));
-  if (!config.data.event_store.empty() && !config.output.keep_seen)
-    throw Error(ErrorCode::kBadInput,
-                "the model must store the events that it has learned; set output.keep_seen = true", "data.event_store");
-  const bool may_resume =
-      is_first && (arguments.resume || (is_automatic && has_unfinished_run(config.output.snapshots)));
-  setup.pin_events(may_resume ? settings_of_checkpoint(config.output.snapshots) : StoredConfig());
-  if (key && is_first) warn_of_what_stays_plain(config, console.log);
-  if (job && parse_gpu_index(config.compute.backend) > 0) {
-    throw Error(
-        ErrorCode::kBadInput,
-        R"(each worker of a job has its own GPU; use "cuda", and select the GPUs with CUDA_VISIBLE_DEVICES or concerto-launch --devices)",
-        "compute.backend");
-  }
-  Engine engine(config.compute, console.log, job ? job->local_size : 1);
-  if (job) setup.config.compute.threads = engine.pool().size();
-  check_supported_settings(setup.config, setup.options, job.has_value(), engine);
-  if (is_first) {
-    warn_of_no_place_beside(config.output.model, console.log);
-    remove_stale_temporaries(config.output.model, console.log);
-    if (!config.output.report.empty()) remove_stale_temporaries(config.output.report, console.log);
-  }
-  TrainRun run{std::move(setup), engine,        signals, console, arguments.resume || is_automatic,
-               is_automatic,     arguments.page};
+  if (request.is_first && !note.empty()) console.log.info(note);
+  arguments.metrics.check();
+  if (job && !arguments.metrics.listen.empty())
+    throw Error(ErrorCode::kBadInput, "pass this option to concerto-launch, which serves the metrics of all workers",
+                "--metrics-listen");
+  const auto locks = lock_directories(config, request, console.log);
+  TrainingSetup setup = checked_setup(config, config_file, request, key, console.log);
+  if (key && request.is_first) warn_of_what_stays_plain(config, console.log);
+  Engine engine(config.compute, console.log, request.local_workers);
+  ProgramRun run{{std::move(setup), request, engine, console.log, signals.token()}};
+  connect_outputs(run, signals, console);
   std::optional<StepLog> step_log;
   if (!job || job->local_rank == 0) step_log.emplace(console.log);
   if (job) return train_as_worker(run, *job);
@@ -162,7 +157,7 @@ int run_train(const TrainArguments& arguments, Console& console) {
   std::optional<monitor::MetricsServer> server;
   if (!arguments.metrics.listen.empty()) server.emplace(arguments.metrics, console.log).serve(watch);
   if (server || !run.page.empty()) run.watch = &watch;
-  return train_single_process(run);
+  return train_in_one_process(run);
 }
 
 }  // namespace concerto

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <array>
 #include <chrono>
-#include <cstdlib>
 #include <filesystem>
 #include <limits>
 
@@ -13,7 +12,6 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
 
-#include "api/setting_search.hpp"
 #include "base/passwords.hpp"
 #include "base/shell_quote.hpp"
 #include "cli/commands/commands.hpp"
@@ -21,15 +19,11 @@
 #include "cli/output/summary.hpp"
 #include "cli/process/signals.hpp"
 #include "config/paths.hpp"
-#include "config/train_options.hpp"
 #include "io/storage/storage.hpp"
 #include "load/fitted_settings.hpp"
 #include "load/reading_rules.hpp"
-#include "load/training_data.hpp"
-#include "machine/engine.hpp"
+#include "run/setting_search.hpp"
 #include "run/tune/page.hpp"
-#include "run/tune/search.hpp"
-#include "train/trainer.hpp"
 
 namespace concerto {
 namespace {
@@ -117,27 +111,15 @@ TuneOutputPaths resolve_tune_outputs(const TuneArguments& arguments, const Confi
   return targets;
 }
 
-/// Prints the table of trials, one line as each trial finishes.
-class TrialTable {
- public:
-  TrialTable(std::ostream& out, const tune::Space& space, const std::string& metric) : out_(out), space_(space) {
-    out_ << fmt::format("{:>5} {:>7} {:>12} {:>8}  settings\n", "trial", "epochs", metric, "seconds") << std::flush;
-  }
-  void add(const tune::Trial& trial) {
-    std::string settings;
-    for (const auto& [name, value] : space_.settings(trial.point)) {
-      settings += fmt::format("{}{} {}", settings.empty() ? "" : ", ", name.substr(name.find('.') + 1), value);
-    }
-    out_ << fmt::format("{:>5} {:>7} {:>12.5g} {:>8.2f}  {}\n", ++count_, trial.epochs, trial.score, trial.seconds,
-                        settings)
-         << std::flush;
-  }
-
- private:
-  std::ostream& out_;
-  const tune::Space& space_;
-  std::size_t count_ = 0;
-};
+/// Prints a line of the table of trials, with the header before the first one.
+void print_trial(std::ostream& out, std::size_t number, const SearchTrial& trial, const std::string& metric) {
+  if (number == 1) out << fmt::format("{:>5} {:>7} {:>12} {:>8}  settings\n", "trial", "epochs", metric, "seconds");
+  std::string settings;
+  for (const auto& [name, value] : trial.settings)
+    settings += fmt::format("{}{} {}", settings.empty() ? "" : ", ", name.substr(name.find('.') + 1), value);
+  out << fmt::format("{:>5} {:>7} {:>12.5g} {:>8.2f}  {}\n", number, trial.epochs, trial.score, trial.seconds, settings)
+      << std::flush;
+}
 
 /// Returns the tuned configuration as a TOML file for `concerto train`.
 std::string tuned_toml(const Config& config, const Metric& metric, double score) {
@@ -159,8 +141,7 @@ int run_tune(const TuneArguments& arguments, Console& console) {
   if (!is_model_named) model = stem_of_data(arguments.out.empty() ? given.config.data.train : arguments.out) + ".model";
   if (!key) key = AtRestKey::read(given.config.security.at_rest_key);
   const Config config = with_warm_start_shape(with_data_defaults(given.config));
-  const TrainOptions options = train_options(config);
-  const Metric metric = arguments.metric.empty() ? options.metrics.front() : parse_metric(arguments.metric);
+  const Metric metric = search_metric(config, arguments.metric);
   const TuneOutputPaths targets = resolve_tune_outputs(arguments, config, given.file);
   if (fs::path(targets.config).extension() == ".model") {
     console.log.warn(fmt::format("--out {}: tune writes a configuration file, not a model", targets.config));
@@ -170,35 +151,27 @@ int run_tune(const TuneArguments& arguments, Console& console) {
     console.log.info("output.checkpoints is ignored, because trials write no checkpoints");
   Engine engine(config.compute, console.log);
 
-  const DataConfig source = search_data_config(config);
-  LoadedData data = load_data(source, reading_rules(config), {config.compute.memory_limit_bytes}, engine.pool(),
-                              console.log, signals.token());
-  const bool is_borrowed = !config.data.has_validation();
-  SettingSearch search(config, engine, {data.train, *data.validation.whole, is_borrowed, data.read_as.columns}, metric,
-                       budget, signals.token(), console.log);
-  const tune::Space& space = search.space();
-  TrialTable table(console.out, space, metric.name);
-  const tune::Outcome outcome = search.run([&](const tune::Trial& trial) {
-    table.add(trial);
+  LoadedData data = load_data(search_data_config(config), reading_rules(config), {config.compute.memory_limit_bytes},
+                              engine.pool(), console.log, signals.token());
+  tune::SearchSummary facts{given.file.empty() ? config.data.train : given.file,
+                            fmt::format("{}: {} training and {} validation interactions", config.data.train,
+                                        data.train.entries(), data.validation.whole->entries()),
+                            metric.name, metric.higher_is_better(), targets.config};
+  const auto on_trial = [&, count = std::size_t{0}](const SearchTrial& trial) mutable {
+    print_trial(console.out, ++count, trial, metric.name);
     signals.leaves("the best settings so far are kept");
-  });
+  };
+  const auto [space, whole, outcome, gain] =
+      search_settings(config, std::move(data), {metric, budget, on_trial, signals.token(), true}, engine, console.log);
   if (outcome.trials.empty()) {
     throw Error(ErrorCode::kCancelled, "stopped before the first trial finished; nothing was written", "tune");
   }
 
   const tune::Trial& best = outcome.trials[outcome.best];
-  const tune::Space& whole = search.whole_space();
   Config tuned = whole.at(best.point);
   // The prepared directory supplies the other data settings.
   if (Dataset::is_prepared(config.data.train)) tuned.data = given.config.data;
   write_file(targets.config, tuned_toml(tuned, metric, best.score));
-  tune::SearchSummary facts;
-  facts.title = given.file.empty() ? config.data.train : given.file;
-  facts.data = fmt::format("{}: {} training and {} validation interactions", config.data.train, data.train.entries(),
-                           data.validation.whole->entries());
-  facts.metric = metric.name;
-  facts.higher_is_better = metric.higher_is_better();
-  facts.result = targets.config;
   facts.settings = whole.settings(best.point);
   facts.seconds = std::chrono::duration<double>(Clock::now() - begin).count();
   write_file(targets.page, tune::render_search_page(space, outcome, facts));
@@ -206,7 +179,6 @@ int run_tune(const TuneArguments& arguments, Console& console) {
   const std::string from = best.point == tune::Point{}
                                ? std::string("no trial was clearly better than the initial settings")
                                : fmt::format("the initial settings scored {:.5g}", outcome.initial_trial().score);
-  const std::string gain = search.describe_feature_gain(best);
   console.begin_summary();
   console.out << fmt::format("\nbest of {} trial{} in {}: trial {}, {} {:.5g}; {}\n", outcome.trials.size(),
                              outcome.trials.size() == 1 ? "" : "s", duration_text(facts.seconds), outcome.best + 1,
@@ -214,7 +186,7 @@ int run_tune(const TuneArguments& arguments, Console& console) {
   if (!gain.empty()) console.out << gain << '\n';
   if (outcome.has_converged)
     console.out << "the search ended early, because smaller steps would be lost in the noise\n";
-  if (is_borrowed)
+  if (!config.data.has_validation())
     console.out << "the saved settings are rescaled to the whole training set, so they differ from the trial's\n";
   print_row(console.out, "settings", targets.config);
   print_row(console.out, "page", targets.page);

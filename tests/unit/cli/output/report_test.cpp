@@ -37,19 +37,24 @@ TEST(Report, SecondsOfAnEpochAreTheMedianWithoutTheFirst) {
   EXPECT_DOUBLE_EQ(train_seconds(epochs_of({9.0, 1.0, 2.0})), 12.0);
 }
 
-TEST(Report, HoldsWhatTheRunSaid) {
-  TrainReport report;
-  report.config = StoredConfig(R"({"model": {"rank": 3}})");
-  report.data.train_entries = 600;
-  report.epochs = epochs_of({3.0, 2.0});
-  report.epochs[1].loss = 12.5;
-  report.epochs[1].test = {{"recall@20", 0.25}};
-  report.kept_epoch = 2;
-  report.loss = 12.5;
-  report.ended = "epochs";
-  report.device_bytes = 123456789;
-  report.test = MetricValues{{{"recall@20", 0.25}}, 10, 2, 0, 0};
-  const auto leaves = json_leaves(to_json(report), "report");
+class RunReport : public testing::Test {
+ protected:
+  Log log_;
+  Config config_ = make_config({{"model.rank", std::int64_t{3}}, {"compute.backend", "cpu"}});
+  Engine engine_{config_.compute, log_};
+  ProgramRun run_{{TrainingSetup(config_), {}, engine_, log_}};
+};
+
+TEST_F(RunReport, HoldsWhatTheRunSaid) {
+  TrainResult& result = run_.outcome.result;
+  run_.sizes.train_entries = 600;
+  result.epochs = epochs_of({3.0, 2.0});
+  result.epochs[1].loss = 12.5;
+  result.epochs[1].test = {{"recall@20", 0.25}};
+  result.kept_epoch = 2;
+  result.final_loss = 12.5;
+  result.final_test = MetricValues{{{"recall@20", 0.25}}, 10, 2, 0, 0};
+  const auto leaves = json_leaves(to_json(run_), "report");
   const auto value = [&](const std::string& key) {
     for (const auto& [name, text] : leaves) {
       if (name == key) return text;
@@ -63,18 +68,16 @@ TEST(Report, HoldsWhatTheRunSaid) {
   EXPECT_EQ(value("final.train_seconds"), "5.0");
   EXPECT_EQ(value("final.seconds_per_epoch"), "2.0");
   EXPECT_EQ(value("final.updates_per_second"), "300.0");
-  EXPECT_EQ(value("final.device_bytes"), "123456789");
+  EXPECT_EQ(value("final.device_bytes"), std::to_string(engine_.backend().peak_device_bytes()));
   EXPECT_EQ(value("replication"), "absent");
   EXPECT_THAT(value("epochs"), testing::HasSubstr(R"("loss":null)"));
 }
 
-TEST(Report, HoldsWhatLevelsButStrongMeasure) {
-  TrainReport report;
-
-  ConsistencyMetrics& metrics = report.replication.emplace().consistency.emplace();
-  const auto at = [&](const std::string& pointer) { return json_number(to_json(report), "/replication/" + pointer); };
+TEST_F(RunReport, HoldsWhatLevelsButStrongMeasure) {
+  ConsistencyMetrics& metrics = run_.replication.emplace().consistency.emplace();
+  const auto at = [&](const std::string& pointer) { return json_number(to_json(run_), "/replication/" + pointer); };
   const auto has = [&](const std::string& text) {
-    const auto leaves = json_leaves(to_json(report), "report");
+    const auto leaves = json_leaves(to_json(run_), "report");
     return std::ranges::any_of(leaves, [&](const auto& leaf) { return leaf.first + "=" + leaf.second == text; });
   };
   EXPECT_TRUE(has("replication.visibility_ms.p50=null"));

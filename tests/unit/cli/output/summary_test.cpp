@@ -27,7 +27,7 @@ TEST(PrintMetrics, SaysWhichSimpleModelIsBetter) {
   const MetricValues model = values_of({{"rmse", 0.9}, {"recall@20", 0.2}});
   const MetricValues popularity = values_of({{"rmse", 0.95}, {"recall@20", 0.3}});
   const MetricValues items = values_of({{"recall@20", 0.25}});
-  const std::string text = printed(model, {{"popularity", &popularity}, {"item-to-item", &items}});
+  const std::string text = printed(model, {{"popularity", popularity}, {"item-to-item", items}});
   EXPECT_THAT(text, HasSubstr("the item-to-item baseline beats this model on recall@20"));
   EXPECT_THAT(text, Not(HasSubstr("popularity baseline beats"))) << "the first metric counts";
   EXPECT_THAT(text, HasSubstr("rmse                      0.9000        0.9500             -\n"));
@@ -36,8 +36,8 @@ TEST(PrintMetrics, SaysWhichSimpleModelIsBetter) {
 TEST(PrintMetrics, LeavesOutWhatWasNotMeasured) {
   const MetricValues model = values_of({{"rmse", 0.9}});
   const MetricValues worse = values_of({{"rmse", 0.8}});
-  EXPECT_THAT(printed(model, {{"popularity", nullptr}}), Not(HasSubstr("popularity")));
-  EXPECT_THAT(printed(model, {{"popularity", &worse}}), HasSubstr("popularity baseline beats this model on rmse"));
+  EXPECT_THAT(printed(model, {{"popularity", std::nullopt}}), Not(HasSubstr("popularity")));
+  EXPECT_THAT(printed(model, {{"popularity", worse}}), HasSubstr("popularity baseline beats this model on rmse"));
 }
 
 TEST(PrintRow, SeparatesALongLabelFromItsValue) {

@@ -1,5 +1,5 @@
-// Training by one process as the program and the library share it.
-#include "run/local_training.hpp"
+// The steps of a run, with the driver of one process and with one that repeats them as a job does.
+#include "run/run.hpp"
 
 #include <gmock/gmock.h>
 
@@ -25,9 +25,31 @@ RawRatings clicks() {
   return entries;
 }
 
-class LocalTrainingTest : public testing::Test {
+struct TrainedRun {
+  Model model;
+  TrainingOutcome outcome;
+};
+
+/// Prepares twice, as a job does that loses a worker before its first epoch.
+class RepeatingDriver : public RunDriver {
+ public:
+  using RunDriver::RunDriver;
+  void start(const Preparation& prepare) override {
+    RunDriver::start(prepare);
+    RunDriver::start(prepare);
+  }
+  std::shared_ptr<LoadedData> load(const data::Team& team, const std::stop_token& stop) override {
+    if (!data_) data_ = RunDriver::load(team, stop);
+    return data_;
+  }
+
+ private:
+  std::shared_ptr<LoadedData> data_;
+};
+
+class RunTest : public testing::Test {
  protected:
-  LocalTrainingTest() {
+  RunTest() {
     config_.model.objective = "implicit";
     config_.model.rank = 4;
     config_.solver.epochs = 3;
@@ -35,23 +57,29 @@ class LocalTrainingTest : public testing::Test {
     config_.compute.backend = "cpu";
   }
 
+  template <class Driver = RunDriver>
   TrainedRun train() {
     config_.data.train = "clicks.csv";
-    TrainingSetup setup(config_);
     Engine engine(config_.compute, log_);
-    const TrainingHooks hooks{
-        .begin = [](const LoadedData&, const HeldOut*, const TrainOptions&, bool) { return EpochControl(); }};
-    return train_locally(setup, Loader{config_.data, setup.rules, {}, &engine.pool(), log_}.load(clicks()), hooks,
-                         engine, log_, {});
+    concerto::Run run{TrainingSetup(config_), {}, engine, log_};
+    run.read_data = [&](const Log& log) {
+      if (run.is_refit() && refit_fails_) throw Error(ErrorCode::kIo, "the data is gone");
+      return Loader{config_.data, run.rules, {}, &engine.pool(), log}.load(clicks());
+    };
+    run.publishes = !config_.output.model.empty();
+    Driver driver(run);
+    run_training(run, driver);
+    return {std::move(run.model), std::move(run.outcome)};
   }
 
+  bool refit_fails_ = false;
   Config config_;
   std::string lines_;
   Log log_{[this](LogLevel, const std::string& line) { lines_ += line + "\n"; }};
   TemporaryFolder folder_;
 };
 
-TEST_F(LocalTrainingTest, TheModelKnowsWhatItWasTrainedOn) {
+TEST_F(RunTest, TheModelKnowsWhatItWasTrainedOn) {
   const TrainedRun trained = train();
   EXPECT_EQ(trained.outcome.result.kept_epoch, 3U);
   EXPECT_EQ(trained.model.users.rank(), 4U);
@@ -61,7 +89,7 @@ TEST_F(LocalTrainingTest, TheModelKnowsWhatItWasTrainedOn) {
   EXPECT_THAT(trained.model.trained.data.value(), HasSubstr("clicks.csv"));
 }
 
-TEST_F(LocalTrainingTest, GoesOnFromAnEarlierModel) {
+TEST_F(RunTest, GoesOnFromAnEarlierModel) {
   const double first = *train().outcome.result.epochs.front().loss;
   const TrainedRun earlier = train();
   config_.model.warm_start = (folder_ / "earlier.model").string();
@@ -70,7 +98,7 @@ TEST_F(LocalTrainingTest, GoesOnFromAnEarlierModel) {
   EXPECT_THAT(lines_, HasSubstr("40 of 40 users, 40 of 40 items"));
 }
 
-TEST_F(LocalTrainingTest, SeenItemsAreStoredOnlyOnRequestAndAreVerified) {
+TEST_F(RunTest, SeenItemsAreStoredOnlyOnRequestAndAreVerified) {
   config_.output.keep_seen = true;
   config_.data.split = SplitConfig{.test = 0.25};
   const Model model = train().model;
@@ -89,7 +117,30 @@ TEST_F(LocalTrainingTest, SeenItemsAreStoredOnlyOnRequestAndAreVerified) {
               HasSubstr("seen_trained_items.bin"));
 }
 
-TEST_F(LocalTrainingTest, WhatDoesNotFitIsRefusedBeforeItBegins) {
+TEST_F(RunTest, ARepeatedPreparationSkipsWhatIsDone) {
+  config_.model.loss = "auto";
+  const TrainedRun once = train();
+  const std::string lines = std::exchange(lines_, "");
+  EXPECT_EQ(train<RepeatingDriver>().outcome.result.final_loss, once.outcome.result.final_loss);
+  EXPECT_THAT(lines, HasSubstr("comparing the two losses"));
+  EXPECT_EQ(lines_.find("comparing the two losses"), lines_.rfind("comparing the two losses"));
+}
+
+TEST_F(RunTest, AFailedRefitSavesTheFirstModelAsPartial) {
+  config_.data.validation_share = 0.2;
+  config_.data.split = SplitConfig{};
+  config_.solver.refit = true;
+  config_.output.model = (folder_ / "refit.model").string();
+  refit_fails_ = true;
+  EXPECT_THAT(message_of([&] { (void)train(); }), HasSubstr("the data is gone"));
+  EXPECT_TRUE(is_model(partial_path(config_.output.model)));
+  EXPECT_FALSE(is_model(config_.output.model));
+  refit_fails_ = false;
+  EXPECT_EQ(train().outcome.refit.value().train_entries, clicks().size());
+  EXPECT_TRUE(is_model(config_.output.model));
+}
+
+TEST_F(RunTest, WhatDoesNotFitIsRefusedBeforeItBegins) {
   config_.compute.memory_limit_bytes = 1;
   try {
     (void)train();

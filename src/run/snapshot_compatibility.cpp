@@ -1,5 +1,5 @@
 // Compares a checkpoint with a run (see snapshot_compatibility.hpp).
-#include "cluster/checkpoint/snapshot_compatibility.hpp"
+#include "run/snapshot_compatibility.hpp"
 
 #include <algorithm>
 #include <array>
