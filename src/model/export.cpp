@@ -1,5 +1,5 @@
-// Factors for other programs: NumPy arrays, safetensors, plain text. Rows stand in ascending order of ids, beside them
-// the ids; nothing of this is read back by Concerto.
+// Factors for other programs: NumPy arrays, safetensors, plain text and Parquet. Rows stand in ascending order of ids,
+// beside them the ids. The Parquet table has the columns kind ("user" or "item"), id, features and perhaps bias.
 //
 // Sources of the formats: NumPy's format version 1.0 (numpy.lib.format); safetensors (a 64-bit length, a JSON header,
 // the arrays).
@@ -16,8 +16,10 @@
 #include "concerto/model/model.hpp"
 
 #include "base/check.hpp"
+#include "base/codec/decimal.hpp"
 #include "base/codec/little_endian.hpp"
 #include "base/delimited.hpp"
+#include "io/storage/arrow_module.hpp"
 #include "io/storage/storage.hpp"
 #include "model/export/export_parquet.hpp"
 
@@ -61,19 +63,18 @@ struct Array {
 
   [[nodiscard]] std::uint64_t width() const noexcept { return is_biases ? 1 : table->rank(); }
   [[nodiscard]] std::uint64_t bytes() const noexcept { return table->rows() * width() * sizeof(float); }
-  /// Calls visit(place of the id, values) in ascending order of ids.
-  template <class Visit>
-  void for_each_row(const Visit& visit) const {
+  /// Calls visit(place of the id, table, row in that table) in ascending order of ids.
+  void for_each_row(const auto& visit) const {
     const std::span<const RowIndex> order = ids->row_order();
     for (std::size_t first = 0; first < order.size(); first += window_rows) {
       const std::span<const RowIndex> rows = order.subspan(first, std::min(window_rows, order.size() - first));
       const FactorTable window = lazy != nullptr ? gather_users(*lazy, rows) : FactorTable();
-      const FactorTable& from = lazy != nullptr ? window : *table;
-      for (RowIndex k = 0; k < rows.size(); ++k) {
-        const RowIndex row = lazy != nullptr ? k : rows[k];
-        visit(static_cast<RowIndex>(first + k), is_biases ? from.biases().subspan(row, 1) : from.row(row));
-      }
+      for (RowIndex k = 0; k < rows.size(); ++k)
+        visit(static_cast<RowIndex>(first + k), lazy != nullptr ? window : *table, lazy != nullptr ? k : rows[k]);
     }
+  }
+  [[nodiscard]] std::span<const float> values(const FactorTable& from, RowIndex row) const {
+    return is_biases ? from.biases().subspan(row, 1) : from.row(row);
   }
 };
 
@@ -100,7 +101,8 @@ std::vector<Array> arrays_of(const Model& model, std::uint64_t window_bytes) {
 }
 
 void write_values(const Array& array, Buffered& out) {
-  array.for_each_row([&](RowIndex, std::span<const float> values) { out.append(std::as_bytes(values)); });
+  array.for_each_row(
+      [&](RowIndex, const FactorTable& from, RowIndex row) { out.append(std::as_bytes(array.values(from, row))); });
 }
 
 std::string npy_header(const Array& array) {
@@ -171,10 +173,10 @@ void write_npy(const Array& array, Buffered& out) {
 
 void write_lines(const Array& array, Buffered& out) {
   fmt::memory_buffer line;
-  array.for_each_row([&](RowIndex rank, std::span<const float> values) {
+  array.for_each_row([&](RowIndex rank, const FactorTable& from, RowIndex row) {
     line.clear();
     fmt::format_to(fmt::appender(line), "{}", delimited_field(array.ids->text_at(rank), '\t'));
-    for (const float value : values) fmt::format_to(fmt::appender(line), "\t{}", value);
+    for (const float value : array.values(from, row)) fmt::format_to(fmt::appender(line), "\t{}", value);
     line.push_back('\n');
     out.append(std::string_view(line.data(), line.size()));
   });
@@ -201,23 +203,26 @@ std::string safetensors_header(const Model& model, const std::vector<Array>& arr
   return header + text;
 }
 
-/// An export may be replaced by the next one, and nothing else by it.
-void require_no_foreign_file(const fs::path& path) {
+/// An export may be replaced by the next one, and nothing else by it. A file of safetensors has its mark at the start.
+/// Parquet has it in the footer, after the descriptions of the row groups.
+void require_no_foreign_file(const fs::path& path, ExportFormat format) {
   if (storage::is_folder(path)) {
     throw Error(ErrorCode::kBadInput, "the path is a directory; specify a file name", path.string());
   }
   if (!storage::is_file(path)) return;
   const InputFile file(path);
-  std::string text(std::min<std::uint64_t>(file.size(), sizeof(std::uint64_t) + kMetadata.size()), '\0');
-  file.read_at(0, std::as_writable_bytes(std::span(text)));
-  if (!text.substr(std::min(text.size(), sizeof(std::uint64_t))).starts_with(kMetadata)) {
-    throw Error(ErrorCode::kBadInput,
-                "file already exists and is not a Concerto export; choose another name or remove it", path.string());
-  }
+  const bool is_parquet = format == ExportFormat::kParquet;
+  std::string text(std::min<std::uint64_t>(file.size(), 1U << 16U), '\0');
+  file.read_at(is_parquet ? file.size() - text.size() : 0, std::as_writable_bytes(std::span(text)));
+  if (is_parquet ? text.ends_with("PAR1") && text.find(model::kExportMark) != std::string::npos
+                 : text.find(kMetadata) == sizeof(std::uint64_t))
+    return;
+  throw Error(ErrorCode::kBadInput,
+              "file already exists and is not a Concerto export; choose another name or remove it", path.string());
 }
 
 void export_safetensors(const Model& model, const std::vector<Array>& arrays, const fs::path& path) {
-  require_no_foreign_file(path);
+  require_no_foreign_file(path, ExportFormat::kSafetensors);
   const std::string beside = path.string() + ".";
   StagedFile users(beside + std::string(kUsers.ids));
   StagedFile items(beside + std::string(kItems.ids));
@@ -236,7 +241,60 @@ void export_safetensors(const Model& model, const std::vector<Array>& arrays, co
   StagedFile::commit_all(std::array{&users, &items, &factors});  // the ids first: where factors stand, theirs do
 }
 
+void export_parquet(const Model& model, const std::vector<Array>& arrays, const fs::path& path) {
+  using ValueType = storage::ColumnValues::Type;
+  storage::ArrowModule& arrow = storage::arrow_module(path.string());
+  require_no_foreign_file(path, ExportFormat::kParquet);
+  const bool are_integers = has_integer_ids(model, Side::kUsers) && has_integer_ids(model, Side::kItems);
+  std::vector<storage::ColumnValues> columns{{"kind"},
+                                             {"id", are_integers ? ValueType::kInteger : ValueType::kText},
+                                             {"features", ValueType::kFloatList, model.items.rank()}};
+  if (model.objective.biases) columns.push_back({"bias", ValueType::kFloat});
+  storage::ParquetWriter::Metadata metadata{{model::kExportMark, "1"}};
+  if (!model.objective.is_implicit()) metadata.emplace_back("mean", fmt::format("{}", model.objective.mean));
+  StagedFile file(path);
+  const auto writer = arrow.write_parquet([&](std::span<const std::byte> bytes) { file.write(bytes); }, metadata);
+  writer->write(columns);
+  const std::size_t group_rows = std::max<std::size_t>(1, (std::size_t{1} << 22U) / model.items.rank());
+  for (const Array& array : std::span(arrays).first(2)) {
+    const IdMap& ids = *array.ids;
+    array.for_each_row([&](RowIndex rank, const FactorTable& from, RowIndex row) {
+      if (ids.is_used(ids.row_order()[rank])) {
+        columns[0].texts.emplace_back(array.table == &model.users ? "user" : "item");
+        if (are_integers) {
+          columns[1].integers.push_back(integer_of_id(ids.text_at(rank)).value_or(0));
+        } else {
+          columns[1].texts.push_back(ids.text_at(rank));
+        }
+        columns[2].floats.insert(columns[2].floats.end(), from.row(row).begin(), from.row(row).end());
+        if (model.objective.biases) columns[3].floats.push_back(from.bias(row));
+      }
+      const bool ends_window = (rank + 1) % array.window_rows == 0 || rank + 1 == ids.size();
+      if (columns[0].texts.size() < group_rows && !ends_window) return;
+      writer->write(columns);
+      for (storage::ColumnValues& column : columns) column.clear();
+    });
+  }
+  writer->finish();
+  file.commit();
+}
+
 }  // namespace
+
+std::optional<std::int64_t> integer_of_id(std::string_view id) {
+  const bool is_padded = (id.starts_with('0') && id.size() > 1) || id.starts_with("-0");
+  return is_padded ? std::nullopt : parse_exactly<std::int64_t>(id);
+}
+
+bool has_integer_ids(const Model& model, Side side) {
+  const IdMap& ids = side == Side::kUsers ? model.user_ids : model.item_ids;
+  if ((side == Side::kUsers ? model.user_id_type : model.item_id_type) == IdType::kString) return false;
+  if (ids.kind() != IdKind::kLabel) return ids.size() == 0 || integer_of_id(ids.text_at(ids.size() - 1));
+  for (RowIndex rank = 0; rank < ids.size(); ++rank) {
+    if (!integer_of_id(ids.text_at(rank))) return false;
+  }
+  return true;
+}
 
 void export_model(const Model& model, ExportFormat format, const fs::path& path) {
   export_model(model, format, path, std::uint64_t{256} << 20U);
@@ -252,7 +310,7 @@ void export_model(const Model& model, ExportFormat format, const fs::path& path,
     case ExportFormat::kSafetensors:
       return export_safetensors(model, arrays, path);
     case ExportFormat::kParquet:
-      return model::export_parquet(model, path, window_bytes);
+      return export_parquet(model, arrays, path);
     case ExportFormat::kText:
       return export_directory(model, arrays, path, ".txt", write_lines);
   }

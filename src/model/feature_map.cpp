@@ -3,7 +3,6 @@
 #include "model/feature_map.hpp"
 
 #include <algorithm>
-#include <array>
 #include <cmath>
 #include <memory>
 #include <numeric>
@@ -13,6 +12,7 @@
 
 #include "base/codec/little_endian.hpp"
 #include "base/codec/record.hpp"
+#include "model/adjustments.hpp"
 #include "model/losses.hpp"
 #include "model/model_files.hpp"
 
@@ -21,40 +21,40 @@ namespace {
 
 /// Version 2 adds the style and the example of each column.
 constexpr std::uint32_t kFeatureImageVersion = 2;
-constexpr std::array kStyleFlags{&NumberStyle::has_dates, &NumberStyle::is_day_first, &NumberStyle::is_order_known,
-                                 &NumberStyle::has_decimal_comma, &NumberStyle::has_grouping_point};
 
-std::string_view take_text(LittleEndianReader& in) {
-  return in.text(in.number<std::uint64_t>());
+void token_fields(RecordEncoder<>& out, const ColumnEncoding& column) {
+  out(column.tokens.size());
+  for (std::uint32_t k = 0; k < column.tokens.size(); ++k) out(column.tokens[k]);
 }
 
-std::vector<float> take_floats(LittleEndianReader& in) {
-  std::vector<float> values = in.array<float>(in.number<std::uint64_t>());
-  if (!model::all_finite(values)) in.fail();
-  return values;
+void token_fields(RecordDecoder<>& in, ColumnEncoding& column) {
+  for (auto left = in.next<std::uint32_t>(); left > 0 && in.ok(); --left) column.tokens.add(in.next<std::string>());
 }
 
-ColumnEncoding take_column(LittleEndianReader& in, bool is_first_version) {
-  ColumnEncoding column{std::string(take_text(in))};
-  in.read(column.role, column.separator);
-  column.has_counts = in.number<std::uint8_t>() != 0;
-  for (auto left = in.number<std::uint32_t>(); left > 0 && in.ok(); --left) column.tokens.add(take_text(in));
-  column.knots = take_floats(in);
-  column.centers = take_floats(in);
-  column.weights = take_floats(in);
-  if (!is_first_version) {
-    for (const auto flag : kStyleFlags) column.style.*flag = in.number<std::uint8_t>() != 0;
-    column.style.unit = take_text(in);
-    column.example = take_text(in);
-  }
+/// Lists the fields between the version and the number of columns.
+void map_fields(auto& fields, auto& features, auto& map) {
+  auto& encoding = map.encoding;
+  fields(features.trained_rows, map.length, map.pull, map.scale, map.strength, map.last_factor, encoding.scale);
+  fields(encoding.has_header, encoding.is_weighted, encoding.has_intercept, features.cold_rows, encoding.id_column);
+}
+
+void column_fields(auto& fields, auto& column, bool is_first_version) {
+  fields(column.name, column.role, column.separator, column.has_counts);
+  token_fields(fields, column);
+  fields(column.knots, column.centers, column.weights);
+  if (is_first_version) return;
+  auto& style = column.style;
+  fields(style.has_dates, style.is_day_first, style.is_order_known, style.has_decimal_comma, style.has_grouping_point,
+         style.unit, column.example);
+}
+
+bool is_valid_column(const ColumnEncoding& column) {
   const std::size_t features = column.weights.size();
   const auto fits = [features](std::size_t size) { return size == 0 || size == features; };
-  if (column.role > FeatureRole::kText || column.role == FeatureRole::kId ||
-      (column.role == FeatureRole::kIgnore) != (features == 0) || !fits(column.tokens.size() + column.knots.size()) ||
-      !fits(column.centers.size()) || !std::ranges::is_sorted(column.knots)) {
-    in.fail();
-  }
-  return column;
+  return column.role <= FeatureRole::kText && column.role != FeatureRole::kId &&
+         (column.role == FeatureRole::kIgnore) == (features == 0) && fits(column.tokens.size() + column.knots.size()) &&
+         fits(column.centers.size()) && std::ranges::is_sorted(column.knots) && model::all_finite(column.knots) &&
+         model::all_finite(column.centers) && model::all_finite(column.weights);
 }
 
 }  // namespace
@@ -86,47 +86,31 @@ void model::write_feature_image(const SideFeatures& features,
                                 const std::function<void(std::span<const std::byte>)>& write) {
   const FeatureMap& map = *features.map;
   const FeatureEncoding& encoding = map.encoding;
-  std::vector<std::byte> out;
-  append_fields(out, encoding.is_first_version ? 1U : kFeatureImageVersion, features.trained_rows);
-  append_fields(out, map.length, map.pull, map.scale, map.strength, map.last_factor, encoding.scale);
-  append_fields(out, encoding.has_header, encoding.is_weighted, encoding.has_intercept);
-  append_fields(out, features.cold_rows, encoding.id_column, static_cast<std::uint32_t>(encoding.columns.size()));
-  for (const ColumnEncoding& column : encoding.columns) {
-    append_fields(out, column.name, column.role, column.separator, column.has_counts, column.tokens.size());
-    for (std::uint32_t k = 0; k < column.tokens.size(); ++k) append_fields(out, column.tokens[k]);
-    append_fields(out, column.knots, column.centers, column.weights);
-    if (encoding.is_first_version) continue;
-    for (const auto flag : kStyleFlags) append_fields(out, column.style.*flag);
-    append_fields(out, column.style.unit, column.example);
-  }
-  constexpr std::size_t kPieceBytes = std::size_t{1} << 20U;
-  for (RowIndex feature = 0; feature < map.weights.rows(); ++feature) {
-    append_array(out, map.weights.row(feature));
-    if (out.size() < kPieceBytes) continue;
-    write(out);
-    out.clear();
-  }
-  append_array(out, map.weights.biases());
-  write(out);
+  RecordEncoder out;
+  out(encoding.is_first_version ? 1U : kFeatureImageVersion);
+  map_fields(out, features, map);
+  out(static_cast<std::uint32_t>(encoding.columns.size()));
+  for (const ColumnEncoding& column : encoding.columns) column_fields(out, column, encoding.is_first_version);
+  write(std::move(out).bytes());
+  write_packed_rows(map.weights, write);
+  write(std::as_bytes(map.weights.biases()));
 }
 
 SideFeatures model::read_feature_image(std::span<const std::byte> image, const TableShape& shape,
                                        const std::string& where) {
-  LittleEndianReader in(image);
-  const auto version = in.number<std::uint32_t>();
+  RecordDecoder in(image);
+  const auto version = in.next<std::uint32_t>();
   if (version == 0 || version > kFeatureImageVersion)
     throw Error(ErrorCode::kUnsupported, "the features were written by a later version of Concerto; upgrade it", where);
   const auto map = std::make_shared<FeatureMap>();
   FeatureEncoding& encoding = map->encoding;
   encoding.is_first_version = version == 1;
   SideFeatures features{map};
-  in.read(features.trained_rows, map->length, map->pull, map->scale, map->strength, map->last_factor, encoding.scale);
-  for (bool* flag : {&encoding.has_header, &encoding.is_weighted, &encoding.has_intercept})
-    *flag = in.number<std::uint8_t>() != 0;
-  features.cold_rows = in.array<RowIndex>(in.number<std::uint64_t>());
-  encoding.id_column = take_text(in);
-  for (auto left = in.number<std::uint32_t>(); left > 0 && in.ok(); --left)
-    encoding.columns.push_back(take_column(in, encoding.is_first_version));
+  map_fields(in, features, *map);
+  for (auto left = in.next<std::uint32_t>(); left > 0 && in.ok(); --left) {
+    column_fields(in, encoding.columns.emplace_back(), encoding.is_first_version);
+    in.require(is_valid_column(encoding.columns.back()));
+  }
   const std::vector<RowIndex>& cold = features.cold_rows;
   const std::uint64_t row_bytes = (std::uint64_t{shape.rank} + (shape.biases ? 1 : 0)) * sizeof(float);
   bool is_valid =
@@ -134,8 +118,9 @@ SideFeatures model::read_feature_image(std::span<const std::byte> image, const T
       features.trained_rows <= shape.rows && std::ranges::adjacent_find(cold, std::greater_equal()) == cold.end() &&
       (cold.empty() || cold.back() < shape.rows) &&
       std::isfinite(map->length + map->pull + map->scale + map->strength + map->last_factor + encoding.scale);
+  LittleEndianReader rest(in.rest());
   const auto take = [&](std::span<float> values) {
-    std::ranges::copy(in.bytes(values.size_bytes()), std::as_writable_bytes(values).begin());
+    std::ranges::copy(rest.bytes(values.size_bytes()), std::as_writable_bytes(values).begin());
     is_valid = is_valid && all_finite(values);
   };
   if (is_valid) map->weights = FactorTable({encoding.features(), shape.rank, shape.biases});

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <bit>
+#include <deque>
 #include <string>
 #include <utility>
 
@@ -13,6 +14,7 @@
 #include "base/system/pages.hpp"
 #include "base/thread_pool.hpp"
 #include "data/partition.hpp"
+#include "io/encryption/stored_file.hpp"
 #include "io/storage/remote_directory.hpp"
 #include "io/storage/requests.hpp"
 #include "io/storage/storage.hpp"
@@ -36,13 +38,6 @@ using model::require_finite;
 
 std::uint64_t row_bytes(const TableShape& shape) {
   return std::uint64_t{shape.rank} * sizeof(float);
-}
-
-/// The record of a file of rows.
-FileRecord row_file(std::string_view name, RowIndex rows, std::uint64_t bytes_of_row,
-                    std::span<const std::uint64_t> checksums) {
-  return {
-      std::string(name), rows * bytes_of_row, chunk_rows(rows) * bytes_of_row, {checksums.begin(), checksums.end()}};
 }
 
 /// Writes the files of a model that are not there yet, and adds the records of all to lists of the manifest.
@@ -135,29 +130,78 @@ std::vector<FileRecord> write_adjustment_files(const RemainingFiles& out, const 
   return files;
 }
 
-/// One thread's buffers.
-class ChunkWriter {
- public:
-  /// The rows without padding, valid until the next call.
-  [[nodiscard]] std::span<const float> packed(const FactorTable& table, RowRange rows) {
-    if (table.stride() == table.rank()) return {table.row(rows.begin).data(), rows.size() * table.stride()};
-    packed_.clear();
-    for (RowIndex row = rows.begin; row < rows.end; ++row) {
-      packed_.insert(packed_.end(), table.row(row).begin(), table.row(row).end());
-    }
-    return packed_;
-  }
+/// A file of factors or biases. It has a checksum for each chunk of rows, so threads can write chunks in any order.
+struct RowFile {
+  FileRecord record;
+  StoredPlaces places;
 
-  /// Returns their checksum.
-  [[nodiscard]] std::uint64_t write(const StoredPlaces& file, std::uint64_t offset, std::span<const float> values) {
-    file.write_at(offset, std::as_bytes(values), sealed_);
-    return checksum(std::as_bytes(values));
-  }
+  RowFile(const fs::path& folder, std::string_view name, RowIndex rows, std::uint64_t bytes_of_row,
+          const SharedKey& key)
+      : record{std::string(name), rows * bytes_of_row, chunk_rows(rows) * bytes_of_row,
+               std::vector<std::uint64_t>(chunk_count(rows))},
+        places(folder / name, record.bytes, record.piece_bytes, key, StoredPlaces::Open::kMake) {}
 
- private:
-  std::vector<float> packed_;
-  std::vector<std::byte> sealed_;
+  void write(RowIndex chunk, std::span<const float> values, std::string_view what, std::vector<std::byte>& scratch) {
+    require_finite(values, what, record.name);
+    places.write_at(chunk * record.piece_bytes, std::as_bytes(values), scratch);
+    record.checksums[chunk] = checksum(std::as_bytes(values));
+  }
 };
+
+/// Returns rows of `table` without padding. They may be in `buffer`.
+std::span<const float> packed_rows(const FactorTable& table, RowRange rows, std::vector<float>& buffer) {
+  if (table.stride() == table.rank()) return {table.row(rows.begin).data(), rows.size() * table.stride()};
+  buffer.clear();
+  for (RowIndex row = rows.begin; row < rows.end; ++row)
+    buffer.insert(buffer.end(), table.row(row).begin(), table.row(row).end());
+  return buffer;
+}
+
+/// Writes `rows`, which are whole chunks of a side with `all_rows` rows, from a `table` that has only these rows. More
+/// than 32 MiB are written on several threads.
+void write_chunks(const FactorTable& table, RowRange rows, RowIndex all_rows, RowFile& factors, RowFile* biases) {
+  if (rows.size() == 0) return;
+  const RowIndex size = chunk_rows(all_rows);
+  CONCERTO_CHECK(rows.begin % size == 0 && (rows.end % size == 0 || rows.end == all_rows), "rows of whole chunks");
+  CONCERTO_CHECK(table.holds({0, rows.size()}), "rows are written that the table does not hold");
+  ThreadPool pool = threads_to_move(rows.size() * row_bytes(table.shape()));
+  std::vector<std::vector<float>> packed(pool.size());
+  std::vector<std::vector<std::byte>> sealed(pool.size());
+  pool.parallel_for((rows.size() - 1) / size + 1, 1, [&](std::size_t k, std::size_t, unsigned worker) {
+    const auto chunk = static_cast<RowIndex>(rows.begin / size + k);
+    const RowRange range = chunk_range(all_rows, chunk);
+    const RowRange local{range.begin - rows.begin, range.end - rows.begin};
+    factors.write(chunk, packed_rows(table, local, packed[worker]), "the factors", sealed[worker]);
+    if (biases != nullptr)
+      biases->write(chunk, table.biases().subspan(local.begin, local.size()), "the biases", sealed[worker]);
+  });
+}
+
+/// Writes the factors and biases of a whole model, and returns the records of their files.
+std::vector<FileRecord> write_all_rows(const Model& model, const fs::path& folder) {
+  model.readership.restrict(folder);
+  std::deque<RowFile> files;
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    const FactorTable& table = side == Side::kUsers ? model.users : model.items;
+    const RowIndex all = table.rows();
+    RowFile& factors = files.emplace_back(folder, names_of(side).factors, all, row_bytes(table.shape()), model.key);
+    RowFile* const biases = table.shape().biases
+                                ? &files.emplace_back(folder, names_of(side).biases, all, sizeof(float), model.key)
+                                : nullptr;
+    if (const RowReader& read = model.reader_of(side)) {
+      for (const RowRange rows : cut_batches(all, table.stride() * sizeof(float)))
+        write_chunks(read(rows), rows, all, factors, biases);
+    } else {
+      write_chunks(table, {0, all}, all, factors, biases);
+    }
+  }
+  std::vector<FileRecord> records;
+  for (RowFile& file : files) {
+    file.places.finish();
+    records.push_back(std::move(file.record));
+  }
+  return records;
+}
 
 void check_shapes(const Model& model) {
   const TableShape& users = model.users.shape();
@@ -197,104 +241,10 @@ void model::require_finite(std::span<const float> values, std::string_view what,
               std::string(file));
 }
 
-PieceChecksums::PieceChecksums(const ModelShape& shape) : shape_(shape) {
-  std::size_t count = 0;
-  for (const TableShape* table : {&shape_.users, &shape_.items}) {
-    count += std::size_t{chunk_count(table->rows)} * (table->biases ? 2 : 1);
-  }
-  checksums_.resize(count);
-}
-
-PieceChecksums::Run PieceChecksums::factors(Side side, RowRange rows) const {
-  const TableShape& table = shape_.of(side);
-  const RowIndex size = chunk_rows(table.rows);
-  CONCERTO_CHECK(rows.begin % size == 0 && (rows.end % size == 0 || rows.end == table.rows), "rows of whole chunks");
-  Run run{rows.begin / size, rows.end / size + (rows.end % size != 0 ? 1U : 0U) - rows.begin / size};
-  if (side == Side::kItems) run.begin += std::size_t{chunk_count(shape_.users.rows)} * (shape_.users.biases ? 2 : 1);
-  return run;
-}
-
-PieceChecksums::Run PieceChecksums::biases(Side side, RowRange rows) const {
-  CONCERTO_CHECK(shape_.of(side).biases, "a model without biases");
-  Run run = factors(side, rows);
-  run.begin += chunk_count(shape_.of(side).rows);
-  return run;
-}
-
-ModelRowFiles::ModelRowFiles(const fs::path& folder, const ModelShape& shape, Open open, const SharedKey& key)
-    : shape_(shape),
-      users_(open_side(folder, shape, Side::kUsers, open, key)),
-      items_(open_side(folder, shape, Side::kItems, open, key)) {}
-
-ModelRowFiles::SideFiles ModelRowFiles::open_side(const fs::path& folder, const ModelShape& shape, Side side, Open open,
-                                                  const SharedKey& key) {
-  const TableShape& table = shape.of(side);
-  const auto opened = [&](std::string_view name, std::uint64_t bytes_of_row) {
-    return StoredPlaces(folder / name, table.rows * bytes_of_row, chunk_rows(table.rows) * bytes_of_row, key,
-                        open == Open::kMake ? StoredPlaces::Open::kMake : StoredPlaces::Open::kExisting);
-  };
-  SideFiles files{opened(names_of(side).factors, row_bytes(table)), {}};
-  if (table.biases) files.biases.push_back(opened(names_of(side).biases, sizeof(float)));
-  return files;
-}
-
-void ModelRowFiles::write(Side side, RowRange rows, const FactorTable& table, PieceChecksums& checksums) {
-  CONCERTO_CHECK(table.holds(rows), "rows are written that the table does not hold");
-  write(side, rows, table, 0, checksums);
-}
-
-void ModelRowFiles::write_batch(Side side, RowRange rows, const FactorTable& batch, PieceChecksums& checksums) {
-  write(side, rows, batch, rows.begin, checksums);
-}
-
-void ModelRowFiles::write(Side side, RowRange rows, const FactorTable& table, RowIndex first,
-                          PieceChecksums& checksums) {
-  if (rows.size() == 0) return;
-  const TableShape& shape = shape_.of(side);
-  const SideFiles& files = side == Side::kUsers ? users_ : items_;
-  const RowIndex size = chunk_rows(shape.rows);
-  ThreadPool pool = threads_to_move(rows.size() * row_bytes(shape));
-  std::vector<ChunkWriter> writers(pool.size());
-  pool.parallel_for(checksums.factors(side, rows).count, 1, [&](std::size_t k, std::size_t, unsigned worker) {
-    const RowRange chunk = chunk_range(shape.rows, static_cast<RowIndex>(rows.begin / size + k));
-    ChunkWriter& writer = writers[worker];
-    const std::span<const float> factors = writer.packed(table, {chunk.begin - first, chunk.end - first});
-    require_finite(factors, "the factors", names_of(side).factors);
-    checksums.all()[checksums.factors(side, chunk).begin] =
-        writer.write(files.factors, chunk.begin * row_bytes(shape), factors);
-    if (!shape.biases) return;
-    const std::span<const float> biases = table.biases().subspan(chunk.begin - first, chunk.size());
-    require_finite(biases, "the biases", names_of(side).biases);
-    checksums.all()[checksums.biases(side, chunk).begin] =
-        writer.write(files.biases.front(), std::uint64_t{chunk.begin} * sizeof(float), biases);
-  });
-}
-
-void ModelRowFiles::finish() {
-  for (SideFiles* side : {&users_, &items_}) {
-    side->factors.finish();
-    for (StoredPlaces& file : side->biases) file.finish();
-  }
-}
-
 StagedModel::StagedModel(const fs::path& target) : StagedModel(ModelTarget(target)) {}
 
 StagedModel::StagedModel(ModelTarget target)
     : target_(std::move(target)), directory_(place_to_stage(target_), model::kModelFiles) {}
-
-void StagedModel::commit(const Model& model, const PieceChecksums& checksums) {
-  std::vector<FileRecord> written;
-  for (const Side side : {Side::kUsers, Side::kItems}) {
-    const TableShape& shape = side == Side::kUsers ? model.users.shape() : model.items.shape();
-    const RowRange all{0, shape.rows};
-    written.push_back(
-        row_file(names_of(side).factors, shape.rows, row_bytes(shape), checksums.of(checksums.factors(side, all))));
-    if (shape.biases)
-      written.push_back(
-          row_file(names_of(side).biases, shape.rows, sizeof(float), checksums.of(checksums.biases(side, all))));
-  }
-  commit(model, written);
-}
 
 void StagedModel::commit(const Model& model, const std::vector<FileRecord>& written) {
   check_shapes(model);
@@ -359,24 +309,6 @@ void StagedModel::commit(const Model& model, const std::vector<FileRecord>& writ
 
 void save_model(const Model& model, const fs::path& path) {
   save_model(model, ModelTarget(path));
-}
-
-PieceChecksums write_all_rows(const Model& model, const fs::path& folder) {
-  model.readership.restrict(folder);
-  const ModelShape shape{model.users.shape(), model.items.shape()};
-  ModelRowFiles files(folder, shape, ModelRowFiles::Open::kMake, model.key);
-  PieceChecksums checksums(shape);
-  for (const Side side : {Side::kUsers, Side::kItems}) {
-    const FactorTable& table = side == Side::kUsers ? model.users : model.items;
-    if (const RowReader& read = model.reader_of(side)) {
-      for (const RowRange rows : cut_batches(table.rows(), table.stride() * sizeof(float)))
-        files.write_batch(side, rows, read(rows), checksums);
-    } else {
-      files.write(side, {0, table.rows()}, table, checksums);
-    }
-  }
-  files.finish();
-  return checksums;
 }
 
 void save_model(const Model& model, const ModelTarget& target) {

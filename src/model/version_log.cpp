@@ -8,7 +8,6 @@
 #include <array>
 #include <chrono>
 #include <cstring>
-#include <optional>
 #include <utility>
 
 #include <fmt/format.h>
@@ -72,6 +71,28 @@ const std::filesystem::path& made(const std::filesystem::path& folder) {
   return folder;
 }
 
+/// `rank` is kNoRank for a worker that joined. `of_rank_0` is null when that file is read.
+Header read_header(const MappedFile& file, const std::filesystem::path& path, Rank rank, const Header* of_rank_0) {
+  LittleEndianReader in(file.bytes());
+  std::uint64_t magic = 0;
+  Header header;
+  in.read(magic, header.rank, header.ranks, header.factors, header.has_biases, header.users, header.items,
+          header.begin);
+  if (rank == kNoRank) {
+    if (!in.ok() || magic != kMagic)
+      throw Error(ErrorCode::kCorrupt, "file is not a worker's version log", path.string());
+  } else if (!in.ok() || magic != kMagic || header.rank != rank || header.ranks <= rank) {
+    throw Error(ErrorCode::kCorrupt, fmt::format("file is not the version log of rank {}", rank), path.string());
+  }
+  const Header& first = of_rank_0 != nullptr ? *of_rank_0 : header;
+  const bool is_alike = header.ranks == first.ranks && header.factors == first.factors &&
+                        header.has_biases == first.has_biases && header.users == first.users &&
+                        header.items == first.items;
+  if (!is_alike)
+    throw Error(ErrorCode::kCorrupt, "file is from a different run than the version log of rank 0", path.string());
+  return header;
+}
+
 }  // namespace
 
 VersionLog::VersionLog(const std::filesystem::path& folder, Rank rank, Rank ranks, const TableShape& users,
@@ -122,53 +143,7 @@ void VersionLog::finish() {
   begin();  // writes are not buffered
 }
 
-class VersionHistory::Impl {
- public:
-  explicit Impl(const std::filesystem::path& folder);
-
-  void advance(double seconds);
-  std::vector<double> times;
-  std::array<FactorTable, 2> tables;  ///< by Side
-
- private:
-  struct Record {
-    std::int64_t time = 0;
-    Side side = Side::kUsers;
-    RowRange rows;
-    const std::byte* floats = nullptr;
-  };
-  /// `rank`: kNoRank for one that joined.
-  Header read_header(const std::filesystem::path& path, Rank rank);
-  void read_records(const MappedFile& file, const std::filesystem::path& path);
-
-  std::optional<Header> first_;
-  std::vector<MappedFile> files_;
-  std::vector<Record> records_;
-  std::size_t next_ = 0;
-};
-
-Header VersionHistory::Impl::read_header(const std::filesystem::path& path, Rank rank) {
-  LittleEndianReader in(files_.emplace_back(path).bytes());
-  std::uint64_t magic = 0;
-  Header header;
-  in.read(magic, header.rank, header.ranks, header.factors, header.has_biases, header.users, header.items,
-          header.begin);
-  if (rank == kNoRank) {
-    if (!in.ok() || magic != kMagic)
-      throw Error(ErrorCode::kCorrupt, "file is not a worker's version log", path.string());
-  } else if (!in.ok() || magic != kMagic || header.rank != rank || header.ranks <= rank) {
-    throw Error(ErrorCode::kCorrupt, fmt::format("file is not the version log of rank {}", rank), path.string());
-  }
-  const Header& first = first_ ? *first_ : header;
-  const bool is_alike = header.ranks == first.ranks && header.factors == first.factors &&
-                        header.has_biases == first.has_biases && header.users == first.users &&
-                        header.items == first.items;
-  if (!is_alike)
-    throw Error(ErrorCode::kCorrupt, "file is from a different run than the version log of rank 0", path.string());
-  return header;
-}
-
-void VersionHistory::Impl::read_records(const MappedFile& file, const std::filesystem::path& path) {
+void VersionHistory::read_records(const MappedFile& file, const std::filesystem::path& path) {
   LittleEndianReader in(file.bytes().subspan(kHeaderBytes));
   while (!in.rest().empty()) {
     std::int64_t time = 0;
@@ -178,45 +153,45 @@ void VersionHistory::Impl::read_records(const MappedFile& file, const std::files
     std::uint32_t unused = 0;
     in.read(time, table, first, rows, unused);
     const std::uint64_t end = std::uint64_t{first} + rows;
-    if (table >= tables.size() || end > tables[table].rows()) {
+    if (table >= tables_.size() || end > tables_[table].rows()) {
       throw Error(ErrorCode::kCorrupt,
                   fmt::format("the version log contains rows outside its factor matrices, at byte {}",
                               file.bytes().size() - in.rest().size()),
                   path.string());
     }
-    const auto floats = in.bytes(rows * floats_of(tables[table].shape()) * sizeof(float));
+    const auto floats = in.bytes(rows * floats_of(tables_[table].shape()) * sizeof(float));
     if (!in.ok()) break;  // the run was ended while it was written
     records_.push_back({time, static_cast<Side>(table), {first, static_cast<RowIndex>(end)}, floats.data()});
   }
 }
 
-VersionHistory::Impl::Impl(const std::filesystem::path& folder) {
-  first_ = read_header(file_of(folder, 0), 0);
-  std::int64_t begin = first_->begin;
-  const bool has_biases = first_->has_biases != 0;
-  tables[static_cast<std::size_t>(Side::kUsers)] = FactorTable({first_->users, first_->factors, has_biases});
-  tables[static_cast<std::size_t>(Side::kItems)] = FactorTable({first_->items, first_->factors, has_biases});
-  for (Rank r = 0; r < first_->ranks; ++r) {
+VersionHistory::VersionHistory(const std::filesystem::path& folder) {
+  const Header first = read_header(files_.emplace_back(file_of(folder, 0)), file_of(folder, 0), 0, nullptr);
+  std::int64_t begin = first.begin;
+  const bool has_biases = first.has_biases != 0;
+  tables_ = {FactorTable({first.users, first.factors, has_biases}),
+             FactorTable({first.items, first.factors, has_biases})};
+  for (Rank r = 0; r < first.ranks; ++r) {
     const auto path = file_of(folder, r);
-    if (r > 0) begin = std::max(begin, read_header(path, r).begin);
+    if (r > 0) begin = std::max(begin, read_header(files_.emplace_back(path), path, r, &first).begin);
     read_records(files_.back(), path);
   }
   for (const auto& path : files_of_newcomers(folder)) {
     std::error_code unreadable;
     if (std::filesystem::is_empty(path, unreadable)) continue;  // it was lost before it had made anything
-    read_header(path, kNoRank);
+    read_header(files_.emplace_back(path), path, kNoRank, &first);
     read_records(files_.back(), path);
   }
   std::ranges::stable_sort(records_, {}, &Record::time);
   for (const Record& record : records_) {
-    times.push_back(std::max(0.0, 1e-6 * static_cast<double>(record.time - begin)));
+    times_.push_back(std::max(0.0, 1e-6 * static_cast<double>(record.time - begin)));
   }
 }
 
-void VersionHistory::Impl::advance(double seconds) {
-  for (; next_ < records_.size() && times[next_] <= seconds; ++next_) {
+void VersionHistory::advance(double seconds) {
+  for (; next_ < records_.size() && times_[next_] <= seconds; ++next_) {
     const Record& record = records_[next_];
-    FactorTable& table = tables[static_cast<std::size_t>(record.side)];
+    FactorTable& table = tables_[static_cast<std::size_t>(record.side)];
     const std::byte* from = record.floats;
     const auto take = [&from](float* to, std::size_t count) {
       std::memcpy(to, from, count * sizeof(float));
@@ -227,22 +202,6 @@ void VersionHistory::Impl::advance(double seconds) {
       if (table.shape().biases) take(&table.biases()[r], 1);
     }
   }
-}
-
-VersionHistory::VersionHistory(const std::filesystem::path& folder) : impl_(std::make_unique<Impl>(folder)) {}
-VersionHistory::~VersionHistory() = default;
-VersionHistory::VersionHistory(VersionHistory&&) noexcept = default;
-const std::vector<double>& VersionHistory::times() const noexcept {
-  return impl_->times;
-}
-void VersionHistory::advance(double seconds) {
-  impl_->advance(seconds);
-}
-const FactorTable& VersionHistory::users() const noexcept {
-  return impl_->tables[static_cast<std::size_t>(Side::kUsers)];
-}
-const FactorTable& VersionHistory::items() const noexcept {
-  return impl_->tables[static_cast<std::size_t>(Side::kItems)];
 }
 
 }  // namespace concerto

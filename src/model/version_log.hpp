@@ -9,7 +9,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <filesystem>
-#include <memory>
 #include <span>
 #include <vector>
 
@@ -54,20 +53,29 @@ class VersionHistory {
   /// Error{kIo, kCorrupt} naming the file: none there, one missing, of different runs, no such file. Of a file that
   /// ends in the middle of a block, what was written before it counts.
   explicit VersionHistory(const std::filesystem::path& folder);
-  ~VersionHistory();
-  VersionHistory(VersionHistory&&) noexcept;
 
   /// From the beginning of the last log that was begun, or 0 before it, in seconds: of each block that was written,
   /// rising.
-  [[nodiscard]] const std::vector<double>& times() const noexcept;
+  [[nodiscard]] const std::vector<double>& times() const noexcept { return times_; }
   /// Both tables become what they were then; not earlier than before. Rows that nobody has written are zero.
   void advance(double seconds);
-  [[nodiscard]] const FactorTable& users() const noexcept;
-  [[nodiscard]] const FactorTable& items() const noexcept;
+  [[nodiscard]] const FactorTable& users() const noexcept { return tables_.front(); }
+  [[nodiscard]] const FactorTable& items() const noexcept { return tables_.back(); }
 
  private:
-  class Impl;
-  std::unique_ptr<Impl> impl_;
+  struct Record {
+    std::int64_t time = 0;
+    Side side = Side::kUsers;
+    RowRange rows;
+    const std::byte* floats = nullptr;
+  };
+  void read_records(const MappedFile& file, const std::filesystem::path& path);
+
+  std::vector<double> times_;
+  std::array<FactorTable, 2> tables_;  ///< by Side
+  std::vector<MappedFile> files_;
+  std::vector<Record> records_;
+  std::size_t next_ = 0;
 };
 
 }  // namespace concerto

@@ -21,6 +21,7 @@
 #include "base/checksum.hpp"
 #include "cluster/exchange/gathered_values.hpp"
 #include "cluster/run/output/distributed_upload.hpp"
+#include "io/encryption/stored_file.hpp"
 #include "model/file_write_plan.hpp"
 #include "model/model_writer.hpp"
 #include "model/version_files.hpp"

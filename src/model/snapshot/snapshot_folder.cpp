@@ -3,12 +3,17 @@
 // A checkpoint that is being written or removed lies in the run's own directory, `.run-ID`, and enters or leaves it by
 // a single rename. A checkpoint's name therefore never refers to partial data. The next run, or the next term of the
 // same run, removes that directory. This also fences off old writers that are still alive, even if locks do not work
-// across machines. remote_snapshots.hpp describes what replaces renaming in an object store.
+// across machines.
+//
+// An object store cannot rename, so workers upload their parts directly to FOLDER/.parts/RUN-TURN. The checkpoint's own
+// name is then a pointer to those parts (io/storage/remote_directory.hpp), so it appears and disappears in one step.
 #include <algorithm>
+#include <charconv>
 #include <chrono>
 #include <functional>
 #include <limits>
 #include <random>
+#include <set>
 #include <system_error>
 #include <utility>
 
@@ -27,7 +32,6 @@
 #include "io/uncached_file.hpp"
 #include "model/model_files.hpp"
 #include "model/snapshot/earlier_runs.hpp"
-#include "model/snapshot/remote_snapshots.hpp"
 #include "model/snapshot/snapshot.hpp"
 #include "model/snapshot/snapshot_format.hpp"
 #include "model/snapshot/snapshot_writer.hpp"
@@ -38,6 +42,7 @@ namespace {
 
 using Path = std::filesystem::path;
 
+constexpr const char* kPartsFolder = ".parts";
 constexpr std::string_view kRunPrefix = ".run-";
 constexpr std::string_view kReceiptPrefix = "receipt-";
 constexpr std::string_view kFailedPrefix = "failed-";
@@ -51,6 +56,41 @@ constexpr std::uint32_t kPieceFloats = 1U << 16U;
 
 void throw_if_checkpoint_io_failed(const std::error_code& error, std::string_view action, const Path& path) {
   if (error) throw Error(ErrorCode::kIo, fmt::format("cannot {}: {}", action, error.message()), path.string());
+}
+
+Path remote_parts_path(const Path& folder, std::uint64_t run, std::uint64_t turn) {
+  return folder / kPartsFolder / fmt::format("{:016x}-{}", run, turn);
+}
+
+/// Makes `to` a checkpoint that points to the parts at `from`, which is a prefix of uploaded parts or an existing
+/// checkpoint. An existing checkpoint loses its old name.
+void move_remote_snapshot(const Path& from, const Path& to) {
+  const Path contents = storage::resolve_contents(from);
+  if (contents.parent_path().filename() != kPartsFolder) {
+    throw Error(ErrorCode::kUnsupported,
+                "a checkpoint that another program has uploaded cannot be renamed; remove it from the folder instead",
+                from.string());
+  }
+  storage::link_directory(contents, to);
+  if (contents != from) storage::remove_tree(from);
+}
+
+/// Removes the parts that `is_chosen(run, turn)` selects, unless a checkpoint points to them.
+void remove_unused_parts(const Path& folder, const std::function<bool(std::uint64_t, std::uint64_t)>& is_chosen) {
+  const std::vector<storage::Entry> uploaded = storage::list(folder / kPartsFolder);
+  std::set<Path> used;
+  for (const SnapshotEntry& entry : list_snapshots(folder))
+    used.insert(storage::resolve_contents(entry.path).filename());
+  for (const storage::Entry& entry : uploaded) {
+    std::uint64_t run = 0;
+    std::uint64_t turn = 0;
+    const char* const end = entry.name.data() + entry.name.size();
+    if (const char* const dash = std::from_chars(entry.name.data(), end, run, 16).ptr; dash != end)
+      std::from_chars(dash + 1, end, turn);
+    const Path parts = remote_parts_path(folder, run, turn);
+    if (parts.filename() == entry.name && !used.contains(entry.name) && is_chosen(run, turn))
+      storage::remove_tree(parts);
+  }
 }
 
 void rename_snapshot(const Path& from, const Path& to) {

@@ -14,7 +14,6 @@
 #include "concerto/model/factors.hpp"
 #include "concerto/model/objective.hpp"
 
-#include "model/model_writer.hpp"
 #include "model/version_log.hpp"
 #include "user_data.hpp"
 
@@ -86,30 +85,6 @@ TEST(Models, AreWrittenLoadedAndExported) {
     EXPECT_TRUE(std::filesystem::is_regular_file(scratch / name)) << name;
   }
   EXPECT_THROW((void)concerto::load_model(scratch / "npy"), concerto::Error);
-}
-
-TEST(Models, CanBeWrittenInParts) {
-  const user::Scratch scratch;
-  const concerto::Model model = small_model();
-  const concerto::ModelShape shape{.users = model.users.shape(), .items = model.items.shape()};
-  EXPECT_EQ(shape.of(Side::kItems), shape.items);
-  concerto::PieceChecksums checksums(shape);
-  concerto::StagedModel staged(scratch / "m");
-  concerto::ModelRowFiles files(staged.folder(), shape, concerto::ModelRowFiles::Open::kMake);
-  concerto::ModelRowFiles others(staged.folder(), shape, concerto::ModelRowFiles::Open::kExisting);
-  files.write(Side::kUsers, {0, 64}, model.users, checksums);
-  others.write(Side::kUsers, {64, 70}, model.users, checksums);
-  files.write(Side::kItems, {0, 5}, model.items, checksums);
-  files.finish();
-  others.finish();
-  const concerto::PieceChecksums::Run last = checksums.factors(Side::kUsers, {64, 70});
-  EXPECT_EQ(last.begin, 1U);
-  EXPECT_EQ(last.count, 1U);
-  EXPECT_NE(checksums.of(last)[0], 0U);
-  EXPECT_EQ(checksums.of(checksums.biases(Side::kItems, {0, 5})).size(), 1U);
-  EXPECT_EQ(checksums.all().size(), 6U);
-  staged.commit(model, checksums);
-  EXPECT_EQ(concerto::load_model(scratch / "m").users.bias(69), 0.25F);
 }
 
 TEST(Objectives, WeighEntriesAndRows) {

@@ -1,4 +1,4 @@
-// Pieces of model directories: whoever writes which chunks, the bytes are the same; damage is found in its piece and
+// Pieces of model directories: the bytes do not depend on where the rows come from; damage is found in its piece and
 // named by rows; models of the first format are still read.
 #include "model/model_writer.hpp"
 
@@ -58,45 +58,16 @@ void replace_once(std::string& text, const std::string& from, const std::string&
   text.replace(place, from.size(), to);
 }
 
-TEST(ModelWriter, PartsFromSeveralWritersAreTheBytesOfOne) {
+TEST(ModelWriter, RowsThatAreReadOnDemandGiveTheSameBytes) {
   for (const bool biases : {true, false}) {
     const TemporaryFolder folder;
-    const Model model = model_of_chunks(biases);
-    save_model(model, folder / "alone");
-    const ModelShape shape{model.users.shape(), model.items.shape()};
-    StagedModel staged(folder / "parts");
-    ModelRowFiles first(staged.folder(), shape, ModelRowFiles::Open::kMake);
-    ModelRowFiles second(staged.folder(), shape, ModelRowFiles::Open::kExisting);
-    PieceChecksums of_first(shape);
-    PieceChecksums of_second(shape);
-    second.write(Side::kUsers, {128, 200}, model.users, of_second);
-    first.write(Side::kItems, {64, 70}, model.items, of_first);
-    first.write(Side::kUsers, {64, 128}, model.users, of_first);
-    second.write(Side::kUsers, {0, 64}, model.users, of_second);
-    second.write(Side::kItems, {0, 64}, model.items, of_second);
-    first.finish();
-    second.finish();
-    // No piece is written by both, so one of the two checksums is still 0.
-    for (std::size_t k = 0; k < of_first.all().size(); ++k) {
-      ASSERT_TRUE((of_first.all()[k] == 0) != (of_second.all()[k] == 0)) << "piece " << k;
-      of_first.all()[k] |= of_second.all()[k];
-    }
-    staged.commit(model, of_first);
-    EXPECT_EQ(files_of(folder / "parts"), files_of(folder / "alone"));
+    save_model(model_of_chunks(biases), folder / "whole");
+    const Model lazy = load_model_lazily(folder / "whole", SeenPart::kNone);
+    ASSERT_TRUE(lazy.read_users);
+    save_model(lazy, folder / "again");
+    EXPECT_EQ(files_of(folder / "again"), files_of(folder / "whole"));
     EXPECT_EQ(std::distance(fs::directory_iterator(folder.path()), fs::directory_iterator()), 2) << "nothing is left";
   }
-}
-
-TEST(ModelWriter, ChecksumsHaveAPlaceForEachChunkOfEachFile) {
-  const Model model = model_of_chunks(true);
-  PieceChecksums checksums({model.users.shape(), model.items.shape()});
-  EXPECT_EQ(checksums.all().size(), 4U + 4U + 2U + 2U);
-  EXPECT_EQ(checksums.factors(Side::kUsers, {64, 200}).begin, 1U);
-  EXPECT_EQ(checksums.factors(Side::kUsers, {64, 200}).count, 3U);
-  EXPECT_EQ(checksums.biases(Side::kUsers, {0, 64}).begin, 4U);
-  EXPECT_EQ(checksums.factors(Side::kItems, {0, 70}).begin, 8U);
-  EXPECT_EQ(checksums.biases(Side::kItems, {64, 70}).begin, 11U);
-  EXPECT_EQ(checksums.biases(Side::kItems, {64, 70}).count, 1U);
 }
 
 TEST(ModelWriter, WhatIsNotCommittedIsGone) {
@@ -105,11 +76,8 @@ TEST(ModelWriter, WhatIsNotCommittedIsGone) {
   save_model(model, folder / "m");
   const auto before = files_of(folder / "m");
   {
-    StagedModel staged(folder / "m");
-    ModelRowFiles files(staged.folder(), {model.users.shape(), model.items.shape()}, ModelRowFiles::Open::kMake);
-    PieceChecksums checksums({model.users.shape(), model.items.shape()});
-    files.write(Side::kUsers, {0, 64}, model.users, checksums);
-    EXPECT_EQ(fs::file_size(staged.folder() / "user_factors.bin"), 200U * 5 * 4) << "of full length from the start";
+    const StagedModel staged(folder / "m");
+    put_file(staged.folder() / "user_factors.bin", "half");
   }
   EXPECT_EQ(files_of(folder / "m"), before);
   EXPECT_EQ(std::distance(fs::directory_iterator(folder.path()), fs::directory_iterator()), 1);

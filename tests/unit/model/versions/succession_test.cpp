@@ -27,7 +27,7 @@ TEST(Succession, AFencedWriterHoldsNobodyUpAndReplacesNothing) {
   fence_model_writers(scratch / "m", {});
   revoke_staged_for(scratch / "report", {});
   save_model(model, scratch / "m");
-  EXPECT_THROW(frozen.commit(model, PieceChecksums({model.users.shape(), model.items.shape()})), Error);
+  EXPECT_THROW(frozen.commit(model, {}), Error);
   EXPECT_THROW(report.commit(), Error);
   EXPECT_TRUE(complete_if_placed(model, scratch / "m"));
   EXPECT_TRUE(std::filesystem::exists(of_another_run.folder()));

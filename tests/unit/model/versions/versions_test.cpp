@@ -72,10 +72,7 @@ TEST(Versions, APlainModelNeverReplacesThem) {
   const Model late = small_model();
   StagedModel begun_before(folder / "m");
   add_marked(folder / "m", 1);
-  EXPECT_THAT(message_of([&] {
-                begun_before.commit(late, PieceChecksums({late.users.shape(), late.items.shape()}));
-              }),
-              HasSubstr("contains model versions"));
+  EXPECT_THAT(message_of([&] { begun_before.commit(late, {}); }), HasSubstr("contains model versions"));
   for (const char* path : {"m", "m/", "m@v1", "m@v2", "m/versions/v1", "m/versions/v2"}) {
     EXPECT_THAT(message_of([&] { save_model(late, folder / path); }), HasSubstr("set output.tag")) << path;
   }
