@@ -69,7 +69,7 @@ def key_page(programs: Path) -> str:
         values = re.sub(r"; default (.*)", r"; default `\1`", values[1:-1].replace(" | ", ", "))
         values = re.sub(r'(?<!`)"[a-z_0-9]+"(?!`)', r"`\g<0>`", values)
         parts += [f"### `{name}`", f"Values: {values}.", with_code(" ".join(description.split()))]
-    return page("Configuration keys", "src/config/keys.cpp", parts)
+    return page("Configuration keys", "src/keys/keys.cpp", parts)
 
 
 def solver_page() -> str:

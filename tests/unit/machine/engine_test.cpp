@@ -86,8 +86,7 @@ TEST(Engine, AGpuAskedForIsNeverReplaced) {
 TEST(Engine, UnknownWordsAreNamed) {
   EXPECT_STREQ(refusal(compute("gpu")).what(), R"(compute.backend = "gpu": must be one of auto, reference, cpu, cuda)");
   for (const std::string backend : {"auto", "cpu", "reference", "cuda"}) {
-    EXPECT_STREQ(refusal(compute(backend, "fp16")).what(),
-                 R"(--gather fp16: compute.gather "fp16" is not one of auto, bf16, fp32)");
+    EXPECT_STREQ(refusal(compute(backend, "fp16")).what(), R"(compute.gather = "fp16": must be auto, bf16 or fp32)");
   }
 }
 
