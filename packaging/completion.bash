@@ -16,7 +16,7 @@ _concerto() {
   elif [[ -z $command && $program != *launch ]]; then
     mapfile -t COMPREPLY < <(compgen -W "$("$program" --help 2>/dev/null |
       sed -n '/ commands:$/,/^$/s/^  \([a-z-]*\) .*/\1/p')" -- "$word")
-  elif [[ $command:$((COMP_CWORD - place)) =~ ^(job:1|checkpoint:1|snapshot:1|token:1|audit:1|key:1|versions:2)$ ]]; then
+  elif [[ $command:$((COMP_CWORD - place)) =~ ^(job:1|checkpoint:1|token:1|audit:1|key:1|versions:2)$ ]]; then
     mapfile -t COMPREPLY < <(compgen -W "$("$program" "$command" --help 2>/dev/null |
       sed -n '/^Actions:/,/^$/s/^  \([a-z]*\) .*/\1/p')" -- "$word")
   elif [[ $command:$((COMP_CWORD - place)) == job:2 ]]; then

@@ -13,7 +13,7 @@ if [[ ${words[CURRENT]} == -* ]]; then
 elif [[ -z $command && $program != *launch ]]; then
   found=(${(f)"$($program --help 2>/dev/null | sed -n '/ commands:$/,/^$/s/^  \([a-z-]*\) .*/\1/p')"})
   compadd -a found
-elif [[ $command:$((CURRENT - ${words[(ie)$command]})) == (job:1|checkpoint:1|snapshot:1|token:1|audit:1|key:1|versions:2) ]]; then
+elif [[ $command:$((CURRENT - ${words[(ie)$command]})) == (job:1|checkpoint:1|token:1|audit:1|key:1|versions:2) ]]; then
   found=(${(f)"$($program $command --help 2>/dev/null | sed -n '/^Actions:/,/^$/s/^  \([a-z]*\) .*/\1/p')"})
   compadd -a found
 elif [[ $command:$((CURRENT - ${words[(ie)$command]})) == job:2 ]]; then

@@ -88,13 +88,20 @@ int parse_and_run(const std::vector<std::string>& words, std::ostream& out, std:
   add_cluster_commands(commands);
   add_security_commands(commands);
   add_at_rest_key(program);
+  // An unknown word may be the cause of any other problem, so it is reported first.
+  const auto reject_unknown = [&] {
+    if (const std::string unknown = explain_unknown_argument(program, words); !unknown.empty())
+      throw Error(ErrorCode::kBadInput, unknown + " (see --help)", "command line");
+  };
   try {
     program.parse(std::vector<std::string>(words.rbegin(), words.rend()));
   } catch (const CLI::ParseError& error) {
     if (error.get_exit_code() == 0) return program.exit(error, out, err);
-    const std::string unknown = explain_unknown_argument(program, words);
-    throw Error(ErrorCode::kBadInput, (unknown.empty() ? std::string(error.what()) : unknown) + " (see --help)",
-                "command line");
+    reject_unknown();
+    throw Error(ErrorCode::kBadInput, std::string(error.what()) + " (see --help)", "command line");
+  } catch (const Error&) {
+    reject_unknown();
+    throw;
   }
   const Log log = log_to(err, is_quiet);
   Console console{out, err, log, !is_quiet && !events::is_json() && &err == &std::cerr && isatty(STDERR_FILENO) == 1,

@@ -171,7 +171,7 @@ class VersionsTest(ProgramTest):
     def test_completion_knows_actions_and_names(self):
         self.train("monday")
         script = 'source "$0"; COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); _concerto; echo "${COMPREPLY[@]}"'
-        for words, wanted in (("versions m d", "diff"), ("versions m use mo", "monday"), ("snapshot r", "rollback")):
+        for words, wanted in (("versions m d", "diff"), ("versions m use mo", "monday"), ("checkpoint r", "rollback")):
             found = subprocess.check_output(["bash", "-c", script, SOURCE / "packaging/completion.bash", PROGRAM,
                                              *words.split()], cwd=self.scratch, text=True, timeout=SECONDS)
             self.assertEqual(found.strip(), wanted)
