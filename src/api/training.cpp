@@ -27,6 +27,16 @@
 #include "table/text/times.hpp"
 
 namespace concerto {
+
+/// Gives this file access to the private parts of `Ratings` and `Recommender`.
+class LibraryTraining {
+ public:
+  using State = Recommender::State;
+  static Ratings::Entries& entries(const Ratings& ratings) { return *ratings.entries_; }
+  static State& state(Recommender& model) { return *model.state_; }
+  static Recommender recommender(std::unique_ptr<State> state) { return Recommender(std::move(state)); }
+};
+
 namespace {
 
 /// Returns why a key has no effect in the library, or an empty string. The library runs in one process, gets its data
@@ -140,157 +150,90 @@ TrainingControl make_training_control(const OnEpoch& on_epoch, const std::stop_t
           stop, log};
 }
 
-}  // namespace
+void require_supported(const Config& config) {
+  if (!config.data.validation_file.empty()) require_data(config.data.validation_file, "data.validation");
+  if (!config.data.test.empty()) {
+    throw Error(ErrorCode::kUnsupported,
+                "the library does not read a separate test file; hold out a part of the data, or call evaluate",
+                "data.test");
+  }
+  if (!config.output.snapshots.empty()) {
+    throw Error(ErrorCode::kUnsupported, "only `concerto train` writes checkpoints; leave this setting empty",
+                "output.checkpoints");
+  }
+  if (!config.security.audit_log.empty()) {
+    throw Error(ErrorCode::kUnsupported,
+                "the library does not write an audit log; leave this setting empty, or use `concerto train`",
+                "security.audit_log");
+  }
+}
 
-/// Implements the training functions. It is a friend of both `Ratings` and `Recommender`.
-class LibraryTraining {
- public:
-  /// Trains a model. `owned` is either null or points to `ratings`, in which case the interactions are moved out of it.
-  static Recommender train(const Ratings& ratings, Ratings* owned, const Config& given,
-                           const TrainingControl& control) {
-    const Log& log = control.log;
-    const RatingsOrigin& origin = ratings.entries_->origin;
-    TrainingSetup setup(resolve_config(given, ratings));
-    warn_of_unused_settings(
-        setup.config,
-        [&](const std::string& key) { return why_unused_by_library(key, origin, ratings.read_as().is_frame); }, log);
-    setup.rules.keep_left_out = true;
-    setup.id_types = {origin.user_id_type, origin.item_id_type};
-    setup.source = inspect_data_source(origin.file);
-    // Keeps the encryption key loaded until the model holds it.
-    const SharedKey key = AtRestKey::read(setup.config.security.at_rest_key);
-    setup.pin_events();
-    const Log warnings([&log](LogLevel level, const std::string& line) {
-      if (level == LogLevel::kWarning) log.warn(line);
-    });
-    auto state = std::make_unique<Recommender::State>(setup.config.compute, warnings);
-    std::stop_source stops;
-    const std::stop_callback also_stops(control.stop, [&] { stops.request_stop(); });
-    Run run{std::move(setup), {}, state->engine, log, control.stop, stops.get_token()};
-    if (!ratings.entries_->is_prepared()) {
-      run.read_data = [&](const Log& messages) {
-        const bool is_last_use = owned != nullptr && !run.config.solver.refit;
-        return load_in_memory_data(is_last_use ? owned->entries_->release_all() : ratings.entries_->copy_all(), origin,
-                                   run.config.data, run.rules, run.engine.pool(), messages);
-      };
-    }
-    run.observe = [&](std::uint32_t epochs, EntryIndex) {
-      return TrainObserver{
-          {}, [&, epochs](const EpochRecord& record) {
-            if (control.on_epoch && !control.on_epoch(record, record.last_epoch > 0 ? record.last_epoch : epochs))
-              stops.request_stop();
-          }};
+Config resolve_config(const Config& given, const Ratings& ratings) {
+  auto& entries = LibraryTraining::entries(ratings);
+  require_supported(given);
+  config::ConfigBuilder keys(given, implied_by_named_keys(given));
+  keys.infer_objective([&entries](const Config& implicit) { return entries.value_kind(implicit); });
+  keys.require_choice_of_defaults(keys);
+  Config config = keys.build(ConfigUse::kAny, "config");
+  if (!entries.is_prepared()) return with_data_defaults(config, suits_split_by_time(entries.read, config.data));
+  config.data.train = entries.origin.file;
+  return with_data_defaults(config);
+}
+
+/// Trains a model. If it `is_owned`, the interactions are moved out of `ratings`.
+Recommender train_on(const Ratings& ratings, bool is_owned, const Config& given, const TrainingControl& control) {
+  auto& entries = LibraryTraining::entries(ratings);
+  const Log& log = control.log;
+  const RatingsOrigin& origin = entries.origin;
+  TrainingSetup setup(resolve_config(given, ratings));
+  warn_of_unused_settings(
+      setup.config,
+      [&](const std::string& key) { return why_unused_by_library(key, origin, ratings.read_as().is_frame); }, log);
+  setup.rules.keep_left_out = true;
+  setup.id_types = {origin.user_id_type, origin.item_id_type};
+  setup.source = inspect_data_source(origin.file);
+  // Keeps the encryption key loaded until the model holds it.
+  const SharedKey key = AtRestKey::read(setup.config.security.at_rest_key);
+  setup.pin_events();
+  const Log warnings([&log](LogLevel level, const std::string& line) {
+    if (level == LogLevel::kWarning) log.warn(line);
+  });
+  auto state = std::make_unique<LibraryTraining::State>(setup.config.compute, warnings);
+  std::stop_source stops;
+  const std::stop_callback also_stops(control.stop, [&] { stops.request_stop(); });
+  Run run{std::move(setup), {}, state->engine, log, control.stop, stops.get_token()};
+  if (!entries.is_prepared()) {
+    run.read_data = [&](const Log& messages) {
+      const bool is_last_use = is_owned && !run.config.solver.refit;
+      return load_in_memory_data(is_last_use ? entries.release_all() : entries.copy_all(), origin, run.config.data,
+                                 run.rules, run.engine.pool(), messages);
     };
-    RunDriver driver(run);
-    run_training(run, driver);
-    warn_of_problems(run.model, run.outcome, run.options, log);
-    const Config& config = run.config;
-    run.model.readership =
-        note_inputs(inputs_of(config.data, {{"", config.data.event_store}, {"", config.model.warm_start}}));
-    restore_id_types(run.model, ratings);
-    state->set_model(std::move(run.model));
-    state->run = {static_cast<const TrainingSetup&>(run), std::move(run.outcome), std::move(run.choices)};
-    state->log = {};  // The caller's log need not outlive this call.
-    return Recommender(std::move(state));
   }
+  run.observe = [&](std::uint32_t epochs, EntryIndex) {
+    return TrainObserver{
+        {}, [&, epochs](const EpochRecord& record) {
+          if (control.on_epoch && !control.on_epoch(record, record.last_epoch > 0 ? record.last_epoch : epochs))
+            stops.request_stop();
+        }};
+  };
+  RunDriver driver(run);
+  run_training(run, driver);
+  warn_of_problems(run.model, run.outcome, run.options, log);
+  const Config& config = run.config;
+  run.model.readership =
+      note_inputs(inputs_of(config.data, {{"", config.data.event_store}, {"", config.model.warm_start}}));
+  restore_ids(run.model, ratings);
+  state->set_model(std::move(run.model));
+  state->run = {static_cast<const TrainingSetup&>(run), std::move(run.outcome), std::move(run.choices)};
+  state->log = {};  // The caller's log need not outlive this call.
+  return LibraryTraining::recommender(std::move(state));
+}
 
-  static void restore_id_types(Model& model, const Ratings& ratings) {
-    const RatingsOrigin& origin = ratings.entries_->origin;
-    model.readership &= origin.readership;
-    model.user_id_type = origin.user_id_type;
-    model.item_id_type = origin.item_id_type;
-    if (origin.user_id_type == IdType::kString)
-      model.user_ids = data::with_spellings(model.user_ids, origin.user_spellings);
-    if (origin.item_id_type == IdType::kString)
-      model.item_ids = data::with_spellings(model.item_ids, origin.item_spellings, origin.item_labels);
-  }
-
-  static void attach_test_data(Recommender& model, const Config& config) {
-    Recommender::State& state = *model.state_;
-    Recommender::State::Run run{TrainingSetup(with_data_defaults(config)), {}, {}};
-    TrainingSetup& setup = run.setup;
-    setup.continue_from(state.model().config);
-    for (const auto& [store, place] : event_cursors_of(state.model().trained))
-      setup.config.data.event_position = place.position;
-    // Drop the conditions for now. `Recommender::publish` later computes the metrics that they need.
-    setup.config.output.publish_if.clear();
-    setup.rules.keep_left_out = false;
-    setup.rules.trains_on_validation = config.solver.refit;
-    const LoadedData data = load_data(setup.config.data, setup.rules, setup.budget(), state.engine.pool(), Log());
-    if (data.test.whole) run.outcome.test = with_cold_entries(*data.test.whole, state.model());
-    state.run = std::move(run);
-  }
-
-  static void write_worker_file(Ratings& ratings, const Config& config, const std::filesystem::path& file,
-                                const Log& log) {
-    require_test_set_for_conditions(config.output, config.data.splits_test() || !config.data.test.empty());
-    const RawRatings entries = ratings.entries_->release_all();
-    check_in_memory_data(entries, ratings.entries_->origin, config.data, reading_rules(config), log);
-    if (!entries.read_as.event_hint.empty()) log.warn(entries.read_as.event_hint);
-    data::write_handoff_file(entries, file);
-  }
-
-  static Config search(const Ratings& ratings, const Config& given, const SearchBudget& budget,
-                       const std::string& metric, const std::function<void(const SearchTrial&)>& on_trial,
-                       const std::stop_token& stop, const Log& log) {
-    const Config config = with_warm_start_shape(resolve_config(given, ratings));
-    const bool is_prepared = ratings.entries_->is_prepared();
-    const DataConfig with_validation =
-        is_prepared ? search_data_config(config)
-                    : search_data_config(config, suits_split_by_time(ratings.entries_->read, config.data));
-    const SharedKey held_key = AtRestKey::read(config.security.at_rest_key);
-    Engine engine(config.compute, log);
-    LoadedData data = is_prepared ? load_data(with_validation, reading_rules(config), {}, engine.pool(), log)
-                                  : load_in_memory_data(ratings.entries_->copy_all(), ratings.entries_->origin,
-                                                        with_validation, reading_rules(config), engine.pool(), log);
-    const SearchResult result =
-        search_settings(config, std::move(data), {search_metric(config, metric), budget, on_trial, stop}, engine, log);
-    const tune::Outcome& outcome = result.outcome;
-    if (outcome.trials.empty()) {
-      throw Error(ErrorCode::kCancelled, "stopped before the first trial finished", "find_settings");
-    }
-    Config best = result.whole_space.at(outcome.trials[outcome.best].point);
-    for (const auto& [key, value] : config_to_settings(best)) {
-      if (std::ranges::count(best.named, key) == 0) best.named.push_back(key);
-    }
-    return best;
-  }
-
- private:
-  static Config resolve_config(const Config& given, const Ratings& ratings) {
-    require_supported(given);
-    config::ConfigBuilder keys(given, implied_by_named_keys(given));
-    keys.infer_objective([&ratings](const Config& implicit) { return ratings.entries_->value_kind(implicit); });
-    keys.require_choice_of_defaults(keys);
-    Config config = keys.build(ConfigUse::kAny, "config");
-    if (!ratings.entries_->is_prepared())
-      return with_data_defaults(config, suits_split_by_time(ratings.entries_->read, config.data));
-    config.data.train = ratings.entries_->origin.file;
-    return with_data_defaults(config);
-  }
-
-  static void require_supported(const Config& config) {
-    if (!config.data.validation_file.empty()) require_data(config.data.validation_file, "data.validation");
-    if (!config.data.test.empty()) {
-      throw Error(ErrorCode::kUnsupported,
-                  "the library does not read a separate test file; hold out a part of the data, or call evaluate",
-                  "data.test");
-    }
-    if (!config.output.snapshots.empty()) {
-      throw Error(ErrorCode::kUnsupported, "only `concerto train` writes checkpoints; leave this setting empty",
-                  "output.checkpoints");
-    }
-    if (!config.security.audit_log.empty()) {
-      throw Error(ErrorCode::kUnsupported,
-                  "the library does not write an audit log; leave this setting empty, or use `concerto train`",
-                  "security.audit_log");
-    }
-  }
-};
+}  // namespace
 
 Recommender train(const Ratings& ratings, const Config& config, const OnEpoch& on_epoch, const std::stop_token& stop,
                   const Log& log) {
-  return LibraryTraining::train(ratings, nullptr, config, make_training_control(on_epoch, stop, log));
+  return train_on(ratings, false, config, make_training_control(on_epoch, stop, log));
 }
 
 Recommender train(Ratings&& ratings, const Config& config, const OnEpoch& on_epoch, const std::stop_token& stop,
@@ -299,25 +242,70 @@ Recommender train(Ratings&& ratings, const Config& config, const OnEpoch& on_epo
 }
 
 Recommender train_with(Ratings&& ratings, const Config& config, const TrainingControl& control) {
-  return LibraryTraining::train(ratings, &ratings, config, control);
+  return train_on(ratings, true, config, control);
 }
 
 void restore_ids(Model& model, const Ratings& ratings) {
-  LibraryTraining::restore_id_types(model, ratings);
+  const RatingsOrigin& origin = LibraryTraining::entries(ratings).origin;
+  model.readership &= origin.readership;
+  model.user_id_type = origin.user_id_type;
+  model.item_id_type = origin.item_id_type;
+  if (origin.user_id_type == IdType::kString)
+    model.user_ids = data::with_spellings(model.user_ids, origin.user_spellings);
+  if (origin.item_id_type == IdType::kString)
+    model.item_ids = data::with_spellings(model.item_ids, origin.item_spellings, origin.item_labels);
 }
 
 void attach_test_set(Recommender& model, const Config& config) {
-  LibraryTraining::attach_test_data(model, config);
+  LibraryTraining::State& state = LibraryTraining::state(model);
+  LibraryTraining::State::Run run{TrainingSetup(with_data_defaults(config)), {}, {}};
+  TrainingSetup& setup = run.setup;
+  setup.continue_from(state.model().config);
+  for (const auto& [store, place] : event_cursors_of(state.model().trained))
+    setup.config.data.event_position = place.position;
+  // Drop the conditions for now. `Recommender::publish` later computes the metrics that they need.
+  setup.config.output.publish_if.clear();
+  setup.rules.keep_left_out = false;
+  setup.rules.trains_on_validation = config.solver.refit;
+  const LoadedData data = load_data(setup.config.data, setup.rules, setup.budget(), state.engine.pool(), Log());
+  if (data.test.whole) run.outcome.test = with_cold_entries(*data.test.whole, state.model());
+  state.run = std::move(run);
 }
 
 void write_for_workers(Ratings&& ratings, const Config& config, const std::filesystem::path& file, const Log& log) {
-  LibraryTraining::write_worker_file(ratings, config, file, log);
+  auto& entries = LibraryTraining::entries(ratings);
+  require_test_set_for_conditions(config.output, config.data.splits_test() || !config.data.test.empty());
+  const RawRatings all = entries.release_all();
+  check_in_memory_data(all, entries.origin, config.data, reading_rules(config), log);
+  if (!all.read_as.event_hint.empty()) log.warn(all.read_as.event_hint);
+  data::write_handoff_file(all, file);
 }
 
-Config find_settings(const Ratings& ratings, const Config& config, const SearchBudget& budget,
-                     const std::string& metric, const std::function<void(const SearchTrial&)>& on_trial,
-                     const std::stop_token& stop, const Log& log) {
-  return LibraryTraining::search(ratings, config, budget, metric, on_trial, stop, log);
+Config find_settings(const Ratings& ratings, const Config& given, const SearchBudget& budget, const std::string& metric,
+                     const std::function<void(const SearchTrial&)>& on_trial, const std::stop_token& stop,
+                     const Log& log) {
+  auto& entries = LibraryTraining::entries(ratings);
+  const Config config = with_warm_start_shape(resolve_config(given, ratings));
+  const bool is_prepared = entries.is_prepared();
+  const DataConfig with_validation = is_prepared
+                                         ? search_data_config(config)
+                                         : search_data_config(config, suits_split_by_time(entries.read, config.data));
+  const SharedKey held_key = AtRestKey::read(config.security.at_rest_key);
+  Engine engine(config.compute, log);
+  LoadedData data = is_prepared ? load_data(with_validation, reading_rules(config), {}, engine.pool(), log)
+                                : load_in_memory_data(entries.copy_all(), entries.origin, with_validation,
+                                                      reading_rules(config), engine.pool(), log);
+  const SearchResult result =
+      search_settings(config, std::move(data), {search_metric(config, metric), budget, on_trial, stop}, engine, log);
+  const tune::Outcome& outcome = result.outcome;
+  if (outcome.trials.empty()) {
+    throw Error(ErrorCode::kCancelled, "stopped before the first trial finished", "find_settings");
+  }
+  Config best = result.whole_space.at(outcome.trials[outcome.best].point);
+  for (const auto& [key, value] : config_to_settings(best)) {
+    if (std::ranges::count(best.named, key) == 0) best.named.push_back(key);
+  }
+  return best;
 }
 
 Config implied_by_named_keys(const Config& config) {

@@ -16,6 +16,8 @@
 #include "io/storage/requests.hpp"
 #include "io/storage/storage.hpp"
 #include "load/more_rows.hpp"
+#include "load/overlaps.hpp"
+#include "load/user_items.hpp"
 #include "model/metadata.hpp"
 #include "run/disk_space.hpp"
 #include "run/finishing.hpp"
@@ -113,6 +115,23 @@ void agree_on_settings(Run& run, RunDriver& driver, const data::Team& team, cons
   resolve(Log());
 }
 
+/// Warns if the warm-start model was trained on the held-out sets.
+void check_held_out_sets(const Run& run, const data::Team& team) {
+  if (team.any(!run.warm)) return;
+  const Log log = run.first_log();
+  const LoadedData& data = *run.data;
+  const Dataset& train = data.train;
+  const data::OwnUsers own = data::OwnUsers::divide_evenly(team, train.lengths(Side::kUsers).rows);
+  for (const auto& [name, part] : {std::pair("the test set", &data.test), {"the validation set", &data.validation}}) {
+    if (!part->is_there()) continue;
+    CompressedMatrix pairs = part->read(own).known;
+    if (run.rules.keeps_repeats) pairs = without_pairs(pairs.view(), own_rows(train, own).rows);
+    const Overlap shared =
+        overlap(run.warm->trained_pairs, pairs.view(), own.numbers, train.users(), train.items(), run.engine.pool());
+    warn_of_trained_entries(name, overlap_of_team(shared, team), "the warm-start model", MismatchReporter(log));
+  }
+}
+
 /// Checks memory and disk space, and loads the warm start. A joining worker gets its factors from the others.
 void make_room(Run& run, RunDriver& driver, const data::Team& team) {
   const std::string& model = run.config.output.model;
@@ -124,7 +143,7 @@ void make_room(Run& run, RunDriver& driver, const data::Team& team) {
     if (!run.joins) run.warm = run.load_warm_start_tables(*run.data, run.is_first ? &run.log : nullptr);
     run.has_room = true;
   }
-  if (!team.any(!run.warm)) run.check_held_out_sets(*run.warm, *run.data, run.engine.pool(), run.first_log(), team);
+  check_held_out_sets(run, team);
 }
 
 void train_model(Run& run, RunDriver& driver) {

@@ -15,8 +15,6 @@
 #include "events/event_store.hpp"
 #include "load/file_layout.hpp"
 #include "load/fitted_settings.hpp"
-#include "load/overlaps.hpp"
-#include "load/user_items.hpp"
 #include "load/value_checks.hpp"
 #include "model/lineage.hpp"
 #include "run/evaluation/evaluation.hpp"
@@ -182,19 +180,6 @@ std::optional<WarmStartFactors> TrainingSetup::load_warm_start_tables(const Load
   std::optional<WarmStartFactors> warm = load_warm_start(config.model.warm_start, data.train, options, log);
   if (warm && !lineage) lineage = Lineage::derived_from(warm->lineage);
   return warm;
-}
-
-void TrainingSetup::check_held_out_sets(const WarmStartFactors& warm, const LoadedData& data, ThreadPool& pool,
-                                        const Log& log, const data::Team& team) const {
-  const Dataset& train = data.train;
-  const data::OwnUsers own = data::OwnUsers::divide_evenly(team, train.lengths(Side::kUsers).rows);
-  for (const auto& [name, part] : {std::pair("the test set", &data.test), {"the validation set", &data.validation}}) {
-    if (!part->is_there()) continue;
-    CompressedMatrix pairs = part->read(own).known;
-    if (rules.keeps_repeats) pairs = without_pairs(pairs.view(), own_rows(train, own).rows);
-    const Overlap shared = overlap(warm.trained_pairs, pairs.view(), own.numbers, train.users(), train.items(), pool);
-    warn_of_trained_entries(name, overlap_of_team(shared, team), "the warm-start model", MismatchReporter(log));
-  }
 }
 
 TrainingSetup TrainingSetup::for_refit(std::uint32_t epochs) const {

@@ -47,9 +47,6 @@ struct TrainingSetup {
 
   /// Loads model.warm_start.
   [[nodiscard]] std::optional<WarmStartFactors> load_warm_start_tables(const LoadedData& data, const Log* log);
-  /// Warns if the warm-start model was trained on the held-out sets. All workers of a team call this together.
-  void check_held_out_sets(const WarmStartFactors& warm, const LoadedData& data, ThreadPool& pool, const Log& log,
-                           const data::Team& team = {}) const;
   /// Returns whether resuming from a checkpoint with the settings `earlier` would overwrite a model update that the
   /// checkpoint lacks.
   [[nodiscard]] bool would_undo_update(const StoredConfig& earlier) const;

@@ -4,9 +4,8 @@
 #include <algorithm>
 #include <array>
 #include <string_view>
-#include <type_traits>
 
-#include "base/check.hpp"
+#include "cluster/exchange/gathered_values.hpp"
 #include "cluster/metrics/replication_facts.hpp"
 
 namespace concerto {
@@ -15,46 +14,12 @@ namespace {
 constexpr std::uint64_t kStream = 0x73616d70;  // of the draw of rows
 constexpr std::array<std::string_view, 6> kKinds{"put", "delta", "status", "fence", "fetch", "state"};
 
-/// Of one rank, as it travels; lags and samples follow.
-struct Measured {
-  double blocked_seconds = 0.0;
-  double compute_seconds = 0.0;
-  std::array<std::uint64_t, kKinds.size()> bytes{};
-  std::uint64_t lags = 0;
-  std::uint64_t samples = 0;
-  DurationHistogram propagation;
-};
-
 struct SampleHead {
   std::uint64_t number = 0;
   double seconds = 0.0;
   std::int64_t sent_us = 0;
   std::int64_t copied_us = 0;
 };
-
-/// By rank, what each has given; `counts` by rank.
-template <typename T>
-std::vector<std::vector<T>> gather_all(RankSteps& steps, const std::vector<T>& mine,
-                                       const std::vector<std::size_t>& counts) {
-  static_assert(std::is_trivially_copyable_v<T>);
-  CONCERTO_CHECK(mine.size() == counts[steps.rank()], "as many as all have been told");
-  std::vector<GatherBlock> blocks;
-  std::size_t all = 0;
-  for (Rank r = 0; r < steps.ranks(); ++r) {
-    blocks.push_back({r, all * sizeof(T), counts[r] * sizeof(T)});
-    all += counts[r];
-  }
-  std::vector<T> values(all);
-  std::ranges::copy(mine, values.begin() + static_cast<std::ptrdiff_t>(blocks[steps.rank()].offset / sizeof(T)));
-  if (all > 0) steps.all_gather(std::as_writable_bytes(std::span(values)), blocks);
-  std::vector<std::vector<T>> by_rank;
-  auto next = values.begin();
-  for (const std::size_t count : counts) {
-    by_rank.emplace_back(next, next + static_cast<std::ptrdiff_t>(count));
-    next += static_cast<std::ptrdiff_t>(count);
-  }
-  return by_rank;
-}
 
 /// The numbers of the samples that every rank has, ascending.
 std::vector<std::uint64_t> common_numbers(const std::vector<std::vector<SampleHead>>& heads) {
@@ -94,29 +59,19 @@ void gather_consistency(RankSteps& steps, const AsynchronousOutcome& outcome, co
                      owners_parts(sample->owners.empty() ? of_rows : sample->owners, bytes.size() / of_rows.size()));
     agreements.push_back(agreement(sample->values, owners));
   }
-  const auto by_rank = gather_all(steps, agreements, std::vector<std::size_t>(steps.ranks(), numbers.size()));
+  const std::vector<double> by_rank = gather_concatenated(steps, agreements);
   std::int64_t skew_us = 0;
   for (std::size_t i = 0; i < numbers.size(); ++i) {
     std::vector<double> of_sample;
     const auto head = std::ranges::find(heads[0], numbers[i], &SampleHead::number);
     for (Rank r = 0; r < steps.ranks(); ++r) {
-      of_sample.push_back(by_rank[r][i]);
+      of_sample.push_back(by_rank[r * numbers.size() + i]);
       const auto theirs = std::ranges::find(heads[r], numbers[i], &SampleHead::number);
       skew_us = std::max(skew_us, theirs->copied_us - head->sent_us);
     }
     report.consistency_index.emplace_back(head->seconds, consistency_index(shares, of_sample));
   }
   report.consistency_skew_ms = static_cast<double>(skew_us) / 1000.0;
-}
-
-void add_up(const Measured& one, std::span<const std::uint64_t> lags, DurationHistogram& propagation,
-            ConsistencyMetrics& report) {
-  report.blocked_seconds.push_back(one.blocked_seconds);
-  report.compute_seconds.push_back(one.compute_seconds);
-  report.lags.resize(std::max(report.lags.size(), lags.size()));
-  for (std::size_t lag = 0; lag < lags.size(); ++lag) report.lags[lag] += lags[lag];
-  for (std::size_t k = 0; k < kKinds.size(); ++k) report.bytes_by_kind[k].second += one.bytes[k];
-  propagation.add(one.propagation);
 }
 
 }  // namespace
@@ -150,24 +105,23 @@ std::vector<double> shares_of_entries(const RowLengths& by_user, const RowLength
 
 ConsistencyMetrics gather_consistency_metrics(RankSteps& steps, const AsynchronousOutcome& outcome,
                                               const SampledOwners& owners, const std::vector<double>& shares) {
-  Measured mine{outcome.blocked_seconds, outcome.compute_seconds, outcome.bytes_sent,
-                outcome.lags.size(),     outcome.samples.size(),  outcome.propagation};
-  const auto measured = gather_all(steps, std::vector{mine}, std::vector<std::size_t>(steps.ranks(), 1));
-  std::vector<std::size_t> lag_counts;
-  std::vector<std::size_t> sample_counts;
-  for (const std::vector<Measured>& of_rank : measured) {
-    lag_counts.push_back(of_rank[0].lags);
-    sample_counts.push_back(of_rank[0].samples);
-  }
-  const auto lags = gather_all(steps, outcome.lags, lag_counts);
-  std::vector<SampleHead> my_heads;
-  for (const ConsistencySample& s : outcome.samples) my_heads.push_back({s.number, s.seconds, s.sent_us, s.copied_us});
-  const auto heads = gather_all(steps, my_heads, sample_counts);
-
   ConsistencyMetrics report;
-  for (const std::string_view kind : kKinds) report.bytes_by_kind.emplace_back(kind, 0);
   DurationHistogram propagation;
-  for (Rank r = 0; r < steps.ranks(); ++r) add_up(measured[r][0], lags[r], propagation, report);
+  std::vector<std::vector<SampleHead>> heads;
+  steps.work_as_team([&](const data::Team& team) {
+    report.blocked_seconds = team.gather(outcome.blocked_seconds);
+    report.compute_seconds = team.gather(outcome.compute_seconds);
+    report.lags = outcome.lags;
+    report.lags.resize(team.max(report.lags.size()));
+    team.reduce(std::span(report.lags));
+    auto bytes = outcome.bytes_sent;
+    team.reduce(std::span<std::uint64_t>(bytes));
+    for (std::size_t k = 0; k < kKinds.size(); ++k) report.bytes_by_kind.emplace_back(kKinds[k], bytes[k]);
+    for (const DurationHistogram& one : team.gather(outcome.propagation)) propagation.add(one);
+    std::vector<SampleHead> own;
+    for (const ConsistencySample& s : outcome.samples) own.push_back({s.number, s.seconds, s.sent_us, s.copied_us});
+    heads = team.gather(own);
+  });
   report.propagation_samples = propagation.samples();
   report.propagation_p50_ms = propagation.quantile_ms(0.5);
   report.propagation_p99_ms = propagation.quantile_ms(0.99);

@@ -6,10 +6,9 @@
 //      tells all of its path and token.
 //   2. Each rank says whether it sees that directory: the token is there and the files open for writing. Host names say
 //      nothing of it: machines may share a file system, and processes of one may not.
-//   3. Each rank writes the factors, seen items and times of its rows (distributed_files.hpp). A rank that does not see
-//   the
-//      directory streams them to those that do. All then fsync, and tell the checksums of their pieces. Large files for
-//      an object store are uploaded instead (distributed_upload.hpp).
+//   3. Each rank writes the factors, seen items and times of its rows. A rank that does not see the directory streams
+//      them to those that do. All then fsync, and tell the checksums of their pieces. Large files for an object store
+//      are uploaded instead.
 //   4. Rank 0 writes the id maps and the manifest, fsyncs and renames.
 // While a rank works, the others exchange with it once a second or so that it is not done: a rank that dies is noticed
 // and named at once, and a slow disk meets no time limit.

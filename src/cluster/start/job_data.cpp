@@ -2,16 +2,32 @@
 #include "cluster/start/job_data.hpp"
 
 #include <atomic>
+#include <chrono>
 #include <filesystem>
+#include <functional>
+#include <memory>
 #include <optional>
+#include <random>
+#include <stop_token>
 #include <string>
+#include <system_error>
+#include <thread>
 #include <utility>
+#include <vector>
 
+#include <fcntl.h>
 #include <fmt/format.h>
+#include <sys/file.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
+#include "concerto/base/error.hpp"
+#include "concerto/base/file.hpp"
+
 #include "base/checksum.hpp"
+#include "base/system/descriptor.hpp"
 #include "base/system/pages.hpp"
+#include "base/team.hpp"
 #include "io/storage/listing_cache.hpp"
 #include "io/storage/remote_directory.hpp"
 #include "io/storage/storage.hpp"
@@ -20,6 +36,154 @@
 
 namespace concerto {
 namespace {
+
+constexpr const char* kLockSuffix = ".lock";
+constexpr const char* kFilledMark = "filled";
+constexpr const char* kNamePrefix = ".concerto-data-";
+
+std::string lock_file_of(const std::filesystem::path& directory) {
+  return directory.string() + kLockSuffix;
+}
+
+/// Tries to lock the directory's lock file. Also returns false if the file is not open, or has been removed since it
+/// was opened.
+bool try_lock(const Descriptor& file, int kind, const std::filesystem::path& directory) {
+  struct stat held {};
+  struct stat named {};
+  return file && flock(file.get(), kind | LOCK_NB) == 0 && fstat(file.get(), &held) == 0 &&
+         stat(lock_file_of(directory).c_str(), &named) == 0 && held.st_ino == named.st_ino;
+}
+
+/// Returns the directories whose key begins with `key`, which are found through their lock files.
+std::vector<std::filesystem::path> directories_in(const std::filesystem::path& folder, const std::string& key) {
+  std::vector<std::filesystem::path> found;
+  std::error_code error;
+  for (std::filesystem::directory_iterator entry(folder, error), end; !error && entry != end; entry.increment(error)) {
+    std::filesystem::path path = entry->path();
+    if (path.extension() == kLockSuffix && path.filename().string().starts_with(kNamePrefix + key))
+      found.push_back(path.replace_extension());
+  }
+  return found;
+}
+
+void remove_unused_in(const std::filesystem::path& folder) {
+  for (const std::filesystem::path& directory : directories_in(folder, "")) {
+    const Descriptor lock(open(lock_file_of(directory).c_str(), O_RDWR | O_CLOEXEC | O_NOFOLLOW));
+    if (!try_lock(lock, LOCK_EX, directory)) continue;
+    std::error_code ignored;
+    std::filesystem::remove(directory / kFilledMark, ignored);
+    std::filesystem::remove_all(directory, ignored);
+    unlink(lock_file_of(directory).c_str());
+  }
+}
+
+/// A temporary directory that one of several processes fills, all of them read, and the last one removes. They
+/// need nothing in common but a file system with locks.
+///
+/// There is a lock file beside the directory. Readers hold a shared lock. Filling and removing need an exclusive one.
+class SharedDirectory {
+ public:
+  using Fill = std::function<void(const std::filesystem::path&)>;
+
+  /// Returns a filled directory in `folder` for this key, or null.
+  [[nodiscard]] static std::unique_ptr<SharedDirectory> find(const std::filesystem::path& folder,
+                                                             const std::string& key) {
+    for (const std::filesystem::path& path : directories_in(folder, key)) {
+      auto directory = std::make_unique<SharedDirectory>(path);
+      if (directory->try_lock_shared(false) && directory->is_filled()) return directory;
+    }
+    remove_unused_in(folder);  // Free the disk space of unused directories.
+    return nullptr;
+  }
+
+  /// Fills the directory for `key`, or waits while another process fills it. The processes need not know of each other.
+  /// Throws Error{kIo}, Error{kCancelled}, and whatever `fill` throws.
+  [[nodiscard]] static std::unique_ptr<SharedDirectory> fill_or_await(const std::filesystem::path& folder,
+                                                                      const std::string& key, const Fill& fill,
+                                                                      const std::stop_token& stop) {
+    auto directory = std::make_unique<SharedDirectory>(folder / (kNamePrefix + key));
+    std::random_device random;  // Random delays keep processes from blocking each other in lockstep.
+    while (!directory->try_to_use(fill)) {
+      directory->lock_.reset();
+      if (stop.stop_requested()) throw Error(ErrorCode::kCancelled, "stopped while loading data; nothing was saved");
+      std::this_thread::sleep_for(std::chrono::milliseconds(5 + random() % 20));
+    }
+    return directory;
+  }
+
+  /// Gives the members that share a file system one new, empty directory. Its name is new too, so a worker that froze
+  /// while filling an earlier directory does not block it.
+  /// Every member creates a directory, and then uses the first of the members' directories that is visible in its file
+  /// system.
+  [[nodiscard]] static std::unique_ptr<SharedDirectory> make_for_team(const std::filesystem::path& folder,
+                                                                      const std::string& key, const data::Team& team) {
+    const auto named = [&](std::uint64_t token) {
+      return std::make_unique<SharedDirectory>(folder / fmt::format("{}{}-{:016x}", kNamePrefix, key, token));
+    };
+    std::random_device random;
+    const std::uint64_t token = std::uint64_t{random()} << 32U | random();
+    auto own = named(token);
+    while (!own->try_lock_shared(true)) own->lock_.reset();
+    if (mkdir(own->path_.c_str(), 0700) != 0) throw io_error("create", own->path_.string());
+    own->creator_ = team.index();
+    const std::vector<std::uint64_t> tokens = team.gather(token);
+    std::size_t chosen = 0;
+    std::unique_ptr<SharedDirectory> other;
+    for (; chosen < team.index(); ++chosen) {
+      other = named(tokens[chosen]);
+      other->creator_ = chosen;
+      if (other->try_lock_shared(false)) break;
+    }
+    const bool is_other_filled = team.gather(chosen)[chosen] == chosen && chosen != team.index();
+    return is_other_filled ? std::move(other) : std::move(own);
+  }
+
+  /// Only stores the path, without locking or creating the directory.
+  explicit SharedDirectory(std::filesystem::path path) : path_(std::move(path)) {}
+  /// Releases the directory and removes it if it is unused. Also removes unused directories that killed processes have
+  /// left.
+  ~SharedDirectory() {
+    if (!lock_) return;
+    lock_.reset();
+    remove_unused_in(path_.parent_path());
+  }
+
+  SharedDirectory(const SharedDirectory&) = delete;
+  SharedDirectory& operator=(const SharedDirectory&) = delete;
+
+  [[nodiscard]] const std::filesystem::path& path() const noexcept { return path_; }
+  /// Returns the index of the team member that created the directory.
+  [[nodiscard]] std::size_t creator() const noexcept { return creator_; }
+  void mark_filled() const { write_file(path_ / kFilledMark, ""); }
+
+ private:
+  [[nodiscard]] bool try_to_use(const Fill& fill) {
+    if (try_lock_shared(true) && is_filled()) return true;
+    if (!try_lock(lock_, LOCK_EX, path_)) return false;
+    if (!is_filled()) {
+      std::error_code ignored;
+      std::filesystem::remove_all(path_, ignored);
+      if (mkdir(path_.c_str(), 0700) != 0) throw io_error("create", path_.string());
+      fill(path_);
+      mark_filled();
+    }
+    return try_lock(lock_, LOCK_SH, path_) && is_filled();
+  }
+
+  [[nodiscard]] bool try_lock_shared(bool creates) {
+    const std::string file = lock_file_of(path_);
+    lock_.reset(open(file.c_str(), O_RDWR | O_CLOEXEC | O_NOFOLLOW | (creates ? O_CREAT : 0), 0600));
+    if (creates && !lock_) throw io_error("create", file);
+    if (creates && flock(lock_.get(), LOCK_SH | LOCK_NB) != 0 && errno != EWOULDBLOCK) throw io_error("lock", file);
+    return try_lock(lock_, LOCK_SH, path_);
+  }
+
+  [[nodiscard]] bool is_filled() const { return access((path_ / kFilledMark).c_str(), F_OK) == 0; }
+
+  std::filesystem::path path_;
+  Descriptor lock_;
+  std::size_t creator_ = 0;
+};
 
 constexpr const char* kPreparedName = "prepared";
 
@@ -137,9 +301,9 @@ JobDirectory prepare_job_directory(const std::filesystem::path& folder, const Jo
     files = SharedDirectory::fill_or_await(folder, name, std::bind_front(prepare_directory_alone, alone), job.stop);
   Preparation shared = task;
   shared.directory = files->path() / kPreparedName;
-  auto service = std::make_shared<PartService>(
-      shared.directory, job.links, make_fallback_preparation(alone, folder, name, shared.directory, is_loading),
-      job.log);
+  auto service =
+      make_part_service(shared.directory, job.links,
+                        make_fallback_preparation(alone, folder, name, shared.directory, is_loading), job.log);
   const bool is_in_parts = !is_filled && prepare_in_parts(shared, job, files->creator(), *service);
   if (!is_filled && files->creator() == team.index()) {
     if (!is_in_parts) prepare_directory_alone(alone, files->path());
@@ -174,8 +338,7 @@ JobData load_job_data(const JobLoading& job, ThreadPool& pool) {
       loading.team.run_together([&] { directory = prepare_job_directory(*folder, loading, task, is_loading); });
       release_freed_memory();
       loading.team.run_together([&] {
-        source.emplace(directory.files->path() / kPreparedName, pool,
-                       std::bind_front(&PartService::read, directory.parts));
+        source.emplace(directory.parts->directory(), pool, std::bind_front(&PartService::read, directory.parts));
         directory.parts->open(source->files->parts(), task.key);
       });
       loading.team.run_together([&] { data = loader.load_prepared_for_job(source.value()); });

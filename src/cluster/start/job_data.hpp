@@ -8,7 +8,6 @@
 
 #include "base/team.hpp"
 #include "cluster/start/part_service.hpp"
-#include "cluster/start/shared_directory.hpp"
 #include "load/training_data.hpp"
 
 namespace concerto {
@@ -16,7 +15,7 @@ namespace concerto {
 /// The data that a job has prepared for itself. Both fields are null if the worker reads the input directly, for
 /// example because it is small or already prepared, or because no folder is writable.
 struct JobDirectory {
-  std::unique_ptr<SharedDirectory> files;
+  std::shared_ptr<void> files;  ///< Keeps the directory from being removed.
   std::shared_ptr<PartService> parts;
 };
 

@@ -40,6 +40,44 @@ struct PartRequest {
   std::uint64_t bytes = 0;
 };
 
+struct PartConnection {
+  std::mutex mutex;  // Guards the following fields.
+  std::condition_variable changed;
+  std::shared_ptr<Channel> channel;
+  std::optional<std::vector<std::byte>> answer;
+  bool is_closed = false;
+
+  /// Applies `edit` if the connection still exists. The network's thread may call this after the connection has been
+  /// dropped.
+  static void change(const std::weak_ptr<PartConnection>& weak, const std::function<void(PartConnection&)>& edit) {
+    const std::shared_ptr<PartConnection> connection = weak.lock();
+    if (!connection) return;
+    const std::scoped_lock lock(connection->mutex);
+    edit(*connection);
+    connection->changed.notify_all();
+  }
+
+  static std::shared_ptr<PartConnection> start(Network& network, const std::string& address, const Identity& identity,
+                                               std::chrono::milliseconds patience) {
+    auto connection = std::make_shared<PartConnection>();
+    const std::weak_ptr<PartConnection> weak = connection;
+    const auto on_message = [weak](Channel&, Message message) {
+      change(weak, [&](PartConnection& own) { own.answer = std::move(message.payload); });
+    };
+    const auto on_closed = [weak](Channel&, const Failure&) {
+      change(weak, [](PartConnection& own) { own.is_closed = true; });
+    };
+    const auto on_connected = [weak](Result<std::shared_ptr<Channel>> result) {
+      change(weak, [&](PartConnection& own) {
+        if (result) own.channel = result.value();
+        own.is_closed = own.is_closed || !result;
+      });
+    };
+    network.start_connect(address, identity, {on_message, on_closed}, patience, on_connected);
+    return connection;
+  }
+};
+
 /// The connection over which a worker reads prepared data from another worker. It carries one request at a time, and is
 /// dropped after a failure, so that a late answer is never mistaken for the next one.
 class PartPeer {
@@ -54,13 +92,43 @@ class PartPeer {
   /// Reads the requested range into `bytes`. Returns false if the worker lacks the bytes or does not answer. Calls from
   /// several threads are serialized.
   [[nodiscard]] bool fetch(Network& network, const PartRequest& request, std::span<std::byte> bytes,
-                           std::chrono::milliseconds patience, const std::stop_token& stop);
+                           std::chrono::milliseconds patience, const std::stop_token& stop) {
+    constexpr std::chrono::milliseconds kBetweenLooks{20};
+    const OpaqueWait waiting;  // Waiting for a peer that hangs must not count as a stall of this worker.
+    const bool had_failed = has_failed;
+    const std::scoped_lock turn(request_mutex_);
+    const std::uint64_t incarnation = incarnation_;
+    if (incarnation == kAbsent || (has_failed && !had_failed)) return false;
+    Identity current = identity_;
+    current.incarnation = static_cast<decltype(current.incarnation)>(incarnation);
+    if (!connection_) connection_ = PartConnection::start(network, address_, current, patience);
+    const std::shared_ptr<PartConnection> connection = std::exchange(connection_, nullptr);
+    const auto deadline = std::chrono::steady_clock::now() + patience;
+    const auto await = [&](const auto& value) {
+      std::unique_lock lock(connection->mutex);
+      while (!value && !connection->is_closed && incarnation_ == incarnation && !stop.stop_requested() &&
+             std::chrono::steady_clock::now() < deadline)
+        connection->changed.wait_for(lock, kBetweenLooks);
+      return static_cast<bool>(value);
+    };
+    Message message;
+    append_numbers(message.payload, request.range, request.offset, request.bytes);
+    has_failed =
+        !await(connection->channel) || !connection->channel->send(std::move(message)) || !await(connection->answer);
+    if (has_failed) return false;
+
+    connection_ = connection;
+    const std::scoped_lock lock(connection->mutex);
+    const std::vector<std::byte> answer = std::exchange(connection->answer, std::nullopt).value();
+    if (answer.size() != bytes.size()) return false;
+    std::ranges::copy(answer, bytes.begin());
+    return true;
+  }
 
   std::atomic<bool> has_left = false;    ///< Whether the worker that wrote the part has left the job.
   std::atomic<bool> has_failed = false;  ///< Whether the last request got no answer.
 
  private:
-  struct Connection;
   static constexpr std::uint64_t kAbsent = ~std::uint64_t{0};
 
   Identity identity_;
@@ -69,92 +137,18 @@ class PartPeer {
   /// joining worker loads its data before it has a membership view.
   std::atomic<std::uint64_t> incarnation_ = 0;
   std::mutex request_mutex_;
-  std::shared_ptr<Connection> connection_;
+  std::shared_ptr<PartConnection> connection_;
 };
 
-struct PartPeer::Connection {
-  std::mutex mutex;  // Guards the following fields.
-  std::condition_variable changed;
-  std::shared_ptr<Channel> channel;
-  std::optional<std::vector<std::byte>> answer;
-  bool is_closed = false;
-
-  /// Applies `edit` if the connection still exists. The network's thread may call this after the connection has been
-  /// dropped.
-  static void change(const std::weak_ptr<Connection>& weak, const std::function<void(Connection&)>& edit) {
-    const std::shared_ptr<Connection> connection = weak.lock();
-    if (!connection) return;
-    const std::scoped_lock lock(connection->mutex);
-    edit(*connection);
-    connection->changed.notify_all();
-  }
-
-  static std::shared_ptr<Connection> start(Network& network, const std::string& address, const Identity& identity,
-                                           std::chrono::milliseconds patience) {
-    auto connection = std::make_shared<Connection>();
-    const std::weak_ptr<Connection> weak = connection;
-    const auto on_message = [weak](Channel&, Message message) {
-      change(weak, [&](Connection& own) { own.answer = std::move(message.payload); });
-    };
-    const auto on_closed = [weak](Channel&, const Failure&) {
-      change(weak, [](Connection& own) { own.is_closed = true; });
-    };
-    const auto on_connected = [weak](Result<std::shared_ptr<Channel>> result) {
-      change(weak, [&](Connection& own) {
-        if (result) own.channel = result.value();
-        own.is_closed = own.is_closed || !result;
-      });
-    };
-    network.start_connect(address, identity, {on_message, on_closed}, patience, on_connected);
-    return connection;
-  }
-};
-
-bool PartPeer::fetch(Network& network, const PartRequest& request, std::span<std::byte> bytes,
-                     std::chrono::milliseconds patience, const std::stop_token& stop) {
-  constexpr std::chrono::milliseconds kBetweenLooks{20};
-  const OpaqueWait waiting;  // Waiting for a peer that hangs must not count as a stall of this worker.
-  const bool had_failed = has_failed;
-  const std::scoped_lock turn(request_mutex_);
-  const std::uint64_t incarnation = incarnation_;
-  if (incarnation == kAbsent || (has_failed && !had_failed)) return false;
-  Identity current = identity_;
-  current.incarnation = static_cast<decltype(current.incarnation)>(incarnation);
-  if (!connection_) connection_ = Connection::start(network, address_, current, patience);
-  const std::shared_ptr<Connection> connection = std::exchange(connection_, nullptr);
-  const auto deadline = std::chrono::steady_clock::now() + patience;
-  const auto await = [&](const auto& value) {
-    std::unique_lock lock(connection->mutex);
-    while (!value && !connection->is_closed && incarnation_ == incarnation && !stop.stop_requested() &&
-           std::chrono::steady_clock::now() < deadline)
-      connection->changed.wait_for(lock, kBetweenLooks);
-    return static_cast<bool>(value);
-  };
-  Message message;
-  append_numbers(message.payload, request.range, request.offset, request.bytes);
-  has_failed =
-      !await(connection->channel) || !connection->channel->send(std::move(message)) || !await(connection->answer);
-  if (has_failed) return false;
-
-  connection_ = connection;
-  const std::scoped_lock lock(connection->mutex);
-  const std::vector<std::byte> answer = std::exchange(connection->answer, std::nullopt).value();
-  if (answer.size() != bytes.size()) return false;
-  std::ranges::copy(answer, bytes.begin());
-  return true;
-}
-
-}  // namespace
-
-class PartService::Impl {
+class NetworkPartService final : public PartService {
  public:
-  Impl(std::filesystem::path directory, WorkerLinks links, PrepareAll prepare_all, Log log)
+  NetworkPartService(std::filesystem::path directory, WorkerLinks links, PrepareAll prepare_all, Log log)
       : directory_(std::move(directory)),
         links_(std::move(links)),
         prepare_all_(std::move(prepare_all)),
         log_(std::move(log)) {}
 
-  ~Impl() {
+  ~NetworkPartService() override {
     copier_ = {};
     listener_.reset();
     peers_.clear();
@@ -164,15 +158,15 @@ class PartService::Impl {
     readers.clear();
     network_.reset();
   }
-  Impl(const Impl&) = delete;
-  Impl& operator=(const Impl&) = delete;
 
-  bool listen(const data::Team& team, bool is_home) {
+  [[nodiscard]] const std::filesystem::path& directory() const override { return directory_; }
+
+  bool listen(const data::Team& team, bool is_home) override {
     try {
       if (!links_.host.empty()) {
         network_ = links_.make_network();
         listener_ = network_->listen(host_and_port(links_.host, port_.emplace(links_.host, links_.ports).number()),
-                                     std::bind_front(&Impl::accept, this));
+                                     std::bind_front(&NetworkPartService::accept, this));
       }
     } catch (const Error& error) {
       log_.warn(std::string("each machine stores all prepared data, because this worker cannot serve it: ") +
@@ -191,7 +185,7 @@ class PartService::Impl {
     return true;
   }
 
-  void open(prepared::PartTable table, SharedKey key) {
+  void open(prepared::PartTable table, SharedKey key) override {
     table_ = std::move(table);
     key_ = std::move(key);
     is_open_ = true;
@@ -209,10 +203,11 @@ class PartService::Impl {
       if (listener_) own_ = peers_.size() - 1;
     }
     record.require_whole(address_file_path(directory_));
-    if (own_) copier_ = std::jthread(std::bind_front(&Impl::replicate_lost_parts, this, *own_));
+    if (own_) copier_ = std::jthread(std::bind_front(&NetworkPartService::replicate_lost_parts, this, *own_));
   }
 
-  void read(const prepared::FileRange& range, std::uint64_t first, std::uint64_t offset, std::span<std::byte> bytes) {
+  void read(const prepared::FileRange& range, std::uint64_t first, std::uint64_t offset,
+            std::span<std::byte> bytes) override {
     if (!has_whole_ && read_from_peers(range, offset, bytes, {})) return;
     std::call_once(preparing_, [&] {
       whole_ = prepare_all_();
@@ -221,7 +216,7 @@ class PartService::Impl {
     StoredInput(whole_ / range.whole).read_at(first + offset, bytes);
   }
 
-  void update_peers(const Roster& roster) {
+  void update_peers(const Roster& roster) override {
     const std::scoped_lock lock(mutex_);
     for (PartPeer& peer : peers_) {
       const auto member = std::ranges::find(roster.members, peer.identity().index, &RosterMember::rank);
@@ -236,7 +231,7 @@ class PartService::Impl {
   /// Listens at the address of this worker's previous incarnation, to serve the prepared data that it has left on this
   /// machine.
   void replace_listener(const std::string& address) try {
-    listener_ = network_->listen(address, std::bind_front(&Impl::accept, this));
+    listener_ = network_->listen(address, std::bind_front(&NetworkPartService::accept, this));
   } catch (const Error& error) {
     log_.info(std::string("this worker does not serve its machine's prepared data: ") + error.what());
   }
@@ -245,7 +240,7 @@ class PartService::Impl {
     const std::scoped_lock lock(mutex_);
     const Channel* const address = channel.get();
     readers_[address] = std::move(channel);
-    return {std::bind_front(&Impl::answer, this), [this](Channel& ended, const Failure&) {
+    return {std::bind_front(&NetworkPartService::answer, this), [this](Channel& ended, const Failure&) {
               const std::scoped_lock erasing(mutex_);
               readers_.erase(&ended);
             }};
@@ -384,30 +379,16 @@ class PartService::Impl {
   std::jthread copier_;
 };
 
-PartService::PartService(std::filesystem::path directory, WorkerLinks links, PrepareAll prepare_all, Log log)
-    : impl_(std::make_unique<Impl>(std::move(directory), std::move(links), std::move(prepare_all), std::move(log))) {}
+}  // namespace
 
-PartService::~PartService() = default;
-
-bool PartService::listen(const data::Team& team, bool is_home) {
-  return impl_->listen(team, is_home);
+std::shared_ptr<PartService> make_part_service(std::filesystem::path directory, WorkerLinks links,
+                                               PartService::PrepareAll prepare_all, Log log) {
+  return std::make_shared<NetworkPartService>(std::move(directory), std::move(links), std::move(prepare_all),
+                                              std::move(log));
 }
 
 bool PartService::needs_remote_parts(const std::filesystem::path& directory) {
   return storage::is_file(address_file_path(directory));
-}
-
-void PartService::open(prepared::PartTable table, SharedKey key) {
-  impl_->open(std::move(table), std::move(key));
-}
-
-void PartService::read(const prepared::FileRange& range, std::uint64_t first, std::uint64_t offset,
-                       std::span<std::byte> bytes) {
-  impl_->read(range, first, offset, bytes);
-}
-
-void PartService::update_peers(const Roster& roster) {
-  impl_->update_peers(roster);
 }
 
 }  // namespace concerto

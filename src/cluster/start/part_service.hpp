@@ -39,28 +39,26 @@ class PartService {
   /// Prepares all the data again, and returns a directory that has the complete files.
   using PrepareAll = std::function<std::filesystem::path()>;
 
-  /// `directory` is the job's prepared directory on this machine, which need not exist yet.
-  PartService(std::filesystem::path directory, WorkerLinks links, PrepareAll prepare_all, Log log);
-  ~PartService();
-  PartService(const PartService&) = delete;
-  PartService& operator=(const PartService&) = delete;
+  virtual ~PartService() = default;
 
+  [[nodiscard]] virtual const std::filesystem::path& directory() const = 0;
   /// Starts serving. All members call this together. Returns false, and serves nothing, unless all of them can listen.
   /// On success, each worker with `is_home` (one per directory) stores all addresses beside its directory.
-  [[nodiscard]] bool listen(const data::Team& team, bool is_home);
+  [[nodiscard]] virtual bool listen(const data::Team& team, bool is_home) = 0;
   /// Returns whether some of the directory's data must be fetched from workers that have called `listen`.
   [[nodiscard]] static bool needs_remote_parts(const std::filesystem::path& directory);
 
   /// Call this once the directory exists, and before `read` and `update_peers`.
-  void open(prepared::PartTable table, SharedKey key);
+  virtual void open(prepared::PartTable table, SharedKey key) = 0;
   /// Reads bytes of a range that is not stored on this machine (see `prepared::RemoteRangeReader`).
-  void read(const prepared::FileRange& range, std::uint64_t first, std::uint64_t offset, std::span<std::byte> bytes);
+  virtual void read(const prepared::FileRange& range, std::uint64_t first, std::uint64_t offset,
+                    std::span<std::byte> bytes) = 0;
   /// Updates which workers are still in the job. Does not block.
-  void update_peers(const Roster& roster);
-
- private:
-  class Impl;
-  std::unique_ptr<Impl> impl_;
+  virtual void update_peers(const Roster& roster) = 0;
 };
+
+/// `directory` is the job's prepared directory on this machine, which need not exist yet.
+[[nodiscard]] std::shared_ptr<PartService> make_part_service(std::filesystem::path directory, WorkerLinks links,
+                                                             PartService::PrepareAll prepare_all, Log log);
 
 }  // namespace concerto

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "base/random/rng.hpp"
+#include "compute/row_copies.hpp"
 #include "data/times/timeline.hpp"
 #include "data/times/visits.hpp"
 #include "load/fitted_settings.hpp"
@@ -24,17 +25,9 @@ template <class IsKept>
 CompressedMatrix entries_among(const CompressedRows& all, std::span<const RowIndex> items, const IsKept& is_kept_user) {
   std::vector<RowIndex> places(all.column_count, kNoRow);
   for (RowIndex k = 0; k < items.size(); ++k) places[items[k]] = k;
-  CompressedMatrix some{all.rows, static_cast<RowIndex>(items.size()), {0}, {}, {}};
-  for (RowIndex user = 0; user < all.rows; ++user) {
-    const EntryIndex end = all.count(user) > 0 && is_kept_user(user) ? all.offsets[user + 1] : 0;
-    for (EntryIndex e = all.offsets[user]; e < end; ++e) {
-      if (places[all.columns[e]] == kNoRow) continue;
-      some.columns.push_back(places[all.columns[e]]);
-      if (!all.values.empty()) some.values.push_back(all.values[e]);
-    }
-    some.offsets.push_back(some.columns.size());
-  }
-  return some;
+  return select_entries(all, static_cast<RowIndex>(items.size()), [&](RowIndex user, RowIndex item) {
+    return places[item] != kNoRow && is_kept_user(user) ? places[item] : kNoRow;
+  });
 }
 
 void clear_factors(FactorTable& table, bool keeps_biases) {

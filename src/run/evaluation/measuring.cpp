@@ -144,9 +144,9 @@ MetricValues reduce_metric_values(const MetricSums& own, const std::vector<Metri
 }
 
 MetricValues measure_model(const Model& model, const HeldOut& held_out, const CompressedRows& seen,
-                           const std::vector<Metric>& metrics, bool clips, Backend& backend,
-                           const data::OwnUsers& own) {
-  const HeldOutFacts whole = data::gather_held_out_facts(held_out, own.team);
+                           const std::vector<Metric>& metrics, bool clips, Backend& backend, const data::OwnUsers& own,
+                           const std::optional<HeldOutFacts>& part_of) {
+  const HeldOutFacts whole = part_of ? *part_of : data::gather_held_out_facts(held_out, own.team);
   require_measurable(whole, metrics);
   BatchEvaluator measures(model, metrics, whole, clips, backend);
   const CompressedRows& counts = adjustments_of(model).own_counts.rows;

@@ -17,10 +17,12 @@
 namespace concerto {
 
 /// Evaluates `model` on `held_out`. Rankings exclude the pairs in `seen`. Both use the model's row numbers. With
-/// `clips`, predictions are clamped to the range of the training values.
+/// `clips`, predictions are clamped to the range of the training values. If `held_out` is `part_of` a larger set, the
+/// users are sampled as in that set.
 [[nodiscard]] MetricValues measure_model(const Model& model, const HeldOut& held_out, const CompressedRows& seen,
                                          const std::vector<Metric>& metrics, bool clips, Backend& backend,
-                                         const data::OwnUsers& own = {});
+                                         const data::OwnUsers& own = {},
+                                         const std::optional<HeldOutFacts>& part_of = {});
 
 /// Merges each user's own item counts into their top-N lists, for a model that recommends repeats.
 class CountMerger {

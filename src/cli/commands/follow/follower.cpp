@@ -1,8 +1,9 @@
-// Schedules the steps of `train --follow`, runs them in child processes, and reports their outcomes.
+// `train --follow`: reads the options, schedules the steps, runs them in child processes, and reports their outcomes.
 #include <atomic>
 #include <cerrno>
 #include <chrono>
 #include <csignal>
+#include <ctime>
 #include <iterator>
 #include <map>
 #include <mutex>
@@ -13,6 +14,7 @@
 #include <fcntl.h>
 #include <fmt/chrono.h>
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <sys/file.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
@@ -25,18 +27,21 @@
 #include "base/checksum.hpp"
 #include "base/json.hpp"
 #include "base/system/descriptor.hpp"
+#include "base/system/processors.hpp"
 #include "cli/commands/follow/follow.hpp"
-#include "cli/commands/follow/steps.hpp"
 #include "cli/process/signals.hpp"
 #include "cluster/rendezvous/job_store.hpp"
 #include "config/paths.hpp"
 #include "events/event_store.hpp"
 #include "http/periodic_task.hpp"
 #include "io/storage/storage.hpp"
+#include "load/prepared_source.hpp"
 #include "load/provenance.hpp"
+#include "load/reading_rules.hpp"
 #include "model/manifest.hpp"
 #include "model/metadata.hpp"
 #include "monitor/progress.hpp"
+#include "run/follow/upkeep.hpp"
 
 namespace concerto {
 namespace {
@@ -44,6 +49,185 @@ namespace {
 using monitor::seconds_since_1970;
 
 constexpr std::chrono::milliseconds kFollowTick{100};
+
+/// The exit status of a step that refuses an input or a model.
+constexpr int kRejectedStatus = 3;
+
+void require_for_follow(bool holds, const char* problem, const std::string& where) {
+  if (!holds) throw Error(ErrorCode::kBadInput, problem, where);
+}
+
+constexpr const char* kRetrainRule = "must be a duration such as 1d, a time such as 03:00, or never";
+
+double parse_follow_duration(const std::string& text, const char* rule, const std::string& option) try {
+  return parse_duration(text, option);
+} catch (const Error&) {
+  throw Error(ErrorCode::kBadInput, rule, option + " " + text);
+}
+
+std::optional<double> duration_if_given(const std::string& text, const char* option) {
+  return text.empty() ? std::nullopt : std::optional(parse_duration(text, option));
+}
+
+/// Parses the value of --follow. It is checked before the other options, because --follow may have consumed the data
+/// file's name as its value.
+std::optional<double> parse_follow_interval(const std::string& text) {
+  if (text == "once") return std::nullopt;
+  return parse_follow_duration(text, "must be an interval such as 1m, or once", "--follow");
+}
+
+int parse_time_of_day(const std::string& text) {
+  std::tm time{};
+  const char* const end = ::strptime(text.c_str(), "%H:%M", &time);
+  require_for_follow(end != nullptr && *end == '\0', kRetrainRule, "--retrain " + text);
+  return 60 * time.tm_hour + time.tm_min;
+}
+
+/// Throws Error{kBadInput} for invalid or conflicting options.
+FollowPlan read_plan(const TrainArguments& arguments) {
+  const FollowArguments& given = arguments.follow;
+  FollowPlan plan;
+  plan.interval = parse_follow_interval(given.interval);
+  Config& config = plan.config = config::load_run_config(arguments.settings, ConfigUse::kAny).config;
+  plan.folder = storage::normalize_path(plan.model()).string() + ".follow";
+  plan.kept_versions = given.kept_versions;
+  plan.kept_events = duration_if_given(given.kept_events, "--keep-events");
+  plan.kept_visitors = duration_if_given(given.kept_visitors, "--keep-visitors");
+  if (given.retrain.find(':') != std::string::npos) {
+    plan.retrain_at = parse_time_of_day(given.retrain);
+  } else if (given.retrain != "never") {
+    plan.retrain_every =
+        given.retrain.empty() && !plan.interval
+            ? 0.0
+            : parse_follow_duration(given.retrain.empty() ? "1d" : given.retrain, kRetrainRule, "--retrain");
+  }
+  require_for_follow(!plan.model().empty() && split_reference(plan.model()).version.empty(),
+                     "pass --out with the model directory to keep fresh, without a version", "--follow");
+  require_for_follow(config.output.tag.empty(), "--follow names the versions itself; use --keep-versions instead",
+                     "output.tag");
+  require_for_follow(config.data.event_position == 0, "--follow learns all events; remove this setting",
+                     "data.event_position");
+  require_for_follow(!arguments.resume, "--follow resumes an interrupted run by itself; remove this option",
+                     "--resume");
+  require_for_follow(config.model.warm_start.empty() || !is_same_path(config.model.warm_start, plan.model()),
+                     "the model has seen the test set, and is updated during a run; remove this setting for --follow",
+                     "model.warm_start");
+  require_for_follow(!config.data.event_store.empty() || (!plan.kept_events && !plan.kept_visitors),
+                     "required for --keep-events and --keep-visitors", "--event-store");
+  require_for_follow(!plan.kept_events || !plan.kept_visitors || *plan.kept_events >= *plan.kept_visitors,
+                     "must be at least --keep-visitors, because the events show which visitors are active",
+                     "--keep-events " + given.kept_events);
+  if (!config.data.event_store.empty() && config.data.event_archive.empty() &&
+      storage::is_folder(plan.folder + "/events"))
+    config.data.event_archive = plan.folder + "/events";
+  return plan;
+}
+
+bool data_has_times(const DataConfig& data) {
+  ThreadPool pool(1);
+  if (Dataset::is_prepared(data.train)) return PreparedSource(data.train, pool).has_times();
+  return !recognize(data.train, read_options(data, {.use_values = false, .need_values = false})).columns.time.empty();
+}
+
+/// Returns configuration overrides that supply a default test split and default publishing conditions, unless the user
+/// has set them.
+std::vector<std::string> default_test_overrides(const TrainArguments& arguments, const FollowPlan& plan) {
+  SharedKey key;
+  const Config config =
+      config::load_run_config(arguments.settings, ConfigUse::kTraining, make_value_kind_detector(key)).config;
+  const DataConfig& data = config.data;
+  const bool has_test_set = data.splits_test() || !data.test.empty();
+  const bool ranks = config.model.objective == "implicit";
+  const bool names_other_split =
+      data.split && data.split->by != "time" && std::ranges::count(config.named, "data.split.by") > 0;
+  const bool is_by_time =
+      has_test_set ? data.split && data.split->by == "time" : ranks && !names_other_split && data_has_times(data);
+  std::vector<std::string> settings;
+  if (!has_test_set) settings.emplace_back(is_by_time ? "data.split.test=7d" : "data.split.test=0.1");
+  if (!config.output.publish_if.empty()) return settings;
+  std::vector<std::string> conditions{!ranks       ? "rmse < popularity"
+                                      : is_by_time ? "ndcg@20 > recent_popularity"
+                                                   : "ndcg@20 > popularity"};
+  // A model trained on scrambled data can still match the popularity baseline, so also require half of the previous
+  // candidate's score.
+  const std::string candidate = plan.candidate_path();
+  for (const auto& [name, usual] : is_model(candidate) ? load_manifest(candidate).metrics : NamedMetrics()) {
+    if (name == "ndcg@20" && usual >= 0.0) conditions.push_back(fmt::format("ndcg@20 > {:.4f}", usual / 2));
+  }
+  settings.push_back(fmt::format(R"(output.publish_if=["{}"])", fmt::join(conditions, R"(",")")));
+  return settings;
+}
+
+int run_training(TrainArguments arguments, const FollowPlan& plan, Console& console) {
+  const DataConfig& data = plan.config.data;
+  std::vector<std::string> settings;
+  if (arguments.follow.step == "test") {
+    settings = default_test_overrides(arguments, plan);
+    settings.insert(settings.end(), {text_override("output.model", plan.candidate_path()),
+                                     "output.checkpoints=", "output.factor_log="});
+    settings.push_back(text_override("output.report", plan.candidate_path() + ".json"));
+    arguments.page.clear();
+  } else {
+    const bool keeps_split = data.splits_validation() || plan.config.model.automatic;
+    settings = {"output.publish_if=", "data.test=", keeps_split ? "data.split.test=" : "data.split="};
+    settings.push_back(text_override("output.model", plan.retrained_path()));
+    arguments.auto_resume = true;
+    if (const std::string& tested = arguments.follow.tested_data; !tested.empty()) {
+      if (tested != fingerprint_files(data.train))
+        throw Error(ErrorCode::kIo, "the data has changed since its test began, so it must be tested again",
+                    data.train);
+      // With any condition, a model whose loss has risen is rejected.
+      settings.emplace_back(R"(output.publish_if=["entries > 0"])");
+    }
+  }
+  if (!data.event_archive.empty()) settings.push_back(text_override("data.event_archive", data.event_archive));
+  std::ranges::copy(settings, std::back_inserter(arguments.settings.overrides));
+  arguments.metrics = {};
+  // Suppress the long summary, whose advice is meant for single runs.
+  console.is_quiet = console.is_quiet || !events::is_json();
+  return run_train(arguments, console);
+}
+
+/// Performs `arguments.follow.step`, and returns the exit status.
+int run_follow_step(const TrainArguments& arguments, const FollowPlan& plan, Console& console) {
+  const auto& [step, tag] = std::tie(arguments.follow.step, arguments.follow.tag);
+  const DataConfig& data = plan.config.data;
+  note_inputs({{"", plan.model()}});  // The candidate is as private as the model.
+  if (step == "test" || step == "train") return run_training(arguments, plan, console);
+  ThreadPool pool(plan.config.compute.threads > 0 ? plan.config.compute.threads : default_threads());
+  const ModelTarget target(step == "forget" ? plan.candidate_path() : plan.model(), tag, true);
+  if ((step == "measure" || step == "publish" || step == "add") && !check_input_sizes(plan, step, pool, console.log))
+    return kRejectedStatus;
+  if (step == "publish" || step == "forget") {
+    save_without_removed(step == "publish" ? plan.retrained_path() : plan.candidate_path(), target, plan, pool,
+                         console.log);
+  } else if (step == "add") {
+    run_add({plan.model(), data.item_features, "", "", tag, /*skips_if_unchanged=*/true}, console);
+  } else if (step == "update") {
+    UpdateArguments update;
+    update.model = update.out = plan.model();
+    update.tag = tag;
+    update.event_store = data.event_store;
+    update.compute.threads = plan.config.compute.threads;
+    update.skips_if_unchanged = true;
+    run_update(update, console);
+    EventStore store(data.event_store);
+    plan.join_store(store).purge();
+  } else if (step == "expire") {
+    // If retraining is scheduled, remove idle visitors (users who are not in the data files) only if a candidate model
+    // trained on these files has passed its test. With incomplete files, real customers would be mistaken for visitors.
+    const bool trusts_data = !plan.retrains() || arguments.follow.tested_data == fingerprint_files(data.train);
+    if (plan.kept_visitors && trusts_data) expire_visitors(plan, target, pool, console.log);
+    std::vector<std::string> models{plan.model()};
+    if (plan.retrains() && is_model(plan.candidate_path())) models.push_back(plan.candidate_path());
+    if (plan.kept_events) {
+      EventStore store(data.event_store);
+      run_prune({data.event_store, models, arguments.follow.kept_events, "", plan.join_store(store).directory},
+                console);
+    }
+  }
+  return 0;
+}
 
 std::filesystem::path lock_file_path(const FollowPlan& plan) {
   if (!storage::is_remote(plan.folder)) return plan.folder + "/lock";
@@ -351,7 +535,7 @@ class Follower {
 }  // namespace
 
 int run_follow(const TrainArguments& arguments, const std::vector<std::string>& words, Console& console) {
-  const FollowPlan plan(arguments);
+  const FollowPlan plan = read_plan(arguments);
   const SharedKey key = AtRestKey::read(plan.config.security.at_rest_key);
   if (!arguments.follow.step.empty()) return run_follow_step(arguments, plan, console);
   if (job_of_this_process())

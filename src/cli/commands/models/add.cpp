@@ -5,11 +5,11 @@
 #include "concerto/model/versions.hpp"
 
 #include "cli/commands/commands.hpp"
-#include "cli/commands/models/derived_model.hpp"
 #include "config/paths.hpp"
 #include "load/model_files.hpp"
 #include "recommend/adjust/cold_share.hpp"
 #include "recommend/cold_rows.hpp"
+#include "run/derived_model.hpp"
 
 namespace concerto {
 

@@ -5,12 +5,12 @@
 #include "concerto/model/versions.hpp"
 
 #include "cli/commands/commands.hpp"
-#include "cli/commands/models/derived_model.hpp"
 #include "cli/output/lists.hpp"
 #include "config/paths.hpp"
 #include "machine/engine.hpp"
 #include "recommend/histories.hpp"
 #include "recommend/items/id_files.hpp"
+#include "run/derived_model.hpp"
 
 namespace concerto {
 namespace {

@@ -3,7 +3,6 @@
 // Everything that can be refused is refused before training: configuration, paths, memory, disk, data. The model is
 // written before the report, so a report tells of a model that is there.
 #include <filesystem>
-#include <memory>
 #include <optional>
 #include <string>
 #include <system_error>
@@ -87,12 +86,7 @@ std::string final_page_html(const ProgramRun& run) {
 
 /// Connects a run to the console, the signals and the files of its reports.
 void connect_outputs(ProgramRun& run, StopSignals& signals, Console& console) {
-  run.observe = [&console](std::uint32_t epochs, EntryIndex entries) {
-    const auto progress = std::make_shared<Progress>(console, epochs, entries);
-    TrainObserver observer = progress->observer();
-    observer.on_epoch = [progress, show = observer.on_epoch](const EpochRecord& record) { show(record); };
-    return observer;
-  };
+  run.observe = std::bind_front(show_progress, std::ref(console));
   run.leaves = std::bind_front(&StopSignals::leaves, &signals);
   run.cuts_short = std::bind_front(&StopSignals::cuts_short, &signals);
   run.announce_saving = [&console] { events::announce_saving(console.err); };

@@ -1,6 +1,4 @@
 // Counts the lines of a follower's inputs, and compares them with those of earlier exports.
-#include "cli/commands/follow/input_sizes.hpp"
-
 #include <map>
 #include <ranges>
 #include <sstream>
@@ -14,6 +12,7 @@
 #include "load/provenance.hpp"
 #include "load/training_data.hpp"
 #include "recommend/histories.hpp"
+#include "run/follow/upkeep.hpp"
 
 namespace concerto {
 namespace {
