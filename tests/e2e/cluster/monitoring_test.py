@@ -166,7 +166,7 @@ class MonitoringTest(ElasticJobsTest):
     def test_the_alert_rules(self):
         self.promtool("test", "rules", SOURCE / "launcher/prometheus/alerts_test.yaml")
         manual = (SOURCE / "docs/monitoring.md").read_text()
-        code = "".join(path.read_text() for folder in ("app", "http", "monitor", "serve")
+        code = "".join(path.read_text() for folder in ("cli", "http", "monitor", "serve")
                        for path in (SOURCE / "src" / folder).rglob("*.cpp"))
         for name in set(re.findall(r"\bconcerto_(\w+)", (SOURCE / "launcher/prometheus/alerts.yaml").read_text())):
             self.assertTrue(f'"{name}"' in code and f"`{name}`" in manual, name)
