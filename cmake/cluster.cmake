@@ -6,7 +6,7 @@ file(STRINGS ${state_machine_list} state_machines REGEX "^[^#].*[.]cpp$")
 list(TRANSFORM state_machines PREPEND ${PROJECT_SOURCE_DIR}/src/)
 
 concerto_sources(replicator src/cluster/async/replication src/cluster/placement/makespan.cpp
-  src/cluster/placement/placement.cpp src/legacy/disk.cpp)
+  src/cluster/placement/placement.cpp)
 concerto_layer(replication ${replicator})
 concerto_layer(node ${state_machines} EXCEPT ${replicator} USES concerto_replication)
 foreach(target concerto_replication concerto_node)  # The simulation has other headers of the same names.

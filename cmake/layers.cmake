@@ -45,7 +45,7 @@ endif()
 set(sources_compiled_alone
   launcher/options/devices.cpp launcher/launch.cpp launcher/process/guard.cpp src/cluster/sync/rotating_way.cpp
   src/comm/etcd/etcd_watch.cpp src/comm/framing.cpp src/comm/nccl/nccl_lane.cpp src/comm/nccl/staging.cpp
-  src/comm/tls/keys.cpp src/legacy/failure_detector.cpp)
+  src/comm/tls/keys.cpp)
 list(APPEND sources_compiled_alone src/base/thread_pool.cpp)  # bench_imbalance links its own instead.
 list(TRANSFORM sources_compiled_alone PREPEND ${PROJECT_SOURCE_DIR}/)
 set_source_files_properties(${sources_compiled_alone} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)

@@ -87,7 +87,7 @@ concerto_test(base "unit/base;unit/io")
 concerto_test(table unit/table concerto_data concerto_table)
 concerto_test(data unit/data concerto_data)
 concerto_test(model unit/model concerto_model concerto_data)
-concerto_test(replication "unit/cluster/async/replication;unit/cluster/placement;unit/legacy;unit/bench/comm" concerto_cluster_train
+concerto_test(replication "unit/cluster/async/replication;unit/cluster/placement;unit/bench/comm" concerto_cluster_train
   concerto_replication concerto_data)
 target_sources(replication_test PRIVATE support/allocations.cpp ${PROJECT_SOURCE_DIR}/bench/comm/epoch_cost.cpp)
 target_include_directories(replication_test PRIVATE ${PROJECT_SOURCE_DIR}/bench/comm)

@@ -13,7 +13,7 @@
 #include <optional>
 #include <vector>
 
-#include "legacy/failure_detector.hpp"  // Tick
+#include "cluster/membership/heartbeat.hpp"  // Tick
 
 namespace concerto {
 

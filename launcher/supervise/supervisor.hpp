@@ -29,7 +29,7 @@
 
 #include "concerto/base/ids.hpp"
 
-#include "legacy/failure_detector.hpp"  // Tick
+#include "cluster/membership/heartbeat.hpp"  // Tick
 #include "monitor/log/events.hpp"
 
 namespace concerto {

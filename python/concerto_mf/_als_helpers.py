@@ -66,26 +66,6 @@ def store_rows(factors: npt.NDArray[Any], ids: Sequence[int], rows: npt.NDArray[
     return factors
 
 
-def recommend_all_options(positional: Sequence[Any], named: dict[str, Any]) -> dict[str, Any]:
-    """Merges the positional options of `recommend_all` with the `named` ones that are not None.
-
-    In `implicit`, the first positional option is `recalculate_user`, which release 0.2.0 did not have. The order of
-    0.2.0 is used unless the call is valid only in the order of `implicit`.
-    """
-    options = {name: value for name, value in named.items() if value is not None}
-    order = ["recalculate_user", "filter_already_liked_items", "filter_items", "users_items_offset"]
-    if len(positional) > len(order):
-        raise TypeError(f"recommend_all takes at most {len(order)} positional arguments after N")
-    has_second_flag = len(positional) == 2 and isinstance(positional[1], (bool, np.bool_))
-    if not (len(positional) > 2 or has_second_flag or options.keys() & {order[1], order[3]}):
-        order = order[1:]
-    for name, value in zip(order, positional, strict=False):
-        if name in options:
-            raise TypeError(f"recommend_all got multiple values for argument {name!r}")
-        options[name] = value
-    return options
-
-
 @contextmanager
 def translate_errors(error_type: type[Exception]) -> Iterator[None]:
     """Raises `error_type` if training diverges, and rewords the engine's error for a missing GPU."""

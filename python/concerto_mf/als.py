@@ -376,9 +376,9 @@ class AlternatingLeastSquares:
         parts = [(int(liked[place]), float(added[place])) for place in order if confidence[place] >= 0][:N]
         return float(added.sum()), parts, user_weights
 
-    def recommend_all(self, user_items: Any, N: int = 10, *options: Any,  # noqa: N803
-                      recalculate_user: bool | None = None, filter_already_liked_items: bool | None = None,
-                      filter_items: Any = None, users_items_offset: int | None = None) -> npt.NDArray[np.int32]:
+    def recommend_all(self, user_items: Any, N: int = 10, recalculate_user: bool = False,  # noqa: N803
+                      filter_already_liked_items: bool = True, filter_items: Any = None,
+                      users_items_offset: int = 0) -> npt.NDArray[np.int32]:
         """Recommend the top items to every user in a matrix.
 
         Parameters
@@ -387,27 +387,22 @@ class AlternatingLeastSquares:
             The interactions. Row `i` belongs to user `i + users_items_offset`.
         N : int, default=10
             The number of items for each user.
-        *options : tuple
-            The next four arguments by position. A single flag means `filter_already_liked_items`, unlike in `implicit`.
-        recalculate_user : bool or None, default=None
-            Whether to compute the user factors from `user_items`. None means False.
-        filter_already_liked_items : bool or None, default=None
-            Whether to filter out the items in the user's row. None means True.
+        recalculate_user : bool, default=False
+            Whether to compute the user factors from `user_items`.
+        filter_already_liked_items : bool, default=True
+            Whether to filter out the items in the user's row.
         filter_items : array-like of int or None, default=None
             Items to filter out for all users.
-        users_items_offset : int or None, default=None
-            The id of the user in the first row. None means 0.
+        users_items_offset : int, default=0
+            The id of the user in the first row.
 
         Returns
         -------
         ids : ndarray of int32 of shape (n_users, N)
             The item ids, sorted by descending score.
         """
-        named = helpers.recommend_all_options(options, {
-            "recalculate_user": recalculate_user, "filter_items": filter_items,
-            "filter_already_liked_items": filter_already_liked_items, "users_items_offset": users_items_offset})
-        users = np.arange(user_items.shape[0]) + named.pop("users_items_offset", 0)
-        return self.recommend(users, user_items, N, **named)[0]
+        users = np.arange(user_items.shape[0]) + users_items_offset
+        return self.recommend(users, user_items, N, filter_already_liked_items, filter_items, recalculate_user)[0]
 
     def rank_items(self, userid: Any, user_items: Any, selected_items: Any, recalculate_user: bool = False) -> Lists:
         """Return the ids and scores of the best ten of `selected_items`, including items that the user has seen.

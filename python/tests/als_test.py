@@ -301,14 +301,13 @@ def test_has_the_remaining_names_of_implicit(tmp_path):
         assert np.array_equal(AlternatingLeastSquares.load(path).item_factors, model.item_factors)
 
 
-def test_recommend_all_takes_both_orders_of_arguments():
+def test_recommend_all_takes_the_arguments_of_implicit():
     matrix = clicks()
     model = AlternatingLeastSquares(factors=4, random_state=1)
     model.fit(matrix, show_progress=False)
     users = np.arange(matrix.shape[0])
     for positional, named, meant in (
-            ((False,), {}, {"filter_already_liked_items": False}),
-            ((False, [1]), {}, {"filter_already_liked_items": False, "filter_items": [1]}),
+            ((True,), {}, {"recalculate_user": True}),
             ((False, True), {}, {}),
             ((True, False, [1]), {},
              {"recalculate_user": True, "filter_already_liked_items": False, "filter_items": [1]}),

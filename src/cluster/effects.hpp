@@ -13,7 +13,7 @@
 #include "concerto/base/ids.hpp"
 
 #include "base/result.hpp"
-#include "legacy/failure_detector.hpp"
+#include "cluster/membership/heartbeat.hpp"
 
 namespace concerto {
 
@@ -95,19 +95,11 @@ struct TakeResult {};
 struct MeetAtEnd {
   std::uint64_t operation = 0;
 };
-/// Tell the others where this rank is.
-struct PublishHeartbeat {
-  Heartbeat heartbeat;
-};
-/// Give up all exchanges at once.
-struct AbortCollectives {
-  std::string reason;
-};
 /// Training is over; the last.
 struct FinishRun {
   std::uint32_t epochs = 0;  ///< complete
 };
-/// The run has failed; the last. The failure's message is one line that names the rank to blame.
+/// Why a run has failed. The failure's message is one line that names the rank to blame.
 struct FailRun {
   Failure failure;
   Rank blamed = kNoRank;
@@ -116,8 +108,7 @@ struct FailRun {
 };
 using Effect = std::variant<ExchangeFacts, BeginSweep, RunStep, ExchangePartials, SolveSystems, ExchangeRows,
                             InstallRows, SendBlock, ReceiveBlock, InstallBlock, MeasureEpoch, ExchangeSums, DecideEpoch,
-                            PrepareResult, ExchangeResult, MeasureResult, TakeResult, MeetAtEnd, PublishHeartbeat,
-                            AbortCollectives, FinishRun, FailRun>;
+                            PrepareResult, ExchangeResult, MeasureResult, TakeResult, MeetAtEnd, FinishRun>;
 
 /// The effects of a node, and the numbers of what it gives to others.
 struct EffectList {

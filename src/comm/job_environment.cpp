@@ -161,11 +161,4 @@ void erase_job_environment(EnvironmentVariables& variables) {
   for (const FileVariable& variable : kStoreFiles) variables.erase(variable.name);
 }
 
-std::optional<int> credentials_descriptor(const JobEnvironment& job) {
-  const std::string_view text = job.credentials;
-  if (!text.starts_with(kDescriptor)) return std::nullopt;
-  const auto number = whole_number(text.substr(kDescriptor.size()));
-  return number ? std::optional<int>(static_cast<int>(*number)) : std::nullopt;
-}
-
 }  // namespace concerto

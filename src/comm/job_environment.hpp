@@ -74,7 +74,4 @@ struct JobEnvironment {
 /// Takes the variables above out of `variables`: those of another job that the caller itself belongs to.
 void erase_job_environment(EnvironmentVariables& variables);
 
-/// The descriptor of credentials "fd:N"; nothing where they are a file.
-[[nodiscard]] std::optional<int> credentials_descriptor(const JobEnvironment& job);
-
 }  // namespace concerto

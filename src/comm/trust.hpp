@@ -71,8 +71,6 @@ class JobAuthority {
 [[nodiscard]] std::string to_text(const Credentials& credentials);
 [[nodiscard]] Credentials parse_credentials(const std::string& text, const std::string& where);
 
-/// Writes a new file that only its user can read. Error{kIo}, also where there is such a file already.
-void write_credentials(const Credentials& credentials, const std::filesystem::path& file);
 /// From a file that belongs to this user and that nobody else can read or write, or from an inherited descriptor
 /// "fd:N", which is read to its end and closed. Error{kBadInput} naming `place` and what is wrong with it.
 [[nodiscard]] Credentials read_credentials(const std::string& place);

@@ -40,9 +40,7 @@ struct CollectiveBytes {
 /// Into how many tiles the items are cut if they are solved from sums: so many that the buffers of a tile are small,
 /// and with kGrams at least `rounds`.
 [[nodiscard]] std::uint32_t item_tiles(RowIndex items, const TrainOptions& options, Collective collective,
-                                       std::uint32_t rounds, Rank ranks);
-[[nodiscard]] std::uint32_t item_tiles(RowIndex items, const TrainOptions& options, Collective collective,
-                                       std::uint32_t rounds);
+                                       std::uint32_t rounds, Rank ranks = 1);
 
 /// The floats that Collective::kGrams sums for each item: its linear system, or its softmax gradient.
 [[nodiscard]] std::size_t summed_floats(const TrainOptions& options);

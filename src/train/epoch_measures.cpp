@@ -16,7 +16,6 @@
 #include "train/metrics/item_penalty.hpp"
 #include "train/metrics/ranking.hpp"
 #include "train/metrics/stopwatch.hpp"
-#include "train/salvage.hpp"
 
 namespace concerto {
 namespace {
@@ -304,9 +303,9 @@ void EpochMeasures::compare_digests(std::uint32_t epoch) const {
       }
       if (differing.empty()) continue;
       const std::string message = fmt::format(
-          "{}: block {} of {} (rows {} to {}) is owned by rank {} but has different contents on rank {}", kCopiesDiffer,
-          b, side_name(run_.model_side(shards == &run_.plan.users ? Side::kUsers : Side::kItems)),
-          shards->blocks[b].begin, shards->blocks[b].end, run_.sharding.rank_at(owner), differing);
+          "copies differ: block {} of {} (rows {} to {}) is owned by rank {} but has different contents on rank {}", b,
+          side_name(run_.model_side(shards == &run_.plan.users ? Side::kUsers : Side::kItems)), shards->blocks[b].begin,
+          shards->blocks[b].end, run_.sharding.rank_at(owner), differing);
       throw Error(ErrorCode::kCorrupt, message, fmt::format("epoch {}", epoch)).because(ErrorReason::kReplicasDiffer);
     }
   }

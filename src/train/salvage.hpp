@@ -1,8 +1,6 @@
 // The result that a single worker can produce from a training run that cannot continue (`ShardedTrainer::salvage`).
 #pragma once
 
-#include <string_view>
-
 #include "concerto/base/ids.hpp"
 
 #include "train/trainer.hpp"
@@ -16,14 +14,5 @@ struct Salvage {
   RowIndex remade_users = 0;
   // If users are partitioned, `result.users` is partial, and the missing users have yet to be solved.
 };
-
-/// The prefixes of two error messages. Only older programs search for them. New code should test `Error::reason`.
-inline constexpr std::string_view kTrainingDiverged = "training diverged";
-inline constexpr std::string_view kCopiesDiffer = "copies differ";
-
-[[nodiscard]] constexpr bool discredits_training(std::string_view failure) noexcept {
-  return failure.find(kTrainingDiverged) != std::string_view::npos ||
-         failure.find(kCopiesDiffer) != std::string_view::npos;
-}
 
 }  // namespace concerto

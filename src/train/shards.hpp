@@ -53,9 +53,7 @@ using RangeLeases = std::vector<std::uint32_t>;
 /// empty, or has an element for each lineup.
 [[nodiscard]] ShardPlan plan_ranges_after(const RowLengths& by_user, const RowLengths& by_item, const WorkModel& work,
                                           std::span<const Lineup> lineups, std::uint32_t rounds,
-                                          std::span<const RangeLeases> leases);
-[[nodiscard]] ShardPlan plan_ranges_after(const RowLengths& by_user, const RowLengths& by_item, const WorkModel& work,
-                                          std::span<const Lineup> lineups, std::uint32_t rounds);
+                                          std::span<const RangeLeases> leases = {});
 
 struct ShardedOptions {
   Rank rank = 0;

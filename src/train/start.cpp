@@ -16,7 +16,6 @@
 #include "data/partition.hpp"
 #include "model/first_values.hpp"
 #include "train/row_store.hpp"
-#include "train/salvage.hpp"
 #include "train/solvers/row_solver.hpp"
 #include "train/solvers/support.hpp"
 
@@ -219,7 +218,7 @@ Error diverged_error(const TrainOptions& options, const ValueRange& values, std:
         "column with data.columns",
         largest);
   }
-  const std::string message = fmt::format("{} (the loss grows without bound); {}", kTrainingDiverged, remedy);
+  const std::string message = fmt::format("training diverged (the loss grows without bound); {}", remedy);
   return Error(ErrorCode::kBadInput, message, fmt::format("epoch {}", epoch)).because(ErrorReason::kDiverged);
 }
 

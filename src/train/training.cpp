@@ -395,7 +395,7 @@ void Training::evaluate_result() {
 void Training::require_no_collapse() const {
   const Collapse collapse = run_.solver()->detect_collapse(run_.items.store.factors());
   if (collapse.degree != Collapse::Degree::kComplete) return;
-  const std::string message = fmt::format("{} into a collapse: {}", kTrainingDiverged, collapse.advice);
+  const std::string message = fmt::format("training diverged into a collapse: {}", collapse.advice);
   throw Error(ErrorCode::kBadInput, message, fmt::format("epoch {}", kept_.epoch)).because(ErrorReason::kDiverged);
 }
 

@@ -15,7 +15,7 @@ from repository import PlantedTree, repository
 # The modules from the lowest to the highest. A module includes only itself and those before it.
 ORDER = ["include", "src/base", "src/io", "src/page", "src/http_client", "src/table", "src/data", "src/events", "src/keys",
          "src/model", "src/compute", "src/train", "src/config", "src/machine", "src/load", "src/recommend", "src/run",
-         "src/api", "src/comm", "src/http", "src/monitor", "src/cluster", "src/legacy", "src/serve", "src/cli"]
+         "src/api", "src/comm", "src/http", "src/monitor", "src/cluster", "src/serve", "src/cli"]
 
 # What these folders may include besides their own files, instead of all lower modules. The longest that fits counts.
 BASE = ["include", "src/base", "src/io"]
@@ -25,14 +25,13 @@ USES = {
     "src/comm": [*BASE, "src/http_client"],
     "src/http": [*BASE, "src/comm"],
     "src/monitor": [*BASE, "src/page", "src/comm", "src/http", "src/cluster/membership/roster.hpp"],
-    "src/cluster": [*ORDER[:ORDER.index("src/cluster")], "src/legacy"],
     "kernels/reference": BACKEND,
     "kernels/cpu": BACKEND,
     "kernels/cuda": [*BACKEND, "kernels/cuda/nvidia/device"],
     "kernels/cuda/nvidia": [*BACKEND, "kernels/cuda/runtime", "kernels/cuda/nvidia/device"],
     "kernels/cuda/nvidia/device": ["src/base", "kernels/cuda/nvidia", "kernels/cuda/runtime"],
     "python/engine": [*ORDER[:ORDER.index("src/comm")], "src/monitor/log"],
-    "launcher": [*BASE, "src/comm", "src/http", "src/monitor", "src/cluster", "src/legacy"],
+    "launcher": [*BASE, "src/comm", "src/http", "src/monitor", "src/cluster"],
 }
 
 # Vendor headers by the name that the rules below use.

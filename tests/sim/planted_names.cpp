@@ -61,18 +61,6 @@ const char* name_of(Bug bug) {
       return "forget-open";
     case Bug::kEqualIsDifferent:
       return "equal-is-different";
-    case Bug::kStableBeforeStored:
-      return "stable-before-stored";
-    case Bug::kStoredIsNewest:
-      return "stored-is-newest";
-    case Bug::kSendBeforeStored:
-      return "send-before-stored";
-    case Bug::kRestoreWithoutFrontier:
-      return "restore-without-frontier";
-    case Bug::kContinueSequence:
-      return "continue-sequence";
-    case Bug::kTakeTorn:
-      return "take-torn";
     case Bug::kMoveInSameTerm:
       return "move-in-same-term";
     case Bug::kAnswerFenceAtWork:

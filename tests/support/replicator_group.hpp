@@ -19,13 +19,11 @@ class ReplicatorGroup {
     std::vector<FrontierEntry> frontier;
   };
 
-  ReplicatorGroup(Rank ranks, std::span<const ReplicatedBlock> blocks, std::uint64_t window_bytes,
-                  bool have_disks = false)
-      : ranks_(ranks) {
+  ReplicatorGroup(Rank ranks, std::span<const ReplicatedBlock> blocks, std::uint64_t window_bytes) : ranks_(ranks) {
     for (std::uint32_t b = 0; b < blocks.size(); ++b) placed_.push_back({b + 1, 1.0});
     record_ = first_membership(placed_, std::vector<Incarnation>(ranks, 1));
     for (Rank r = 0; r < ranks; ++r) {
-      members_.emplace_back(ReplicatorOptions{r, ranks, 1, window_bytes, have_disks}, blocks);
+      members_.emplace_back(ReplicatorOptions{r, ranks, 1, window_bytes}, blocks);
       queues_.emplace_back();
     }
     for (Rank r = 0; r < ranks; ++r) {
@@ -56,28 +54,10 @@ class ReplicatorGroup {
     for (const ReplicaEffect& effect : out_.list) {
       if (effect.kind == ReplicaEffectKind::kSend) {
         post(rank, effect);
-      } else if (effect.kind == ReplicaEffectKind::kStore) {
-        stores_.push_back({rank, effect.block, effect.message.version});
       } else if (keeps_effects_) {
         queues_[rank].effects.push_back(effect);
       }
     }
-  }
-
-  struct Store {
-    Rank rank = 0;
-    BlockId block = 0;
-    Version version;
-  };
-  /// What is on its way to disks.
-  [[nodiscard]] const std::vector<Store>& stores() const { return stores_; }
-  /// All of that is durable now.
-  void finish_stores() {
-    std::swap(stores_, finishing_);
-    for (const Store& store : finishing_) {
-      act(store.rank, [&](Replicator& m, ReplicaEffects& out) { m.stored(store.block, store.version, out); });
-    }
-    finishing_.clear();
   }
 
   /// One message to each rank that has one; whether there was any.
@@ -138,8 +118,6 @@ class ReplicatorGroup {
   std::vector<Replicator> members_;
   std::vector<Queue> queues_;
   ReplicaEffects out_;
-  std::vector<Store> stores_;
-  std::vector<Store> finishing_;
   Sent current_;
   std::uint64_t delivered_ = 0;
   bool keeps_effects_ = false;

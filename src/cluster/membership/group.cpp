@@ -367,14 +367,6 @@ const std::string& Group::run_id() const noexcept {
   return impl_->run_id;
 }
 
-JudgeOptions Group::judge_options() const {
-  JudgeOptions options;
-  options.limits = detector_limits(setup().config.cluster);
-  options.limits.heartbeat_every = DetectorTimes(options.limits).beat_every;
-  options.judges_others = false;
-  return options;
-}
-
 bool Group::is_paused() const noexcept {
   return impl_->driver().is_paused();
 }

@@ -17,7 +17,6 @@
 #include "concerto/config/config.hpp"
 
 #include "cluster/effects.hpp"
-#include "cluster/membership/failure_judge.hpp"
 #include "cluster/membership/group_end.hpp"
 #include "cluster/membership/roster.hpp"
 #include "cluster/membership/run_records.hpp"
@@ -88,8 +87,6 @@ class Group {
   [[nodiscard]] bool has_spare_ports() const noexcept;
   /// Returns an identifier of the run, which is the same on all its workers and differs between runs.
   [[nodiscard]] const std::string& run_id() const noexcept;
-  /// Returns the options for this worker's nodes, which report their progress but do not judge other workers.
-  [[nodiscard]] JudgeOptions judge_options() const;
   /// Returns whether this worker's lease is about to expire, so that no step may begin. It is cheap to call.
   [[nodiscard]] bool is_paused() const noexcept;
   [[nodiscard]] std::optional<GroupEnd> end() const;

@@ -103,8 +103,8 @@ class Member {
   /// Records that this joining worker is compatible with the members of the membership view `epoch`.
   void suits(std::uint32_t epoch) noexcept { suited_epoch_ = epoch; }
   void advance(std::uint32_t from, RunStage stage, std::string note);
-  void offer(std::uint32_t after, RosterChange change, std::string evidence, std::string order, bool reconnects);
-  void offer(std::uint32_t after, RosterChange change, std::string evidence, std::string order);
+  void offer(std::uint32_t after, RosterChange change, std::string evidence, std::string order,
+             bool reconnects = false);
   /// Replaces MemberOptions::level_refusal.
   void refuse_levels(std::string why) { options_.level_refusal = std::move(why); }
   /// Replies to the request from `level_to_set()`, if no membership view is going to grant it.

@@ -137,10 +137,6 @@ std::optional<StoreCall> Member::serve(const OperatorRequest& request) const {
   return propose(next);
 }
 
-void Member::offer(std::uint32_t after, RosterChange change, std::string evidence, std::string order) {
-  offer(after, change, std::move(evidence), std::move(order), false);
-}
-
 void Member::offer(std::uint32_t after, RosterChange change, std::string evidence, std::string order, bool reconnects) {
   if (offer_ || after != roster().epoch || roster().stage != RunStage::kTraining) return;
   offer_ = successor(change, {}, std::move(evidence));

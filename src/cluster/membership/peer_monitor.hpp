@@ -13,9 +13,9 @@
 #include <string_view>
 #include <vector>
 
+#include "cluster/membership/heartbeat.hpp"
 #include "comm/rank_life.hpp"
 #include "comm/store.hpp"
-#include "legacy/failure_detector.hpp"
 
 namespace concerto {
 

@@ -116,11 +116,6 @@ ShardPlan plan_shards_after(const RowLengths& by_user, const RowLengths& by_item
 }
 
 ShardPlan plan_ranges_after(const RowLengths& by_user, const RowLengths& by_item, const WorkModel& work,
-                            std::span<const Lineup> lineups, std::uint32_t rounds) {
-  return plan_ranges_after(by_user, by_item, work, lineups, rounds, {});
-}
-
-ShardPlan plan_ranges_after(const RowLengths& by_user, const RowLengths& by_item, const WorkModel& work,
                             std::span<const Lineup> lineups, std::uint32_t rounds,
                             std::span<const RangeLeases> leases) {
   return plan_both_matrices(by_user, by_item, work, lineups, rounds, true, leases);

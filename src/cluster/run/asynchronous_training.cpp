@@ -79,7 +79,7 @@ BlockPlan plan_of(const AsynchronousSetup& setup, const Roster& start, const Dia
 /// The node judges its first connections; all else is the group's.
 JudgeOptions judge_of_connections(const Group& group, const RankLinks& links, bool is_founder) {
   const ClusterConfig& cluster = group.setup().config.cluster;
-  JudgeOptions judge = group.judge_options();
+  JudgeOptions judge;
   judge.hosts = links.hosts;
   if (!judge.hosts.empty()) judge.hosts.resize(group.capacity());
   if (is_founder) judge.connect_within = Tick(cluster.meet_limit_ms);
@@ -156,7 +156,6 @@ class AsynchronousTraining::Impl {
   Roster train(const TrainObserver& observer, const std::stop_token& stop);
   [[nodiscard]] TrainedBlocks blocks();
   BlocksWithoutCopy gather_metrics(RankSteps& steps, const Roster& roster, ReplicationFacts& facts) const;
-  [[nodiscard]] std::vector<BlockMoves> moves() const { return members_.moves(); }
   [[nodiscard]] EpochService& epochs() { return *epoch_service_; }
   [[nodiscard]] const std::vector<EpochRecord>& records() const { return epochs_.records(); }
 
@@ -351,9 +350,6 @@ const std::vector<EpochRecord>& AsynchronousTraining::records() const {
 BlocksWithoutCopy AsynchronousTraining::gather_metrics(RankSteps& steps, const Roster& roster,
                                                        ReplicationFacts& facts) const {
   return impl_->gather_metrics(steps, roster, facts);
-}
-std::vector<BlockMoves> AsynchronousTraining::moves() const {
-  return impl_->moves();
 }
 
 }  // namespace concerto

@@ -102,9 +102,6 @@ class AsynchronousTraining {
   /// Error{kIo} as of RankSteps.
   BlocksWithoutCopy gather_metrics(RankSteps& steps, const Roster& roster, ReplicationFacts& facts) const;
 
-  /// Of every roster since the start, also those before this rank joined.
-  [[nodiscard]] std::vector<BlockMoves> moves() const;
-
  private:
   class Impl;
   std::unique_ptr<Impl> impl_;

@@ -82,11 +82,4 @@ void GroupMembers::resumed(std::uint64_t record) {
   }
 }
 
-std::vector<BlockMoves> GroupMembers::moves() const {
-  std::vector<BlockMoves> all;
-  all.reserve(changes_.size());
-  for (const AssignmentChange& change : changes_) all.push_back(change.moves);
-  return all;
-}
-
 }  // namespace concerto

@@ -32,7 +32,6 @@ class GroupMembers final : public RunMembers {
   [[nodiscard]] const BlockOwners& owners() const noexcept { return owners_; }
   /// Returns the last view that `follow()` has processed.
   [[nodiscard]] const Roster& roster() const noexcept { return roster_; }
-  [[nodiscard]] std::vector<BlockMoves> moves() const;
   /// Returns the result of `Group::level_request` as of the last `follow()`.
   [[nodiscard]] const std::optional<OperatorRequest>& level_request() const noexcept { return level_request_; }
   /// Throws the error with which poll() ended the run, if it did.

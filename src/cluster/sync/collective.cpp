@@ -75,10 +75,6 @@ std::uint32_t item_tiles(RowIndex items, const TrainOptions& options, Collective
   return static_cast<std::uint32_t>(std::max<std::uint64_t>(rounds, bytes / kSystemBytes + 1));
 }
 
-std::uint32_t item_tiles(RowIndex items, const TrainOptions& options, Collective collective, std::uint32_t rounds) {
-  return item_tiles(items, options, collective, rounds, 1);
-}
-
 Collective choose_collective(RowIndex users, RowIndex items, const TrainOptions& options, Rank ranks,
                              const CollectiveWish& wish) {
   using Kind = CollectiveWish::Kind;

@@ -47,7 +47,7 @@ class Driver {
         in_place_(run.may_exchange_in_place ? device_collectives(communicator) : nullptr),
         schedule_(run.node),
         way_(trainer.exchange_through(link_check(), schedule_)),
-        node_(schedule_, run.group.incarnation, now()) {
+        node_(schedule_, run.group.incarnation) {
     if (in_place_ == nullptr || way_.is_in_place()) return;
     // A job that only comes to NCCL through a change of its members continues through the host.
     in_place_ = nullptr;
@@ -177,10 +177,6 @@ class Driver {
     const OperationTag tag{run_.membership, Purpose::kEndOfTraining, e.operation, 0};
     await(communicator_.barrier(tag), [this] { node_.met_at_end(); });
   }
-  // Of the node's own judge, which is given no evidence here.
-  static void perform(const PublishHeartbeat&) {}
-  static void perform(const AbortCollectives&) {}
-  static void perform(const FailRun&) {}
   static void perform(const FinishRun&) {}
 
   /// Does `work` on the compute lane, then `finished` on this thread.
@@ -483,7 +479,7 @@ void Driver::report(Debt debt) {
 }
 
 void Driver::loop() {
-  run_.trained ? node_.start_at_end(run_.trained->epochs, now()) : node_.start(now());
+  run_.trained ? node_.start_at_end(run_.trained->epochs) : node_.start();
   while (!node_.is_over() && !outcome_.failure) {
     if (run_.group.is_void()) return fail({FailureKind::kAborted, "the membership of the run has changed"});
     perform_effects();

@@ -9,8 +9,7 @@
 #include "cluster/sync/epoch_schedule.hpp"
 
 namespace concerto {
-Node::Node(const NodeOptions& options, Incarnation incarnation, Tick now)
-    : options_(options), incarnation_(incarnation), judge_(options.rank, options.ranks, options.judge, now) {
+Node::Node(const NodeOptions& options, Incarnation incarnation) : options_(options), incarnation_(incarnation) {
   CONCERTO_CHECK(options.epochs > 0 && options.rounds > 0, "a run of no epochs or no rounds");
   epoch_ = std::min(options.first_epoch, options.epochs);
   schedule_ = make_schedule(options);
@@ -31,21 +30,17 @@ void Node::exchange(Phase phase, Exchange effect, void (Node::*done)()) {
   out_.push(effect);
 }
 
-void Node::start(Tick now) {
+void Node::start() {
   CONCERTO_CHECK(phase_ == Phase::kIdle, "a node is started once");
   exchange(Phase::kExchangingFacts, ExchangeFacts{}, &Node::facts_exchanged);
-  tick(now);
 }
 
-void Node::start_at_end(std::uint32_t epochs, Tick now) {
+void Node::start_at_end(std::uint32_t epochs) {
   CONCERTO_CHECK(phase_ == Phase::kIdle && epochs > 0, "a node is started once, after some training");
   epoch_ = options_.epochs = epochs;
   phase_ = Phase::kMeasuring;
   out_.push(MeasureEpoch{epoch_});
-  tick(now);
 }
-
-// Every event may have been overtaken by a failure: then it says nothing any more.
 
 void Node::facts_exchanged() {
   if (phase_ != Phase::kExchangingFacts) return;
@@ -81,7 +76,6 @@ void Node::systems_solved(const StepId& step) {
 
 void Node::rows_exchanged(const StepId& step) {
   if (phase_ != Phase::kTraining) return;
-  judge_.exchanged(kNoRank);
   schedule_->rows_exchanged(step, out_);
 }
 
@@ -97,7 +91,6 @@ void Node::block_sent(const BlockPass& pass) {
 
 void Node::block_received(const BlockPass& pass) {
   if (phase_ != Phase::kTraining) return;
-  judge_.exchanged(pass.from);
   schedule_->block_received(pass, out_);
 }
 
@@ -113,7 +106,6 @@ void Node::epoch_measured() {
 
 void Node::sums_exchanged() {
   if (phase_ == Phase::kExchangingSums) {
-    judge_.exchanged(kNoRank);
     phase_ = Phase::kDeciding;
     out_.push(DecideEpoch{epoch_});
   } else if (phase_ == Phase::kExchangingResultSums) {
@@ -163,23 +155,6 @@ void Node::met_at_end() {
   if (phase_ != Phase::kMeeting) return;
   phase_ = Phase::kOver;
   out_.push(FinishRun{epoch_});
-}
-
-void Node::work_failed(const std::string& message) {
-  judge_.failed(message, options_.rank);
-}
-
-void Node::collective_failed(const Failure& failure, const std::vector<Rank>& suspects, Tick now) {
-  if (phase_ == Phase::kOver || phase_ == Phase::kBlaming) return;
-  judge_.collective_failed(failure, suspects, "in " + place(), now, out_.effects);
-  phase_ = Phase::kBlaming;
-}
-
-void Node::tick(Tick now) {
-  if (phase_ == Phase::kOver) return;
-  if (judge_.watch(
-          now, heartbeat(), [this] { return "in " + place(); }, out_.effects))
-    phase_ = Phase::kOver;
 }
 
 Heartbeat Node::heartbeat() const {

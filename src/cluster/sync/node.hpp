@@ -1,5 +1,5 @@
 // A rank's life in a run as a state machine: events in, effects out (effects.hpp). No clock, no thread, no socket:
-// whoever drives it performs the effects and reports what became of them, and time is an argument. The program drives
+// whoever drives it performs the effects and reports what became of them. The program drives
 // one with a real backend, communicator and store; a test drives many in one thread.
 //
 // How an epoch goes over the ranks is a schedule (level strong in all):
@@ -26,9 +26,8 @@
 
 #include "concerto/base/ids.hpp"
 
-#include "base/result.hpp"
 #include "cluster/effects.hpp"
-#include "cluster/membership/failure_judge.hpp"
+#include "cluster/membership/heartbeat.hpp"
 #include "cluster/sync/rotation.hpp"
 
 namespace concerto {
@@ -40,9 +39,8 @@ struct NodeOptions {
   Rank ranks = 1;
   std::uint32_t epochs = 1;
   ScheduleKind schedule = ScheduleKind::kAlternating;
-  std::uint32_t rounds = 16;  ///< kAlternating, kSumming: of a sweep; the same on all ranks
-  Rotation rotation;          ///< kRotating: of as many ranks
-  JudgeOptions judge;
+  std::uint32_t rounds = 16;       ///< kAlternating, kSumming: of a sweep; the same on all ranks
+  Rotation rotation;               ///< kRotating: of as many ranks
   std::uint32_t first_epoch = 1;   ///< above `epochs`: only the result is left to make
   std::uint32_t item_rounds = 0;   ///< kAlternating, kSumming: of the items' sweep; 0: `rounds`
   Side first_side = Side::kItems;  ///< kSumming: the sweep with which an epoch begins
@@ -56,7 +54,7 @@ class EpochSchedule;
 
 class Node {
  public:
-  Node(const NodeOptions& options, Incarnation incarnation, Tick now);
+  Node(const NodeOptions& options, Incarnation incarnation);
   ~Node();
   Node(Node&&) noexcept;
   Node& operator=(Node&&) noexcept;
@@ -65,10 +63,10 @@ class Node {
   [[nodiscard]] std::vector<Effect> take_effects();
 
   // -- events --
-  void start(Tick now);
+  void start();
   /// Instead: training was done elsewhere, so many epochs of it. What is left is its end: to measure, and to make the
   /// result together.
-  void start_at_end(std::uint32_t epochs, Tick now);
+  void start_at_end(std::uint32_t epochs);
   void facts_exchanged();
   void sweep_begun();
   void step_finished(const StepId& step);
@@ -89,16 +87,8 @@ class Node {
   void result_measured();
   void result_taken();
   void met_at_end();
-  /// The driver could not perform an effect on this rank: training diverged, memory ran out.
-  void work_failed(const std::string& message);
-  /// A collective has failed; `suspects` as the communicator names them, the message in its words.
-  void collective_failed(const Failure& failure, const std::vector<Rank>& suspects, Tick now);
-  /// For what is heard of the others and of the store. tick() acts on it.
-  [[nodiscard]] FailureJudge& judge() noexcept { return judge_; }
   /// Rows solved and bytes moved by this rank, ever.
   void progress(std::uint64_t counter) noexcept { progress_ = counter; }
-  /// After every event, and regularly, at least every heartbeat.
-  void tick(Tick now);
 
   [[nodiscard]] bool is_over() const noexcept { return phase_ == Phase::kOver; }
   [[nodiscard]] Heartbeat heartbeat() const;
@@ -119,7 +109,6 @@ class Node {
     kExchangingResultSums,
     kTakingResult,
     kMeeting,
-    kBlaming,  ///< a collective has failed: who is to blame is not known yet
     kOver
   };
   void begin_epoch();
@@ -131,7 +120,6 @@ class Node {
 
   NodeOptions options_;
   Incarnation incarnation_;
-  FailureJudge judge_;
   std::unique_ptr<EpochSchedule> schedule_;
   EffectList out_;
   Phase phase_ = Phase::kIdle;

@@ -75,21 +75,6 @@ Credentials parse_credentials(const std::string& text, const std::string& where)
   return credentials;
 }
 
-void write_credentials(const Credentials& credentials, const std::filesystem::path& file) {
-  const auto fail = [&](const char* doing) {
-    throw Error(ErrorCode::kIo, fmt::format("{}: {}", doing, std::strerror(errno)), file.string());
-  };
-  const Descriptor out(::open(file.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600));
-  if (out.get() < 0) fail("cannot write the credentials");
-  const std::string text = to_text(credentials);
-  for (std::size_t done = 0; done < text.size();) {
-    const ssize_t written = ::write(out.get(), text.data() + done, text.size() - done);
-    if (written < 0 && errno == EINTR) continue;
-    if (written < 0) fail("cannot write the credentials");
-    done += static_cast<std::size_t>(written);
-  }
-}
-
 Credentials read_credentials(const std::string& place) {
   constexpr std::string_view kInherited = "fd:";
   if (place.starts_with(kInherited)) {

@@ -239,11 +239,6 @@ Result<JoinedCredentials> take(const JoinGrant& grant, const std::vector<KeyOwne
 
 }  // namespace
 
-Result<JoinedCredentials> join(const JoinToken& token, std::uint32_t node, const JoinShape& shape,
-                               std::chrono::milliseconds limit) {
-  return JoinApplicant(node, shape).ask(token, limit);
-}
-
 struct JoinApplicant::State {
   std::vector<KeyOwner> keys;
   JoinRequest request;  ///< without a secret

@@ -176,11 +176,6 @@ struct JoinedCredentials {
   std::map<Rank, Credentials> ranks;
 };
 
-/// Asks the first launcher; blocks, at most `limit`. Fails as JoinDesk::decide says; kMismatch where
-/// another authority answers than the token names; else what the connection met.
-[[nodiscard]] Result<JoinedCredentials> join(const JoinToken& token, std::uint32_t node, const JoinShape& shape,
-                                             std::chrono::milliseconds limit);
-
 /// A launcher that may have to ask several times. It keeps its keys, so an answer that was lost is given again.
 class JoinApplicant {
  public:
@@ -191,7 +186,8 @@ class JoinApplicant {
   /// Likewise for an operator or a reader with a drawn number, whose certificate is good for `life`.
   JoinApplicant(Role role, std::chrono::seconds life);
   ~JoinApplicant();
-  /// As join().
+  /// Asks the first launcher, and blocks for at most `limit`. Fails as JoinDesk::decide says, with kMismatch if another
+  /// authority answers than the token names, or with the failure of the connection.
   [[nodiscard]] Result<JoinedCredentials> ask(const JoinToken& token, std::chrono::milliseconds limit) const;
 
  private:

@@ -348,10 +348,6 @@ WireMaker makes(std::shared_ptr<Context> context) {
 
 }  // namespace
 
-WireMaker tls_wires(const Credentials& credentials, bool takes_strangers, const KeyLimits& keys) {
-  return tls_wires(std::make_shared<Keyring>(credentials), takes_strangers, keys);
-}
-
 WireMaker tls_wires(const std::shared_ptr<const Keyring>& keyring, bool takes_strangers, const KeyLimits& keys) {
   const Credentials credentials = keyring->credentials();
   const auto made = std::make_shared<Context>();

@@ -23,10 +23,8 @@ struct KeyLimits {
   std::chrono::milliseconds age = std::chrono::minutes{10};
 };
 
-/// Shows `credentials` and asks for a certificate of the same authority; strangers who say that they come to join are
-/// let in where `takes_strangers`. Error{kBadInput} for credentials that are none.
-[[nodiscard]] WireMaker tls_wires(const Credentials& credentials, bool takes_strangers, const KeyLimits& keys = {});
-/// The same with what the keyring holds at each handshake.
+/// Shows what the keyring holds at each handshake, and asks for a certificate of the same authority. With
+/// `takes_strangers`, peers who say that they come to join are let in. Throws Error{kBadInput} for invalid credentials.
 [[nodiscard]] WireMaker tls_wires(const std::shared_ptr<const Keyring>& keyring, bool takes_strangers,
                                   const KeyLimits& keys = {});
 /// Of a process that has no certificate yet, and trusts who shows one of the authority with this fingerprint.

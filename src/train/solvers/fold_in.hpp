@@ -21,11 +21,9 @@ namespace concerto {
 
 /// fold_in_users at a cost that does not grow with the items: `met` has only those that the histories have, and is what
 /// their columns are rows of. `gram` is that of all `items`; for implicit objectives, else ignored. Squared loss only.
-[[nodiscard]] FactorTable fold_in_users(Backend& backend, const FactorTable& met, const CompressedRows& histories,
-                                        const Objective& objective, std::span<const double> gram, RowIndex items);
-/// The same, but each user is regularized towards their row of `prior` unless that is null.
+/// Each user is regularized towards their row of `prior` unless that is null.
 [[nodiscard]] FactorTable fold_in_users(Backend& backend, const FactorTable& met, const CompressedRows& histories,
                                         const Objective& objective, std::span<const double> gram, RowIndex items,
-                                        const FactorTable* prior);
+                                        const FactorTable* prior = nullptr);
 
 }  // namespace concerto

@@ -73,22 +73,4 @@ double Explanation::score() const noexcept {
   return std::accumulate(parts.begin(), parts.end(), base);
 }
 
-Explanation explain(const FactorTable& items, const Objective& objective, std::span<const RowIndex> history,
-                    std::span<const float> values, RowIndex item, ThreadPool& pool) {
-  return explain(items, objective, history, values, item, pool, {}, items.rows());
-}
-
-Explanation explain(const FactorTable& items, const Objective& objective, std::span<const RowIndex> history,
-                    std::span<const float> values, RowIndex item, ThreadPool& pool, std::span<const RowIndex> cold_rows,
-                    RowIndex trained_rows) {
-  CONCERTO_CHECK(values.empty() || values.size() == history.size(), "a value for each entry");
-  if (objective.nonnegative) {
-    throw Error(ErrorCode::kUnsupported, "the scores of non-negative ALS need a backend; use Recommender::explain",
-                "model.nonnegative");
-  }
-  const std::array<EntryIndex, 2> offsets{0, history.size()};
-  return solver_for(objective, items)
-      ->explain({&items, trained_rows, cold_rows}, {1, items.rows(), offsets, history, values}, {}, item, pool);
-}
-
 }  // namespace concerto

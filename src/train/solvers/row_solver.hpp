@@ -12,6 +12,7 @@
 #include <string>
 #include <vector>
 
+#include "base/thread_pool.hpp"
 #include "compute/host_table.hpp"
 #include "data/partition.hpp"
 #include "train/solvers/explain.hpp"

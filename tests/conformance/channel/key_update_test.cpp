@@ -60,8 +60,10 @@ std::array<int, 2> key_updates_under(const tls::KeyLimits& keys) {
                            nullptr};
     };
     const NetworkLimits limits{.handshake = kPatience};
-    tls::StreamNetwork server("job", tls::tls_wires(authority.issue(rank_identity(0)), false, keys), limits);
-    tls::StreamNetwork client("job", tls::tls_wires(authority.issue(rank_identity(1)), false, keys), limits);
+    tls::StreamNetwork server(
+        "job", tls::tls_wires(std::make_shared<Keyring>(authority.issue(rank_identity(0))), false, keys), limits);
+    tls::StreamNetwork client(
+        "job", tls::tls_wires(std::make_shared<Keyring>(authority.issue(rank_identity(1))), false, keys), limits);
     const auto listener = server.listen("127.0.0.1:0", [&](std::shared_ptr<Channel> channel) {
       accepted.add(std::move(channel));
       return events(0);

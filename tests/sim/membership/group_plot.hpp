@@ -5,7 +5,7 @@
 #include <optional>
 #include <vector>
 
-#include "legacy/failure_detector.hpp"
+#include "cluster/membership/heartbeat.hpp"
 
 namespace concerto::sim {
 

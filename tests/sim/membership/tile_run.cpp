@@ -27,7 +27,7 @@ class TileRun {
     options_.item_rounds = 1 + kRoundsInFlight * (1 + draw(2)) * (1 + draw(3));
     workers_.reserve(options_.ranks);
     for (options_.rank = 0; options_.rank < options_.ranks; ++options_.rank) {
-      workers_.emplace_back(options_).node.start(Tick{0});
+      workers_.emplace_back(options_).node.start();
     }
   }
 
@@ -45,7 +45,7 @@ class TileRun {
  private:
   enum class Stage : std::uint8_t { kFree, kSummed, kReceived, kSolved, kExchanged };
   struct Worker {
-    explicit Worker(const NodeOptions& options) : node(options, 1, Tick{0}) {}
+    explicit Worker(const NodeOptions& options) : node(options, 1) {}
     Node node;
     std::deque<std::function<void()>> lane;
     std::deque<std::function<void()>> exchanges;

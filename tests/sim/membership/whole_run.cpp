@@ -207,7 +207,9 @@ void WholeRun::begin_mishap() {
       break;
     case Mishap::kStepFails:
       if (is_at(victim, Activity::kTraining)) {
-        turn(victim, [=](AsynchronousNode& node, AsynchronousEffects&) { node.judge().failed("it diverged", victim); });
+        turn(victim, [=](AsynchronousNode& node, AsynchronousEffects&) {
+          node.judge().decide({{FailureKind::kAborted, "it diverged"}, victim});
+        });
       } else {
         give_up(victim, {{FailureKind::kAborted, "it diverged"}, victim});
       }
@@ -296,9 +298,7 @@ void WholeRun::act(Rank r, const NodeEvent& event) {
     const Tick takes = script_.step / 2 + draw(0, static_cast<int>(script_.step.count()));
     later(takes, [this, r] { turn(r, &AsynchronousNode::step_finished); });
   }
-  for (const Effect& effect : effects.run) {
-    if (const auto* failure = std::get_if<FailRun>(&effect)) give_up(r, *failure);
-  }
+  if (effects.failure) give_up(r, *effects.failure);
 }
 
 void WholeRun::connect(Rank lower, Rank higher) {
@@ -382,12 +382,11 @@ void WholeRun::send(Rank from, const ReplicaEffect& effect, const ReplicaEffects
 
 void WholeRun::begin_ending(Rank r) {
   for (Rank peer = 0; peer < plot_.ranks; ++peer) disconnect(r, peer);
-  // As in the program, this node keeps the default options of its judge, which gets neither evidence nor ticks.
   NodeOptions options;
   options.rank = r;
   options.ranks = plot_.ranks;
-  workers_[r].ending = std::make_unique<Node>(options, 1, now_);
-  resume(r, [&](Node& node) { node.start_at_end(std::max(workers_[r].training->sweep(), 1U), now_); });
+  workers_[r].ending = std::make_unique<Node>(options, 1);
+  resume(r, [&](Node& node) { node.start_at_end(std::max(workers_[r].training->sweep(), 1U)); });
 }
 
 /// Gives the synchronous node one event and performs the effects.
@@ -424,7 +423,7 @@ void WholeRun::perform(Rank r, const Effect& effect) {
   } else if (std::holds_alternative<FinishRun>(effect)) {
     advance(r);
   } else {
-    history_.require(std::holds_alternative<PublishHeartbeat>(effect), "the end of a run asks for an unexpected step");
+    history_.require(false, "the end of a run asks for an unexpected step");
   }
 }
 

@@ -27,8 +27,6 @@ void draw_whole_run_nodes(Random& random, WholeRunPlot& plot) {
   node.is_adding = random.below(2) == 0;
   node.epochs = static_cast<SweepClock>(1 + random.below(4));
   node.levels.fill(random.below(2) == 0 ? TableLevel{Level::kEventual, 0} : TableLevel{Level::kBounded, 1});
-  node.judge.limits.heartbeat_every = DetectorTimes(plot.group.limits).beat_every;
-  node.judge.judges_others = false;
   node.judge.connect_within = kConnectWithin;
   node.judge.retry_for = Tick{3'000};
   node.replicator.ranks = ranks;

@@ -92,7 +92,6 @@ void Oracle::stable(const std::string& who, BlockId block, Rank writer, const Fr
 void Oracle::copies_left(BlockId block, const std::vector<const Contents*>& copies) {
   const SweepClock seen = seen_[block];
   if (seen > 0 && std::ranges::none_of(copies, [&](const Contents* copy) { return copy->sweep >= seen; })) {
-    if (keeps_seen_) fail(fmt::format("nobody has block {} as of sweep {} any more, nor any disk", block, seen));
     has_lost_ = true;
   }
   for (auto it = stable_.lower_bound({block, 0, 0}); it != stable_.end() && std::get<0>(it->first) == block; ++it) {
@@ -103,10 +102,6 @@ void Oracle::copies_left(BlockId block, const std::vector<const Contents*>& copi
       if (part != nullptr) highest = std::max(highest, part->last);
     }
     if (highest >= it->second) continue;
-    if (keeps_stable_) {
-      fail(fmt::format("delta {} of rank {} ({}) to block {} was stable, and neither a rank nor a disk has it any more",
-                       it->second, writer, incarnation, block));
-    }
     std::uint64_t& lost = lost_[it->first];
     lost = std::max(lost, it->second);
     it->second = highest;

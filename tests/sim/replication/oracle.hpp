@@ -3,11 +3,10 @@
 //
 //   equal versions have equal bytes, everywhere and always; versions held by a process never go back
 //   a delta's number and bytes never change; each is merged at most once, in order, without gaps
-//   what is reported stable is with the successor, and on the owner's disk if it has one; each new owner begins with
-//   it; at the end it is in all, exactly once own writes are seen, exactly once, by every step strong: a step reads
-//   what the serial schedule shows it; bounded: no block lags by more than max_lag what the disks keep of all that was
-//   stable is there again after the loss of all ranks at once a block that waits to be sent is sent within one round of
-//   the queue
+//   what is reported stable is with the successor; each new owner begins with it; at the end it is in all, exactly once
+//   own writes are seen, exactly once, by every step
+//   strong: a step reads what the serial schedule shows it; bounded: no block lags by more than max_lag
+//   a block that waits to be sent is sent within one round of the queue
 // Losing more than one rank at a time may lose what is stable; the oracle then knows from the copies that are left what
 // may be missing, and no more may be.
 #pragma once
@@ -50,12 +49,6 @@ class Oracle {
   /// The copies of a block that members still have: what is stable and in none of them has been lost. Called at each
   /// change of members.
   void copies_left(BlockId block, const std::vector<const Contents*>& copies);
-  /// All ranks have disks and none is lost, nor a rank for good: nothing that was stable may ever be. `seen`: nor what
-  /// others have seen.
-  void expect_all_kept(bool seen) {
-    keeps_stable_ = true;
-    keeps_seen_ = seen;
-  }
   /// An owner tells a writer that its delta is stable; `copy` is what `holder`, which is to have it, holds, null where
   /// there is none.
   void promised(const std::string& who, BlockId block, Rank writer, const FrontierEntry& delta, const char* holder,
@@ -83,8 +76,6 @@ class Oracle {
   std::map<WriterKey, std::uint64_t> lost_;  ///< deltas up to this may be missing
   std::map<BlockId, SweepClock> seen_;
   bool has_lost_ = false;
-  bool keeps_stable_ = false;
-  bool keeps_seen_ = false;
 };
 
 }  // namespace concerto::sim

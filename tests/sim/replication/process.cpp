@@ -71,7 +71,7 @@ void Simulation::perform(Process& p, const ReplicaEffect& effect, const ReplicaE
                     static_cast<int>(effect.kind), b, effect.message.version.term, effect.message.version.serial,
                     effect.message.writer.incarnation, effect.message.writer.sequence, effect.message.writer.clock));
   }
-  const bool changes_state = effect.kind != ReplicaEffectKind::kSend && effect.kind != ReplicaEffectKind::kStore;
+  const bool changes_state = effect.kind != ReplicaEffectKind::kSend;
   if (p.training && changes_state) {
     const auto payload = wire != nullptr ? std::span<const std::byte>(wire->payload) : std::span<const std::byte>{};
     if (!p.training->trainer().perform(effect, payload)) {
@@ -81,9 +81,6 @@ void Simulation::perform(Process& p, const ReplicaEffect& effect, const ReplicaE
   switch (effect.kind) {
     case ReplicaEffectKind::kSend:
       send(p, effect, all);
-      break;
-    case ReplicaEffectKind::kStore:
-      store(p, effect, all);
       break;
     case ReplicaEffectKind::kInstall:
       p.unpublished.erase(b);
@@ -182,8 +179,6 @@ void Simulation::send(Process& p, const ReplicaEffect& effect, const ReplicaEffe
   }
   switch (effect.message.kind) {
     case ReplicaMessageKind::kPut:
-      check_is_stored_first(p, effect.message);
-      [[fallthrough]];
     case ReplicaMessageKind::kState: {
       check_is_held(p, b);
       const auto* first = all.frontiers.data() + effect.frontier;
@@ -233,16 +228,10 @@ void Simulation::check_promise(Process& p, const ReplicaMessage& message, Rank p
     if (best == nullptr || (part != nullptr && part->last >= delta.sequence)) best = &contents;
   }
   oracle_.promised(p.name(), message.block, peer, delta, "the successor", best);
-  if (!p.has_disk) return;
-  const Contents nothing;
-  const DiskRecord* durable = disks_[p.rank]->durable(message.block);
-  oracle_.promised(p.name(), message.block, peer, delta, "its disk",
-                   durable == nullptr ? &nothing : &durable->contents);
 }
 
 void Simulation::fell_behind(Process& p, BlockId block) {
-  if (!p.node.replicator().owns(block)) return;                     // it is being handed over
-  if (p.has_disk && is_strong(scenario_)) p.forget_waiting(block);  // it waits for the disk, not for its turn
+  if (!p.node.replicator().owns(block)) return;  // it is being handed over
   for (Rank r = 0; r < scenario_.ranks; ++r) {
     const bool is_holder = blocks_[block].is_read_by_all || p.record.places[block].is_backup(r);
     if (r != p.rank && p.record.has(r) && is_holder) p.behind_since.try_emplace({r, block}, p.sent[r]);

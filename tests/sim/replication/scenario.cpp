@@ -15,12 +15,10 @@ namespace concerto::sim {
 namespace {
 
 constexpr std::array<const char*, kFaultKinds> kFaultNames{
-    "cut",        "frame",   "replay", "partition", "one-way",     "slow-link", "pause", "slow-rank",
-    "ticks",      "restart", "remove", "expel",     "late-record", "damage",    "crash", "power-loss",
-    "disk-fails", "join",    "leave",  "flap",      "store-down",  "disk-full", "lease"};
-/// Of clusters without disks.
-constexpr auto kCommonFaults = static_cast<std::uint64_t>(FaultKind::kCrash);
-constexpr auto kDiskFaults = static_cast<std::uint64_t>(FaultKind::kJoin) - kCommonFaults;
+    "cut",    "frame", "replay",      "partition", "one-way", "slow-link", "pause", "slow-rank",  "ticks", "restart",
+    "remove", "expel", "late-record", "damage",    "join",    "leave",     "flap",  "store-down", "crash", "lease"};
+/// Of clusters without founders.
+constexpr auto kCommonFaults = static_cast<std::uint64_t>(FaultKind::kJoin);
 constexpr std::array<const char*, 3> kLevelNames{"strong", "bounded", "eventual"};
 
 bool kills(FaultKind kind) {
@@ -45,35 +43,16 @@ Fault draw_fault(Random& random, const Scenario& s, Ticks horizon, FaultKind kin
   return fault;
 }
 
-/// By a stream of their own: clusters without disks are what they are without this.
-void draw_disks(Scenario& s, Ticks horizon) {
-  Random random(s.seed, 4);
-  if (random.below(2) == 0) return;
-  const bool all_have = random.below(3) > 0;
-  const Ticks slowest = random.below(4) == 0 ? 1'000 : 60;
-  for (Rank r = 0; r < s.ranks; ++r) {
-    const RankDisk disk{r, 1 + random.below(slowest), 1 + random.below(slowest)};
-    if (all_have || random.below(3) > 0) s.disks.push_back(disk);
-  }
-  const bool has_damage = std::ranges::any_of(s.faults, [](const Fault& f) { return f.kind == FaultKind::kDamage; });
-  for (std::uint64_t i = random.below(4); i > 0 && !has_damage; --i) {
-    const auto kind = static_cast<FaultKind>(kCommonFaults + random.below(kDiskFaults));
-    s.faults.push_back(draw_fault(random, s, horizon, kind));
-  }
-  std::ranges::stable_sort(s.faults, {}, &Fault::at);
-}
-
-/// Likewise. Most are set up as the program is: without disks.
+/// Joins and leaves come from a random stream of their own.
 void draw_members(Scenario& s, Ticks horizon) {
   Random random(s.seed, 5);
   const bool has_damage = std::ranges::any_of(s.faults, [](const Fault& f) { return f.kind == FaultKind::kDamage; });
   if (has_damage || random.below(2) == 0) return;
   s.founders = static_cast<Rank>(s.ranks - random.below(std::min<Rank>(s.ranks, 3)));
   s.replicas = random.below(2) == 0 ? 2 : static_cast<std::uint32_t>(1 + random.below(4));
-  if (random.below(4) > 0) s.disks.clear();
   for (Rank r = s.founders; r < s.ranks; ++r) s.faults.push_back({FaultKind::kJoin, random.below(horizon), 0, r, 0, 0});
   constexpr std::array kKinds{FaultKind::kJoin,   FaultKind::kLeave, FaultKind::kLeave,     FaultKind::kRestart,
-                              FaultKind::kRemove, FaultKind::kFlap,  FaultKind::kStoreDown, FaultKind::kDiskFull};
+                              FaultKind::kRemove, FaultKind::kFlap,  FaultKind::kStoreDown, FaultKind::kCrash};
   for (std::uint64_t i = 1 + random.below(5); i > 0; --i) {
     const FaultKind kind = kKinds[random.below(kKinds.size())];
     Fault fault = draw_fault(random, s, 2 * horizon, kind);
@@ -129,7 +108,6 @@ Scenario draw_scenario(std::uint64_t seed) {
   if (random.below(5) == 0) {
     s.change = {random.below(horizon), static_cast<Side>(random.below(2)), draw_level(random, s.is_adding)};
   }
-  draw_disks(s, horizon);
   draw_members(s, horizon);
   return s;
 }
@@ -151,7 +129,6 @@ std::string to_text(const Scenario& s) {
     text += fmt::format("change {} {} {} {}\n", s.change->at, kTables[static_cast<std::size_t>(s.change->table)],
                         kLevelNames[static_cast<std::size_t>(s.change->level.level)], s.change->level.max_lag);
   }
-  for (const RankDisk& disk : s.disks) text += fmt::format("disk {} {} {}\n", disk.rank, disk.write, disk.sync);
   for (const Fault& f : s.faults) {
     text += fmt::format("fault {} {} {} {} {} {}\n", name_of(f.kind), f.at, f.lasts, f.a, f.b, f.amount);
   }
@@ -227,9 +204,6 @@ Scenario parse_scenario(const std::string& text, const std::string& name) {
       change.table = table();
       change.level = level();
       s.change = change;
-    } else if (key == "disk") {
-      RankDisk& disk = s.disks.emplace_back();
-      words >> disk.rank >> disk.write >> disk.sync;
     } else if (key == "fault") {
       Fault f;
       std::string word;
@@ -248,9 +222,7 @@ Scenario parse_scenario(const std::string& text, const std::string& name) {
                         s.delay_most >= s.delay_least && s.founders <= s.ranks && s.replicas > 0;
   const bool has_ranks =
       std::ranges::all_of(s.faults, [&](const Fault& f) { return f.a < s.ranks && f.b < s.ranks && f.a != f.b; });
-  const bool has_disks =
-      std::ranges::all_of(s.disks, [&](const RankDisk& d) { return d.rank < s.ranks && d.write > 0 && d.sync > 0; });
-  if (!is_sound || !has_ranks || !has_disks) throw Error(ErrorCode::kBadInput, "values out of range", name);
+  if (!is_sound || !has_ranks) throw Error(ErrorCode::kBadInput, "values out of range", name);
   return s;
 }
 

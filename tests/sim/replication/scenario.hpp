@@ -24,21 +24,17 @@ enum class FaultKind : std::uint8_t {
   kPause,       ///< `a` does nothing for `lasts`
   kSlowRank,    ///< steps of `a` take `amount` times as long for `lasts`
   kTicks,       ///< the clock of `a` jumps: `amount` ticks at once
-  kRestart,     ///< `a` dies and comes back after `lasts` as another incarnation, with nothing: its disk is lost too
+  kRestart,     ///< `a` dies and comes back after `lasts` as another incarnation, with nothing
   kRemove,      ///< `a` dies, and its blocks go to others after `lasts`
   kExpel,       ///< `a` is taken for dead while it lives and works on; it hears so after `lasts`
   kLateRecord,  ///< `a` reads records `lasts` late
   kDamage,      ///< bytes of a replica at `a` change
-  // Where there are disks.
-  kCrash,      ///< `a` dies, or was dead, and comes back after `lasts` with what its disk kept
-  kPowerLoss,  ///< the same of all ranks at once
-  kDiskFails,  ///< the disk of `a` takes nothing more
   // Where there are founders.
   kJoin,       ///< `a` comes with nothing, unless it is a member
   kLeave,      ///< `a` is asked to hand over and go
   kFlap,       ///< the connection of `a` and `b` ends 4 times `amount` times within `lasts`
   kStoreDown,  ///< for `lasts` no record is read, and ranks pause; then they read the newest alone
-  kDiskFull,   ///< what is being written to the disk of `a` is torn or lost, and it takes nothing more
+  kCrash,      ///< like kRestart, but no record leaves `a` out before it comes back
   kLease,      ///< blocks from `b` on, with `amount` between them, go to `a`
   kCount
 };
@@ -51,13 +47,6 @@ struct Fault {
   Rank a = 0;
   Rank b = 0;
   std::uint32_t amount = 0;
-};
-
-/// A rank's disk, and how long a write and the sync after it take at most.
-struct RankDisk {
-  Rank rank = 0;
-  Ticks write = 1;
-  Ticks sync = 1;
 };
 
 struct LevelChangeAt {
@@ -85,7 +74,6 @@ struct Scenario {
   Ticks step = 50;
   Ticks pace = 1;       ///< steps, faults and ticks take so much longer, delays do not: 1 makes links the bottleneck
   bool trains = false;  ///< a real model too
-  std::vector<RankDisk> disks;
   std::vector<Fault> faults;
   std::optional<LevelChangeAt> change;
 };

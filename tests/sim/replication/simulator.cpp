@@ -18,11 +18,6 @@ constexpr Ticks kQuiet = 4'000;
 /// What a cluster may take after its last fault, for each step that the work has if one rank did it all.
 constexpr Ticks kPatience = 400;
 
-bool loses_copies(const Fault& fault) {
-  return fault.kind == FaultKind::kRestart || fault.kind == FaultKind::kRemove || fault.kind == FaultKind::kExpel ||
-         fault.kind == FaultKind::kDiskFails;
-}
-
 }  // namespace
 
 Simulation::Simulation(const Scenario& scenario, bool trace)
@@ -34,8 +29,6 @@ Simulation::Simulation(const Scenario& scenario, bool trace)
         {is_item ? Side::kItems : Side::kUsers, 100, scenario.is_adding && is_item, is_item || !scenario.is_adding});
     placed_.push_back({b + 1, static_cast<double>(1 + weights.below(4))});
   }
-  disks_.resize(scenario.ranks);
-  for (const RankDisk& disk : scenario.disks) disks_[disk.rank].emplace(disk, blocks_.size());
   if (scenario.trains) training_.emplace(scenario, blocks_, placed_);
   record_ = first_membership(placed_, std::vector<Incarnation>(scenario.ranks, 1));
   if (is_elastic()) {
@@ -44,8 +37,6 @@ Simulation::Simulation(const Scenario& scenario, bool trace)
     tables_ = placed_tables(placed_, blocks_, scenario.replicas);
     record_ = balanced_membership(tables_, founders_);
     if (scenario.is_partitioned) first_places_ = record_.places;
-  } else if (scenario.disks.size() == scenario.ranks && std::ranges::none_of(scenario.faults, loses_copies)) {
-    oracle_.expect_all_kept(is_strong(scenario));
   }
 }
 
@@ -84,9 +75,7 @@ std::shared_ptr<Process> Simulation::living(Rank rank) const {
 
 void Simulation::start_process(Rank rank, Incarnation incarnation) {
   AsynchronousOptions options;
-  options.replicator = {
-      rank,     scenario_.ranks, incarnation, std::uint64_t{100} * scenario_.window_blocks, disks_[rank].has_value(),
-      founders_};
+  options.replicator = {rank, scenario_.ranks, incarnation, std::uint64_t{100} * scenario_.window_blocks, founders_};
   options.replicator.first_places = first_places_;
   options.levels = scenario_.levels;
   options.is_adding = scenario_.is_adding;
@@ -111,20 +100,13 @@ void Simulation::start_process(Rank rank, Incarnation incarnation) {
   lives_[{rank, incarnation}] = process;
   const Contents initial;
   for (BlockId b = 0; b < blocks_.size(); ++b) oracle_.held(process->name(), b, {}, Version{1, 0}, initial);
-  process->has_disk = disks_[rank].has_value();
-  if (process->has_disk) disks_[rank]->has_failed = false;
-  restore(*process);
   // What the store says of levels.
   if (scenario_.change && hold_at_ > 0) {
     if (has_changed_) {
       act(process, nullptr, [&](AsynchronousEffects& out) { process->node.change_setting(change_, out); });
     } else {
-      const SweepClock begun = process->node.hold_before(hold_at_);
-      if (begun < hold_at_) {
-        holding_.insert({rank, incarnation});
-      } else {
-        hold_later(begun + 1);  // an earlier life had begun that sweep, and the disk knows
-      }
+      (void)process->node.hold_before(hold_at_);
+      holding_.insert({rank, incarnation});
     }
   }
   connect_all(rank);
@@ -170,13 +152,7 @@ void Simulation::look_at_copies(BlockId b) {
   std::vector<const Contents*> copies;
   for (Rank r = 0; r < scenario_.ranks; ++r) {
     const auto process = living(r);
-    if (process && record_.members[r] == process->incarnation) {
-      copies.push_back(&process->state[b]);
-    } else if (!process && record_.has(r) && disks_[r]) {
-      // It may come back with that.
-      const DiskRecord* record = disks_[r]->newest(b);
-      if (record != nullptr) copies.push_back(&record->contents);
-    }
+    if (process && record_.members[r] == process->incarnation) copies.push_back(&process->state[b]);
   }
   oracle_.copies_left(b, copies);
 }
@@ -187,7 +163,6 @@ void Simulation::kill(Rank rank) {
   log(fmt::format("{} dies", process->name()));
   process->is_alive = false;
   process->inbox.clear();
-  if (disks_[rank]) disks_[rank]->crash(random_);
   look_at_copies();
   for (Rank other = 0; other < scenario_.ranks; ++other) {
     if (other != rank) cut(rank, other, false);
@@ -262,7 +237,6 @@ void Simulation::begin(const Fault& fault) {
       break;
     case FaultKind::kRestart:
       if (!process) break;
-      if (disks_[fault.a]) disks_[fault.a]->clear();
       kill(fault.a);
       if (is_elastic()) return_after(fault.lasts / 2, fault.a, false);
       return_after(fault.lasts, fault.a, true);
@@ -294,17 +268,6 @@ void Simulation::begin(const Fault& fault) {
       process->state[b].is_damaged = true;
       break;
     }
-    case FaultKind::kCrash:
-      kill(fault.a);
-      return_after(fault.lasts, fault.a, true);
-      break;
-    case FaultKind::kPowerLoss:
-      for (Rank r = 0; r < scenario_.ranks; ++r) kill(r);
-      for (Rank r = 0; r < scenario_.ranks; ++r) return_after(fault.lasts + draw(0, 200 * scenario_.pace), r, true);
-      break;
-    case FaultKind::kDiskFails:
-      fail_disk(fault.a);
-      break;
     case FaultKind::kJoin:
       if (!record_.has(fault.a)) return_after(0, fault.a, true);
       break;
@@ -319,9 +282,9 @@ void Simulation::begin(const Fault& fault) {
     case FaultKind::kStoreDown:
       take_store_down(fault.lasts);
       break;
-    case FaultKind::kDiskFull:
-      if (disks_[fault.a] && process) disks_[fault.a]->crash(random_);
-      fail_disk(fault.a);
+    case FaultKind::kCrash:
+      kill(fault.a);
+      return_after(fault.lasts, fault.a, true);
       break;
     case FaultKind::kLease:
       lease_blocks(fault);
@@ -441,11 +404,6 @@ void Simulation::check_end() {
         oracle_.fail(fmt::format("{} says that it holds another version of block {} than it does", p->name(), b));
       }
       oracle_.ended(p->name(), b, p->state[b]);
-      if (!p->has_disk || !p->node.replicator().owns(b) || p->held[b] == Version{1, 0}) continue;
-      const DiskRecord* durable = disks_[p->rank]->durable(b);
-      if (durable == nullptr || durable->version != p->held[b]) {
-        oracle_.fail(fmt::format("the run has ended, and the disk of {} has not got its block {}", p->name(), b));
-      }
     }
   }
   if (training_ && !oracle_.violation()) check_model(members);
@@ -519,7 +477,6 @@ SimulationResult Simulation::run() {
     }
     next.what();
     ++result_.events;
-    // A loss of power may still end a life that began during it: then all is not over yet.
     if (now_ <= faults_end) continue;
     if (!is_over()) {
       quiet_from = 0;
@@ -562,16 +519,10 @@ Scenario shrink(const Scenario& scenario, bool (*is_failing)(const Scenario&)) {
       if (less.*member <= least) return;
       --(less.*member);
       less.founders = std::min(less.founders, less.ranks);
-      std::erase_if(less.disks, [&](const RankDisk& disk) { return disk.rank >= less.ranks; });
       const bool is_in_reach =
           std::ranges::all_of(less.faults, [&](const Fault& f) { return f.a < less.ranks && f.b < less.ranks; });
       if (is_in_reach) is_smaller |= try_it(less);
     };
-    for (std::size_t i = best.disks.size(); i-- > 0;) {
-      Scenario less = best;
-      less.disks.erase(less.disks.begin() + static_cast<std::ptrdiff_t>(i));
-      is_smaller |= try_it(less);
-    }
     reduce(&Scenario::ranks, Rank{2});
     reduce(&Scenario::items, 1U);
     reduce(&Scenario::users, 1U);

@@ -2,7 +2,6 @@
 //   simulator.cpp  time, faults, the launcher and its records, the end
 //   network.cpp    connections
 //   process.cpp    the effects of a node on its memory, and what the oracle is told
-//   disk.cpp       what nodes store and find again
 //   elastic.cpp    joining, leaving and hand-over
 #pragma once
 
@@ -19,7 +18,6 @@
 #include "base/random/rng.hpp"
 #include "cluster/async/protocol/asynchronous.hpp"
 #include "sim/replication/contents.hpp"
-#include "sim/replication/disk.hpp"
 #include "sim/replication/oracle.hpp"
 #include "sim/replication/simulator.hpp"
 #include "sim/replication/training.hpp"
@@ -70,7 +68,6 @@ struct Process {
   std::uint64_t departed_under = 0;  ///< which record
   bool lacks_lease = false;
   bool is_alive = true;
-  bool has_disk = false;
   Ticks paused_until = 0;
   Ticks slow_until = 0;
   std::uint32_t slow_factor = 1;
@@ -173,13 +170,6 @@ class Simulation {
   void transmit(Process& from, Rank to, Wire wire);
   void deliver(Rank to, std::uint64_t number, const std::shared_ptr<const Wire>& wire);
 
-  // disk.cpp
-  void store(Process& p, const ReplicaEffect& effect, const ReplicaEffects& all);
-  /// What the rank's disk holds becomes what the process does, before it does anything.
-  void restore(Process& p);
-  void fail_disk(Rank rank);
-  void check_is_stored_first(const Process& p, const ReplicaMessage& put);
-
   // process.cpp
   /// Gives the node an event and performs what comes out. `wire`: the message that is being received.
   void act(const std::shared_ptr<Process>& process, const Wire* wire,
@@ -208,7 +198,6 @@ class Simulation {
   std::vector<PlacedBlock> placed_;
   std::vector<std::shared_ptr<Process>> processes_;  ///< by rank: the last life
   std::map<std::pair<Rank, Incarnation>, std::shared_ptr<Process>> lives_;
-  std::vector<std::optional<Disk>> disks_;  ///< by rank
   std::map<std::pair<Rank, Rank>, Connection> connections_;
   std::map<std::pair<Rank, Rank>, Direction> directions_;
   Membership record_;

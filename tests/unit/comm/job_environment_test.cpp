@@ -115,9 +115,7 @@ TEST(JobEnvironment, StoresAreAddresses) {
 
 TEST(JobEnvironment, CredentialsAreAFileOrADescriptor) {
   JobEnvironment job = example();
-  EXPECT_EQ(credentials_descriptor(job), 3);
   job.credentials = "/run/secret";
-  EXPECT_EQ(credentials_descriptor(job), std::nullopt);
   EXPECT_EQ(parse_job_environment(format_job_environment(job)), job);
   for (const char* credentials : {"fd:", "fd:2", "fd:-3", "fd:99999999999", "relative/path", "fd:3x"}) {
     EXPECT_THAT(error_with("CONCERTO_CREDENTIALS", credentials), StartsWith("CONCERTO_CREDENTIALS: ")) << credentials;

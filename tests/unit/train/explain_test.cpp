@@ -8,6 +8,7 @@
 #include "compute/backends.hpp"
 #include "small_data.hpp"
 #include "train/solvers/fold_in.hpp"
+#include "train/solvers/row_solver.hpp"
 
 namespace concerto {
 namespace {
@@ -34,7 +35,12 @@ TEST(Explain, PartsAddUpToTheScoreAfterFoldingIn) {
       const auto history = histories.view().row_columns(user);
       if (history.empty()) continue;
       const RowIndex item = 29 - user;
-      const Explanation explanation = explain(items, objective, history, histories.view().row_values(user), item, pool);
+      const std::array<EntryIndex, 2> offsets{0, history.size()};
+      const CompressedRows row{1, items.rows(), offsets, history, histories.view().row_values(user)};
+      TrainOptions options;
+      options.objective = objective;
+      options.rank = items.rank();
+      const Explanation explanation = make_row_solver(options)->explain({&items, items.rows()}, row, {}, item, pool);
       ASSERT_EQ(explanation.parts.size(), history.size());
       double score = objective.mean + users.bias(user) + items.bias(item);
       for (std::uint32_t c = 0; c < items.rank(); ++c) score += double{users.row(user)[c]} * items.row(item)[c];

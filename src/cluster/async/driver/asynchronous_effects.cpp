@@ -7,7 +7,6 @@
 #include <fmt/format.h>
 
 #include "cluster/async/driver/asynchronous_loop.hpp"
-#include "train/salvage.hpp"
 
 namespace concerto {
 namespace {
@@ -37,9 +36,7 @@ void AsynchronousLoop::perform_event(const std::function<void(AsynchronousEffect
     }
   }
   for (const auto& [peer, message] : out.sends) post(peer, mesh_type::kRun, encode_run_message(message));
-  for (const Effect& effect : out.run) {
-    if (const auto* failure = std::get_if<FailRun>(&effect)) outcome_.failure = *failure;
-  }
+  if (out.failure) outcome_.failure = out.failure;
   meter_.set_blocked(node_.phase() == RunPhase::kTraining && node_.waits_for().has_value());
   if (out.step) next_step_ = std::move(out.step);
   start_next_task();
@@ -75,7 +72,7 @@ void AsynchronousLoop::perform(const ReplicaEffect& effect, const ParsedReplicaM
       }
       break;
     case ReplicaEffectKind::kDamaged:
-      fail(fmt::format("{}: block {} on rank {} does not match the version that rank {} published", kCopiesDiffer,
+      fail(fmt::format("copies differ: block {} on rank {} does not match the version that rank {} published",
                        effect.block, effect.peer, self_),
            effect.peer, ErrorReason::kReplicasDiffer);
       break;

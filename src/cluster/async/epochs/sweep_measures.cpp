@@ -187,10 +187,6 @@ void SweepMeasures::copy_factors(const InspectedTables& tables, EpochFactors& to
   to.items[0] = run_of_rows(*tables.host[kOfItems], {0, tables.host[kOfItems]->rows()});
 }
 
-std::vector<std::byte> SweepMeasures::measure(std::span<const BlockId> users, bool evaluates, EpochFactors* copy) {
-  return measure(users, evaluates, copy, setup_.options.epochs);
-}
-
 std::vector<std::byte> SweepMeasures::measure(std::span<const BlockId> users, bool evaluates, EpochFactors* copy,
                                               std::uint32_t epoch) {
   const auto began = std::chrono::steady_clock::now();

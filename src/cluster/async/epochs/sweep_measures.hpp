@@ -47,9 +47,7 @@ class SweepMeasures {
   ///
   /// Takes one pass over the users' interactions. Their held-out interactions are loaded if the share differs from the
   /// previous one. Throws Error{kCorrupt} if the stored interactions are damaged.
-  [[nodiscard]] std::vector<std::byte> measure(std::span<const BlockId> users, bool evaluates, EpochFactors* copy);
-  /// Works like the other overload, but computes the softmax loss with the temperature of `epoch` instead of the last
-  /// epoch's.
+  /// The softmax loss is computed with the temperature of `epoch`.
   [[nodiscard]] std::vector<std::byte> measure(std::span<const BlockId> users, bool evaluates, EpochFactors* copy,
                                                std::uint32_t epoch);
   /// Frees the cached interactions.

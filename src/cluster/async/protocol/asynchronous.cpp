@@ -73,9 +73,7 @@ bool AsynchronousNode::received(Rank peer, const ReplicaMessage& message, std::s
   if (has_state && message.block < blocks_.size() && message.version.term != replicator_.version(message.block).term) {
     waits_for_.reset();
   }
-  ++progress_;
   heard_at_ = seconds_;
-  judge_.exchanged(peer);
   const bool is_sound = replicator_.received(peer, message, frontier, out.replica);
   go_on(out);
   return is_sound;
@@ -109,7 +107,6 @@ void AsynchronousNode::step_finished(AsynchronousEffects& out) {
   CONCERTO_CHECK(running_.has_value(), "a step finished that was not begun");
   CONCERTO_CHECK(replicator_.has_lease(), "results wait for the lease");
   const BlockStep step = *std::exchange(running_, std::nullopt);
-  ++progress_;
   if (options_.has_deadlines) count_overrun(step);
   const SweepClock written_before = options_.is_adding ? written_to_all() : 0;
   for (const BlockId b : step.blocks) {
@@ -131,16 +128,6 @@ void AsynchronousNode::digest_compared(Rank peer, BlockId block, const Version& 
   replicator_.digest_compared(peer, block, version, is_equal, out.replica);
 }
 
-void AsynchronousNode::stored(BlockId block, const Version& version, AsynchronousEffects& out) {
-  replicator_.stored(block, version, out.replica);
-  go_on(out);
-}
-
-void AsynchronousNode::disk_failed(AsynchronousEffects& out) {
-  replicator_.disk_failed(out.replica);
-  go_on(out);
-}
-
 void AsynchronousNode::tick(AsynchronousEffects& out) {
   replicator_.compare_digests(kComparedATick, out.replica);
   go_on(out);
@@ -149,30 +136,15 @@ void AsynchronousNode::tick(AsynchronousEffects& out) {
 void AsynchronousNode::end_training(AsynchronousEffects& out) {
   if (!judge_.has_met_all()) return judge_.stopped("stopped before all workers were connected; nothing was saved");
   is_asked_to_end_ = true;
-  judge_.hurry();
   if (phase_ != RunPhase::kTraining || record_.epoch == 0) return;
   report(out);
   go_on(out);
 }
 
-Heartbeat AsynchronousNode::heartbeat() const noexcept {
-  return {options_.replicator.incarnation, sweep_, 0, progress_, is_working()};
-}
-
 void AsynchronousNode::watch(Tick now, AsynchronousEffects& out) {
   if (is_over_) return;
-  is_over_ = judge_.watch(
-      now, heartbeat(), [this] { return place(); }, out.run);
-}
-
-void AsynchronousNode::meeting_failed(const Failure& failure, const std::vector<Rank>& suspects, Tick now,
-                                      AsynchronousEffects& out) {
-  judge_.collective_failed(failure, suspects, place(), now, out.run);
-}
-
-void AsynchronousNode::met_at_end(AsynchronousEffects& out) {
-  if (std::exchange(is_over_, true)) return;
-  out.run.emplace_back(FinishRun{begun_});
+  out.failure = judge_.verdict(now);
+  is_over_ = out.failure.has_value();
 }
 
 void AsynchronousNode::go_on(AsynchronousEffects& out) {

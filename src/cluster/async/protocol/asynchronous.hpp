@@ -124,27 +124,21 @@ struct AsynchronousEffects {
     RunMessage message;
   };
   std::vector<Send> sends;
-  std::optional<BlockStep> step;  ///< begin it, on what steps may read now
-  bool is_finished = false;       ///< training has ended, here as everywhere: meet the others, who may still ask
-  std::vector<Effect> run;        ///< heartbeats, and how the run ends: of watch() and met_at_end()
+  std::optional<BlockStep> step;   ///< begin it, on what steps may read now
+  bool is_finished = false;        ///< training has ended, here as everywhere: meet the others, who may still ask
+  std::optional<FailRun> failure;  ///< from watch()
   void clear() noexcept {
     replica.clear();
     sends.clear();
     step.reset();
     is_finished = false;
-    run.clear();
+    failure.reset();
   }
 };
 
 class AsynchronousNode {
  public:
   AsynchronousNode(AsynchronousOptions options, std::span<const ReplicatedBlock> blocks, Tick now = Tick{0});
-
-  /// As of the replicator.
-  [[nodiscard]] bool restored(BlockId block, const Version& version, SweepClock clock,
-                              std::span<const FrontierEntry> frontier) {
-    return replicator_.restored(block, version, clock, frontier);
-  }
 
   // -- events; what is to be done is appended to `out` --
   void membership(const Membership& record, AsynchronousEffects& out);
@@ -170,8 +164,6 @@ class AsynchronousNode {
   /// Without the lease no step or recovery begins, and none may be finished.
   void lease_changed(bool is_valid, AsynchronousEffects& out);
   void digest_compared(Rank peer, BlockId block, const Version& version, bool is_equal, AsynchronousEffects& out);
-  void stored(BlockId block, const Version& version, AsynchronousEffects& out);
-  void disk_failed(AsynchronousEffects& out);
   /// Regularly: compares some digests, and lets a coordinator see how far training is.
   void tick(AsynchronousEffects& out);
   /// Sets the time, from any steady clock. Call it before other events, at deadline(), and regularly.
@@ -180,14 +172,11 @@ class AsynchronousNode {
   void close_soon(AsynchronousEffects& out);
   /// Stop after what is done now, as when `epochs` were over. Before all are connected the run ends with nothing kept.
   void end_training(AsynchronousEffects& out);
-  /// For what is heard of the others and of the store. watch() acts on it.
+  /// Takes the failures of this worker and of its first connections. watch() acts on them.
   [[nodiscard]] FailureJudge& judge() noexcept { return judge_; }
-  /// After every event, and regularly, at least every heartbeat, where a lost rank ends the run. Without it members
-  /// come and go as records say.
+  /// Ends the run if the judge has a verdict. Call it after every event, and regularly.
   void watch(Tick now, AsynchronousEffects& out);
-  void meeting_failed(const Failure& failure, const std::vector<Rank>& suspects, Tick now, AsynchronousEffects& out);
-  void met_at_end(AsynchronousEffects& out);
-  /// Begins no sweep from `clock` on until change_level(). The highest sweep that was begun, by any rank as far as is
+  /// Begins no sweep from `clock` on until change_setting(). The highest sweep that was begun, by any rank as far as is
   /// known here: at or above `clock` it is too late, and nothing is held.
   [[nodiscard]] SweepClock hold_before(SweepClock clock);
   /// Holds before the first sweep, from `earliest` on, that nobody is known to have begun and that leaves this rank
@@ -195,8 +184,6 @@ class AsynchronousNode {
   [[nodiscard]] SweepClock hold_soon(SweepClock earliest);
   /// Every change of the run, in order. Ends a hold.
   void change_setting(const DialChange& change, AsynchronousEffects& out);
-  /// Likewise for one table from sweep `clock` on, with no sweep skipped.
-  void change_level(Side table, const TableLevel& level, SweepClock clock, AsynchronousEffects& out);
   void release(AsynchronousEffects& out);
 
   // -- what is so --
@@ -220,7 +207,6 @@ class AsynchronousNode {
   [[nodiscard]] bool was_stopped() const noexcept { return was_stopped_; }
   /// This rank's own count of the sweep of its last step: that step's clock, unless blocks have changed hands.
   [[nodiscard]] SweepClock sweep() const noexcept { return sweep_; }
-  [[nodiscard]] Heartbeat heartbeat() const noexcept;
   /// Where this rank is, in words: "training, users, sweep 5".
   [[nodiscard]] std::string place() const;
   /// In one line: "rank 2: training, users, sweep 5; waits for block 17 of rank 1 (at sweep 2, needs 3)".
@@ -379,7 +365,6 @@ class AsynchronousNode {
   double heard_at_ = 0.0;
   DialHistory history_;
   FailureJudge judge_;
-  std::uint64_t progress_ = 0;  ///< messages and steps
   bool is_asked_to_end_ = false;
   bool was_stopped_ = false;
   bool is_paused_ = false;

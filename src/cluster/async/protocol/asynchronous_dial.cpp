@@ -77,14 +77,6 @@ void AsynchronousNode::change_setting(const DialChange& change, AsynchronousEffe
   release(out);
 }
 
-void AsynchronousNode::change_level(Side table, const TableLevel& level, SweepClock clock, AsynchronousEffects& out) {
-  DialChange change;
-  change.sweep = clock;
-  change.wish.setting = setting();
-  change.wish.setting.levels[static_cast<std::size_t>(table)] = level;
-  change_setting(change, out);
-}
-
 void AsynchronousNode::release(AsynchronousEffects& out) {
   hold_.reset();
   held_progress_.reset();

@@ -192,7 +192,6 @@ void AsynchronousNode::recovery_finished(std::span<const SweepClock> clocks, Asy
   const BlockStep step = std::exchange(running_, std::nullopt).value_or(BlockStep{});
   CONCERTO_CHECK(step.is_recovery && clocks.size() == step.blocks.size(), "a recovery finished that was not begun");
   CONCERTO_CHECK(replicator_.has_lease(), "results wait for the lease");
-  ++progress_;
   for (std::size_t i = 0; i < clocks.size(); ++i) {
     if (replicator_.lacks_copy(step.blocks[i])) replicator_.recovered(step.blocks[i], clocks[i], out.replica);
   }

@@ -9,7 +9,7 @@
 
 #include "concerto/base/ids.hpp"
 
-#include "legacy/failure_detector.hpp"
+#include "cluster/membership/heartbeat.hpp"
 
 namespace concerto {
 

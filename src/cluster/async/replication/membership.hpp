@@ -43,7 +43,7 @@ struct Membership {
 [[nodiscard]] Membership first_membership(std::span<const PlacedBlock> blocks, std::vector<Incarnation> members,
                                           std::span<const Rank> owners = {});
 
-/// The record after a change of members that come back to their disks. A block stays with its owner while that one
+/// The record after a change of members. A block stays with its owner while that one
 /// lives in the same incarnation. The blocks of one that is gone go to their successors, those of one that came back as
 /// another incarnation stay with it; either is a new term, the record's epoch, because the new owner has to take over.
 /// At least one member.

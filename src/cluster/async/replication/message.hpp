@@ -56,10 +56,4 @@ struct ParsedReplicaMessage {
 /// Exactly what encode() writes, and what follows it. Nothing for anything else.
 [[nodiscard]] std::optional<ParsedReplicaMessage> parse_replica_message(std::span<const std::byte> bytes);
 
-/// A put as a disk keeps it: a checksum of all that follows, the message, the state.
-[[nodiscard]] std::vector<std::byte> encode_stored(const ReplicaMessage& put, std::span<const FrontierEntry> frontier,
-                                                   std::span<const std::byte> state);
-/// Nothing where a write was torn, or for any bytes but encode_stored()'s.
-[[nodiscard]] std::optional<ParsedReplicaMessage> parse_stored(std::span<const std::byte> record);
-
 }  // namespace concerto

@@ -2,10 +2,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/checksum.hpp"
 #include "base/codec/record.hpp"
 #include "cluster/async/replication/message.hpp"
-#include "planted.hpp"
 
 namespace concerto {
 namespace {
@@ -43,26 +41,6 @@ std::optional<ParsedReplicaMessage> parse_replica_message(std::span<const std::b
   replica_message_fields(fields, parsed.message, parsed.frontier, parsed.digest);
   parsed.body = fields.rest();
   return fields.ok() ? std::optional(std::move(parsed)) : std::nullopt;
-}
-
-std::vector<std::byte> encode_stored(const ReplicaMessage& put, std::span<const FrontierEntry> frontier,
-                                     std::span<const std::byte> state) {
-  const std::vector<std::byte> message = encode(put, frontier, 0);
-  std::vector<std::byte> record(sizeof(std::uint64_t) + message.size() + state.size());
-  const std::span all(record);
-  const auto after = std::ranges::copy(message, all.begin() + sizeof(std::uint64_t)).out;
-  std::ranges::copy(state, after);
-  std::ranges::copy(little_endian(checksum(all.subspan(sizeof(std::uint64_t)))), all.begin());
-  return record;
-}
-
-std::optional<ParsedReplicaMessage> parse_stored(std::span<const std::byte> record) {
-  RecordDecoder in(record);
-  const auto sum = in.next<std::uint64_t>();
-  if (!in.ok() || (checksum(in.rest()) != sum && !planted(Bug::kTakeTorn))) return std::nullopt;
-  auto parsed = parse_replica_message(in.rest());
-  if (parsed && parsed->message.kind != ReplicaMessageKind::kPut) return std::nullopt;
-  return parsed;
 }
 
 }  // namespace concerto

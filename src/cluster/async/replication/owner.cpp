@@ -26,7 +26,6 @@ void Replicator::Impl::put_to_holders(BlockId block, bool is_written_in_turn) {
   blocks_[block].next_writer = defers ? next_writer(block) : kNoRank;
   blocks_[block].deferred_at = ticks_;
   has_deferred_puts_ |= defers;
-  store(block);
   put_to_others(block);
   if (blocks_[block].successor == kNoRank) advance_stable(block, blocks_[block].version);
 }
@@ -37,7 +36,7 @@ void Replicator::Impl::published(BlockId block, SweepClock clock, Level level, R
                  "a block is published by its owner");
   ++b.version.serial;
   b.clock = clock;
-  b.is_stored_first = level == Level::kStrong && !planted(Bug::kSendBeforeStored);
+  b.is_strong = level == Level::kStrong;
   report(ReplicaEffectKind::kReplace, options_.self, block, out);
   out.list.back().message.clock = clock;
   b.is_at_work = false;
@@ -110,10 +109,9 @@ void Replicator::Impl::compare_with(Rank peer, const ReplicaMessage& message, Re
   effect.message = message;
 }
 
-/// The successor has `version`. What of it the disk has too is stable: writers whose last delta that makes so are told.
+/// The successor has `version`, which is therefore stable. Writers whose last delta it contains are told.
 void Replicator::Impl::advance_stable(BlockId block, Version version) {
   Block& b = blocks_[block];
-  if (options_.has_disk && !planted(Bug::kStableBeforeStored)) version = std::min(version, disk(block).acked);
   if (version.term != b.version.term || version <= b.stable) return;
   const std::uint64_t before = b.stable.term == version.term ? b.stable.serial : 0;
   b.stable = version;

@@ -24,7 +24,7 @@ void Replicator::Impl::queue_if_waiting(Rank peer, BlockId block) {
   if (sendable != 0 && !pb.is_queued_data) {
     pb.is_queued_data = true;
     // Under strong all blocks are waited for, and their order counts.
-    (blocks_[block].what.is_hot && !blocks_[block].is_stored_first ? p.hot : p.data).push(block);
+    (blocks_[block].what.is_hot && !blocks_[block].is_strong ? p.hot : p.data).push(block);
   }
   if (!p.is_touched) {
     p.is_touched = true;
@@ -72,7 +72,7 @@ Replicator::Impl::Ring& Replicator::Impl::next_queue(Peer& peer) const noexcept 
 }
 
 bool Replicator::Impl::is_on_its_way(BlockId block) const noexcept {
-  if (!options_.has_ordered_links || options_.has_disk || !blocks_[block].what.is_read_by_all) return false;
+  if (!options_.has_ordered_links || !blocks_[block].what.is_read_by_all) return false;
   for (Rank r = 0; r < options_.ranks; ++r) {
     if (r == options_.self || !is_member(r) || at(r, block).acked >= blocks_[block].version) continue;
     if (at(r, block).sent < blocks_[block].version || peers_[r].connected == 0) return false;
@@ -157,13 +157,10 @@ bool Replicator::Impl::send_state_of(Rank peer, BlockId block, ReplicaMessageKin
   PeerBlock& pb = at(peer, block);
   const bool is_put = kind == ReplicaMessageKind::kPut;
   const bool may_put = b.role == Role::kOwner || (planted(Bug::kRepairFromAnyone) && pb.is_forced);
-  const bool is_to_disk = peer == options_.self;
   if (is_put && (!may_put || (pb.acked >= b.version && !pb.is_forced))) return false;
-  if (is_put && !is_to_disk && !pb.is_forced && !is_holder(peer, block)) return false;  // it was one when this was due
-  if (is_put && b.is_stored_first && !is_to_disk && !is_on_disk(block)) return false;   // stored() has it sent
+  if (is_put && !pb.is_forced && !is_holder(peer, block)) return false;  // it was one when this was due
   if (!is_put && b.owner != peer) return false;
   ReplicaMessage& message = send(peer, block, kind, out);
-  if (is_to_disk) out.list.back().kind = ReplicaEffectKind::kStore;
   message.is_forced = is_put && pb.is_forced;
   pb.is_forced = false;
   if (is_put) pb.sent = b.version;

@@ -26,15 +26,11 @@ Replicator::Impl::Impl(const ReplicatorOptions& options, std::span<const Replica
     blocks_[b].version = first_version(b, options.self, options.incarnation);
     if (blocks[b].has_many_writers) blocks_[b].place = places++;
     if (blocks[b].is_hot) hot_bytes_ += blocks[b].bytes;
-    has_own_lags_ |= blocks[b].max_lag.has_value();
   }
   const auto hot_blocks = static_cast<std::size_t>(std::ranges::count_if(blocks, &ReplicatedBlock::is_hot));
   peers_.reserve(options.ranks);
   for (Rank r = 0; r < options.ranks; ++r) peers_.emplace_back(blocks.size(), hot_blocks);
   touched_.reserve(options.ranks);
-  if (!options.has_disk) return;
-  peers_[options.self].connected = options.incarnation;
-  for (BlockId b = 0; b < blocks.size(); ++b) disk(b).acked = blocks_[b].version;  // what all draw needs no storing
 }
 
 void Replicator::Impl::membership(const Membership& record, ReplicaEffects& out) {
@@ -169,7 +165,7 @@ bool Replicator::Impl::may_read(BlockId b, SweepClock need, TableLevel level) co
   if (block.what.max_lag && lag_of(need, clock(b)) > *block.what.max_lag) return false;
   if (level.level == Level::kEventual) return true;
   // What is computed from a block that nobody else has yet would outlive it: the serial schedule could not be resumed.
-  const bool has_second_copy = block.successor != kNoRank || options_.has_disk;
+  const bool has_second_copy = block.successor != kNoRank;
   if (level.level == Level::kStrong && block.role == Role::kOwner && has_second_copy && block.stable < block.version &&
       !is_on_its_way(b)) {
     return false;
@@ -179,21 +175,11 @@ bool Replicator::Impl::may_read(BlockId b, SweepClock need, TableLevel level) co
   return allows(level, need, clock(b));
 }
 
-std::optional<BlockId> Replicator::Impl::first_lagging(Side table, SweepClock need,
-                                                       const TableLevel& level) const noexcept {
-  if (level.level == Level::kEventual && !has_own_lags_) return std::nullopt;
-  for (BlockId b = 0; b < blocks_.size(); ++b) {
-    if (blocks_[b].what.table == table && blocks_[b].what.is_read_by_all && !may_read(b, need, level)) return b;
-  }
-  return std::nullopt;
-}
-
 bool Replicator::Impl::is_settled() const noexcept {
   for (BlockId b = 0; b < blocks_.size(); ++b) {
     const Block& block = blocks_[b];
     if (block.role == Role::kTakingOver) return false;
     if (block.role != Role::kOwner) continue;
-    if (!is_on_disk(b)) return false;
     for (Rank r = 0; r < options_.ranks; ++r) {
       if (r != options_.self && is_member(r) && is_holder(r, b) && at(r, b).acked < block.version) return false;
     }
@@ -263,16 +249,6 @@ void Replicator::digest_compared(Rank peer, BlockId block, const Version& versio
 void Replicator::compare_digests(std::uint32_t blocks, ReplicaEffects& out) {
   impl_->compare_digests(blocks, out);
 }
-bool Replicator::restored(BlockId block, const Version& version, SweepClock clock,
-                          std::span<const FrontierEntry> frontier) {
-  return impl_->restored(block, version, clock, frontier);
-}
-void Replicator::stored(BlockId block, const Version& version, ReplicaEffects& out) {
-  impl_->stored(block, version, out);
-}
-void Replicator::disk_failed(ReplicaEffects& out) {
-  impl_->disk_failed(out);
-}
 void Replicator::works_on(BlockId block) noexcept {
   impl_->blocks_[block].is_at_work = true;
 }
@@ -303,7 +279,7 @@ bool Replicator::owns(BlockId block) const noexcept {
 bool Replicator::is_stable(BlockId block, const Version& version) const noexcept {
   const Impl::Block& b = impl_->blocks_[block];
   const bool is_initial = version <= Version{1, 0};  // every founder has drawn it
-  return is_initial || version <= b.stable || (b.successor == kNoRank && !impl_->options_.has_disk);
+  return is_initial || version <= b.stable || b.successor == kNoRank;
 }
 Rank Replicator::owner(BlockId block) const noexcept {
   return impl_->blocks_[block].owner;
@@ -337,9 +313,6 @@ std::span<const FrontierEntry> Replicator::frontier(BlockId block) const noexcep
 }
 bool Replicator::may_read(BlockId block, SweepClock need, const TableLevel& level) const noexcept {
   return impl_->may_read(block, need, level);
-}
-std::optional<BlockId> Replicator::first_lagging(Side table, SweepClock need, const TableLevel& level) const noexcept {
-  return impl_->first_lagging(table, need, level);
 }
 bool Replicator::is_drained() const noexcept {
   return impl_->is_drained();

@@ -25,13 +25,6 @@
 // Turns (turns.hpp). What is written *in turn* was computed from all that was written before, and is merged whole. The
 // new version goes to the next writer; to the others when the block's sweep is complete, or when it has come to rest.
 //
-// Disk. One that a rank has is a holder of what the rank owns: a version is stored when its turn comes, one store a
-// block at a time, and a newer one takes an older one's place. *Stable* then means on the owner's disk as well, so that
-// it survives the loss of all ranks at once too, and where one rank is left the disk is the second copy. Under strong,
-// others get a version only when it is stored: what is computed from it cannot outlive it. A rank that comes back gives
-// its new life what the disk held, as a replica of a former term: others ask it as they ask any holder, and whoever has
-// the highest version is believed.
-//
 // Session floor. Versions held here never go back; and what was written here is in what steps read, in the state or
 // on top of it.
 //
@@ -41,7 +34,7 @@
 // The bytes are the driver's. For each block it has *state* (of version()), *sealed* and *open*; the effects say what
 // to do with them, in order. What steps read is state, plus sealed where shows_sealed(), plus open where has_open().
 //
-// Costs: a constant time an event, but for connected(), membership() (blocks) and first_lagging() (the table's
+// Costs: a constant time an event, but for connected() and membership() (all
 // blocks, times ranks where there are many writers). No allocation once the buffers have grown.
 #pragma once
 
@@ -74,8 +67,7 @@ struct ReplicatorOptions {
   Rank self = 0;
   Rank ranks = 1;  ///< ids of ranks are below this
   Incarnation incarnation = 1;
-  std::uint64_t window_bytes = std::uint64_t{4} << 20;  ///< in flight to one peer, or the disk; one block at least
-  bool has_disk = false;                                ///< what this rank owns is stored
+  std::uint64_t window_bytes = std::uint64_t{4} << 20;  ///< in flight to one peer; one block at least
   /// By rank, the lives that hold the initial values. Empty: every life draws them, goes on from its rank's clock, and
   /// takes any copy that is left for a current one.
   std::vector<Incarnation> founders{};
@@ -103,8 +95,6 @@ enum class ReplicaEffectKind : std::uint8_t {
   kSeal,           ///< open becomes sealed, as `message.writer`; there is no sealed one
   kDropSealed,     ///< `message.writer` is stable, and in state
   kCompareDigest,  ///< of state with the one in the message that is being received; answer by digest_compared()
-  kStore,  ///< state as it is now, `message` and its frontier, as one (encode_stored()); what the disk has of the
-           ///< block stays until this is durable. Answer by stored() then.
   // What happened, for report and log.
   kTookOver,    ///< this rank owns the block in `message.version`'s term
   kFenced,      ///< this rank owned it and does not any more
@@ -121,7 +111,7 @@ struct ReplicaEffect {
   ReplicaEffectKind kind = ReplicaEffectKind::kSend;
   BlockId block = 0;
   Rank peer = kNoRank;
-  std::uint32_t frontier = 0;  ///< kStore, kSend of puts and states: where in ReplicaEffects::frontiers it begins
+  std::uint32_t frontier = 0;  ///< kSend of puts and states: where in ReplicaEffects::frontiers it begins
   /// Merges: versions by other writers since the one that the contribution was computed from. What they did and what it
   /// does may be the same correction, made twice.
   std::uint32_t unseen = 0;
@@ -145,12 +135,6 @@ class Replicator {
   ~Replicator();
   Replicator(Replicator&&) noexcept;
   Replicator& operator=(Replicator&&) noexcept;
-
-  /// What a disk held of the block when this rank came back, before the first record. It has to be durable: what was
-  /// read is synced first. True: its bytes are to be the state; false: something newer is there, or it is of another
-  /// run.
-  [[nodiscard]] bool restored(BlockId block, const Version& version, SweepClock clock,
-                              std::span<const FrontierEntry> frontier);
 
   // -- events; what is to be done is appended to `out` --
 
@@ -186,10 +170,6 @@ class Replicator {
   /// Asks the owners of the next `blocks` blocks whether what is held here is right. To be called regularly: a
   /// block that has not changed between two calls has come to rest.
   void compare_digests(std::uint32_t blocks, ReplicaEffects& out);
-  /// The disk has this version of the block for good.
-  void stored(BlockId block, const Version& version, ReplicaEffects& out);
-  /// The disk takes no more: it is full, or broken. What is stable is so without it from here on.
-  void disk_failed(ReplicaEffects& out);
 
   // -- what is so --
 
@@ -235,12 +215,9 @@ class Replicator {
   /// Whether `level` lets a step that needs sweep `need` read the block. Strong asks of own blocks that they are
   /// stable.
   [[nodiscard]] bool may_read(BlockId block, SweepClock need, const TableLevel& level) const noexcept;
-  /// The first block of `table`, of those that every rank holds, that such a step may not read.
-  [[nodiscard]] std::optional<BlockId> first_lagging(Side table, SweepClock need,
-                                                     const TableLevel& level) const noexcept;
   /// Every delta of this rank is stable.
   [[nodiscard]] bool is_drained() const noexcept;
-  /// What this rank owns is with all its holders and on its disk, and nothing is being taken over.
+  /// What this rank owns is with all its holders, and nothing is being taken over.
   [[nodiscard]] bool is_settled() const noexcept;
   [[nodiscard]] std::uint64_t in_flight_bytes(Rank peer) const noexcept;
   [[nodiscard]] bool is_member() const noexcept;

@@ -7,7 +7,6 @@
 //   take_over.cpp   from fencing to owning
 //   hand_over.cpp   what joining and leaving add to that
 //   leases.cpp      the lease, and turns
-//   disk.cpp        what is stored, and what comes back of it
 #pragma once
 
 #include <algorithm>
@@ -38,18 +37,12 @@ class Replicator::Impl {
   void wrote(BlockId block, SweepClock clock, ReplicaEffects& out);
   void digest_compared(Rank peer, BlockId block, const Version& version, bool is_equal, ReplicaEffects& out);
   void compare_digests(std::uint32_t blocks, ReplicaEffects& out);
-  [[nodiscard]] bool restored(BlockId block, const Version& version, SweepClock clock,
-                              std::span<const FrontierEntry> frontier);
-  void stored(BlockId block, const Version& version, ReplicaEffects& out);
-  void disk_failed(ReplicaEffects& out);
   void recovered(BlockId block, std::optional<SweepClock> clock, ReplicaEffects& out);
 
   [[nodiscard]] SweepClock clock(BlockId block) const noexcept;
   [[nodiscard]] SweepClock written(BlockId block) const noexcept;
   [[nodiscard]] bool shows_sealed(BlockId block) const noexcept;
   [[nodiscard]] bool may_read(BlockId block, SweepClock need, TableLevel level) const noexcept;
-  [[nodiscard]] std::optional<BlockId> first_lagging(Side table, SweepClock need,
-                                                     const TableLevel& level) const noexcept;
   [[nodiscard]] bool is_drained() const noexcept;
   [[nodiscard]] bool is_settled() const noexcept;
   [[nodiscard]] bool is_backed_up() const noexcept;
@@ -74,9 +67,9 @@ class Replicator::Impl {
     Role role = Role::kHolder;
     bool has_open = false;
     bool is_sealed_stable = false;
-    bool is_stored_first = false;  ///< kOwner: others get the version only when the disk has it
-    bool is_at_work = false;       ///< steps have changed it since it was last published here
-    bool lacks_copy = false;       ///< kTakingOver
+    bool is_strong = false;   ///< kOwner: the version was published under strong, so it does not overtake others
+    bool is_at_work = false;  ///< steps have changed it since it was last published here
+    bool lacks_copy = false;  ///< kTakingOver
     Rank owner = kNoRank;
     Rank successor = kNoRank;
     std::vector<Rank> further;
@@ -87,7 +80,7 @@ class Replicator::Impl {
     Version version{1, 0};         ///< of the state held here
     SweepClock clock = 0;          ///< of the state held here, where one writes
     SweepClock open_clock = 0;
-    Version stable;                     ///< kOwner: the highest that the successor and the disk have
+    Version stable;                     ///< kOwner: the highest that the successor has
     std::uint64_t next_sequence = 1;    ///< of this rank's deltas
     std::uint64_t sealed_sequence = 0;  ///< 0: nothing is sealed
     SweepClock sealed_clock = 0;
@@ -259,16 +252,6 @@ class Replicator::Impl {
   void successor_changed(BlockId block);
   void report(ReplicaEffectKind kind, Rank peer, BlockId block, ReplicaEffects& out);
 
-  // disk.cpp
-  /// The disk of this rank, where there is one, is the peer of its own number.
-  [[nodiscard]] PeerBlock& disk(BlockId block) noexcept { return at(options_.self, block); }
-  [[nodiscard]] const PeerBlock& disk(BlockId block) const noexcept { return at(options_.self, block); }
-  [[nodiscard]] bool is_on_disk(BlockId block) const noexcept {
-    return !options_.has_disk || disk(block).acked >= blocks_[block].version;
-  }
-  void store(BlockId block);
-  void is_now_stored(BlockId block);
-
   // holder.cpp
   /// A term that is higher than what is known: whoever owned the block does not any more.
   void learn_term(BlockId block, Term term, Rank owner, ReplicaEffects& out);
@@ -334,7 +317,6 @@ class Replicator::Impl {
   std::uint64_t ownership_changes_ = 0;
   std::uint64_t ticks_ = 0;      ///< calls of compare_digests()
   std::uint64_t hot_bytes_ = 0;  ///< of all hot blocks
-  bool has_own_lags_ = false;    ///< some block has a max_lag
   bool has_deferred_puts_ = false;
   bool has_lease_ = true;
   bool is_expelled_ = false;

@@ -67,7 +67,7 @@ void Replicator::Impl::become_owner(BlockId block, ReplicaEffects& out) {
   b.placed = b.version;
   b.served = b.term;
   b.lacks_copy = false;
-  b.is_stored_first = false;
+  b.is_strong = false;
   for (Rank w = 0; w < options_.ranks; ++w) merged_at(block, w) = entry(block, w).sequence > 0 ? b.version.serial : 0;
   report(ReplicaEffectKind::kTookOver, kNoRank, block, out);
   merge_own_deltas(block, out);

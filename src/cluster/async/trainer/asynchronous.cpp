@@ -291,11 +291,6 @@ Floats AsynchronousTrainer::Impl::stored_rows(BlockId block) const {
   return stored;
 }
 
-std::span<const float> AsynchronousTrainer::Impl::state(BlockId block) {
-  const Floats now = copy_state(block);
-  return blocks_[block].returned_state = now;  // into the same memory, which earlier callers may look at
-}
-
 const FactorTable& AsynchronousTrainer::Impl::table(Side side) {
   BlockStates& from = states(side);
   FactorTable& shown = sides_[index(side)].returned_table;
@@ -324,9 +319,6 @@ TableState AsynchronousTrainer::Impl::release(Side side) {
 }
 
 AsynchronousTrainer::AsynchronousTrainer(Backend& backend, const Dataset& data, const TrainOptions& options,
-                                         const std::optional<WarmStart>& warm_start, const BlockPlan& plan)
-    : AsynchronousTrainer(backend, data, options, warm_start, plan, std::nullopt) {}
-AsynchronousTrainer::AsynchronousTrainer(Backend& backend, const Dataset& data, const TrainOptions& options,
                                          const std::optional<WarmStart>& warm_start, const BlockPlan& plan,
                                          const std::optional<std::vector<RowRange>>& own_users)
     : impl_(std::make_unique<Impl>(backend, data, options, warm_start, plan, own_users)) {}
@@ -339,10 +331,6 @@ void AsynchronousTrainer::own(std::span<const BlockId> blocks) {
 }
 void AsynchronousTrainer::prepare(const BlockStep& step, const Replicator& replicator, Level level) {
   impl_->prepare(step, replicator, level);
-}
-void AsynchronousTrainer::inspect(std::span<const BlockId> blocks, Freshness freshness,
-                                  const std::function<void(const InspectedTables&)>& look) {
-  impl_->inspect(blocks, freshness, true, look);
 }
 void AsynchronousTrainer::inspect(std::span<const BlockId> blocks, Freshness freshness, bool reads_host_users,
                                   const std::function<void(const InspectedTables&)>& look) {
@@ -373,17 +361,11 @@ bool AsynchronousTrainer::perform(const ReplicaEffect& effect, std::span<const s
 std::span<const std::byte> AsynchronousTrainer::payload(const ReplicaMessage& message) {
   return impl_->payload(message);
 }
-SharedPayload AsynchronousTrainer::shared_payload(const ReplicaMessage& message) {
-  return impl_->shared_payload(message);
-}
 SharedPayload AsynchronousTrainer::shared_payload(const ReplicaMessage& message, const Version& held) {
   return impl_->shared_payload(message, held);
 }
 std::vector<float> AsynchronousTrainer::copy_state(BlockId block) const {
   return impl_->copy_state(block);
-}
-std::span<const float> AsynchronousTrainer::state(BlockId block) const noexcept {
-  return impl_->state(block);
 }
 std::uint64_t AsynchronousTrainer::digest(BlockId block) const {
   return impl_->digest(block);

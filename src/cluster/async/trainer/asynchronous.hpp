@@ -119,12 +119,10 @@ struct SharedPayload {
 class AsynchronousTrainer {
  public:
   /// `objective` in the options has the mean filled in. `data` outlives the trainer.
-  AsynchronousTrainer(Backend& backend, const Dataset& data, const TrainOptions& options,
-                      const std::optional<WarmStart>& warm_start, const BlockPlan& plan);
   /// With `own_users`, the user matrix is partial. It begins with these rows, and grows by the blocks that arrive.
   AsynchronousTrainer(Backend& backend, const Dataset& data, const TrainOptions& options,
                       const std::optional<WarmStart>& warm_start, const BlockPlan& plan,
-                      const std::optional<std::vector<RowRange>>& own_users);
+                      const std::optional<std::vector<RowRange>>& own_users = std::nullopt);
   ~AsynchronousTrainer();
 
   /// Before all else: blocks begin as in `state`, and sweep 1 is the epoch after its last.
@@ -151,9 +149,7 @@ class AsynchronousTrainer {
   [[nodiscard]] Recovery recover(const BlockStep& step, const TrainingState* snapshot);
   /// After a step's effects and before the next prepare(): lets `look` read the tables, which stand still meanwhile;
   /// perform() may go on. Entries of `blocks` are read if they are missing. With sgd items are without own deltas.
-  void inspect(std::span<const BlockId> blocks, Freshness freshness,
-               const std::function<void(const InspectedTables&)>& look);
-  /// The same. Unless `reads_host_users` is set, the users of a GPU are current only in its own memory.
+  /// Unless `reads_host_users` is set, the users of a GPU are current only in its own memory.
   void inspect(std::span<const BlockId> blocks, Freshness freshness, bool reads_host_users,
                const std::function<void(const InspectedTables&)>& look);
   /// Any effect but kSend and those that only report. `payload`: of the message that is being received. False: it has
@@ -162,9 +158,8 @@ class AsynchronousTrainer {
   /// What goes with a put, state or delta as it is now. Valid until the next call of this rank's.
   [[nodiscard]] std::span<const std::byte> payload(const ReplicaMessage& message);
   /// The same for a queue. The messages that carry one state to several peers share its bytes.
-  [[nodiscard]] SharedPayload shared_payload(const ReplicaMessage& message);
-  /// The same for a receiver that has acknowledged the version `held`, to which a change may be added.
-  [[nodiscard]] SharedPayload shared_payload(const ReplicaMessage& message, const Version& held);
+  /// If the receiver has acknowledged the version `held`, a change to it may be sent instead.
+  [[nodiscard]] SharedPayload shared_payload(const ReplicaMessage& message, const Version& held = {});
   [[nodiscard]] std::uint64_t digest(BlockId block) const;
   /// Of the last kReplace or merge of a block that all read.
   [[nodiscard]] BlockMove last_move(BlockId block) const noexcept;
@@ -175,8 +170,6 @@ class AsynchronousTrainer {
 
   /// A block's state, rows without padding: factors, bias if there are any, adaptive rate with sgd.
   [[nodiscard]] std::vector<float> copy_state(BlockId block) const;
-  /// Likewise, in memory that the trainer then keeps for the block.
-  [[nodiscard]] std::span<const float> state(BlockId block) const noexcept;
   /// Likewise of the block's range in BlockPlan::rows, with the hot rows in it as they are held here.
   [[nodiscard]] std::vector<float> stored_rows(BlockId block) const;
   /// A copy of the states, while no step runs, valid until the next. With sgd users that nobody gave to this rank are

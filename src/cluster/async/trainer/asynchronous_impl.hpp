@@ -51,7 +51,6 @@ class AsynchronousTrainer::Impl {
   [[nodiscard]] std::uint64_t digest(BlockId block) const;
   [[nodiscard]] BlockMove last_move(BlockId block) const noexcept { return blocks_[block].move; }
   [[nodiscard]] std::vector<float> copy_state(BlockId block) const { return states_of(block).read(block); }
-  [[nodiscard]] std::span<const float> state(BlockId block);
   [[nodiscard]] std::vector<float> stored_rows(BlockId block) const;
   [[nodiscard]] const FactorTable& table(Side side);
   [[nodiscard]] TableState release(Side side);
@@ -78,7 +77,6 @@ class AsynchronousTrainer::Impl {
     BlockMove move;
     std::span<const std::byte> rounded;  ///< The last step's result as rounded by a GPU. Points into `rounded_`.
     BlockMove rounded_move;
-    Floats returned_state;  ///< The copy that `state` returns.
     SharedPayload encoded;  ///< The encoded result of the last step, unless a GPU has rounded it.
     SharedPayload change;   ///< The encoded difference between version `changed_to` and its predecessor.
     Version changed_to;

@@ -151,9 +151,4 @@ FactorTable fold_in_users(Backend& backend, const FactorTable& met, const Compre
   return users;
 }
 
-FactorTable fold_in_users(Backend& backend, const FactorTable& met, const CompressedRows& histories,
-                          const Objective& objective, std::span<const double> gram, RowIndex items) {
-  return fold_in_users(backend, met, histories, objective, gram, items, nullptr);
-}
-
 }  // namespace concerto

@@ -230,7 +230,7 @@ TEST_F(TrainingStates, NothingIsSalvagedOfFactorsThatRanAwayUnmeasured) {
     (void)trainer.salvage();
     ADD_FAILURE() << "it is kept";
   } catch (const Error& error) {
-    EXPECT_TRUE(discredits_training(error.what())) << error.what();
+    EXPECT_EQ(error.reason(), ErrorReason::kDiverged) << error.what();
   }
 }
 

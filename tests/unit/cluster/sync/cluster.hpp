@@ -1,5 +1,5 @@
-// A cluster of nodes in one thread and simulated time: what drivers, communicators and a store do, with delays and
-// faults drawn from a seed. It checks whatever a step reads against what the serial schedule shows it.
+// A cluster of nodes in one thread and simulated time: what drivers, communicators and a store do, with delays
+// drawn from a seed. It checks whatever a step reads against what the serial schedule shows it.
 #pragma once
 
 #include <algorithm>
@@ -27,11 +27,7 @@ struct Scenario {
   std::uint32_t parts_per_rank = 0;  ///< 0: sweeps; else a rotation
   bool is_summing = false;           ///< of sweeps: sums of partials rather than alternating ones
   std::uint64_t seed = 1;
-  Tick step{200};         ///< mean time of a step
-  Rank victim = kNoRank;  ///< what happens to it at `at`:
-  Tick at{0};
-  enum class Fate { kNone, kKilled, kStopped, kStuck, kSlow, kDiverges } fate = Fate::kNone;
-  Tick slow{0};  ///< kSlow: its steps last this long from then on
+  Tick step{200};  ///< mean time of a step
 
   [[nodiscard]] bool is_rotating() const { return parts_per_rank > 0; }
   [[nodiscard]] Rotation rotation() const { return {ranks, parts_per_rank, seed}; }
@@ -66,10 +62,9 @@ class Cluster {
     }
     for (Rank r = 0; r < s_.ranks; ++r) {
       after(Tick{0}, [this, r] {
-        member(r).node.start(now_);
+        member(r).node.start();
         drain(r);
       });
-      schedule_tick(r);
     }
   }
 
@@ -80,17 +75,16 @@ class Cluster {
       queue_.pop();
       now_ = next.at;
       next.what();
-      if (std::ranges::all_of(members_, [](const Member& m) { return m.node.is_over() || m.is_gone; })) return;
+      if (std::ranges::all_of(members_, [](const Member& m) { return m.node.is_over(); })) return;
     }
   }
 
   struct Ended {
     std::optional<FinishRun> finished;
-    std::optional<FailRun> failed;
     Tick at{0};
   };
   struct Member {
-    explicit Member(const NodeOptions& options) : node(options, 1, Tick{0}) { table.users = options.rank; }
+    explicit Member(const NodeOptions& options) : node(options, 1) { table.users = options.rank; }
     Node node;
     Contents table;                                 ///< of a rotation: as in the backend
     std::map<std::uint32_t, std::uint64_t> buffer;  ///< and parts as they travel
@@ -103,11 +97,7 @@ class Cluster {
     std::set<std::tuple<std::uint32_t, Side, std::uint32_t>> installed;
     std::vector<std::uint64_t> operations;
     std::vector<std::string> history;
-    std::optional<Tick> stopped_at;
-    bool is_gone = false;
-    std::uint64_t progress = 0;
     bool is_busy = false;
-    bool is_aborted = false;
   };
   Member& member(Rank r) { return members_[r]; }
   [[nodiscard]] Tick now() const { return now_; }
@@ -135,37 +125,6 @@ class Cluster {
   Tick drawn(Tick mean) {
     return Tick{static_cast<std::int64_t>(random_.uniform() * 2.0 * static_cast<double>(mean.count()))};
   }
-  bool is_victim(Rank r) const { return r == s_.victim && now_ >= s_.at; }
-  bool is_frozen(Rank r) const {
-    return is_victim(r) && (s_.fate == Scenario::Fate::kKilled || s_.fate == Scenario::Fate::kStopped);
-  }
-
-  void schedule_tick(Rank r) {
-    after(Tick{100}, [this, r] {
-      Member& m = member(r);
-      if (is_frozen(r)) {
-        if (s_.fate == Scenario::Fate::kKilled && !m.is_gone) die(r);
-        m.is_gone = true;
-        return;
-      }
-      m.node.progress(m.progress);
-      m.node.tick(now_);
-      drain(r);
-      if (!m.node.is_over()) schedule_tick(r);
-    });
-  }
-
-  /// Connections of a killed rank end: whoever is in a collective with it learns that at once.
-  void die(Rank dead) {
-    for (Rank r = 0; r < s_.ranks; ++r) {
-      if (r != dead) {
-        after(Tick{5}, [this, r, dead] {
-          member(r).node.collective_failed({FailureKind::kLost, "connection reset"}, {dead}, now_);
-          drain(r);
-        });
-      }
-    }
-  }
 
   void drain(Rank r) {
     Member& m = member(r);
@@ -173,45 +132,9 @@ class Cluster {
     work(r);
   }
 
-  void perform(Rank r, PublishHeartbeat& beat) {
-    for (Rank other = 0; other < s_.ranks; ++other) {
-      if (other == r) continue;
-      after(drawn(Tick{20}), [this, r, other, beat] {
-        if (is_frozen(other)) return;
-        member(other).node.judge().heard(r, beat.heartbeat, now_);
-        drain(other);
-      });
-    }
-  }
-  void perform(Rank r, AbortCollectives&) {
-    member(r).is_aborted = true;
-    for (Rank other = 0; other < s_.ranks; ++other) {
-      if (other == r || member(other).is_aborted) continue;
-      after(Tick{5}, [this, r, other] {
-        if (is_frozen(other) || member(other).is_aborted) return;
-        member(other).node.collective_failed({FailureKind::kLost, "connection ended"}, {r}, now_);
-        drain(other);
-      });
-    }
-  }
   void perform(Rank r, FinishRun& e) {
-    for (Rank other = 0; other < s_.ranks; ++other) {
-      if (other != r) after(Tick{1}, [this, r, other] { member(other).node.judge().finished(r); });
-    }
     member(r).ended.finished = e;
     member(r).ended.at = now_;
-  }
-  void perform(Rank r, FailRun& e) {
-    member(r).ended.failed = e;
-    member(r).ended.at = now_;
-    for (Rank other = 0; other < s_.ranks; ++other) {
-      if (other == r) continue;
-      after(drawn(Tick{20}), [this, r, other, e] {
-        if (is_frozen(other)) return;
-        member(other).node.judge().gave_up(r, e);
-        drain(other);
-      });
-    }
   }
   void perform(Rank r, ExchangePartials& e) {
     join(r, e.operation, "partials " + std::to_string(e.step.round), [this, r, step = e.step] {
@@ -254,18 +177,13 @@ class Cluster {
     link.sends.pop_front();
     link.receives.pop_front();
     link.last_arrival = std::max(link.last_arrival, now_ + drawn(Tick{60}));
-    const auto is_cut = [this, from, to] {
-      return is_frozen(from) || is_frozen(to) || member(from).is_aborted || member(to).is_aborted;
-    };
-    after(link.last_arrival - now_, [this, pass, is_cut] {
-      if (is_cut()) return;
+    after(link.last_arrival - now_, [this, pass] {
       // Until now the bytes belonged to the operation, on both sides.
       member(pass.to).buffer[pass.part] = member(pass.from).buffer[pass.part];
       member(pass.to).node.block_received(pass);
       drain(pass.to);
     });
-    after(link.last_arrival - now_ + drawn(Tick{20}), [this, pass, is_cut] {
-      if (is_cut()) return;
+    after(link.last_arrival - now_ + drawn(Tick{20}), [this, pass] {
       --member(pass.from).sends_under_way;
       member(pass.from).node.block_sent(pass);
       drain(pass.from);
@@ -314,37 +232,22 @@ class Cluster {
     for (auto& [rank, what] : c.done) {
       Tick& last = member(rank).last_exchange;  // they end in the order in which they were begun
       last = std::max(last, now_ + drawn(Tick{30}));
-      after(last - now_, [this, rank = rank, what = what] {
-        if (!is_frozen(rank) && !member(rank).is_aborted) what();
-      });
+      after(last - now_, what);
     }
   }
 
   /// The compute lane: one effect at a time.
   void work(Rank r) {
     Member& m = member(r);
-    if (m.is_busy || m.lane.empty() || is_frozen(r)) return;
+    if (m.is_busy || m.lane.empty()) return;
     const Effect effect = m.lane.front();
     m.lane.pop_front();
     m.is_busy = true;
     if (const auto* run = std::get_if<RunStep>(&effect)) check_reads(r, run->step);
     const bool is_step = std::holds_alternative<RunStep>(effect);
-    if (is_step && is_victim(r) && s_.fate == Scenario::Fate::kStuck) return;  // for ever
-    if (is_step && is_victim(r) && s_.fate == Scenario::Fate::kDiverges) {
-      m.node.work_failed("training diverged");
-      drain(r);
-      return;
-    }
-    Tick time = is_step ? drawn(s_.step) : drawn(Tick{5});
-    if (is_step && is_victim(r) && s_.fate == Scenario::Fate::kSlow) {
-      time = s_.slow;
-      for (Tick t{500}; t < time; t += Tick{500}) after(t, [&m] { ++m.progress; });
-    }
-    after(time, [this, r, effect] {
-      if (is_frozen(r)) return;
+    after(drawn(is_step ? s_.step : Tick{5}), [this, r, effect] {
       Member& mine = member(r);
       mine.is_busy = false;
-      ++mine.progress;
       std::visit([&](const auto& e) { finish(r, e); }, effect);
       drain(r);
     });

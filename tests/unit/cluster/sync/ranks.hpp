@@ -57,7 +57,7 @@ class Ranks {
       if (c.continuity) node.first_epoch = trainer->tie(c.continuity(r));
       members_.push_back(std::make_unique<Member>(node, std::move(trainer)));
     }
-    for (auto& m : members_) m->node.start(Tick{0});
+    for (auto& m : members_) m->node.start();
     if (ranks > 1) return;
     (void)members_[0]->trainer->facts();
     members_[0]->trainer->take_facts();
@@ -84,7 +84,7 @@ class Ranks {
 
   struct Member {
     Member(const NodeOptions& options, std::unique_ptr<ShardedTrainer> its_trainer)
-        : node(options, 1, Tick{0}), trainer(std::move(its_trainer)) {}
+        : node(options, 1), trainer(std::move(its_trainer)) {}
     Node node;
     std::unique_ptr<ShardedTrainer> trainer;
     std::deque<Effect> pending;
@@ -169,9 +169,6 @@ class Ranks {
     m.exchanges.push_back({Exchange{}, [&m] { m.node.met_at_end(); }, {}});
   }
   void perform(Member& m, const FinishRun&) { m.has_finished = true; }
-  void perform(Member&, const FailRun& e) { FAIL() << e.failure.message; }
-  void perform(Member&, const AbortCollectives&) {}
-  void perform(Member&, const PublishHeartbeat&) {}
 
   /// Blocks between two ranks, in the order in which both begin them.
   bool complete_passes() {

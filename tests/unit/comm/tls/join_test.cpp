@@ -51,7 +51,7 @@ class JoinTest : public ::testing::Test {
   }
 
   Failure refusal(const JoinToken& token, std::uint32_t node = 1, const JoinShape& shape = kShape) {
-    const auto joined = join(token, node, shape, kPatience);
+    const auto joined = JoinApplicant(node, shape).ask(token, kPatience);
     EXPECT_FALSE(joined.ok());
     return joined.ok() ? Failure{} : joined.failure();
   }
@@ -81,7 +81,7 @@ class JoinTest : public ::testing::Test {
 };
 
 TEST_F(JoinTest, ALauncherGetsCertificatesForItselfAndItsRanks) {
-  auto joined = join(parse_join_token(format_join_token(token_), "here"), 2, kShape, kPatience);
+  auto joined = JoinApplicant(2, kShape).ask(parse_join_token(format_join_token(token_), "here"), kPatience);
   ASSERT_TRUE(joined.ok()) << joined.failure().message;
   const JoinedCredentials& mine = joined.value();
   ASSERT_EQ(mine.ranks.size(), 2U);
@@ -100,12 +100,12 @@ TEST_F(JoinTest, ALauncherGetsCertificatesForItselfAndItsRanks) {
 }
 
 TEST_F(JoinTest, EachLauncherIsLetInOnce) {
-  ASSERT_TRUE(join(token_, 1, kShape, kPatience).ok());
+  ASSERT_TRUE(JoinApplicant(1, kShape).ask(token_, kPatience).ok());
   const Failure again = refusal(token_);
   EXPECT_EQ(again.kind, FailureKind::kRefused);
   EXPECT_EQ(again.message,
             token_.address + ": launcher 1 has already joined; each launcher needs a unique --node-rank");
-  EXPECT_TRUE(join(token_, 2, kShape, kPatience).ok());
+  EXPECT_TRUE(JoinApplicant(2, kShape).ask(token_, kPatience).ok());
 }
 
 /// The same while its job runs.
@@ -165,7 +165,7 @@ TEST_F(JoinTest, AWrongSecretIsRefused) {
   const Failure failure = refusal(wrong);
   EXPECT_EQ(failure.kind, FailureKind::kRefused);
   EXPECT_EQ(failure.message, token_.address + ": the secret in the join token does not match this job");
-  EXPECT_TRUE(join(token_, 1, kShape, kPatience).ok());
+  EXPECT_TRUE(JoinApplicant(1, kShape).ask(token_, kPatience).ok());
 }
 
 TEST_F(JoinTest, AnotherAuthorityIsNotTold) {
@@ -282,7 +282,7 @@ TEST_F(JoinTest, ATokenMadeInAdvanceFindsItsJobAndIsNotSent) {
   JoinToken of_another_run = token;
   of_another_run.secret = job_secret(advance_, JobAuthority("job", advance_.secret).fingerprint());
   EXPECT_EQ(refusal(of_another_run).kind, FailureKind::kRefused);
-  EXPECT_TRUE(join(token, 1, kShape, kPatience).ok());
+  EXPECT_TRUE(JoinApplicant(1, kShape).ask(token, kPatience).ok());
 }
 
 /// The certificate `pem` under the name, voucher included, of the certificate `named`.

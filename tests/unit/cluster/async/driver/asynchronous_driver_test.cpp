@@ -93,7 +93,6 @@ class AsynchronousDriver : public ::testing::Test {
         run.node.levels = {TableLevel{Level::kBounded, 1}, TableLevel{Level::kBounded, 1}};
         run.node.weights = plan.weights;
         run.node.judge.connect_within = 60s;
-        run.node.judge.judges_others = false;
         run.members = &members;
         run.on_sweep = [&](SweepClock, double) { ended[r].sent = mesh->counters((r + 1) % setup.ranks); };
         run.make_mesh = [&](MeshEvents events) {
@@ -106,7 +105,7 @@ class AsynchronousDriver : public ::testing::Test {
         };
         ended[r].outcome = drive_asynchronous(trainer, plan, run);
         for (BlockId b = 0; b < plan.blocks.size(); ++b) {
-          const auto state = trainer.state(b);
+          const auto state = trainer.copy_state(b);
           ended[r].states.emplace_back(state.begin(), state.end());
         }
       });
@@ -173,7 +172,6 @@ TEST(AsynchronousDriverAlone, NamesWhatMakesNoSenseAndARankThatSaysNothing) {
   run.node.replicator.ranks = 2;
   run.node.levels = {TableLevel{Level::kBounded, 1}, TableLevel{Level::kBounded, 1}};
   run.node.weights = plan.weights;
-  run.node.judge.judges_others = false;
   run.first_message_within = Tick{200};
   // There is nothing to do here.
   FixedMembers members(first_membership(plan.placed, {1, 1}, std::vector<Rank>(plan.blocks.size(), 1)));

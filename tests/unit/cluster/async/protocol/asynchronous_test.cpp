@@ -62,27 +62,6 @@ void acknowledge(AsynchronousNode& node, BlockId block, std::uint64_t serial, As
   EXPECT_TRUE(node.received(1, message, {}, out));
 }
 
-TEST(AsynchronousNode, TheFinalMeetingFinishesTheRunOnce) {
-  AsynchronousNode node(options(2, {Level::kEventual, 0}), blocks(false));
-  AsynchronousEffects out;
-  node.met_at_end(out);
-  node.met_at_end(out);
-  EXPECT_TRUE(node.is_over());
-  ASSERT_EQ(out.run.size(), 1U);
-  EXPECT_TRUE(std::holds_alternative<FinishRun>(out.run.front()));
-}
-
-TEST(AsynchronousNode, AFailedFinalMeetingIsBlamedOnTheWorkerThatIsLost) {
-  AsynchronousNode node(options(3, {Level::kEventual, 0}), blocks(false));
-  AsynchronousEffects out;
-  node.meeting_failed({FailureKind::kLost, "connection reset"}, {2}, Tick{10}, out);
-  EXPECT_TRUE(std::holds_alternative<AbortCollectives>(out.run.at(0)));
-  node.judge().lost(1, "its lease in the store has ended");
-  node.watch(Tick{20}, out);
-  ASSERT_TRUE(node.is_over());
-  EXPECT_EQ(std::get<FailRun>(out.run.back()).blamed, 1U);
-}
-
 TEST(AsynchronousNode, AloneItDoesSweepAfterSweepItemsFirstAndEnds) {
   AsynchronousNode node(options(1, {Level::kStrong, 0}), blocks(false));
   AsynchronousEffects out;
@@ -141,7 +120,7 @@ TEST(AsynchronousNode, NoStepBeginsBeforeAllAreConnectedAndAStopThenKeepsNothing
     node.watch(Tick{10}, out);
     EXPECT_EQ(node.is_over(), !is_connected);
     if (is_connected) continue;
-    EXPECT_TRUE(std::get<FailRun>(out.run.back()).is_stopped);
+    EXPECT_TRUE(out.failure.value().is_stopped);
   }
 }
 
@@ -234,7 +213,11 @@ TEST(AsynchronousNode, ALevelChangesAtASweepThatWasHeld) {
   }
   EXPECT_FALSE(out.step) << "sweep 2 is held";
   out.clear();
-  node.change_level(Side::kUsers, {Level::kStrong, 0}, 2, out);
+  DialChange change;
+  change.sweep = 2;
+  change.wish.setting = node.setting();
+  change.wish.setting.levels[static_cast<std::size_t>(Side::kUsers)] = {Level::kStrong, 0};
+  node.change_setting(change, out);
   EXPECT_FALSE(out.step) << "strong: nobody else has the own users of sweep 1";
   EXPECT_EQ(node.waits_for(), std::optional<BlockId>(2));
   acknowledge(node, 2, 1, out);

@@ -47,30 +47,6 @@ TEST(ReplicaMessageBytes, ComeBackAsTheyWere) {
   }
 }
 
-TEST(ReplicaMessageBytes, ADiskGivesBackWhatWasStoredOrNothing) {
-  ReplicaMessage put;
-  put.kind = ReplicaMessageKind::kPut;
-  put.block = 3;
-  put.version = {2, 9};
-  put.clock = 4;
-  const std::vector<FrontierEntry> frontier{{1, 5, 4}, {2, 7, 3}};
-  const std::vector<std::byte> state(40, std::byte{6});
-  const std::vector<std::byte> record = encode_stored(put, frontier, state);
-  const auto parsed = parse_stored(record);
-  ASSERT_TRUE(parsed);
-  EXPECT_EQ(parsed->message, put);
-  EXPECT_EQ(parsed->frontier, frontier);
-  EXPECT_TRUE(std::ranges::equal(parsed->body, state));
-  for (std::size_t cut = 0; cut < record.size(); ++cut) {
-    std::vector<std::byte> torn(record.begin(), record.begin() + static_cast<std::ptrdiff_t>(cut));
-    EXPECT_FALSE(parse_stored(torn)) << cut;
-    torn.resize(record.size());
-    EXPECT_FALSE(parse_stored(torn)) << cut << ", then zeros";
-  }
-  put.kind = ReplicaMessageKind::kFetch;
-  EXPECT_FALSE(parse_stored(encode_stored(put, {}, {}))) << "nobody stores that";
-}
-
 TEST(ReplicaMessageBytes, WhatNobodyWritesIsRefused) {
   const std::vector<std::byte> good = encode({}, {}, 0);
   const auto with = [&](std::size_t at, std::uint8_t value) {

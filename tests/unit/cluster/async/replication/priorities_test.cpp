@@ -65,8 +65,9 @@ TEST(HotBlocks, KeepTheirOwnLagAtEveryLevel) {
   blocks[1].max_lag = 1;
   const SoleOwner owner(2, blocks, 100);
   for (const Level level : {Level::kBounded, Level::kEventual}) {
-    EXPECT_FALSE(owner.replicator.first_lagging(Side::kItems, 1, {level, 5}));
-    EXPECT_EQ(owner.replicator.first_lagging(Side::kItems, 2, {level, 5}), 1U);
+    EXPECT_TRUE(owner.replicator.may_read(1, 1, {level, 5}));
+    EXPECT_TRUE(owner.replicator.may_read(0, 2, {level, 5}));
+    EXPECT_FALSE(owner.replicator.may_read(1, 2, {level, 5}));
   }
 }
 
@@ -86,9 +87,10 @@ TEST(Turns, AVersionGoesToTheNextWriterAndToTheOthersWhenItRests) {
 TEST(OrderedLinks, StrongReadsAnOwnBlockOnceItIsSent) {
   SoleOwner owner(2, std::vector<ReplicatedBlock>(2, {Side::kItems, 100}), 100);
   for (BlockId b = 0; b < 2; ++b) owner.replicator.published(b, 1, Level::kStrong, owner.out);
-  EXPECT_EQ(owner.replicator.first_lagging(Side::kItems, 1, {Level::kStrong, 0}), 1U);
+  EXPECT_TRUE(owner.replicator.may_read(0, 1, {Level::kStrong, 0}));
+  EXPECT_FALSE(owner.replicator.may_read(1, 1, {Level::kStrong, 0}));
   owner.answer(0, {1, 1});
-  EXPECT_FALSE(owner.replicator.first_lagging(Side::kItems, 1, {Level::kStrong, 0}));
+  EXPECT_TRUE(owner.replicator.may_read(1, 1, {Level::kStrong, 0}));
 }
 
 TEST(OrderedLinks, WhatWasLostIsSentAgainBeforeWhatWasComputedFromIt) {

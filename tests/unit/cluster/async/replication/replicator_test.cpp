@@ -272,10 +272,10 @@ TEST(Replicator, DifferentBytesOfOneVersionAreSentAgainByTheOwner) {
   EXPECT_THAT(kinds(group.effects(1 - owner)), testing::ElementsAre(ReplicaEffectKind::kInstall));
 }
 
-void expect_no_allocations(bool have_disks) {
+TEST(Replicator, AllocatesNothingInTheSteadyState) {
   constexpr std::uint32_t kBlocks = 256;
   const auto blocks = blocks_of(kBlocks, true);
-  ReplicatorGroup group(4, blocks, 1'600, have_disks);
+  ReplicatorGroup group(4, blocks, 1'600);
   Random random(1);
   const auto work = [&](int writes) {
     for (int i = 0; i < writes; ++i) {
@@ -283,7 +283,6 @@ void expect_no_allocations(bool have_disks) {
       const auto block = static_cast<BlockId>(random.below(kBlocks));
       group.act(rank, [&](Replicator& m, ReplicaEffects& out) { m.wrote(block, m.written(block) + 1, out); });
       group.deliver_some();
-      if (i % 16 == 0) group.finish_stores();
     }
   };
   work(50'000);
@@ -292,17 +291,9 @@ void expect_no_allocations(bool have_disks) {
   work(50'000);
   EXPECT_GT(group.delivered() - messages, 100'000U);
   EXPECT_EQ(test::allocations(), before);
-  do {
-    group.finish_stores();
-    group.deliver_all();
-  } while (!group.stores().empty());
+  group.deliver_all();
   EXPECT_TRUE(group.is_sound());
   for (Rank r = 0; r < 4; ++r) EXPECT_TRUE(group.at(r).is_drained());
-}
-
-TEST(Replicator, AllocatesNothingInTheSteadyState) {
-  expect_no_allocations(false);
-  expect_no_allocations(true);
 }
 
 }  // namespace

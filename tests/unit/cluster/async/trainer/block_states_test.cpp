@@ -40,7 +40,7 @@ class TablesOfARank : public testing::TestWithParam<bool> {
   }
   float hot_item_in_backend(Freshness freshness) {
     FactorTable items({100, 4, false});
-    trainer.inspect({}, freshness, [&](const InspectedTables& seen) {
+    trainer.inspect({}, freshness, true, [&](const InspectedTables& seen) {
       seen.backend.read_rows(*seen.tables[1], {0, 100}, items);
     });
     return items.row(hot_item)[0];
@@ -76,7 +76,7 @@ TEST_P(TablesOfARank, WhatComesDuringAStepIsTheStateAtOnceAndIsReadLater) {
   ASSERT_TRUE(perform(ReplicaEffectKind::kInstall, 0, all_of(0, 2.0F)));
   EXPECT_FALSE(perform(ReplicaEffectKind::kInstall, 0, {3.0F}));
   ASSERT_TRUE(perform(ReplicaEffectKind::kReplace, users));
-  EXPECT_EQ(trainer.state(0).back(), 2.0F);
+  EXPECT_EQ(trainer.copy_state(0).back(), 2.0F);
   EXPECT_EQ(trainer.stored_rows(1).at(std::size_t{hot_item} * 4), 2.0F);
   EXPECT_EQ(hot_item_in_backend(Freshness::kAsLastRead), 1.0F);
   EXPECT_EQ(hot_item_in_backend(Freshness::kNewest), 2.0F);
@@ -110,7 +110,7 @@ TEST_P(TablesOfARank, AMoveIsMeasuredFromTheStateBefore) {
   ASSERT_TRUE(perform(ReplicaEffectKind::kReplace, users));
   double norm = 0.0;
   double distance = 0.0;
-  for (const double value : trainer.state(users)) {
+  for (const double value : trainer.copy_state(users)) {
     norm = std::hypot(norm, value);
     distance = std::hypot(distance, value - 1.0);
   }
