@@ -13,7 +13,7 @@ struct nlohmann::adl_serializer<std::optional<Value>> {
   static void to_json(auto& json, const std::optional<Value>& value) {
     if (value) json = *value;
   }
-  static void from_json(const auto& json, std::optional<Value>& value) { json.get_to(value.emplace()); }
+  static void from_json(const auto& json, std::optional<Value>& value) { value = json.template get<Value>(); }
 };
 
 namespace concerto {

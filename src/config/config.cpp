@@ -88,14 +88,14 @@ std::string config_to_json(const Config& config) {
 }
 
 const std::vector<ConfigKey>& config_keys() {
-  static const std::vector<ConfigKey> kKeys = [] {
+  static const std::vector<ConfigKey> all_keys = [] {
     std::vector<ConfigKey> keys;
     for (const Key& key : config::default_keys())
       keys.push_back(
           {std::string(key.name), key.is_fitted ? "" : config::toml_text(value_of(key)), std::string(key.help)});
     return keys;
   }();
-  return kKeys;
+  return all_keys;
 }
 
 }  // namespace concerto

@@ -752,12 +752,12 @@ std::vector<Key> phase_keys(EmulationConfig::Phase& phase) {
 }
 
 const std::vector<Key>& default_keys() {
-  static const std::vector<Key> kKeys = [] {
+  static const std::vector<Key> all_keys = [] {
     static Config defaults;
     defaults.data.split.emplace();
     return keys_of(defaults);
   }();
-  return kKeys;
+  return all_keys;
 }
 
 const Key* find_key(std::string_view name) {
@@ -772,14 +772,14 @@ std::vector<std::string_view> names_of(const std::vector<Key>& keys) {
 }
 
 const std::vector<std::string_view>& table_names() {
-  static const std::vector<std::string_view> kTables = [] {
+  static const std::vector<std::string_view> all_tables = [] {
     std::vector<std::string_view> tables;
     for (const Key& key : default_keys()) {
       if (std::ranges::count(tables, table_of(key.name)) == 0) tables.push_back(table_of(key.name));
     }
     return tables;
   }();
-  return kTables;
+  return all_tables;
 }
 
 bool is_key_or_table(std::string_view name) {

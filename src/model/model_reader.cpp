@@ -86,7 +86,7 @@ class ModelReader::Impl {
 
   [[nodiscard]] Model without_factors() const {
     Model result;
-    result.metadata() = manifest_;
+    result.metadata() = static_cast<const ModelMetadata&>(manifest_);
     result.user_ids = ids(Side::kUsers);
     result.item_ids = ids(Side::kItems);
     result.item_counts = read_array<std::uint32_t>(model::kItemCounts);

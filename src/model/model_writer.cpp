@@ -249,7 +249,7 @@ StagedModel::StagedModel(ModelTarget target)
 void StagedModel::commit(const Model& model, const std::vector<FileRecord>& written) {
   check_shapes(model);
   Manifest manifest;
-  manifest.metadata() = model;
+  manifest.metadata() = static_cast<const ModelMetadata&>(model);
   manifest.users = model.users.rows();
   manifest.items = model.items.rows();
   manifest.rank = model.users.rank();

@@ -6,7 +6,7 @@ import re
 from typing import Any
 
 from .. import _engine
-from .._settings import KEYS,  engine_settings
+from .._settings import KEYS, engine_settings
 from ._params import EstimatorParams
 
 _MINIMUMS = {"rank": 1, "maxIter": 1, "regParam": 0, "alpha": 0, "numUserBlocks": 1, "numItemBlocks": 1,
