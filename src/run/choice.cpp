@@ -13,6 +13,7 @@
 #include "load/fitted_settings.hpp"
 #include "model/manifest.hpp"
 #include "run/choice_data.hpp"
+#include "run/evaluation/evaluation.hpp"
 #include "run/feature_fitting.hpp"
 
 namespace concerto {
@@ -97,7 +98,7 @@ Metric selection_metric(const Config& config) {
   std::vector<Metric> metrics = train_options(config).metrics;
   if (config.model.objective == "implicit") {
     if (is_chosen_by_auto(config, "evaluate.metrics")) metrics = {parse_metric("ndcg@20")};
-    std::erase_if(metrics, [](const Metric& metric) { return !metric.is_ranking(); });
+    metrics = ranking_metrics(metrics);
   }
   Metric metric = metrics.empty() ? parse_metric("recall@20") : metrics.front();
   metric.includes_seen = config.model.repeats;

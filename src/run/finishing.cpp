@@ -125,8 +125,7 @@ void evaluate_held_out_sets(Run& run, const CompressedRows& seen, const data::Ow
   outcome.test = held_out_in_model(run, data.test, data.cold_test, own);
   if (!outcome.test) return;
   if (!run.config.data.splits_test() || splits_by_time(run.config.data) || run.rules.keep_times) {
-    outcome.baselines.recent_popularity = evaluate_recent_popularity(model, *outcome.test, seen, metrics, own);
-    outcome.baselines.own_most_frequent = evaluate_own_most_frequent(model, *outcome.test, seen, metrics, own);
+    outcome.baselines = evaluate_dated_baselines(model, *outcome.test, seen, metrics, own);
   }
   if (measures_again) {
     result.final_test = measure(*outcome.test);

@@ -12,13 +12,13 @@
 #include "base/codec/record.hpp"
 #include "base/json.hpp"
 #include "base/system/pages.hpp"
-#include "config/train_options.hpp"
 #include "io/storage/requests.hpp"
 #include "io/storage/storage.hpp"
 #include "load/more_rows.hpp"
 #include "load/overlaps.hpp"
 #include "load/user_items.hpp"
 #include "model/metadata.hpp"
+#include "run/baselines/item_to_item.hpp"
 #include "run/disk_space.hpp"
 #include "run/finishing.hpp"
 #include "run/resuming.hpp"
@@ -227,9 +227,9 @@ void agree_on_verdict(Run& run, RunDriver& driver, const data::OwnUsers& own) {
 void evaluate_item_to_item_baseline(Run& run) {
   const std::optional<HeldOut>& test = run.outcome.test;
   if (!run.config.evaluate.item_to_item || !test || !has_ranking(run.options.metrics)) return;
-  const EvaluationTask task{*test, {}, run.model.seen->trained.rows, {}, run.options.metrics, false, true};
+  const EvaluationTask task{*test, {}, run.model.seen->trained.rows, {}, run.options.metrics};
   run.outcome.baselines.item_to_item =
-      evaluate_baselines(run.model, task, run.budget(), run.engine.pool(), run.log, run.stop).item_to_item;
+      evaluate_item_to_item(task, run.model.item_ids.rank_order(), run.budget(), run.engine.pool(), run.log, run.stop);
 }
 
 }  // namespace
@@ -263,10 +263,7 @@ std::shared_ptr<LoadedData> RunDriver::load(const data::Team& /*team*/, const st
 }
 
 void RunDriver::require_memory() {
-  const Run& run = driven_;
-  const Dataset& train = run.data->train;
-  require_training_memory(run.config, memory_shape(run.options, train, run.engine.pool().size()), run.engine,
-                          train.is_streamed(), run.data->features.fitting_bytes(run.options), run.options);
+  require_training_memory(driven_.config, driven_.options, driven_.data->train, driven_.data->features, driven_.engine);
 }
 
 void RunDriver::train() {

@@ -8,6 +8,7 @@
 #include "concerto/model/model.hpp"
 
 #include "config/parsing/condition.hpp"
+#include "config/train_options.hpp"
 #include "machine/machine.hpp"
 #include "machine/memory.hpp"
 #include "model/manifest.hpp"
@@ -87,8 +88,10 @@ std::uint64_t predict_host_bytes(const Config& config, const MemoryShape& shape,
   return base_training_bytes(config, shape, backend) + predict_comparison_bytes(config, shape) + feature_bytes;
 }
 
-void require_training_memory(const Config& config, const MemoryShape& shape, Engine& engine, bool streams,
-                             std::uint64_t feature_bytes, const TrainOptions& options) {
+void require_training_memory(const Config& config, const TrainOptions& options, const Dataset& train,
+                             const TrainingFeatures& features, Engine& engine) {
+  const MemoryShape shape = memory_shape(options, train, engine.pool().size());
+  const std::uint64_t feature_bytes = features.fitting_bytes(options);
   const std::uint64_t of_priors = priors_device_bytes(options, shape.users, shape.items);
   engine.settle_for(shape,
                     fmt::format("training {} users and {} items with {} interactions at rank {}", shape.users,
@@ -121,7 +124,7 @@ void require_training_memory(const Config& config, const MemoryShape& shape, Eng
     by_als.solver = MemoryShape::Solver::kCg;
     if (need_of(by_als) <= left - left / 50) remedy = "set solver.kind = \"als\", or " + remedy;
   }
-  throw memory_error(streams ? memory_to_request(config.data.train, need) : need, left, budget,
+  throw memory_error(train.is_streamed() ? memory_to_request(config.data.train, need) : need, left, budget,
                      fmt::format("training {} users and {} items at rank {}", shape.users, shape.items, shape.rank),
                      remedy);
 }

@@ -9,6 +9,7 @@
 #include "concerto/config/config.hpp"
 
 #include "compute/backend.hpp"
+#include "load/training_features.hpp"
 #include "machine/engine.hpp"
 #include "train/trainer.hpp"
 
@@ -40,7 +41,7 @@ struct PreviousModelSizes {
 /// Throws Error{kOutOfMemory} if training does not fit in memory. The message says how much memory is needed and
 /// suggests a remedy, such as a lower `model.rank`. GPU memory is checked before host memory, because a lack of it may
 /// move the work to the CPU.
-void require_training_memory(const Config& config, const MemoryShape& shape, Engine& engine, bool streams = false,
-                             std::uint64_t feature_bytes = 0, const TrainOptions& options = {});
+void require_training_memory(const Config& config, const TrainOptions& options, const Dataset& train,
+                             const TrainingFeatures& features, Engine& engine);
 
 }  // namespace concerto

@@ -58,9 +58,7 @@ void sample_large_evaluation(Config& config, const Dataset& train, const Log& lo
   const std::uint64_t users = train.lengths(Side::kUsers).rows;
   if (users / 2 < kEnoughUsers || users * train.lengths(Side::kItems).rows < kManyScores) return;
   const std::vector<Metric> metrics = train_options(config).metrics;
-  if (std::ranges::none_of(metrics, &Metric::is_ranking) ||
-      std::ranges::count(metrics, MetricKind::kCoverage, &Metric::kind) > 0)
-    return;
+  if (!has_ranking(metrics) || std::ranges::count(metrics, MetricKind::kCoverage, &Metric::kind) > 0) return;
   config.evaluate.final_users = kEnoughUsers;
   log.info(
       fmt::format("ranking metrics are estimated from about {} users; set evaluate.final_users = 0 to rank all users",

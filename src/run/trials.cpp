@@ -26,8 +26,7 @@ std::shared_ptr<const Model> TrialRunner::train(const Config& config, TrainOptio
   options.is_warm = start != nullptr;
   const FactorTable users = options.is_warm ? trained_users(*start) : FactorTable();
   const auto warm = options.is_warm ? std::optional(WarmStart{&users, &start->items}) : std::nullopt;
-  require_training_memory(config, memory_shape(options, data, engine.pool().size()), engine, false,
-                          features.fitting_bytes(options), options);
+  require_training_memory(config, options, data, features, engine);
   TrainResult result = train_together
                            ? train_together(data, options, warm)
                            : concerto::train(engine.backend(), data, nullptr, nullptr, options, warm, {}, stop);

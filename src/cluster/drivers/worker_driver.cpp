@@ -384,13 +384,19 @@ class WorkerStart : public RunDriver {
     snapshots_ = run_.open_checkpoints(job_.rank, std::bind_front(&JobStore::audit, &job_store_));
     warm_start_ = to_warm_start(run_.warm);
     refit_start_ = to_warm_start(refit_warm_);
-    WorkerInputs inputs{config,   *data_,        run_.options,      warm_start_, snapshots_.get(), run_.load_seconds,
-                        &memory_, has_left_gpu_, !run_.page.empty()};
+    WorkerInputs inputs{config,
+                        *data_,
+                        run_.options,
+                        warm_start_,
+                        memory_,
+                        snapshots_.get(),
+                        run_.load_seconds,
+                        has_left_gpu_,
+                        !run_.page.empty()};
     inputs.gpu_link = gpu_link_;
     if (run_.lineage) inputs.replaced_digest = run_.lineage->digest_at(config.output.model);
     if (refit_data_) {
-      inputs.refit = &refit_inputs_.emplace(
-          WorkerInputs{config, *refit_data_, refit_.options, refit_start_, nullptr, run_.load_seconds, &memory_});
+      inputs.refit = &refit_inputs_.emplace(WorkerInputs{config, *refit_data_, refit_.options, refit_start_, memory_});
     }
     training_ = std::make_unique<RankedTraining>(group_, assembly_, inputs, run_.engine.backend());
   }
@@ -787,9 +793,9 @@ class WorkerDriver final : public WorkerStart {
     watch.catch_up(training().meeting_place().store());
     Config rounded = inputs.config;
     rounded.replication.precision = "int8";
-    const ShardedOptions layout = job_layout(rounded, inputs.options, run_.data->train.lengths(Side::kUsers),
-                                             run_.data->train.lengths(Side::kItems), facts.ranks,
-                                             inputs.memory != nullptr && inputs.memory->lacks_memory, inputs.gpu_link);
+    const ShardedOptions layout =
+        job_layout(rounded, inputs.options, run_.data->train.lengths(Side::kUsers),
+                   run_.data->train.lengths(Side::kItems), facts.ranks, inputs.memory.lacks_memory, inputs.gpu_link);
     const Processors processors = processors_of_this_process();
     const double cores =
         std::min<double>(run_.engine.pool().size(), processors.quota.value_or(processors.present) / job_.local_size);

@@ -20,11 +20,11 @@ struct WorkerInputs {
   const LoadedData& data;
   TrainOptions options;
   const std::optional<WarmStart>& warm_start;
-  RunSnapshots* snapshots = nullptr;          ///< Null if no checkpoints are taken.
-  double load_seconds = 0.0;                  ///< The time that loading `data` took.
-  const MemoryCheckResult* memory = nullptr;  ///< Null means that there is enough memory for any layout.
-  bool has_left_gpu = false;                  ///< Some worker has fallen back to the CPU since the workers connected.
-  bool has_page = false;                      ///< Whether the coordinator keeps a history for `train --page`.
+  const MemoryCheckResult& memory;
+  RunSnapshots* snapshots = nullptr;  ///< Null if no checkpoints are taken.
+  double load_seconds = 0.0;          ///< The time that loading `data` took.
+  bool has_left_gpu = false;          ///< Some worker has fallen back to the CPU since the workers connected.
+  bool has_page = false;              ///< Whether the coordinator keeps a history for `train --page`.
   /// The inputs for the second training of `solver.refit`, except for its number of epochs.
   const WorkerInputs* refit = nullptr;
   std::optional<std::uint64_t> replaced_digest{};  ///< A digest of `output.model`, if the run started from that model.

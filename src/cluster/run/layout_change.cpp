@@ -19,8 +19,8 @@ bool RankedTraining::can_change_layout() const {
 }
 
 void RankedTraining::agree_on_room(RankSteps& steps) {
-  const Rank own = inputs().memory != nullptr ? inputs().memory->least_to_replicate : 1;
-  if (can_change_layout()) least_to_replicate_ = std::ranges::max(all_gather_values(steps, own));
+  if (can_change_layout())
+    least_to_replicate_ = std::ranges::max(all_gather_values(steps, inputs().memory.least_to_replicate));
 }
 
 void RankedTraining::serve_level_requests(const Roster& roster, StrongHooks& hooks) {

@@ -63,12 +63,11 @@ void RankedTraining::gather_facts(const Roster& roster, Communicator& communicat
   facts_.collectives = transport_name(communicator);
   facts_.is_partitioned = layout_.is_partitioned;
   facts_.partitioned_side = layout_.partitioned_side();
-  if (inputs().memory != nullptr && inputs().memory->predictor) {
-    Rank fewest = founders_;
-    for (const Roster& one : group_->rosters_after(0)) fewest = std::min(fewest, static_cast<Rank>(one.members.size()));
-    facts_.predicted_peak_bytes = inputs().memory->held_bytes +
-                                  inputs().memory->predictor->bytes(layout_, std::max(fewest, origin_.least_workers));
-  }
+  Rank fewest = founders_;
+  for (const Roster& one : group_->rosters_after(0)) fewest = std::min(fewest, static_cast<Rank>(one.members.size()));
+  const MemoryCheckResult& memory = inputs().memory;
+  facts_.predicted_peak_bytes =
+      memory.held_bytes + memory.predictor.value().bytes(layout_, std::max(fewest, origin_.least_workers));
   facts_.links_in_the_clear = group_->links(roster).in_the_clear;
   RankSteps steps(communicator, roster.formed, Purpose::kConsistencyMetrics);
   steps.work_together([&] {

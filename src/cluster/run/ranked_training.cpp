@@ -153,10 +153,8 @@ void RankedTraining::make_strong_training() {
 
 void RankedTraining::load_as_founder() {
   origin_.has_left_gpu = inputs().has_left_gpu;
-  if (inputs().memory != nullptr) {
-    origin_.lacks_memory = inputs().memory->lacks_memory;
-    origin_.least_workers = inputs().memory->least_workers;
-  }
+  origin_.lacks_memory = inputs().memory.lacks_memory;
+  origin_.least_workers = inputs().memory.least_workers;
   make_strong_training();
   const auto begin = std::chrono::steady_clock::now();
   strong_->load_as_founder();

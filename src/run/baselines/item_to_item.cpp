@@ -135,18 +135,15 @@ std::optional<MetricValues> ItemToItem::measure(const HeldOut& held_out, const C
 }
 
 void require_ranking(const std::vector<Metric>& metrics, const std::string& where) {
-  if (std::ranges::any_of(metrics, &Metric::is_ranking)) return;
+  if (has_ranking(metrics)) return;
   throw Error(ErrorCode::kBadInput, "the item-to-item baseline needs a ranking metric; specify one, such as recall@20",
               where);
 }
 
-std::optional<MetricValues> evaluate_item_to_item(const HeldOut& held_out, const CompressedRows& excluded,
-                                                  const CompressedRows& by_user, const CompressedRows& by_item,
-                                                  std::span<const RowIndex> item_order,
-                                                  const std::vector<Metric>& metrics, const MemoryBudget& budget,
-                                                  ThreadPool& pool, const Log& log, const std::stop_token& stop) {
-  std::vector<Metric> rankings;
-  std::ranges::copy_if(metrics, std::back_inserter(rankings), &Metric::is_ranking);
+std::optional<MetricValues> evaluate_item_to_item(const EvaluationTask& task, std::span<const RowIndex> item_order,
+                                                  const MemoryBudget& budget, ThreadPool& pool, const Log& log,
+                                                  const std::stop_token& stop) {
+  const CompressedMatrix by_item = transpose(task.trained.value(), pool);
   std::uint64_t memory = available_memory_bytes() / 2;
   if (budget.configured_bytes > 0) {
     const std::uint64_t held = resident_bytes();
@@ -154,7 +151,8 @@ std::optional<MetricValues> evaluate_item_to_item(const HeldOut& held_out, const
   }
   const ItemToItem::Kind kind = ItemToItem::kind_for(by_item.rows, memory);
   log.info(fmt::format("item-to-item baseline: {} on {} items", name_of(kind), by_item.rows));
-  return ItemToItem(kind, by_user, by_item, pool).measure(held_out, excluded, item_order, rankings, pool, stop);
+  return ItemToItem(kind, task.trained.value(), by_item.view(), pool)
+      .measure(task.test, task.hidden_pairs().value(), item_order, ranking_metrics(task.metrics), pool, stop);
 }
 
 }  // namespace concerto

@@ -15,6 +15,7 @@
 
 #include "base/thread_pool.hpp"
 #include "machine/memory.hpp"
+#include "run/evaluation/evaluation.hpp"
 #include "train/metrics/metrics.hpp"
 
 namespace concerto {
@@ -59,11 +60,11 @@ class ItemToItem {
 /// Throws Error{kBadInput} unless there is a ranking metric, with `where` as the location of the error.
 void require_ranking(const std::vector<Metric>& metrics, const std::string& where);
 
-/// Trains the baseline, logs which variant it uses, and evaluates it on `held_out` with the ranking metrics among
-/// `metrics`. Returns nothing if a stop was requested.
-[[nodiscard]] std::optional<MetricValues> evaluate_item_to_item(
-    const HeldOut& held_out, const CompressedRows& excluded, const CompressedRows& by_user,
-    const CompressedRows& by_item, std::span<const RowIndex> item_order, const std::vector<Metric>& metrics,
-    const MemoryBudget& budget, ThreadPool& pool, const Log& log, const std::stop_token& stop = {});
+/// Trains the baseline on `task.trained`, logs which variant it uses, and evaluates it with the task's ranking metrics.
+/// Returns nothing if a stop was requested.
+[[nodiscard]] std::optional<MetricValues> evaluate_item_to_item(const EvaluationTask& task,
+                                                                std::span<const RowIndex> item_order,
+                                                                const MemoryBudget& budget, ThreadPool& pool,
+                                                                const Log& log, const std::stop_token& stop = {});
 
 }  // namespace concerto

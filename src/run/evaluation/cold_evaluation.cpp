@@ -183,7 +183,7 @@ struct VisitRows {
 
 std::optional<PartMetrics> evaluate_visits(const Model& model, std::span<const VisitEntry> visits,
                                            std::vector<Metric> metrics, Engine& engine, const data::Team& team) {
-  std::erase_if(metrics, [](const Metric& metric) { return !metric.is_ranking(); });
+  metrics = ranking_metrics(metrics);
   if (visits.empty() || metrics.empty() || !model.objective.is_implicit()) return std::nullopt;
   for (Metric& metric : metrics) std::tie(metric.sampled_users, metric.includes_shown) = std::pair(0U, false);
   const std::size_t count = data::count_visits(visits);

@@ -24,6 +24,7 @@
 #include "load/provenance.hpp"
 #include "load/user_items.hpp"
 #include "model/adjustments.hpp"
+#include "run/evaluation/evaluation.hpp"
 #include "run/training_memory.hpp"
 #include "train/metrics/ranking.hpp"
 #include "train/row_store.hpp"
@@ -248,7 +249,7 @@ class PreviousModelEvaluator {
       : old_(&old),
         model_(&model),
         run_(&run),
-        ranks_(std::ranges::any_of(run.metrics, &Metric::is_ranking)),
+        ranks_(has_ranking(run.metrics)),
         test_(data::gather_held_out_facts(run.test, run.own.team)),
         measures_(old.model(), run.metrics, test_, run.clips, run.backend) {
     facts_.users = old.model().users.rows();
@@ -373,8 +374,7 @@ Comparison compare_models(const SharedPreviousModel& old, const std::string& nam
   }
   measures.warn_of_biased_comparison(name, log);
   Comparison comparison{measures.values(), std::nullopt};
-  std::vector<Metric> rankings;
-  std::ranges::copy_if(run.metrics, std::back_inserter(rankings), &Metric::is_ranking);
+  const std::vector<Metric> rankings = ranking_metrics(run.metrics);
   if (!rankings.empty() && measures.share_of_new_users() >= kNegligibleNewUserShare) {
     comparison.current = measure_without_new_users(model, run, rankings, old);
   }

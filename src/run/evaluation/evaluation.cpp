@@ -121,12 +121,13 @@ void check_test_set(const Model& model, const EvaluationTask& task, ThreadPool& 
   require_measurable(test.facts(), task.metrics, task.test_name);
 }
 
-MetricValues measure_ranking(const ItemPopularity& popularity, const HeldOut& test, const CompressedRows& excluded,
-                             const std::vector<Metric>& metrics, const data::OwnUsers& own) {
+/// Returns the metrics of the sums that `add` collects on each worker.
+MetricValues measure_in_team(const HeldOut& test, const std::vector<Metric>& metrics, const data::OwnUsers& own,
+                             const std::function<void(MetricSums&)>& add) {
   const HeldOutFacts whole = data::gather_held_out_facts(test, own.team);
   MetricSums sums(metrics, whole);
   sums.number_users(own.numbers);
-  sums.measure(popularity, test, excluded);
+  add(sums);
   return reduce_metric_values(sums, metrics, whole, own.team);
 }
 
@@ -163,6 +164,21 @@ EvaluationResult without_empty_rankings(EvaluationResult evaluated, const Evalua
   return evaluated;
 }
 
+/// Evaluates the baselines that learn from the training set. Their rankings exclude the `hidden` pairs.
+Baselines evaluate_baselines(const Model& model, const EvaluationTask& task, const CompressedRows& hidden,
+                             ThreadPool& pool, const Log& log) {
+  if (!task.trained) return {};
+  const std::span<const RowIndex> order = model.item_ids.rank_order();
+  // The baseline for rating metrics predicts item means, which need the training ratings.
+  const bool lacks_ratings = !model.objective.is_implicit() && task.trained->values.empty();
+  const std::vector<Metric> metrics = lacks_ratings ? ranking_metrics(task.metrics) : task.metrics;
+  Baselines baselines = evaluate_dated_baselines(model, task.test, hidden, metrics, {});
+  if (!metrics.empty())
+    baselines.popularity = popularity_baseline(task.test, *task.trained, hidden, order, metrics, {});
+  if (task.item_to_item) baselines.item_to_item = evaluate_item_to_item(task, order, {}, pool, log);
+  return baselines;
+}
+
 EvaluationResult evaluate_unfiltered(const Model& model, const EvaluationTask& task, Engine& engine,
                                      const MismatchReporter& log) {
   std::optional<PartMetrics> visits;
@@ -177,7 +193,7 @@ EvaluationResult evaluate_unfiltered(const Model& model, const EvaluationTask& t
   for (Metric& metric : metrics) metric.keeps_users = metric.keeps_users || task.other_lists != nullptr;
   MetricValues values = measure_model(model, task.test, hidden, metrics, task.clips, engine.backend());
   warn_of_unranked_users(values, log.log());
-  Baselines baselines = evaluate_baselines(model, task, {}, engine.pool(), log.log());
+  Baselines baselines = evaluate_baselines(model, task, hidden, engine.pool(), log.log());
   warn_of_recent_popularity(model, values, baselines.recent_popularity, log.log());
   if (task.other_lists != nullptr)
     baselines.other_lists =
@@ -191,6 +207,11 @@ EvaluationResult evaluate_unfiltered(const Model& model, const EvaluationTask& t
 
 bool has_ranking(const std::vector<Metric>& metrics) {
   return std::ranges::any_of(metrics, &Metric::is_ranking);
+}
+
+std::vector<Metric> ranking_metrics(std::vector<Metric> metrics) {
+  std::erase_if(metrics, [](const Metric& metric) { return !metric.is_ranking(); });
+  return metrics;
 }
 
 bool has_rating_metric(const std::vector<Metric>& metrics) {
@@ -235,36 +256,32 @@ MetricValues popularity_baseline(const HeldOut& test, const CompressedRows& trai
   own.team.reduce(std::span(offsets));
   own.team.reduce(std::span(value_sums));
   std::inclusive_scan(offsets.begin(), offsets.end(), offsets.begin());
-  return measure_ranking(ItemPopularity({trained.column_count, offsets}, value_sums, order), test, excluded, metrics,
-                         own);
+  const ItemPopularity popularity({trained.column_count, offsets}, value_sums, order);
+  return measure_in_team(test, metrics, own, [&](MetricSums& sums) { sums.measure(popularity, test, excluded); });
 }
 
-std::optional<MetricValues> evaluate_recent_popularity(const Model& model, const HeldOut& test,
-                                                       const CompressedRows& excluded, std::vector<Metric> metrics,
-                                                       const data::OwnUsers& own) {
-  const std::vector<float>& counts = adjustments_of(model).recent;
-  std::erase_if(metrics, [](const Metric& metric) { return !metric.is_ranking(); });
-  if (counts.empty() || metrics.empty() || !own.team.any(test.facts().has_known_user)) return std::nullopt;
-  return measure_ranking(ItemPopularity(counts, model.item_ids.rank_order()), test, excluded, metrics, own);
-}
-
-std::optional<MetricValues> evaluate_own_most_frequent(const Model& model, const HeldOut& test,
-                                                       const CompressedRows& excluded, std::vector<Metric> metrics,
-                                                       const data::OwnUsers& own) {
+Baselines evaluate_dated_baselines(const Model& model, const HeldOut& test, const CompressedRows& excluded,
+                                   std::vector<Metric> metrics, const data::OwnUsers& own) {
   constexpr RepeatSettings kOnlyCounts{1e20};
-  const SharedRows& counts = adjustments_of(model).own_counts;
-  std::erase_if(metrics, [](const Metric& metric) { return !metric.is_ranking(); });
-  if (!counts.owner || metrics.empty() || !own.team.any(test.facts().has_known_user)) return std::nullopt;
+  const Adjustments& counts = adjustments_of(model);
+  metrics = ranking_metrics(metrics);
+  Baselines baselines;
+  if (metrics.empty() || !own.team.any(test.facts().has_known_user)) return baselines;
+  if (!counts.recent.empty()) {
+    baselines.recent_popularity = measure_in_team(test, metrics, own, [&](MetricSums& sums) {
+      sums.measure(ItemPopularity(counts.recent, model.item_ids.rank_order()), test, excluded);
+    });
+  }
+  if (!counts.own_counts.owner) return baselines;
   const CountMerger merger(model, kOnlyCounts);
   Scorer scorer;
   scorer.user_numbers = own.numbers;
   scorer.top_k = [&](const TopKQuery& query) {
-    return merger.merged_top_k(query, counts.rows, 0, std::bind_front(&CountMerger::bestsellers, &merger));
+    return merger.merged_top_k(query, counts.own_counts.rows, 0, std::bind_front(&CountMerger::bestsellers, &merger));
   };
-  const HeldOutFacts whole = data::gather_held_out_facts(test, own.team);
-  MetricSums sums(metrics, whole);
-  sums.measure_rankings(scorer, test, excluded, 1);
-  return reduce_metric_values(sums, metrics, whole, own.team);
+  baselines.own_most_frequent =
+      measure_in_team(test, metrics, own, [&](MetricSums& sums) { sums.measure_rankings(scorer, test, excluded, 1); });
+  return baselines;
 }
 
 void warn_of_recent_popularity(const Model& model, const MetricValues& values,
@@ -285,29 +302,6 @@ void check_training_set(const std::string& name, const HeldOut& given, const Mod
                         const std::vector<Metric>& metrics, ThreadPool& pool, const MismatchReporter& log) {
   log_known_fraction(name, given, "the model", log);
   check_covers_training_data(name, given.known.view(), model, has_ranking(metrics), pool, log);
-}
-
-Baselines evaluate_baselines(const Model& model, const EvaluationTask& task, const MemoryBudget& budget,
-                             ThreadPool& pool, const Log& log, const std::stop_token& stop) {
-  if (!task.trained) return {};
-  const std::span<const RowIndex> order = model.item_ids.rank_order();
-  std::vector<Metric> metrics = task.metrics;
-  if (!model.objective.is_implicit() && !task.own.team.any(!task.trained->values.empty())) {
-    // The baseline for rating metrics predicts item means, which need the training ratings.
-    std::erase_if(metrics, [](const Metric& metric) { return !metric.is_ranking(); });
-  }
-  const CompressedRows hidden = task.excluded ? task.excluded->rows : *task.trained;
-  Baselines baselines;
-  baselines.recent_popularity = evaluate_recent_popularity(model, task.test, hidden, metrics, task.own);
-  baselines.own_most_frequent = evaluate_own_most_frequent(model, task.test, hidden, metrics, task.own);
-  if (!metrics.empty())
-    baselines.popularity = popularity_baseline(task.test, *task.trained, hidden, order, metrics, task.own);
-  if (task.item_to_item) {
-    const CompressedMatrix by_item = transpose(*task.trained, pool);
-    baselines.item_to_item = evaluate_item_to_item(task.test, hidden, *task.trained, by_item.view(), order, metrics,
-                                                   budget, pool, log, stop);
-  }
-  return baselines;
 }
 
 EvaluationResult evaluate_model(const Model& model, const EvaluationTask& task, Engine& engine,

@@ -3,7 +3,6 @@
 
 #include <functional>
 #include <optional>
-#include <stop_token>
 #include <string>
 #include <vector>
 
@@ -12,7 +11,6 @@
 #include "data/own_users.hpp"
 #include "load/overlaps.hpp"
 #include "machine/engine.hpp"
-#include "machine/memory.hpp"
 #include "train/metrics/metrics.hpp"
 
 namespace concerto {
@@ -35,8 +33,8 @@ struct EvaluationResult {
 struct EvaluationTask {
   const HeldOut& test;
   std::string test_name;  ///< The name of the test set in messages.
-  /// The training set, which rankings exclude and the baselines learn from. Without it, `evaluate_baselines` returns no
-  /// baselines, and rankings exclude only `excluded`.
+  /// The training set, which rankings exclude and the baselines learn from. Without it, there are no baselines, and
+  /// rankings exclude only `excluded`.
   std::optional<CompressedRows> trained;
   std::string trained_name;
   std::vector<Metric> metrics;
@@ -47,8 +45,7 @@ struct EvaluationTask {
   const Model* stored = nullptr;            ///< The model before users were folded in, for its ids and seen items.
   std::optional<SharedRows> excluded{};     ///< The pairs that rankings exclude, if they differ from `trained`.
   const RawRatings* other_lists = nullptr;  ///< Another system's recommendations, as a further baseline.
-  /// In a distributed job, the matrices hold only these users of this worker. `evaluate_parts` and `evaluate_baselines`
-  /// without `item_to_item` support such partial matrices, but `evaluate_model` does not.
+  /// In a distributed job, the matrices hold only these users of this worker. Only `evaluate_parts` supports that.
   data::OwnUsers own{};
   /// An optional function that computes the metrics in place of the usual rankings. It is called after the test set has
   /// been checked. See list_evaluation.hpp.
@@ -59,6 +56,7 @@ struct EvaluationTask {
 };
 
 [[nodiscard]] bool has_ranking(const std::vector<Metric>& metrics);
+[[nodiscard]] std::vector<Metric> ranking_metrics(std::vector<Metric> metrics);
 [[nodiscard]] bool has_rating_metric(const std::vector<Metric>& metrics);
 
 /// Sets the pairs that the rankings of `task` exclude. By default they exclude the training set, except for the pairs
@@ -72,19 +70,12 @@ void set_exclusions(EvaluationTask& task, const Model& model, std::optional<bool
                                                const CompressedRows& excluded, std::span<const RowIndex> order,
                                                const std::vector<Metric>& metrics, const data::OwnUsers& own);
 
-/// Evaluates the recent-popularity baseline. Returns nothing unless there is a ranking metric, the model has recent
-/// counts of its items, and the test set has a known user.
-[[nodiscard]] std::optional<MetricValues> evaluate_recent_popularity(const Model& model, const HeldOut& test,
-                                                                     const CompressedRows& excluded,
-                                                                     std::vector<Metric> metrics,
-                                                                     const data::OwnUsers& own = {});
-
-/// Evaluates the baseline that ranks each user's own items by their counts, and fills up the list with popular items.
-/// Returns nothing unless there is a ranking metric, the model stores such counts, and the test set has a known user.
-[[nodiscard]] std::optional<MetricValues> evaluate_own_most_frequent(const Model& model, const HeldOut& test,
-                                                                     const CompressedRows& excluded,
-                                                                     std::vector<Metric> metrics,
-                                                                     const data::OwnUsers& own = {});
+/// Evaluates the baselines that need timestamps. Recent popularity needs a model with recent counts of its items. The
+/// baseline that ranks each user's own items by their counts, and fills up the list with popular items, needs a model
+/// that stores such counts. Both need a ranking metric, and a known user in the test set.
+[[nodiscard]] Baselines evaluate_dated_baselines(const Model& model, const HeldOut& test,
+                                                 const CompressedRows& excluded, std::vector<Metric> metrics,
+                                                 const data::OwnUsers& own);
 
 /// Warns unless the model beats recent popularity by the first ranking metric.
 void warn_of_recent_popularity(const Model& model, const MetricValues& values,
@@ -99,9 +90,5 @@ void check_training_set(const std::string& name, const HeldOut& given, const Mod
 /// set. Throws Error{kBadInput} if a metric cannot be computed.
 [[nodiscard]] EvaluationResult evaluate_model(const Model& model, const EvaluationTask& task, Engine& engine,
                                               const MismatchReporter& log);
-
-/// Evaluates the baselines other than `other_lists`. The item-to-item baseline is missing if a stop was requested.
-[[nodiscard]] Baselines evaluate_baselines(const Model& model, const EvaluationTask& task, const MemoryBudget& budget,
-                                           ThreadPool& pool, const Log& log, const std::stop_token& stop = {});
 
 }  // namespace concerto
