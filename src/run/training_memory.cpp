@@ -29,14 +29,11 @@ std::uint64_t base_training_bytes(const Config& config, MemoryShape shape, std::
   // Early stopping also keeps the best epoch. A checkpoint copies all kept factors while it is written.
   const unsigned kept = config.solver.stop_after > 0 ? 2 : 1;
   const unsigned copies = kept * (config.output.snapshots.empty() ? 1 : 2) + (config.solver.refit ? 1 : 0);
-  const std::uint64_t warm =
-      config.model.warm_start.empty() ? 0 : 2 * FactorTable::bytes({shape.items, shape.rank, shape.biases});
+  const std::uint64_t users = FactorTable::bytes({shape.users, shape.rank, shape.biases});
+  const std::uint64_t items = FactorTable::bytes({shape.items, shape.rank, shape.biases});
+  const std::uint64_t warm = config.model.warm_start.empty() ? 0 : 2 * items;
   // `model.recency` needs a copy of the unadjusted factors, and the timestamp of each interaction in seconds.
-  const std::uint64_t recency = config.model.recency > 0.0
-                                    ? FactorTable::bytes({shape.users, shape.rank, shape.biases}) +
-                                          FactorTable::bytes({shape.items, shape.rank, shape.biases}) +
-                                          shape.entries * sizeof(double)
-                                    : 0;
+  const std::uint64_t recency = config.model.recency > 0.0 ? users + items + shape.entries * sizeof(double) : 0;
   const std::uint64_t own_counts = config.model.repeats ? 2 * shape.entries * sizeof(float) : 0;
   const std::uint64_t bytes = predict_training_bytes(shape, copies, backend) + warm + recency + own_counts;
   const bool keeps_first_data = config.solver.refit && (config.output.keep_seen || !config.output.publish_if.empty());

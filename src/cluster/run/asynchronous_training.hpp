@@ -76,35 +76,32 @@ void require_messages_that_pass(const BlockPlan& plan, Rank ranks);
 /// From one kStarting to the next, or to the end. From one thread.
 class AsynchronousTraining {
  public:
-  /// In kStarting, of which `roster` is one, this reads the rank's entries; `from` is the state to begin with, nothing:
-  /// initial values. In kTraining, for a rank that has joined, the blocks come from the others and `from` is not
-  /// needed. Waits for nobody. The errors of require_messages_that_pass(); Error{kCorrupt} for damaged entries.
-  AsynchronousTraining(AsynchronousSetup setup, const Roster& roster, std::optional<TrainingState> from);
-  ~AsynchronousTraining();
-  AsynchronousTraining(const AsynchronousTraining&) = delete;
-  AsynchronousTraining& operator=(const AsynchronousTraining&) = delete;
+  virtual ~AsynchronousTraining() = default;
 
   /// Once, in kTraining. Returns the first roster of another stage: kConcluding, or kStarting after a rollback. Every
   /// rank tells `observer` of the epochs. Throws the group's end, of which it has told the group where it began
   /// here; Error{kCancelled}, on all ranks, where they were stopped before every block was in one sweep;
   /// Error{kOutOfMemory} if too few workers remain and no other joins in time.
-  Roster train(const TrainObserver& observer, const std::stop_token& stop);
+  virtual Roster train(const TrainObserver& observer, const std::stop_token& stop) = 0;
 
   /// After train(), also where that has thrown. In kConcluding `epoch`, `was_stopped` and the items are the same on all
   /// ranks, and every user is current on some. Once: it moves both tables out.
-  [[nodiscard]] TrainedBlocks blocks();
-  [[nodiscard]] EpochService& epochs();
+  [[nodiscard]] virtual TrainedBlocks blocks() = 0;
+  [[nodiscard]] virtual EpochService& epochs() = 0;
   /// From epoch 1 without a gap, as far as they are known here.
-  [[nodiscard]] const std::vector<EpochRecord>& records() const;
+  [[nodiscard]] virtual const std::vector<EpochRecord>& records() const = 0;
 
   /// Fills in what was measured: schedule, seconds, bytes, `consistency` and the services' parts. All members of
   /// `roster` call it, whose places are the ranks of `steps`; again after a loss. Returns the count since the start.
   /// Error{kIo} as of RankSteps.
-  BlocksWithoutCopy gather_metrics(RankSteps& steps, const Roster& roster, ReplicationFacts& facts) const;
-
- private:
-  class Impl;
-  std::unique_ptr<Impl> impl_;
+  virtual BlocksWithoutCopy gather_metrics(RankSteps& steps, const Roster& roster, ReplicationFacts& facts) const = 0;
 };
+
+/// In kStarting, of which `roster` is one, this reads the rank's entries; `from` is the state to begin with, nothing:
+/// initial values. In kTraining, for a rank that has joined, the blocks come from the others and `from` is not
+/// needed. Waits for nobody. The errors of require_messages_that_pass(); Error{kCorrupt} for damaged entries.
+[[nodiscard]] std::unique_ptr<AsynchronousTraining> make_asynchronous_node(AsynchronousSetup setup,
+                                                                           const Roster& roster,
+                                                                           std::optional<TrainingState> from);
 
 }  // namespace concerto

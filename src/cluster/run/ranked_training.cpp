@@ -402,7 +402,7 @@ void RankedTraining::make_asynchronous_training(const Roster& roster, std::optio
   setup.epochs = {inputs().data.test.view(), inputs().data.validation.view(),    origin_.data_facts, nullptr,
                   are_epochs_measured(),     roster.stage != RunStage::kStarting};
   if (from && inputs().options.stop_after > 0) setup.epochs.best = std::make_shared<EpochFactors>(take_best(*from));
-  asynchronous_ = std::make_unique<AsynchronousTraining>(std::move(setup), roster, std::move(from));
+  asynchronous_ = make_asynchronous_node(std::move(setup), roster, std::move(from));
 }
 
 void RankedTraining::train_asynchronously(const Roster& roster, const TrainObserver& observer) {
