@@ -88,6 +88,17 @@ arrow::Result<ArrayPointer> binary_to_strings(const ArrayPointer& array, bool ma
   });
 }
 
+/// Converts decimals to strings. A whole number gets no decimal places, so that it is the same id as an integer.
+arrow::Result<ArrayPointer> decimals_to_strings(const ArrayPointer& array) {
+  ARROW_ASSIGN_OR_RAISE(const ArrayPointer strings, cast_array(array, arrow::utf8()));
+  return build_string_column(*strings, [&](std::int64_t row, std::string& text) {
+    text = checked_cast<const arrow::StringArray&>(*strings).GetView(row);
+    if (text.starts_with("0E")) text = "0";
+    const std::size_t last = text.find_last_not_of('0');
+    if (last != std::string::npos && text[last] == '.') text.resize(last);
+  });
+}
+
 bool has_inner_lists(const arrow::DataType& type) {
   return type.id() == arrow::Type::STRUCT ? has_inner_lists(*type.field(0)->type()) : type.num_fields() > 0;
 }
@@ -199,7 +210,8 @@ arrow::Result<ArrayPointer> plain_column(const ArrayPointer& array, bool in_seco
       return in_seconds ? durations_to_seconds(checked_cast<const arrow::DurationArray&>(*array))
                         : cast_array(array, arrow::int64());
     default:
-      return cast_array(array, plain_type(*array->type()));
+      return arrow::is_decimal(array->type_id()) ? decimals_to_strings(array)
+                                                 : cast_array(array, plain_type(*array->type()));
   }
 }
 

@@ -16,6 +16,7 @@
 #include "data/dataset.hpp"
 #include "io/storage/listing_cache.hpp"
 #include "io/storage/object_writing.hpp"
+#include "io/storage/pipes.hpp"
 #include "io/storage/readership.hpp"
 #include "io/storage/replacing.hpp"
 #include "io/storage/storage.hpp"
@@ -70,7 +71,7 @@ bool overlaps(const fs::path& output, const fs::path& input) {
 Readership readership_of_input(const fs::path& path) {
   if (path.empty() || storage::is_remote(path)) return {};
   if (is_model(path)) return model::readership_of(model_folder(path));
-  Readership all(path);
+  Readership all(path == "-" ? "/dev/stdin" : path);
   if (!why_no_parts(path).empty()) return all;
   for (const data::PartFile& part : data::list_part_files(path)) all &= Readership(part.path);
   return all;
@@ -93,11 +94,12 @@ void require_data(const fs::path& path, const std::string& what) {
       throw Error(ErrorCode::kBadInput, fmt::format("{}: {}", path.string(), problem), what);
     return;
   }
-  require_readable(path, what);
-  // Pipes are rejected because data is opened twice: once to detect its format and size, and once to read it.
-  if (storage::is_file(path) || Dataset::is_prepared(path)) return;
-  const std::string problem =
-      storage::is_folder(path) ? why_no_parts(path) : "pipes, sockets and devices are not supported";
+  const fs::path file = storage::resolve_pipe(path);
+  require_readable(file, what);
+  if (storage::is_file(file) || Dataset::is_prepared(file)) return;
+  const std::string problem = storage::is_folder(path)
+                                  ? why_no_parts(path)
+                                  : "sockets and devices are not supported, and only commands outside jobs read pipes";
   if (problem.empty()) return;
   throw Error(ErrorCode::kBadInput,
               fmt::format("{} is neither a regular file nor a prepared directory: {}", path.string(), problem), what);

@@ -1,14 +1,20 @@
 // Estimates the number of interactions in a file without reading all of it.
 #include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <filesystem>
 #include <string_view>
+#include <utility>
+#include <vector>
 
 #include "data/handoff_file.hpp"
 #include "io/storage/listing_cache.hpp"
 #include "io/storage/storage.hpp"
 #include "table/bytes/file_source.hpp"
 #include "table/bytes/part_files.hpp"
-#include "table/bytes/peeked_source.hpp"
 #include "table/reader.hpp"
+#include "table/text/parse_number.hpp"
+#include "table/text/text_fields.hpp"
 #include "table/typed/parquet_table.hpp"
 
 namespace concerto {
@@ -21,15 +27,9 @@ constexpr std::uint64_t kCompressedBytesPerEntry = 4;
 /// list (user, item, item, ...) with one interaction per item.
 std::uint64_t entries_in_line(std::string_view line) {
   constexpr std::uint64_t kMostColumns = 4;
-  const auto is_blank = [](char character) { return character == ' ' || character == '\t' || character == '\r'; };
-  std::uint64_t fields = 0;
-  bool is_in_field = false;
-  for (const char character : line) {
-    if (!is_blank(character) && (character < '0' || character > '9')) return 1;
-    if (!is_blank(character) && !is_in_field) ++fields;
-    is_in_field = !is_blank(character);
-  }
-  return fields > kMostColumns ? fields - 1 : 1;
+  data::Fields fields;
+  data::split_fields(line, data::Delimiter::kSpace, fields);
+  return fields.size() > kMostColumns && std::ranges::all_of(fields, data::is_digits) ? fields.size() - 1 : 1;
 }
 
 /// Counts the interactions in the complete lines of `text`. Lines may also end in a lone carriage return.

@@ -1,8 +1,13 @@
 // The one entry point of reading: which reader a file goes to, and the names of formats.
 #include "table/reader.hpp"
 
+#include <cstdint>
+#include <filesystem>
 #include <new>
+#include <optional>
+#include <string>
 #include <string_view>
+#include <vector>
 
 #include "concerto/base/error.hpp"
 
@@ -10,9 +15,9 @@
 #include "data/handoff_file.hpp"
 #include "data/spill/spill.hpp"
 #include "io/storage/storage.hpp"
-#include "table/bytes/input_file.hpp"
+#include "table/bytes/part_files.hpp"
 #include "table/layout/unsupported_formats.hpp"
-#include "table/npz/npz_reader.hpp"
+#include "table/npz/numpy_files.hpp"
 #include "table/parser/array_sink.hpp"
 #include "table/parser/text_reader.hpp"
 #include "table/text/times.hpp"
@@ -26,13 +31,9 @@ bool is_zip(std::string_view head) {
   return head.starts_with("PK\x03\x04") || head.starts_with("PK\x05\x06");
 }
 
-/// The first bytes of a file; of a folder none.
+/// Returns the first bytes of a file, or nothing for any other input.
 std::string head_of(const std::filesystem::path& path) {
-  if (data::RegisteredTable::name_at(path) || storage::is_folder(path) || is_glob(path)) return {};
-  constexpr std::size_t kHeadBytes = 4096;
-  std::string head(kHeadBytes, '\0');
-  head.resize(data::InputFile(path).read_at(0, head.data(), head.size()));
-  return head;
+  return data::RegisteredTable::name_at(path) ? std::string() : data::head_of(path);
 }
 
 }  // namespace

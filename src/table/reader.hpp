@@ -131,23 +131,6 @@ struct InputStamp {
 /// separator or the header that `options` ask for.
 [[nodiscard]] ReadAs recognize(const std::filesystem::path& path, const ReadOptions& options);
 
-/// Columns of a table in memory, counted from 0.
-struct TableColumns {
-  std::uint32_t user = 0;
-  std::uint32_t item = 1;
-  std::optional<std::uint32_t> value;
-  std::optional<std::uint32_t> time;
-  bool is_by_place = false;  ///< no name tells the user from the item
-  bool has_events = false;   ///< Whether the column `value` holds event types.
-  std::string event_hint{};  ///< Advice for the user if an ignored column looks like event types.
-};
-/// Finds them as `read_ratings` does in a file with a header: `names` of all columns, the first `rows` as texts, and
-/// `columns` as in ReadOptions. Error{kBadInput} at `where` for one that is not there, and where they cannot be told
-/// apart.
-[[nodiscard]] TableColumns find_table_columns(const std::vector<std::string>& names,
-                                              const std::vector<std::vector<std::string>>& rows,
-                                              const ColumnNames& columns, const std::string& where);
-
 /// Converts a column to RawRatings::times, exactly as `read_ratings` converts the same column of a file. A missing time
 /// is older than all others. Throws Error{kBadInput} at `where` for a time that cannot be read.
 [[nodiscard]] std::vector<std::int64_t> read_times(const TimeColumn& column, const std::string& where);

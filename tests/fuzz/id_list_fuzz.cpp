@@ -28,7 +28,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   for (const IdMap& known : maps) {
     try {
       const concerto::IdList list =
-          read_id_list(path, known, size % 2 == 0 ? concerto::Side::kUsers : concerto::Side::kItems);
+          concerto::data::read_id_list(path, known, size % 2 == 0 ? concerto::Side::kUsers : concerto::Side::kItems)
+              .list;
       CONCERTO_CHECK(std::ranges::adjacent_find(list.rows, std::greater_equal()) == list.rows.end(),
                      "rows do not ascend");
       CONCERTO_CHECK(list.rows.empty() || list.rows.back() < known.size(), "a row is out of range");

@@ -18,7 +18,6 @@ namespace {
 
 using concerto::data::ByteSource;
 using concerto::data::JsonField;
-using concerto::data::JsonLinesSource;
 
 class Bytes final : public ByteSource {
  public:
@@ -44,11 +43,11 @@ struct Rows {
 };
 
 Rows rows_of(std::string_view text, const std::vector<JsonField>& fields, std::size_t block) {
-  JsonLinesSource source(std::make_unique<Bytes>(text, block), fields, "input");
+  const auto source = concerto::data::convert_json_lines(std::make_unique<Bytes>(text, block), fields, "input");
   Rows rows;
   std::vector<char> buffer(block);
   try {
-    while (const std::size_t got = source.read(buffer.data(), buffer.size())) rows.text.append(buffer.data(), got);
+    while (const std::size_t got = source->read(buffer.data(), buffer.size())) rows.text.append(buffer.data(), got);
   } catch (const concerto::Error& error) {
     rows.error = error.what();
   }

@@ -61,7 +61,7 @@ Text read_all(TextInput& input, std::size_t block) {
 
 /// In the way of the reader: again, where the text turns out not to be UTF-8.
 Text read_in_one_encoding(const std::filesystem::path& path, const std::string& encoding, std::size_t block) {
-  TextInput input(path, encoding);
+  TextInput input(path, concerto::data::list_part_files(path), encoding);
   try {
     return read_all(input, block);
   } catch (const NotUtf8&) {

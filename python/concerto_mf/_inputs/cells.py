@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 import json
 from collections.abc import Callable, Iterator, Mapping
+from decimal import Decimal
 from typing import Any
 
 import numpy as np
@@ -143,6 +144,9 @@ def _object_cells(values: list[Any], fallback: Fallback) -> Cells:
     if cells := Cells.of_objects(values, CellType.TEXT, False):
         return cells
     types = set(map(type, values))
+    if Decimal in types:
+        values = [int(one) if isinstance(one, Decimal) and one.is_finite() and one == int(one) else one
+                  for one in values]
     if types == {float} or (types == {int} and max(map(abs, values)) < 2**63):
         return _array_cells(np.array(values), fallback)
     are_arrays = {kind for kind in types

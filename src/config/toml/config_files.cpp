@@ -18,6 +18,7 @@
 #include "config/toml/document.hpp"
 #include "config/toml/run_settings.hpp"
 #include "config/values.hpp"
+#include "io/storage/pipes.hpp"
 #include "io/storage/storage.hpp"
 #include "keys/keys.hpp"
 #include "table/reader.hpp"
@@ -107,15 +108,16 @@ bool config::is_configuration(const std::filesystem::path& input, bool if_empty)
     storage::require_local(input, "a configuration cannot be read", "copy it to a local file");
   if (storage::is_remote(input) || (is_glob(input) && input.extension() != ".toml")) return false;
   std::error_code ignored;
-  const fs::file_status status = fs::status(input, ignored);
+  const fs::path file = storage::resolve_pipe(input);
+  const fs::file_status status = fs::status(file, ignored);
   if (fs::is_directory(status)) return false;
   if (input.extension() == ".toml") return true;
   if (!fs::exists(status)) {
     throw Error(ErrorCode::kBadInput, "no such file; pass a data file or a TOML configuration", input.string());
   }
-  if (!fs::is_regular_file(status)) return true;  // Data cannot be read from a pipe.
-  if (fs::file_size(input, ignored) > config::kMostDocumentBytes) return false;
-  const std::string text = read_file(input);
+  if (!fs::is_regular_file(status)) return true;  // Data cannot be read from a device.
+  if (fs::file_size(file, ignored) > config::kMostDocumentBytes) return false;
+  const std::string text = read_file(file);
   try {
     if (!config::read_document(text, input.string()).empty()) return true;
   } catch (const Error&) {

@@ -13,6 +13,8 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
 
+#include "io/storage/pipes.hpp"
+
 namespace concerto::config {
 namespace {
 
@@ -154,8 +156,9 @@ TableNode read_tables(std::string_view text, std::string_view name) {
   return tree_of(parse_document(text, name), name, 1);
 }
 
-std::string read_document_file(const std::filesystem::path& file, std::string_view what) {
-  const std::string name = file.string();
+std::string read_document_file(const std::filesystem::path& path, std::string_view what) {
+  const std::string name = path.string();
+  const std::filesystem::path file = storage::resolve_pipe(path);
   std::error_code error;
   const std::filesystem::file_status status = std::filesystem::status(file, error);
   if (!std::filesystem::exists(status)) {

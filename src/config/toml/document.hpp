@@ -32,7 +32,7 @@ struct TableNode {
 
 /// The text of a file that is no larger than any document of ours. Error{kBadInput, kIo} naming the file; `what` it is,
 /// such as "configuration".
-[[nodiscard]] std::string read_document_file(const std::filesystem::path& file, std::string_view what);
+[[nodiscard]] std::string read_document_file(const std::filesystem::path& path, std::string_view what);
 
 /// How a bare word of an override is taken.
 enum class BareWords {

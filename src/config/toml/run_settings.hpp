@@ -37,9 +37,9 @@ struct RunConfig {
   std::string note{};  ///< Says which objective was inferred from the data, if any.
 };
 
-/// A local file is a configuration if it is a pipe or named *.toml. A file of at most `kMostDocumentBytes` is also one
-/// if it is valid TOML, or has a line that starts one of Concerto's tables or sets one of its keys. `if_empty` is the
-/// answer for a file of nothing but comments.
+/// A local file is a configuration if it is a device or named *.toml. A file of at most `kMostDocumentBytes` is also
+/// one if it is valid TOML, or has a line that starts one of Concerto's tables or sets one of its keys. `if_empty` is
+/// the answer for a file of nothing but comments.
 [[nodiscard]] bool is_configuration(const std::filesystem::path& input, bool if_empty);
 
 /// Combines all settings into one configuration. An input that is not a configuration file becomes `data.train`, which

@@ -3,8 +3,10 @@
 
 #include <algorithm>
 #include <cmath>
+#include <cstddef>
+#include <cstdint>
 #include <cstring>
-#include <utility>
+#include <vector>
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -79,11 +81,7 @@ std::vector<float> unpack_vector_cell(std::string_view cell) {
 std::string_view category_token(std::string_view cell, std::string& scratch) {
   const std::string_view token = feature_token(cell, scratch);
   if (is_missing_feature(token)) return {};
-  const auto is_upper = [](char letter) { return letter >= 'A' && letter <= 'Z'; };
-  if (std::ranges::none_of(token, is_upper)) return token;
-  std::string lower(token);
-  for (char& letter : lower) letter = is_upper(letter) ? static_cast<char>(letter - 'A' + 'a') : letter;
-  return scratch = std::move(lower);
+  return scratch = data::in_lower_case(token);
 }
 
 std::string quoted_name(std::string_view name) {

@@ -5,12 +5,15 @@
 #include <array>
 #include <charconv>
 #include <cmath>
+#include <cstddef>
+#include <cstdint>
 #include <limits>
 #include <map>
 #include <optional>
-#include <string>
 #include <string_view>
+#include <system_error>
 #include <utility>
+#include <vector>
 
 #include <fmt/format.h>
 
@@ -119,11 +122,8 @@ bool is_currency(std::string_view unit) {
 }
 
 std::string normalize_unit(std::string_view text) {
-  std::string key;
-  for (const char letter : text) {
-    if (std::string_view(" .+-").find(letter) != std::string_view::npos) continue;
-    key += letter >= 'A' && letter <= 'Z' ? static_cast<char>(letter - 'A' + 'a') : letter;
-  }
+  std::string key = data::in_lower_case(text);
+  std::erase_if(key, [](char letter) { return std::string_view(" .+-").find(letter) != std::string_view::npos; });
   if (key.size() > 2 && key.ends_with('s') && !is_currency(key)) key.pop_back();
   return key;
 }

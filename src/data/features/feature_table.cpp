@@ -1,9 +1,12 @@
-// Reads feature files. Character encodings, separators and quotes are handled as in interaction files.
+// Collects the cells of a table of features and assigns them to ids, or reads a matrix of features.
 #include "data/features/feature_table.hpp"
 
 #include <algorithm>
 #include <bit>
 #include <cmath>
+#include <cstddef>
+#include <limits>
+#include <memory>
 #include <numeric>
 #include <set>
 #include <unordered_map>
@@ -14,205 +17,542 @@
 
 #include "concerto/base/error.hpp"
 
-#include "data/features/id_column.hpp"
-#include "data/features/table_builder.hpp"
+#include "data/features/cells.hpp"
+#include "data/features/long_rows.hpp"
 #include "io/storage/listing_cache.hpp"
+#include "io/storage/pipes.hpp"
 #include "io/storage/storage.hpp"
-#include "table/bytes/input_file.hpp"
-#include "table/bytes/text_input.hpp"
-#include "table/layout/dialect.hpp"
-#include "table/layout/header.hpp"
-#include "table/layout/sample.hpp"
-#include "table/layout/unsupported_formats.hpp"
-#include "table/npz/npy_matrix.hpp"
-#include "table/npz/npz_reader.hpp"
-#include "table/parser/line_chunks.hpp"
-#include "table/parser/text_layout.hpp"
+#include "table/bytes/file_source.hpp"
+#include "table/bytes/json_lines.hpp"
+#include "table/input/text_table.hpp"
+#include "table/npz/numpy_files.hpp"
 #include "table/text/ids.hpp"
-#include "table/text/lists.hpp"
 #include "table/text/missing.hpp"
+#include "table/text/parse_number.hpp"
 #include "table/typed/parquet_table.hpp"
 
 namespace concerto {
 namespace data {
 namespace {
 
-class FeatureTextReader {
- public:
-  FeatureTextReader(TextInput& input, const FeatureFileOptions& options, const std::string& source)
-      : input_(input), options_(options), source_(source), builder_(source, options) {}
+/// The name that is given to an unnamed column, such as the index of a data frame. Such a column may hold the ids, but
+/// is never used as a feature.
+constexpr std::string_view kFrameIndex = "(index)";
 
-  FeatureTable read() && {
-    TextSample sample = input_.sample(kSampleBytes);
-    if (!sample.is_whole && std::ranges::count(sample.text, '\n') < 20) sample = input_.sample(32 * kSampleBytes);
-    const bool has_objects = sample.text.starts_with("{'") || is_json_lines(sample.text, input_.file());
-    if (has_objects && !options_.is_first_version) {
-      for_each_line(input_.open(), source_, Delimiter::kTab, 0, 0,
-                    std::bind_front(&FeatureTextReader::parse_object_line, this));
-    } else {
-      has_objects ? detect_json_layout(sample) : detect_text_layout(std::move(sample));
-      for (const std::string& name : names_) builder_.add_column(name);
-      for_each_line(input_.open(), source_, delimiter_, skip_bytes_, skip_lines_,
-                    std::bind_front(&FeatureTextReader::parse_delimited_line, this));
-    }
-    return std::move(builder_).finish(has_header_, [this](RowIndex line) { return input_.format_location(line, 0); });
-  }
+// The id column. String ids rarely match by chance, but any column of small integers matches some integer ids.
 
- private:
-  [[noreturn]] void throw_bad_input(const std::string& problem) const {
-    throw Error(ErrorCode::kBadInput, problem, source_);
-  }
+struct IdCandidate {
+  const FeatureColumn* column;
+  std::size_t name_priority;
+  bool is_unique;
+  // The factor by which `matches`, the number of known ids in the column, is multiplied. It depends on the column's
+  // name and position.
+  double prior_weight = 1.0;
+  double matches = 0.0;
 
-  QuoteFacts split(std::string_view line, Fields& fields) {
-    const bool may_have_lists = line.find('[') != std::string_view::npos && delimiter_ != Delimiter::kDoubleColon;
-    if (may_have_lists) return split_around_lists(line, delimiter_, fields, masked_);
-    return split_fields(line, delimiter_, fields);
-  }
-
-  /// Sets up JSON input for a model with the first version of the feature encoding (see
-  /// `FeatureEncoding::is_first_version`). Such models were trained on the tab-separated table that the interaction
-  /// reader produces from JSON.
-  void detect_json_layout(const TextSample& sample) {
-    const std::vector<JsonField> fields = json_fields(sample.text);
-    if (fields.empty()) throw_bad_input("the file has no JSON object with fields; write one object per line");
-    input_.set_json_fields(fields);
-    delimiter_ = Delimiter::kTab;
-    for (const JsonField& field : fields) names_.push_back(field.name);
-  }
-
-  /// Detects the field delimiter. Lists such as Action|Comedy must not be mistaken for fields, so a pipe is chosen only
-  /// if the other separators do not fit.
-  static Delimiter choose_delimiter(const SampleLines& lines) {
-    if (!lines.separator.empty()) return parse_separator(std::string(lines.separator), lines.text);
-    for (const char* separator : {"::", "\t", ";", ",", "|"}) {
-      const Delimiter delimiter = parse_separator(separator, lines.text);
-      const std::vector<Fields> fields = split_lines(join_quoted(lines.text, delimiter), delimiter);
-      const auto alike = std::ranges::count(fields, fields.front().size(), &Fields::size);
-      if (fields.front().size() > 1 && 10 * static_cast<std::size_t>(alike) >= 9 * fields.size()) return delimiter;
-    }
-    for (const char* separator : {"\t", ",", ";"}) {
-      if (lines.text.front().find(separator) != std::string_view::npos) return parse_separator(separator, lines.text);
-    }
-    return detect_delimiter(lines.text);
-  }
-
-  void detect_text_layout(TextSample sample) {
-    text_ = std::move(sample.text);
-    reject_unsupported_text(text_, input_.file().string());
-    SampleLines lines = sample_lines(text_, sample.is_whole, 0);
-    if (lines.text.empty()) throw_bad_input("the file is empty");
-    delimiter_ = choose_delimiter(lines);
-    join_quoted(lines, delimiter_);
-    for (const std::string_view line : lines.text) split(line, first_lines_.emplace_back());
-    const auto is_title = [&] {  // Detects a spreadsheet title above the header.
-      const auto filled = [](const Fields& line) {
-        return line.size() - static_cast<std::size_t>(std::ranges::count(line, ""));
-      };
-      return first_lines_.size() > 2 && filled(first_lines_[0]) == 1 && filled(first_lines_[1]) > 1 &&
-             first_lines_[0][0].find(' ') != std::string_view::npos && !is_known_id(first_lines_[0][0]);
-    };
-    const std::size_t titles = is_title() ? 1 : 0;
-    if (titles > 0) first_lines_.erase(first_lines_.begin());
-    const std::string_view first = lines.text[titles];
-    skip_bytes_ = static_cast<std::uint64_t>(first.data() - text_.data());
-    skip_lines_ = lines.numbers[titles];
-    const Fields top = first_lines_.front();
-    if (top.empty()) throw_bad_input("the first line has no fields");
-    has_header_ = has_header();
-    for (std::size_t k = 0; k < top.size(); ++k)
-      names_.push_back(has_header_ ? std::string(top[k]) : std::to_string(k + 1));
-    if (!has_header_) return;
-    header_ = first.substr(0, first.size() - (first.ends_with('\r') ? 1 : 0));
-    first_lines_.erase(first_lines_.begin());
-    input_.set_preamble({text_.substr(0, skip_bytes_ + first.size() + 1), delimiter_});
-  }
-
-  [[nodiscard]] bool is_known_id(std::string_view id) const {
-    std::string scratch;
-    return options_.known->find(feature_token(id, scratch)).has_value();
-  }
-
-  [[nodiscard]] bool has_header() const {
-    const Fields& top = first_lines_.front();
-    if (is_known_id(top.front())) return false;
-    const auto is_name = [this](std::string_view cell) {
-      return !is_digits(cell) &&
-             (find_role_override(cell, options_.roles) || std::ranges::count(options_.column_names, cell) > 0);
-    };
-    if (top.front().empty() || id_name_priority(top.front(), options_) != std::string::npos ||
-        std::ranges::any_of(top, is_name))
-      return true;
-    if (is_number(top.front()) || options_.had_header == false) return false;
-    if (is_header(first_lines_)) return true;
-    // The first line may be a header, or the row of an unknown id. It is probably a data row if its first field
-    // contains a digit, or if one of its values recurs in the same column.
-    const auto recurs = [&](const Fields& line) {
-      return &line != &top && std::ranges::mismatch(line, top, std::not_equal_to()).in2 != top.end();
-    };
-    return top.front().find_first_of("0123456789") == std::string_view::npos && std::ranges::none_of(top, is_number) &&
-           std::ranges::none_of(first_lines_, recurs) && first_lines_.size() > 1;
-  }
-
-  void parse_object_line(std::string_view line, std::uint64_t number) {
-    if (is_ignorable_json_line(line)) return;
-    builder_.begin_line(number);
-    if (line[line.find_first_not_of(" \t\r")] == '{' && builder_.add_nested("", line)) return;
-    throw Error(ErrorCode::kBadInput,
-                "the line is not one complete JSON object of at most 32 levels: " + quote(line) +
-                    "; use `jq -c . FILE > LINES` to write one object per line",
-                input_.format_location(number, 0));
-  }
-
-  void parse_delimited_line(std::string_view line, std::uint64_t number) {
-    if (line == header_) return;
-    if (split(line, fields_).has_escapes) unescape_quotes(line, fields_, unescaped_);
-    while (fields_.size() > names_.size() && fields_.back().empty()) fields_.pop_back();
-    if (std::ranges::all_of(fields_, &std::string_view::empty)) return;
-    if (fields_.size() != names_.size() && (is_comment_line(line) || is_sql_client_decoration(line))) return;
-    if (fields_.size() > names_.size()) {
-      throw Error(
-          ErrorCode::kBadInput,
-          fmt::format("the line has {}, but the first line has {}; put quotes around fields that contain the separator",
-                      counted(fields_.size(), "field"), names_.size()),
-          input_.format_location(number, 0));
-    }
-    builder_.begin_line(number);
-    for (std::size_t k = 0; k < fields_.size(); ++k) builder_.add_cell(k, fields_[k]);
-  }
-
-  TextInput& input_;
-  const FeatureFileOptions& options_;
-  std::string source_;
-  FeatureTableBuilder builder_;
-  bool has_header_ = true;
-  std::string text_;
-  std::vector<Fields> first_lines_;  // The fields of the sampled lines, which point into `text_`.
-  std::vector<std::string> names_;
-  std::string header_;
-  Delimiter delimiter_ = Delimiter::kComma;
-  std::uint64_t skip_bytes_ = 0;
-  std::uint64_t skip_lines_ = 0;
-  Fields fields_;
-  std::string masked_;
-  std::string unescaped_;
+  [[nodiscard]] bool is_named() const { return name_priority != std::string::npos; }
+  [[nodiscard]] bool is_index() const { return column->name == kFrameIndex; }
 };
 
-/// Reads features from a Parquet table or a data frame. The part files of a Parquet table are read separately, because
-/// each has its own columns and its own pandas index.
-FeatureTable read_typed_features(std::unique_ptr<Table> table, const std::string& path,
-                                 const FeatureFileOptions& options) {
-  std::vector<std::unique_ptr<Table>> parts;
-  std::uint64_t values = 0;
-  for (const PartFile& file : table->files) {
-    parts.push_back(std::make_unique<ParquetTable>(std::vector{file}, storage::ParquetTypes::kAll));
-    for (const TableColumn& column : parts.back()->columns) values += column.vector_values;
+ColumnRole id_column_role(const FeatureFileOptions& options) {
+  return options.side == Side::kUsers ? ColumnRole::kUser : ColumnRole::kItem;
+}
+
+/// Ranks `name` as a name for the id column. A lower result means a more likely name. Returns npos if `name` is not a
+/// known name of an id column.
+std::size_t id_name_priority(std::string_view name, const FeatureFileOptions& options) {
+  const std::string key = name_key(name);
+  if (name == kFrameIndex || is_digits(name)) return std::string::npos;
+  for (std::size_t k = 0; k < options.id_names.size(); ++k) {
+    if (name == options.id_names[k] || (!key.empty() && key == name_key(options.id_names[k]))) return k;
   }
-  options.require_memory(values * kBytesOfFeatureValue);
-  const std::string source = parts.empty() ? table->name : path;
-  if (parts.empty()) parts.push_back(std::move(table));
-  FeatureTableBuilder builder(source, options);
-  for (const auto& part : parts) builder.add_rows(*part);
-  return std::move(builder).finish(true, [&](RowIndex row) { return fmt::format("{}: row {}", source, row + 1); });
+  const auto usual = known_names(id_column_role(options));
+  const auto found = key == "id" ? usual.begin() + 2 : std::ranges::find(usual, key);
+  return found == usual.end() ? std::string::npos
+                              : options.id_names.size() + static_cast<std::size_t>(found - usual.begin());
+}
+
+/// The `prior_weight` of a column without repeated values whose name is not a standard one but suggests an id, as in
+/// "ProductKey".
+constexpr double kIdLikeNameWeight = 1.45;
+
+double id_prior_weight(const IdCandidate& one, bool is_first, const FeatureFileOptions& options) {
+  if (one.is_index()) return 0.9;
+  if (one.name_priority < options.id_names.size()) return 10.0;
+  // A column named just "id" gets a low weight, because it may hold only row numbers.
+  if (name_key(one.column->name) == "id") return 1.5;
+  // Repeated values lower the weight. For example, the "artist" column of a table of tracks is not its id column.
+  if (one.is_named()) return one.is_unique ? 3.0 : 1.6;
+  if (one.is_unique && name_score(one.column->name, id_column_role(options)) >= kClearNameScore)
+    return kIdLikeNameWeight;
+  return is_first && one.is_unique ? 1.4 : 1.0;
+}
+
+double count_known_ids(const Vocabulary& texts, const IdMap& known) {
+  double count = 0.0;
+  std::string scratch;
+  for (std::uint32_t k = 0; k < texts.size(); ++k) {
+    const auto row = is_packed_vector(texts[k]) ? std::nullopt : known.find(feature_token(texts[k], scratch));
+    if (row && known.is_used(*row)) ++count;
+  }
+  return count;
+}
+
+/// Returns the columns that could hold the ids, the most likely first.
+std::vector<IdCandidate> id_candidates(const FeatureTable& table, const FeatureFileOptions& options) {
+  const bool has_labels = options.known->kind() == IdKind::kLabel;
+  Vocabulary features;
+  for (const std::string& name : options.column_names) features.add(name);
+  const std::size_t first = table.columns.front().name == kFrameIndex ? 1 : 0;
+  std::vector<IdCandidate> all;
+  for (std::size_t k = 0; k < table.columns.size(); ++k) {
+    const FeatureColumn& column = table.columns[k];
+    IdCandidate one{&column, id_name_priority(column.name, options),
+                    column.texts.size() * 10ULL >= column.cells.size() * 9};
+    const bool may_be_ids = has_labels || one.is_named() || k <= first || (one.is_unique && table.has_header);
+    if (column.cells.empty() || (!one.is_index() && (!may_be_ids || features.find(column.name)))) continue;
+    one.prior_weight = id_prior_weight(one, k == first, options);
+    one.matches = count_known_ids(column.texts, *options.known);
+    all.push_back(one);
+  }
+  // The index of a data frame may hold only row numbers. It must not be preferred to a real id column whose ids match
+  // poorly because they are new or spelled differently.
+  const bool was_column =
+      options.had_header && options.id_names.front() != kFrameIndex && options.id_names.front() != "id";
+  const auto outranks_index = [&](const IdCandidate& one) {
+    const std::string key = name_key(one.column->name);
+    const bool is_plain =
+        is_in_word_list(key, "item user sku") || (one.is_named() && one.is_unique && key.ends_with("id"));
+    return !one.is_index() && (was_column || is_plain || one.name_priority < options.id_names.size());
+  };
+  if (!has_labels && std::ranges::any_of(all, outranks_index)) std::erase_if(all, std::mem_fn(&IdCandidate::is_index));
+  std::ranges::stable_sort(
+      all, {}, [](const IdCandidate& one) { return std::pair(-one.prior_weight * one.matches, one.name_priority); });
+  return all;
+}
+
+/// Returns the reason why the first candidate may be the wrong column, or an empty string.
+std::string id_column_warning(const std::vector<IdCandidate>& all, const FeatureFileOptions& options) {
+  const IdCandidate& best = all.front();
+  const bool has_integers = options.known->kind() != IdKind::kLabel;
+  const double enough = best.matches * (best.name_priority < options.id_names.size() ? 2.0 : 0.9);
+  // In a name such as "RelatedProductID", the first word may indicate that the column refers to other items.
+  const bool is_clear = best.is_named() || name_score(best.column->name, id_column_role(options)) >= kPlainIdNameScore;
+  for (const IdCandidate& other : std::span(all).subspan(1)) {
+    if (other.is_index() || other.column->texts == best.column->texts) continue;
+    const bool fits_too = other.matches >= enough && other.is_unique &&
+                          (other.prior_weight >= kIdLikeNameWeight || other.is_named() || !is_clear);
+    const bool looks_likelier = has_integers && other.prior_weight > std::max(best.prior_weight, 1.0);
+    if (fits_too || (looks_likelier && (other.matches > 0 || other.name_priority < options.id_names.size())))
+      return quoted_name(other.column->name) + " could be the id column too";
+  }
+  const bool is_weak =
+      has_integers && !best.is_named() && !best.is_unique && best.matches < 0.9 * options.known->used();
+  return is_weak ? "it does not look like an id column, because its values repeat and many ids are missing" : "";
+}
+
+/// Returns the position of the id column. A column that has the id role or was the id column in training is taken
+/// directly. Otherwise the choice is based on the name of each column and the number of known ids in it, and a warning
+/// may be added to `table` if it is uncertain.
+std::size_t find_id_column(FeatureTable& table, const FeatureFileOptions& options) {
+  for (std::size_t k = 0; k < table.columns.size(); ++k) {
+    const std::string& name = table.columns[k].name;
+    const bool is_as_trained = options.had_header && name != kFrameIndex &&
+                               (name == options.id_names.front() || id_name_priority(name, options) == 0);
+    if (is_as_trained || find_role_override(name, options.roles) == FeatureRole::kId) return k;
+  }
+  const std::vector<IdCandidate> all = id_candidates(table, options);
+  if (all.empty()) return 0;
+  const std::string doubt = all.front().matches > 0 && table.has_header ? id_column_warning(all, options) : "";
+  if (!doubt.empty() && !options.had_header) {
+    const std::string remedy = options.takes_roles ? fmt::format(R"(set data.{}_feature_roles = ["NAME=id"])",
+                                                                 options.side == Side::kUsers ? "user" : "item")
+                                                   : "remove the other column";
+    table.warnings.push_back(fmt::format("the ids are taken from {}, but {}; to choose, {}",
+                                         quoted_name(all.front().column->name), doubt, remedy));
+  }
+  return static_cast<std::size_t>(all.front().column - table.columns.data());
+}
+
+/// Links each product variant to its parent line, by adding the variant's line number to `variants[parent]`. A variant
+/// is a line with a cell in `references`. Its parent is the first line whose cell in `keys` equals that cell without
+/// `prefix`.
+void link_variants(const FeatureColumn& references, const FeatureColumn& keys, std::string_view prefix,
+                   std::vector<std::vector<RowIndex>>& variants) {
+  std::vector<RowIndex> first(keys.texts.size(), kNoRow);
+  for (std::size_t k = 0; k < keys.cells.size(); ++k)
+    first[keys.cells[k]] = std::min(first[keys.cells[k]], keys.rows[k]);
+  for (std::size_t k = 0; k < references.cells.size(); ++k) {
+    const std::string_view text = references.texts[references.cells[k]];
+    const auto key = text.starts_with(prefix) ? keys.texts.find(text.substr(prefix.size())) : std::nullopt;
+    if (key && first[*key] != references.rows[k]) variants[first[*key]].push_back(references.rows[k]);
+  }
+}
+
+/// Online shops export the fields of a product once, and leave them empty for its variants. Fills the empty cells of
+/// each variant from its parent line, except in the id column and in columns named "Variant ...". The parent is the
+/// first line with the same "Handle" (Shopify), or the line that the "Parent" column names (WooCommerce). The `rows` of
+/// each column must hold ascending line numbers less than `lines`.
+void inherit_product_fields(std::vector<FeatureColumn>& columns, std::size_t id_column, RowIndex lines) {
+  const auto named = [&columns](std::string_view names) {
+    const auto has_name = [names](const FeatureColumn& one) { return is_in_word_list(name_key(one.name), names); };
+    const auto found = std::ranges::find_if(columns, has_name);
+    if (found != columns.end()) found->convert_to_text();
+    return found == columns.end() ? nullptr : &*found;
+  };
+  const FeatureColumn* const handle = named("handle urlhandle itemgroupid");
+  const FeatureColumn* const link = handle != nullptr ? handle : named("parent parentsku");
+  if (link == nullptr || link == &columns[id_column]) return;
+  std::vector<std::vector<RowIndex>> variants(lines);
+  if (const FeatureColumn* keys = handle != nullptr ? handle : named("sku")) link_variants(*link, *keys, "", variants);
+  if (const FeatureColumn* keys = named("id")) link_variants(*link, *keys, "id:", variants);
+  for (FeatureColumn& column : columns) {
+    if (&column == &columns[id_column] || name_key(column.name).starts_with("variant")) continue;
+    const std::vector<RowIndex> filled = column.rows;
+    for (std::size_t k = 0; k < filled.size(); ++k) {
+      for (const RowIndex variant : variants[filled[k]]) {
+        if (std::ranges::binary_search(filled, variant)) continue;
+        column.rows.push_back(variant);
+        column.cells.push_back(column.cells[k]);
+      }
+    }
+  }
+}
+
+/// Returns whether `cells` look like embeddings, which are long lists of floating-point numbers of equal length. Other
+/// lists of numbers may be tags, so they are stored as text with all their digits.
+bool holds_vectors(const Cells& cells, std::size_t rows) {
+  constexpr std::size_t kShortestVector = 8;
+  constexpr double kFirstInexactFloat = 0x1p24;
+  if (!cells.is_list() || !cells.elements().is_real()) return false;
+  std::size_t length = 0;
+  for (std::size_t row = 0; row < rows; ++row) {
+    if (cells.is_null(row) || cells.length(row) == 0) continue;
+    if (length != 0 && cells.length(row) != length) return false;
+    length = cells.length(row);
+  }
+  const Cells& elements = cells.elements();
+  for (std::size_t k = cells.offset(0); elements.type() == Cells::Type::kDouble && k < cells.offset(rows); ++k) {
+    if (!elements.is_null(k) && std::fabs(elements.real(k)) > kFirstInexactFloat) return false;
+  }
+  return length >= kShortestVector;
+}
+
+/// Returns a numeric cell as a double. Returns NaN for a null, and infinity for an integer that is too large for a
+/// double to hold exactly.
+double cell_as_double(const Cells& cells, std::size_t row) {
+  if (cells.is_null(row)) return std::nan("");
+  if (cells.is_real()) return cells.real(row);
+  const auto number = static_cast<double>(cells.at<std::int64_t>(row));
+  return std::fabs(number) < Cells::kFirstInexact ? number : HUGE_VAL;
+}
+
+/// Collects the non-empty cells of a table by line, and then assigns them to ids.
+class FeatureTableBuilder {
+ public:
+  FeatureTableBuilder(const std::string& source, const FeatureFileOptions& options)
+      : options_(options), table_{source} {}
+
+  FeatureTable read(const TextTable& table) &&;
+  /// Reads a Parquet table or a data frame.
+  FeatureTable read_typed(const Table& table) &&;
+
+ private:
+  /// Adds a column even if another has the same name, and returns its position.
+  std::size_t add_column(const std::string& name);
+  std::size_t find_or_add_column(const std::string& name);
+  /// Starts a line, to which the following cells belong. Line numbers must be ascending.
+  void begin_line(std::uint64_t number);
+  /// Adds a cell to the current line. A cell that holds a nested object is flattened into one column for each field,
+  /// unless `FeatureFileOptions::is_first_version` is set. For `is_typed`, see `FeatureColumn`.
+  void add_cell(std::size_t column, std::string_view text, bool is_typed = false);
+  /// Flattens the object or array in `text` into columns whose names start with `name`. `name` is empty if the object
+  /// is a whole line. Returns false if `text` is malformed.
+  [[nodiscard]] bool add_nested(const std::string& name, std::string_view text);
+  /// Adds the rows of a table with typed columns as the next lines.
+  void add_rows(const Table& table);
+  void store(std::size_t column, std::string_view text, bool is_typed);
+  [[nodiscard]] bool store_raw_numbers(std::size_t column, const Cells& cells, std::size_t rows);
+  void count_cells(std::size_t cells, std::size_t text_bytes);
+  /// Finds the id column, assigns the cells to ids and returns the table. `place_of` formats the location of a line.
+  [[nodiscard]] FeatureTable finish(const std::function<std::string(RowIndex)>& place_of);
+  std::vector<RowIndex> assign_rows_to_ids(const FeatureColumn& ids,
+                                           const std::function<std::string(RowIndex)>& place_of);
+  [[noreturn]] void throw_bad_input(const std::string& problem) const {
+    throw Error(ErrorCode::kBadInput, problem, table_.source);
+  }
+
+  const FeatureFileOptions& options_;
+  FeatureTable table_;  // Until `finish` is called, the `rows` of its columns hold line numbers.
+  std::unordered_map<std::string, std::size_t> positions_;
+  std::set<std::string> flattened_;
+  bool keeps_spellings_ = false;
+  RowIndex line_ = 0;
+  std::uint64_t cells_ = 0;
+  std::uint64_t unchecked_bytes_ = 0;
+};
+
+std::size_t FeatureTableBuilder::add_column(const std::string& name) {
+  if (table_.columns.size() == kMaxFeatureColumns) {
+    throw_bad_input("the file has more than 100,000 columns or keys, such as " + quote(name) +
+                    "; write them as a list, or as long rows of id, feature and value");
+  }
+  const bool is_index = name.empty() || name == "Unnamed: 0" || name.starts_with("__index_level_");
+  table_.columns.push_back({is_index ? std::string(kFrameIndex) : name});
+  return positions_[name] = table_.columns.size() - 1;
+}
+
+std::size_t FeatureTableBuilder::find_or_add_column(const std::string& name) {
+  const auto found = positions_.find(name);
+  return found == positions_.end() ? add_column(name) : found->second;
+}
+
+void FeatureTableBuilder::begin_line(std::uint64_t number) {
+  if (number >= 4'000'000'000)
+    throw_bad_input("the file has more than four billion lines; pass a sparse matrix instead");
+  line_ = static_cast<RowIndex>(number);
+  ++table_.lines_without_id;
+}
+
+void FeatureTableBuilder::store(std::size_t column, std::string_view text, bool is_typed) {
+  if (text.empty() || (is_missing_feature(text) && !options_.known->find(text))) return;
+  FeatureColumn& target = table_.columns[column];
+  target.is_typed = is_typed && (target.is_typed || target.cells.empty());
+  target.convert_to_text();
+  target.add(line_, text);
+  count_cells(1, text.size());
+}
+
+// Stores a batch of numeric cells for the next `rows` lines without converting them to text. Returns false, and stores
+// nothing, if they must be added as text instead.
+bool FeatureTableBuilder::store_raw_numbers(std::size_t column, const Cells& cells, std::size_t rows) {
+  FeatureColumn& target = table_.columns[column];
+  const bool has_floats = cells.type() == Cells::Type::kFloat;
+  if (!cells.is_real() && cells.type() != Cells::Type::kInteger) return false;
+  if (target.texts.size() > 0 || (!target.cells.empty() && target.has_floats != has_floats)) return false;
+  std::vector<double> measures(rows);
+  std::vector<RowIndex> lines(rows);
+  std::size_t filled = 0;
+  for (std::size_t row = 0; row < rows; ++row) {
+    const double measure = measures[filled] = cell_as_double(cells, row);
+    if (std::fabs(measure) > std::numeric_limits<float>::max()) return false;
+    lines[filled] = static_cast<RowIndex>(table_.lines_without_id + row);
+    filled += std::isnan(measure) ? 0 : 1;
+  }
+  target.is_typed = true;
+  target.has_floats = has_floats;
+  target.cells.resize(target.cells.size() + filled);
+  std::iota(target.cells.end() - filled, target.cells.end(), static_cast<std::uint32_t>(target.raw_numbers.size()));
+  target.rows.insert(target.rows.end(), lines.data(), lines.data() + filled);
+  target.raw_numbers.insert(target.raw_numbers.end(), measures.data(), measures.data() + filled);
+  count_cells(filled, 0);
+  return true;
+}
+
+void FeatureTableBuilder::add_rows(const Table& table) {
+  keeps_spellings_ = table.frame.has_value();
+  const std::optional<PandasIndex::Range>& range = table.index.range;
+  const std::size_t range_column = range ? find_or_add_column(range->name) : 0;
+  for (const std::string& name : table.index.columns) find_or_add_column(name);
+  std::vector<std::size_t> places;
+  places.reserve(table.columns.size());
+  for (const TableColumn& one : table.columns) places.push_back(find_or_add_column(one.name));
+  const std::unique_ptr<TableRows> pass = table.rows({table.all_columns()});
+  std::int64_t steps = 0;
+  for (TableChunk chunk; pass->next(chunk);) {
+    const RowBatch batch = chunk.load_batch();
+    std::vector<std::size_t> others = table.all_columns();
+    std::erase_if(others, [&](std::size_t k) { return store_raw_numbers(places[k], batch.columns[k], batch.rows); });
+    std::vector<bool> are_vectors(places.size());
+    for (const std::size_t k : others) are_vectors[k] = holds_vectors(batch.columns[k], batch.rows);
+    for (std::size_t row = 0; row < batch.rows; ++row) {
+      // No ids are assigned yet, so `lines_without_id` is the number of all lines so far.
+      begin_line(table_.lines_without_id);
+      if (range) add_cell(range_column, std::to_string(range->start + steps++ * range->step));
+      for (const std::size_t k : others) {
+        const Cells& cells = batch.columns[k];
+        const bool is_typed = table.columns[k].content == TableColumn::Content::kNumber;
+        if (are_vectors[k]) {
+          add_cell(places[k], pack_vector_cell(cells, row));
+        } else {
+          add_cell(places[k], keeps_spellings_ && cells.is_text() ? cells.text(row) : cells.to_text(row), is_typed);
+        }
+      }
+    }
+  }
+}
+
+void FeatureTableBuilder::count_cells(std::size_t cells, std::size_t text_bytes) {
+  constexpr std::uint64_t kBytesBetweenChecks = 1U << 22U;
+  cells_ += cells;
+  unchecked_bytes_ += text_bytes + cells * kBytesOfFeatureValue;
+  if (unchecked_bytes_ > kBytesBetweenChecks)
+    options_.require_memory(std::exchange(unchecked_bytes_, 0) + cells_ * kBytesOfFeatureValue / 2);
+}
+
+void FeatureTableBuilder::add_cell(std::size_t column, std::string_view text, bool is_typed) {
+  const bool may_be_nested = text.starts_with('{') || text.starts_with("[[") || text.starts_with("[{") || text == "[]";
+  if (may_be_nested && !options_.is_first_version) {
+    const std::string name = table_.columns[column].name;
+    if (add_nested(name, text)) return;
+  }
+  store(column, text, is_typed);
+}
+
+bool FeatureTableBuilder::add_nested(const std::string& name, std::string_view text) {
+  const auto values = flatten_nested(text);
+  if (!values) return false;
+  for (const NestedValue& value : *values) {
+    if (name.empty()) {
+      add_cell(find_or_add_column(value.path.substr(1)), value.text, value.is_bare);
+    } else {
+      store(find_or_add_column(name + value.path), value.text, value.is_bare);
+    }
+  }
+  if (!values->empty()) flattened_.insert(name);
+  return true;
+}
+
+// Adds the ids to the table, and returns the table row of each line, or `kNoRow` for a line without an id.
+std::vector<RowIndex> FeatureTableBuilder::assign_rows_to_ids(const FeatureColumn& ids,
+                                                              const std::function<std::string(RowIndex)>& place_of) {
+  table_.id_column = ids.name;
+  std::vector<RowIndex> rows(line_ + 1, kNoRow);
+  std::string scratch;
+  for (std::size_t k = 0; k < ids.cells.size(); ++k) {
+    const RowIndex line = ids.rows[k];
+    const std::string_view id = feature_token(ids.texts[ids.cells[k]], scratch);
+    if (id.empty() || ((is_missing_feature(id) || is_total(id)) && !options_.known->find(id))) continue;
+    if (has_control_character(id) && !options_.known->find(id))
+      throw Error(ErrorCode::kBadInput, quote(id) + " is not a valid id: it contains a control character",
+                  place_of(line));
+    if (rows[line] != kNoRow)
+      throw Error(ErrorCode::kBadInput, quote(ids.name) + " has several ids; write a line for each", place_of(line));
+    rows[line] = table_.ids.add(id);
+    if (keeps_spellings_ && id != ids.texts[ids.cells[k]])
+      table_.spellings.emplace(rows[line], ids.texts[ids.cells[k]]);
+    --table_.lines_without_id;
+  }
+  return rows;
+}
+
+FeatureTable FeatureTableBuilder::finish(const std::function<std::string(RowIndex)>& place_of) {
+  std::vector<FeatureColumn>& columns = table_.columns;
+  std::erase_if(columns,
+                [this](const FeatureColumn& one) { return one.cells.empty() && flattened_.contains(one.name); });
+  if (columns.empty()) throw_bad_input("the file has no rows with an id");
+
+  table_.side = options_.side;
+  for (FeatureColumn& one : columns) {
+    if (!are_continuous_values(one.raw_numbers) || id_name_priority(one.name, options_) != std::string::npos)
+      one.convert_to_text();
+  }
+  const std::size_t id = find_id_column(table_, options_);
+  columns[id].convert_to_text();
+  const std::vector<RowIndex> rows = assign_rows_to_ids(columns[id], place_of);
+  if (!options_.is_first_version) inherit_product_fields(columns, id, line_ + 1);
+  columns.erase(columns.begin() + static_cast<std::ptrdiff_t>(id));
+  std::erase_if(columns, [](const FeatureColumn& one) { return one.name == kFrameIndex; });
+  if (table_.ids.size() == 0) throw_bad_input("the file has no rows with an id");
+  if (columns.empty()) throw_bad_input("the file has only one column; it needs an id and at least one feature");
+  align_long_rows(columns, line_ + 1);
+  for (FeatureColumn& one : columns) {
+    std::size_t kept = 0;
+    for (std::size_t k = 0; k < one.cells.size(); ++k) {
+      if (rows[one.rows[k]] == kNoRow) continue;
+      one.cells[kept] = one.cells[k];
+      one.rows[kept++] = rows[one.rows[k]];
+    }
+    one.cells.resize(kept);
+    one.rows.resize(kept);
+  }
+  return std::move(table_);
+}
+
+FeatureTable FeatureTableBuilder::read(const TextTable& table) && {
+  if (table.shape().rows.empty() && !table.has_header) throw_bad_input("the file is empty");
+  table_.has_header = table.has_header;
+  const bool has_objects = table.shape().form == LineForm::kObjects;
+  const std::size_t columns = has_objects ? 0 : table.columns.size();
+  for (std::size_t k = 0; k < columns; ++k)
+    add_column(table.has_header ? table.columns[k].name : std::to_string(k + 1));
+  const std::unique_ptr<TableRows> pass = table.rows({table.all_columns()});
+  pass->for_each([&](const Fields& cells, std::uint64_t line) {
+    begin_line(line);
+    if (has_objects) {
+      if (trimmed(cells[0]).starts_with('{') && add_nested("", cells[0])) return;
+      reject_json_line(cells[0], pass->format_location(line));
+    }
+    for (std::size_t k = 0; k < cells.size(); ++k) {
+      if (cells[k].empty()) continue;
+      if (k >= columns) {
+        throw Error(ErrorCode::kBadInput,
+                    fmt::format("the line has {}, but the first line has {}; put quotes around fields that contain "
+                                "the separator",
+                                counted(cells.size(), "field"), columns),
+                    pass->format_location(line));
+      }
+      add_cell(k, cells[k]);
+    }
+  });
+  return finish([&](RowIndex line) { return pass->format_location(line); });
+}
+
+// The part files of a Parquet table are read separately, because each has its own columns and its own pandas index.
+FeatureTable FeatureTableBuilder::read_typed(const Table& table) && {
+  std::vector<ParquetTable> parts;
+  std::uint64_t values = 0;
+  for (const PartFile& file : table.files) {
+    for (const TableColumn& column : parts.emplace_back(std::vector{file}, storage::ParquetTypes::kAll).columns)
+      values += column.vector_values;
+  }
+  options_.require_memory(values * kBytesOfFeatureValue);
+  table_.has_header = true;
+  if (parts.empty()) {
+    table_.source = table.name;
+    add_rows(table);
+  }
+  for (const ParquetTable& part : parts) add_rows(part);
+  return finish([this](RowIndex row) { return fmt::format("{}: row {}", table_.source, row + 1); });
+}
+
+/// Returns what the detection of a table needs to know. It refers to `options`.
+TableOptions feature_table_options(const FeatureFileOptions& options) {
+  // Lists such as Action|Comedy must not be mistaken for fields, so a pipe is the last choice.
+  TableOptions table{.use = TableUse::kFeatures, .likely_separators = {"::", "\t", ";", ",", "|"}};
+  table.reading.encoding = options.encoding;
+  table.reading.prefers_utf8 = true;
+  if (options.had_header == false) table.likely_header = HeaderLine::kNo;
+  // Models with the first version of the encoding were trained on the columns that a log in JSON has.
+  table.keeps_objects = !options.is_first_version;
+  table.is_id = [&options](std::string_view cell) {
+    std::string scratch;
+    return options.known->find(feature_token(cell, scratch)).has_value();
+  };
+  table.names_columns = [&options, is_id = table.is_id](std::span<const Fields> rows) {
+    const auto is_name = [&options](std::string_view cell) {
+      return !is_digits(cell) &&
+             (find_role_override(cell, options.roles) || std::ranges::count(options.column_names, cell) > 0);
+    };
+    const std::string_view first = cell_at(rows.front(), 0);
+    return !is_id(first) && (first.empty() || id_name_priority(first, options) != std::string::npos ||
+                             std::ranges::any_of(rows.front(), is_name));
+  };
+  return table;
+}
+
+/// Reads the ids of the rows of a matrix, with one on each line.
+Vocabulary read_row_ids(const Table& file) {
+  Vocabulary ids;
+  std::string scratch;
+  const std::unique_ptr<TableRows> pass = file.rows({{0}});
+  pass->for_each([&](const Fields& cells, std::uint64_t line) {
+    const std::string_view id = feature_token(cells.front(), scratch);
+    if (id.empty() || ids.add(id) == line) return;
+    throw Error(ErrorCode::kBadInput, "each line must have an id of its own; correct " + quote(id),
+                pass->format_location(line));
+  });
+  return ids;
 }
 
 CompressedMatrix read_dense_features(const std::filesystem::path& path, const FeatureFileOptions& options) {
@@ -234,25 +574,18 @@ CompressedMatrix read_dense_features(const std::filesystem::path& path, const Fe
 CompressedMatrix read_sparse_features(const std::filesystem::path& path, const FeatureFileOptions& options) {
   constexpr std::uint64_t kBytesOfRowOrColumn = 32;
   options.require_memory(InputFile(path).size());
-  const RawRatings raw = read_npz(path, {});
+  RawRatings raw = read_npz(path, {});
   options.require_memory(raw.size() * kBytesOfFeatureValue / 2 +
                          (std::uint64_t{raw.shape_users} + raw.shape_items) * kBytesOfRowOrColumn);
-  CompressedMatrix matrix{raw.shape_users, raw.shape_items, std::vector<EntryIndex>(raw.shape_users + std::size_t{1}),
-                          std::vector<RowIndex>(raw.size()), std::vector<float>(raw.size(), 1.0F)};
-  for (const RowIndex row : raw.users.values) ++matrix.offsets[row + std::size_t{1}];
-  std::partial_sum(matrix.offsets.begin(), matrix.offsets.end(), matrix.offsets.begin());
-  std::vector<EntryIndex> next = matrix.offsets;
-  for (std::size_t k = 0; k < raw.size(); ++k) {
-    const EntryIndex place = next[raw.users.values[k]]++;
-    matrix.columns[place] = raw.items.values[k];
-    if (!raw.values.empty()) matrix.values[place] = raw.values[k];
-  }
-  return matrix;
+  std::vector<EntryIndex> offsets(raw.shape_users + std::size_t{1});
+  for (const RowIndex row : raw.users.values) ++offsets[row + std::size_t{1}];  // The entries are sorted by row.
+  std::partial_sum(offsets.begin(), offsets.end(), offsets.begin());
+  return {raw.shape_users, raw.shape_items, std::move(offsets), std::move(raw.items.values), std::move(raw.values)};
 }
 
-FeatureTable read_feature_matrix(const std::filesystem::path& path, const FeatureFileOptions& options) {
+FeatureTable read_feature_matrix(const std::filesystem::path& path, bool is_dense, const FeatureFileOptions& options) {
   FeatureTable table{path.string()};
-  table.is_dense = path.extension() == ".npy";
+  table.is_dense = is_dense;
   table.matrix = table.is_dense ? read_dense_features(path, options) : read_sparse_features(path, options);
   const RowIndex rows = table.matrix->rows;
   const std::filesystem::path id_file = std::filesystem::path(path).replace_extension(".ids.txt");
@@ -260,15 +593,7 @@ FeatureTable read_feature_matrix(const std::filesystem::path& path, const Featur
     for (RowIndex row = 0; row < rows; ++row) table.ids.add(std::to_string(row));
     return table;
   }
-  TextInput input(id_file, "");
-  std::string scratch;
-  for_each_line(input.open(), id_file.string(), Delimiter::kTab, 0, 0,
-                [&](std::string_view line, std::uint64_t number) {
-                  const std::string_view id = feature_token(line, scratch);
-                  if (!id.empty() && table.ids.add(id) != number)
-                    throw Error(ErrorCode::kBadInput, "each line must have an id of its own; correct " + quote(id),
-                                input.format_location(number, 0));
-                });
+  table.ids = read_table(id_file, {.use = TableUse::kVerbatim}, read_row_ids);
   if (table.ids.size() == rows) return table;
   throw Error(
       ErrorCode::kBadInput,
@@ -318,10 +643,16 @@ std::string_view feature_token(std::string_view text, std::string& scratch) {
 
 FeatureTable read_feature_table(const std::filesystem::path& path, const FeatureFileOptions& options) {
   const storage::ListingCache listings;
-  if (path.extension() == ".npy" || path.extension() == ".npz") return data::read_feature_matrix(path, options);
-  if (auto table = data::open_table(path)) return data::read_typed_features(std::move(table), path.string(), options);
-  data::TextInput input(path, options.encoding, true);
-  return input.with_encoding_fallback([&] { return data::FeatureTextReader(input, options, path.string()).read(); });
+  // A pipe has no extension that shows its format.
+  const std::string head = storage::is_pipe(path) ? data::head_of(path) : "";
+  const bool is_dense = path.extension() == ".npy" || head.starts_with("\x93NUMPY");
+  if (is_dense || path.extension() == ".npz" || head.starts_with("PK\x03\x04"))
+    return data::read_feature_matrix(path, is_dense, options);
+  return data::read_table(path, data::feature_table_options(options), [&](const data::Table& table) {
+    data::FeatureTableBuilder builder(path.string(), options);
+    const auto* const text = dynamic_cast<const data::TextTable*>(&table);
+    return text != nullptr ? std::move(builder).read(*text) : std::move(builder).read_typed(table);
+  });
 }
 
 }  // namespace concerto

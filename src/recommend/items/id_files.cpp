@@ -5,7 +5,6 @@
 
 #include <fmt/format.h>
 
-#include "data/lists/list_options.hpp"
 #include "load/file_layout.hpp"
 #include "load/reading_rules.hpp"
 

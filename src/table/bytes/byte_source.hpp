@@ -3,6 +3,10 @@
 
 #include <cstddef>
 #include <exception>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
 
 namespace concerto::data {
 
@@ -25,6 +29,54 @@ class ByteSource {
 
  private:
   std::exception_ptr failure_;
+};
+
+/// The base class of sources that read from another source.
+class FilterSource : public ByteSource {
+ public:
+  explicit FilterSource(std::unique_ptr<ByteSource> source) : source_(std::move(source)) {}
+  [[nodiscard]] double progress() const noexcept override { return source_->progress(); }
+
+ protected:
+  [[nodiscard]] ByteSource& source() noexcept { return *source_; }
+
+ private:
+  std::unique_ptr<ByteSource> source_;
+};
+
+/// The base class of sources that transform the text of another source piece by piece.
+class ConvertingSource : public FilterSource {
+ public:
+  using FilterSource::FilterSource;
+
+ protected:
+  /// Appends the next piece of output to the empty string `text`. Appending nothing signals the end. If this throws,
+  /// the reader first receives the text that was already appended, and then the exception.
+  virtual void convert(std::string& text) = 0;
+
+ private:
+  std::size_t read_some(char* into, std::size_t count) final;
+
+  std::string text_;
+  std::size_t served_ = 0;
+  std::exception_ptr failure_;
+};
+
+/// A source whose first 64 KiB can be inspected before they are read.
+class PeekedSource final : public FilterSource {
+ public:
+  explicit PeekedSource(std::unique_ptr<ByteSource> bytes);
+
+  /// Returns the unread portion of the first bytes.
+  [[nodiscard]] std::string_view head() const noexcept { return std::string_view(head_).substr(used_); }
+  /// Skips the first `count` bytes of `head()`.
+  void skip(std::size_t count) noexcept { used_ += count; }
+
+ private:
+  std::size_t read_some(char* into, std::size_t count) override;
+
+  std::string head_;
+  std::size_t used_ = 0;
 };
 
 }  // namespace concerto::data

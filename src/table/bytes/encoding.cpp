@@ -102,10 +102,8 @@ Encoding recognize_encoding(std::string_view head) {
   return {"UTF-16", zeros[1] != 0 ? "UTF-16LE" : "UTF-16BE"};
 }
 
-Utf8Source::Utf8Source(std::unique_ptr<ByteSource> source) : source_(std::move(source)) {}
-
 std::size_t Utf8Source::read_some(char* into, std::size_t count) {
-  const std::size_t got = source_->read(into, count);
+  const std::size_t got = source().read(into, count);
   std::string_view text(into, got);
   if (!cut_off_.empty()) {
     while (!text.empty() && is_utf8_continuation(text[0]) && cut_off_.size() < 4) {

@@ -10,7 +10,6 @@
 #include <vector>
 
 #include "table/bytes/byte_source.hpp"
-#include "table/bytes/converting_source.hpp"
 
 namespace concerto::data {
 
@@ -31,17 +30,13 @@ class NotUtf8 final : public std::exception {
 };
 
 /// Validates UTF-8 and passes it through without copying. Throws `NotUtf8` if it is invalid.
-class Utf8Source final : public ByteSource {
+class Utf8Source final : public FilterSource {
  public:
-  explicit Utf8Source(std::unique_ptr<ByteSource> source);
-
-  [[nodiscard]] double progress() const noexcept override { return source_->progress(); }
-
- protected:
-  std::size_t read_some(char* into, std::size_t count) override;
+  using FilterSource::FilterSource;
 
  private:
-  std::unique_ptr<ByteSource> source_;
+  std::size_t read_some(char* into, std::size_t count) override;
+
   std::string cut_off_;  // The start of a multi-byte character that was split between reads.
 };
 

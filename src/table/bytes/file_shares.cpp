@@ -2,12 +2,13 @@
 #include "table/bytes/file_shares.hpp"
 
 #include <algorithm>
+#include <cstddef>
+#include <functional>
 #include <string>
 #include <string_view>
 
 #include "base/checksum.hpp"
 #include "base/progress/long_step.hpp"
-#include "table/bytes/file_source.hpp"
 
 namespace concerto::data {
 namespace {
@@ -16,7 +17,7 @@ namespace {
 void scan_bytes(const std::filesystem::path& file, ByteRange range,
                 const std::function<bool(std::string_view)>& visit) {
   if (range.empty()) return;
-  const auto source = open_range(file, range.begin, range.end);
+  const auto source = open_range(file, range);
   std::string block(std::size_t{1} << 16U, '\0');
   for (;;) {
     const std::size_t count = source->read(block.data(), block.size());

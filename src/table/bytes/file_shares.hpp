@@ -7,15 +7,10 @@
 #include <vector>
 
 #include "base/team.hpp"
+#include "table/bytes/file_source.hpp"
 #include "table/bytes/part_files.hpp"
 
 namespace concerto::data {
-
-struct ByteRange {
-  std::uint64_t begin = 0;
-  std::uint64_t end = 0;
-  [[nodiscard]] bool empty() const noexcept { return begin >= end; }
-};
 
 /// Treats the files as one concatenated byte sequence that is divided among the workers. Returns the range of each file
 /// that belongs to one worker's `share`.

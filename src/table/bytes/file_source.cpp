@@ -3,11 +3,7 @@
 
 #include <algorithm>
 #include <array>
-#include <cstddef>
-#include <cstdint>
-#include <filesystem>
-#include <memory>
-#include <string>
+#include <span>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -17,8 +13,8 @@
 #include "concerto/base/error.hpp"
 
 #include "io/compression/decoder.hpp"
-#include "table/bytes/byte_source.hpp"
-#include "table/bytes/input_file.hpp"
+#include "io/storage/pipes.hpp"
+#include "io/storage/storage.hpp"
 
 namespace concerto::data {
 namespace {
@@ -124,12 +120,11 @@ class CompressedSource final : public ByteSource {
 
 class PlainSource final : public ByteSource {
  public:
-  explicit PlainSource(const std::filesystem::path& path, std::uint64_t begin = 0, std::uint64_t end = UINT64_MAX)
-      : file_(path), begin_(begin), end_(end), offset_(begin) {}
+  PlainSource(const std::filesystem::path& path, ByteRange range)
+      : file_(path), begin_(range.begin), end_(std::min(range.end, file_.size())), offset_(begin_) {}
 
   [[nodiscard]] double progress() const noexcept override {
-    const std::uint64_t end = std::min(end_, file_.size());
-    return offset_ >= end ? 1.0 : static_cast<double>(offset_ - begin_) / static_cast<double>(end - begin_);
+    return offset_ >= end_ ? 1.0 : static_cast<double>(offset_ - begin_) / static_cast<double>(end_ - begin_);
   }
 
  protected:
@@ -176,15 +171,56 @@ constexpr std::array<Compression, 4> kCompressions = {{{"gzip", ".gz", has_gzip_
 
 /// Returns the compression format of the file, or null if it is not compressed.
 const Compression* compression_of(const std::filesystem::path& path) {
-  std::array<char, 16> bytes{};
-  const std::size_t count = InputFile(path).read_at(0, bytes.data(), bytes.size());
+  const std::string head = InputFile(path).text_at(0, 16);
   for (const Compression& kind : kCompressions) {
-    if (kind.recognizes({bytes.data(), count})) return &kind;
+    if (kind.recognizes(head)) return &kind;
   }
   return nullptr;
 }
 
 }  // namespace
+
+std::shared_ptr<const storage::Readable> open_input(const std::filesystem::path& path) {
+  const std::filesystem::path file = storage::resolve_pipe(path);
+  const storage::Kind kind = storage::is_remote(file) ? storage::Kind::kFile : storage::status(file).kind;
+  if (kind == storage::Kind::kDirectory)
+    throw Error(ErrorCode::kBadInput, "expected a data file, found a directory", path.string());
+  if (kind == storage::Kind::kOther) throw Error(ErrorCode::kBadInput, "not a regular file", path.string());
+  return storage::open_readable(file);
+}
+
+InputFile::InputFile(const std::filesystem::path& path)
+    : name_(path.string()), is_remote_(storage::is_remote(path)), file_(open_input(path)) {}
+
+std::size_t InputFile::read_at(std::uint64_t offset, char* into, std::size_t count) const {
+  count = std::min<std::uint64_t>(count, size() - std::min(offset, size()));
+  if (!is_remote_) {
+    file_->read_at(offset, std::as_writable_bytes(std::span(into, count)));
+    return count;
+  }
+  // Each request takes a round trip, so reads that follow one another fetch growing ranges ahead.
+  constexpr std::size_t kLeastAhead = std::size_t{1} << 12U;
+  constexpr std::size_t kMostAhead = std::size_t{1} << 24U;
+  for (std::size_t done = 0; done < count;) {
+    const std::uint64_t at = offset + done;
+    if (at < first_ || at >= first_ + window_.size()) {
+      const std::size_t ahead = at == first_ + window_.size() ? 4 * window_.size() : 0;
+      const std::size_t wanted = std::clamp(std::max(ahead, count - done), kLeastAhead, kMostAhead);
+      std::string fetched(std::min<std::uint64_t>(wanted, size() - at), '\0');
+      file_->read_at(at, std::as_writable_bytes(std::span(fetched)));
+      window_ = std::move(fetched);
+      first_ = at;
+    }
+    done += window_.copy(into + done, count - done, at - first_);
+  }
+  return count;
+}
+
+std::string InputFile::text_at(std::uint64_t offset, std::size_t count) const {
+  std::string text(count, '\0');
+  text.resize(read_at(offset, text.data(), count));
+  return text;
+}
 
 bool is_compressed(const std::filesystem::path& path) {
   return compression_of(path) != nullptr;
@@ -198,16 +234,16 @@ std::unique_ptr<ByteSource> open_file(const std::filesystem::path& path) {
                 fmt::format("file has the extension {} but does not contain {} data", kind.extension, kind.name),
                 path.string());
   }
-  return std::make_unique<PlainSource>(path);
+  return open_range(path, {0, UINT64_MAX});
 }
 
-std::unique_ptr<ByteSource> open_range(const std::filesystem::path& path, std::uint64_t begin, std::uint64_t end) {
-  return std::make_unique<PlainSource>(path, begin, end);
+std::unique_ptr<ByteSource> open_range(const std::filesystem::path& path, ByteRange range) {
+  return std::make_unique<PlainSource>(path, range);
 }
 
 std::filesystem::path strip_compression_extension(const std::filesystem::path& name) {
-  const bool is_packed = std::any_of(kCompressions.begin(), kCompressions.end(),
-                                     [&](const Compression& kind) { return name.extension() == kind.extension; });
+  const bool is_packed =
+      std::ranges::any_of(kCompressions, [&](const Compression& kind) { return name.extension() == kind.extension; });
   return is_packed ? name.parent_path() / name.stem() : name;
 }
 

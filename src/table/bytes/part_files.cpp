@@ -2,8 +2,8 @@
 #include "table/bytes/part_files.hpp"
 
 #include <algorithm>
-#include <cctype>
 #include <charconv>
+#include <cstddef>
 #include <span>
 #include <string_view>
 #include <utility>
@@ -15,7 +15,9 @@
 
 #include "base/checksum.hpp"
 #include "io/storage/listing_cache.hpp"
+#include "io/storage/pipes.hpp"
 #include "io/storage/storage.hpp"
+#include "table/bytes/file_source.hpp"
 #include "table/reader.hpp"
 #include "table/text/text_fields.hpp"
 
@@ -149,10 +151,8 @@ void sort_by_partitions(std::vector<PartFile>& files) {
   for (std::size_t k = 0; k < files.size(); ++k) files[k] = std::move(keyed[k].second);
 }
 
-bool is_named_like_parquet(std::string name) {
-  std::ranges::transform(name, name.begin(),
-                         [](unsigned char letter) { return static_cast<char>(std::tolower(letter)); });
-  return name.ends_with(".parquet") || name.ends_with(".pq");
+bool is_named_like_parquet(const std::string& name) {
+  return in_lower_case(name).ends_with(".parquet") || in_lower_case(name).ends_with(".pq");
 }
 
 class PartFinder {
@@ -264,7 +264,7 @@ std::vector<PartFile> expand_glob(const fs::path& pattern, PartCheck part_names)
 }
 
 std::vector<PartFile> find_parts(const fs::path& path, PartCheck names) {
-  const storage::Entry entry = storage::status(path);
+  const storage::Entry entry = storage::status(storage::resolve_pipe(path));
   if (entry.kind == storage::Kind::kNone && has_wildcard(path.string())) return expand_glob(path, names);
   if (entry.kind != storage::Kind::kDirectory) return {{path, entry.size, entry.modified_ns}};
   reject_delta_or_hudi_partition(path);
@@ -275,13 +275,6 @@ std::vector<PartFile> find_parts(const fs::path& path, PartCheck names) {
 
 }  // namespace
 
-std::vector<std::string> partition_column_names(const std::vector<Partition>& partitions) {
-  std::vector<std::string> names;
-  names.reserve(partitions.size());
-  for (const Partition& partition : partitions) names.push_back(partition.name);
-  return names;
-}
-
 std::vector<PartFile> list_part_files(const fs::path& path, PartCheck names) {
   const storage::ListingCache listings;
   std::vector<PartFile> files = find_parts(path, names);
@@ -289,6 +282,21 @@ std::vector<PartFile> list_part_files(const fs::path& path, PartCheck names) {
   std::ranges::transform(files, paths.begin(), &PartFile::path);
   storage::pin_objects(paths);
   return files;
+}
+
+std::string head_of(const fs::path& path) {
+  return storage::is_folder(path) || is_glob(path) ? std::string() : InputFile(path).text_at(0, 4096);
+}
+
+void require_unchanged(const std::vector<PartFile>& files) {
+  for (const PartFile& file : files) {
+    if (storage::is_remote(file.path)) return;
+    const storage::Entry now = storage::status(storage::resolve_pipe(file.path));
+    if (now.size == file.size && now.modified_ns == file.modified_ns) continue;
+    throw Error(ErrorCode::kBadInput,
+                "the file changed while it was being read; run again when it is complete, or read a copy",
+                file.path.string());
+  }
 }
 
 }  // namespace concerto::data

@@ -7,6 +7,8 @@
 #include <string>
 #include <vector>
 
+#include "concerto/base/error.hpp"
+
 namespace concerto::data {
 
 /// A Hive partition, which is a folder named NAME=VALUE. Hive's null is represented by an empty value.
@@ -14,8 +16,6 @@ struct Partition {
   std::string name;
   std::string value;
 };
-
-[[nodiscard]] std::vector<std::string> partition_column_names(const std::vector<Partition>& partitions);
 
 struct PartFile {
   std::filesystem::path path;
@@ -34,5 +34,26 @@ enum class PartCheck : std::uint8_t { kAlike, kAny };
 /// if the parts fail the check `names`, or if a folder contains something other than parts and partitions.
 [[nodiscard]] std::vector<PartFile> list_part_files(const std::filesystem::path& path,
                                                     PartCheck names = PartCheck::kAlike);
+
+/// Returns the first bytes of a file, or nothing if `path` is a folder or a glob.
+[[nodiscard]] std::string head_of(const std::filesystem::path& path);
+
+/// Throws Error{kBadInput} if one of the local `files` has changed since it was listed. Objects on S3 need no check,
+/// because only their listed versions can be opened.
+void require_unchanged(const std::vector<PartFile>& files);
+
+/// Returns `read()`, which reads `files`, unless they change in the meantime. The change is also reported instead of
+/// any error that it may have caused.
+template <class Read>
+auto read_unchanged(const std::vector<PartFile>& files, const Read& read) {
+  try {
+    auto result = read();
+    require_unchanged(files);
+    return result;
+  } catch (const Error&) {
+    require_unchanged(files);
+    throw;
+  }
+}
 
 }  // namespace concerto::data

@@ -1,22 +1,20 @@
-// Stacks the layers that handle decompression, encoding, line endings and JSON. Uncompressed UTF-8 passes through all
-// of them without being copied.
+// Stacks the layers that handle decompression, encoding, line endings, partitions and JSON.
+// Uncompressed UTF-8 passes through all of them without being copied.
 #include "table/bytes/text_input.hpp"
 
 #include <algorithm>
-#include <cstddef>
-#include <memory>
+#include <span>
 #include <string_view>
 #include <utility>
 
+#include <fmt/format.h>
+
 #include "concerto/base/error.hpp"
 
-#include "table/bytes/byte_source.hpp"
-#include "table/bytes/encoding.hpp"
+#include "base/delimited.hpp"
 #include "table/bytes/file_source.hpp"
-#include "table/bytes/part_files.hpp"
-#include "table/layout/columns.hpp"
+#include "table/bytes/line_chunks.hpp"
 #include "table/layout/unsupported_formats.hpp"
-#include "table/text/text_fields.hpp"
 
 namespace concerto::data {
 namespace {
@@ -28,27 +26,20 @@ enum class LineEnds {
 };
 
 /// Converts the line endings of a source to LF.
-class LineEndSource final : public ByteSource {
+class LineEndSource final : public FilterSource {
  public:
-  LineEndSource(std::unique_ptr<ByteSource> source, LineEnds ends) : source_(std::move(source)), ends_(ends) {}
+  LineEndSource(std::unique_ptr<ByteSource> text, LineEnds ends) : FilterSource(std::move(text)), ends_(ends) {}
 
-  [[nodiscard]] double progress() const noexcept override { return source_->progress(); }
-
- protected:
+ private:
   std::size_t read_some(char* into, std::size_t count) override {
     for (;;) {
-      const std::size_t got = source_->read(into, count);
-      if (ends_ == LineEnds::kReturns) {
-        std::replace(into, into + got, '\r', '\n');
-        return got;
-      }
+      const std::size_t got = source().read(into, count);
+      if (ends_ == LineEnds::kReturns) std::replace(into, into + got, '\r', '\n');
       const auto kept = static_cast<std::size_t>(std::remove(into, into + got, '\r') - into);
       if (kept > 0 || got == 0) return kept;
     }
   }
 
- private:
-  std::unique_ptr<ByteSource> source_;
   LineEnds ends_;
 };
 
@@ -59,8 +50,6 @@ LineEnds recognize_line_ends(std::string_view head) noexcept {
   return head.find("\r\r\n") == std::string_view::npos ? LineEnds::kUsual : LineEnds::kDoubledReturns;
 }
 
-constexpr std::string_view kByteOrderMark = "\xef\xbb\xbf";
-
 /// Returns the length in bytes of the leading lines that `text` has in common with `first`.
 std::size_t shared_leading_line_bytes(std::string_view text, std::string_view first) {
   const auto alike = static_cast<std::size_t>(std::ranges::mismatch(text, first).in1 - text.begin());
@@ -68,34 +57,61 @@ std::size_t shared_leading_line_bytes(std::string_view text, std::string_view fi
   return alike == text.size() ? alike : text.substr(0, alike).rfind('\n') + 1;
 }
 
+std::string json_string(std::string_view text) {
+  std::string quoted = "\"";
+  for (const char letter : text) {
+    const bool is_special = letter == '"' || letter == '\\' || static_cast<unsigned char>(letter) < ' ';
+    quoted += is_special ? fmt::format("\\u{:04x}", static_cast<int>(letter)) : std::string(1, letter);
+  }
+  return quoted + '"';
+}
+
+/// Escapes a value for a format without quoting. Separators and control characters become %XX, as in Hive.
+std::string escape_unquoted_field(std::string_view text, char separator) {
+  if (text.empty() && separator == ' ') return "NULL";
+  std::string field;
+  for (const char letter : text) {
+    const bool is_special = letter == separator || static_cast<unsigned char>(letter) < ' ';
+    field += is_special ? fmt::format("%{:02X}", static_cast<int>(letter)) : std::string(1, letter);
+  }
+  return field;
+}
+
+/// Appends the Hive partition values of `file` to each line of `text`, as extra columns or JSON fields.
+std::unique_ptr<ByteSource> append_partitions(std::unique_ptr<ByteSource> text, const PartFile& file,
+                                              const TextConversions& style) {
+  const Delimiter delimiter = style.delimiter.value_or(Delimiter::kTab);
+  const std::string mark(delimiter_text(delimiter));
+  const auto field = [&](const std::string& plain) {
+    return mark + (has_quotes(delimiter) ? delimited_field(plain, mark[0]) : escape_unquoted_field(plain, mark[0]));
+  };
+  Fields header;
+  split_fields(style.header, delimiter, header);
+  std::string names;
+  std::string values;
+  for (const auto& [name, value] : file.partitions) {
+    if (std::ranges::count(header, name) > 0) continue;  // Some writers also keep the column in the files.
+    names += field(name);
+    values += style.delimiter ? field(value) : fmt::format(",{}:{}", json_string(name), json_string(value));
+  }
+  const auto append = [=](std::string_view line, std::uint64_t /*number*/, std::string& converted) {
+    const std::size_t end = style.delimiter ? line.size() : std::min(line.rfind('}'), line.size());
+    converted += line.substr(0, end);
+    if (line.find_first_not_of(" \t{}") != std::string_view::npos) converted += line == style.header ? names : values;
+    converted += line.substr(end);
+  };
+  return convert_lines(std::move(text), {file.path.string(), delimiter}, append);
+}
+
 }  // namespace
 
-TextInput::TextInput(const std::filesystem::path& path, std::vector<PartFile> files, const ReadOptions& options)
-    : options_(options),
-      is_folder_(files.size() != 1 || files[0].path != path),
-      wanted_encoding_(options.encoding),
-      prefers_utf8_(options.prefers_utf8),
-      file_(files[0].path) {
-  for (PartFile& file : files) {
-    files_.push_back(file.path);
-    parts_.push_back({file.path, file.size});
-    if (!file.partitions.empty()) partitions_[file.path] = std::move(file.partitions);
-  }
-}
-
-TextInput::TextInput(const std::filesystem::path& path, std::string encoding, bool prefers_utf8)
-    : TextInput(path, list_part_files(path), ReadOptions{}) {
-  wanted_encoding_ = std::move(encoding);
-  prefers_utf8_ = prefers_utf8;
-}
-
-std::unique_ptr<PeekedSource> TextInput::with_partitions(std::unique_ptr<PeekedSource> text,
-                                                         const std::filesystem::path& file) {
-  if (partitions_.empty() || text->head().empty()) return text;
-  if (!style_) style_ = style_of_part(text->head(), options_.separator, options_.header);
-  if (style_->delimiter && style_->header.empty() && !selects_columns(options_.columns)) return text;
-  return std::make_unique<PeekedSource>(
-      std::make_unique<PartitionColumns>(std::move(text), *style_, partitions_.at(file)));
+TextInput::TextInput(const std::filesystem::path& path, std::vector<PartFile> files, std::string encoding,
+                     bool prefers_utf8)
+    : files_(std::move(files)),
+      is_folder_(files_.size() != 1 || files_[0].path != path),
+      wanted_encoding_(std::move(encoding)),
+      prefers_utf8_(prefers_utf8) {
+  set_share({}, 0);
 }
 
 std::unique_ptr<ByteSource> TextInput::decode_to_utf8(std::unique_ptr<PeekedSource> bytes, const std::string& file) {
@@ -115,113 +131,94 @@ std::unique_ptr<ByteSource> TextInput::decode_to_utf8(std::unique_ptr<PeekedSour
   return std::make_unique<Windows1252Source>(std::move(bytes), keeps_utf8);
 }
 
-std::unique_ptr<PeekedSource> TextInput::open_file_text(const std::filesystem::path& file,
-                                                        std::optional<ByteRange> range) {
-  auto bytes = std::make_unique<PeekedSource>(range ? open_range(file, range->begin, range->end) : open_file(file));
-  if (range && range->begin > 0) return std::make_unique<PeekedSource>(std::make_unique<Utf8Source>(std::move(bytes)));
-  reject_binary_format(bytes->head(), file, is_folder_);
-  auto text = std::make_unique<PeekedSource>(decode_to_utf8(std::move(bytes), file.string()));
-  if (text->head().starts_with(kByteOrderMark)) text->skip(kByteOrderMark.size());
-  const LineEnds ends = recognize_line_ends(text->head());
-  if (ends != LineEnds::kUsual) {
-    text = std::make_unique<PeekedSource>(std::make_unique<LineEndSource>(std::move(text), ends));
+std::unique_ptr<PeekedSource> TextInput::open_piece(const Piece& piece) {
+  const std::filesystem::path& file = piece.file->path;
+  auto text = std::make_unique<PeekedSource>(piece.range ? open_range(file, *piece.range) : open_file(file));
+  const auto add_layer = [&text](std::unique_ptr<ByteSource> layer) {
+    text = std::make_unique<PeekedSource>(std::move(layer));
+  };
+  if (piece.range && piece.range->begin > 0) {
+    add_layer(std::make_unique<Utf8Source>(std::move(text)));
+    return text;
   }
-  text = with_partitions(std::move(text), file);
-  if (json_fields_.empty()) return text;
-  return std::make_unique<PeekedSource>(
-      std::make_unique<JsonLinesSource>(std::move(text), json_fields_, file.string()));
+  reject_binary_format(text->head(), file, is_folder_);
+  add_layer(decode_to_utf8(std::move(text), file.string()));
+  if (text->head().starts_with(kByteOrderMark)) text->skip(kByteOrderMark.size());
+  if (const LineEnds ends = recognize_line_ends(text->head()); ends != LineEnds::kUsual)
+    add_layer(std::make_unique<LineEndSource>(std::move(text), ends));
+  if (conversions.adds_partitions) add_layer(append_partitions(std::move(text), *piece.file, conversions));
+  if (!conversions.json_fields.empty())
+    add_layer(convert_json_lines(std::move(text), conversions.json_fields, file.string()));
+  return text;
 }
 
 TextSample TextInput::sample(std::size_t bytes) {
   TextSample sample;
-  for (const std::filesystem::path& file : files_) {
-    const std::unique_ptr<PeekedSource> source = open_file_text(file);
+  for (std::size_t k = 0; k < files_.size(); ++k) {
+    const std::unique_ptr<PeekedSource> source = open_piece({&files_[k]});
     std::string text(bytes - sample.text.size(), '\0');
     text.resize(source->read(text.data(), text.size()));
     char more = '\0';
     const bool is_all = source->read(&more, 1) == 0;  // This read also throws any delayed error.
     if (sample.text.empty()) {
-      file_ = file;
+      first_file_ = k;
       sample.text = std::move(text);
     } else {
       if (!sample.text.ends_with('\n')) sample.text += '\n';
       sample.text += text.substr(shared_leading_line_bytes(text, sample.text));
     }
-    sample.is_whole = is_all && &file == &files_.back();
+    sample.is_whole = is_all && k + 1 == files_.size();
     if (!is_all || sample.text.size() >= bytes) break;
   }
   return sample;
 }
 
-bool TextInput::can_be_split(const std::filesystem::path& file) const {
+bool TextInput::can_be_split(const PartFile& file) const {
   const bool is_converted =
       assumed_encoding_ != AssumedEncoding::kUtf8 || (!wanted_encoding_.empty() && !prefers_utf8_);
-  if (is_converted || is_json() || !partitions_.empty() || is_compressed(file)) return false;
-  const PeekedSource bytes(open_file(file));
+  if (is_converted || !conversions.json_fields.empty() || !file.partitions.empty() || is_compressed(file.path))
+    return false;
+  const PeekedSource bytes(open_file(file.path));
   return recognize_encoding(bytes.head()).iconv_name.empty() && recognize_line_ends(bytes.head()) == LineEnds::kUsual;
 }
 
 void TextInput::set_share(Share share, std::uint64_t uncut_bytes) {
   share_ = share;
-  own_files_.clear();
-  own_ranges_.clear();
-  first_byte_ = 0;
-  if (share.count == 1) return;
+  pieces_.clear();
   // Skip leading empty files, so that the first worker's share of the text contains the table's header.
-  const std::span<const PartFile> parts(std::ranges::find(parts_, file_, &PartFile::path), parts_.end());
+  const auto parts = std::span(files_).subspan(first_file_);
   const std::vector<ByteRange> ranges = share_byte_ranges(parts, share);
   for (std::size_t k = 0; k < parts.size(); ++k) {
     const PartFile& part = parts[k];
-    if (ranges[k].empty()) continue;
     const auto cut_at = [&](std::uint64_t offset) {
       if (offset == 0 || offset == part.size) return offset;
-      if (uncut_bytes >= part.size || !can_be_split(part.path)) return part.size;
+      if (uncut_bytes >= part.size || !can_be_split(part)) return part.size;
       return next_line_start(part, std::max(offset, uncut_bytes + kByteOrderMark.size()));
     };
     const ByteRange range{cut_at(ranges[k].begin), cut_at(ranges[k].end)};
-    if (range.empty()) continue;
-    if (own_files_.empty()) first_byte_ = range.begin;
-    own_files_.push_back(part.path);
-    if (range.end - range.begin < part.size) own_ranges_[part.path] = range;
+    if (range.empty() && share.count > 1) continue;
+    pieces_.push_back({&part, range.end - range.begin < part.size ? std::optional(range) : std::nullopt});
   }
 }
 
-std::unique_ptr<ByteSource> TextInput::open(LineOrigins& origins) {
-  if (!is_folder_ && share_.count == 1) return open_file_text(files_[0]);
-  const auto open_part = [this](const std::filesystem::path& file) {
-    return own_ranges_.contains(file) ? open_file_text(file, own_ranges_.at(file)) : open_file_text(file);
-  };
-  auto parts = std::make_unique<PartsSource>(share_.count == 1 ? files_ : own_files_, open_part, preamble_, origins);
-  if (share_.index > 0) parts->continue_table(first_byte_ > 0);
-  return parts;
-}
-
 void TextInput::use_fallback_encoding() {
-  style_.reset();
-  json_fields_.clear();
-  preamble_ = {};
   if (!wanted_encoding_.empty()) {
     prefers_utf8_ = false;
     return;
   }
   EncodingStatistics others;
-  for (const std::filesystem::path& file : files_) {
-    PeekedSource bytes(open_file(file));
+  for (const PartFile& file : files_) {
+    PeekedSource bytes(open_file(file.path));
     if (recognize_encoding(bytes.head()).iconv_name.empty()) others.count(bytes);
   }
   if (others.utf8 <= others.invalid_bytes && others.invalid_bytes > others.letters) {
     throw Error(ErrorCode::kBadInput,
                 "cannot detect the text encoding; save the file as UTF-8, or specify it with data.encoding or "
                 "--encoding, for example windows-1251",
-                files_[0].string());
+                files_[0].path.string());
   }
   // Valid multi-byte UTF-8 characters hardly ever occur by chance.
   assumed_encoding_ = others.utf8 > others.invalid_bytes ? AssumedEncoding::kMixed : AssumedEncoding::kWindows1252;
-}
-
-std::string TextInput::format_location(std::uint64_t line, std::uint64_t field) const {
-  if (!is_folder_ && share_.count == 1) return place(file_.string(), line + 1, field);
-  return origins_.format_location(line, field, first_byte_ > 0 ? lines_before(own_files_.front(), first_byte_) : 0);
 }
 
 }  // namespace concerto::data

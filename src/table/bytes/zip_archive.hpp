@@ -9,7 +9,7 @@
 #include <string>
 #include <utility>
 
-#include "table/bytes/input_file.hpp"
+#include "table/bytes/file_source.hpp"
 
 struct zip;
 struct zip_file;

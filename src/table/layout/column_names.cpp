@@ -3,7 +3,11 @@
 
 #include <algorithm>
 #include <array>
+#include <cstddef>
 #include <vector>
+
+#include "table/text/parse_number.hpp"
+#include "table/text/values.hpp"
 
 namespace concerto::data {
 namespace {
@@ -154,7 +158,7 @@ int time_score(std::string_view name) {
 /// "item_id_list" and "events.item_id" match "itemid", and "items.id" matches "item".
 bool matches_list_name(std::string_view name, std::string_view known) {
   if (name.ends_with(".id")) name.remove_suffix(3);
-  std::string key = name_key(name.substr(name.rfind('.') + 1));
+  std::string key = name_key(innermost_name(name));
   for (const std::string_view suffix : {"list", "seq", "sequence", "array", "s"}) {
     if (key != known && key.ends_with(suffix)) key.resize(key.size() - suffix.size());
   }
@@ -182,11 +186,8 @@ bool has_type_suffix(std::string_view name) {
 
 std::string name_key(std::string_view name) {
   if (has_type_suffix(name)) name = name.substr(0, name.find(':'));
-  std::string key;
-  for (const char character : name) {
-    if (character >= 'A' && character <= 'Z') key += static_cast<char>(character - 'A' + 'a');
-    if ((character >= 'a' && character <= 'z') || (character >= '0' && character <= '9')) key += character;
-  }
+  std::string key = in_lower_case(name);
+  std::erase_if(key, [](char letter) { return (letter < 'a' || letter > 'z') && (letter < '0' || letter > '9'); });
   return key;
 }
 
@@ -224,6 +225,22 @@ int list_name_score(std::string_view name, ColumnRole role) {
   }
   const auto found = std::ranges::find_if(known, [name](std::string_view one) { return matches_list_name(name, one); });
   return static_cast<int>(known.end() - found);
+}
+
+std::string_view innermost_name(std::string_view name) {
+  return name.substr(name.rfind('.') + 1);
+}
+
+bool is_selected_name(std::string_view name, std::string_view setting) {
+  const std::string key = name_key(setting);
+  return !setting.empty() && !is_digits(setting) && (name == setting || (!key.empty() && name_key(name) == key));
+}
+
+bool has_user_and_item_names(const Fields& fields) {
+  const auto names = [&](ColumnRole role) {
+    return std::ranges::any_of(fields, [role](auto field) { return name_score(field, role) >= kClearNameScore; });
+  };
+  return std::ranges::none_of(fields, is_number) && names(ColumnRole::kUser) && names(ColumnRole::kItem);
 }
 
 }  // namespace concerto::data

@@ -6,6 +6,8 @@
 #include <string>
 #include <string_view>
 
+#include "table/text/text_fields.hpp"
+
 namespace concerto::data {
 
 enum class ColumnRole : std::uint8_t { kUser, kItem, kValue, kTime };
@@ -40,5 +42,14 @@ inline constexpr int kPlainIdNameScore = kClearNameScore + 40;
 [[nodiscard]] int basket_name_score(std::string_view name);
 /// Scores the name of a list column for `role`. Some names, such as "basket", mean items only for a list column.
 [[nodiscard]] int list_name_score(std::string_view name, ColumnRole role);
+
+/// Returns the last part of a nested name, such as "sku" for "order.sku".
+[[nodiscard]] std::string_view innermost_name(std::string_view name);
+
+/// Returns whether `setting` selects the column called `name` by its name, and not by a number.
+[[nodiscard]] bool is_selected_name(std::string_view name, std::string_view setting);
+
+/// Returns whether `fields` include a clear name of a user column and of an item column, and no number.
+[[nodiscard]] bool has_user_and_item_names(const Fields& fields);
 
 }  // namespace concerto::data

@@ -2,15 +2,26 @@
 #include "table/layout/columns.hpp"
 
 #include <algorithm>
-#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <exception>
+#include <map>
+#include <optional>
+#include <set>
+#include <unordered_map>
+#include <unordered_set>
+#include <utility>
 
 #include <fmt/format.h>
 
-#include "table/layout/column_errors.hpp"
+#include "concerto/base/error.hpp"
+
 #include "table/layout/column_names.hpp"
-#include "table/layout/contents.hpp"
 #include "table/layout/events.hpp"
-#include "table/layout/header.hpp"
+#include "table/reader.hpp"
+#include "table/text/ids.hpp"
+#include "table/text/lists.hpp"
+#include "table/text/missing.hpp"
 #include "table/text/times.hpp"
 #include "table/text/values.hpp"
 
@@ -22,17 +33,184 @@ constexpr std::size_t kMaxPositionalColumns = 4;
 constexpr std::size_t kEnoughRepeats = 10;
 constexpr std::size_t kMinReliableLines = 100;
 
-struct RoleSetting {
-  ColumnRole role;
-  const char* name;
-  std::string ColumnNames::*setting;
-  unsigned ColumnAssignment::*place;
+// What the sampled cells of a column contain.
+
+struct CellCounts {
+  std::size_t filled = 0;
+  std::size_t distinct = 0;
+
+  [[nodiscard]] std::size_t repeats() const noexcept { return filled - distinct; }
 };
-constexpr std::array<RoleSetting, 4> kRoles = {
-    {{ColumnRole::kUser, "user", &ColumnNames::user, &ColumnAssignment::user},
-     {ColumnRole::kItem, "item", &ColumnNames::item, &ColumnAssignment::item},
-     {ColumnRole::kValue, "value", &ColumnNames::value, &ColumnAssignment::value},
-     {ColumnRole::kTime, "time", &ColumnNames::time, &ColumnAssignment::time}}};
+
+CellCounts count_cells(const TableSample& table, unsigned column) {
+  std::unordered_set<std::string_view> distinct;
+  std::size_t filled = 0;
+  for (const Fields& line : table.lines) {
+    if (cell_kind(cell_at(line, column)) != CellKind::kData) continue;
+    distinct.insert(line[column]);
+    ++filled;
+  }
+  return {filled, distinct.size()};
+}
+
+/// Returns whether `holds` is true for at least half of the non-empty cells, or `if_empty` if all are empty. This
+/// tolerates a few bad lines, which are reported when they are parsed.
+bool most_cells_match(const TableSample& table, unsigned column, bool (*holds)(std::string_view),
+                      bool if_empty = true) {
+  std::size_t filled = 0;
+  std::size_t held = 0;
+  for (const Fields& fields : table.lines) {
+    if (cell_at(fields, column).empty()) continue;
+    ++filled;
+    held += holds(fields[column]) ? 1 : 0;
+  }
+  return filled == 0 ? if_empty : 2 * held >= filled;
+}
+
+/// Returns whether a column could hold ids, which excludes columns of dates or fractional numbers.
+bool may_hold_ids(const TableSample& table, unsigned column) {
+  return most_cells_match(table, column, [](std::string_view cell) {
+    const std::size_t point = cell.find('.');
+    const bool is_whole =
+        point == std::string_view::npos || cell.find_first_not_of('0', point + 1) == std::string_view::npos;
+    return !parse_date(cell) && (is_whole || !is_number(cell) || has_exponent(cell));
+  });
+}
+
+/// Whether a column has dates, or numbers that look like Unix times or like 20240131.
+bool holds_times(const TableSample& table, unsigned column) {
+  const auto is_time = [](std::string_view cell) { return static_cast<bool>(read_date_both_ways(cell)); };
+  return most_cells_match(table, column, is_time, false);
+}
+
+/// Returns whether a column has readable times that are sorted in ascending or descending order.
+bool is_in_time_order(const TableSample& table, unsigned column) {
+  std::vector<std::int64_t> times;
+  for (const Fields& line : table.lines) {
+    if (const auto time = read_time(cell_at(line, column))) times.push_back(*time);
+  }
+  return !times.empty() && (std::ranges::is_sorted(times) || std::ranges::is_sorted(times, std::greater()));
+}
+
+/// Whether a column has integers that ascend in steps of one.
+bool is_row_counter(const TableSample& table, unsigned column) {
+  constexpr std::size_t kEnough = 3;
+  std::optional<std::uint64_t> next = digits_value(cell_at(table.lines.front(), column));
+  return next && table.lines.size() >= kEnough && std::ranges::all_of(table.lines, [&](const Fields& line) {
+           return digits_value(cell_at(line, column)) == (*next)++;
+         });
+}
+
+/// Returns whether a column numbers the lines within each order, such as 1, 2, 3, 1, 1, 2 or 10, 20, 10.
+bool is_order_line_counter(const TableSample& table, unsigned column) {
+  const std::uint64_t step = digits_value(cell_at(table.lines.front(), column)).value_or(0);
+  std::uint64_t last = 0;
+  const auto follows = [&](const Fields& line) {
+    const std::uint64_t before = std::exchange(last, digits_value(cell_at(line, column)).value_or(0));
+    return last == step || last == before + step;
+  };
+  return step > 0 && std::ranges::all_of(table.lines, follows) && count_cells(table, column).distinct > 1;
+}
+
+/// Returns whether the column has more than two distinct values, and the lines of each value are consecutive.
+bool is_grouped_by(const TableSample& table, unsigned column) {
+  std::size_t runs = 0;
+  std::string_view last;
+  for (const Fields& line : table.lines)
+    runs += std::exchange(last, cell_at(line, column)) != cell_at(line, column) ? 1 : 0;
+  return runs > 2 && runs == count_cells(table, column).distinct;
+}
+
+/// Returns whether lines with the same value in the column `key` also have the same value in `column`. For example, the
+/// customer id determines the date of birth.
+bool is_determined_by(const TableSample& table, unsigned column, unsigned key) {
+  std::unordered_map<std::string_view, std::string_view> first;
+  return std::ranges::all_of(table.lines, [&](const Fields& line) {
+    return cell_kind(cell_at(line, key)) != CellKind::kData ||
+           first.emplace(line[key], cell_at(line, column)).first->second == cell_at(line, column);
+  });
+}
+
+// The error for columns that cannot be chosen.
+
+constexpr unsigned kMaxListedColumns = 40;
+
+/// Describes each column in the form `1 "userId" (such as "17")`.
+std::string describe_sample_columns(const TableSample& table) {
+  std::string text;
+  for (unsigned column = 0; column < table.columns && column < kMaxListedColumns; ++column) {
+    std::string_view example;
+    for (const Fields& fields : table.lines) {
+      if (example.empty()) example = cell_at(fields, column);
+    }
+    text += fmt::format("{}{}", text.empty() ? "" : ", ", column + 1);
+    if (!table.names.empty()) text += " " + quote(table.names[column]);
+    text += fmt::format(" (such as {})", quote(example));
+  }
+  if (table.columns > kMaxListedColumns) text += fmt::format(" and {} more", table.columns - kMaxListedColumns);
+  return text;
+}
+
+/// Guesses the id column for `role`, preferring many distinct values that also repeat. Ties go to the first column.
+unsigned guess_id_column(const TableSample& table, ColumnRole role, const ColumnAssignment& taken) {
+  std::vector<int> scores(table.columns, -1);
+  for (unsigned column = 0; column < table.columns; ++column) {
+    if (taken.uses_column(column)) continue;
+    const std::string name = column_name(table.names, column);
+    const CellCounts counts = count_cells(table, column);
+    const ColumnRole other = role == ColumnRole::kUser ? ColumnRole::kItem : ColumnRole::kUser;
+    const int repetition = 10 * counts.repeats() > counts.filled ? 5 : (counts.repeats() > 0 ? 3 : 1);
+    const int evidence = repetition + (counts.distinct > 10 ? 2 : 0) + (name_key(name).ends_with("id") ? 1 : 0);
+    scores[column] =
+        may_hold_ids(table, column) && name_score(name, other) == 0 ? name_score(name, role) + evidence : 0;
+  }
+  return static_cast<unsigned>(std::ranges::max_element(scores) - scores.begin());
+}
+
+/// Returns a setting such as `--columns user=who,item=what`, or its form in Python, ready to be pasted.
+std::string format_columns_setting(const TableSample& table, const ColumnAssignment& places) {
+  std::vector<std::string> parts;
+  for (const auto& [role, column] : {std::pair("user", places.user),
+                                     {"item", places.item},
+                                     {places.has_events ? "event" : "value", places.value},
+                                     {"time", places.time}}) {
+    if (column == kNoColumn) continue;
+    std::string name = column_name(table.names, column);
+    const auto is_safe = [](unsigned char letter) {
+      return std::isalnum(letter) != 0 || letter == '_' || letter == ' ' || letter == '.';
+    };
+    if (!std::ranges::all_of(name, is_safe) || name.front() <= '9' || std::ranges::count(table.names, name) > 1)
+      name = std::to_string(column + 1);
+    if (!table.is_in_memory) {
+      parts.push_back(fmt::format("{}={}", role, name));
+    } else if (name != column_name(table.names, column) && std::ranges::count(table.names, name) > 0) {
+      // Refer to the column by position, because its number is also the name of another column.
+      parts.push_back(fmt::format(R"("{}": frame.columns[{}])", role, column));
+    } else {
+      parts.push_back(fmt::format(R"("{}": "{}")", role, name));
+    }
+  }
+  if (table.is_in_memory) return fmt::format("columns={{{}}}", fmt::join(parts, ", "));
+  const std::string list = fmt::format("{}", fmt::join(parts, ","));
+  return "--columns " + (list.find(' ') == std::string::npos ? list : "'" + list + "'");
+}
+
+/// Throws Error{kBadInput} with the problem, an example from each column, and a suggested setting. The setting keeps
+/// the roles in `places`, and guesses the user and item columns if they are unassigned.
+[[noreturn]] void throw_column_error(const TableSample& table, const std::string& problem, ColumnAssignment places) {
+  if (places.user == kNoColumn) places.user = guess_id_column(table, ColumnRole::kUser, places);
+  if (places.item == kNoColumn) places.item = guess_id_column(table, ColumnRole::kItem, places);
+  const char* const adjacency =
+      "for lines of the form `user item item ...`, use data.format = \"adjacency\" or --input-format adjacency; "
+      "otherwise ";
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("{}; the columns are {}; {}specify them by name or number{}, for example with {}", problem,
+                          describe_sample_columns(table), table.may_be_adjacency ? adjacency : "",
+                          table.is_in_memory ? "" : " (data.columns)", format_columns_setting(table, places)),
+              table.where);
+}
+
+// The choice of columns.
 
 bool is_long_number(std::string_view cell) {
   return cell.size() > 2 && is_digits(cell);
@@ -323,7 +501,7 @@ void ColumnChooser::choose_id_columns() {
   }
   const bool is_by_place = places_.user == kNoColumn && places_.item == kNoColumn && settings_ == ColumnNames{};
   places_ = *placed;
-  places_.is_by_position = is_by_place;
+
   if (!overrules_places && (!is_by_place || table_.names.empty() || order_.size() <= 2)) return;
   std::vector<std::string> assigned;
   for (const RoleSetting& role : kRoles) {
@@ -540,7 +718,144 @@ ColumnAssignment ColumnChooser::choose() && {
   return std::move(places_);
 }
 
+// Columns of lists, which are split only if they hold the users or the items.
+
+std::vector<Fields> with_first_elements(std::vector<Fields> lines, const std::vector<unsigned>& lists,
+                                        std::deque<std::string>& texts) {
+  ListSplitter list;
+  for (Fields& fields : lines) {
+    for (const unsigned column : lists) {
+      if (list.split_in_list_column(cell_at(fields, column)) == ListKind::kNone) continue;
+      fields[column] = texts.emplace_back(list.elements().empty() ? std::string_view() : list.elements().front());
+    }
+  }
+  return lines;
+}
+
+/// Unescapes the quotes in list fields. The sampled fields still have the doubled quotes of CSV, as in [""a"", ""b""],
+/// or backslash escapes.
+std::vector<Fields> unescape_list_quotes(std::vector<Fields> lines, std::deque<std::string>& texts) {
+  for (Fields& fields : lines) {
+    for (std::string_view& field : fields) {
+      const std::size_t first = field.find('"');
+      const bool is_bracketed = field.ends_with(']') || field.ends_with('}') || field.ends_with(')');
+      if (!is_bracketed || first == std::string_view::npos || first == 0) continue;
+      const bool is_doubled = field[first + 1] == '"' && field[first + 2] != ',' && first + 3 < field.size();
+      if (!is_doubled && field[first - 1] != '\\') continue;
+      std::string& text = texts.emplace_back();
+      for (std::size_t at = 0; at < field.size(); ++at) {
+        if (field[at] == (is_doubled ? '"' : '\\') && at + 1 < field.size() && field[at + 1] == '"') ++at;
+        text += field[at];
+      }
+      field = text;
+    }
+  }
+  return lines;
+}
+
+/// Returns whether a string column of a data frame holds ids that only look like lists, such as "[2020]" or "[0, 50]".
+/// A data frame has a real list type, so such strings count as ids unless their number of elements varies.
+bool has_bracketed_ids(const TableSample& table, unsigned column) {
+  if (std::ranges::count(table.strings, column) == 0) return false;
+  ListSplitter list;
+  std::set<std::size_t> lengths;
+  for (const Fields& fields : table.lines) {
+    if (list.split(fields[column]) != ListKind::kNone) lengths.insert(list.elements().size());
+  }
+  return lengths.size() == 1;
+}
+
+/// Returns the separator if the cells seem to join several items, as in "tea|milk", and otherwise 0. The number of
+/// parts varies in such cells, unlike in a composite id. The cells are not split, because a name may also contain the
+/// separator.
+char detect_item_separator(const TableSample& table, unsigned column) {
+  constexpr std::size_t kEnoughCells = 20;
+  std::set<std::string_view> cells;
+  for (const Fields& line : table.lines) cells.insert(cell_at(line, column));
+  for (const char mark : std::string_view(cells.size() < kEnoughCells ? "" : "|;,")) {
+    std::set<std::string_view> parts;
+    std::map<std::size_t, std::size_t> by_length;
+    for (const std::string_view cell : cells) {
+      ++by_length[std::ranges::count(cell, mark) + 1];
+      for (std::size_t begin = 0, end = 0; end != std::string_view::npos; begin = end + 1) {
+        end = cell.find(mark, begin);
+        parts.insert(cell.substr(begin, end - begin));
+      }
+    }
+    const bool is_plural = column_name(table.names, column).ends_with('s') && 2 * by_length[1] < cells.size();
+    if (by_length.size() > 2 && (is_plural || 2 * parts.size() < cells.size())) return mark;
+  }
+  return '\0';
+}
+
+ColumnsWithLists choose_with_lists(const TableSample& table, const ColumnNames& settings, std::vector<Fields>& lines,
+                                   std::deque<std::string>& texts) {
+  std::vector<Fields> elements = unescape_list_quotes(lines, texts);
+  std::vector<unsigned> lists;
+  for (unsigned column = 0; column < table.columns; ++column) {
+    if (has_bracketed_ids(table, column)) continue;
+    const std::string_view name = column < table.names.size() ? table.names[column] : std::string_view();
+    if (is_list_column(elements, column) || is_unbracketed_list_column(elements, column, name)) lists.push_back(column);
+  }
+  if (lists.empty()) return {find_columns(table, settings), {}};
+  elements = with_first_elements(std::move(elements), lists, texts);
+  const auto has_listed_ids = [&lists](const ColumnAssignment& places) {
+    return std::ranges::any_of(lists, [&](unsigned column) { return column == places.user || column == places.item; });
+  };
+  const auto with_lists = [&](const ColumnAssignment& places) {
+    std::erase_if(lists, [&](unsigned column) { return !places.uses_column(column); });
+    lines = std::move(elements);
+    return ColumnsWithLists{places, std::move(lists)};
+  };
+  std::exception_ptr failure;
+  try {
+    const ColumnAssignment places = find_columns(table, settings);
+    const bool is_rated = places.value < table.names.size() &&
+                          is_known_name(table.names[places.value], ColumnRole::kValue) &&
+                          std::ranges::find(lists, places.value) == lists.end();
+    if (is_rated && !has_listed_ids(places)) return {places, {}};
+  } catch (const Error&) {
+    failure = std::current_exception();
+  }
+  try {
+    const TableSample by_elements{table.columns, table.names,           elements, table.where,
+                                  false,         table.is_in_memory,    lists,    table.partitions,
+                                  table.events,  table.has_given_values};
+    const ColumnAssignment places = find_columns(by_elements, settings);
+    if (has_listed_ids(places)) return with_lists(places);
+  } catch (const Error&) {
+    failure = std::current_exception();
+  }
+  const ColumnAssignment places = find_columns(table, settings);
+  if (!has_listed_ids(places)) return {places, {}};
+  if (failure) std::rethrow_exception(failure);
+  return with_lists(places);
+}
+
 }  // namespace
+
+ColumnsWithLists find_columns_with_lists(const TableSample& table, const ColumnNames& settings,
+                                         std::vector<Fields>& lines) {
+  std::deque<std::string> texts;
+  ColumnsWithLists found = choose_with_lists(table, settings, lines, texts);
+  found.texts = std::move(texts);
+  if (const char mark = found.lists.empty() ? detect_item_separator(table, found.places.item) : '\0') {
+    found.places.warnings.push_back(fmt::format(
+        R"(column {} seems to join several items with "{}", but each cell counts as one item; give each item )"
+        R"(its own line, or write lists such as ["a", "b"])",
+        quote(column_name(table.names, found.places.item)), mark));
+  }
+  const bool has_long_strings = std::ranges::any_of(table.lines, [&](const Fields& line) {
+    const std::string_view cell = cell_at(line, found.places.item);
+    return cell.starts_with('[') && std::ranges::count(cell, ',') > 1;
+  });
+  if (has_long_strings && has_bracketed_ids(table, found.places.item)) {
+    found.places.warnings.push_back(fmt::format(
+        "column {} has strings that look like lists, but each counts as one item; to split them, convert them to lists",
+        quote(column_name(table.names, found.places.item))));
+  }
+  return found;
+}
 
 std::string ColumnAssignment::joined_warnings() const {
   return fmt::format("{}", fmt::join(warnings, "; also, "));
@@ -569,11 +884,8 @@ bool contains_configured_names(const Fields& line, const ColumnNames& settings) 
       has_name = has_name || has_user_and_item_names(line);
       continue;
     }
-    const std::string key = name_key(wanted);
-    const auto names = [&](std::string_view field) {
-      return field == wanted || (!key.empty() && name_key(field) == key);
-    };
-    if (std::none_of(line.begin(), line.end(), names)) return false;
+    if (std::ranges::none_of(line, [&](std::string_view field) { return is_selected_name(field, wanted); }))
+      return false;
     has_name = true;
   }
   return has_name;

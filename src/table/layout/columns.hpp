@@ -1,12 +1,15 @@
 // Chooses the columns of the user, the item, the value and the time, from settings, names, positions and contents.
 #pragma once
 
+#include <array>
+#include <deque>
 #include <limits>
 #include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "table/layout/column_names.hpp"
 #include "table/reader.hpp"
 #include "table/text/text_fields.hpp"
 
@@ -20,8 +23,8 @@ struct ColumnAssignment {
   unsigned item = 1;
   unsigned value = kNoColumn;
   unsigned time = kNoColumn;
-  bool is_by_position = false;  ///< Whether the user and item were chosen by position alone.
-  bool has_events = false;      ///< Whether the column `value` holds event types.
+
+  bool has_events = false;  ///< Whether the column `value` holds event types.
   /// Whether the cells may have decided between rival item or time columns, so that another file with the same header
   /// might get different columns.
   bool is_by_contents = false;
@@ -32,6 +35,19 @@ struct ColumnAssignment {
     return column == user || column == item || column == value || column == time;
   }
 };
+
+/// A role with its name, its setting and its chosen column.
+struct RoleSetting {
+  ColumnRole role;
+  const char* name;
+  std::string ColumnNames::*setting;
+  unsigned ColumnAssignment::*place;
+};
+inline constexpr std::array<RoleSetting, 4> kRoles = {
+    {{ColumnRole::kUser, "user", &ColumnNames::user, &ColumnAssignment::user},
+     {ColumnRole::kItem, "item", &ColumnNames::item, &ColumnAssignment::item},
+     {ColumnRole::kValue, "value", &ColumnNames::value, &ColumnAssignment::value},
+     {ColumnRole::kTime, "time", &ColumnNames::time, &ColumnAssignment::time}}};
 
 /// The first lines of a table, from which the columns are chosen.
 struct TableSample {
@@ -58,6 +74,19 @@ struct TableSample {
 /// Chooses the columns. Throws Error{kBadInput} if a setting names a missing column, or if the columns cannot be
 /// identified. The message lists the available columns.
 [[nodiscard]] ColumnAssignment find_columns(const TableSample& table, const ColumnNames& settings);
+
+struct ColumnsWithLists {
+  ColumnAssignment places;
+  /// The columns among `places` that hold lists. It is empty unless the users or the items are lists.
+  std::vector<unsigned> lists;
+  std::deque<std::string> texts{};  ///< The storage of the elements that stand for lists.
+};
+
+/// Works like `find_columns`, but judges a list column by the first element of each list. `lines` must be the lines of
+/// `table`. If the result has list columns, their fields in `lines` are replaced by their first elements, which live as
+/// long as the result.
+[[nodiscard]] ColumnsWithLists find_columns_with_lists(const TableSample& table, const ColumnNames& settings,
+                                                       std::vector<Fields>& lines);
 
 /// The setting that means "no column for this role". For the value or time in a file, it may instead select a column
 /// with this name.

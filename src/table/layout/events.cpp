@@ -3,14 +3,17 @@
 
 #include <algorithm>
 #include <array>
+#include <cstddef>
+#include <optional>
 #include <set>
+#include <vector>
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
 #include "concerto/base/error.hpp"
 
-#include "table/layout/header.hpp"
+#include "table/layout/column_names.hpp"
 #include "table/text/ids.hpp"
 #include "table/text/missing.hpp"
 #include "table/text/values.hpp"
@@ -32,7 +35,7 @@ bool is_common_event(std::string_view type) {
 std::set<std::string_view> sampled_types(const TableSample& table, unsigned column) {
   std::set<std::string_view> types;
   for (const Fields& fields : table.lines) {
-    if (column < fields.size() && cell_kind(fields[column]) == CellKind::kData) types.insert(fields[column]);
+    if (cell_kind(cell_at(fields, column)) == CellKind::kData) types.insert(fields[column]);
   }
   return types;
 }
@@ -56,7 +59,7 @@ int event_evidence(const TableSample& table, unsigned column, const EventWeights
 }  // namespace
 
 bool is_event_column_name(std::string_view name) {
-  std::string key = name_key(name.substr(name.rfind('.') + 1));
+  std::string key = name_key(innermost_name(name));
   if (key == "type") return true;
   if (key.ends_with("type") || key.ends_with("name")) key.resize(key.size() - 4);
   return std::ranges::count(kEventColumns, key) > 0;

@@ -1,8 +1,11 @@
-// Samples the first lines of a text file for layout detection, and recognizes the lines that precede its table.
+// Samples the first lines of a text file, and classifies them: comments, titles, headers, sizes and adjacency lists.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <optional>
+#include <span>
 #include <string_view>
 #include <vector>
 
@@ -21,13 +24,13 @@ struct SampleLines {
   std::string_view separator;          ///< The separator that a line such as "sep=;" declares.
   bool is_boxed = false;               ///< Whether the table has a frame, as MySQL and Spark print it.
   bool is_cut = false;                 ///< Whether the only line continues past the end of the sample.
-
-  void drop_first(std::size_t count);
 };
 
-/// Collects the lines of `sample` from the byte offset `begin` on. `sample` is the beginning of a file, or all of it if
-/// `is_whole` is true.
-[[nodiscard]] SampleLines sample_lines(std::string_view sample, bool is_whole, std::size_t begin);
+/// Collects the lines of `sample`, which is the beginning of a file, or all of it if `is_whole` is true.
+[[nodiscard]] SampleLines sample_lines(std::string_view sample, bool is_whole);
+
+/// Returns whether a line has only blanks and separators, which is how spreadsheets write an empty row.
+[[nodiscard]] bool is_blank_line(std::string_view line) noexcept;
 
 /// Returns whether `line` is a comment, such as "# made by hand".
 [[nodiscard]] bool is_comment_line(std::string_view line) noexcept;
@@ -40,15 +43,37 @@ struct SampleLines {
 /// npos if `text` does not contain that many whole records. `is_whole` says that no more text follows.
 [[nodiscard]] std::size_t end_of_first_records(std::string_view text, bool is_whole);
 
-/// Returns `lines` after joining those whose line break is inside a quoted field. The lines must be views into the
-/// same text, in order.
-[[nodiscard]] std::vector<std::string_view> join_quoted(const std::vector<std::string_view>& lines,
-                                                        Delimiter delimiter);
-/// Joins, in place, the lines whose line break is inside a quoted field. Returns false if there are none.
+/// Joins the lines whose line break is inside a quoted field. Returns false if there are none.
 bool join_quoted(SampleLines& lines, Delimiter delimiter);
 
-/// Returns how many of the first lines precede the table, such as titles and the names of column groups.
-[[nodiscard]] std::size_t count_title_lines(const std::vector<Fields>& lines);
+[[nodiscard]] std::vector<Fields> split_lines(const std::vector<std::string_view>& lines, Delimiter delimiter);
+
+/// Statistics of the number of fields per line.
+struct FieldCounts {
+  std::size_t modal = 0;  ///< The most frequent number of fields. Ties go to the one that occurs first.
+  std::size_t modal_lines = 0;
+  std::size_t distinct = 0;
+};
+
+[[nodiscard]] FieldCounts count_fields(std::span<const Fields> lines);
+
+[[nodiscard]] std::size_t count_filled_fields(const Fields& fields);
+
+/// Returns whether most of the cells of a column that are not missing are whole numbers.
+[[nodiscard]] bool has_whole_numbers(std::span<const Fields> lines, std::size_t column);
+
+/// Returns whether no two lines have the same cell in a column.
+[[nodiscard]] bool are_cells_distinct(std::span<const Fields> lines, std::size_t column);
+
+/// A test of the first of some lines, which may compare it with the others.
+using FirstLineTest = std::function<bool(std::span<const Fields>)>;
+
+/// Returns whether the first line is a header, judging only by the lines.
+[[nodiscard]] bool is_header(std::span<const Fields> lines);
+
+/// Returns how many of the first lines precede the table, such as titles and the names of column groups. `starts_table`
+/// may recognize beginnings of a table other than a header or integer ids.
+[[nodiscard]] std::size_t count_title_lines(std::span<const Fields> lines, const FirstLineTest& starts_table = {});
 
 /// Describes a first line that gives the numbers of users, items and interactions, or only some of them.
 struct SizeLine {
@@ -57,6 +82,11 @@ struct SizeLine {
   std::optional<std::uint64_t> entries;
   std::size_t lines = 1;  ///< The number of lines that declare sizes, which is 3 in the UCI bag-of-words format.
 };
-[[nodiscard]] std::optional<SizeLine> find_size_line(const std::vector<Fields>& lines, bool is_whole);
+
+[[nodiscard]] std::optional<SizeLine> find_size_line(std::span<const Fields> lines, bool is_whole);
+
+/// Returns true if the lines have the form `user item item ...` and do not look like tabular data. Set `is_expected` if
+/// the training data had this format. The lines then need not differ in length.
+[[nodiscard]] bool are_adjacency_lines(std::span<const Fields> lines, Delimiter delimiter, bool is_expected);
 
 }  // namespace concerto::data

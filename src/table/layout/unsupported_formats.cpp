@@ -3,13 +3,15 @@
 
 #include <algorithm>
 #include <array>
+#include <cstddef>
+#include <cstdint>
 
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
 
 #include "base/shell_quote.hpp"
-#include "table/layout/header.hpp"
+#include "table/layout/column_names.hpp"
 #include "table/text/parse_number.hpp"
 #include "table/text/text_fields.hpp"
 
@@ -72,24 +74,6 @@ constexpr std::string_view kFromAnnData =
     "python3 -c 'import anndata, scipy.sparse, sys; scipy.sparse.save_npz(sys.argv[2], "
     "scipy.sparse.csr_matrix(anndata.read_h5ad(sys.argv[1]).X))' FILE FILE.npz";
 
-/// Returns whether `text` starts with `prefix`, ignoring case. `prefix` must be in lower case.
-bool starts_with_ignoring_case(std::string_view text, std::string_view prefix) {
-  if (text.size() < prefix.size()) return false;
-  return std::equal(prefix.begin(), prefix.end(), text.begin(), [](char wanted, char found) {
-    return wanted == (found >= 'A' && found <= 'Z' ? static_cast<char>(found - 'A' + 'a') : found);
-  });
-}
-
-bool has_tag_near_start(std::string_view text, std::string_view tag) {
-  constexpr std::size_t kFar = 4096;
-  text = text.substr(0, kFar);
-  while (text.size() >= tag.size()) {
-    if (starts_with_ignoring_case(text, tag)) return true;
-    text.remove_prefix(1);
-  }
-  return false;
-}
-
 /// Returns the table name at the start of `definition`, which is the SQL text after "CREATE TABLE ".
 std::string name_of_table(std::string_view definition) {
   if (definition.starts_with("IF NOT EXISTS ")) definition.remove_prefix(14);
@@ -134,8 +118,9 @@ void reject_numpy_array(std::string_view head, const std::filesystem::path& file
 }
 
 void reject_html_and_xml(std::string_view text, const std::string& file) {
-  const bool is_html = starts_with_ignoring_case(text, "<!doctype html") || starts_with_ignoring_case(text, "<html") ||
-                       (text.starts_with('<') && has_tag_near_start(text, "<html"));
+  const bool is_html =
+      starts_with_ignoring_case(text, "<!doctype html") || starts_with_ignoring_case(text, "<html") ||
+      (text.starts_with('<') && in_lower_case(text.substr(0, 4096)).find("<html") != std::string::npos);
   if (is_html) {
     throw Error(ErrorCode::kBadInput,
                 "this is an HTML page, not data (perhaps a sign-in or error page); download the file again", file);
@@ -152,10 +137,8 @@ void reject_libsvm_lines(std::string_view text, const std::string& file) {
   std::size_t lines_of_pairs = 0;
   Fields fields;
   while (lines < kEnough && !text.empty()) {
-    const std::size_t end = text.find('\n');
-    if (end == std::string_view::npos && lines > 0) break;  // The last line may be truncated.
-    split_fields(text.substr(0, end), Delimiter::kSpace, fields);
-    text.remove_prefix(end == std::string_view::npos ? text.size() : end + 1);
+    if (lines > 0 && text.find('\n') == std::string_view::npos) break;  // The last line may be truncated.
+    split_fields(take_first_line(text), Delimiter::kSpace, fields);
     if (fields.empty()) continue;
     const auto is_feature = [](std::string_view field) {
       const std::size_t colon = field.find(':');
@@ -187,10 +170,9 @@ void reject_database_output(std::string_view text, const std::string& file) {
   bool has_title = false;
   while (statement.starts_with("--") || statement.starts_with("/*") || statement.starts_with('\n') ||
          statement.starts_with('\r')) {
-    const std::string_view line = statement.substr(0, statement.find('\n'));
+    const std::string_view line = take_first_line(statement);
     has_title = has_title || line.starts_with("-- MySQL dump") || line.starts_with("-- MariaDB dump") ||
                 line.starts_with("-- PostgreSQL database");
-    statement.remove_prefix(std::min(line.size() + 1, statement.size()));
   }
   const std::string_view first = statement.substr(0, statement.find('\n'));
   const bool is_copy = first.starts_with("COPY ") && first.find(" FROM stdin") != std::string_view::npos;
@@ -213,7 +195,7 @@ void reject_database_output(std::string_view text, const std::string& file) {
 bool is_like_text(std::string_view head) {
   constexpr std::size_t kEnough = 64;
   const std::string_view begin = head.substr(0, kEnough);
-  return begin.size() > 4 && std::all_of(begin.begin(), begin.end(), [](char character) {
+  return begin.size() > 4 && std::ranges::all_of(begin, [](char character) {
            const auto code = static_cast<unsigned char>(character);
            return (code >= 0x20 && code < 0x7f) || (code >= '\t' && code <= '\r');
          });
@@ -289,8 +271,7 @@ void reject_binary_format(std::string_view head, const std::filesystem::path& fi
 }
 
 void reject_unsupported_text(std::string_view sample, const std::string& file) {
-  std::string_view text = sample;
-  if (text.starts_with("\xef\xbb\xbf")) text.remove_prefix(3);
+  std::string_view text = without_byte_order_mark(sample);
   text.remove_prefix(std::min(text.find_first_not_of(" \t\r\n"), text.size()));
   reject_html_and_xml(text, file);
   if (text.starts_with("version https://git-lfs")) {
@@ -304,7 +285,7 @@ void reject_unsupported_text(std::string_view sample, const std::string& file) {
   reject_database_output(text, file);
   std::string_view first = text;
   // Skip comment lines.
-  while (first.starts_with('%')) first.remove_prefix(std::min(first.find('\n'), first.size() - 1) + 1);
+  while (first.starts_with('%')) take_first_line(first);
   first.remove_prefix(std::min(first.find_first_not_of(" \t\r\n"), first.size()));
   if (starts_with_ignoring_case(first, "@relation")) {
     reject_with_command(file, "this is an ARFF file; convert it with", "sed '1,/^@data/Id' FILE > FILE.csv");

@@ -179,10 +179,11 @@ bool TextParser::take_flat_rows(const RowBatch& batch, std::span<const std::int3
     row += taken;
     run = 2 * taken + 1;
     if (taken == wanted) continue;
-    lines_ = lines.empty() ? row : lines[row];
+    facts_.lines = lines.empty() ? row : lines[row];
     if (!write_row(batch, row++)) return false;
     // As for lists in text, an id that all elements of a line share is normalized and stored only once.
-    if (std::exchange(written_line, lines_) != lines_) begin_elements({is_single(places.user), is_single(places.item)});
+    if (std::exchange(written_line, facts_.lines) != facts_.lines)
+      begin_elements({is_single(places.user), is_single(places.item)});
     if (!take_entry()) return false;
   }
   return true;
@@ -202,7 +203,7 @@ void TextParser::parse_batch(const RowBatch& batch) {
   reset(most);
   for (std::size_t side = 0; side < 2; ++side) {
     const unsigned column = side == 0 ? layout.places.user : layout.places.item;
-    saw_strings_[side] = !batch.columns[column].holds_numbers();
+    facts_.saw_strings[side] = !batch.columns[column].holds_numbers();
     if (batch.columns[column].type() >= Cells::Type::kNested && std::ranges::count(lists, column) == 0)
       return (void)fail(
           column + 1,
@@ -219,10 +220,10 @@ void TextParser::parse_batch(const RowBatch& batch) {
       lines.insert(lines.end(), *length, static_cast<std::int32_t>(row));
     }
     if (!lines.empty() && !take_flat_rows(explode_lists(batch, lists, lines), lines)) return;
-    lines_ = row;
+    facts_.lines = row;
     if (row < batch.rows && !(write_row(batch, row) && take_lists())) return;
   }
-  lines_ = batch.rows;
+  facts_.lines = batch.rows;
 }
 
 }  // namespace concerto::data

@@ -2,7 +2,11 @@
 // Source: Boisvert, Pozo and Remington, "The Matrix Market exchange formats" (NISTIR 5935, 1996).
 #include <algorithm>
 #include <array>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "concerto/base/error.hpp"
@@ -13,24 +17,6 @@
 namespace concerto::data {
 namespace {
 
-constexpr std::string_view kBanner = "%%matrixmarket";
-
-std::string lower(std::string_view text) {
-  std::string out(text);
-  for (char& character : out) {
-    if (character >= 'A' && character <= 'Z') character = static_cast<char>(character - 'A' + 'a');
-  }
-  return out;
-}
-
-// Takes the next line off `rest`.
-std::string_view take_line(std::string_view& rest) {
-  const std::size_t end = std::min(rest.find('\n'), rest.size());
-  const std::string_view line = rest.substr(0, end);
-  rest.remove_prefix(std::min(end + 1, rest.size()));
-  return line;
-}
-
 /// What the first line says: are there values, and which entries are left out?
 void read_banner(std::string_view banner, const std::string& file, TextLayout& layout) {
   std::vector<std::string_view> words;
@@ -39,17 +25,17 @@ void read_banner(std::string_view banner, const std::string& file, TextLayout& l
   if (words.size() != 5) {
     throw Error(ErrorCode::kBadInput, "the MatrixMarket banner must have five words, found " + quote(banner), where);
   }
-  const std::string field = lower(words[3]);
-  if (lower(words[1]) != "matrix" || lower(words[2]) != "coordinate") {
+  const std::string field = in_lower_case(words[3]);
+  if (in_lower_case(words[1]) != "matrix" || in_lower_case(words[2]) != "coordinate") {
     throw Error(ErrorCode::kUnsupported,
                 quote(banner) + ": only MatrixMarket files of type \"matrix coordinate\" are supported", where);
   }
   static constexpr std::array<std::string_view, 4> kFields = {"real", "double", "integer", "pattern"};
-  if (std::find(kFields.begin(), kFields.end(), field) == kFields.end()) {
+  if (std::ranges::find(kFields, field) == kFields.end()) {
     throw Error(ErrorCode::kUnsupported, quote(words[3]) + " values are not supported; use real, integer or pattern",
                 where);
   }
-  const std::string storage = lower(words[4]);
+  const std::string storage = in_lower_case(words[4]);
   if (storage != "general" && storage != "symmetric" && storage != "skew-symmetric") {
     throw Error(ErrorCode::kUnsupported,
                 quote(words[4]) +
@@ -91,10 +77,6 @@ void read_sizes(std::string_view line, std::uint64_t number, const std::string& 
 
 }  // namespace
 
-bool is_matrix_market(std::string_view sample) noexcept {
-  return lower(sample.substr(0, kBanner.size())) == kBanner;
-}
-
 TextLayout matrix_market_layout(std::string_view sample, const std::string& file) {
   if (!is_matrix_market(sample)) {
     throw Error(ErrorCode::kBadInput, "file does not begin with %%MatrixMarket", place(file, 1, 0));
@@ -104,10 +86,10 @@ TextLayout matrix_market_layout(std::string_view sample, const std::string& file
   layout.format = FileFormat::kMatrixMarket;
   layout.is_index = true;
   layout.index_base = 1;
-  read_banner(take_line(rest), file, layout);
+  read_banner(take_first_line(rest), file, layout);
   layout.skip_lines = 1;
   while (!rest.empty()) {
-    const std::string_view line = take_line(rest);
+    const std::string_view line = take_first_line(rest);
     ++layout.skip_lines;
     layout.skip_bytes = static_cast<std::uint64_t>(rest.data() - sample.data());
     const bool is_blank = line.find_first_not_of(" \t\r") == std::string_view::npos;

@@ -1,11 +1,17 @@
 // The parser's general path, which handles any line. It defines which lines are valid, which are skipped, and what the
 // error messages say.
 #include <algorithm>
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
 #include <utility>
+#include <vector>
 
 #include "base/check.hpp"
 #include "table/layout/events.hpp"
-#include "table/layout/sample.hpp"
 #include "table/parser/text_parser.hpp"
 #include "table/text/ids.hpp"
 #include "table/text/missing.hpp"
@@ -15,18 +21,9 @@
 namespace concerto::data {
 namespace {
 
-constexpr std::array<const char*, 2> kSides = {"user", "item"};
-
 const char* skip_lines_hint(const TextLayout& layout) {
   return layout.read_as.is_frame ? R"(; drop such rows, or give the estimator settings={"data.missing": "skip"})"
                                  : kSkipMissingHint;
-}
-
-/// Returns whether `line` repeats the header, as happens in concatenated files.
-bool is_repeated_header(const TextLayout& layout, std::string_view line) noexcept {
-  if (line.ends_with('\r')) line.remove_suffix(1);
-  if (line.starts_with("\xef\xbb\xbf")) line.remove_prefix(3);
-  return !layout.header.empty() && line == layout.header;
 }
 
 /// Returns the roles of the columns in file order, as in " (user, item, value)". Returns an empty string if some column
@@ -37,18 +34,16 @@ std::string column_roles(const TextLayout& layout) {
   for (unsigned column = 0; column < layout.columns; ++column) {
     if (!places.uses_column(column)) return {};
     roles += column == 0 ? " (" : ", ";
-    roles += column == places.user    ? "user"
-             : column == places.item  ? "item"
-             : column == places.value ? (places.has_events ? "event" : "value")
-                                      : "time";
+    for (const RoleSetting& role : kRoles) {
+      if (places.*role.place == column) roles += places.has_events && column == places.value ? "event" : role.name;
+    }
   }
   return roles + ")";
 }
 
 std::string field_count_message(const TextLayout& layout, std::size_t found, std::string_view line) {
-  if (line.ends_with('\r')) line.remove_suffix(1);
   return "expected " + counted(layout.columns, "field") + column_roles(layout) + ", found " + std::to_string(found) +
-         ": " + quote(line);
+         ": " + quote(without_return(line));
 }
 
 /// Returns whether a quoted field spans many lines that look like complete records, which indicates two stray quotes.
@@ -84,22 +79,21 @@ bool TextParser::take_line(const char*& at, const char* end) {
   std::size_t length = layout.has_line_breaks ? quoted_line_end(text, layout.delimiter, true) : text.find('\n');
   length = std::min(length, text.size() - 1);
   const std::string_view line = text.substr(0, length);
-  const QuoteFacts quotes = split_line(line, layout, fields_, scratch_);
+  const QuoteFacts quotes = layout.split(line, fields_, scratch_);
   if (quotes.is_open && !layout.has_line_breaks) {
-    saw_line_break_ = true;
+    facts_.saw_line_break = true;
     return false;
   }
   if (layout.has_line_breaks && encloses_records(line, layout))
     return fail(0, "a quote that opens here encloses many lines of interactions; remove it, or close it on this line");
   if (quotes.has_escapes) unescape_quotes(line, fields_, unescaped_);
-  const auto is_empty = [](std::string_view field) { return field.empty(); };
-  const bool is_entry = !std::all_of(fields_.begin(), fields_.end(), is_empty) && !is_repeated_header(layout, line) &&
-                        !(is_comment_line(line) && fields_.size() != layout.columns) && !is_sql_client_decoration(line);
-  if (is_entry && !(layout.format == FileFormat::kAdjacency ? take_adjacency() : take_row(line))) {
-    CONCERTO_CHECK(problem_ || needs_labels_[0] || needs_labels_[1], "the rest of a chunk would be lost");
+  if (layout.is_row(line, fields_, layout.columns) &&
+      !(layout.format == FileFormat::kAdjacency ? take_adjacency() : take_row(line))) {
+    CONCERTO_CHECK(facts_.problem || facts_.needs_labels[0] || facts_.needs_labels[1],
+                   "the rest of a chunk would be lost");
     return false;
   }
-  lines_ += 1 + (layout.has_line_breaks ? static_cast<std::uint64_t>(std::count(line.begin(), line.end(), '\n')) : 0);
+  facts_.lines += 1 + (layout.has_line_breaks ? static_cast<std::uint64_t>(std::ranges::count(line, '\n')) : 0);
   at += length + 1;
   return true;
 }
@@ -144,7 +138,7 @@ std::optional<unsigned> TextParser::missing_field() const {
 
 bool TextParser::skip_missing(unsigned field) {
   if (rules_.missing == MissingEntries::kSkip) {
-    ++skipped_;
+    ++facts_.skipped;
     return true;
   }
   const ColumnAssignment& places = rules_.layout.places;
@@ -176,7 +170,7 @@ bool TextParser::take_row(std::string_view line) {
   const auto is_empty = [](std::string_view field) { return field.empty(); };
   const std::size_t known = std::min<std::size_t>(found, layout.columns);
   if (found < least || !std::all_of(fields_.begin() + static_cast<std::ptrdiff_t>(known), fields_.end(), is_empty)) {
-    return reject_line(0, field_count_message(layout, found, line)) || !problem_;
+    return reject_line(0, field_count_message(layout, found, line)) || !facts_.problem;
   }
   return layout.lists.empty() ? take_entry() : take_lists();
 }
@@ -200,7 +194,7 @@ bool TextParser::take_lists() {
     const ListKind kind = lists_[lists].split_in_list_column(fields_[column]);
     if (kind == ListKind::kNone) continue;
     if (kind != ListKind::kFlat)
-      return reject_line(column + 1, non_flat_list_message(fields_[column], kind)) || !problem_;
+      return reject_line(column + 1, non_flat_list_message(fields_[column], kind)) || !facts_.problem;
     if (column == layout.places.user) is_repeated_[0] = false;
     if (column == layout.places.item) is_repeated_[1] = false;
     columns[lists++] = column;
@@ -216,7 +210,7 @@ bool TextParser::take_lists() {
     return reject_line(columns[list] + 1, "the list has " + counted(length_of(list), "element") +
                                               ", but the line has " + counted(length, "interaction") +
                                               "; give all lists of a line the same length") ||
-           !problem_;
+           !facts_.problem;
   }
   for (std::size_t element = 0; element < length; ++element) {
     for (std::size_t list = 0; list < lists; ++list) {
@@ -237,7 +231,7 @@ bool TextParser::take_entry() {
     const std::optional<float> weight = rules_.events.weight_of(type);
     if (!weight) return fail(layout.places.value + 1, unlisted_event_message(type, layout.read_as.is_frame));
     if (*weight == EventWeights::kSkip) {
-      ++skipped_events_;
+      ++facts_.skipped_events;
       return true;
     }
     value = *weight;
@@ -253,9 +247,9 @@ bool TextParser::take_entry() {
       check_key(0, layout.places.user) && check_key(1, layout.places.item) &&
       (!layout.has_values() || layout.places.has_events || take_value(layout.places.value, value)) &&
       (!rules_.keep_times || take_time(layout.places.time, time));
-  if (!is_readable) return !problem_;
+  if (!is_readable) return !facts_.problem;
   const bool user_fits = take_id(0, layout.places.user, user);
-  if (!user_fits && problem_) return false;
+  if (!user_fits && facts_.problem) return false;
   if (!take_id(1, layout.places.item, item) || !user_fits) return false;
   ids_[0][count_] = user;
   ids_[1][count_] = item;
@@ -269,21 +263,21 @@ bool TextParser::take_adjacency() {
   while (fields_.back().empty()) fields_.pop_back();  // Drop a spreadsheet's padding. At least one field is not empty.
   tidy_key(0, 0);
   if (is_missing(0)) return skip_missing(0);
-  if (!check_key(0, 0)) return !problem_;
+  if (!check_key(0, 0)) return !facts_.problem;
   std::uint32_t user = 0;
   const bool user_fits = take_id(0, 0, user);
-  if (problem_) return false;
+  if (facts_.problem) return false;
   bool fits = user_fits;
   for (unsigned field = 1; field < fields_.size(); ++field) {
     tidy_key(1, field);
     if (is_missing(1)) (void)skip_missing(field);
     if (is_missing(1) || !check_key(1, field)) {
-      if (problem_) return false;
+      if (facts_.problem) return false;
       continue;
     }
     std::uint32_t item = 0;
     fits = take_id(1, field, item) && fits;
-    if (problem_) return false;
+    if (facts_.problem) return false;
     ids_[0][count_] = user;
     ids_[1][count_] = item;
     ++count_;
@@ -304,12 +298,13 @@ bool TextParser::take_id(std::size_t side, unsigned field, std::uint32_t& id) {
   } else if (number && rules_.is_declared[side]) {
     return fail(field + 1, beyond_limit(side, text));
   }
-  needs_labels_[side] = true;
+  facts_.needs_labels[side] = true;
   return false;
 }
 
 bool TextParser::take_index(std::size_t side, unsigned field, std::uint32_t& id) {
-  const std::string_view text = fields_[field];
+  const std::string_view whole = whole_number(fields_[field]);
+  const std::string_view text = whole.empty() ? fields_[field] : whole;
   const std::uint32_t base = rules_.layout.index_base;
   if (!is_digits(text)) {
     const bool is_negative = text[0] == '-' && is_digits(text.substr(1));
@@ -330,15 +325,16 @@ bool TextParser::take_label(std::size_t side, unsigned field, std::uint32_t& id)
   }
   const std::string_view text = keys_[side].text;
   if (rules_.missing != MissingEntries::kKeep && cell_kind(text) == CellKind::kMissingAmongNumbers) {
-    if (!no_number_[side]) {
+    if (!facts_.no_number[side]) {
       const std::string what = is_total(text) ? quote(text) + " marks a row of totals, not an interaction"
-                                              : std::string("the ") + kSides[side] + " is missing: " + quote(text);
-      no_number_[side] = LineProblem{lines_, field + 1, what + skip_lines_hint(rules_.layout)};
+                                              : std::string("the ") + kRoles[side].name + " is missing: " + quote(text);
+      facts_.no_number[side] = LineProblem{facts_.lines, field + 1, what + skip_lines_hint(rules_.layout)};
     }
   } else {
-    saw_text_[side] = saw_text_[side] || (whole_number(text).empty() && !has_exponent(text));
+    facts_.saw_text[side] = facts_.saw_text[side] || (whole_number(text).empty() && !has_exponent(text));
   }
-  if (text.ends_with('0')) saw_decimal_[side] = saw_decimal_[side] || text.find('.') != std::string_view::npos;
+  if (text.ends_with('0'))
+    facts_.saw_decimal[side] = facts_.saw_decimal[side] || text.find('.') != std::string_view::npos;
   id = labels_[side].insert(rules_.keeps_spellings() ? fields_[field] : text);
   if (is_repeated_[side]) repeated_label_[side] = id;
   return true;
@@ -373,21 +369,22 @@ bool TextParser::take_time(unsigned field, std::int64_t& time) {
   time = parsed.value_or(kMissingTime);
   if (parsed || is_missing_time_cell(fields_[field])) return true;
   reject_line(field + 1, quote(fields_[field]) + " " + kNoTimestamp);
-  if (problem_ || !rules_.may_lack_times) return false;
-  --skipped_;  // Undo the count of `reject_line`. Times are optional, so the line is kept as if its time were missing.
+  if (facts_.problem || !rules_.may_lack_times) return false;
+  --facts_.skipped;  // Undo the count of `reject_line`. Times are optional, so the line is kept as if its time were
+                     // missing.
   return true;
 }
 
 bool TextParser::reject_line(unsigned field, std::string message) {
   if (rules_.missing != MissingEntries::kSkip || rules_.layout.is_index)
     return fail(field, message + (rules_.layout.is_index ? "" : skip_lines_hint(rules_.layout)));
-  if (unreadable_++ == 0) first_unreadable_ = LineProblem{lines_, field, std::move(message)};
-  ++skipped_;
+  if (facts_.unreadable++ == 0) facts_.first_unreadable = LineProblem{facts_.lines, field, std::move(message)};
+  ++facts_.skipped;
   return false;
 }
 
 bool TextParser::fail(unsigned field, std::string message) {
-  problem_ = LineProblem{lines_, field, std::move(message)};
+  facts_.problem = LineProblem{facts_.lines, field, std::move(message)};
   return false;
 }
 
@@ -395,7 +392,7 @@ std::string TextParser::beyond_limit(std::size_t side, std::string_view text) co
   const std::uint64_t last = std::uint64_t{rules_.limit[side]} - 1 + rules_.layout.index_base;
   if (!rules_.is_declared[side])
     return quote(text) + " is too large: the largest allowed index is " + std::to_string(last);
-  return quote(text) + " is out of range for the declared " + counted(rules_.limit[side], kSides[side]) +
+  return quote(text) + " is out of range for the declared " + counted(rules_.limit[side], kRoles[side].name) +
          " (the last index is " + std::to_string(last) + ")";
 }
 

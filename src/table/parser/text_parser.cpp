@@ -3,9 +3,6 @@
 // decides what is right and what an error says.
 #include "table/parser/text_parser.hpp"
 
-#include <algorithm>
-#include <utility>
-
 #include "table/text/ids.hpp"
 #include "table/text/missing.hpp"
 #include "table/text/parse_number.hpp"
@@ -120,14 +117,14 @@ bool begins_with_header(const TextLayout& layout, const char* at, const char* en
 
 }  // namespace
 
-void TextParser::parse(const TextChunk& chunk) {
+void TextParser::parse(const TableChunk& chunk) {
   parse_chunk(chunk);
   if (!rules_.events.shows_some() || rules_.layout.places.has_events || !rules_.layout.has_values()) return;
   // A plain value must not pass for the weight of a shown event.
   for (float& value : std::span(values_.get(), count_)) value = EventWeights::marked(value, false);
 }
 
-void TextParser::parse_chunk(const TextChunk& chunk) {
+void TextParser::parse_chunk(const TableChunk& chunk) {
   if (chunk.load_batch) {
     batch_ = {};
     batch_ = chunk.load_batch();
@@ -161,20 +158,8 @@ void TextParser::reset(std::size_t most) {
     capacity_ = most;
   }
   count_ = 0;
-  lines_ = 0;
-  skipped_ = 0;
-  unreadable_ = 0;
-  first_unreadable_.reset();
-  skipped_events_ = 0;
-  saw_line_break_ = false;
-  problem_.reset();
-  needs_labels_ = {false, false};
-  saw_text_ = {false, false};
-  saw_decimal_ = {false, false};
-  for (std::size_t side = 0; side < 2; ++side) {
-    labels_[side].clear();
-    no_number_[side].reset();
-  }
+  facts_ = {};
+  for (LabelList& labels : labels_) labels.clear();
 }
 
 template <bool kTwoCharacters, bool kHasValue>
@@ -212,7 +197,7 @@ void TextParser::parse_rows(const char* at, const char* end) {
     if constexpr (kHasValue) values[count_] = value;
     if (keep_times) times_[count_] = number_to_ticks(static_cast<std::int64_t>(time));
     ++count_;
-    ++lines_;
+    ++facts_.lines;
     line = text;
     return true;
   };
@@ -277,7 +262,7 @@ void TextParser::parse_columns(const char* at, const char* end) {
     }
     if (!skip_newline(text)) return false;
     ++count_;
-    ++lines_;
+    ++facts_.lines;
     line = text;
     return true;
   };
@@ -308,7 +293,7 @@ void TextParser::parse_adjacency(const char* at, const char* end) {
       ++count;
     }
     count_ = count;
-    ++lines_;
+    ++facts_.lines;
     line = text;
     return true;
   };

@@ -3,9 +3,11 @@
 #pragma once
 
 #include <array>
+#include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -15,11 +17,11 @@
 #include "table/labels/label_list.hpp"
 #include "table/labels/label_table.hpp"
 #include "table/parser/coded_labels.hpp"
-#include "table/parser/line_chunks.hpp"
 #include "table/parser/text_layout.hpp"
 #include "table/text/ids.hpp"
 #include "table/text/lists.hpp"
 #include "table/text/missing.hpp"
+#include "table/typed/table.hpp"
 
 namespace concerto::data {
 
@@ -49,12 +51,34 @@ struct LineProblem {
   std::string message;
 };
 
+/// What the parsing of a chunk, or of all chunks so far, has found besides interactions. Arrays have an element for the
+/// users and one for the items.
+struct ParseFacts {
+  std::uint64_t lines = 0;
+  std::uint64_t skipped = 0;         ///< The number of lines left out because something is missing or unreadable.
+  std::uint64_t skipped_events = 0;  ///< The number of events left out because of their type.
+  std::uint64_t unreadable = 0;      ///< The number of skipped lines with a cell that could not be read.
+  std::optional<LineProblem> first_unreadable;
+
+  // The reasons for which parsing stops.
+  std::optional<LineProblem> problem;
+  std::array<bool, 2> needs_labels{};  ///< An id can be held only by a column of labels.
+  bool saw_line_break = false;         ///< A quoted field may go on in the next line.
+
+  // The ids in a column of labels.
+  std::array<bool, 2> saw_text{};     ///< Whether an id can only be text.
+  std::array<bool, 2> saw_decimal{};  ///< Whether an id is like "15.0", which may be the same as "15".
+  /// The first word such as "None", which is a missing id unless other ids are text.
+  std::array<std::optional<LineProblem>, 2> no_number;
+  std::array<bool, 2> saw_strings{};  ///< Whether a typed batch had ids that are not numbers.
+};
+
 class TextParser {
  public:
   explicit TextParser(const ParseRules& rules) : rules_(rules) {}
 
   /// Parses all lines of `chunk`, up to the first problem. The chunk must stay until labels have their numbers.
-  void parse(const TextChunk& chunk);
+  void parse(const TableChunk& chunk);
   /// Puts the ids of a column of labels into `table`; `ids(side)` are then their numbers in it.
   void number_labels(std::size_t side, LabelTable& table);
   /// Returns the label of an entry. It must not have been numbered.
@@ -63,41 +87,19 @@ class TextParser {
   }
 
   [[nodiscard]] std::size_t size() const noexcept { return count_; }
-  [[nodiscard]] std::uint64_t lines() const noexcept { return lines_; }
+
   /// Numbers; in a column of labels they mean something after `number_labels`.
   [[nodiscard]] const std::uint32_t* ids(std::size_t side) const noexcept { return ids_[side].get(); }
   [[nodiscard]] const float* values() const noexcept { return values_.get(); }
   [[nodiscard]] const std::int64_t* times() const noexcept { return times_.get(); }
 
-  [[nodiscard]] const std::optional<LineProblem>& problem() const noexcept { return problem_; }
-  /// The line where parsing stopped has an id that only a column of labels can hold.
-  [[nodiscard]] bool needs_labels(std::size_t side) const noexcept { return needs_labels_[side]; }
-  /// In a column of labels: an id that only text can be, and the first one that is wrong if there is none such: a word
-  /// for nothing such as "NULL".
-  [[nodiscard]] bool saw_text(std::size_t side) const noexcept { return saw_text_[side]; }
-  [[nodiscard]] const std::optional<LineProblem>& no_number(std::size_t side) const noexcept {
-    return no_number_[side];
-  }
-  /// In a column of labels: an id such as "15.0", which may be the same as "15".
-  [[nodiscard]] bool saw_decimal(std::size_t side) const noexcept { return saw_decimal_[side]; }
-  /// Parsing stopped where a quoted field may go on in the next line.
-  [[nodiscard]] bool saw_line_break() const noexcept { return saw_line_break_; }
-  /// Lines left out because something is missing.
-  [[nodiscard]] std::uint64_t skipped() const noexcept { return skipped_; }
-  /// The lines that had a cell which could not be read, and the first of them. They are errors unless lines are
-  /// skipped.
-  [[nodiscard]] std::uint64_t unreadable() const noexcept { return unreadable_; }
-  [[nodiscard]] const std::optional<LineProblem>& first_unreadable() const noexcept { return first_unreadable_; }
-  /// Whether a typed batch had ids that are not numbers.
-  [[nodiscard]] bool saw_strings(std::size_t side) const noexcept { return saw_strings_[side] && count_ > 0; }
-  /// Returns the number of events that were left out because of their type.
-  [[nodiscard]] std::uint64_t skipped_events() const noexcept { return skipped_events_; }
+  [[nodiscard]] const ParseFacts& facts() const noexcept { return facts_; }
 
  private:
   /// Makes room for `most` entries.
   void reset(std::size_t most);
   void parse_batch(const RowBatch& batch);
-  void parse_chunk(const TextChunk& chunk);
+  void parse_chunk(const TableChunk& chunk);
   template <bool kTwoCharacters, bool kHasValue>
   void parse_rows(const char* at, const char* end);
   template <bool kTwoCharacters>
@@ -136,9 +138,9 @@ class TextParser {
     if (label.empty() || label.front() == ' ') return false;
     const bool ends_with_digit = label.back() >= '0' && label.back() <= '9';  // No mark for a missing value does.
     if (!ends_with_digit && (label.back() == ' ' || cell_kind(label) != CellKind::kData)) return false;
-    if (label.front() > '9') return saw_text_[side];
-    return (saw_text_[side] || !whole_number(label).empty()) &&
-           (saw_decimal_[side] || !label.ends_with('0') || label.find('.') == std::string_view::npos);
+    if (label.front() > '9') return facts_.saw_text[side];
+    return (facts_.saw_text[side] || !whole_number(label).empty()) &&
+           (facts_.saw_decimal[side] || !label.ends_with('0') || label.find('.') == std::string_view::npos);
   }
   /// Stores the weight of a type. Returns false if the type is unlisted or skipped, which `take_entry` handles.
   bool take_plain_event(std::string_view type, float& value) const;
@@ -154,18 +156,13 @@ class TextParser {
   RowBatch batch_;  // which labels refer to
   std::size_t capacity_ = 0;
   std::size_t count_ = 0;
-  std::uint64_t lines_ = 0;
+  ParseFacts facts_;
   std::array<std::unique_ptr<std::uint32_t[]>, 2> ids_;
   std::unique_ptr<float[]> values_;
   std::unique_ptr<std::int64_t[]> times_;
   std::array<LabelList, 2> labels_;
   std::array<DictionaryLabelCache, 2> coded_;
   std::vector<std::string_view> fields_;
-  std::optional<LineProblem> problem_;
-  std::array<bool, 2> needs_labels_ = {false, false};
-  std::array<bool, 2> saw_text_ = {false, false};
-  std::array<bool, 2> saw_decimal_ = {false, false};
-  std::array<bool, 2> saw_strings_ = {false, false};
   struct Key {
     std::string_view text;  // The id in the form of `normalize_id`.
     std::string scratch;
@@ -180,12 +177,6 @@ class TextParser {
   // Within a line with lists: whether a side has one id for all elements, and its label once it has been stored.
   std::array<bool, 2> is_repeated_ = {false, false};
   std::array<std::optional<std::uint32_t>, 2> repeated_label_;
-  std::array<std::optional<LineProblem>, 2> no_number_;
-  bool saw_line_break_ = false;
-  std::optional<LineProblem> first_unreadable_;
-  std::uint64_t unreadable_ = 0;
-  std::uint64_t skipped_ = 0;
-  std::uint64_t skipped_events_ = 0;
 };
 
 }  // namespace concerto::data

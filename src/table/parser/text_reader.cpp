@@ -7,12 +7,17 @@
 #include "table/parser/text_reader.hpp"
 
 #include <algorithm>
+#include <array>
 #include <atomic>
 #include <condition_variable>
+#include <cstddef>
+#include <cstdint>
 #include <exception>
+#include <memory>
 #include <mutex>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -21,28 +26,23 @@
 #include "concerto/base/error.hpp"
 
 #include "base/progress/long_step.hpp"
-#include "io/storage/listing_cache.hpp"
-#include "table/bytes/encoding.hpp"
-#include "table/bytes/text_input.hpp"
-#include "table/parser/chunk_input.hpp"
-#include "table/parser/line_chunks.hpp"
-#include "table/parser/part_columns.hpp"
+#include "table/input/text_table.hpp"
 #include "table/parser/text_layout.hpp"
 #include "table/parser/text_parser.hpp"
 
 namespace concerto::data {
 namespace {
 
-void check_columns(const TextLayout& layout, const ReadOptions& options, const ChunkInput& input) {
-  const bool may_be_set = layout.format == FileFormat::kText;
+void check_columns(const TextLayout& layout, const ReadOptions& options, const std::string& file) {
+  const bool may_be_set = !layout.is_index && layout.format != FileFormat::kAdjacency;
   const auto refuse = [&](const char* role, unsigned field, const char* otherwise = "") {
     if (layout.read_as.is_frame)
       throw Error(ErrorCode::kBadInput,
-                  fmt::format(R"(no {0} column found; select it with columns={{"{0}": NAME}})", role), input.file());
+                  fmt::format(R"(no {0} column found; select it with columns={{"{0}": NAME}})", role), file);
     const std::string remedy =
         fmt::format("; if the file has one, specify it with data.columns.{0} or --columns {0}=COLUMN", role);
     throw Error(ErrorCode::kBadInput, fmt::format("no {} column found{}{}", role, may_be_set ? remedy : "", otherwise),
-                layout.read_as.is_parquet ? input.file() : place(input.file(), layout.skip_lines + 1, field));
+                layout.read_as.is_parquet ? file : place(file, layout.skip_lines + 1, field));
   };
   if (!options.events.empty() && !options.may_lack_events && !layout.places.has_events) refuse("event", 0);
   if (options.events.empty() && layout.places.has_events) {
@@ -50,13 +50,12 @@ void check_columns(const TextLayout& layout, const ReadOptions& options, const C
                 fmt::format("the event types have no weights; give them with {}",
                             layout.read_as.is_frame ? "events={TYPE: WEIGHT, ...}"
                                                     : "--events (data.events), such as view=1,purchase=10"),
-                input.file());
+                file);
   }
   if (options.need_values && !layout.has_values()) {
     if (const std::string& hint = layout.read_as.event_hint; !hint.empty()) {
       throw Error(ErrorCode::kBadInput,
-                  "no value column found; " + hint + "; for implicit feedback, pass --objective implicit",
-                  input.file());
+                  "no value column found; " + hint + "; for implicit feedback, pass --objective implicit", file);
     }
     refuse("value", 3,
            "; to train on implicit feedback without values, pass --objective implicit and no --min-value, --max-value "
@@ -90,14 +89,16 @@ ParseRules rules_of(const TextLayout& layout, const ReadOptions& options) {
 // One reading of the file under fixed rules.
 class TextPass {
  public:
-  TextPass(ChunkInput& input, const ParseRules& rules, const ReadOptions& options, EntrySink& sink)
-      : input_(input),
+  TextPass(const Table& table, const ParseRules& rules, const ReadOptions& options, EntrySink& sink)
+      : table_(table),
         sink_(sink),
-        file_(input.file()),
-        rules_(rules),
-        lines_(team_.index() == 0 ? rules.layout.skip_lines : 0),
-        skipped_(team_.index() == 0 ? rules.layout.skipped_lines : 0) {
-    input_.begin(rules.layout, options, sink.row_groups_ahead(), team_.share());
+
+        rules_(rules) {
+    if (team_.index() == 0) {
+      facts_.lines = rules.layout.skip_lines;
+      facts_.skipped = rules.layout.skipped_lines;
+    }
+    rows_ = begin_pass(table, rules.layout, options, sink.row_groups_ahead(), team_.share());
     sink_.begin(rules);
   }
 
@@ -107,22 +108,22 @@ class TextPass {
     if (!has_every_share_ended()) return false;
     add_up_shares();
     for (std::size_t side = 0; side < 2; ++side) {
-      are_numbers_[side] = rules_.missing == MissingEntries::kSkip && no_number_[side] && !saw_text_[side];
+      are_numbers_[side] = rules_.missing == MissingEntries::kSkip && facts_.no_number[side] && !facts_.saw_text[side];
     }
     return !are_numbers_[0] && !are_numbers_[1];
   }
 
   void widen(ParseRules& rules) const {
-    rules.layout.has_line_breaks = rules.layout.has_line_breaks || needs_line_breaks_;
+    rules.layout.has_line_breaks = rules.layout.has_line_breaks || facts_.saw_line_break;
     for (std::size_t side = 0; side < 2; ++side) {
       rules.are_numbers[side] = rules.are_numbers[side] || are_numbers_[side];
       if (!missing_word_[side].empty()) rules.missing_words[side].push_back(missing_word_[side]);
-      rules.is_label[side] = (rules.is_label[side] || needs_labels_[side]) && !are_numbers_[side];
+      rules.is_label[side] = (rules.is_label[side] || facts_.needs_labels[side]) && !are_numbers_[side];
     }
   }
 
   /// Entries, with those that were left out.
-  [[nodiscard]] std::uint64_t size() const noexcept { return entries_ + skipped_ + skipped_events_; }
+  [[nodiscard]] std::uint64_t size() const noexcept { return entries_ + facts_.skipped + facts_.skipped_events; }
 
   /// Returns nothing if the file must be read again under the rules that `widen` gives.
   std::optional<RawRatings> finish();
@@ -133,20 +134,20 @@ class TextPass {
   void add_up_shares();
   /// Throws at the first id of the side that is no number. `message` may replace the description of that id.
   void reject_word(std::size_t side, const std::string& message = {}) const;
-  void parse(TextParser& parser, const TextChunk& chunk);
-  bool take_chunk(TextChunk& chunk, std::uint64_t& sequence, std::exception_ptr& failure);
+  void parse(TextParser& parser, const TableChunk& chunk);
+  bool take_chunk(TableChunk& chunk, std::uint64_t& sequence, std::exception_ptr& failure);
   void append(const TextParser& parser, double progress);
-  void note_labels(const TextParser& parser, std::size_t side);
+
   void check_busiest_word(const IdColumn& column, std::size_t side);
   void refuse_many_unreadable() const;
   void refuse_cut_number(std::string_view cut) const;
-  [[nodiscard]] Error problem_error(const LineProblem& problem) const {
-    return {ErrorCode::kBadInput, problem.message, input_.format_location(lines_ + problem.line, problem.field)};
-  }
+  /// Throws the error for a problem whose line is counted within this pass.
+  [[noreturn]] void reject(const LineProblem& problem) const;
 
-  ChunkInput& input_;
+  const Table& table_;
+  std::unique_ptr<TableRows> rows_;
   EntrySink& sink_;
-  const std::string file_;
+  const std::string file_ = table_.name;
   const ParseRules& rules_;
   const Team team_ = sink_.team();
   LongStep step_{"reading " + file_};
@@ -160,22 +161,24 @@ class TextPass {
   std::uint64_t appended_ = 0;
   std::atomic<bool> is_stopped_ = false;  // also read outside the lock, as a hint
   std::exception_ptr failure_;
-  std::array<bool, 2> needs_labels_ = {false, false};
   std::array<bool, 2> are_numbers_ = {false, false};  // once all is read: "None" was a missing id
   std::array<std::string, 2> missing_word_;           // the most frequent id, if it marks lines to be skipped
-  bool needs_line_breaks_ = false;
-  std::uint64_t lines_;
-  std::uint64_t skipped_;
-  std::uint64_t skipped_events_ = 0;
-  std::uint64_t unreadable_ = 0;
-  std::optional<Error> first_unreadable_;  // in this share
+  ParseFacts facts_;  // of the appended chunks
   EntryIndex entries_ = 0;
-  std::array<bool, 2> saw_strings_ = {false, false};
-  std::array<bool, 2> saw_text_ = {false, false};
-  std::array<bool, 2> saw_decimal_ = {false, false};
-  std::array<std::optional<LineProblem>, 2> no_number_;
   std::array<std::size_t, 2> share_with_no_number_{};  // Only that member knows the place.
 };
+
+void TextPass::reject(const LineProblem& problem) const {
+  std::string where = rows_->format_location(problem.line);
+  // The fields of JSON lines may have another order in each part.
+  const FileFormat format = rules_.layout.format;
+  const bool is_named = format == FileFormat::kParquet || (format == FileFormat::kJsonLines && table_.files.size() > 1);
+  if (problem.field > 0) {
+    where += is_named ? ": column " + quote(table_.columns[problem.field - 1].name)
+                      : fmt::format(": field {}", problem.field);
+  }
+  throw Error(ErrorCode::kBadInput, problem.message, where);
+}
 
 /// The first share that has stopped decides for all, because a later one may have begun within a quoted field.
 bool TextPass::has_every_share_ended() {
@@ -187,40 +190,40 @@ bool TextPass::has_every_share_ended() {
   } catch (const NotUtf8&) {
     is_not_utf8 = true;
   }
-  const auto causes =
-      team_.gather(std::array{is_not_utf8, needs_line_breaks_, needs_labels_[0], needs_labels_[1]})[first];
+  const auto causes = team_.gather(
+      std::array{is_not_utf8, facts_.saw_line_break, facts_.needs_labels[0], facts_.needs_labels[1]})[first];
   if (causes[0]) throw NotUtf8();
-  needs_line_breaks_ = causes[1];
-  needs_labels_ = {causes[2], causes[3]};
+  facts_.saw_line_break = causes[1];
+  facts_.needs_labels = {causes[2], causes[3]};
   return false;
 }
 
 void TextPass::add_up_shares() {
-  for (std::uint64_t* count : {&lines_, &skipped_, &skipped_events_, &unreadable_, &entries_})
+  for (std::uint64_t* count : {&facts_.lines, &facts_.skipped, &facts_.skipped_events, &facts_.unreadable, &entries_})
     *count = team_.sum(*count);
   for (std::size_t side = 0; side < 2; ++side) {
     if (!rules_.is_label[side]) continue;
-    saw_text_[side] = team_.any(saw_text_[side]);
-    saw_decimal_[side] = team_.any(saw_decimal_[side]);
-    share_with_no_number_[side] = team_.min(no_number_[side] ? team_.index() : team_.size());
-    if (share_with_no_number_[side] < team_.size() && !no_number_[side]) no_number_[side].emplace();
+    facts_.saw_text[side] = team_.any(facts_.saw_text[side]);
+    facts_.saw_decimal[side] = team_.any(facts_.saw_decimal[side]);
+    share_with_no_number_[side] = team_.min(facts_.no_number[side] ? team_.index() : team_.size());
+    if (share_with_no_number_[side] < team_.size() && !facts_.no_number[side]) facts_.no_number[side].emplace();
   }
 }
 
 void TextPass::reject_word(std::size_t side, const std::string& message) const {
   team_.run_together([&] {
     if (team_.index() != share_with_no_number_[side]) return;
-    const LineProblem& problem = *no_number_[side];
-    throw Error(ErrorCode::kBadInput, message.empty() ? problem.message : message,
-                input_.format_location(problem.line, problem.field));
+    const LineProblem& problem = *facts_.no_number[side];
+    reject({problem.line, problem.field, message.empty() ? problem.message : message});
   });
 }
 
-bool TextPass::take_chunk(TextChunk& chunk, std::uint64_t& sequence, std::exception_ptr& failure) {
+bool TextPass::take_chunk(TableChunk& chunk, std::uint64_t& sequence, std::exception_ptr& failure) {
   const std::lock_guard lock(source_mutex_);
   if (is_exhausted_ || is_stopped_) return false;
   try {
-    if (!input_.next(chunk)) {
+    if (table_.frame) table_.frame->before_batch();
+    if (!rows_->next(chunk)) {
       is_exhausted_ = true;
       return false;
     }
@@ -232,14 +235,14 @@ bool TextPass::take_chunk(TextChunk& chunk, std::uint64_t& sequence, std::except
   return true;
 }
 
-void TextPass::parse(TextParser& parser, const TextChunk& chunk) {
+void TextPass::parse(TextParser& parser, const TableChunk& chunk) {
   parser.parse(chunk);
-  if (!parser.problem()) sink_.number_labels(parser);
+  if (!parser.facts().problem) sink_.number_labels(parser);
 }
 
 void TextPass::work() {
   TextParser parser(rules_);
-  TextChunk chunk;
+  TableChunk chunk;
   std::uint64_t sequence = 0;
   std::exception_ptr failure;
   while (take_chunk(chunk, sequence, failure)) {
@@ -265,34 +268,33 @@ void TextPass::work() {
   }
 }
 
-void TextPass::note_labels(const TextParser& parser, std::size_t side) {
-  saw_strings_[side] = saw_strings_[side] || parser.saw_strings(side);
-  if (!rules_.is_label[side]) return;
-  saw_text_[side] = saw_text_[side] || parser.saw_text(side);
-  saw_decimal_[side] = saw_decimal_[side] || parser.saw_decimal(side);
-  if (!no_number_[side] && parser.no_number(side)) {
-    no_number_[side] = parser.no_number(side);
-    no_number_[side]->line += lines_;
-  }
-}
-
 void TextPass::append(const TextParser& parser, double progress) {
-  if (parser.problem()) throw problem_error(*parser.problem());
-  for (std::size_t side = 0; side < 2; ++side) needs_labels_[side] = parser.needs_labels(side);
-  needs_line_breaks_ = parser.saw_line_break();
-  if (needs_labels_[0] || needs_labels_[1] || needs_line_breaks_) {
+  const ParseFacts& chunk = parser.facts();
+  const auto keep_first = [this](std::optional<LineProblem>& first, const std::optional<LineProblem>& own) {
+    if (!first && own) first = {facts_.lines + own->line, own->field, own->message};
+  };
+  keep_first(facts_.problem, chunk.problem);
+  if (facts_.problem) reject(*facts_.problem);
+  facts_.needs_labels = chunk.needs_labels;
+  facts_.saw_line_break = chunk.saw_line_break;
+  if (chunk.needs_labels[0] || chunk.needs_labels[1] || chunk.saw_line_break) {
     is_stopped_ = true;
     return;
   }
   sink_.append(parser, progress);
   step_.set_progress(progress);
-  for (std::size_t side = 0; side < 2; ++side) note_labels(parser, side);
-  if (!first_unreadable_ && parser.first_unreadable()) first_unreadable_ = problem_error(*parser.first_unreadable());
-  unreadable_ += parser.unreadable();
+  for (std::size_t side = 0; side < 2; ++side) {
+    facts_.saw_strings[side] |= chunk.saw_strings[side] && parser.size() > 0;
+    facts_.saw_text[side] |= chunk.saw_text[side];
+    facts_.saw_decimal[side] |= chunk.saw_decimal[side];
+    keep_first(facts_.no_number[side], chunk.no_number[side]);
+  }
+  keep_first(facts_.first_unreadable, chunk.first_unreadable);
+  facts_.unreadable += chunk.unreadable;
   entries_ += parser.size();
-  lines_ += parser.lines();
-  skipped_ += parser.skipped();
-  skipped_events_ += parser.skipped_events();
+  facts_.lines += chunk.lines;
+  facts_.skipped += chunk.skipped;
+  facts_.skipped_events += chunk.skipped_events;
 }
 
 void TextPass::check_busiest_word(const IdColumn& column, std::size_t side) {
@@ -323,15 +325,16 @@ void TextPass::refuse_cut_number(std::string_view cut) const {
 /// So many bad lines point to a wrong column or an unknown format, and skipping them would hide that.
 void TextPass::refuse_many_unreadable() const {
   constexpr std::uint64_t kAlwaysSkipped = 10;
-  if (unreadable_ == 0 || (unreadable_ < size() && unreadable_ <= std::max(kAlwaysSkipped, size() / 10))) return;
+  if (facts_.unreadable == 0 ||
+      (facts_.unreadable < size() && facts_.unreadable <= std::max(kAlwaysSkipped, size() / 10)))
+    return;
   team_.run_together([&] {
-    if (!first_unreadable_) return;
-    throw Error(
-        ErrorCode::kBadInput,
-        fmt::format(
-            "{}; {} of {} lines cannot be read, which is too many to skip; correct them, or choose other columns",
-            first_unreadable_->message(), unreadable_, size()),
-        first_unreadable_->where());
+    if (!facts_.first_unreadable) return;
+    LineProblem problem = *facts_.first_unreadable;
+    problem.message +=
+        fmt::format("; {} of {} lines cannot be read, which is too many to skip; correct them, or choose other columns",
+                    facts_.unreadable, size());
+    reject(problem);
   });
 }
 
@@ -339,7 +342,7 @@ std::optional<RawRatings> TextPass::finish() {
   refuse_many_unreadable();
   const TextLayout& layout = rules_.layout;
   for (std::size_t side = 0; side < 2; ++side) {
-    if (!saw_text_[side] && no_number_[side]) reject_word(side);
+    if (!facts_.saw_text[side] && facts_.no_number[side]) reject_word(side);
   }
   if (layout.declared_entries && *layout.declared_entries != entries_) {
     const bool is_short = entries_ < *layout.declared_entries;
@@ -348,7 +351,7 @@ std::optional<RawRatings> TextPass::finish() {
                     std::to_string(entries_),
                 file_);
   }
-  if (entries_ == 0 && skipped_events_ > 0)
+  if (entries_ == 0 && facts_.skipped_events > 0)
     throw Error(ErrorCode::kBadInput, "all events are skipped; check the types in --events (data.events)", file_);
   if (entries_ == 0) throw Error(ErrorCode::kBadInput, "file contains no interactions", file_);
   sink_.end();
@@ -358,33 +361,33 @@ std::optional<RawRatings> TextPass::finish() {
     if (!rules_.is_label[side]) continue;
     IdColumn& column = *columns[side];
     column.is_label = true;
-    refuse_cut_number(sink_.sort_labels(side, saw_decimal_[side], column));
-    if (no_number_[side]) check_busiest_word(column, side);
+    refuse_cut_number(sink_.sort_labels(side, facts_.saw_decimal[side], column));
+    if (facts_.no_number[side]) check_busiest_word(column, side);
   }
   if (!missing_word_[0].empty() || !missing_word_[1].empty()) return std::nullopt;
   if (layout.is_index) ratings.users.first_index = ratings.items.first_index = layout.index_base;
   if (layout.mirror_sign != 0) sink_.mirror_triangle(layout.mirror_sign, file_);
   ratings.shape_users = layout.shape_users;
   ratings.shape_items = layout.shape_items;
-  ratings.lines = lines_;
-  ratings.bytes = team_.sum(input_.bytes());
-  ratings.format = input_.format(layout);
+  ratings.lines = facts_.lines;
+  ratings.bytes = team_.sum(rows_->bytes());
+  ratings.format = layout.format;
   ratings.read_as = layout.read_as;
-  ratings.read_as.has_integer_users = layout.read_as.is_frame && !saw_strings_[0];
-  ratings.read_as.has_integer_items = layout.read_as.is_frame && !saw_strings_[1];
-  ratings.read_as.skipped_lines = skipped_;
-  ratings.read_as.skipped_events = skipped_events_;
+  ratings.read_as.has_integer_users = layout.read_as.is_frame && !facts_.saw_strings[0];
+  ratings.read_as.has_integer_items = layout.read_as.is_frame && !facts_.saw_strings[1];
+  ratings.read_as.skipped_lines = facts_.skipped;
+  ratings.read_as.skipped_events = facts_.skipped_events;
   return ratings;
 }
 
-RawRatings read_input(ChunkInput& input, const ReadOptions& options, EntrySink& sink, ThreadPool& pool) {
-  const TextLayout layout = input.layout(options, true);
-  check_columns(layout, options, input);
+RawRatings read_interactions(Table& table, const ReadOptions& options, EntrySink& sink, ThreadPool& pool) {
+  const TextLayout layout = detect_layout(table, options);
+  check_columns(layout, options, table.name);
   ParseRules rules = rules_of(layout, options);
   for (;;) {
     ParseRules wider = rules;
     {
-      TextPass pass(input, rules, options, sink);
+      TextPass pass(table, rules, options, sink);
       const bool is_read = pass.run(pool);
       const auto presumed = rules.layout.presumed_entries;
       const bool has_size = !presumed || *presumed == pass.size();
@@ -392,38 +395,36 @@ RawRatings read_input(ChunkInput& input, const ReadOptions& options, EntrySink& 
         if (std::optional<RawRatings> ratings = pass.finish()) return std::move(*ratings);
       }
       pass.widen(wider);
-      if (is_read && !has_size) wider = rules_of(input.layout(options, false), options);  // the first line is an entry
+      if (is_read && !has_size) {
+        dynamic_cast<TextTable&>(table).keep_first_line();
+        wider = rules_of(detect_layout(table, options), options);
+      }
     }
     rules = wider;
   }
 }
 
-/// `read(input)`, once more from the beginning where the text turns out not to be UTF-8.
+/// Returns `read(table)` for the table of interactions at `path`.
 template <class Read>
-auto in_one_encoding(const std::filesystem::path& path, const ReadOptions& options, const Read& read) {
-  const storage::ListingCache listings;
-  if (const std::unique_ptr<Table> table = open_table(path)) return read(*make_table_chunk_input(*table));
-  const std::vector<PartFile> files = list_part_files(path);
-  if (options.format == FileFormat::kParquet)
-    throw Error(ErrorCode::kBadInput, "not a Parquet file; remove the format setting to detect the format",
-                path.string());
-  TextInput input(path, files, options);
-  try {
-    return input.with_encoding_fallback([&] { return read(*make_text_chunk_input(input, files)); });
-  } catch (const Error& error) {  // Different headers cause various errors, none of which names the column.
-    if (error.code() == ErrorCode::kBadInput && files.size() > 1) require_same_columns(files, options);
-    throw;
-  }
+auto read_log(const std::filesystem::path& path, const ReadOptions& options, const Read& read) {
+  return read_table(path, {options}, [&](Table& table) {
+    try {
+      return read(table);
+    } catch (const Error& error) {  // Different headers cause various errors, none of which names the column.
+      if (error.code() == ErrorCode::kBadInput) require_same_columns(table, options);
+      throw;
+    }
+  });
 }
 
 }  // namespace
 
 ReadAs recognize_text(const std::filesystem::path& path, const ReadOptions& options) {
-  return in_one_encoding(path, options, [&](ChunkInput& input) { return input.layout(options, true); }).read_as;
+  return read_log(path, options, [&](Table& table) { return detect_layout(table, options); }).read_as;
 }
 
 RawRatings read_text(const std::filesystem::path& path, const ReadOptions& options, EntrySink& sink, ThreadPool& pool) {
-  return in_one_encoding(path, options, [&](ChunkInput& input) { return read_input(input, options, sink, pool); });
+  return read_log(path, options, [&](Table& table) { return read_interactions(table, options, sink, pool); });
 }
 
 }  // namespace concerto::data

@@ -1,4 +1,4 @@
-// Reading a whole text file with all threads of a pool.
+// Reads the interactions of a table with all threads of a pool.
 #pragma once
 
 #include <filesystem>
@@ -9,8 +9,8 @@
 
 namespace concerto::data {
 
-/// Text of any kind that `detect_layout` knows, plain or compressed. Entries go to `sink`; the result has all else.
-/// Errors as at `read_ratings`.
+/// Reads any table that `open_table` opens. The interactions go to `sink`, and the result has everything else. Throws
+/// like `read_ratings`.
 [[nodiscard]] RawRatings read_text(const std::filesystem::path& path, const ReadOptions& options, EntrySink& sink,
                                    ThreadPool& pool);
 

@@ -1,13 +1,10 @@
 // Normalizes the spellings of ids. Nearly all ids are ASCII, which is scanned eight characters at a time.
 #include "table/text/ids.hpp"
 
-#include <algorithm>
 #include <cstdlib>
-#include <cstring>
 #include <memory>
 #include <numeric>
 #include <utility>
-#include <vector>
 
 #include <utf8proc.h>
 
@@ -105,6 +102,7 @@ std::optional<std::uint64_t> exact_integer(std::string_view text) noexcept {
 }
 
 std::string_view whole_number(std::string_view text) noexcept {
+  if (text.starts_with("0E-") && is_digits(text.substr(3))) return text.substr(0, 1);
   std::string_view digits = text;
   if (digits.starts_with('-')) digits.remove_prefix(1);
   const std::size_t point = std::min(digits.find('.'), digits.size());
@@ -115,7 +113,7 @@ std::string_view whole_number(std::string_view text) noexcept {
 }
 
 bool has_control_character(std::string_view text) noexcept {
-  return !is_printable_ascii(text) && std::any_of(text.begin(), text.end(), [](char character) {
+  return !is_printable_ascii(text) && std::ranges::any_of(text, [](char character) {
     const auto code = static_cast<unsigned char>(character);
     return code < 0x20 || code == 0x7f;
   });

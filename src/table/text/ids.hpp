@@ -2,6 +2,7 @@
 #pragma once
 
 #include <algorithm>
+#include <cstddef>
 #include <cstdint>
 #include <cstring>
 #include <functional>
@@ -31,7 +32,7 @@ namespace concerto::data {
 }
 
 /// Returns the integer part of a whole number such as "15", "15.0" or "-3.00", or an empty string for any other text.
-/// Programs that store ids as floating-point numbers write them in this way.
+/// Programs that store ids as floating-point numbers or decimals write them in this way, and a decimal zero as "0E-10".
 [[nodiscard]] std::string_view whole_number(std::string_view text) noexcept;
 
 /// Returns whether `text` is an unsigned number in scientific notation with a non-negative exponent, such as "1e+05",

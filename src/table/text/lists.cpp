@@ -107,6 +107,15 @@ std::size_t append_unescaped(std::string_view text, std::string& into) {
   return length;
 }
 
+void append_quoted(std::string_view text, std::string& into) {
+  into += '"';
+  for (const char letter : text) {
+    if (letter == '"' || letter == '\\') into += '\\';
+    into += letter;
+  }
+  into += '"';
+}
+
 // Consumes a quoted element from `rest`. Returns false, and consumes nothing, if the quote is not closed.
 bool ListSplitter::take_quoted(std::string_view& rest) {
   const std::size_t begin = unquoted_.size();
@@ -211,7 +220,7 @@ bool is_unbracketed_list_column(const std::vector<Fields>& lines, unsigned colum
   std::set<std::size_t> lengths;
   bool may_be_thousands = true;
   for (const Fields& fields : lines) {
-    if (column >= fields.size() || cell_kind(fields[column]) != CellKind::kData) continue;
+    if (cell_kind(cell_at(fields, column)) != CellKind::kData) continue;
     const std::string_view field = fields[column];
     if (parse_float(field).kind != NumberKind::kNotANumber) {
       lengths.insert(1);
@@ -239,7 +248,7 @@ bool is_list_column(const std::vector<Fields>& lines, unsigned column) {
   bool has_parentheses = false;
   std::set<std::size_t> lengths;
   for (const Fields& fields : lines) {
-    if (column >= fields.size() || cell_kind(fields[column]) != CellKind::kData) continue;
+    if (cell_kind(cell_at(fields, column)) != CellKind::kData) continue;
     ++filled;
     if (list.split(fields[column]) == ListKind::kNone) {
       numbers += is_number(fields[column]) ? 1 : 0;

@@ -2,6 +2,7 @@
 // [10 11].
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <string>
 #include <string_view>
@@ -47,6 +48,9 @@ class ListSplitter {
 /// \u00e9 or \xe9. Appends the character to `into`, or the first byte if there is no such sequence. Returns the number
 /// of bytes consumed, which is at least the number appended.
 std::size_t append_unescaped(std::string_view text, std::string& into);
+
+/// Appends `text` to `into` in double quotes, as an element of a list.
+void append_quoted(std::string_view text, std::string& into);
 
 /// Decides from the first lines of a table whether a column holds lists. Titles such as "[REC]" and ids such as
 /// "{3F25-04E0}" are not lists.

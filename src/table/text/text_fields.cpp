@@ -97,6 +97,38 @@ std::string_view trimmed(std::string_view text) {
   return text.substr(first, text.find_last_not_of(" \t") - first + 1);
 }
 
+std::string_view without_return(std::string_view line) {
+  if (line.ends_with('\r')) line.remove_suffix(1);
+  return line;
+}
+
+std::string_view without_byte_order_mark(std::string_view text) {
+  if (text.starts_with(kByteOrderMark)) text.remove_prefix(kByteOrderMark.size());
+  return text;
+}
+
+std::string_view take_first_line(std::string_view& text) {
+  const std::string_view line = text.substr(0, text.find('\n'));
+  text.remove_prefix(std::min(line.size() + 1, text.size()));
+  return line;
+}
+
+bool has_digit(std::string_view text) {
+  return text.find_first_of("0123456789") != std::string_view::npos;
+}
+
+std::string in_lower_case(std::string_view text) {
+  std::string lower(text);
+  for (char& letter : lower) {
+    if (letter >= 'A' && letter <= 'Z') letter = static_cast<char>(letter - 'A' + 'a');
+  }
+  return lower;
+}
+
+bool starts_with_ignoring_case(std::string_view text, std::string_view prefix) {
+  return in_lower_case(text.substr(0, prefix.size())) == prefix;
+}
+
 std::string_view delimiter_text(Delimiter delimiter) noexcept {
   constexpr std::array<std::string_view, 8> kTexts = {"\t", ";", ",", "::", "|", " ", "\t", " "};  // as enumerated
   return kTexts[static_cast<std::size_t>(delimiter)];
@@ -108,7 +140,7 @@ bool has_quotes(Delimiter delimiter) noexcept {
 
 QuoteFacts split_fields(std::string_view line, Delimiter delimiter, Fields& fields) {
   fields.clear();
-  if (!line.empty() && line.back() == '\r') line.remove_suffix(1);
+  line = without_return(line);
   if (trimmed(line).empty()) return {};
   const std::string_view text = delimiter_text(delimiter);
   if (text == " ") return split_spaces(line, delimiter == Delimiter::kQuotedSpace, fields);

@@ -2,6 +2,7 @@
 // fast parser must agree with.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <string>
 #include <string_view>
@@ -24,6 +25,23 @@ using Fields = std::vector<std::string_view>;
 
 /// Removes spaces and tabs at both ends.
 [[nodiscard]] std::string_view trimmed(std::string_view text);
+
+/// Removes the carriage return of a Windows line ending.
+[[nodiscard]] std::string_view without_return(std::string_view line);
+
+inline constexpr std::string_view kByteOrderMark = "\xef\xbb\xbf";
+[[nodiscard]] std::string_view without_byte_order_mark(std::string_view text);
+
+/// Removes the first line from `text`, and returns it without its newline.
+std::string_view take_first_line(std::string_view& text);
+
+[[nodiscard]] bool has_digit(std::string_view text);
+
+/// Returns `text` with its ASCII letters in lower case.
+[[nodiscard]] std::string in_lower_case(std::string_view text);
+
+/// Returns whether `text` starts with `prefix`, which must be in lower case.
+[[nodiscard]] bool starts_with_ignoring_case(std::string_view text, std::string_view prefix);
 
 /// The characters of a delimiter: ",", "::"; " " for any run of spaces and tabs.
 [[nodiscard]] std::string_view delimiter_text(Delimiter delimiter) noexcept;

@@ -4,6 +4,8 @@
 #include <algorithm>
 #include <array>
 #include <cmath>
+#include <cstddef>
+#include <cstring>
 #include <utility>
 
 #include <fmt/format.h>
@@ -12,6 +14,7 @@
 #include "table/text/ids.hpp"
 #include "table/text/missing.hpp"
 #include "table/text/parse_number.hpp"
+#include "table/text/text_fields.hpp"
 
 namespace concerto::data {
 namespace {
@@ -176,9 +179,7 @@ std::optional<int> take_month(std::string_view& text) {
       " october oktober octobre octubre ottobre outubro",
       " november novembre noviembre novembro",
       " december dezember d\u00e9cembre diciembre dicembre dezembro"};
-  std::string word = " ";
-  for (const char letter : text.substr(0, text.find_first_of(" .,-/0123456789")))
-    word += letter >= 'A' && letter <= 'Z' ? static_cast<char>(letter - 'A' + 'a') : letter;
+  const std::string word = " " + in_lower_case(text.substr(0, text.find_first_of(" .,-/0123456789")));
   const auto is_meant = [&word](std::string_view names) { return names.find(word) != std::string_view::npos; };
   if (word.size() <= 3 || std::ranges::count_if(kMonths, is_meant) != 1) return std::nullopt;
   text.remove_prefix(word.size() - 1);

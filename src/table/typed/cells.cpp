@@ -3,11 +3,12 @@
 
 #include <algorithm>
 #include <chrono>
-#include <cmath>
 #include <cstring>
+#include <utility>
 
 #include <fmt/format.h>
 
+#include "table/text/lists.hpp"
 #include "table/text/text_fields.hpp"
 
 namespace concerto::data {
@@ -169,12 +170,8 @@ Cells Cells::select(std::vector<std::int32_t> rows, std::size_t count) const {
 std::string Cells::list_to_text(std::size_t row) const {
   std::string list = "[";
   for (std::size_t k = offset(row); k < offset(row + 1); ++k) {
-    list += list.size() > 1 ? ",\"" : "\"";
-    for (const char letter : elements_->is_text() ? std::string(elements_->text(k)) : elements_->to_text(k)) {
-      if (letter == '"' || letter == '\\') list += '\\';
-      list += letter;
-    }
-    list += '"';
+    if (list.size() > 1) list += ',';
+    append_quoted(elements_->is_text() ? std::string(elements_->text(k)) : elements_->to_text(k), list);
   }
   return list + ']';
 }

@@ -4,6 +4,15 @@
 #include "table/typed/frame.hpp"
 
 #include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <filesystem>
+#include <memory>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
 
 #include <fmt/format.h>
 
@@ -68,19 +77,18 @@ Cells read_cells(LittleEndianReader& in, std::uint64_t rows, Cells::Type most, c
 class Frame::Rows final : public TableRows {
  public:
   Rows(const Frame& table, TablePass pass)
-      : frame_(table), pass_(std::move(pass)), first_(pass_.share.begin(table.length_)), next_(first_) {}
+      : TableRows(std::move(pass)), frame_(table), first_(pass_.share.begin(table.length_)), next_(first_) {}
 
-  BatchLoader reserve() override {
+  bool next(TableChunk& chunk) override {
     const std::size_t count = std::min(pass_.batch_rows, pass_.share.end(frame_.length_) - next_);
-    if (count == 0) return {};
-    return [this, first = std::exchange(next_, next_ + count), count] {
+    if (count == 0) return false;
+    chunk.load_batch = [this, first = std::exchange(next_, next_ + count), count] {
       RowBatch batch{count, std::vector<Cells>(frame_.columns.size())};
       for (const std::size_t column : pass_.columns) batch.columns[column] = frame_.read_(column, first, count);
       return batch;
     };
-  }
-  [[nodiscard]] double progress() const override {
-    return static_cast<double>(next_) / static_cast<double>(frame_.length_);
+    chunk.progress = static_cast<double>(next_) / static_cast<double>(frame_.length_);
+    return true;
   }
   [[nodiscard]] std::string format_location(std::uint64_t row) const override {
     return fmt::format("{}: position {}", frame_.name, first_ + row);
@@ -88,7 +96,7 @@ class Frame::Rows final : public TableRows {
 
  private:
   const Frame& frame_;
-  TablePass pass_;
+
   std::size_t first_;
   std::size_t next_;
 };

@@ -8,6 +8,8 @@ namespace concerto::data {
 /// Returns whether the first non-empty file looks like a Parquet file. Does not need the Arrow module.
 [[nodiscard]] bool are_parquet(const std::vector<PartFile>& files);
 
+[[nodiscard]] std::unique_ptr<storage::ParquetReader> open_parquet(const PartFile& file, storage::ParquetTypes types);
+
 /// Throws Error{kBadInput} to report that a part file, of any format, lacks a column that other parts have.
 [[noreturn]] void throw_missing_column(std::string_view column, const PartFile& part);
 

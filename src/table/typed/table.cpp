@@ -1,4 +1,4 @@
-// Opens tables by their paths.
+// Reads the batches of typed tables as text, and keeps the registered tables.
 #include "table/typed/table.hpp"
 
 #include <map>
@@ -8,8 +8,6 @@
 #include <fmt/format.h>
 
 #include "table/layout/sample.hpp"
-#include "table/typed/frame.hpp"
-#include "table/typed/parquet_table.hpp"
 
 namespace concerto::data {
 namespace {
@@ -37,6 +35,19 @@ std::optional<TableRegistration> find_table_registration(const std::filesystem::
 
 }  // namespace
 
+void TableRows::for_each(const RowVisitor& visit) {
+  std::uint64_t number = 0;
+  for (TableChunk chunk; next(chunk);) {
+    const RowBatch batch = chunk.load_batch();
+    std::vector<std::string> texts(batch.columns.size());
+    Fields cells(texts.size());
+    for (std::size_t row = 0; row < batch.rows; ++row) {
+      for (const std::size_t column : pass_.columns) cells[column] = texts[column] = batch.columns[column].to_text(row);
+      visit(cells, number++);
+    }
+  }
+}
+
 std::vector<std::size_t> Table::all_columns() const {
   std::vector<std::size_t> all(columns.size());
   std::iota(all.begin(), all.end(), 0);
@@ -46,8 +57,8 @@ std::vector<std::size_t> Table::all_columns() const {
 std::vector<std::vector<std::string>> Table::first_rows(std::vector<std::size_t> wanted) const {
   // Only one batch is read, because later parts may lack a column that turns out not to be needed.
   const std::unique_ptr<TableRows> pass = rows({std::move(wanted), kSampleLines});
-  const BatchLoader load = pass->reserve();
-  const RowBatch batch = load ? load() : RowBatch();
+  TableChunk chunk;
+  const RowBatch batch = pass->next(chunk) ? chunk.load_batch() : RowBatch();
   std::vector<std::vector<std::string>> sample(batch.rows);
   for (std::size_t row = 0; row < batch.rows; ++row) {
     for (const Cells& column : batch.columns) sample[row].push_back(column.to_text(row));
@@ -55,11 +66,9 @@ std::vector<std::vector<std::string>> Table::first_rows(std::vector<std::size_t>
   return sample;
 }
 
-std::unique_ptr<Table> open_table(const std::filesystem::path& path) {
-  if (const std::optional<TableRegistration> loan = find_table_registration(path)) return loan->open();
-  if (path.extension() == kStoredFrameExtension) return std::make_unique<Frame>(Frame::load(path));
-  std::vector<PartFile> files = list_part_files(path);
-  return are_parquet(files) ? std::make_unique<ParquetTable>(std::move(files)) : nullptr;
+std::unique_ptr<Table> RegisteredTable::open_at(const std::filesystem::path& path) {
+  const std::optional<TableRegistration> loan = find_table_registration(path);
+  return loan ? loan->open() : nullptr;
 }
 
 RegisteredTable::RegisteredTable(const std::string& name, Open open) {

@@ -58,6 +58,12 @@ class ImportTest(ProgramTest):
         (self.scratch / "factors/users.txt").write_text("zo\u00eb\t1\t0,5\n", encoding="cp1252")  # It may be Cyrillic.
         self.assertIn("save the file as UTF-8", self.error_of("factors"))
 
+    def test_whole_decimals_are_integer_ids(self):
+        self.write_factors("0.0\t3\t4\n12.0\t1\t0\n")
+        self.run_well("import", "factors", "--out", "model")
+        lines = self.run_well("recommend", "model", "--users", "all", "--include-seen").splitlines()
+        self.assertEqual({line.split()[0] for line in lines}, {"0", "12"})
+
     def test_invalid_files_are_named(self):
         self.assertIn("expected a directory that contains users.npy", self.error_of("absent"))
         for users, message in (("a\t1\t2\nb\t1\n", "users.txt:2: expected 2 numbers after the id, found 1"),

@@ -54,6 +54,12 @@ class ParquetTest(ProgramTest):
         self.assertEqual(finished.returncode, 2, finished.stderr)
         self.assertIn(words, finished.stderr)
 
+    def test_whole_decimals_are_integers(self):
+        plain = {"user": [0, 7, 7, 2**40], "item": [0, 0, 100, 100]}
+        decimals = {name: pa.array(map(decimal.Decimal, ids), pa.decimal128(38, 10)) for name, ids in plain.items()}
+        self.assertEqual(self.model_of(self.write_parquet("decimals.parquet", decimals), "--objective", "implicit"),
+                         self.model_of(self.write_csv("plain.csv", plain), "--objective", "implicit"))
+
     def test_an_export_can_be_imported(self):
         for factors in (3, 12):
             self.run_well("train", self.write_csv("data.csv", interactions()), "--factors", factors, "--out", "model")

@@ -8,8 +8,6 @@
 
 #include "concerto/base/error.hpp"
 
-#include "data/lists/list_options.hpp"
-
 namespace concerto {
 namespace {
 
@@ -21,7 +19,7 @@ class ItemListTest : public testing::Test {
   std::vector<std::string> read(const std::string& text) {
     const std::filesystem::path path = std::filesystem::path(testing::TempDir()) / "concerto_items.csv";
     std::ofstream(path, std::ios::binary) << text;
-    list_ = read_item_list(path, items_);
+    list_ = data::read_id_list(path, items_, Side::kItems).list;
     std::vector<std::string> ids;
     ids.reserve(list_.rows.size());
     for (const RowIndex row : list_.rows) ids.push_back(items_.text(row));

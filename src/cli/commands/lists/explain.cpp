@@ -15,6 +15,7 @@
 #include "cli/output/list_output.hpp"
 #include "cli/output/lists.hpp"
 #include "config/paths.hpp"
+#include "io/storage/pipes.hpp"
 #include "io/storage/storage.hpp"
 #include "load/entry_files.hpp"
 #include "load/model_files.hpp"
@@ -37,7 +38,7 @@ std::string find_history_file(const Model& model, const std::string& given) {
     return given;
   }
   std::string trained_on = model.config->data.train;
-  if (trained_on.empty()) {
+  if (trained_on.empty() || storage::is_pipe(trained_on) || trained_on.starts_with("/dev/std")) {
     throw Error(ErrorCode::kBadInput,
                 "the model does not name its training data; pass a file with the user's interactions", "--history");
   }

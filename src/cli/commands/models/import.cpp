@@ -1,9 +1,13 @@
 // `concerto import FACTORS --out MODEL`: builds a model from factors in the npy, text or parquet format of `concerto
 // export`.
 #include <algorithm>
+#include <array>
 #include <charconv>
+#include <cstddef>
+#include <cstdint>
 #include <filesystem>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -18,12 +22,12 @@
 #include "api/imported_ids.hpp"
 #include "cli/commands/commands.hpp"
 #include "config/paths.hpp"
+#include "io/storage/pipes.hpp"
 #include "model/export/export_parquet.hpp"
-#include "table/bytes/text_input.hpp"
-#include "table/npz/npy_matrix.hpp"
-#include "table/parser/line_chunks.hpp"
+#include "table/input/text_table.hpp"
+#include "table/npz/numpy_files.hpp"
+#include "table/text/ids.hpp"
 #include "table/text/values.hpp"
-#include "table/typed/parquet_part.hpp"
 #include "table/typed/parquet_table.hpp"
 
 namespace concerto {
@@ -63,47 +67,43 @@ float parse_imported_number(const data::Cells& cells, std::size_t row, const std
                                          : parse_imported_number(cells.to_text(row), place);
 }
 
-void add_imported_row(ImportedMatrix& matrix, std::string_view id, std::span<const std::string_view> numbers,
-                      const std::string& place) {
-  if (numbers.empty()) throw_import_error("expected an id and its factors, separated by tabs", place);
-  matrix.ids.add(id);
-  for (const std::string_view number : numbers) matrix.values.push_back(parse_imported_number(number, place));
-  end_imported_row(matrix, numbers.size(), place);
-}
-
-/// Reads a text file, detecting its encoding and compression, and calls `add(result, line, number)` for each line.
-/// Lines are numbered from 1.
-template <class Result, class Add>
-Result parse_imported_lines(const std::filesystem::path& file, data::Delimiter delimiter, const Add& add) {
-  data::TextInput input(file, "");
-  return input.with_encoding_fallback([&] {
-    Result result;
-    data::for_each_line(input.open(), file.string(), delimiter, 0, 1,
-                        [&](std::string_view line, std::uint64_t number) { add(result, line, number); });
-    return result;
-  });
+/// Returns the ids of a text file. As in training data, "15.0" is 15 if all ids are whole numbers.
+ImportedIds to_imported_ids(const std::vector<std::string>& texts) {
+  const bool has_words = std::ranges::any_of(texts, [](const auto& id) { return data::whole_number(id).empty(); });
+  ImportedIds ids;
+  for (const std::string& id : texts) ids.add(has_words ? id : data::whole_number(id));
+  return ids;
 }
 
 ImportedMatrix read_text_matrix(const std::filesystem::path& file) {
-  data::Fields fields;
-  std::string scratch;
-  const auto add = [&](ImportedMatrix& matrix, std::string_view line, std::uint64_t number) {
-    data::split_fields(line, data::Delimiter::kQuotedTab, fields);
-    data::unescape_quotes(line, fields, scratch);
-    while (!fields.empty() && fields.back().empty()) fields.pop_back();
-    if (fields.empty()) return;
-    // Do not trim the id, because the ids of a model from Python may begin or end with spaces.
-    const std::string_view id = line.starts_with('"') ? fields.front() : line.substr(0, line.find('\t'));
-    add_imported_row(matrix, id, std::span(fields).subspan(1), data::place(file.string(), number, 0));
-  };
-  return parse_imported_lines<ImportedMatrix>(file, data::Delimiter::kQuotedTab, add);
+  data::TableOptions options{.use = data::TableUse::kVerbatim};
+  options.reading.separator = "tab";
+  return data::read_table(file, options, [](const data::Table& table) {
+    ImportedMatrix matrix;
+    std::vector<std::string> ids;
+    const auto rows = table.rows({table.all_columns()});
+    rows->for_each([&](data::Fields cells, std::uint64_t row) {
+      while (!cells.empty() && data::trimmed(cells.back()).empty()) cells.pop_back();
+      if (cells.empty()) return;
+      const std::string place = rows->format_location(row);
+      if (cells.size() == 1) throw_import_error("expected an id and its factors, separated by tabs", place);
+      ids.emplace_back(cells.front());
+      for (const std::string_view number : std::span(cells).subspan(1))
+        matrix.values.push_back(parse_imported_number(number, place));
+      end_imported_row(matrix, cells.size() - 1, place);
+    });
+    matrix.ids = to_imported_ids(ids);
+    return matrix;
+  });
 }
 
 std::vector<std::string> read_imported_lines(const std::filesystem::path& file) {
-  auto lines = parse_imported_lines<std::vector<std::string>>(
-      file, data::Delimiter::kTab, [](auto& all, std::string_view line, std::uint64_t) { all.emplace_back(line); });
-  while (!lines.empty() && lines.back().empty()) lines.pop_back();
-  return lines;
+  return data::read_table(file, {.use = data::TableUse::kVerbatim}, [](const data::Table& table) {
+    std::vector<std::string> lines;
+    table.rows({{0}})->for_each([&](const data::Fields& cells, std::uint64_t) { lines.emplace_back(cells.front()); });
+    while (!lines.empty() && lines.back().empty()) lines.pop_back();
+    return lines;
+  });
 }
 
 ImportedMatrix read_npy_matrix(const std::filesystem::path& file) {
@@ -121,7 +121,7 @@ struct ImportedSide {
     if (!std::filesystem::exists(factors_file)) throw_import_error("the file does not exist", factors_file);
     factors = read(factors_file);
     if (const auto file = folder / (noun + "_ids.txt"); !is_text && std::filesystem::exists(file)) {
-      for (const std::string& id : read_imported_lines(file)) factors.ids.add(id);
+      factors.ids = to_imported_ids(read_imported_lines(file));
       if (factors.ids.array().values.empty())
         throw_import_error("the file has no ids; remove it to number the rows from 0", file);
     }
@@ -168,7 +168,7 @@ ImportedFactors read_imported_folder(const std::filesystem::path& folder) {
   return all;
 }
 
-ImportedFactors read_imported_table(const data::ParquetTable& table) {
+ImportedFactors read_imported_table(const data::Table& table) {
   std::vector<std::size_t> places;
   for (const std::string_view name : kExportedColumns) {
     const auto found = std::ranges::find(table.columns, name, &data::TableColumn::name);
@@ -185,8 +185,9 @@ ImportedFactors read_imported_table(const data::ParquetTable& table) {
   all.may_have_lost_mean = mean.empty() && file->metadata(model::kExportMark).empty();
   if (!mean.empty()) all.mean = parse_imported_mean(mean, table.name);
   const auto rows = table.rows({places});
-  for (std::uint64_t number = 0; const data::BatchLoader load = rows->reserve();) {
-    const data::RowBatch batch = load();
+  std::uint64_t number = 0;
+  for (data::TableChunk chunk; rows->next(chunk);) {
+    const data::RowBatch batch = chunk.load_batch();
     for (std::size_t row = 0; row < batch.rows; ++row, ++number) {
       const std::string place = rows->format_location(number);
       const std::string kind = batch.columns[places[0]].to_text(row);
@@ -210,7 +211,8 @@ ImportedFactors read_imported_table(const data::ParquetTable& table) {
 void run_import(const ImportArguments& arguments, Console& console) {
   const std::filesystem::path folder = arguments.factors;
   const bool is_folder = std::filesystem::exists(folder / "users.npy") || std::filesystem::exists(folder / "users.txt");
-  if (!is_folder && !(std::filesystem::is_regular_file(folder) && data::open_table(folder)))
+  if (!is_folder && !(std::filesystem::is_regular_file(storage::resolve_pipe(folder)) &&
+                      data::are_parquet(data::list_part_files(folder))))
     throw_import_error(
         "expected a directory that contains users.npy and items.npy, or users.txt and items.txt, or else a Parquet "
         "file",
@@ -219,7 +221,7 @@ void run_import(const ImportArguments& arguments, Console& console) {
   require_no_overlap({"--out", arguments.out}, {{"FACTORS", folder}});
   note_inputs({{"FACTORS", folder}});
   const auto [users, items, mean, may_have_lost_mean] =
-      is_folder ? read_imported_folder(folder) : read_imported_table(data::ParquetTable(data::list_part_files(folder)));
+      is_folder ? read_imported_folder(folder) : data::read_table(folder, {}, read_imported_table);
   const bool has_biases = !users.biases.values.empty() || !items.biases.values.empty();
   const char* const usual = mean || has_biases ? "explicit" : "implicit";
   const std::string objective = arguments.objective.empty() ? usual : arguments.objective;

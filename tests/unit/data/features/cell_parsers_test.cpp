@@ -9,7 +9,7 @@
 
 #include "data/features/column_numbers.hpp"
 #include "data/features/words.hpp"
-#include "table/bytes/nested_values.hpp"
+#include "table/bytes/json_lines.hpp"
 
 namespace concerto {
 namespace {

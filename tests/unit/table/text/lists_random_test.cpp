@@ -61,7 +61,7 @@ TEST_F(RandomIdLists, TheSameIdsComeBackInEveryLayout) {
                                 fmt::format("note,item\n\"a\nb\",{}\n", fmt::join(ids, "\n\"1000,1002\",")),
                                 fmt::format("{{\"item\": {}}}\n", fmt::join(ids, "}\n{\"item\": "))};
     const std::string& text = layouts.at(static_cast<std::size_t>(round) % layouts.size());
-    EXPECT_EQ(read_item_list(write("list.txt", text), items).rows, rows) << text;
+    EXPECT_EQ(data::read_id_list(write("list.txt", text), items, Side::kItems).list.rows, rows) << text;
   }
 }
 

@@ -4,6 +4,7 @@
 
 #include <fmt/format.h>
 
+#include "table/layout/columns.hpp"
 #include "table/reader.hpp"
 #include "table/text/text_fields.hpp"
 
@@ -23,18 +24,14 @@ std::string separator_name(const std::string& separator) {
 
 std::string describe(const ReadAs& read_as) {
   if (read_as.encoding.empty()) return {};
-  static constexpr std::array<std::pair<const char*, std::string ColumnNames::*>, 4> kColumns = {
-      {{"user", &ColumnNames::user},
-       {"item", &ColumnNames::item},
-       {"value", &ColumnNames::value},
-       {"time", &ColumnNames::time}}};
+
   const char* const named = read_as.is_parquet ? "Parquet" : read_as.is_frame ? "table" : "JSON lines";
   std::string text = read_as.separator.empty() ? named
                                                : fmt::format("{}-separated, {}", separator_name(read_as.separator),
                                                              read_as.has_header ? "header" : "no header");
   if (read_as.encoding != "UTF-8") text += ", " + data::on_one_line(read_as.encoding);
   std::string first;
-  for (const auto& [name, member] : kColumns) {
+  for (const auto& [kind, name, member, place] : data::kRoles) {
     const std::string& column = read_as.columns.*member;
     if (column.empty()) continue;
     const char* const role = member == &ColumnNames::value && !read_as.columns.event.empty() ? "event" : name;
