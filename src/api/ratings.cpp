@@ -227,10 +227,9 @@ std::vector<bool> Ratings::held_out(const SplitConfig& split) const {
     }
   }
   ThreadPool pool(1);
-  BuildCounts counts;
   std::vector<bool> is_held_out;
   is_held_out.reserve(raw.size());
-  for (const Part part : assign_parts(raw, {}, counts, held_out_splits(config).test, std::nullopt, pool))
+  for (const Part part : assign_parts(raw, held_out_splits(config).test.value(), Part::kTest, pool))
     is_held_out.push_back(part == Part::kTest);
   return is_held_out;
 }

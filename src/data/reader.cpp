@@ -11,9 +11,9 @@
 
 #include "concerto/base/error.hpp"
 
+#include "data/build/lines.hpp"
 #include "data/dataset.hpp"
 #include "data/handoff_file.hpp"
-#include "data/spill/spill.hpp"
 #include "io/storage/storage.hpp"
 #include "table/bytes/part_files.hpp"
 #include "table/layout/unsupported_formats.hpp"
@@ -85,7 +85,7 @@ ReadAs recognize(const std::filesystem::path& path, const ReadOptions& options) 
   return is_text ? data::recognize_text(path, options) : ReadAs{};
 }
 
-bool can_be_spilled(const std::filesystem::path& path, FileFormat format) {
+bool builder::can_be_spilled(const std::filesystem::path& path, FileFormat format) {
   if (format == FileFormat::kNpz || path.extension() == ".npz") return false;
   const std::string head = head_of(path);
   return !is_zip(head) && !data::is_handoff_file(head);

@@ -3,12 +3,15 @@
 
 #include <algorithm>
 #include <cmath>
+#include <set>
 #include <unordered_set>
 
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
 
+#include "data/build/lines.hpp"
+#include "data/build/split.hpp"
 #include "events/archive.hpp"
 #include "table/text/ids.hpp"
 #include "table/text/time_scale.hpp"
@@ -38,41 +41,7 @@ class LabelColumnBuilder {
   std::vector<std::uint32_t> values_;
 };
 
-void drop_erased_users(RawRatings& data, const std::map<std::string, Erasure>& erasures) {
-  std::unordered_set<std::uint32_t> erased;
-  for (const auto& [user, erasure] : erasures) {
-    if (const auto value = value_in_column(data.users, user)) erased.insert(*value);
-  }
-  if (erased.empty()) return;
-  std::vector<bool> is_erased(data.size());
-  for (std::size_t k = 0; k < data.size(); ++k) is_erased[k] = erased.contains(data.users.values[k]);
-  const auto drop = [](auto& values, const auto& is_dropped) {
-    std::size_t kept = 0;
-    for (std::size_t k = 0; k < values.size(); ++k) {
-      if (!is_dropped(k)) std::swap(values[kept++], values[k]);
-    }
-    values.resize(kept);
-  };
-  const auto is_of_erased = [&](std::size_t k) { return is_erased[k]; };
-  drop(data.users.values, is_of_erased);
-  drop(data.items.values, is_of_erased);
-  drop(data.values, is_of_erased);
-  drop(data.times, is_of_erased);
-  if (!data.users.is_label) return;
-  std::vector<std::uint32_t> places{0};
-  for (std::uint32_t k = 0; k < data.users.labels.size(); ++k)
-    places.push_back(places.back() + (erased.contains(k) ? 0 : 1));
-  for (std::uint32_t& value : data.users.values) value = places[value];
-  drop(data.users.labels, [&](std::size_t k) { return places[k] == places[k + 1]; });
-}
-
-void warn_of_capped(std::int64_t events, const std::string& store, const Log& log) {
-  if (events > 0)
-    log.warn(fmt::format("{}: the values of {} events lie far outside the others, so they are capped", store, events));
-}
-
-}  // namespace
-
+/// Returns the value that encodes `id` in `column`, or nothing if the column cannot represent this id.
 std::optional<std::uint32_t> value_in_column(const IdColumn& column, const std::string& id) {
   if (column.is_label) {
     return data::find_spelling(id, [&column](std::string_view label) -> std::optional<RowIndex> {
@@ -86,6 +55,9 @@ std::optional<std::uint32_t> value_in_column(const IdColumn& column, const std::
   return value < kNoRow ? std::optional(static_cast<std::uint32_t>(value)) : std::nullopt;
 }
 
+/// Converts the ids in `added` to the representation of `known`, so that integer ids stay integers if all new ids are
+/// integers. `shape` is the number of ids that the data file declares. Returns `shape` if it still covers all ids, and
+/// otherwise 0.
 RowIndex match_id_representation(const IdColumn& known, RowIndex shape, IdColumn& added) {
   // Respell each added id as in `known`. Servers store ids as the model spells them, which may differ from the data.
   if (known.is_label) {
@@ -107,7 +79,10 @@ RowIndex match_id_representation(const IdColumn& known, RowIndex shape, IdColumn
   return std::ranges::max(numbers) < shape ? shape : 0;
 }
 
-TimeConversion align_times(std::span<const std::int64_t> times, std::vector<std::int64_t>& microseconds) {
+/// Converts the event times in `microseconds` to the unit of the times of `entries`, which may have to change too.
+void align_times(builder::EntryColumns& entries, std::vector<std::int64_t>& microseconds, const data::Team& team) {
+  const std::vector<std::int64_t> times = builder::times_of(entries, team).sample();
+  if (times.empty()) return;
   const data::TimeScale scale(times);
   if (!scale.has_dates())
     throw Error(ErrorCode::kBadInput,
@@ -117,11 +92,88 @@ TimeConversion align_times(std::span<const std::int64_t> times, std::vector<std:
   const std::int64_t unit =
       scale.is_unix_time() ? std::max<std::int64_t>(data::number_to_ticks(latest) / latest, 1) : data::kTicksPerSecond;
   for (std::int64_t& time : microseconds) time /= unit;
-  if (scale.is_unix_time()) return {};
-  return [scale](std::span<std::int64_t> some) {
+  if (scale.is_unix_time()) return;
+  entries.times.rewrite([&scale](std::span<std::int64_t> some) {
     for (std::int64_t& time : some) time = data::is_missing_time(time) ? time : std::llround(scale.seconds(time));
-  };
+  });
 }
+
+/// Returns an id column without values, whose labels are `ids` in the form in which `file` writes them. The file's
+/// string ids are divided among the workers, so this asks their owners.
+IdColumn known_spellings(const builder::Lines& file, Side side, const std::vector<std::string>& ids,
+                         const builder::Workspace& space) {
+  IdColumn known = file.column(side);
+  if (!known.is_label) return known;
+  std::set<std::string> distinct;
+  for (const std::string& id : ids) {
+    (void)data::find_spelling(id, [&distinct](std::string_view spelling) -> std::optional<RowIndex> {
+      distinct.emplace(spelling);
+      return std::nullopt;
+    });
+  }
+  const std::vector spellings(distinct.begin(), distinct.end());
+  builder::LabelFinder finder(file.labels(side));
+  const auto is_there = [&finder](const std::string& id) { return finder.find(id) ? 1 : 0; };
+  const std::vector<int> are_there = builder::ask_owners(spellings, file.borders, space.partition_team(side), is_there);
+  for (std::size_t k = 0; k < spellings.size(); ++k) {
+    if (are_there[k] != 0) known.labels.push_back(spellings[k]);
+  }
+  return known;
+}
+
+/// Removes the lines of erased users. If the ids are strings, returns the sorted ids of these users as the file spells
+/// them.
+std::vector<std::string> drop_erased_lines(builder::Lines& file, const EventState& state,
+                                           const builder::Workspace& space) {
+  data::Message message;
+  for (const auto& [user, erasure] : state.erasures) append_fields(message, user);
+  message = space.team().gather(message).front();
+  std::vector<std::string> ids;
+  for (RecordDecoder reader(message); !reader.is_at_end();) reader.read_trusted(ids.emplace_back());
+
+  const IdColumn known = known_spellings(file, Side::kUsers, ids, space);
+  builder::LabelFinder finder(file.user_labels);
+  std::vector<std::string> labels;
+  std::unordered_set<std::uint32_t> erased;
+  for (const std::string& id : ids) {
+    std::optional<std::uint32_t> value = value_in_column(known, id);
+    if (value && known.is_label) value = finder.find(labels.emplace_back(known.labels[*value]));
+    if (value) erased.insert(*value);
+  }
+  std::ranges::sort(labels);
+  if (erased.empty()) return labels;
+  builder::EntryColumns all = std::exchange(file.entries, builder::EntryColumns(space));
+  space.for_each_batch(all.size, [&](EntryIndex begin, EntryIndex end) {
+    RawRatings lines = builder::as_ratings(all.take(begin, end));
+    std::vector<Part> parts(lines.size());
+    std::ranges::transform(lines.users.values, parts.begin(), [&erased](std::uint32_t user) {
+      return erased.contains(user) ? Part::kDropped : Part::kTrain;
+    });
+    keep_training_part(lines, parts);
+    file.entries.append(builder::take_triples(lines));
+  });
+  return labels;
+}
+
+/// Gives the events, which only the first worker has, the form of the lines of a team.
+builder::Lines lines_of_team(RawRatings events, const builder::Workspace& space) {
+  const data::Team& team = space.team();
+  for (IdColumn* column : {&events.users, &events.items}) {
+    column->is_label = team.any(column->is_label);
+    column->first_index = team.first_present(column->first_index);
+  }
+  builder::Lines lines(std::move(events), space);
+  if (lines.metadata.items.is_label && team.size() > 1)
+    lines.item_labels = builder::unite_labels(lines.item_labels, space);
+  return lines;
+}
+
+void warn_of_capped(std::int64_t events, const std::string& store, const Log& log) {
+  if (events > 0)
+    log.warn(fmt::format("{}: the values of {} events lie far outside the others, so they are capped", store, events));
+}
+
+}  // namespace
 
 EventValues::EventValues(const DatasetOptions& rules, bool needs_ratings, IntegerIds integer_ids, float limit)
     : listed_(rules.events),
@@ -224,25 +276,53 @@ decltype(StoredInteractions::cap) make_value_capper(bool are_ratings, const std:
   };
 }
 
-void add_interactions(RawRatings& data, StoredInteractions stored) {
+void add_interactions(builder::Lines& file, StoredInteractions stored, builder::Workspace& space) {
+  const data::Team& team = space.team();
+  const std::vector<std::string> erased = drop_erased_lines(file, stored.state, space);
   RawRatings& added = stored.interactions;
-  drop_erased_users(data, stored.state.erasures);
-  if (added.size() == 0) return;
-  if (data.size() == 0) {
-    data = std::move(added);
+  builder::EntryColumns& entries = file.entries;
+  if (!team.any(added.size() > 0)) return;
+  if (team.size() == 1 && entries.size == 0) {
+    file = {std::move(added), space};
     return;
   }
-  if (stored.cap) {
-    const auto [lowest, highest] = data.values.empty() ? std::ranges::minmax({1.0F}) : std::ranges::minmax(data.values);
-    stored.cap(added.values, lowest, highest);
+  IdColumn users = known_spellings(file, Side::kUsers, added.users.labels, space);
+  std::erase_if(users.labels, [&erased](const std::string& id) { return std::ranges::binary_search(erased, id); });
+  const IdColumn items = known_spellings(file, Side::kItems, added.items.labels, space);
+  RawRatings& about = file.metadata;
+  about.shape_users = team.max(team.index() == 0 ? match_id_representation(users, about.shape_users, added.users) : 0);
+  about.shape_items = team.max(team.index() == 0 ? match_id_representation(items, about.shape_items, added.items) : 0);
+  align_times(entries, added.times, team);
+
+  const bool has_values = team.any(entries.values.exists());
+  float lowest = has_values ? std::numeric_limits<float>::max() : 1.0F;
+  float highest = has_values ? -lowest : 1.0F;
+  entries.values.for_each([&](std::span<const float> values) {
+    const auto [low, high] = std::ranges::minmax(values);
+    lowest = std::min(lowest, low);
+    highest = std::max(highest, high);
+  });
+  lowest = team.min(lowest);
+  highest = team.max(highest);
+  if (stored.cap) stored.cap(added.values, lowest, highest);
+  if (!has_values && team.any(std::ranges::count(added.values, 1.0F) < std::ssize(added.values))) {
+    space.for_each_batch(entries.size, [&](EntryIndex begin, EntryIndex end) {
+      entries.values.put(begin, std::vector(end - begin, 1.0F));
+    });
   }
-  data.shape_users = match_id_representation(data.users, data.shape_users, added.users);
-  data.shape_items = match_id_representation(data.items, data.shape_items, added.items);
-  if (const auto convert = data.times.empty() ? nullptr : align_times(data.times, added.times)) convert(data.times);
-  if (data.values.empty() && std::ranges::count(added.values, 1.0F) < std::ssize(added.values))
-    data.values.assign(data.size(), 1.0F);
-  append(data, std::move(added));
-  data.first_never_held_out = RawRatings().first_never_held_out;
+  builder::append_lines(file, lines_of_team(std::move(added), space), space);
+  about.first_never_held_out = RawRatings().first_never_held_out;
+}
+
+void add_interactions(RawRatings& data, StoredInteractions stored) {
+  const bool erases = !stored.state.erasures.empty();
+  if (!erases && stored.interactions.size() == 0) return;
+  ThreadPool pool(1);
+  builder::Workspace space(pool);
+  builder::Lines file(std::move(data), space);
+  add_interactions(file, std::move(stored), space);
+  data = std::move(file).release();
+  if (erases) drop_unused_labels(data, pool);
 }
 
 StoredInteractions read_erasures(const std::string& address) {

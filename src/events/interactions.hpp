@@ -12,6 +12,11 @@
 
 namespace concerto {
 
+namespace builder {
+struct Lines;
+class Workspace;
+}  // namespace builder
+
 /// Computes the training value of each event according to a model's data options.
 class EventValues {
  public:
@@ -69,21 +74,11 @@ struct StoredInteractions {
 [[nodiscard]] decltype(StoredInteractions::cap) make_value_capper(bool are_ratings, const std::string& store,
                                                                   const Log& log);
 
-/// Drops the erased users from `data`, and appends the events as if they were its last lines.
+/// Drops the erased users from `file`, and appends the events as if they were its last lines. All workers must call
+/// this together, but only the first needs to have read the store.
+void add_interactions(builder::Lines& file, StoredInteractions stored, builder::Workspace& space);
+/// Does the same for lines in memory, and also removes the ids of the erased users.
 void add_interactions(RawRatings& data, StoredInteractions stored);
-
-// The following functions are the steps of `add_interactions`, exposed for data that is not in memory.
-
-/// Returns the value that encodes `id` in `column`, or nothing if the column cannot represent this id.
-[[nodiscard]] std::optional<std::uint32_t> value_in_column(const IdColumn& column, const std::string& id);
-/// Converts the ids in `added` to the representation of `known`, so that integer ids stay integers if all new ids are
-/// integers. `shape` is the number of ids that the data file declares. Returns `shape` if it still covers all ids, and
-/// otherwise 0.
-[[nodiscard]] RowIndex match_id_representation(const IdColumn& known, RowIndex shape, IdColumn& added);
-using TimeConversion = std::function<void(std::span<std::int64_t>)>;
-/// Converts the event times in `microseconds` to the unit of a file's `times`. Returns a function that converts the
-/// file's times if they must change too, and otherwise an empty function.
-[[nodiscard]] TimeConversion align_times(std::span<const std::int64_t> times, std::vector<std::int64_t>& microseconds);
 
 /// Returns all erasures of the store at `address`, but no events. If `address` is empty, the result is empty.
 [[nodiscard]] StoredInteractions read_erasures(const std::string& address);

@@ -1,7 +1,9 @@
-// Maps the interactions of a file or a prepared directory to the rows of existing id maps.
+// See entry_files.hpp.
 #include "load/entry_files.hpp"
 
 #include <algorithm>
+#include <array>
+#include <utility>
 #include <vector>
 
 #include <fmt/format.h>
@@ -9,10 +11,12 @@
 #include "concerto/base/error.hpp"
 
 #include "compute/row_copies.hpp"
-#include "data/build/held_out.hpp"
-#include "load/dataset_from_file.hpp"
-#include "load/large_entries.hpp"
+#include "data/build/buckets.hpp"
+#include "data/build/builder.hpp"
+#include "data/build/row_ids.hpp"
 #include "load/prepared_source.hpp"
+#include "load/user_items.hpp"
+#include "machine/memory.hpp"
 #include "table/text/ids.hpp"
 
 namespace concerto {
@@ -81,7 +85,186 @@ RawRatings read_with_optional_times(const std::filesystem::path& path, const Fil
   return read_ratings(path, options, pool);
 }
 
+bool needs_times(const std::optional<SplitOptions>& split) {
+  return split && (split->by == SplitBy::kLast || split->by == SplitBy::kTime);
+}
+
+/// Returns `rules` for a held-out file. Its timestamps are not stored, and its interactions are weighted by age only if
+/// `rules.reading.keep_times` is set.
+FileRules held_out_file_rules(FileRules rules) {
+  rules.building.keep_times = false;
+  if (!rules.reading.keep_times) rules.building.half_life_seconds = 0.0;
+  return rules;
+}
+
+/// Returns a step for `read_and_build` that maps the lines to the rows of `users` and `items`, into `result`.
+BuildLines into_rows(const IdMap& users, const IdMap& items, const builder::Workspace& space, HeldOut& result) {
+  return [&](builder::Lines lines, DatasetOptions options, bool stops_at_repeat) {
+    const bool has_times = lines.entries.times.exists();
+    if (!lines.entries.values.exists()) options.accept_all_values();
+    result = builder::build_held_out(lines, users, items, options, space);
+    if (!stops_at_repeat || has_times || result.merged == 0) return true;
+    result = {};
+    return false;
+  };
+}
+
+/// Calls `work` with a workspace for the file at `path`. With `spills`, that uses the system's temporary directory.
+void with_workspace(const std::filesystem::path& path, bool spills, const Log& log, ThreadPool& pool,
+                    const std::function<void(builder::Workspace&)>& work) try {
+  builder::Budget budget;
+  if (spills) {
+    budget = {memory_left({}), true, std::filesystem::temp_directory_path()};
+    log.info(fmt::format("{} may not fit in memory, so it is spilled to {} (TMPDIR)", path.string(),
+                         budget.folder.string()));
+  }
+  builder::Workspace space(pool, budget);
+  work(space);
+} catch (const builder::MemoryShortage& shortage) {
+  throw memory_error(shortage.needed_bytes(), memory_left({}), {},
+                     fmt::format("reading {} ({})", path.string(), shortage.message()), "");
+}
+
+/// Returns an id map of the users of `file` that `users` lacks.
+IdMap other_users(const builder::Lines& file, const IdMap& users, const builder::Workspace& space) {
+  const RowLookup known = builder::look_up(file, Side::kUsers, users, space).lookup;
+  std::vector<std::string> ids;
+  file.user_labels.for_each([&](std::uint32_t position, std::string_view id) {
+    if (known.row(position) == kNoRow) ids.emplace_back(id);
+  });
+  for (const std::uint32_t id : file.metadata.users.is_label ? std::vector<std::uint32_t>() : known.ranks.ids()) {
+    if (known.row(id) == kNoRow) ids.push_back(file.id_text(Side::kUsers, id));
+  }
+  std::ranges::sort(ids);
+  return IdMap::labels(std::move(ids), kRowOrderSeed, 0);
+}
+
 }  // namespace
+
+void read_and_build(const ReadLines& read, const BuildLines& build, const FileRules& rules, const Log& of_times,
+                    const builder::Workspace& space) {
+  ReadOptions reading = rules.reading;
+  const bool needs_all_times =
+      reading.keep_times || rules.building.keep_times || rules.building.half_life_seconds > 0.0;
+  reading.keep_times = needs_all_times || needs_times(rules.splits.test) || needs_times(rules.splits.validation);
+  std::optional<builder::Lines> lines;
+  const auto read_again = [&](const ReadOptions& options) {
+    lines.reset();
+    space.team().run_together([&] { lines = read(options); });
+  };
+  // Reads the file with timestamps. If they are optional and one is invalid, reads it again without them and returns
+  // the error.
+  const auto read_with_times = [&]() -> std::optional<Error> {
+    ReadOptions dated = reading;
+    if (!reading.keep_times) dated.keep_times = dated.may_lack_times = true;
+    try {
+      read_again(dated);
+      return std::nullopt;
+    } catch (const Error& error) {
+      if (reading.keep_times || error.code() != ErrorCode::kBadInput) throw;
+      read_again(reading);
+      return error;
+    }
+  };
+  if (!rules.wants_times) {
+    read_again(reading);
+  } else if (const std::optional<Error> error = read_with_times()) {
+    of_times.warn(fmt::format("{}; the timestamps are ignored", error->what()));
+  }
+
+  DatasetOptions building = rules.building;
+  building.keep_times = building.keep_times || rules.wants_times;
+  const ColumnNames& columns = lines->metadata.read_as.columns;
+  const bool is_dated = !columns.time.empty() && !(columns.value.empty() && columns.event.empty());
+  if (is_dated && !needs_all_times && building.by_time && building.duplicates == Duplicates::kLast &&
+      building.use_values) {
+    // Most rating files have no duplicate pairs, so first try to build without timestamps. With value filters or
+    // `keeps_repeats`, building can miss a duplicate, so check for them beforehand.
+    const bool surely_repeats =
+        (building.filters_values() || building.keeps_repeats) && builder::has_repeats(lines->entries, space);
+    if (!surely_repeats && build(*std::move(lines), building, true)) return;
+    if (const std::optional<Error> error = read_with_times()) warn_of_invalid_timestamps(*error, rules.log);
+  }
+  build(*std::move(lines), building, false);
+}
+
+void read_held_out_and_build(const std::filesystem::path& path, const BuildLines& build, FileRules rules,
+                             builder::Workspace& space, builder::Lines* other) {
+  rules.reading = rules.layouts.options_for(rules.reading, path);
+  // The numbers of users and items that were declared for the training file do not apply. Larger ids are unknown ids,
+  // not errors.
+  rules.reading.declared_users = rules.reading.declared_items = 0;
+  rules.wants_times = rules.wants_times && !recognize(path, rules.reading).columns.time.empty();
+  Log once = rules.log;
+  const auto read = [&](const ReadOptions& options) {
+    builder::Lines lines = builder::read_lines(path, options, space, other);
+    log_file_layout(path, lines.metadata.read_as, std::exchange(once, {}));
+    if (IdColumn& users = lines.metadata.users; users.first_index && rules.first_user)
+      users.first_index = rules.first_user;
+    return lines;
+  };
+  read_and_build(read, build, held_out_file_rules(rules), {}, space);
+}
+
+void warn_of_invalid_timestamps(const Error& error, const Log& log) {
+  log.warn(fmt::format(
+      "{}: {}; ignoring timestamps, so duplicate user-item pairs keep the last line instead of the newest one",
+      error.where(), error.message()));
+}
+
+HeldOut build_with_id_maps(const std::filesystem::path& path, RawRatings raw, const IdMap& users, const IdMap& items,
+                           const FileRules& rules, ThreadPool& pool) {
+  const builder::Workspace space(pool);
+  FileRules once = held_out_file_rules(rules);
+  once.wants_times = false;
+  FileRules again = once;
+  again.log = {};  // The first read has already logged how the file is parsed.
+  bool is_first = true;
+  const auto read = [&](const ReadOptions& options) {
+    again.reading = options;
+    return builder::Lines(std::exchange(is_first, false) ? std::move(raw) : read_entries(path, again, pool), space);
+  };
+  HeldOut built;
+  read_and_build(read, into_rows(users, items, space, built), once, {}, space);
+  return built;
+}
+
+bool is_large_text(const std::filesystem::path& path, const IdMap& users, const FileRules& rules) {
+  constexpr std::uint64_t kSmallBytes = std::uint64_t{16} << 20U;
+  if (Dataset::is_prepared(path) || stamp_of_input(path).bytes < kSmallBytes) return false;
+  if (rules.building.half_life_seconds != 0.0 || rules.building.names_unknown ||
+      !builder::can_be_spilled(path, rules.reading.format))
+    return false;
+  constexpr std::uint64_t kBytesOfLabel = 100;
+  const std::uint64_t labels =
+      users.kind() == IdKind::kLabel ? std::min<std::uint64_t>(users.size(), estimate_entries(path)) : 0;
+  return predict_loading_bytes(path, true, 0) + labels * kBytesOfLabel > memory_left({}) / 2;
+}
+
+UserItems load_pairs(const std::filesystem::path& path, const IdMap& users, const IdMap& items, FileRules rules,
+                     bool spills, ThreadPool& pool, const std::function<void(const HeldOut&)>& check) {
+  rules.building = {};
+  rules.building.use_values = false;
+  UserItems all;
+  with_workspace(path, spills, rules.log, pool, [&](builder::Workspace& space) {
+    const auto build = [&](builder::Lines lines, const DatasetOptions& options, bool /*stops_at_repeat*/) {
+      all.other_users = other_users(lines, users, space);
+      builder::EntryColumns copy(space);
+      space.for_each_batch(all.other_users.size() > 0 ? lines.entries.size : 0, [&](EntryIndex begin, EntryIndex end) {
+        copy.append({lines.entries.users.read(begin, end), lines.entries.items.read(begin, end), {}, {}});
+      });
+      HeldOut pairs = builder::build_held_out(lines, users, items, options, space);
+      check(pairs);
+      all.items = std::exchange(pairs, {}).known;
+      lines.entries = std::move(copy);
+      if (lines.entries.size > 0)
+        append_other_rows(all, builder::build_held_out(lines, all.other_users, items, options, space).known.view());
+      return true;
+    };
+    read_held_out_and_build(path, build, rules, space);
+  });
+  return all;
+}
 
 bool has_same_ids(const Dataset& prepared, const IdMap& users, const IdMap& items) {
   return prepared.users().has_rows_of(users) && prepared.items().has_rows_of(items);
@@ -123,14 +306,12 @@ RawRatings read_entries(const std::filesystem::path& path, const FileRules& rule
 
 HeldOut load_with_id_maps(const std::filesystem::path& path, const IdMap& users, const IdMap& items,
                           const FileRules& rules, PreparedPart part, ThreadPool& pool) {
-  if (is_large_text(path, users, rules)) return load_large_text(path, users, items, rules, pool);
   if (!Dataset::is_prepared(path)) {
-    // The numbers of users and items that were declared for the training file do not apply. Larger ids are unknown ids,
-    // not errors.
-    FileRules open = rules;
-    open.reading.declared_users = 0;
-    open.reading.declared_items = 0;
-    return build_with_id_maps(path, read_entries(path, open, pool), users, items, open, pool);
+    HeldOut built;
+    with_workspace(path, is_large_text(path, users, rules), rules.log, pool, [&](builder::Workspace& space) {
+      read_held_out_and_build(path, into_rows(users, items, space, built), rules, space);
+    });
+    return built;
   }
   Dataset::Opened prepared = Dataset::open(path, pool);
   if (part == PreparedPart::kTest && !prepared.held_out.is_there())

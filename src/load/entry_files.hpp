@@ -1,11 +1,13 @@
-// Reads additional interaction files, such as held-out sets, seen items and histories of new users, and maps their ids
-// to the rows of a training set or a model.
+// Reads interaction files for the builder. Held-out sets, seen items and histories of new users are mapped to the rows
+// of a training set or a model.
 #pragma once
 
 #include <cstdint>
 #include <filesystem>
+#include <functional>
 #include <optional>
 
+#include "concerto/base/error.hpp"
 #include "concerto/base/log.hpp"
 
 #include "base/thread_pool.hpp"
@@ -14,6 +16,11 @@
 #include "load/reading_rules.hpp"
 
 namespace concerto {
+
+namespace builder {
+struct Lines;
+class Workspace;
+}  // namespace builder
 
 /// The options for reading an interaction file and building a matrix from it.
 struct FileRules {
@@ -29,6 +36,24 @@ struct FileRules {
   bool only_pairs = false;  ///< Whether every user-item pair is used, regardless of its value.
 };
 
+using ReadLines = std::function<builder::Lines(const ReadOptions&)>;
+/// Builds matrices from lines. With `stops_at_repeat`, it keeps nothing and returns false if a pair occurs more than
+/// once.
+using BuildLines = std::function<bool(builder::Lines, const DatasetOptions&, bool stops_at_repeat)>;
+
+/// Reads a file and builds from it. If the rules keep the newest occurrence of a pair, the timestamps for that are read
+/// in a second pass, and only if the file has such duplicates. If they cannot be read, the last line is kept and a
+/// warning is logged. `of_times` receives the warning if the timestamps of `FileRules::wants_times` are invalid.
+void read_and_build(const ReadLines& read, const BuildLines& build, const FileRules& rules, const Log& of_times,
+                    const builder::Workspace& space);
+/// Works like `read_and_build` for a test or validation file that is no prepared directory. `other` is as for
+/// `read_lines`.
+void read_held_out_and_build(const std::filesystem::path& path, const BuildLines& build, FileRules rules,
+                             builder::Workspace& space, builder::Lines* other = nullptr);
+
+/// Warns that the last line of duplicate pairs is kept instead of the newest, because `error` occurred in a timestamp.
+void warn_of_invalid_timestamps(const Error& error, const Log& log);
+
 /// Logs one line on how a text file was parsed, and the reader's warning if there is one.
 void log_file_layout(const std::filesystem::path& path, const ReadAs& read_as, const Log& log);
 
@@ -42,6 +67,21 @@ enum class PreparedPart { kTraining, kTest };
 /// Throws Error{kBadInput} if the test set is requested from a directory that has none.
 [[nodiscard]] HeldOut load_with_id_maps(const std::filesystem::path& path, const IdMap& users, const IdMap& items,
                                         const FileRules& rules, PreparedPart part, ThreadPool& pool);
+
+/// Maps `raw`, which was read from `path`, to the rows of the given id maps. The file is read again if timestamps are
+/// needed. If `raw` has no values, the value filters such as `min_value` drop nothing.
+[[nodiscard]] HeldOut build_with_id_maps(const std::filesystem::path& path, RawRatings raw, const IdMap& users,
+                                         const IdMap& items, const FileRules& rules, ThreadPool& pool);
+
+/// Returns true if the file should be spilled to disk. The estimate assumes that it has no more users than `users`.
+[[nodiscard]] bool is_large_text(const std::filesystem::path& path, const IdMap& users, const FileRules& rules);
+
+/// Reads the pairs of a text file, whatever their values, and keeps the users that the model does not know, as
+/// `with_unknown_users` does. `check` receives the pairs as `map_pairs_to_rows` would return them. With `spills`, the
+/// file goes through the system's temporary directory.
+[[nodiscard]] UserItems load_pairs(const std::filesystem::path& path, const IdMap& users, const IdMap& items,
+                                   FileRules rules, bool spills, ThreadPool& pool,
+                                   const std::function<void(const HeldOut&)>& check);
 
 /// Logs how many ids of a file the model does not know, if there are any. Otherwise a file with the wrong ids would
 /// silently have no effect.

@@ -3,11 +3,10 @@
 #include <memory>
 #include <tuple>
 
-#include "data/build/held_out.hpp"
+#include "data/build/lines.hpp"
 #include "data/build/repeats.hpp"
 #include "data/partition.hpp"
 #include "data/prepared/stored_lines.hpp"
-#include "data/spill/stored_source.hpp"
 #include "load/prepared_source.hpp"
 #include "table/text/times.hpp"
 
@@ -48,14 +47,14 @@ void set_source_metadata(const PreparedSource& source, bool only_training, RawRa
     std::tie(raw.shape_users, raw.shape_items) = std::pair(record.shape_users, record.shape_items);
 }
 
-spill::StoredSource matrix_shard_source(const std::shared_ptr<const PreparedDirectory>& files, data::Share share) {
+builder::StoredSource matrix_shard_source(const std::shared_ptr<const PreparedDirectory>& files, data::Share share) {
   const auto matrix = std::make_shared<const PreparedDirectory::Matrix>(files->by_user());
   const RowLengths lengths = matrix->lengths;
   const std::vector<RowRange> all = cut_batches(lengths.rows, 1 + lengths.entries() / lengths.rows, kLinesOfBatch);
   const std::vector<RowRange> batches(all.data() + share.begin(all.size()), all.data() + share.end(all.size()));
   const RowRange own = batches.empty() ? RowRange{} : RowRange{batches.front().begin, batches.back().end};
   const auto lines = std::make_shared<const prepared::LinesOfRows>(*files, lengths, own);
-  const auto for_each_batch = [=](const spill::StoredSource::VisitBatch& visit) {
+  const auto for_each_batch = [=](const builder::StoredSource::VisitBatch& visit) {
     for (const RowRange rows : batches) {
       const EntryTimes times = files->header().has_times ? files->times(*matrix, rows) : EntryTimes();
       visit(lines->read(rows.begin, files->local_rows(*matrix, std::span(&rows, 1), true).view(), times));
@@ -64,10 +63,10 @@ spill::StoredSource matrix_shard_source(const std::shared_ptr<const PreparedDire
   return {lines->about(), for_each_batch, std::bind_front(&prepared::LinesOfRows::for_each_label, lines)};
 }
 
-spill::StoredSource lines_shard_source(const PreparedDirectory& files, data::Share share) {
+builder::StoredSource lines_shard_source(const PreparedDirectory& files, data::Share share) {
   const auto lines = std::make_shared<const prepared::StoredLines>(files.blocks(prepared::kSourceLines), 0,
                                                                    files.path(prepared::kSourceLines));
-  const auto for_each_batch = [=](const spill::StoredSource::VisitBatch& visit) {
+  const auto for_each_batch = [=](const builder::StoredSource::VisitBatch& visit) {
     const EntryIndex end = share.end(lines->size());
     for (EntryIndex begin = share.begin(lines->size()); begin < end; begin += kLinesOfBatch)
       visit(lines->read(begin, std::min(end, begin + kLinesOfBatch)));
@@ -86,11 +85,11 @@ RawRatings PreparedSource::raw_interactions(const ReadOptions& options, bool onl
   return raw;
 }
 
-spill::StoredSource PreparedSource::worker_shard(const ReadOptions& options, data::Share share) const {
-  spill::StoredSource own =
+builder::StoredSource PreparedSource::worker_shard(const ReadOptions& options, data::Share share) const {
+  builder::StoredSource own =
       record.is_lossless() ? matrix_shard_source(files, share) : lines_shard_source(*files, share);
   set_source_metadata(*this, false, own.metadata);
-  own.for_each_batch = [this, options, all = own.for_each_batch](const spill::StoredSource::VisitBatch& visit) {
+  own.for_each_batch = [this, options, all = own.for_each_batch](const builder::StoredSource::VisitBatch& visit) {
     all([&](RawRatings batch) {
       keep_wanted_lines(*this, options, batch);
       visit(std::move(batch));

@@ -15,7 +15,7 @@
 
 namespace concerto {
 
-namespace spill {
+namespace builder {
 struct StoredSource;
 }
 
@@ -39,7 +39,7 @@ struct PreparedSource {
   [[nodiscard]] RawRatings raw_interactions(const ReadOptions& options, bool only_training = false) const;
   /// Returns one worker's share of `raw_interactions`, for workers that build the data together. The result refers to
   /// this object.
-  [[nodiscard]] spill::StoredSource worker_shard(const ReadOptions& options, data::Share share) const;
+  [[nodiscard]] builder::StoredSource worker_shard(const ReadOptions& options, data::Share share) const;
   /// Returns the raw training interactions for use with an existing model, as in an update. The lines that `prepare`
   /// dropped are included, so that they count as seen, if no test set was split off and either `rules.only_pairs` is
   /// set or the model's filters drop the same lines. `name` is the path of the directory.

@@ -7,6 +7,7 @@
 #include "concerto/config/config.hpp"
 
 #include "config/parsing/value_kind.hpp"
+#include "data/build/split.hpp"
 #include "data/dataset.hpp"
 #include "table/reader.hpp"
 
@@ -97,11 +98,6 @@ void set_duplicates(DatasetOptions& options, const std::string& name, bool is_im
 /// Whether the split needs timestamps.
 [[nodiscard]] bool splits_by_time(const DataConfig& data);
 
-/// The held-out sets to split from the training data.
-struct Splits {
-  std::optional<SplitOptions> test;
-  std::optional<SplitOptions> validation;
-};
 /// Returns the splits that `data` asks for. Unless it is given as a period, the validation set is split by the method
 /// in `data.split.by`, because it is meant to predict the test metrics.
 [[nodiscard]] Splits held_out_splits(const DataConfig& data);

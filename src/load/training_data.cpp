@@ -13,7 +13,7 @@
 
 #include "base/checksum.hpp"
 #include "base/system/pages.hpp"
-#include "data/build/held_out.hpp"
+#include "data/build/builder.hpp"
 #include "data/partition.hpp"
 #include "data/prepared/stored_lines.hpp"
 #include "data/times/time_batches.hpp"
@@ -23,6 +23,8 @@
 #include "load/prepared_source.hpp"
 #include "load/user_items.hpp"
 #include "load/value_checks.hpp"
+#include "table/bytes/file_source.hpp"
+#include "table/bytes/part_files.hpp"
 #include "train/metrics/metrics.hpp"
 
 namespace concerto {
@@ -85,31 +87,41 @@ PreparedTestFacts facts_of_set(const LoadedHeldOut& set, const Dataset* train = 
   return facts;
 }
 
-/// `by_user` may have only the offsets.
-void summarize(LoadedData& loaded, const CompressedRows& by_user) {
-  prepared::TrainingSummary& summary = loaded.summary;
-  summary.add(0, by_user);
-  summary.items = loaded.train.lengths(Side::kItems).rows_with_entries();
-  if (summary.has_dominant_user()) summary.busiest_user = loaded.train.users().text(summary.busiest_row);
-  summary.set_latest_time(data::TimeBatches::from_span(loaded.train.times().times).sample());
-  loaded.test_facts = facts_of_set(loaded.test);
-  loaded.validation_facts = facts_of_set(loaded.validation);
-  loaded.unknown_validation_users = loaded.validation.facts().unknown_users;
-  if (loaded.test.whole) loaded.test_visits = loaded.test.whole->visits;
-  if (loaded.validation.whole) loaded.validation_visits = loaded.validation.whole->visits;
+/// Returns the rules for a held-out file. The other arguments describe the training file.
+FileRules held_out_rules(const Loader& loader, FileFormat format, const ReadAs& training) {
+  const DataConfig& data = loader.data;
+  const ReadingRules& rules = loader.rules;
+  // The settings that a prepared directory supplies were meant for another file.
+  const bool is_prepared = Dataset::is_prepared(data.train);
+  const ReadOptions stored =
+      is_prepared ? layout_options(PreparedSource(data.train, *loader.pool).record.settings) : ReadOptions();
+  const FileLayouts layouts(training.is_by_contents ? data_config_to_store(data, format, training) : data,
+                            is_prepared && stored.columns == layout_options(data).columns);
+  FileRules beside{read_options(data, rules), dataset_options(data, rules), std::nullopt, layouts, loader.log};
+  const bool is_detectable = stored.format != FileFormat::kAdjacency && stored.format != FileFormat::kLibmf;
+  if (beside.reading.format == stored.format && is_detectable) beside.reading.format = FileFormat::kAuto;
+  beside.reading.expects_adjacency = format == FileFormat::kAdjacency;
+  beside.reading.declared_users = beside.reading.declared_items = 0;  // Further ids are unknown, and no error.
+  beside.reading.need_values = beside.reading.need_values && (rules.need_values || !is_prepared);
+  beside.reading.missing_value = 1.0F;
+  beside.building.keep_times = false;
+  beside.wants_times = rules.is_implicit && rules.wants_times;  // They order the visits of new users.
+  return beside;
 }
 
-/// Lets the pairs of `lines` count as seen. With `spares_trained`, those of the training set do not.
-void leave_out(RawRatings lines, bool spares_trained, LoadedData& loaded, ThreadPool& pool) {
-  if (lines.size() == 0) return;
-  lines.values = std::vector<float>();
-  CompressedMatrix known = take_known_pairs(lines, loaded.train.users(), loaded.train.items(), pool);
-  if (!known.columns.empty()) {
-    if (spares_trained) known = without_pairs(known.view(), loaded.train.by_user());
-    loaded.left_out.push_back(set_in_memory(HeldOut{std::move(known), {}}));
-  }
-  if (loaded.unknown_left_out.size() > 0) append(lines, std::move(loaded.unknown_left_out));
-  loaded.unknown_left_out = std::move(lines);
+/// Returns the rules for the lines of the validation file. They get the times and values that the training file has.
+FileRules validation_rules(const Loader& loader, bool has_times, bool has_values, FileFormat format,
+                           const ReadAs& training) {
+  const std::string& file = loader.data.validation_file;
+  FileRules how = held_out_rules(loader, format, training);
+  how.log = {};
+  how.wants_times = false;
+  const bool needs_times = loader.rules.key_requiring_times != nullptr;
+  how.reading.keep_times =
+      has_times && (needs_times || !recognize(file, how.layouts.options_for(how.reading, file)).columns.time.empty());
+  how.reading.may_lack_times = !needs_times;
+  how.reading.need_values = loader.rules.use_values && has_values;
+  return how;
 }
 
 /// Reads a test or validation file into the rows of the training set, and sets its `facts`.
@@ -124,7 +136,7 @@ LoadedHeldOut read_held_out_file(const Loader& loader, const std::string& file, 
   if (!set.is_there()) {
     require_loading_memory(predict_part_bytes(file, loader.rules.use_values), loader.budget, file);
     set = set_in_memory(load_with_id_maps(file, train.users(), train.items(),
-                                          loader.held_out_rules(loaded.format, loaded.read_as), PreparedPart::kTest,
+                                          held_out_rules(loader, loaded.format, loaded.read_as), PreparedPart::kTest,
                                           *loader.pool));
     visits = set.whole->visits;
   }
@@ -133,28 +145,26 @@ LoadedHeldOut read_held_out_file(const Loader& loader, const std::string& file, 
   return set;
 }
 
-/// Reads data.test, unless it names the test set that came with the training data.
-void add_test_file(const Loader& loader, LoadedData& loaded) {
-  const std::string& file = loader.data.test;
-  if (!file.empty() && !(loaded.test.is_there() && is_same_directory(file, loader.data.train)))
-    loaded.test = read_held_out_file(loader, file, loaded, loaded.test_facts, loaded.test_visits);
-}
-
-/// Reads the lines of the validation file, without those of erased users. They get the columns that `like` has.
-RawRatings validation_lines(const Loader& loader, const RawRatings& like, FileFormat format, const ReadAs& training) {
-  const std::string& file = loader.data.validation_file;
-  const FileRules rules = loader.validation_rules(!like.times.empty(), !like.values.empty(), format, training);
-  RawRatings lines = read_entries(file, rules, *loader.pool);
+/// Appends the lines of the validation file to `file`, without those of the users who are erased in `events`.
+void join_validation_file(const Loader& loader, const EventState& events, builder::Lines& file,
+                          builder::Workspace& space) {
+  const DataConfig& data = loader.data;
+  const data::Team& team = space.team();
+  const bool has_times = team.any(file.entries.times.exists());
+  const FileRules rules = validation_rules(loader, has_times, team.any(file.entries.values.exists()),
+                                           file.metadata.format, file.metadata.read_as);
+  builder::Lines more = builder::read_lines(
+      data.validation_file, rules.layouts.options_for(rules.reading, data.validation_file), space, &file);
   // The stored filters and the stored split by time are applied again, and must leave these lines in the training set.
-  if (Dataset::is_prepared(loader.data.train)) {
-    if (const auto kept = loader.data.min_value ? loader.data.min_value : loader.data.max_value;
-        kept && lines.values.empty())
-      lines.values.assign(lines.size(), static_cast<float>(*kept));
-    if (lines.times.empty() && !like.times.empty() && splits_by_time(loader.data))
-      lines.times.assign(lines.size(), std::ranges::min(like.times));
+  // Such lines are always in memory.
+  if (builder::EntryColumns& added = more.entries; Dataset::is_prepared(data.train)) {
+    if (const auto kept = data.min_value ? data.min_value : data.max_value; kept && !added.values.exists())
+      added.values.put(0, std::vector(added.size, static_cast<float>(*kept)));
+    if (has_times && !added.times.exists() && splits_by_time(data))
+      added.times.put(0, std::vector(added.size, std::ranges::min(file.entries.times.in_memory())));
   }
-  add_interactions(lines, read_erasures(loader.data.event_store));
-  return lines;
+  add_interactions(more, {{}, events}, space);
+  builder::append_lines(file, std::move(more), space);
 }
 
 /// Gives stored data the times that the run has a use for. Workers read them when they need them.
@@ -189,7 +199,12 @@ void survey_stored(const Loader& loader, LoadedData& loaded) {
   const CompressedRows rows = loader.role == LoaderRole::kSingleProcess
                                   ? train.by_user()
                                   : CompressedRows{lengths.rows, 0, lengths.offsets, {}, {}};
-  summarize(loaded, rows);
+  prepared::TrainingSummary& summary = loaded.summary;
+  summary.add(0, rows);
+  summary.items = train.lengths(Side::kItems).rows_with_entries();
+  if (summary.has_dominant_user()) summary.busiest_user = train.users().text(summary.busiest_row);
+  summary.set_latest_time(data::TimeBatches::from_span(train.times().times).sample());
+  loaded.test_facts = facts_of_set(loaded.test);
   loaded.counts.read = train.entries();
   loaded.counts.not_positive =
       static_cast<EntryIndex>(std::ranges::count_if(rows.values, [](float value) { return value <= 0.0F; }));
@@ -274,8 +289,14 @@ LoadedData completed_data(const Loader& loader, LoadedData loaded, std::optional
     loaded.validation =
         read_held_out_file(loader, data.validation_file, loaded, loaded.validation_facts, loaded.validation_visits);
     if (loader.rules.hides_held_out()) loaded.left_out.push_back(loaded.validation);
-    if (loader.rules.hides_held_out() && !Dataset::is_prepared(data.validation_file))
-      leave_out(validation_lines(loader, {}, loaded.format, loaded.read_as), false, loaded, *loader.pool);
+    if (loader.rules.hides_held_out() && !Dataset::is_prepared(data.validation_file)) {
+      RawRatings lines = read_entries(
+          data.validation_file, validation_rules(loader, false, false, loaded.format, loaded.read_as), *loader.pool);
+      lines.values = std::vector<float>();
+      add_interactions(lines, read_erasures(data.event_store));
+      if (loaded.unknown_left_out.size() > 0) append(lines, std::move(loaded.unknown_left_out));
+      loaded.unknown_left_out = std::move(lines);
+    }
   }
   end_if_stopped(loader.stop);
   check_held_out_ratings(loader, data.test, loaded.test, loaded.train);
@@ -288,23 +309,233 @@ LoadedData completed_data(const Loader& loader, LoadedData loaded, std::optional
   return loaded;
 }
 
-/// Checks that data.train can be built in memory, and says that this begins. `source` is null unless it is prepared.
-void begin_building(const Loader& loader, const PreparedSource* source, bool has_times, EntryIndex entries) {
-  const DataConfig& data = loader.data;
-  const ReadingRules& rules = loader.rules;
-  std::uint64_t bytes = source != nullptr
-                            ? kBytesOfStoredLine * entries
-                            : predict_loading_bytes(data.train, rules.use_values, data.users + data.items);
-  if (has_times && (source != nullptr || rules.key_requiring_times != nullptr || rules.is_automatic))
-    bytes += kBytesOfAge * entries;
-  if (loader.joins_validation_file()) {
-    require_joinable_validation(data, rules, "data.validation");
-    bytes += predict_loading_bytes(data.validation_file, rules.use_values, 0);
-  }
-  const std::string name = source != nullptr ? source->name_with_reason(data, rules) : data.train;
-  require_loading_memory(bytes, loader.budget, name);
-  loader.log.info("reading " + name);
+/// Returns true if the run can use timestamps and `data.train` has them. Throws Error{kBadInput} if they are required
+/// but missing.
+bool has_usable_times(const DataConfig& data, const ReadingRules& rules) {
+  if (!rules.wants_times && rules.key_requiring_times == nullptr) return false;
+  const bool has_times = !recognize(data.train, read_options(data, rules)).columns.time.empty();
+  if (has_times || rules.key_requiring_times == nullptr) return has_times;
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("timestamps are required, but no timestamp column was found in {}; set data.columns.time",
+                          data.train),
+              rules.key_requiring_times);
 }
+
+/// Returns the path of the test set, or an empty string if the test set is split from the training data or there is
+/// none.
+std::string test_file_of(const DataConfig& data, const PreparedSource* source) {
+  if (source == nullptr) return data.test;
+  if (source->record.settings.splits_test() && is_same_directory(data.test, data.train)) return "";
+  return data.test.empty() && source->has_separate_test() ? data.train : data.test;
+}
+
+/// Writes the `DataRecord` and the sample of training pairs. Also discards the stored input lines if the matrices
+/// turned out to hold all of them.
+void complete_directory(const DataRecord& record, prepared::Writer& writer) {
+  if (record.is_lossless()) writer.discard(prepared::kSourceLines);
+  const std::string bytes = encode_record(record);
+  writer.file(prepared::kRecordName).append(0, std::as_bytes(std::span(bytes)));
+  writer.file(prepared::kPairsName).append(0, std::as_bytes(std::span(record.pairs.lowest)));
+}
+
+/// Takes data.train, or other lines in its place, through the builder.
+class Building {
+ public:
+  Building(const Loader& loader, std::optional<RawRatings> lines, builder::Workspace& space,
+           const builder::Destination* to)
+      : loader_(loader), lines_(std::move(lines)), space_(space), to_(to) {
+    if (!lines_ && Dataset::is_prepared(data_.train)) source_.emplace(data_.train, *loader.pool);
+    test_ = test_file_of(data_, source_ ? &*source_ : nullptr);
+  }
+
+  [[nodiscard]] LoadedData run() && {
+    const bool has_times = lines_ || (source_ ? source_->has_times() : has_usable_times(data_, rules_));
+    const EntryIndex entries = lines_ ? 0 : source_ ? source_->line_count() : estimate_entries(data_.train);
+    const FileRules how = training_rules(has_times, entries);
+    team_.run_together([&] {
+      if (!lines_) begin(has_times, entries);
+      if (team_.index() == 0 && !data_.event_store.empty()) read_events();
+    });
+    describing_ = source_ ? Log() : how.log;
+    const auto build = [&](builder::Lines file, const DatasetOptions& options, bool stops_at_repeat) {
+      return this->build(std::move(file), options, how.splits, stops_at_repeat);
+    };
+    read_and_build(std::bind_front(&Building::read, this), build, how, how.log, space_);
+    loaded_.merging = {how.building.duplicates, loaded_.counts.merged_duplicates, data_.events};
+    if (to_ == nullptr && !test_.empty()) {
+      loaded_.test = read_held_out_file(loader_, test_, loaded_, loaded_.test_facts, loaded_.test_visits);
+      if (source_ && !source_->has_record && rules_.hides_held_out() && is_same_directory(test_, data_.train))
+        loaded_.left_out.push_back(loaded_.test);
+    }
+    restore_source_counts();
+    return std::move(loaded_);
+  }
+
+ private:
+  static constexpr const char* kHowToShare =
+      "to share this work, use several files, uncompressed CSV in UTF-8, or Parquet with several row groups";
+
+  /// Returns the rules for reading the training lines, and notes them in the record, as well as later warnings.
+  [[nodiscard]] FileRules training_rules(bool has_times, EntryIndex entries) {
+    if (source_) source_->check(data_, rules_, log_);
+    loaded_.settings = data_;
+    loaded_.is_implicit = rules_.is_implicit;
+    loaded_.use_values = rules_.use_values;
+    loaded_.keeps_repeats = rules_.keeps_repeats;
+    loaded_.names_objective = rules_.names_objective;
+    FileRules how{read_options(data_, rules_), dataset_options(data_, rules_)};
+    how.log = Log([this](LogLevel level, const std::string& line) {
+      level == LogLevel::kWarning ? log_.warn(loaded_.reading_warnings.emplace_back(line)) : log_.info(line);
+    });
+    how.splits = held_out_splits(data_);
+    if (rules_.trains_on_validation) how.splits.validation.reset();
+    how.wants_times = rules_.wants_times && has_times &&
+                      (rules_.is_automatic || rules_.is_for_any_run ||
+                       !team_.any(!can_fit_timestamps(entries, {loader_.budget.configured_bytes})));
+    how.building.keeps_places = to_ != nullptr;
+    how.reading.keep_times =
+        lines_ || (source_ && has_times && !source_->has_record);  // These are built in one attempt.
+    if (!source_) return how;
+    if (!source_->record.use_values) how.building.use_values = false;
+    if (source_->record.settings.splits_test()) how.splits.test = held_out_splits(source_->record.settings).test;
+    return how;
+  }
+
+  /// Checks that the lines can be joined and, if they cannot be spilled, that they fit in memory. Then says that the
+  /// work begins.
+  void begin(bool has_times, EntryIndex entries) {
+    if (loader_.joins_validation_file()) require_joinable_validation(data_, rules_, "data.validation");
+    const std::string name = source_ ? source_->name_with_reason(data_, rules_) : data_.train;
+    if (!space_.is_limited()) {
+      std::uint64_t bytes = source_ ? kBytesOfStoredLine * entries
+                                    : predict_loading_bytes(data_.train, rules_.use_values, data_.users + data_.items);
+      if (has_times && (source_ || rules_.key_requiring_times != nullptr || rules_.is_automatic))
+        bytes += kBytesOfAge * entries;
+      if (loader_.joins_validation_file()) bytes += predict_loading_bytes(data_.validation_file, rules_.use_values, 0);
+      if (to_ != nullptr && !test_.empty()) bytes += predict_part_bytes(test_, rules_.use_values);
+      require_loading_memory(bytes, loader_.budget, name);
+    }
+    if (team_.size() == 1)
+      return log_.info("reading " + name +
+                       (space_.is_spilling() ? "; the data may not fit in memory, so it is spilled to disk" : ""));
+    log_.info(fmt::format("reading {} with {} workers", name, team_.size()));
+    const std::vector<data::PartFile> files = source_ ? std::vector<data::PartFile>() : data::list_part_files(name);
+    has_advised_ = files.size() == 1 && data::is_compressed(files.front().path);
+    if (has_advised_)
+      log_.info(fmt::format("{} is one compressed stream, so one worker parses it; {}", name, kHowToShare));
+  }
+
+  void read_events() {
+    EventStore store(data_.event_store);
+    events_ = read_interactions(store, {}, data_.event_position > 0 ? data_.event_position : EventStore::kEnd,
+                                {dataset_options(data_, rules_), !rules_.is_implicit}, log_, data_.event_archive);
+    if (rules_.use_values && data_.events.empty())
+      events_.cap = make_value_capper(!rules_.is_implicit, store.address(), log_);
+  }
+
+  [[nodiscard]] builder::Lines read_source(const ReadOptions& options) {
+    if (lines_) return {*std::move(lines_), space_};
+    if (!source_) return builder::read_lines(data_.train, options, space_);
+    if (!space_.is_limited()) return {source_->raw_interactions(options), space_};
+    return builder::read_lines(source_->worker_shard(options, team_.share()), space_);
+  }
+
+  /// Returns the training lines, followed by the events of the store and a validation file that is trained on.
+  [[nodiscard]] builder::Lines read(const ReadOptions& options) {
+    constexpr double kUnevenShare = 1.8;
+    builder::Lines file = read_source(options);
+    const RawRatings& about = file.metadata;
+    log_reading(about.read_as, std::exchange(describing_, {}));
+    const double share =
+        static_cast<double>(team_.max(file.parsed)) / static_cast<double>(team_.sum(file.entries.size));
+    if (share * static_cast<double>(team_.size()) > kUnevenShare && !std::exchange(has_advised_, true))
+      log_.info(fmt::format("one worker parsed {:.0f}% of {}; {}", 100.0 * share, data_.train, kHowToShare));
+    loaded_.format = about.format;
+    loaded_.read_as = about.read_as;
+    loaded_.shape_users = about.shape_users;
+    loaded_.shape_items = about.shape_items;
+    loaded_.has_read_times = team_.any(file.entries.times.exists());
+    if (!data_.event_store.empty()) add_interactions(file, events_, space_);
+    if (loader_.joins_validation_file()) join_validation_file(loader_, events_.state, file, space_);
+    end_if_stopped(loader_.stop);
+    return file;
+  }
+
+  /// Gives the builder the held-out files that a directory stores. Each is described once, even if it is read again.
+  void add_held_out_files(builder::Inputs& inputs) {
+    FileRules beside = held_out_rules(loader_, loaded_.format, loaded_.read_as);
+    if (std::exchange(has_described_held_out_, true)) beside.log = {};
+    const auto read_into = [&](const std::string& path, std::optional<builder::Lines>& input) {
+      const auto keep = [&](builder::Lines file, const DatasetOptions& /*options*/, bool stops_at_repeat) {
+        if (stops_at_repeat && builder::has_repeats(file.entries, space_)) return false;
+        input = std::move(file);
+        return true;
+      };
+      read_held_out_and_build(path, keep, beside, space_, &inputs.training);
+    };
+    if (loader_.is_text(test_)) {
+      read_into(test_, inputs.test);
+    } else if (!test_.empty()) {
+      inputs.make_test = [this, beside](const IdMap& users, const IdMap& items) {
+        return load_with_id_maps(test_, users, items, beside, PreparedPart::kTest, *loader_.pool);
+      };
+    }
+    // With an event store, each worker reads the validation file itself and omits the users who have been erased by
+    // then.
+    if (loader_.role != LoaderRole::kSingleProcess && !rules_.trains_on_validation && data_.event_store.empty() &&
+        loader_.is_text(data_.validation_file))
+      read_into(data_.validation_file, inputs.validation);
+  }
+
+  /// Takes the counts that only the original file could show from the directory that supplies the lines.
+  void restore_source_counts() {
+    if (!source_) return;
+    if (!source_->record.use_values) loaded_.counts.not_positive = source_->record.counts.not_positive;
+    if (is_same_directory(test_, data_.train))
+      loaded_.test_facts.not_positive = source_->record.test_facts.not_positive;
+  }
+
+  [[nodiscard]] bool build(builder::Lines file, const DatasetOptions& options, const Splits& splits,
+                           bool stops_at_repeat) {
+    builder::Inputs inputs{std::move(file)};
+    std::optional<builder::Destination> to;
+    if (to_ != nullptr) {
+      add_held_out_files(inputs);
+      to = *to_;
+      to->complete = [this](const prepared::BuildResults& results, prepared::Writer& writer) {
+        static_cast<prepared::BuildResults&>(loaded_) = results;
+        restore_source_counts();
+        complete_directory(loaded_, writer);
+      };
+    }
+    std::optional<builder::Built> built =
+        builder::build(std::move(inputs), options, splits, space_, to ? &*to : nullptr, stops_at_repeat);
+    if (!built) return false;
+    static_cast<prepared::BuildResults&>(loaded_) = *built;
+    if (built->train) loaded_.train = *std::move(built->train);
+    loaded_.test = set_in_memory(std::move(built->test));
+    loaded_.validation = set_in_memory(std::move(built->validation));
+    if (built->left_out) loaded_.left_out.push_back(set_in_memory(std::move(built->left_out)));
+    loaded_.unknown_left_out = std::move(built->unknown_left_out);
+    return true;
+  }
+
+  const Loader& loader_;
+  const DataConfig& data_ = loader_.data;
+  const ReadingRules& rules_ = loader_.rules;
+  const Log& log_ = loader_.log;
+  std::optional<RawRatings> lines_;
+  builder::Workspace& space_;
+  const data::Team& team_ = space_.team();
+  const builder::Destination* to_;
+  std::optional<PreparedSource> source_;
+  std::string test_;
+  StoredInteractions events_;
+  Log describing_;  ///< Receives the layout of the training file, when that is first read.
+  bool has_described_held_out_ = false;
+  bool has_advised_ = false;
+  LoadedData loaded_;
+};
 
 }  // namespace
 
@@ -400,134 +631,21 @@ void for_each_repeat(const Dataset& train, const PreparedDirectory* stored, std:
   }
 }
 
-bool Loader::has_usable_times() const {
-  if (!rules.wants_times && rules.key_requiring_times == nullptr) return false;
-  const bool has_times = !recognize(data.train, read_options(data, rules)).columns.time.empty();
-  if (has_times || rules.key_requiring_times == nullptr) return has_times;
-  throw Error(ErrorCode::kBadInput,
-              fmt::format("timestamps are required, but no timestamp column was found in {}; set data.columns.time",
-                          data.train),
-              rules.key_requiring_times);
+bool Loader::is_text(const std::string& file) const {
+  return !file.empty() && !Dataset::is_prepared(file) && builder::can_be_spilled(file, parse_format(data.format));
 }
 
-FileRules Loader::training_rules(DataRecord& record, bool has_times, EntryIndex entries, const data::Team& team) const {
-  record.settings = data;
-  record.is_implicit = rules.is_implicit;
-  record.use_values = rules.use_values;
-  record.keeps_repeats = rules.keeps_repeats;
-  record.names_objective = rules.names_objective;
-  FileRules how{read_options(data, rules), dataset_options(data, rules)};
-  how.log = Log([this, &record](LogLevel level, const std::string& line) {
-    level == LogLevel::kWarning ? log.warn(record.reading_warnings.emplace_back(line)) : log.info(line);
-  });
-  how.splits = held_out_splits(data);
-  if (rules.trains_on_validation) how.splits.validation.reset();
-  how.wants_times = rules.wants_times && has_times &&
-                    (rules.is_automatic || rules.is_for_any_run ||
-                     !team.any(!can_fit_timestamps(entries, {budget.configured_bytes})));
-  return how;
-}
-
-FileRules Loader::stored_line_rules(const PreparedSource& source, DataRecord& record, const data::Team& team) const {
-  source.check(data, rules, log);
-  FileRules how = training_rules(record, source.has_times(), source.line_count(), team);
-  if (!source.record.use_values) how.building.use_values = false;
-  how.reading.keep_times = source.has_times() && !source.has_record;  // Such lines are built in one attempt.
-  if (source.record.settings.splits_test()) how.splits.test = held_out_splits(source.record.settings).test;
-  return how;
-}
-
-FileRules Loader::held_out_rules(FileFormat format, const ReadAs& training) const {
-  // The settings that a prepared directory supplies were meant for another file.
-  const bool is_prepared = Dataset::is_prepared(data.train);
-  const ReadOptions stored =
-      is_prepared ? layout_options(PreparedSource(data.train, *pool).record.settings) : ReadOptions();
-  const FileLayouts layouts(training.is_by_contents ? data_config_to_store(data, format, training) : data,
-                            is_prepared && stored.columns == layout_options(data).columns);
-  FileRules beside{read_options(data, rules), dataset_options(data, rules), std::nullopt, layouts, log};
-  const bool is_detectable = stored.format != FileFormat::kAdjacency && stored.format != FileFormat::kLibmf;
-  if (beside.reading.format == stored.format && is_detectable) beside.reading.format = FileFormat::kAuto;
-  beside.reading.expects_adjacency = format == FileFormat::kAdjacency;
-  beside.reading.declared_users = beside.reading.declared_items = 0;  // Further ids are unknown, and no error.
-  beside.reading.need_values = beside.reading.need_values && (rules.need_values || !is_prepared);
-  beside.reading.missing_value = 1.0F;
-  beside.building.keep_times = false;
-  beside.wants_times = rules.is_implicit && rules.wants_times;  // They order the visits of new users.
-  return beside;
-}
-
-FileRules Loader::validation_rules(bool has_times, bool has_values, FileFormat format, const ReadAs& training) const {
-  const std::string& file = data.validation_file;
-  FileRules how = held_out_rules(format, training);
-  how.log = {};
-  how.wants_times = false;
-  const bool needs_times = rules.key_requiring_times != nullptr;
-  how.reading.keep_times =
-      has_times && (needs_times || !recognize(file, how.layouts.options_for(how.reading, file)).columns.time.empty());
-  how.reading.may_lack_times = !needs_times;
-  how.reading.need_values = rules.use_values && has_values;
-  return how;
-}
-
-StoredInteractions Loader::stored_events() const {
-  if (data.event_store.empty()) return {};
-  EventStore store(data.event_store);
-  StoredInteractions stored =
-      read_interactions(store, {}, data.event_position > 0 ? data.event_position : EventStore::kEnd,
-                        {dataset_options(data, rules), !rules.is_implicit}, log, data.event_archive);
-  if (rules.use_values && data.events.empty()) stored.cap = make_value_capper(!rules.is_implicit, store.address(), log);
-  return stored;
-}
-
-LoadedData Loader::build(std::optional<RawRatings> lines,
-                         const std::function<void(const RawRatings&)>& on_lines) const {
-  const auto source =
-      !lines && Dataset::is_prepared(data.train) ? std::make_unique<PreparedSource>(data.train, *pool) : nullptr;
-  LoadedData loaded;
-  const bool has_times = lines || (source ? source->has_times() : has_usable_times());
-  const EntryIndex entries = lines ? 0 : source ? source->line_count() : estimate_entries(data.train);
-  FileRules how = source ? stored_line_rules(*source, loaded) : training_rules(loaded, has_times, entries);
-  if (!lines) begin_building(*this, source.get(), has_times, entries);
-  how.building.keeps_places = on_lines != nullptr;
-  if (!source) how.reading.keep_times = lines.has_value();  // These are built in one attempt.
-
-  const StoredInteractions events = stored_events();
-  Log once = source ? Log() : how.log;
-  const auto read = [&](const ReadOptions& options) {
-    RawRatings raw = lines    ? *std::move(lines)
-                     : source ? source->raw_interactions(options)
-                              : read_ratings(data.train, options, *pool);
-    log_reading(raw.read_as, std::exchange(once, {}));
-    record_file_metadata(raw, !raw.times.empty(), loaded);
-    if (!data.event_store.empty()) add_interactions(raw, events);
-    if (joins_validation_file()) append(raw, validation_lines(*this, raw, raw.format, raw.read_as));
-    end_if_stopped(stop);
-    return raw;
-  };
-  BuiltDataset built = build_dataset_from_file(read, how, *pool, on_lines);
-  loaded.train = std::move(built.train);
-  loaded.test = set_in_memory(std::move(built.test));
-  loaded.validation = set_in_memory(std::move(built.validation));
-  loaded.counts = std::move(built.counts);
-  if (source && !source->record.use_values) loaded.counts.not_positive = source->record.counts.not_positive;
-  loaded.reference_time = built.reference_time;
-  loaded.merging = {how.building.duplicates, loaded.counts.merged_duplicates, data.events};
-  leave_out(std::move(built.left_out), rules.keeps_repeats && !how.building.hides_rejected(), loaded, *pool);
-  summarize(loaded, loaded.train.by_user());
-  if (source && source->has_separate_test()) {
-    loaded.test = read_held_out_file(*this, data.train, loaded, loaded.test_facts, loaded.test_visits);
-    loaded.test_facts.not_positive = source->record.test_facts.not_positive;
-    if (!source->has_record && rules.hides_held_out()) loaded.left_out.push_back(loaded.test);
-  }
-  add_test_file(*this, loaded);
-  return loaded;
+LoadedData Loader::build(std::optional<RawRatings> lines, builder::Workspace& space,
+                         const builder::Destination* to) const {
+  return Building(*this, std::move(lines), space, to).run();
 }
 
 LoadedData Loader::load(std::optional<RawRatings> lines) const {
   const storage::ListingCache listings;
-  if (lines || !Dataset::is_prepared(data.train)) return completed_data(*this, build(std::move(lines)));
+  builder::Workspace space(*pool);
+  if (lines || !Dataset::is_prepared(data.train)) return completed_data(*this, build(std::move(lines), space));
   const PreparedSource source(data.train, *pool);
-  if (needs_rebuild(source, data, rules, budget, log)) return completed_data(*this, build({}));
+  if (needs_rebuild(source, data, rules, budget, log)) return completed_data(*this, build({}, space));
   source.check(data, rules, log);
   const bool is_mapped = role == LoaderRole::kSingleProcess;
   const bool streams = is_mapped && is_streamed(data.train, budget);
@@ -538,7 +656,8 @@ LoadedData Loader::load(std::optional<RawRatings> lines) const {
   log.info((is_mapped ? "reading " : "opening ") + data.train +
            (streams ? "; it is too large to stay in memory, so it is streamed from disk" : ""));
   LoadedData loaded = take_stored(*this, source, streams);
-  add_test_file(*this, loaded);
+  if (!data.test.empty() && !(loaded.test.is_there() && is_same_directory(data.test, data.train)))
+    loaded.test = read_held_out_file(*this, data.test, loaded, loaded.test_facts, loaded.test_visits);
   const PreparedDirectory& files = *source.files;
   const std::uint64_t of_ids = combined(files.digest_of("users"), files.digest_of("items"));
   return completed_data(*this, std::move(loaded), combined(files.digest_of("by_user"), of_ids));
@@ -546,14 +665,6 @@ LoadedData Loader::load(std::optional<RawRatings> lines) const {
 
 LoadedData Loader::load_prepared_for_job(const PreparedSource& source) const {
   return completed_data(*this, take_stored(*this, source, false), source.files->digest_of("by_user"));
-}
-
-void record_file_metadata(const RawRatings& about, bool has_times, DataRecord& record) {
-  record.format = about.format;
-  record.read_as = about.read_as;
-  record.shape_users = about.shape_users;
-  record.shape_items = about.shape_items;
-  record.has_read_times = has_times;
 }
 
 void log_reading(const ReadAs& read_as, const Log& log) {

@@ -15,9 +15,10 @@
 
 #include "concerto/model/model.hpp"
 
+#include "data/build/repeats.hpp"
 #include "data/own_users.hpp"
 #include "load/data_record.hpp"
-#include "load/dataset_from_file.hpp"
+#include "load/entry_files.hpp"
 #include "load/training_features.hpp"
 #include "machine/memory.hpp"
 
@@ -25,7 +26,9 @@ namespace concerto {
 
 class PreparedDirectory;
 struct PreparedSource;
-struct StoredInteractions;
+namespace builder {
+struct Destination;
+}
 
 /// A test or validation set, in memory or in a prepared directory.
 struct LoadedHeldOut : SharedHeldOut {
@@ -58,7 +61,7 @@ struct LoadedData : DataRecord {
   LoadedHeldOut validation;
   MergeFacts merging;
   /// With ReadingRules::keep_left_out, the pairs that are not trained on but count as seen. Those whose user or item
-  /// has no row are in `unknown_left_out`.
+  /// may have no row are in `unknown_left_out`.
   std::vector<LoadedHeldOut> left_out;
   RawRatings unknown_left_out;
   /// The fingerprints that the workers of a distributed job compare. On a worker, the first element covers `data.train`
@@ -118,31 +121,12 @@ struct Loader {
   /// Works like `load`, for a directory in which a job has prepared the data with exactly these settings.
   [[nodiscard]] LoadedData load_prepared_for_job(const PreparedSource& source) const;
 
-  // The following steps are also used by `prepare`.
-
-  /// Builds the training set, its splits and the test set in memory. A caller that will store the data passes
-  /// `on_lines`, which is called with the raw interactions before each attempt to build.
-  [[nodiscard]] LoadedData build(std::optional<RawRatings> lines,
-                                 const std::function<void(const RawRatings&)>& on_lines = {}) const;
-  /// Returns the rules for reading the training file, and notes them in `record`. Warnings sent to the result's log are
-  /// added to `record`, which must outlive that log.
-  [[nodiscard]] FileRules training_rules(DataRecord& record, bool has_times, EntryIndex entries,
-                                         const data::Team& team = {}) const;
-  /// Works like `training_rules` for the stored lines of a prepared directory, and checks the directory against the
-  /// settings.
-  [[nodiscard]] FileRules stored_line_rules(const PreparedSource& source, DataRecord& record,
-                                            const data::Team& team = {}) const;
-  /// Returns the rules for a held-out file. The arguments describe the training file.
-  [[nodiscard]] FileRules held_out_rules(FileFormat format, const ReadAs& training) const;
-  /// Returns the rules for a validation file that is appended to the training data. The arguments describe the training
-  /// data.
-  [[nodiscard]] FileRules validation_rules(bool has_times, bool has_values, FileFormat format,
-                                           const ReadAs& training) const;
-  /// Reads data.event_store, if it is set.
-  [[nodiscard]] StoredInteractions stored_events() const;
-  /// Returns true if the run can use timestamps and `data.train` has them. Throws Error{kBadInput} if they are required
-  /// but missing.
-  [[nodiscard]] bool has_usable_times() const;
+  /// Builds the training set, its splits and the test set, within the budget of `space`. With a destination, they are
+  /// written there, and only the `DataRecord` of the result is set.
+  [[nodiscard]] LoadedData build(std::optional<RawRatings> lines, builder::Workspace& space,
+                                 const builder::Destination* to = nullptr) const;
+  /// Returns true if `file` is text, which can be read within a budget.
+  [[nodiscard]] bool is_text(const std::string& file) const;
   /// Whether the validation file is added to the training set.
   [[nodiscard]] bool joins_validation_file() const {
     return rules.trains_on_validation && !data.validation_file.empty();
@@ -153,9 +137,6 @@ struct Loader {
                                           ThreadPool& pool, const Log& log, const std::stop_token& stop = {}) {
   return Loader{data, rules, budget, &pool, log, stop}.load();
 }
-
-/// Copies what the reader found out about the training file from `about` to `record`.
-void record_file_metadata(const RawRatings& about, bool has_times, DataRecord& record);
 
 /// Logs one line on how a text file was parsed, so that the user can notice misidentified columns before training.
 void log_reading(const ReadAs& read_as, const Log& log);

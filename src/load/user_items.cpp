@@ -61,7 +61,7 @@ CompressedMatrix rejected_pairs(const RawRatings& ratings, const DatasetOptions&
   forget_overridden_dislikes(ratings, rules, parts, pool);
   if (has_negative_returns(ratings.values, rules)) {
     std::vector<float> values = ratings.values;
-    subtract_returns(ratings, values, parts, Part::kTrain, pool);
+    subtract_returns(ratings, values, parts, pool);
   }
   for (std::size_t k = 0; k < parts.size(); ++k) {
     if (parts[k] != Part::kDropped) continue;

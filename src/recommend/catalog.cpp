@@ -9,7 +9,6 @@
 #include "concerto/base/error.hpp"
 
 #include "load/entry_files.hpp"
-#include "load/large_entries.hpp"
 #include "load/prepared_source.hpp"
 #include "load/user_items.hpp"
 #include "recommend/histories.hpp"
@@ -154,8 +153,9 @@ void Catalog::read_excluded(const ListRules& rules, IdFiles& files, const Log& l
     HeldOut pairs = load_with_id_maps(rules.exclude, users, items, reading, PreparedPart::kTraining, pool);
     check_pairs(pairs);
     excluded = {std::move(pairs.known), {}};
-  } else if (is_large_text(rules.exclude, users, reading)) {
-    excluded = load_large_pairs(rules.exclude, users, items, reading, pool, check_pairs);
+  } else if (!Dataset::is_prepared(rules.exclude)) {
+    excluded = load_pairs(rules.exclude, users, items, reading, is_large_text(rules.exclude, users, reading), pool,
+                          check_pairs);
   } else {
     const RawRatings raw = read_entries(rules.exclude, reading, pool);
     HeldOut pairs = map_pairs_to_rows(raw, users, items, pool);

@@ -12,7 +12,7 @@
 #include "data/build/repeats.hpp"
 #include "data/times/age_weights.hpp"
 #include "data/times/timeline.hpp"
-#include "load/dataset_from_file.hpp"
+#include "load/entry_files.hpp"
 #include "load/fitted_settings.hpp"
 #include "load/provenance.hpp"
 #include "load/reading_rules.hpp"

@@ -147,8 +147,7 @@ HeldOutCounts hold_out_latest(const DatedSample& sample, const SplitOptions& spl
     }
   }
   if (std::ranges::min(events.times) == std::ranges::max(events.times)) return {};
-  BuildCounts counts;
-  std::vector<Part> parts = assign_parts(events, {}, counts, std::nullopt, split, pool);
+  std::vector<Part> parts = assign_parts(events, split, Part::kValidation, pool);
   if (split.by == SplitBy::kTime) cut_without_bots(events, pairs.rows, split.share, parts);
   HeldOutCounts cut;
   auto part = parts.begin();

@@ -14,7 +14,6 @@
 #include "config/paths.hpp"
 #include "config/train_options.hpp"
 #include "load/entry_files.hpp"
-#include "load/large_entries.hpp"
 #include "load/model_files.hpp"
 #include "load/overlaps.hpp"
 #include "load/prepared_source.hpp"

@@ -15,9 +15,10 @@
 #include "cli/output/data_json.hpp"
 #include "cli/output/summary.hpp"
 #include "config/paths.hpp"
+#include "data/build/builder.hpp"
 #include "io/storage/listing_cache.hpp"
 #include "io/storage/storage.hpp"
-#include "load/dataset_from_file.hpp"
+#include "load/entry_files.hpp"
 #include "load/model_files.hpp"
 #include "load/reading_rules.hpp"
 #include "load/training_data.hpp"
@@ -173,14 +174,20 @@ struct Inspected {
 
 Inspected load_for_inspection(const InspectArguments& arguments, ThreadPool& pool) {
   if (Dataset::is_prepared(arguments.path)) return {Dataset::map(arguments.path, pool), "prepared", {}};
-  DataRecord record;
-  BuiltDataset built =
-      build_dataset_from_file([&](const ReadOptions& options) { return read_ratings(arguments.path, options, pool); },
-                              {layout_options(arguments.files), {}}, pool,
-                              [&record](const RawRatings& lines) { record_file_metadata(lines, false, record); });
-  return {{std::move(built.train), std::nullopt, {Duplicates::kLast, built.counts.merged_duplicates}},
-          file_format_names()[static_cast<std::size_t>(record.format)],
-          std::move(record.read_as)};
+  builder::Workspace space(pool);
+  std::optional<Inspected> inspected;
+  const auto build = [&](builder::Lines lines, const DatasetOptions& options, bool stops_at_repeat) {
+    const RawRatings about = lines.metadata;
+    auto built = builder::build({std::move(lines)}, options, {}, space, nullptr, stops_at_repeat);
+    if (!built) return false;
+    inspected = {{*std::move(built->train), std::nullopt, {Duplicates::kLast, built->counts.merged_duplicates}},
+                 file_format_names()[static_cast<std::size_t>(about.format)],
+                 about.read_as};
+    return true;
+  };
+  read_and_build([&](const ReadOptions& options) { return builder::read_lines(arguments.path, options, space); }, build,
+                 {layout_options(arguments.files), {}}, {}, space);
+  return std::move(inspected).value();
 }
 
 }  // namespace

@@ -69,9 +69,7 @@ void run_prepare(const PrepareArguments& arguments, Console& console) {
   rules.keep_times = arguments.keep_times;
   if (values == "ignore") log_ignored_weights(config.data, "remove --values ignore", console.log);
   const MemoryBudget budget{config.compute.memory_limit_bytes, "--memory-limit"};
-  const auto on_last_step = [&signals] { signals.leaves("the prepared directory will be completed first"); };
-  const Preparation task{
-      {config.data, rules, budget, &pool, console.log, signals.token()}, arguments.out, key, on_last_step};
+  const Preparation task{{config.data, rules, budget, &pool, console.log, signals.token()}, arguments.out, key};
   DataRecord record = rules.is_implicit && values.empty() ? prepare_with_counts(task) : prepare(task);
   if (!rules.use_values) record.counts.outliers.clear();  // A run that uses the counts gets this warning.
   check_data(record, config.data, rules, console.log);

@@ -273,7 +273,7 @@ bool prepare_in_parts(const Preparation& task, const JobLoading& job, std::size_
     prepare_spilled(task, team, homes);
   });
   return true;
-} catch (const MemoryShortage& shortage) {
+} catch (const builder::MemoryShortage& shortage) {
   task.log.info(fmt::format("a worker's memory is too small for {}, so the workers do not share the preparation",
                             shortage.message()));
   release_freed_memory();

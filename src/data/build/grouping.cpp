@@ -1,5 +1,6 @@
 // Grouping entries by row: a stable parallel counting sort where entries carry values or times, a partition in place
-// where many do not, so that neither needs a second copy of all entries.
+// where many do not, so that neither needs a second copy of all entries. Transposing is a counting sort too, whose
+// workers own pieces of the entries, or ranges of columns where these are too many for each worker to count all.
 #include "data/build/grouping.hpp"
 
 #include <algorithm>
@@ -9,11 +10,71 @@
 
 #include "base/check.hpp"
 #include "base/system/pages.hpp"
+#include "base/team.hpp"
 
 namespace concerto {
 namespace {
 
 using Cursors = std::vector<std::vector<EntryIndex>>;
+
+/// How many pieces to count in, so that the counts of all pieces take at most about two bytes a key.
+std::size_t counting_parts(std::size_t keys, RowIndex key_count, const ThreadPool& pool) {
+  const std::size_t affordable = keys / (std::size_t{4} * key_count + 1);
+  return std::clamp<std::size_t>(affordable, 1, pool.size());
+}
+
+/// counts[part][key]: how often each key occurs in the part-th of `parts` equal pieces of `keys`. The low `shift`
+/// bits of each key are dropped first.
+Cursors count_keys(std::span<const RowIndex> keys, RowIndex key_count, std::size_t parts, ThreadPool& pool,
+                   unsigned shift = 0) {
+  constexpr std::size_t kAhead = 32;
+  Cursors counts(parts);
+  pool.parallel_for(parts, 1, [&, keys, shift](std::size_t part, std::size_t, unsigned) {
+    std::vector<EntryIndex> count = large_array<EntryIndex>(key_count);
+    const data::Share piece{part, parts};
+    const std::size_t end = piece.end(keys.size());
+    for (std::size_t i = piece.begin(keys.size()); i < end;) {
+      if (i + kAhead < end) __builtin_prefetch(&count[keys[i + kAhead] >> shift], 1);
+      const std::size_t first = i++;
+      while (i < end && keys[i] == keys[first]) ++i;
+      count[keys[first] >> shift] += i - first;
+    }
+    counts[part] = std::move(count);
+  });
+  return counts;
+}
+
+/// Offsets (key_count + 1) of the counts summed over the pieces.
+std::vector<EntryIndex> offsets_of(const Cursors& counts, RowIndex key_count) {
+  std::vector<EntryIndex> offsets = large_array<EntryIndex>(std::size_t{key_count} + 1);
+  for (RowIndex key = 0; key < key_count; ++key) {
+    offsets[key + 1] = offsets[key];
+    for (const std::vector<EntryIndex>& part : counts) offsets[key + 1] += part[key];
+  }
+  return offsets;
+}
+
+/// Turns counts into the first places: those of part p follow those of part p - 1 within each row.
+void counts_to_cursors(Cursors& counts, std::span<const EntryIndex> offsets) {
+  for (std::size_t row = 0; row + 1 < offsets.size(); ++row) {
+    EntryIndex next = offsets[row];
+    for (std::vector<EntryIndex>& part : counts) next += std::exchange(part[row], next);
+  }
+}
+
+/// Puts `value_of(i)` at the cursor of keys[i] >> shift and moves that on, for each i of the piece in order.
+template <class T, class ValueOf>
+void deal_out(std::span<const RowIndex> keys, data::Share piece, std::span<EntryIndex> cursors, T* target,
+              ValueOf value_of, unsigned shift = 0) {
+  const std::size_t end = piece.end(keys.size());
+  for (std::size_t i = piece.begin(keys.size()); i < end;) {
+    const RowIndex key = keys[i];
+    EntryIndex place = cursors[key >> shift];  // It stays in a register while the key repeats, as users often do.
+    target[place++] = value_of(i++);
+    for (; i < end && keys[i] == key; ++i) target[place++] = value_of(i);
+    cursors[key >> shift] = place;
+  }
+}
 
 /// Returns `value_of(i)` for all entries, ordered stably by rows[i] >> shift. `cursors[part][key]` is the place of the
 /// first entry with that key in a part of the entries.
@@ -196,40 +257,63 @@ void group_in_place(RowEntries& entries, CompressedMatrix& matrix, ThreadPool& p
   matrix.columns = std::move(entries.columns);
 }
 
-}  // namespace
-
-std::size_t counting_parts(std::size_t keys, RowIndex key_count, const ThreadPool& pool) {
-  const std::size_t affordable = keys / (std::size_t{4} * key_count + 1);
-  return std::clamp<std::size_t>(affordable, 1, pool.size());
-}
-
-std::vector<std::vector<EntryIndex>> count_keys(std::span<const RowIndex> keys, RowIndex key_count, std::size_t parts,
-                                                ThreadPool& pool, unsigned shift) {
-  constexpr std::size_t kAhead = 32;
-  std::vector<std::vector<EntryIndex>> counts(parts);
-  pool.parallel_for(parts, 1, [&, keys, shift](std::size_t part, std::size_t, unsigned) {
-    std::vector<EntryIndex> count = large_array<EntryIndex>(key_count);
-    const data::Share piece{part, parts};
-    const std::size_t end = piece.end(keys.size());
-    for (std::size_t i = piece.begin(keys.size()); i < end;) {
-      if (i + kAhead < end) __builtin_prefetch(&count[keys[i + kAhead] >> shift], 1);
-      const std::size_t first = i++;
-      while (i < end && keys[i] == keys[first]) ++i;
-      count[keys[first] >> shift] += i - first;
-    }
-    counts[part] = std::move(count);
-  });
-  return counts;
-}
-
-std::vector<EntryIndex> offsets_of(const std::vector<std::vector<EntryIndex>>& counts, RowIndex key_count) {
-  std::vector<EntryIndex> offsets = large_array<EntryIndex>(std::size_t{key_count} + 1);
-  for (RowIndex key = 0; key < key_count; ++key) {
-    offsets[key + 1] = offsets[key];
-    for (const std::vector<EntryIndex>& part : counts) offsets[key + 1] += part[key];
+/// Cuts columns into ranges of about equal numbers of entries; the count of ranges changes speed only, not the result.
+[[nodiscard]] std::vector<RowIndex> cut_columns(std::span<const EntryIndex> offsets, std::size_t ranges) {
+  const auto columns = static_cast<RowIndex>(offsets.size() - 1);
+  std::vector<RowIndex> bounds{0};
+  for (std::size_t k = 1; k < ranges; ++k) {
+    const EntryIndex wanted = offsets[columns] / ranges * k;
+    const auto place = std::ranges::lower_bound(offsets, wanted) - offsets.begin();
+    bounds.push_back(std::max(bounds.back(), std::min(columns, static_cast<RowIndex>(place))));
   }
-  return offsets;
+  bounds.push_back(columns);
+  return bounds;
 }
+
+/// A worker visits, in every row, the entries of its own range of columns, found by search as columns ascend. Rows are
+/// visited in order, so that columns of the result ascend too.
+void transpose_by_columns(const CompressedRows& matrix, CompressedMatrix& result, ThreadPool& pool) {
+  const std::size_t ranges = std::size_t{2} * pool.size();
+  const std::vector<RowIndex> bounds = cut_columns(result.offsets, ranges);
+  pool.parallel_for(ranges, 1, [&](std::size_t range, std::size_t, unsigned) {
+    const RowIndex first = bounds[range];
+    const RowIndex last = bounds[range + 1];
+    if (first == last) return;
+    std::vector<EntryIndex> cursor(result.offsets.begin() + first, result.offsets.begin() + last);
+    for (RowIndex row = 0; row < matrix.rows; ++row) {
+      const auto end = matrix.columns.begin() + static_cast<std::ptrdiff_t>(matrix.offsets[row + 1]);
+      auto at = matrix.columns.begin() + static_cast<std::ptrdiff_t>(matrix.offsets[row]);
+      if (first != 0) at = std::lower_bound(at, end, first);
+      for (; at != end && *at < last; ++at) {
+        const EntryIndex place = cursor[*at - first]++;
+        result.columns[place] = row;
+        if (!matrix.values.empty()) {
+          result.values[place] = matrix.values[static_cast<std::size_t>(at - matrix.columns.begin())];
+        }
+      }
+    }
+  });
+}
+
+/// Values and rows go one after the other, so that half as many places are written to at a time.
+void transpose_by_pieces(const CompressedRows& matrix, Cursors& counts, CompressedMatrix& result, ThreadPool& pool) {
+  counts_to_cursors(counts, result.offsets);
+  pool.parallel_for(counts.size(), 1, [&](std::size_t part, std::size_t, unsigned) {
+    const data::Share piece{part, counts.size()};
+    if (!matrix.values.empty()) {
+      std::vector<EntryIndex> cursors = counts[part];
+      deal_out(matrix.columns, piece, cursors, result.values.data(),
+               [values = matrix.values](std::size_t i) { return values[i]; });
+    }
+    const auto row_of_entry = [offsets = matrix.offsets, row = RowIndex{0}](std::size_t i) mutable {
+      while (offsets[std::size_t{row} + 1] <= i) ++row;
+      return row;
+    };
+    deal_out(matrix.columns, piece, counts[part], result.columns.data(), row_of_entry);
+  });
+}
+
+}  // namespace
 
 GroupedEntries group_by_row(RowEntries entries, RowIndex rows, RowIndex column_count, ThreadPool& pool) {
   CONCERTO_CHECK(entries.rows.size() == entries.columns.size(), "an entry has a row and a column");
@@ -254,11 +338,29 @@ GroupedEntries group_stably(RowEntries entries, RowIndex rows, RowIndex column_c
   return grouped;
 }
 
-void counts_to_cursors(std::vector<std::vector<EntryIndex>>& counts, std::span<const EntryIndex> offsets) {
-  for (std::size_t row = 0; row + 1 < offsets.size(); ++row) {
-    EntryIndex next = offsets[row];
-    for (std::vector<EntryIndex>& part : counts) next += std::exchange(part[row], next);
+CompressedMatrix transpose(const CompressedRows& matrix, ThreadPool& pool) {
+  return transpose(matrix, {}, pool);
+}
+
+CompressedMatrix transpose(const CompressedRows& matrix, SpareArrays spare, ThreadPool& pool) {
+  CompressedMatrix result;
+  result.rows = matrix.column_count;
+  result.column_count = matrix.rows;
+  const std::size_t parts = counting_parts(matrix.columns.size(), result.rows, pool);
+  Cursors counts = count_keys(matrix.columns, result.rows, parts, pool);
+  result.offsets = offsets_of(counts, result.rows);
+  const auto array_of = [&pool]<class T>(std::size_t count, std::vector<T> old) {
+    return old.size() == count ? std::move(old) : large_array<T>(count, pool);
+  };
+  result.columns = array_of(matrix.columns.size(), std::move(spare.columns));
+  result.values = array_of(matrix.values.size(), std::move(spare.values));
+  if (parts == pool.size()) {
+    transpose_by_pieces(matrix, counts, result, pool);
+  } else {
+    counts.clear();
+    transpose_by_columns(matrix, result, pool);
   }
+  return result;
 }
 
 }  // namespace concerto

@@ -2,17 +2,16 @@
 // longer known here: everything is rows.
 #pragma once
 
-#include <algorithm>
 #include <cstdint>
-#include <functional>
 #include <span>
 #include <string>
+#include <utility>
 #include <vector>
 
+#include "concerto/base/error.hpp"
 #include "concerto/data/ratings.hpp"
 
 #include "base/system/pages.hpp"
-#include "base/team.hpp"
 #include "base/thread_pool.hpp"
 #include "data/dataset.hpp"
 
@@ -51,27 +50,24 @@ void truncate_array(std::vector<T>& array, std::size_t count) {
   if (count < kLarge) array.shrink_to_fit();
 }
 
-/// What to do with equal pairs. `pair_text(row, column)` names a pair for an error.
+/// What to do with equal pairs.
 struct MergeRule {
   Duplicates duplicates = Duplicates::kLast;
-  bool use_values = true;  ///< false: merged entries stay without values even when summed
-  std::function<std::string(RowIndex row, RowIndex column)> pair_text;
+  bool use_values = true;     ///< false: merged entries stay without values even when summed
   bool keeps_merged = false;  ///< Whether to fill EntryTimes::merged.
+  bool keeps_places = false;  ///< Whether to fill EntryTimes::places.
   bool by_time = true;        ///< Whether times order the values of a pair. Otherwise they keep the order of the file.
   bool keeps_marks = false;   ///< Whether the values have the marks of EventWeights::is_shown.
 };
 
-/// Returns the rule for the training set, whose values may be weights of age.
-[[nodiscard]] inline MergeRule rule_of_training(MergeRule rule, const DatasetOptions& options) {
-  rule.keeps_marks = options.shows_events();
-  rule.keeps_merged = options.keep_times && options.keeps_merged;
-  rule.by_time = options.by_time || options.duplicates != Duplicates::kLast || !options.use_values;
-  if (options.half_life_seconds > 0.0) {
-    rule.use_values = true;
-    if (!options.use_values && rule.duplicates == Duplicates::kSum) rule.duplicates = Duplicates::kLast;
-  }
-  return rule;
-}
+/// An error about a pair. Its message continues a sentence that begins with the ids of the pair.
+struct PairError : Error {
+  PairError(RowIndex pair_row, RowIndex pair_column, std::string problem)
+      : Error(ErrorCode::kBadInput, std::move(problem), "data.duplicates"), row(pair_row), column(pair_column) {}
+
+  RowIndex row;
+  RowIndex column;
+};
 
 /// Groups entries by row. Within a row, entries with values or times keep the order of the input (without either the
 /// order does not matter: equal ones cannot be told apart). Consumes `entries` array by array: peak memory is theirs
@@ -82,35 +78,8 @@ struct MergeRule {
 [[nodiscard]] GroupedEntries group_stably(RowEntries entries, RowIndex rows, RowIndex column_count, ThreadPool& pool);
 
 /// Sorts every row by column, equal columns by time where there are times (stable), and merges duplicates; what is
-/// merged has the latest time. Returns how many entries were merged away.
+/// merged has the latest time. Returns how many entries were merged away. Throws `PairError`.
 EntryIndex sort_and_merge(GroupedEntries& entries, const MergeRule& rule, ThreadPool& pool);
-
-/// counts[part][key]: how often each key occurs in the part-th of `parts` equal pieces of `keys`. The low `shift`
-/// bits of each key are dropped first.
-[[nodiscard]] std::vector<std::vector<EntryIndex>> count_keys(std::span<const RowIndex> keys, RowIndex key_count,
-                                                              std::size_t parts, ThreadPool& pool, unsigned shift = 0);
-/// How many pieces to count in, so that the counts of all pieces take at most about two bytes a key.
-[[nodiscard]] std::size_t counting_parts(std::size_t keys, RowIndex key_count, const ThreadPool& pool);
-/// Offsets (key_count + 1) of the counts summed over the pieces.
-[[nodiscard]] std::vector<EntryIndex> offsets_of(const std::vector<std::vector<EntryIndex>>& counts,
-                                                 RowIndex key_count);
-
-/// Turns counts into the first places: those of part p follow those of part p - 1 within each row.
-void counts_to_cursors(std::vector<std::vector<EntryIndex>>& counts, std::span<const EntryIndex> offsets);
-
-/// Puts `value_of(i)` at the cursor of keys[i] >> shift and moves that on, for each i of the piece in order.
-template <class T, class ValueOf>
-void deal_out(std::span<const RowIndex> keys, data::Share piece, std::span<EntryIndex> cursors, T* target,
-              ValueOf value_of, unsigned shift = 0) {
-  const std::size_t end = piece.end(keys.size());
-  for (std::size_t i = piece.begin(keys.size()); i < end;) {
-    const RowIndex key = keys[i];
-    EntryIndex place = cursors[key >> shift];  // It stays in a register while the key repeats, as users often do.
-    target[place++] = value_of(i++);
-    for (; i < end && keys[i] == key; ++i) target[place++] = value_of(i);
-    cursors[key >> shift] = place;
-  }
-}
 
 /// transpose(matrix, pool), into `spare` arrays where they have the size.
 [[nodiscard]] CompressedMatrix transpose(const CompressedRows& matrix, SpareArrays spare, ThreadPool& pool);

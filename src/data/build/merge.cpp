@@ -4,8 +4,6 @@
 #include <cmath>
 #include <utility>
 
-#include "concerto/base/error.hpp"
-
 #include "base/check.hpp"
 #include "data/build/grouping.hpp"
 #include "data/build/row_sorter.hpp"
@@ -94,13 +92,11 @@ void sort_row(const RowSpans& row, bool by_time, Scratch& scratch) {
   return repeats.load();
 }
 
-[[noreturn]] void refuse_first_repeat(const CompressedMatrix& matrix, const MergeRule& rule) {
+[[noreturn]] void refuse_first_repeat(const CompressedMatrix& matrix) {
   for (RowIndex row = 0; row < matrix.rows; ++row) {
     const std::span<const RowIndex> columns = matrix.view().row_columns(row);
     const auto repeat = std::ranges::adjacent_find(columns);
-    if (repeat != columns.end()) {
-      throw Error(ErrorCode::kBadInput, rule.pair_text(row, *repeat) + " occurs more than once", "data.duplicates");
-    }
+    if (repeat != columns.end()) throw PairError(row, *repeat, " occurs more than once");
   }
   CONCERTO_CHECK(false, "a repeated pair was counted");
   std::abort();
@@ -156,13 +152,11 @@ std::vector<MergedEntry> entries_to_merge(const GroupedEntries& entries, const M
 }
 
 /// The sum of finite values may be none.
-void check_sums(const CompressedMatrix& matrix, RowIndex row, EntryIndex kept, const MergeRule& rule) {
+void check_sums(const CompressedMatrix& matrix, RowIndex row, EntryIndex kept) {
   const EntryIndex first = matrix.offsets[row];
   for (EntryIndex e = first; e < first + kept; ++e) {
-    if (std::isfinite(matrix.values[e])) continue;
-    throw Error(ErrorCode::kBadInput,
-                rule.pair_text(row, matrix.columns[e]) + ": the sum of the values overflows a 32-bit float",
-                "data.duplicates");
+    if (!std::isfinite(matrix.values[e]))
+      throw PairError(row, matrix.columns[e], ": the sum of the values overflows a 32-bit float");
   }
 }
 
@@ -198,7 +192,7 @@ EntryIndex sort_and_merge(GroupedEntries& entries, const MergeRule& rule, Thread
   const EntryIndex repeats = sort_rows(entries, rule.by_time, pool);
   if (repeats == 0 || rule.duplicates == Duplicates::kKeep) return 0;
   entries.spare = {};
-  if (rule.duplicates == Duplicates::kError) refuse_first_repeat(matrix, rule);
+  if (rule.duplicates == Duplicates::kError) refuse_first_repeat(matrix);
   if (rule.duplicates == Duplicates::kSum && rule.use_values && matrix.values.empty()) {
     matrix.values.assign(matrix.columns.size(), 1.0F);  // from here on they count
   }
@@ -208,7 +202,7 @@ EntryIndex sort_and_merge(GroupedEntries& entries, const MergeRule& rule, Thread
     for (std::size_t row = begin; row < end; ++row) {
       kept[row] = merge_row(row_of(entries, row), rule);
       if (rule.duplicates == Duplicates::kSum && !matrix.values.empty()) {
-        check_sums(matrix, static_cast<RowIndex>(row), kept[row], rule);
+        check_sums(matrix, static_cast<RowIndex>(row), kept[row]);
       }
     }
   });

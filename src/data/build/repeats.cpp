@@ -40,13 +40,11 @@ bool has_negative_returns(std::span<const float> values, const DatasetOptions& o
          std::ranges::any_of(values, [&options](float value) { return value < 0.0F && options.accepts(value); });
 }
 
-EntryIndex subtract_returns(const RawRatings& raw, std::span<float> values, std::vector<Part>& parts, Part part,
+EntryIndex subtract_returns(const RawRatings& raw, std::span<float> values, std::vector<Part>& parts,
                             ThreadPool& pool) {
   constexpr float kRounding = 1e-6F;
-  std::vector<Part> own(parts.size());
-  std::ranges::transform(parts, own.begin(), [part](Part one) { return one == part ? Part::kTrain : Part::kDropped; });
-  const auto before = std::ranges::count(parts, part);
-  for_each_pair(own, raw, pool, [&](std::span<const EntryIndex> pair) {
+  const auto before = std::ranges::count(parts, Part::kTrain);
+  for_each_pair(parts, raw, pool, [&](std::span<const EntryIndex> pair) {
     for (std::size_t k = 0; k < pair.size(); ++k) {
       if (values[pair[k]] >= 0.0F) continue;
       const float returned = -values[pair[k]];
@@ -54,7 +52,7 @@ EntryIndex subtract_returns(const RawRatings& raw, std::span<float> values, std:
       parts[pair[k]] = Part::kDropped;
       for (std::size_t step = 1; step < pair.size() && left > 0.0F; ++step) {
         const EntryIndex other = pair[step <= k ? k - step : step];
-        if (values[other] < 0.0F || parts[other] != part) continue;
+        if (values[other] < 0.0F || parts[other] != Part::kTrain) continue;
         const float taken = std::min(left, values[other]);
         left -= taken;
         values[other] -= taken;
@@ -62,7 +60,7 @@ EntryIndex subtract_returns(const RawRatings& raw, std::span<float> values, std:
       }
     }
   });
-  return static_cast<EntryIndex>(before - std::ranges::count(parts, part));
+  return static_cast<EntryIndex>(before - std::ranges::count(parts, Part::kTrain));
 }
 
 void forget_overridden_dislikes(const RawRatings& raw, const DatasetOptions& options, std::vector<Part>& parts,
@@ -80,14 +78,8 @@ void forget_overridden_dislikes(const RawRatings& raw, const DatasetOptions& opt
 
 EntryIndex keep_newest(RawRatings& raw, ThreadPool& pool) {
   const std::vector<Part> parts = mark_replaced_entries(raw, pool);
-  if (EntryIndex& first = raw.first_never_held_out; first < raw.size())
-    first = static_cast<EntryIndex>(std::ranges::count(std::span(parts).first(first), Part::kTrain));
   keep_training_part(raw, parts);
   return parts.size() - raw.size();
-}
-
-bool has_repeats(const RawRatings& raw, ThreadPool& pool) {
-  return std::ranges::count(mark_replaced_entries(raw, pool), Part::kDropped) > 0;
 }
 
 }  // namespace concerto

@@ -28,11 +28,10 @@ EntryIndex keep_newest(RawRatings& raw, ThreadPool& pool);
 
 [[nodiscard]] bool has_negative_returns(std::span<const float> values, const DatasetOptions& options);
 
-/// Subtracts each return (a negative value) in `part` from the other values of the same pair, starting with the latest
-/// interaction before the return. Drops the returns and the fully canceled interactions, and returns the number
-/// dropped.
-EntryIndex subtract_returns(const RawRatings& raw, std::span<float> values, std::vector<Part>& parts, Part part,
-                            ThreadPool& pool);
+/// Subtracts each return (a negative value) among the training entries from the other values of the same pair, starting
+/// with the latest interaction before the return. Drops the returns and the fully canceled interactions, and returns
+/// the number dropped.
+EntryIndex subtract_returns(const RawRatings& raw, std::span<float> values, std::vector<Part>& parts, ThreadPool& pool);
 
 /// If `DatasetOptions::hides_rejected` is true, marks an event of weight 0 (a dislike) as `Part::kForgotten` if a later
 /// event of the same pair overrides it.

@@ -6,6 +6,7 @@
 #include <bit>
 #include <cmath>
 #include <cstring>
+#include <limits>
 #include <numeric>
 #include <span>
 
@@ -14,7 +15,7 @@
 #include "concerto/base/error.hpp"
 
 #include "data/build/grouping.hpp"
-#include "data/build/time_cut.hpp"
+#include "data/times/log_end.hpp"
 
 namespace concerto {
 namespace {
@@ -48,6 +49,10 @@ class Draws {
 
 // Shares are decimal fractions: 0.29 * 100 must count as 29, not as 28.999999999999996.
 constexpr double kShareSlack = 1e-9;
+
+[[nodiscard]] EntryIndex ceil_share(double share, EntryIndex count) {
+  return static_cast<EntryIndex>(std::ceil(share * static_cast<double>(count) - kShareSlack));
+}
 
 [[nodiscard]] EntryIndex floor_share(double share, EntryIndex count) {
   return static_cast<EntryIndex>(std::floor(share * static_cast<double>(count) + kShareSlack));
@@ -114,20 +119,75 @@ void split_last(std::vector<Part>& parts, Part target, const RawRatings& raw, co
   });
 }
 
-void split_by_time(std::vector<Part>& parts, Part target, const RawRatings& raw, const SplitOptions& options) {
-  constexpr std::size_t kBatch = std::size_t{1} << 18U;
-  const auto total = static_cast<std::size_t>(raw.times.empty() ? 0 : std::ranges::count(parts, Part::kTrain));
-  const auto for_each = [&](const data::TimeBatches::Visit& visit) {
-    if (total == raw.times.size()) return visit(raw.times);
-    std::vector<std::int64_t> batch;
-    for (std::size_t i = 0; i < raw.times.size(); batch.clear()) {
-      for (; i < raw.times.size() && batch.size() < kBatch; ++i) {
-        if (parts[i] == Part::kTrain) batch.push_back(raw.times[i]);
+const char* key_of_split(Part target) {
+  return target == Part::kTest ? "data.split" : "data.validation";
+}
+
+/// Returns the cutoff that holds out about the latest `share` of the interactions. Uses radix selection, 16 bits per
+/// pass.
+std::int64_t cutoff_for_fraction(const data::TimeBatches& times, double share, const char* key) {
+  constexpr std::uint64_t kSign = std::uint64_t{1} << 63U;
+  constexpr unsigned kDigitBits = 16;
+  constexpr std::uint64_t kDigits = std::uint64_t{1} << kDigitBits;
+  const EntryIndex total = times.total;
+  const EntryIndex wanted = std::min(std::max<EntryIndex>(ceil_share(share, total), 1), total);
+  std::uint64_t prefix = 0;
+  EntryIndex later = 0;
+  EntryIndex equal = 0;
+  for (unsigned shift = 64; shift > 0 && total > 0;) {
+    shift -= kDigitBits;
+    std::vector<EntryIndex> counts(kDigits);
+    times.for_each([&](std::span<const std::int64_t> batch) {
+      for (const std::int64_t time : batch) {
+        const std::uint64_t leading = (static_cast<std::uint64_t>(time) ^ kSign) >> shift;
+        if (leading / kDigits == prefix) ++counts[leading % kDigits];
       }
-      visit(batch);
+    });
+    times.team.reduce(std::span(counts));
+    std::uint64_t digit = kDigits - 1;
+    for (; later + counts[digit] < wanted; --digit) later += counts[digit];
+    prefix = prefix * kDigits + digit;
+    equal = counts[digit];
+  }
+  if (equal == total) {
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("a split by time needs different timestamps, but the data has {}; set data.columns.time, "
+                            "or choose another data.split.by",
+                            total == 0 ? "none" : "only one"),
+                key);
+  }
+  const bool is_closer_without = later > 0 && wanted - later < later + equal - wanted;
+  return static_cast<std::int64_t>(prefix ^ kSign) + (is_closer_without || later + equal == total ? 1 : 0);
+}
+
+std::int64_t cutoff_for_period(const data::TimeBatches& times, const SplitOptions& split, const char* key) {
+  const auto reject = [key](const std::string& problem) { throw Error(ErrorCode::kBadInput, problem, key); };
+  if (times.total == 0) reject("a split by time needs timestamps, but the data has none; set data.columns.time");
+  const data::TimeScale scale(times.sample(), split.last_seconds, key);
+  if (split.from_seconds && !scale.has_dates())
+    reject("the timestamps are day numbers of an unknown origin; give a duration such as 14d instead of a date");
+
+  const double newest = data::HourlyCounts(times, scale).end().seconds;
+  const double start = split.from_seconds.value_or(std::nextafter(newest - split.last_seconds, HUGE_VAL));
+  double oldest = std::numeric_limits<double>::infinity();
+  std::int64_t first = std::numeric_limits<std::int64_t>::max();
+  times.for_each([&](std::span<const std::int64_t> batch) {
+    for (const std::int64_t time : batch) {
+      const double seconds = data::in_seconds(scale, time);
+      if (seconds < oldest || seconds >= start) [[unlikely]] {
+        oldest = std::min(oldest, seconds);
+        if (seconds >= start) first = std::min(first, time);
+      }
     }
-  };
-  split_from(first_held_out_time({total, for_each}, options, target), raw.times, parts, target);
+  });
+  oldest = times.team.min(oldest);
+  if (oldest >= start || newest < start) {
+    reject(
+        fmt::format("this period would hold out {} of the interactions, which range from {} to {}; choose a cut "
+                    "between these times",
+                    oldest >= start ? "all" : "none", scale.text(oldest), scale.text(newest)));
+  }
+  return times.team.min(first);
 }
 
 }  // namespace
@@ -150,6 +210,8 @@ void keep_training_part(RawRatings& raw, std::span<const Part> parts) {
     if (!raw.values.empty()) visit(raw.values);
     if (!raw.times.empty()) visit(raw.times);
   };
+  if (EntryIndex& first = raw.first_never_held_out; first <= raw.size())
+    first = static_cast<EntryIndex>(std::ranges::count(parts.first(first), Part::kTrain));
   std::size_t kept = 0;
   for (std::size_t begin = 0, end = 0; begin < parts.size(); begin = end) {
     end = end_of_run(parts, begin);
@@ -182,8 +244,9 @@ void for_each_user(const std::vector<Part>& parts, const RawRatings& raw, Thread
   });
 }
 
-EntryIndex ceil_share(double share, EntryIndex count) {
-  return static_cast<EntryIndex>(std::ceil(share * static_cast<double>(count) - kShareSlack));
+std::int64_t first_held_out_time(const data::TimeBatches& times, const SplitOptions& split, Part target) {
+  const char* const key = key_of_split(target);
+  return split.is_period() ? cutoff_for_period(times, split, key) : cutoff_for_fraction(times, split.share, key);
 }
 
 void split_from(std::int64_t first, std::span<const std::int64_t> times, std::span<Part> parts, Part target) {
@@ -192,31 +255,31 @@ void split_from(std::int64_t first, std::span<const std::int64_t> times, std::sp
   }
 }
 
+void require_valid_split(const SplitOptions& split, Part target) {
+  if (!(split.share > 0.0) && !split.is_period())
+    throw Error(ErrorCode::kBadInput, "the fraction must be greater than 0, not " + std::to_string(split.share),
+                key_of_split(target));
+  if (split.share >= 1.0)
+    throw Error(ErrorCode::kBadInput, "a fraction of 1 or more leaves nothing to train on", key_of_split(target));
+}
+
 void split_off(std::vector<Part>& parts, Part target, const RawRatings& raw, const IdHashes& hashes,
                const SplitOptions& options, ThreadPool& pool) {
-  const char* const key = target == Part::kTest ? "data.split" : "data.validation";
-  if (!(options.share > 0.0) && !options.is_period()) {
-    throw Error(ErrorCode::kBadInput, "the fraction must be greater than 0, not " + std::to_string(options.share), key);
-  }
-  if (options.share >= 1.0)
-    throw Error(ErrorCode::kBadInput, "a fraction of 1 or more leaves nothing to train on", key);
   const Draws draws(raw, hashes, options.seed, target);
-  switch (options.by) {
-    case SplitBy::kRandom:
-    case SplitBy::kNewItems:
-    case SplitBy::kNewUsers:
-      split_at_random(parts, target, draws, options, pool);
-      break;
-    case SplitBy::kUser:
-      split_each_user(parts, target, raw, draws, options.share, pool);
-      break;
-    case SplitBy::kLast:
-      split_last(parts, target, raw, draws, options, pool);
-      break;
-    case SplitBy::kTime:
-      split_by_time(parts, target, raw, options);
-      break;
+  if (options.by == SplitBy::kUser) return split_each_user(parts, target, raw, draws, options.share, pool);
+  if (options.by == SplitBy::kLast) return split_last(parts, target, raw, draws, options, pool);
+  split_at_random(parts, target, draws, options, pool);
+}
+
+std::vector<Part> assign_parts(const RawRatings& raw, const SplitOptions& split, Part target, ThreadPool& pool) {
+  require_valid_split(split, target);
+  std::vector<Part> parts(raw.size(), Part::kTrain);
+  if (split.by == SplitBy::kTime) {
+    split_from(first_held_out_time(data::TimeBatches::from_span(raw.times), split, target), raw.times, parts, target);
+  } else {
+    split_off(parts, target, raw, {data::ColumnHashes(raw.users), data::ColumnHashes(raw.items)}, split, pool);
   }
+  return parts;
 }
 
 void drop_by_value(std::vector<Part>& parts, const RawRatings& raw, const DatasetOptions& options,
@@ -258,63 +321,20 @@ EntryIndex ItemAudiences::drop_rare(std::vector<Part>& parts, const RawRatings& 
   return dropped;
 }
 
-std::vector<Part> assign_parts(const RawRatings& raw, const DatasetOptions& options, BuildCounts& counts,
-                               const std::optional<SplitOptions>& test, const std::optional<SplitOptions>& validation,
-                               ThreadPool& pool) {
-  std::vector<Part> parts(raw.size(), Part::kTrain);
-  drop_by_value(parts, raw, options, counts);
-  if (options.min_item_entries > 1) {
-    ItemAudiences audiences(IdRanks::of(raw.items.values, pool));
-    audiences.add(audiences.pairs_of(parts, raw));
-    counts.of_rare_items = audiences.drop_rare(parts, raw, options.min_item_entries);
-  }
-  if (!test && !validation) return parts;
-  const auto draws = [](const std::optional<SplitOptions>& split) { return split && split->by != SplitBy::kTime; };
-  const IdHashes hashes = draws(test) || draws(validation) ? IdHashes(raw) : IdHashes(RawRatings());
-  const auto first = parts.begin() + static_cast<std::ptrdiff_t>(std::min(raw.first_never_held_out, raw.size()));
-  std::replace(first, parts.end(), Part::kTrain, Part::kNeverHeldOut);
-  if (test) split_off(parts, Part::kTest, raw, hashes, *test, pool);
-  if (validation) split_off(parts, Part::kValidation, raw, hashes, *validation, pool);
-  std::replace(first, parts.end(), Part::kNeverHeldOut, Part::kTrain);
-  return parts;
-}
-
-EntryIndex count_not_positive(const std::vector<float>& values, const DatasetOptions& options) {
+EntryIndex count_not_positive(std::span<const float> values, const DatasetOptions& options) {
   if (options.use_values && !options.counts_not_positive) return 0;
   const auto is_meant = [&](float value) { return value <= 0.0F && options.accepts(value); };
   return static_cast<EntryIndex>(std::ranges::count_if(values, is_meant));
 }
 
-Error all_values_dropped(const std::string& what, const DatasetOptions& options) {
-  if (!options.min_value && !options.max_value)
-    return {ErrorCode::kBadInput, what + " have the weight 0; give one of their types a higher weight", "data.events"};
-  if (!options.max_value) return {ErrorCode::kBadInput, what + " are below the minimum value", "data.min_value"};
-  return {ErrorCode::kBadInput,
-          fmt::format("{} are {}above the maximum value", what, options.min_value ? "below the minimum or " : ""),
-          "data.max_value"};
-}
-
-void require_training_part(EntryIndex entries, const BuildCounts& counts, const DatasetOptions& options) {
-  const EntryIndex dropped = counts.below_min_value + counts.above_max_value;
-  if (dropped + counts.merged_duplicates == counts.read) {
-    throw all_values_dropped(fmt::format("all {} interactions", dropped), options);
+void drop_unused_labels(RawRatings& entries, ThreadPool& pool) {
+  for (IdColumn* column : {&entries.users, &entries.items}) {
+    if (!column->is_label) continue;
+    const IdRanks used = IdRanks::of(column->values, pool);
+    for (std::uint32_t& value : column->values) value = used.rank(value);
+    std::vector<std::string> all = std::exchange(column->labels, {});
+    for (const std::uint32_t place : used.ids()) column->labels.push_back(std::move(all[place]));
   }
-  if (counts.of_rare_items > 0 && entries + counts.held_out == 0) {
-    throw Error(ErrorCode::kBadInput, fmt::format("no item has at least {} users", options.min_item_entries),
-                "data.min_count");
-  }
-  if (counts.returned > 0 && entries == 0)
-    throw Error(ErrorCode::kBadInput,
-                "negative weights cancel all interactions; to treat them as dislikes, set model.alpha", "model.values");
-  if (entries == 0) throw Error(ErrorCode::kBadInput, "no interactions are left to train on", "data.split");
-}
-
-void require_held_out_part(EntryIndex entries, Part part) {
-  if (entries > 0) return;
-  const bool is_test = part == Part::kTest;
-  throw Error(ErrorCode::kBadInput,
-              fmt::format("the fraction is so small that the {} set is empty", is_test ? "test" : "validation"),
-              is_test ? "data.split" : "data.validation");
 }
 
 }  // namespace concerto

@@ -88,15 +88,6 @@ void ValueCapping::report(const IdFormatter& id_text, BuildCounts& counts) const
                   options_.outliers, counts);
 }
 
-void cap_values(RawRatings& ratings, const DatasetOptions& options, BuildCounts& counts) {
-  if (!ValueCapping::is_enabled(options)) return;
-  ValueCapping capping(options, ratings.size());
-  capping.survey(ratings.values);
-  if (!capping.detect_outliers()) return;
-  capping.cap(ratings.users.values, ratings.items.values, ratings.values);
-  capping.report(make_id_formatter(ratings), counts);
-}
-
 Outliers find_outliers(const CompressedRows& matrix, const IdMap& users, const IdMap& items, bool are_ratings) {
   const OrdinaryRange range = ordinary_range(matrix.values, are_ratings);
   if (!range.has_outliers) return {};

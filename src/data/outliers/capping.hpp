@@ -69,9 +69,6 @@ class ValueCapping {
   std::uint32_t item_ = 0;
 };
 
-/// Runs all steps of `ValueCapping` on data in memory.
-void cap_values(RawRatings& ratings, const DatasetOptions& options, BuildCounts& counts);
-
 /// Finds the outliers of a matrix without changing it.
 [[nodiscard]] Outliers find_outliers(const CompressedRows& matrix, const IdMap& users, const IdMap& items,
                                      bool are_ratings);

@@ -154,6 +154,7 @@ void Writer::write_training(const Dataset& train) {
 void Writer::write_held_out(const std::string& name, const HeldOut& whole) {
   held_out_writer(name).known.append(0, whole.known.view());
   held_out_writer(name).append_unknown(whole);
+  held_out_writer(name).unknown_users = whole.unknown_users;
 }
 
 ChecksumWriter& Writer::file(const std::string& name) {
@@ -170,7 +171,6 @@ HeldOutWriter& Writer::held_out_writer(const std::string& name) {
 
 void HeldOutWriter::append_unknown(const HeldOut& piece) {
   unknown.append(0, std::as_bytes(std::span(piece.unknown)));
-  unknown_users += piece.unknown_users;
   RecordEncoder ids;
   for (const NamedEntry& entry : piece.named_unknown) ids(entry.user, entry.item);
   if (!piece.named_unknown.empty()) names.append(0, std::move(ids).bytes());

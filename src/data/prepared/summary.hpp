@@ -1,6 +1,5 @@
-// Statistics of the training data, on which its sanity checks are based. Both the in-memory and the on-disk builder
-// collect them, and a prepared directory stores them, so the checks give the same warnings whether or not the
-// interactions are in memory.
+// Statistics of the training data, on which its sanity checks are based. The builder collects them, and a
+// prepared directory stores them, so the checks give the same warnings whether or not the interactions are in memory.
 #pragma once
 
 #include <span>
@@ -9,8 +8,26 @@
 #include <vector>
 
 #include "base/team.hpp"
+#include "data/dataset.hpp"
 #include "data/pair_sample.hpp"
-#include "data/spill/spill.hpp"
+
+namespace concerto {
+
+/// Statistics of a test set, collected while it is built.
+struct PreparedTestFacts {
+  EntryIndex entries = 0;
+  EntryIndex known = 0;     ///< Interactions whose user and item both occur in the training data.
+  EntryIndex dislikes = 0;  ///< The interactions counted in `known` whose value is 0 or less.
+  /// The pairs counted in `known` that are also in the training set. Not counted if the test set was split from the
+  /// training input.
+  EntryIndex trained = 0;
+  IdMatch user_ids;  ///< `user_ids`, `item_ids` and `not_positive` have the same meaning as in `HeldOut`.
+  IdMatch item_ids;
+  EntryIndex not_positive = 0;
+  EntryIndex merged = 0;  ///< The number of duplicates that were merged in a separate test file.
+};
+
+}  // namespace concerto
 
 namespace concerto::prepared {
 

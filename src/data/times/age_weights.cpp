@@ -9,15 +9,15 @@ namespace {
 
 /// Returns the limits for treating late timestamps as outliers. The history of a single user needs many more lines,
 /// because one user may well return after a long time.
-LateLineLimits late_time_limits(const RawRatings& histories) {
-  const std::vector<std::uint32_t>& users = histories.users.values;
+LateLineLimits late_time_limits(std::span<const std::uint32_t> users) {
   return {.least_lines = std::ranges::adjacent_find(users, std::ranges::not_equal_to()) != users.end() ? 10U : 1000U};
 }
 
 }  // namespace
 
-AgeWeights AgeWeights::for_histories(const RawRatings& histories, double half_life_seconds) {
-  return {TimeBatches::from_span(histories.times), half_life_seconds, late_time_limits(histories)};
+AgeWeights AgeWeights::for_histories(std::span<const std::uint32_t> users, std::span<const std::int64_t> times,
+                                     double half_life_seconds) {
+  return {TimeBatches::from_span(times), half_life_seconds, late_time_limits(users)};
 }
 
 AgeWeights::AgeWeights(const TimeBatches& times, double half_life_seconds, const LateLineLimits& late)
@@ -37,9 +37,10 @@ void AgeWeights::apply(std::span<const std::int64_t> times, std::vector<float>& 
 Outliers weigh_histories_by_age(const RawRatings& histories, double half_life_seconds, std::vector<float>& values,
                                 bool keeps_marks) {
   if (histories.times.empty()) return {};
-  AgeWeights::for_histories(histories, half_life_seconds).apply(histories.times, values, keeps_marks);
+  AgeWeights::for_histories(histories.users.values, histories.times, half_life_seconds)
+      .apply(histories.times, values, keeps_marks);
   std::vector<std::int64_t> times = histories.times;
-  return cap_late_times(histories, times, late_time_limits(histories));
+  return cap_late_times(histories, times, late_time_limits(histories.users.values));
 }
 
 }  // namespace concerto::data

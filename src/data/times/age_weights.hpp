@@ -17,8 +17,9 @@ class AgeWeights {
   /// `times` must not be empty. Throws the errors of `TimeScale`, for example if the times are small numbers in an
   /// unknown unit on which the half-life would have no effect.
   AgeWeights(const TimeBatches& times, double half_life_seconds, const LateLineLimits& late = {});
-  /// Returns the weights for the histories of fold-in users. The histories must have timestamps.
-  [[nodiscard]] static AgeWeights for_histories(const RawRatings& histories, double half_life_seconds);
+  /// Returns the weights for the histories of fold-in users, given the user and the timestamp of each line.
+  [[nodiscard]] static AgeWeights for_histories(std::span<const std::uint32_t> users,
+                                                std::span<const std::int64_t> times, double half_life_seconds);
 
   /// Multiplies `values` by the weights, or fills them with the weights if they are empty. If `keeps_marks` is set,
   /// each value keeps its `EventWeights::is_shown` bit.

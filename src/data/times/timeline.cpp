@@ -9,7 +9,7 @@
 #include <utility>
 
 #include "base/system/large_array.hpp"
-#include "data/build/held_out.hpp"
+#include "data/build/row_ids.hpp"
 #include "data/times/time_batches.hpp"
 
 namespace concerto::data {
@@ -169,8 +169,8 @@ void update_latest_time(const CompressedRows& by_user, RowIndex user, RowIndex i
 
 std::vector<DatedPair> dated_pairs(const RawRatings& raw, const IdMap& users, const IdMap& items,
                                    const DatasetOptions& rules, double undated, ThreadPool& pool) {
-  const RowLookup user_rows = look_up(raw.users, users, pool);
-  const RowLookup item_rows = look_up(raw.items, items, pool);
+  const RowLookup user_rows = builder::look_up(raw.users, users, pool);
+  const RowLookup item_rows = builder::look_up(raw.items, items, pool);
   const std::vector<double> seconds = times_to_seconds(raw.times);
   std::vector<DatedPair> pairs;
   for (std::size_t k = 0; k < raw.size(); ++k) {

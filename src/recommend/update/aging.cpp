@@ -191,7 +191,7 @@ DecayFactors compute_decay_factors(const Model& old, const UpdateData& data, dou
   if (half_life == 0.0) return {};
   const auto newest_of = [&](const RawRatings& raw, const std::string& name) -> std::optional<double> {
     if (!std::ranges::all_of(raw.times, data::is_missing_time))
-      return std::min(data::AgeWeights::for_histories(raw, half_life).newest(), end);
+      return std::min(data::AgeWeights::for_histories(raw.users.values, raw.times, half_life).newest(), end);
     log.warn(name +
              ": there are no timestamps, so these interactions count as the newest ones; add a time column for "
              "model.half_life");

@@ -56,7 +56,7 @@ bool repeats_whole_history(const Model& model, const UpdateData& data, ThreadPoo
 
 std::string digest_of_input(const RawRatings& lines) {
   if (std::ranges::all_of(lines.times, data::is_missing_time)) return {};
-  const IdHashes hashes(lines);
+  const IdHashes hashes{data::ColumnHashes(lines.users), data::ColumnHashes(lines.items)};
   std::uint64_t sum = 0;
   for (std::size_t k = 0; k < lines.size(); ++k) {
     const std::uint64_t pair =

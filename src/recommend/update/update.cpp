@@ -22,7 +22,7 @@
 #include "config/parsing/gpu_name.hpp"
 #include "config/parsing/period.hpp"
 #include "data/build/repeats.hpp"
-#include "data/build/split.hpp"
+#include "data/build/selection.hpp"
 #include "data/extended_ids.hpp"
 #include "data/outliers/extremes.hpp"
 #include "data/outliers/saturation.hpp"
@@ -61,27 +61,24 @@ RawRatings without_held_out(RawRatings history, const Model& model, ThreadPool& 
     settings.validation_share = stored.validation_share;
     if (config::parse_period(stored.validation_file)) settings.validation_period = stored.validation_file;
   }
-  const auto [test, validation] = held_out_splits(settings);
-  if (!test && !validation) return history;
+  const Splits splits = held_out_splits(settings);
+  if (!splits.test && !splits.validation) return history;
 
   DatasetOptions rules = history_rules(model, history);
   rules.min_item_entries = stored.min_count;
-  BuildCounts counts;
-  std::vector<Part> parts;
+  RawRatings part = history;
   try {
     (void)data::cap_late_times(history, history.times);
-    parts = assign_parts(history, rules, counts, test, validation, pool);
+    part = builder::training_lines(std::move(part), rules, splits, pool);
   } catch (const Error&) {
     return history;  // The history has no timestamps, or lacks the held-out period.
   }
-  RawRatings part = history;
-  keep_training_part(part, parts);
   const auto trained = static_cast<double>(model.trained.entries.value_or(0));
   const auto misfit = [&](const RawRatings& raw) {
     const HeldOut pairs = build_held_out(raw, model.user_ids, model.item_ids, rules, pool);
     return std::fabs(static_cast<double>(pairs.known.columns.size()) - trained);
   };
-  return part.size() > 0 && misfit(part) < misfit(history) ? std::move(part) : std::move(history);
+  return misfit(part) < misfit(history) ? std::move(part) : std::move(history);
 }
 
 void require_updatable(const Model& model, const UpdateData& data, ThreadPool& pool) {

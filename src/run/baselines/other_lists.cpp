@@ -6,7 +6,8 @@
 
 #include <fmt/format.h>
 
-#include "data/build/held_out.hpp"
+#include "data/build/grouping.hpp"
+#include "data/build/row_ids.hpp"
 #include "data/extended_ids.hpp"
 #include "load/user_items.hpp"
 #include "table/layout/header.hpp"
@@ -37,8 +38,8 @@ bool has_ranks(const CompressedRows& lists) {
 
 CompressedMatrix ordered_lists(const RawRatings& raw, const IdMap& users, const IdMap& items, ThreadPool& pool,
                                const Log& log) {
-  const RowLookup user_rows = look_up(raw.users, users, pool);
-  const RowLookup item_rows = look_up(raw.items, items, pool);
+  const RowLookup user_rows = builder::look_up(raw.users, users, pool);
+  const RowLookup item_rows = builder::look_up(raw.items, items, pool);
   RowEntries entries;
   for (std::size_t k = 0; k < raw.size(); ++k) {
     const RowIndex user = user_rows.row(raw.users.values[k]);

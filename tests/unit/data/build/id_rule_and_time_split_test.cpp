@@ -7,7 +7,7 @@
 
 #include "base/random/rng.hpp"
 #include "data/build/split.hpp"
-#include "data/build/time_cut.hpp"
+#include "data/build/split.hpp"
 #include "data/dataset.hpp"
 
 namespace concerto::test {

@@ -1,0 +1,678 @@
+// The second half of the builder, and the order of all its steps.
+//
+// The ids are replaced by rows, and the interactions are distributed to buckets of user rows. Each bucket is sorted,
+// has its duplicates merged, and is written. Its interactions then go to buckets of item rows, where they arrive
+// already sorted by user. With several workers, each receives the interactions of its own rows and writes them as one
+// part of the directory.
+#include "data/build/builder.hpp"
+
+#include <algorithm>
+#include <array>
+#include <limits>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+
+#include "base/check.hpp"
+#include "base/system/pages.hpp"
+#include "data/build/repeats.hpp"
+#include "data/build/row_sets.hpp"
+#include "data/build/selection.hpp"
+#include "data/pair_sample.hpp"
+#include "data/prepared/part_joining.hpp"
+#include "data/prepared/stored_lines.hpp"
+#include "table/text/times.hpp"
+
+namespace concerto::builder {
+namespace {
+
+/// Stores the lines as they were read, and notes in `results` whether some lack a time or a value.
+void store_source(const Lines& file, prepared::LinesWriter out, prepared::BuildResults& results) {
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    out.begin_labels(file.column(side), file.labels(side).size());
+    file.labels(side).for_each([&out](std::uint32_t, std::string_view label) { out.add_label(label); });
+  }
+  const EntryColumns& entries = file.entries;
+  const auto write = [&]<class T>(const Column<T>& column, const auto& is_missing) {
+    bool lacks_some = false;
+    out.begin_array(column.exists() ? entries.size : 0);
+    column.for_each([&](std::span<const T> numbers) {
+      out.add_numbers(numbers);
+      lacks_some = lacks_some || std::ranges::any_of(numbers, is_missing);
+    });
+    return lacks_some;
+  };
+  for (const Side side : {Side::kUsers, Side::kItems}) write(entries.ids(side), [](std::uint32_t) { return false; });
+  results.has_missing_values = write(entries.values, [](float value) { return value == prepared::kMissingValue; });
+  results.has_undated_lines = write(entries.times, data::is_missing_time);
+}
+
+PairSample sample_of_batch(std::span<const std::uint32_t> users, std::span<const std::uint32_t> items,
+                           const IdHashes& hashes) {
+  PairSample sample;
+  std::uint64_t limit = std::numeric_limits<std::uint64_t>::max();
+  for (std::size_t k = 0; k < users.size(); ++k) {
+    const std::uint64_t hash = data::hash_of_pair(hashes.users(users[k]), hashes.items(items[k]));
+    if (hash > limit) continue;
+    sample.lowest.push_back(hash);
+    if (sample.lowest.size() < 2 * PairSample::kMost) continue;
+    sample = sample_of_all(std::span(&sample, 1));
+    if (sample.lowest.size() == PairSample::kMost) limit = sample.lowest.back();
+  }
+  return sample;
+}
+
+/// Loads only the labels that `column` uses, and renumbers its values to match.
+void attach_labels(IdColumn& column, const LabelColumn& labels, ThreadPool& pool) {
+  if (!column.is_label || column.values.empty()) return;
+  const IdRanks used = IdRanks::of(column.values, pool);
+  for (std::uint32_t& value : column.values) value = used.rank(value);
+  column.labels.clear();
+  labels.for_each([&](std::uint32_t position, std::string_view label) {
+    if (used.rank(position) != kNoRow) column.labels.emplace_back(label);
+  });
+}
+
+/// Sorts entries that have neither values nor times, and keeps one of each pair.
+void sort_distinct_pairs(RawRatings& pairs) {
+  std::vector<std::pair<std::uint32_t, std::uint32_t>> both(pairs.size());
+  for (std::size_t i = 0; i < both.size(); ++i) both[i] = {pairs.users.values[i], pairs.items.values[i]};
+  sort_distinct(both);
+  pairs.users.values = std::vector<std::uint32_t>(both.size());
+  pairs.items.values = std::vector<std::uint32_t>(both.size());
+  for (std::size_t i = 0; i < both.size(); ++i) std::tie(pairs.users.values[i], pairs.items.values[i]) = both[i];
+}
+
+/// Returns the distinct user-item pairs of all workers with their ids. The result is empty on a worker that passes
+/// false for `wants_them`.
+RawRatings collect_pairs(EntryColumns entries, const Lines& file, bool wants_them, const Workspace& space) {
+  const data::Team& team = space.team();
+  RawRatings pairs;
+  pairs.users = file.metadata.users;
+  pairs.items = file.metadata.items;
+  pairs.users.values = entries.users.take(0, entries.size);
+  pairs.items.values = entries.items.take(0, entries.size);
+  sort_distinct_pairs(pairs);
+  attach_labels(pairs.users, file.user_labels, space.pool());
+  const auto labels_before = static_cast<std::uint32_t>(team.sum_before(pairs.users.labels.size()));
+  for (std::uint32_t& user : pairs.users.values) user += labels_before;
+
+  data::Message own;
+  append_fields(own, std::exchange(pairs.users.values, {}), std::exchange(pairs.items.values, {}));
+  for (const std::string& label : std::exchange(pairs.users.labels, {})) append_fields(own, label);
+  std::vector<data::Message> messages;
+  for (const int wants : team.gather(wants_them ? 1 : 0)) messages.push_back(wants != 0 ? own : data::Message());
+  for (const data::Message& message : team.exchange(std::move(messages))) {
+    if (message.empty()) continue;
+    RecordDecoder reader(message);
+    for (IdColumn* column : {&pairs.users, &pairs.items}) {
+      std::vector<std::uint32_t> more;
+      reader.read_trusted(more);
+      column->values.insert(column->values.end(), more.begin(), more.end());
+    }
+    while (!reader.is_at_end()) reader.read_trusted(pairs.users.labels.emplace_back());
+  }
+  attach_labels(pairs.items, file.item_labels, space.pool());
+  return pairs;
+}
+
+/// Returns the pairs of `entries` that count as seen, which are those without the mark of a shown event.
+EntryColumns seen_pairs(const EntryColumns& entries, bool has_marks, const Workspace& space) {
+  EntryColumns pairs(space);
+  space.for_each_batch(entries.size, [&](EntryIndex begin, EntryIndex end) {
+    RawRatings batch = as_ratings({entries.users.read(begin, end), entries.items.read(begin, end), {}, {}});
+    if (has_marks && entries.values.exists()) {
+      std::vector<Part> parts;
+      for (const float value : entries.values.read(begin, end))
+        parts.push_back(EventWeights::is_shown(value) ? Part::kForgotten : Part::kTrain);
+      keep_training_part(batch, parts);
+    }
+    pairs.append(take_triples(batch));
+  });
+  return pairs;
+}
+
+/// Leaves out the entries whose pair `train` has too (rows sorted by column in both); returns how many. With
+/// `keeps_shown`, a pair stays if its training value has the mark of EventWeights::is_shown.
+EntryIndex drop_known_pairs(CompressedMatrix& known, const CompressedRows& train, bool keeps_shown) {
+  EntryIndex kept = 0;
+  EntryIndex begin = 0;
+  for (RowIndex row = 0; row < known.rows; ++row) {
+    const EntryIndex end = known.offsets[row + 1];
+    const std::span<const RowIndex> trained = train.row_columns(row);
+    for (EntryIndex e = begin; e < end; ++e) {
+      const auto found = std::ranges::lower_bound(trained, known.columns[e]);
+      const EntryIndex entry = train.offsets[row] + static_cast<EntryIndex>(found - trained.begin());
+      const bool is_trained = found != trained.end() && *found == known.columns[e];
+      if (is_trained && !(keeps_shown && EventWeights::is_shown(train.value(entry)))) continue;
+      known.columns[kept] = known.columns[e];
+      if (!known.values.empty()) known.values[kept] = known.values[e];
+      ++kept;
+    }
+    begin = end;
+    known.offsets[row + 1] = kept;
+  }
+  const EntryIndex dropped = known.columns.size() - kept;
+  known.columns.resize(kept);
+  if (!known.values.empty()) known.values.resize(kept);
+  return dropped;
+}
+
+/// Throws Error{kBadInput} if such pairs are refused as duplicates, or nothing is `left` of the set that `key` asks
+/// for.
+void check_dropped_pairs(EntryIndex dropped, EntryIndex left, Duplicates duplicates, const char* key) {
+  if (dropped > 0 && duplicates == Duplicates::kError) {
+    throw Error(
+        ErrorCode::kBadInput,
+        fmt::format("{} user-item pairs occur more than once: in both the training set and the held-out set", dropped),
+        "data.duplicates");
+  }
+  if (dropped > 0 && left == 0) {
+    throw Error(ErrorCode::kBadInput, "every held-out user-item pair is also in the training set", key);
+  }
+}
+
+MergeRule merge_rule(const DatasetOptions& options) {
+  return {.duplicates = options.duplicates, .use_values = options.use_values, .keeps_marks = options.shows_events()};
+}
+
+/// Returns the rule for the training set, whose values may be weights of age.
+MergeRule rule_of_training(const DatasetOptions& options, bool keeps_places) {
+  MergeRule rule = merge_rule(options);
+  rule.keeps_merged = options.keep_times && options.keeps_merged;
+  rule.keeps_places = options.keep_times && keeps_places;
+  rule.by_time = options.by_time || options.duplicates != Duplicates::kLast || !options.use_values;
+  if (options.half_life_seconds > 0.0) {
+    rule.use_values = true;
+    if (!options.use_values && rule.duplicates == Duplicates::kSum) rule.duplicates = Duplicates::kLast;
+  }
+  return rule;
+}
+
+/// Selects the interactions of a held-out file for `set`. Those without rows go to `files`, unless that is null.
+void add_file(RowSet& set, Lines& file, const FoundIds& users, const FoundIds& items, const DatasetOptions& options,
+              prepared::HeldOutWriter* files, const Workspace& space) {
+  Selection selected = select_held_out(file, options, space);
+  set.rule.use_values = set.rule.use_values || selected.reference_time;
+  set.result.user_ids = users.match;
+  set.result.item_ids = items.match;
+  set.result.not_positive = selected.counts.not_positive;
+  if (space.team().index() == 0) set.result.merged = selected.counts.merged_duplicates;
+  const FileRows rows{&file, &users.lookup, &items.lookup};
+  set.add_unknown(set.add(std::move(selected.kept), rows, space), rows, options.names_unknown, files, space);
+}
+
+/// Takes the selected interactions through the remaining steps.
+class Assembly {
+ public:
+  /// `writer` is null if the result stays in memory. All arguments must outlive this object.
+  Assembly(Inputs& inputs, Selection& selection, const DatasetOptions& options, prepared::Writer* writer, bool is_home,
+           Built& result, const Workspace& space)
+      : space_(space),
+        team_(space.team()),
+        options_(options),
+        writer_(writer),
+        is_home_(is_home),
+        result_(result),
+        inputs_(inputs),
+        selection_(selection),
+        users_(Side::kUsers, inputs.training, selection.kept, options, space),
+        items_(Side::kItems, inputs.training, selection.kept, options, space),
+        sorter_(users_.size(), items_.size(), row_text_, space),
+        merged_(space) {
+    result.counts = selection.counts;
+    result.reference_time = selection.reference_time;
+  }
+
+  void add_training_set() {
+    // The places record the input order of each user's interactions. They are needed only to build the data again from
+    // a directory, which a job never does with the one that it wrote.
+    const bool keeps_places = options_.keeps_places && team_.size() == 1;
+    EntryColumns& train = sets_.emplace_back("", rule_of_training(options_, keeps_places), space_).known;
+    train = std::move(selection_.kept);
+    replace_ids_with_rows(train);
+    if (options_.keep_times) result_.summary.set_latest_time(times_of(train, team_).sample());
+    if (options_.names_unknown) note_filtered_items();
+    if (!transposes_) {
+      item_counts_ = KeyCounts(items_.size());
+      item_counts_.count(train, Side::kItems, IdRanks::all_below(items_.size()), 0, space_);
+      item_counts_.merge_across_team(team_);
+    }
+    const auto work_of = [this](RowRange chunk) {
+      EntryIndex sum = chunk.size();
+      for (RowIndex item = chunk.begin; !transposes_ && item < chunk.end; ++item) sum += item_counts_[item];
+      return sum;
+    };
+    const RowOwners& item_owners = item_owners_.emplace(Side::kItems, items_.size(), work_of, space_);
+    if (writer_ == nullptr) return;
+    writer_->set_rows(sorter_.owners().row_layout(), item_owners.row_layout());
+    for (std::size_t section = 0; section < RowIds::kSections; ++section) {
+      const std::string name = team_.size() == 1 ? "users.ids" : prepared::kUserIdSection + std::to_string(section);
+      users_.write_section(section, writer_->sink(name));
+      if (is_home_) items_.write_section(section, writer_->sink("items.ids"));
+    }
+  }
+
+  void add_other_sets() {
+    std::optional<Lines>& validation = inputs_.validation;
+    const FoundIds users = validation ? users_.look_up(*validation) : FoundIds();
+    const FoundIds items = validation ? items_.look_up(*validation) : FoundIds();
+    if (options_.keep_left_out) add_left_out_pairs({validation ? &*validation : nullptr, &users.lookup, &items.lookup});
+    selection_.dropped.clear();
+    if (validation) add_held_out_file(prepared::kValidationPart, *validation, users, items);
+    if (std::optional<Lines>& test = inputs_.test) {
+      const FoundIds test_users = users_.look_up(*test);
+      add_held_out_file(prepared::kTestPart, *test, test_users, items_.look_up(*test));
+    } else if (inputs_.make_test) {
+      add_made_test();
+    } else {
+      add_split(prepared::kTestPart, "data.split", std::move(selection_.test));
+    }
+    add_split(prepared::kValidationPart, "data.validation", std::move(selection_.validation));
+  }
+
+  /// Sorts, merges and writes all sets. Returns false if it stopped at a repeated pair.
+  [[nodiscard]] bool sort(bool stops_at_repeat) {
+    const RowRange own = item_owners_.value().own_rows();
+    std::optional<Buckets> items;
+    if (space_.is_spilling()) items.emplace(item_counts_, own, space_);
+    EntryColumns for_items(space_);
+    if (!sort_users(team_.size() == 1 && items ? &*items : nullptr, for_items, stops_at_repeat)) return false;
+    if (writer_ != nullptr) {
+      const EntryIndex before = team_.sum_before(writer_->by_user().entries());
+      merged_.for_each(
+          [&](std::span<const MergedEntry> merged) { writer_->by_user().append_duplicates(merged, before); });
+    }
+    complete_results();
+    if (transposes_) {
+      transpose_all();
+      return true;
+    }
+    item_owners_->send(for_items);
+    if (items) {
+      items->add_all(for_items, Side::kItems, IdRanks::all_below(own.size()), own.begin);
+      for_items.clear();
+    } else {
+      items.emplace(std::move(for_items), own.size(), space_);
+    }
+    write_items(*items, own.begin);
+    return true;
+  }
+
+ private:
+  [[nodiscard]] FileRows training_rows() const { return {&inputs_.training, &users_.lookup(), &items_.lookup()}; }
+  [[nodiscard]] prepared::HeldOutWriter* files_of(const RowSet& set) const {
+    return writer_ != nullptr ? &writer_->held_out_writer(set.name) : nullptr;
+  }
+
+  /// This is the last step at which a worker has both the interactions and their ids, so it also samples the pairs for
+  /// a directory.
+  void replace_ids_with_rows(EntryColumns& entries) {
+    std::optional<IdHashes> hashes;
+    if (writer_ != nullptr)
+      hashes.emplace(inputs_.training.hashes(Side::kUsers), inputs_.training.hashes(Side::kItems));
+    PairSample own;
+    space_.run_batches_ordered(entries.size, [&](EntryIndex begin, EntryIndex end, ThreadPool& pool) {
+      Triples batch{entries.users.take(begin, end), entries.items.take(begin, end), {}, {}};
+      PairSample sample = hashes ? sample_of_batch(batch.users, batch.items, *hashes) : PairSample();
+      replace_by_rows(batch.users, users_.lookup(), pool);
+      replace_by_rows(batch.items, items_.lookup(), pool);
+      entries.put(begin, std::move(batch));
+      return [&own, sample = std::move(sample)] {
+        own = sample_of_all(std::array{own, sample});
+        return true;
+      };
+    });
+    std::vector<PairSample> all;
+    for (std::vector<std::uint64_t>& lowest : team_.gather(own.lowest)) all.push_back({std::move(lowest)});
+    result_.pairs = sample_of_all(all);
+  }
+
+  void note_filtered_items() {
+    std::vector<std::string>& ids = result_.counts.filtered_items;
+    for (const std::uint32_t id : distinct_ids(selection_.dropped, Side::kItems, space_, team_)) {
+      if (!items_.is_used(id)) ids.push_back(inputs_.training.id_text(Side::kItems, id));
+    }
+    std::ranges::sort(ids);
+  }
+
+  /// Collects the pairs that were dropped or held out from training but still count as items that the user has seen.
+  /// These may include all lines of a separate validation file. `validation.file` is null if there is no such file.
+  void add_left_out_pairs(const FileRows& validation) {
+    constexpr std::uint64_t kBytesOfPair = 50;
+    RowSet set(prepared::kLeftOutPart, {.use_values = false}, space_);
+    set.drops_trained = options_.keeps_repeats && !options_.hides_rejected();
+    std::vector<std::pair<EntryColumns, const Lines*>> unknown;
+    EntryIndex count = 0;
+    const auto add = [&](const EntryColumns& entries, const FileRows& rows) {
+      EntryColumns others = set.add(seen_pairs(entries, options_.shows_events(), space_), rows, space_);
+      count += others.size;
+      if (unknown.empty() || unknown.back().second != rows.file) unknown.emplace_back(EntryColumns(space_), rows.file);
+      unknown.back().first.append(std::move(others), space_);
+    };
+    add(selection_.dropped, training_rows());
+    if (!options_.keeps_repeats) {
+      add(selection_.test, training_rows());
+      add(selection_.validation, training_rows());
+      if (validation.file != nullptr) add(validation.file->entries, validation);
+    }
+    result_.lacks_unknown_left_out = !space_.fits_in_memory(kBytesOfPair * team_.sum(count));
+    if (result_.lacks_unknown_left_out) unknown.clear();
+    RawRatings pairs;
+    for (auto& [entries, file] : unknown) {
+      RawRatings more = collect_pairs(std::move(entries), *file, is_home_, space_);
+      if (pairs.size() == 0) std::swap(pairs, more);
+      if (more.size() > 0) append(pairs, std::move(more));
+    }
+    if (writer_ == nullptr) {
+      result_.unknown_left_out = std::move(pairs);
+    } else if (pairs.size() > 0) {
+      prepared::write_lines(pairs, writer_->file(prepared::kLeftOutLines));
+    }
+    // Even a worker without rows must create the files.
+    if (team_.any(set.known.size > 0)) (void)files_of(sets_.emplace_back(std::move(set)));
+  }
+
+  void add_held_out_file(const char* name, Lines& file, const FoundIds& users, const FoundIds& items) {
+    DatasetOptions options = options_;
+    options.half_life_seconds = 0.0;
+    if (!team_.any(file.entries.values.exists())) options.accept_all_values();
+    RowSet& set = sets_.emplace_back(name, merge_rule(options_), space_);
+    add_file(set, file, users, items, options, files_of(set), space_);
+  }
+
+  void add_made_test() {
+    const IdMap users = users_.id_map_with_use();
+    HeldOut made = inputs_.make_test(users, items_.id_map_with_use());
+    RowSet& set = sets_.emplace_back(prepared::kTestPart, MergeRule{.duplicates = Duplicates::kKeep}, space_);
+    prepared::HeldOutWriter* const files = files_of(set);
+    set.unknown = made.unknown.size();
+    CompressedMatrix known = std::exchange(made.known, {});
+    if (team_.index() > 0) made.merged = made.unknown_users = 0;
+    if (team_.index() == 0) set.known.append(entries_of(std::move(known), 0));
+    if (team_.index() == 0 && files != nullptr) {
+      files->append_unknown(made);
+      files->unknown_users = made.unknown_users;
+    }
+    set.result = std::move(made);
+  }
+
+  void add_split(const char* name, const char* key, EntryColumns entries) {
+    if (!team_.any(entries.size > 0)) return;
+    RowSet& set = sets_.emplace_back(name, merge_rule(options_), space_);
+    set.key = key;
+    set.drops_trained = options_.duplicates != Duplicates::kKeep && !options_.keeps_repeats;
+    const FileRows rows = training_rows();
+    set.add_unknown(set.add(std::move(entries), rows, space_), rows, options_.names_unknown, files_of(set), space_);
+  }
+
+  /// Merges a bucket of a set beside the training set, whose rows of the same users are `train`.
+  [[nodiscard]] Workspace::OrderedStep merge_beside(RowSet& set, std::size_t bucket, const CompressedRows& train,
+                                                    ThreadPool& pool) {
+    CompressedMatrix rows = sorter_.merge(set, bucket, pool).matrix;
+    const EntryIndex merged = set.buckets->entries(bucket) - rows.columns.size();
+    const EntryIndex dropped =
+        set.drops_trained ? drop_known_pairs(rows, train, set.key != nullptr && options_.shows_events()) : 0;
+    PreparedTestFacts facts;
+    if (set.name != prepared::kLeftOutPart)
+      prepared::count_held_out(rows.view(), set.key == nullptr ? &train : nullptr, facts);
+    return [=, this, &set, rows = std::move(rows)]() mutable {
+      for (const auto count : kTestCounts) set.facts.*count += facts.*count;
+      set.result.merged += merged;
+      set.dropped += dropped;
+      if (writer_ == nullptr) {
+        set.keep(std::move(rows));
+      } else {
+        files_of(set)->known.append(set.buckets->keys(bucket).begin, rows.view());
+      }
+      return true;
+    };
+  }
+
+  /// Adds the next users of the training set to the summary and to the directory. `first` is counted from this worker's
+  /// first row.
+  void add_users(RowIndex first, GroupedEntries& users) {
+    result_.summary.add(sorter_.owners().own_rows().begin + first, users.matrix.view());
+    if (team_.size() > 1) {
+      const std::size_t wanted = prepared::TrainingSummary::kSampledValues - first_values_.size();
+      std::copy_n(users.matrix.values.begin(), std::min(wanted, users.matrix.values.size()),
+                  std::back_inserter(first_values_));
+      std::vector<MergedEntry> merged = std::exchange(users.times.merged, {});
+      for (MergedEntry& one : merged) one.entry += writer_->by_user().entries();
+      merged_.write(std::exchange(merged_count_, merged_count_ + merged.size()), merged);
+    }
+    if (writer_ != nullptr) writer_->by_user().append(first, users.matrix.view(), users.times);
+  }
+
+  [[nodiscard]] bool has_found_repeats() const {
+    return found_duplicate_pairs(result_.counts) || std::ranges::any_of(sets_, [this](const RowSet& set) {
+             return (&set == &sets_.front() || set.key != nullptr) && set.result.merged + set.dropped > 0;
+           });
+  }
+
+  /// Passes the training interactions on to `items`, or to `for_items` if that is null, unless they are to be
+  /// transposed.
+  [[nodiscard]] bool sort_users(Buckets* items, EntryColumns& for_items, bool stops_at_repeat) {
+    std::optional<data::PairWeightCapping>& saturation = selection_.saturation;
+    sorter_.group(sets_, saturation ? &*saturation : nullptr);
+    if (saturation && !saturation->detect_extremes()) saturation.reset();
+    RowSet& train = sets_.front();
+    data::PairWeightCapping::CappedSums saturated;
+    sorter_.for_each_bucket(train, [&](std::size_t bucket, ThreadPool& pool) {
+      GroupedEntries merged = sorter_.merge(train, bucket, pool);
+      if (!options_.keep_times) merged.times = {};
+      if (sets_.size() > 1) merged.spare = {};  // The other sets are built in its room.
+      const RowIndex first = train.buckets->keys(bucket).begin;
+      const RowIndex first_row = sorter_.owners().own_rows().begin + first;
+      data::PairWeightCapping::CappedSums capped;
+      if (saturation) capped = saturation->cap(merged.matrix.view(), merged.matrix.values, first_row);
+      std::vector<Workspace::OrderedStep> others;
+      for (RowSet& set : std::span(sets_).subspan(1))
+        others.push_back(merge_beside(set, bucket, merged.matrix.view(), pool));
+      BucketedEntries dealt;
+      if (!transposes_) dealt.entries = entries_of(merged.matrix, first_row);
+      if (items != nullptr) dealt = items->sort_by_bucket(dealt.entries, dealt.entries.items);
+      return [&, bucket, first, capped, merged = std::move(merged), others = std::move(others),
+              dealt = std::move(dealt)]() mutable {
+        train.result.merged += train.buckets->entries(bucket) - merged.matrix.columns.size();
+        saturated.add(capped);
+        for (const Workspace::OrderedStep& finish_other : others) finish_other();
+        if (stops_at_repeat && has_found_repeats()) return false;
+        add_users(first, merged);
+        items != nullptr ? items->add(dealt) : for_items.append(std::move(dealt.entries));
+        if (transposes_) by_user_ = std::move(merged);
+        return true;
+      };
+    });
+    if (stops_at_repeat && team_.any(has_found_repeats())) return false;
+    if (saturation) saturation->report(saturated, row_text_, result_.counts);
+    return true;
+  }
+
+  /// Combines the counts of all workers, and moves what is known of each set to the result.
+  void complete_results() {
+    BuildCounts& counts = result_.counts;
+    counts.merged_duplicates += team_.sum(sets_.front().result.merged);
+    prepared::TrainingSummary& summary = result_.summary;
+    if (team_.size() > 1) summary.merge_across_team(first_values_, team_);
+    summary.items = items_.used();
+    if (summary.has_dominant_user()) summary.busiest_user = users_.text(summary.busiest_row);
+    for (RowSet& set : std::span(sets_).subspan(1)) {
+      HeldOut& held_out = set.result;
+      if (set.name == prepared::kLeftOutPart) {
+        if (writer_ == nullptr) result_.left_out = std::move(held_out);
+        continue;
+      }
+      PreparedTestFacts& facts = set.facts;
+      for (const auto count : kTestCounts) facts.*count = team_.sum(facts.*count);
+      facts.entries = facts.known + set.unknown;
+      facts.user_ids = held_out.user_ids;
+      facts.item_ids = held_out.item_ids;
+      facts.not_positive = held_out.not_positive;
+      (set.key != nullptr ? counts.held_out_merged : facts.merged) += team_.sum(held_out.merged);
+      const EntryIndex dropped = team_.sum(set.dropped);
+      counts.held_out_known += dropped;
+      check_dropped_pairs(dropped, facts.entries, options_.duplicates, set.key);
+      const bool is_test = set.name == prepared::kTestPart;
+      if (!is_test) result_.unknown_validation_users = team_.sum(held_out.unknown_users);
+      (is_test ? result_.test_facts : result_.validation_facts) = facts;
+      (is_test ? result_.test_visits : result_.validation_visits) = held_out.visits;
+      if (writer_ == nullptr) (is_test ? result_.test : result_.validation) = std::move(held_out);
+    }
+    sets_.clear();
+  }
+
+  void transpose_all() {
+    CompressedMatrix by_item = transpose(by_user_.matrix.view(), std::move(by_user_.spare), space_.pool());
+    if (writer_ != nullptr) return writer_->by_item().append(0, by_item.view());
+    result_.train.emplace(users_.id_map(), items_.id_map(), std::move(by_user_.matrix), std::move(by_item),
+                          std::move(by_user_.times));
+  }
+
+  /// Sorts and writes the rows of this worker's items, of which `first` is the first.
+  void write_items(Buckets& items, RowIndex first) {
+    struct Slice {
+      std::size_t bucket;
+      EntryIndex begin;
+      EntryIndex end;
+    };
+    std::vector<Slice> batches;  // A bucket needs several batches only if it holds a single, very popular item.
+    for (std::size_t bucket = 0; bucket < items.size(); ++bucket) {
+      space_.for_each_batch(items.entries(bucket), [&](EntryIndex begin, EntryIndex end) {
+        batches.push_back({bucket, begin, end});
+      });
+    }
+    const auto sort_batch = [&](std::size_t number, ThreadPool& pool) {
+      const auto [bucket, begin, end] = batches[number];
+      const RowRange rows = items.keys(bucket);
+      Triples batch = items.take(bucket, begin, end);
+      for (RowIndex& item : batch.items) item -= first + rows.begin;
+      RowEntries entries{std::move(batch.items), std::move(batch.users), std::move(batch.values), {}};
+      return [this, rows, matrix = group_stably(std::move(entries), rows.size(), users_.size(), pool).matrix] {
+        writer_->by_item().append(rows.begin, matrix.view());
+        return true;
+      };
+    };
+    space_.run_ordered(batches.size(), space_.batch_size(), sort_batch, "sorting the interactions by item");
+  }
+
+  static constexpr std::array kTestCounts{&PreparedTestFacts::known, &PreparedTestFacts::dislikes,
+                                          &PreparedTestFacts::trained};
+
+  const Workspace& space_;
+  const data::Team& team_;
+  const DatasetOptions& options_;
+  prepared::Writer* writer_;
+  bool is_home_;  ///< Whether this worker writes the files that are not divided by rows.
+  /// Whether all rows are in one matrix in memory, whose transpose then gives the items.
+  bool transposes_ = team_.size() == 1 && !space_.is_spilling();
+  Built& result_;
+  Inputs& inputs_;
+  Selection& selection_;
+  RowIds users_;
+  RowIds items_;
+  data::IdFormatter row_text_ = [this](Side side, RowIndex row) {
+    return (side == Side::kUsers ? users_ : items_).text(row);
+  };
+  UserSorter sorter_;
+  std::vector<RowSet> sets_;  ///< The training set comes first.
+  GroupedEntries by_user_;
+  KeyCounts item_counts_;  ///< The number of interactions of each item on all workers, before duplicates are merged.
+  std::optional<RowOwners> item_owners_;
+  /// With several workers, `first_values_` buffers the first interaction values for the summary, and `merged_` buffers
+  /// the records of merged duplicates. Both can be used only once the number of interactions on the preceding workers
+  /// is known.
+  std::vector<float> first_values_;
+  Column<MergedEntry> merged_;
+  EntryIndex merged_count_ = 0;
+};
+
+}  // namespace
+
+std::optional<Built> build(Inputs inputs, DatasetOptions options, const Splits& splits, Workspace& space,
+                           const Destination* to, bool stops_at_repeat) {
+  const data::Team& team = space.team();
+  Lines& training = inputs.training;
+  CONCERTO_CHECK(to != nullptr || (team.size() == 1 && !space.is_spilling()),
+                 "a data set in memory is built in memory");
+  if (inputs.make_test) {
+    // It needs id maps in memory. They take a row, a 64-bit word, an offset and a rank for each id, plus the text of
+    // the labels.
+    const std::uint64_t text = team.sum(training.user_labels.text_bytes()) + training.item_labels.text_bytes();
+    space.plan_memory(training.tables + IdMemory{0, 24 * training.tables.ids * team.size() + text},
+                      training.entries.size);
+    training.entries.settle();
+  }
+  Built result;
+  std::optional<prepared::Writer> writer;
+  if (to != nullptr) {
+    writer.emplace(team.size() > 1 ? prepared::part_folder(to->directory, team.index()) : to->directory, to->key);
+    if (to->stores_source) store_source(training, writer->file(prepared::kSourceLines), result);
+  }
+  const bool is_home = to == nullptr || to->homes.homes.at(team.index()) == team.index();
+  options.by_time = options.by_time && !stops_at_repeat;
+
+  Selection selection = select_training(training, options, splits, space);
+  Assembly assembly(inputs, selection, options, writer ? &*writer : nullptr, is_home, result, space);
+  assembly.add_training_set();
+  assembly.add_other_sets();
+  if (!assembly.sort(stops_at_repeat)) return std::nullopt;
+  if (!writer) return result;
+
+  if (to->complete && is_home) to->complete(result, *writer);
+  const prepared::Header& header = writer->commit({options.duplicates, result.counts.merged_duplicates, options.events},
+                                                  [&space] { space.throw_if_stopped(); });
+  if (team.size() > 1) prepared::join_parts(to->directory, header, to->homes, to->key, team);
+  return result;
+}
+
+HeldOut build_held_out(Lines& file, const IdMap& users, const IdMap& items, const DatasetOptions& options,
+                       const Workspace& space) {
+  const EntryIndex lines = file.entries.size;
+  RowSet set("", merge_rule(options), space);
+  add_file(set, file, look_up(file, Side::kUsers, users, space), look_up(file, Side::kItems, items, space), options,
+           nullptr, space);
+  CompressedMatrix& known = set.result.known;
+  if (space.is_spilling()) {
+    // This leaves room for the rows of unknown users too. Unused capacity takes no physical memory.
+    known.offsets.reserve(users.size() + set.result.unknown_users + 1);
+    known.offsets.push_back(0);
+    known.columns.reserve(lines);
+    known.values.reserve(options.use_values ? lines : 0);
+  }
+  const auto row_text = [&](Side side, RowIndex row) { return (side == Side::kUsers ? users : items).text(row); };
+  const UserSorter sorter(users.size(), items.size(), row_text, space);
+  sorter.group({&set, 1});
+  sorter.for_each_bucket(set, [&](std::size_t bucket, ThreadPool& pool) {
+    return [&set, bucket, rows = sorter.merge(set, bucket, pool).matrix]() mutable {
+      set.result.merged += set.buckets->entries(bucket) - rows.columns.size();
+      set.keep(std::move(rows));
+      return true;
+    };
+  });
+  return std::move(set.result);
+}
+
+}  // namespace concerto::builder
+
+concerto::HeldOut concerto::build_held_out(const RawRatings& raw, const IdMap& users, const IdMap& items,
+                                           const DatasetOptions& options, ThreadPool& pool) {
+  const builder::Workspace space(pool);
+  builder::Lines file(raw, space);
+  return builder::build_held_out(file, users, items, options, space);
+}
+
+concerto::BuiltDataset concerto::build_dataset(RawRatings raw, const DatasetOptions& options,
+                                               const std::optional<SplitOptions>& test,
+                                               const std::optional<SplitOptions>& validation, ThreadPool& pool) {
+  builder::Workspace space(pool);
+  builder::Built built = builder::build({{std::move(raw), space}}, options, {test, validation}, space).value();
+  return {std::move(built.train).value(),
+          std::move(built.test),
+          std::move(built.validation),
+          std::move(built.counts),
+          {},
+          built.reference_time};
+}
