@@ -46,6 +46,7 @@ target_link_libraries(bench_cluster_model PRIVATE concerto_flags concerto_cluste
 
 # The cpu backend's part of the GPU's time to quality.
 add_executable(bench_target_on_cpu kernels/cuda/target_on_cpu.cpp kernels/cuda/target.cpp kernels/cuda/planted.cpp)
+target_include_directories(bench_target_on_cpu PRIVATE ${PROJECT_SOURCE_DIR}/tests)
 target_link_libraries(bench_target_on_cpu PRIVATE concerto_flags concerto_train concerto_kernels_cpu concerto_model
   concerto_data concerto_base fmt::fmt)
 
@@ -64,7 +65,7 @@ if(CMAKE_CUDA_COMPILER)
   list(REMOVE_ITEM cuda_bench ${CMAKE_CURRENT_SOURCE_DIR}/kernels/cuda/target_on_cpu.cpp)
   add_executable(bench_cuda ${cuda_bench})
   target_include_directories(bench_cuda PRIVATE kernels/cuda ${PROJECT_SOURCE_DIR}/kernels/cuda
-    ${PROJECT_SOURCE_DIR}/kernels/cuda/nvidia)
+    ${PROJECT_SOURCE_DIR}/kernels/cuda/nvidia ${PROJECT_SOURCE_DIR}/tests)
   target_compile_options(bench_cuda PRIVATE
     $<$<COMPILE_LANGUAGE:CUDA>:--expt-relaxed-constexpr -Xcompiler=-Wall -lineinfo>)
   target_link_libraries(bench_cuda PRIVATE concerto_flags concerto_kernels_cuda concerto_train concerto_model concerto_data

@@ -78,8 +78,8 @@ Ratings::Ratings(Ratings&&) noexcept = default;
 Ratings& Ratings::operator=(Ratings&&) noexcept = default;
 
 UsedColumns used_columns(const Config& config) {
-  const ReadingRules rules = reading_rules(config);
-  const DatasetOptions options = dataset_options(config.data, rules);
+  const DataSpec rules = reading_rules(config);
+  const DataSpec options = dataset_options(config.data, rules);
   const bool keeps_newest = options.duplicates == Duplicates::kLast && options.by_time && options.use_values;
   return {rules.use_values || options.filters_values(),
           keeps_newest || rules.key_requiring_times != nullptr || rules.wants_times || splits_by_time(config.data)};

@@ -32,7 +32,7 @@ namespace {
 
 /// Returns `raw` with the model's row numbers, filtered and merged as in training.
 HeldOut to_model_rows(const Model& model, const RawRatings& raw, ThreadPool& pool, bool names_unknown = false) {
-  DatasetOptions rules = entry_rules(model, std::nullopt);
+  DataSpec rules = entry_rules(model, std::nullopt);
   rules.names_unknown = names_unknown;
   if (raw.values.empty()) rules.accept_all_values();
   return build_held_out(raw, model.user_ids, model.item_ids, rules, pool);

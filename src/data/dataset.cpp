@@ -11,7 +11,6 @@
 #include "data/partition.hpp"
 #include "data/prepared/prepared_directory.hpp"
 #include "data/prepared/prepared_header.hpp"
-#include "data/prepared/prepared_writer.hpp"
 #include "io/storage/remote_directory.hpp"
 #include "io/storage/storage.hpp"
 
@@ -76,12 +75,6 @@ class PreparedHeldOut : public SharedHeldOut::Source {
     drop_pages();
     return facts;
   }
-  [[nodiscard]] HeldOut of_users(std::span<const RowRange> users, bool takes_unknown, bool with_values) const override {
-    HeldOut part{directory_->rows(known_, users, with_values), unknown_of_users(unknown_.entries, users, takes_unknown),
-                 0};
-    drop_pages();
-    return part;
-  }
   [[nodiscard]] HeldOut local_part(std::span<const RowRange> users, bool takes_unknown,
                                    bool with_values) const override {
     HeldOut part{directory_->local_rows(known_, users, with_values),
@@ -100,6 +93,12 @@ class PreparedHeldOut : public SharedHeldOut::Source {
   PreparedDirectory::UnknownEntries unknown_;
   std::uint64_t unknown_users_;
 };
+
+Dataset::Opened with_stored_parts(Dataset dataset, const std::shared_ptr<const PreparedDirectory>& files) {
+  const Header& header = files->header();
+  return {std::move(dataset), prepared::open_part(files, prepared::kTestPart, header.test_unknown_users),
+          header.merging, header.has_times};
+}
 
 }  // namespace
 
@@ -121,23 +120,12 @@ Dataset::Dataset(IdMap users, IdMap items, CompressedMatrix by_user, CompressedM
   items_.set_used(by_item_view_);
 }
 
-CompressedMatrix Dataset::take_by_user() && {
-  CONCERTO_CHECK(source_ == nullptr && mappings_.empty(), "the entries lie in files");
-  if (!has_values_) by_user_.values = {};
-  return std::move(by_user_);
-}
-
 SharedRows Dataset::share_by_user() && {
-  if (mappings_.empty()) return SharedRows(Dataset(std::move(*this)).take_by_user());
-  return {by_user(), std::make_shared<const std::vector<MappedFile>>(std::move(mappings_))};
-}
-
-void Dataset::write(const fs::path& directory, const HeldOut* held_out, const MergeFacts& merging,
-                    const SharedKey& key) const {
-  prepared::Writer writer(directory, key);
-  writer.write_training(*this);
-  if (held_out != nullptr) writer.write_held_out(prepared::kTestPart, *held_out);
-  writer.commit(merging);
+  Dataset all = std::move(*this);
+  if (!all.mappings_.empty())
+    return {all.by_user(), std::make_shared<const std::vector<MappedFile>>(std::move(all.mappings_))};
+  if (all.by_user().values.empty()) all.by_user_.values = {};
+  return SharedRows(std::move(all.by_user_));
 }
 
 void Dataset::check_target(const fs::path& directory, const SharedKey& key) {
@@ -149,17 +137,9 @@ bool Dataset::is_prepared(const fs::path& path) {
   return storage::is_file(storage::resolve_contents(path) / prepared::kHeaderName);
 }
 
-Dataset::Prepared Dataset::map(const fs::path& directory, ThreadPool& pool) {
-  return map(directory, pool, false);
-}
-
-Dataset::Prepared Dataset::map_streamed(const fs::path& directory, ThreadPool& pool) {
-  return map(directory, pool, true);
-}
-
-Dataset::Prepared Dataset::map(const fs::path& directory, ThreadPool& pool, bool is_streamed) {
-  const PreparedDirectory files(directory, pool);
-  const Header& header = files.header();
+Dataset::Opened Dataset::map(const fs::path& directory, ThreadPool& pool, bool is_streamed) {
+  const auto opened = std::make_shared<const PreparedDirectory>(directory, pool);
+  const PreparedDirectory& files = *opened;
   Dataset dataset;
   dataset.users_ = files.ids(Side::kUsers);
   dataset.items_ = files.ids(Side::kItems);
@@ -174,15 +154,7 @@ Dataset::Prepared Dataset::map(const fs::path& directory, ThreadPool& pool, bool
   dataset.users_.set_used(dataset.by_user_view_);
   dataset.items_.set_used(dataset.by_item_view_);
   dataset.has_values_ = !dataset.by_user_view_.values.empty();
-  std::optional<HeldOut> held_out;
-  if (header.has_test) {
-    const std::array all{RowRange{0, header.users}};
-    const auto unknown = files.unknown_of(prepared::kTestPart);
-    held_out = HeldOut{files.rows(files.part(prepared::kTestPart), all, true),
-                       {unknown.entries.begin(), unknown.entries.end()},
-                       header.test_unknown_users};
-  }
-  return {std::move(dataset), std::move(held_out), header.merging};
+  return with_stored_parts(std::move(dataset), opened);
 }
 
 Dataset::Opened Dataset::open(const fs::path& directory, ThreadPool& pool) {
@@ -200,8 +172,7 @@ Dataset::Opened Dataset::open(const std::shared_ptr<const PreparedDirectory>& fi
   dataset.by_item_view_ = lengths_alone(source->matrix(Side::kItems));
   dataset.has_values_ = header.has_values && header.entries > 0;
   dataset.source_ = source;
-  SharedHeldOut held_out = prepared::open_part(files, prepared::kTestPart, header.test_unknown_users);
-  return {std::move(dataset), std::move(held_out), header.merging, files->digest(), header.has_times};
+  return with_stored_parts(std::move(dataset), files);
 }
 
 SharedHeldOut prepared::open_part(const std::shared_ptr<const PreparedDirectory>& files, const std::string& name,
@@ -210,18 +181,12 @@ SharedHeldOut prepared::open_part(const std::shared_ptr<const PreparedDirectory>
   return SharedHeldOut(std::make_shared<const PreparedHeldOut>(files, name, unknown_users));
 }
 
-std::vector<std::int64_t> Dataset::all_times() const {
-  if (source_ == nullptr || !source_->files().header().has_times) return times_.times;
-  return source_->files().times(source_->matrix(Side::kUsers)).times;
-}
-
 const IdMap& Dataset::ids(Side side) const {
   return source_->ids(side);
 }
 
 CompressedMatrix Dataset::rows(Side side, std::span<const RowRange> rows) const {
-  if (source_ != nullptr) return source_->files().rows(source_->matrix(side), rows, has_values_);
-  return keep_rows(side == Side::kUsers ? by_user_view_ : by_item_view_, rows);
+  return LocalRows().spread(local_rows(side, rows), rows, lengths(side).rows);
 }
 
 CompressedMatrix Dataset::local_rows(Side side, std::span<const RowRange> rows) const {

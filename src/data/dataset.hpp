@@ -84,7 +84,7 @@ class Dataset {
  public:
   /// `times` are those of the entries of `by_user`, or none.
   Dataset(IdMap users, IdMap items, CompressedMatrix by_user, CompressedMatrix by_item, EntryTimes times = {});
-  /// Data without ids, in memory that the caller keeps alive. It can be trained on, but not written.
+  /// Data without ids, in memory that the caller keeps alive.
   Dataset(const CompressedRows& by_user, const CompressedRows& by_item)
       : by_user_view_(by_user), by_item_view_(by_item), has_values_(!by_user.values.empty()) {}
   Dataset(Dataset&&) noexcept = default;
@@ -100,8 +100,6 @@ class Dataset {
   [[nodiscard]] EntryIndex entries() const noexcept { return lengths(Side::kUsers).entries(); }
   [[nodiscard]] bool has_values() const noexcept { return has_values_; }
   [[nodiscard]] const EntryTimes& times() const noexcept { return times_; }
-  /// Returns a copy of EntryTimes::times, which opened data reads now. It is empty if there are none.
-  [[nodiscard]] std::vector<std::int64_t> all_times() const;
   /// Gives mapped or opened data the times that it lacks.
   void set_times(EntryTimes times) { times_ = std::move(times); }
 
@@ -123,9 +121,7 @@ class Dataset {
   /// Frees the resident memory that passes over mapped row lengths have taken.
   void drop_pages() const noexcept;
 
-  /// Gives the entries of users away; the data set has no more use. Of data that was built in memory only.
-  [[nodiscard]] CompressedMatrix take_by_user() &&;
-  /// The same for any whole data set, without a copy. Everything else is freed.
+  /// Gives the entries of users away, without a copy. Everything else is freed. Of whole data only.
   [[nodiscard]] SharedRows share_by_user() &&;
 
   /// From now on every entry counts as 1 (implicit, values = "ignore"), as if the input had no values.
@@ -135,31 +131,22 @@ class Dataset {
     has_values_ = false;
   }
 
-  /// Writes the prepared form: a directory with a header (format version, shapes, lengths of files, and checksums of
-  /// the pieces that are read alone), the id maps and both orientations as raw little-endian arrays. Atomic.
-  /// `held_out`, if given, goes along as the test part. Of whole data only. With a `key` all files are encrypted.
-  void write(const std::filesystem::path& directory, const HeldOut* held_out, const MergeFacts& merging,
-             const SharedKey& key = {}) const;
   /// Maps a prepared directory and verifies all of it: lengths, checksums, and that every row is what `CompressedRows`
   /// says. Error{kCorrupt} naming the file on any damage, Error{kUnsupported} on the format of another version.
-  struct Prepared;
-  [[nodiscard]] static Prepared map(const std::filesystem::path& directory, ThreadPool& pool);
-  /// The same for a directory that is larger than memory, so that the data set `is_streamed`.
-  [[nodiscard]] static Prepared map_streamed(const std::filesystem::path& directory, ThreadPool& pool);
+  /// With `is_streamed`, the directory may be larger than memory, and the data set `is_streamed`.
+  struct Opened;
+  [[nodiscard]] static Opened map(const std::filesystem::path& directory, ThreadPool& pool, bool is_streamed = false);
   /// Opens a prepared directory: verifies its header, the lengths of files and both orientations' row lengths, and
   /// reads nothing else. The same errors. `pool` outlives what is returned.
-  struct Opened;
   [[nodiscard]] static Opened open(const std::filesystem::path& directory, ThreadPool& pool);
-  /// Only Concerto itself uses this one.
   [[nodiscard]] static Opened open(const std::shared_ptr<const PreparedDirectory>& files);
-  /// Error{kBadInput} where `write` would refuse to write: before anything is read.
+  /// Error{kBadInput} if a prepared directory cannot be written there.
   static void check_target(const std::filesystem::path& directory, const SharedKey& key = {});
-  /// Is this a directory that `write` made (has it a header file)?
+  /// Whether the path is a prepared directory, which has a header file.
   [[nodiscard]] static bool is_prepared(const std::filesystem::path& path);
 
  private:
   Dataset() = default;
-  [[nodiscard]] static Prepared map(const std::filesystem::path& directory, ThreadPool& pool, bool is_streamed);
   [[nodiscard]] const IdMap& ids(Side side) const;
   [[nodiscard]] const CompressedRows& whole(const CompressedRows& view) const noexcept {
     CONCERTO_CHECK(source_ == nullptr, "all entries of opened data are asked for; use rows()");
@@ -179,48 +166,78 @@ class Dataset {
   std::shared_ptr<const OpenedData> source_;  ///< of opened data
 };
 
-struct Dataset::Prepared {
-  Dataset dataset;
-  std::optional<HeldOut> held_out;
-  MergeFacts merging;
-};
-
 struct Dataset::Opened {
   Dataset dataset;
   SharedHeldOut held_out;
   MergeFacts merging;
-  std::uint64_t digest = 0;  ///< of the header and so, through its checksums, of all that was prepared
   bool has_times = false;
 };
 
-struct DatasetOptions {
-  Duplicates duplicates = Duplicates::kLast;
-  bool use_values = true;           ///< false: all values become 1 and are not stored (implicit, values = "ignore")
-  std::optional<double> min_value;  ///< entries below it are dropped (and counted)
-  std::uint64_t declared_users = 0;
-  std::uint64_t declared_items = 0;
-  bool by_time = true;      ///< kLast: the newest is kept where there are times; false: always the one read last
-  bool keep_times = false;  ///< the data set keeps the times that were read
+/// The held-out sets to split from the training data. The validation set comes out of what the test set leaves.
+struct Splits {
+  std::optional<SplitOptions> test{};
+  std::optional<SplitOptions> validation{};
+};
+
+/// The description of a data set: how lines become matrices, and what is kept beside them. The same lines and the same
+/// description give the same data set, whoever builds it.
+struct DataSpec {
+  // What the values mean
+  bool is_implicit = false;  ///< Whether values are counts or weights, which may vary far more than ratings.
+  bool use_values = true;    ///< If false, every interaction has the value 1, and no values are stored.
+  /// Whether the model requires values. Where a file without values is accepted, its interactions have the value 1.
+  bool need_values = true;
+  /// The event weights that the values were made from, if any. Values of 0 are then dropped, and only sums are capped.
+  std::string events{};
+  /// Whether a negative value is a return, which cancels as much of its pair. A pair with nothing left is dropped.
+  bool nets_returns = false;
   /// Above 0: a training entry that is so much older than the newest one counts half as much, and so on: its value is
   /// its weight, times the value where values are used. Needs times. Of equal pairs without values the newest counts.
   double half_life_seconds = 0.0;
-  std::uint32_t min_item_entries = 1;  ///< entries of items that have fewer are dropped (and counted), after min_value
-  std::optional<double> max_value{};   ///< entries above it are dropped (and counted)
-  OutlierAction outliers = OutlierAction::kKeep;  ///< for training data only
-  bool has_ratings = true;                        ///< false: values are counts or weights, which may vary far more
-  IdRule ids = IdRule::kAuto;
-  bool keep_left_out = false;  ///< whether to fill BuiltDataset::left_out
-  bool names_unknown = false;  ///< whether to fill HeldOut::named_unknown
-  /// The event weights that the values were made from, if any. Values of 0 are then dropped, and only sums are capped.
-  std::string events{};
-  /// Whether held-out pairs stay if they are in the training set too. They are then not in BuiltDataset::left_out.
-  bool keeps_repeats = false;
-  bool keeps_merged = false;  ///< With `keep_times`, whether to fill EntryTimes::merged.
-  bool keeps_places = true;   ///< With `keep_times`, whether to fill EntryTimes::places, which Dataset::write needs.
-  bool counts_not_positive = false;  ///< Whether to count values of 0 or less even if the values are used.
-  /// Whether a negative value is a return, which cancels as much of its pair. A pair with nothing left is dropped.
-  bool nets_returns = false;
 
+  // Which lines are trained on
+  std::optional<double> min_value{};              ///< Entries below it are dropped, and counted.
+  std::optional<double> max_value{};              ///< Entries above it are dropped, and counted.
+  std::uint32_t min_item_entries = 1;             ///< Entries of items with fewer users are then dropped, and counted.
+  OutlierAction outliers = OutlierAction::kKeep;  ///< It applies to training data only.
+  Duplicates duplicates = Duplicates::kLast;
+  bool by_time = true;  ///< For kLast: whether the newest is kept where there are times, and not the one read last.
+  Splits splits{};
+  bool trains_on_validation = false;  ///< Whether `data.validation` is part of the training set, as for `solver.refit`.
+  /// The value of `model.repeats`. Held-out pairs then stay if they are in the training set too, and do not count as
+  /// seen.
+  bool keeps_repeats = false;
+
+  // How ids become rows
+  IdRule ids = IdRule::kAuto;
+  std::uint64_t declared_users = 0;
+  std::uint64_t declared_items = 0;
+
+  // What is kept beside the matrices
+  bool keep_times = false;  ///< Whether the timestamps are kept. If so, a file without them is an error.
+  /// Whether to keep timestamps if the data has valid ones. They are dropped if memory is short, unless `is_automatic`
+  /// or `is_for_any_run` is set.
+  bool wants_times = false;
+  const char* key_requiring_times = nullptr;  ///< The name of a key that requires timestamps, for messages, or null.
+  bool keeps_merged = false;                  ///< With `keep_times`, whether to fill EntryTimes::merged.
+  bool keeps_places = true;    ///< With `keep_times`, whether to fill EntryTimes::places, which a directory needs.
+  bool keep_left_out = false;  ///< Whether to keep the pairs that are not trained on but count as seen.
+  bool names_unknown = false;  ///< Whether to fill HeldOut::named_unknown.
+
+  // Who asks for the data
+  bool is_automatic = false;  ///< The value of `model.auto`.
+  /// Whether the data is prepared for later runs. It must then keep everything that a run with features or `model.auto`
+  /// would need.
+  bool is_for_any_run = false;
+  bool names_objective = false;   ///< Whether the objective was passed explicitly to `prepare`.
+  bool names_duplicates = false;  ///< Whether `data.duplicates` was set explicitly, even if to its default.
+
+  /// Whether the run needs the timestamps of the earlier occurrences of a repeated pair.
+  [[nodiscard]] bool needs_repeat_times() const noexcept { return is_implicit && (is_automatic || keeps_repeats); }
+  /// Whether held-out pairs are stored as seen, which hides them from recommendations.
+  [[nodiscard]] bool hides_held_out() const noexcept { return keep_left_out && !keeps_repeats; }
+  /// Whether timestamps, if there are any, decide which value of a repeated pair is kept.
+  [[nodiscard]] bool keeps_newest() const noexcept { return use_values && duplicates == Duplicates::kLast && by_time; }
   /// Whether the values have the marks of EventWeights::is_shown.
   [[nodiscard]] bool shows_events() const { return use_values && EventWeights(events).shows_some(); }
   /// Whether one rejected entry hides a pair that would be recommended again. A dislike does, but a return does not.
@@ -262,42 +279,16 @@ struct BuildCounts {
   /// and item.
   std::vector<std::string> outliers{};
   EntryIndex only_seen = 0;  ///< The number of events of weight 0. They are included in `below_min_value`.
-  /// With DatasetOptions::names_unknown, the sorted ids of the items that filters left without a training entry.
+  /// With DataSpec::names_unknown, the sorted ids of the items that filters left without a training entry.
   std::vector<std::string> filtered_items{};
   EntryIndex late = 0;      ///< The times after the end of the log. They are included in `capped`.
   EntryIndex returned = 0;  ///< The returns, and the entries that they have cancelled completely.
 };
 
-struct BuiltDataset {
-  Dataset train;
-  std::optional<HeldOut> test;  ///< from `split`
-  std::optional<HeldOut> validation;
-  BuildCounts counts;
-  RawRatings left_out{};                   ///< the users and items of the entries that were dropped or held out
-  std::optional<double> reference_time{};  ///< With a half-life, the time in seconds from which ages were measured.
-};
-
-/// Builds training data from what was read: filter, split (test first, then validation out of the rest), assign rows
-/// from the training entries only, merge duplicates, both orientations. Row counts: declared (by the options, else by
-/// the file's own header), or highest training index + 1 where DatasetOptions::ids makes them indices, else distinct
-/// ids. `raw` is consumed and freed array by array: without a split, peak memory is about 1.0x (both orientations),
-/// tables of rows aside. Byte-identical for any number of threads. Error{kBadInput} when a part becomes empty, a
-/// duplicate is refused, or an id does not fit the declared count.
-[[nodiscard]] BuiltDataset build_dataset(RawRatings raw, const DatasetOptions& options,
-                                         const std::optional<SplitOptions>& test,
-                                         const std::optional<SplitOptions>& validation, ThreadPool& pool);
-
-/// Does a pair of user and item occur more than once?
-[[nodiscard]] bool has_repeats(const RawRatings& raw, ThreadPool& pool);
-
-/// The training part of a prepared directory as a file would have it: users one after another, and if there are times,
-/// each with its entries in the order in which they were read. The errors of `Dataset::map`.
-[[nodiscard]] RawRatings read_prepared(const std::filesystem::path& directory, ThreadPool& pool);
-
 /// Maps another file's entries (a test or validation file) into the rows of the training data, merging duplicates and
 /// applying the same filters.
 [[nodiscard]] HeldOut build_held_out(const RawRatings& raw, const IdMap& users, const IdMap& items,
-                                     const DatasetOptions& options, ThreadPool& pool);
+                                     const DataSpec& options, ThreadPool& pool);
 
 /// The other orientation. Parallel, stable: columns ascend within each row. O(entries).
 [[nodiscard]] CompressedMatrix transpose(const CompressedRows& matrix, ThreadPool& pool);

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <span>
+#include <utility>
 #include <vector>
 
 #include "concerto/base/error.hpp"
@@ -54,15 +55,14 @@ std::uint64_t handoff_entry_count(std::string_view head) noexcept {
   return handoff_head_of(head).entries;
 }
 
-void write_handoff_file(const RawRatings& ratings, const std::filesystem::path& path) {
+void write_handoff_file(RawRatings ratings, const std::filesystem::path& path) {
   std::vector<std::byte> head;
   append_array(head, kHandoffMagic);
   append_numbers(head, std::uint64_t{ratings.size()}, std::uint8_t{!ratings.values.empty()},
                  std::uint8_t{!ratings.times.empty()}, ratings.shape_users, ratings.shape_items);
   OutputFile file(path);
   file.write(head);
-  prepared::write_lines(ratings,
-                        prepared::LinesWriter([&file](std::span<const std::byte> bytes) { file.write(bytes); }));
+  prepared::write_lines(std::move(ratings), [&file](std::span<const std::byte> bytes) { file.write(bytes); });
   file.finish();
 }
 
@@ -77,8 +77,9 @@ RawRatings read_handoff_file(const std::filesystem::path& path, const ReadOption
   const auto file = std::make_shared<const MappedFile>(path);
   LittleEndianReader in(file->bytes());
   const HandoffHead head = read_handoff_head(in);
-  RawRatings ratings = prepared::read_lines(prepared::StoredLines(
-      PreparedDirectory::BlockReader::of(file), file->bytes().size() - in.rest().size(), path.string()));
+  RawRatings ratings = prepared::open_lines(PreparedDirectory::BlockReader::of(file),
+                                            file->bytes().size() - in.rest().size(), path.string())
+                           .read_all();
   ratings.shape_users = head.users;
   ratings.shape_items = head.items;
   if (!fits_shape(ratings.users, head.users) || !fits_shape(ratings.items, head.items)) {

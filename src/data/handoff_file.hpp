@@ -18,7 +18,7 @@ namespace concerto::data {
 [[nodiscard]] std::uint64_t handoff_entry_count(std::string_view head) noexcept;
 
 /// Writes `ratings` to a handoff file. Throws Error{kIo} if writing fails.
-void write_handoff_file(const RawRatings& ratings, const std::filesystem::path& path);
+void write_handoff_file(RawRatings ratings, const std::filesystem::path& path);
 
 /// Returns which columns a handoff file has, given its first bytes.
 [[nodiscard]] ReadAs recognize_handoff_file(std::string_view head);

@@ -1,4 +1,4 @@
-// Shares of a held-out part (see held_out.hpp of the contract).
+// Shares of a held-out part (see held_out.hpp).
 #include "data/held_out.hpp"
 
 #include <algorithm>
@@ -18,21 +18,14 @@ class InMemory : public SharedHeldOut::Source {
   InMemory& operator=(const InMemory&) = delete;
 
   [[nodiscard]] HeldOutFacts facts() const override { return whole_->facts(); }
-  [[nodiscard]] HeldOut of_users(std::span<const RowRange> users, bool takes_unknown, bool with_values) const override {
-    return {keep_rows(known(with_values), users), unknown_of_users(whole_->unknown, users, takes_unknown)};
-  }
   [[nodiscard]] HeldOut local_part(std::span<const RowRange> users, bool takes_unknown,
                                    bool with_values) const override {
-    return {local_rows(known(with_values), users), unknown_of_users(whole_->unknown, users, takes_unknown)};
+    CompressedRows known = whole_->known.view();
+    if (!with_values) known.values = {};
+    return {local_rows(known, users), unknown_of_users(whole_->unknown, users, takes_unknown)};
   }
 
  private:
-  [[nodiscard]] CompressedRows known(bool with_values) const {
-    CompressedRows rows = whole_->known.view();
-    if (!with_values) rows.values = {};
-    return rows;
-  }
-
   HeldOut own_;
   const HeldOut* whole_;
 };
@@ -58,14 +51,6 @@ SharedHeldOut::SharedHeldOut(std::shared_ptr<const Source> source) : source_(std
   if (source_ != nullptr) facts_ = source_->facts();
 }
 
-HeldOut SharedHeldOut::of_users(std::span<const RowRange> users, bool takes_unknown) const {
-  HeldOut part = source_->of_users(users, takes_unknown, with_values_);
-  if (!with_values_) {
-    for (UnknownEntry& entry : part.unknown) entry.value = 1.0F;
-  }
-  return part;
-}
-
 HeldOut SharedHeldOut::of_users(std::span<const RowRange> users, bool takes_unknown, const LocalRows& numbers) const {
   HeldOut part = source_->local_part(users, takes_unknown, with_values_);
   part.known = numbers.spread(std::move(part.known), users, facts_.users);
@@ -73,12 +58,6 @@ HeldOut SharedHeldOut::of_users(std::span<const RowRange> users, bool takes_unkn
     entry.user = numbers.local(entry.user);
     if (!with_values_) entry.value = 1.0F;
   }
-  return part;
-}
-
-HeldOut SharedHeldOut::Source::local_part(std::span<const RowRange> users, bool takes_unknown, bool with_values) const {
-  HeldOut part = of_users(users, takes_unknown, with_values);
-  part.known = local_rows(part.known.view(), users);
   return part;
 }
 

@@ -66,7 +66,7 @@ struct HeldOut {
   IdMatch item_ids = {};
   EntryIndex merged = 0;        ///< likewise: entries that repeated a pair and were merged
   EntryIndex not_positive = 0;  ///< likewise: of value 0 or less, counted as 1 because values are ignored
-  std::vector<NamedEntry> named_unknown = {};  ///< with DatasetOptions::names_unknown, the entries of `unknown`
+  std::vector<NamedEntry> named_unknown = {};  ///< with DataSpec::names_unknown, the entries of `unknown`
   std::vector<VisitEntry> visits = {};         ///< A sample of the unknown users, sorted by user, if there were times.
   [[nodiscard]] EntryIndex entries() const noexcept { return known.columns.size() + unknown.size(); }
   [[nodiscard]] HeldOutFacts facts() const;
@@ -81,11 +81,9 @@ class SharedHeldOut {
    public:
     virtual ~Source() = default;
     [[nodiscard]] virtual HeldOutFacts facts() const = 0;
-    [[nodiscard]] virtual HeldOut of_users(std::span<const RowRange> users, bool takes_unknown,
-                                           bool with_values) const = 0;
-    /// The same, but `known` has the rows of these users alone, as local_rows() returns them.
+    /// Returns the entries of these users. `known` has their rows alone, as local_rows() returns them.
     [[nodiscard]] virtual HeldOut local_part(std::span<const RowRange> users, bool takes_unknown,
-                                             bool with_values) const;
+                                             bool with_values) const = 0;
   };
 
   /// None.
@@ -101,9 +99,9 @@ class SharedHeldOut {
   void ignore_values() noexcept { with_values_ = false; }
   /// The entries of these users, and those of unknown users where `takes_unknown`. Ranges ascend, apart; those of a
   /// prepared directory are whole chunks. Error{kCorrupt} naming the file and the rows that are damaged.
-  [[nodiscard]] HeldOut of_users(std::span<const RowRange> users, bool takes_unknown) const;
-  /// The same with the users under local numbers.
-  [[nodiscard]] HeldOut of_users(std::span<const RowRange> users, bool takes_unknown, const LocalRows& numbers) const;
+  /// The users of the result have their local `numbers`.
+  [[nodiscard]] HeldOut of_users(std::span<const RowRange> users, bool takes_unknown,
+                                 const LocalRows& numbers = {}) const;
 
  private:
   std::shared_ptr<const Source> source_;

@@ -14,6 +14,7 @@
 #include "data/build/lines.hpp"
 #include "data/dataset.hpp"
 #include "data/handoff_file.hpp"
+#include "data/prepared/stored_lines.hpp"
 #include "io/storage/storage.hpp"
 #include "table/bytes/part_files.hpp"
 #include "table/layout/unsupported_formats.hpp"
@@ -42,7 +43,7 @@ RawRatings read_ratings(const std::filesystem::path& path, const ReadOptions& op
   const std::string name = data::RegisteredTable::name_at(path).value_or(path.string());
   try {
     if (Dataset::is_prepared(path)) {
-      RawRatings raw = read_prepared(path, pool);
+      RawRatings raw = prepared::lines_of_matrix(std::make_shared<const PreparedDirectory>(path, pool)).read_all();
       if (options.need_values && raw.values.empty())
         throw Error(ErrorCode::kBadInput, "values are required, but the directory was prepared without them", name);
       if (!options.keep_times) raw.times = {};

@@ -175,7 +175,7 @@ void warn_of_capped(std::int64_t events, const std::string& store, const Log& lo
 
 }  // namespace
 
-EventValues::EventValues(const DatasetOptions& rules, bool needs_ratings, IntegerIds integer_ids, float limit)
+EventValues::EventValues(const DataSpec& rules, bool needs_ratings, IntegerIds integer_ids, float limit)
     : listed_(rules.events),
       weights_(rules.events),
       needs_ratings_(needs_ratings),

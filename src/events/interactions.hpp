@@ -25,7 +25,7 @@ class EventValues {
     bool users;
     bool items;
   };
-  EventValues(const DatasetOptions& rules, bool needs_ratings, IntegerIds integer_ids = {false, false},
+  EventValues(const DataSpec& rules, bool needs_ratings, IntegerIds integer_ids = {false, false},
               float limit = std::numeric_limits<float>::max());
 
   /// Returns why the model cannot use an event, or an empty string.

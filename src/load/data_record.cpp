@@ -53,6 +53,12 @@ std::string encode_record(DataRecord record) {
 }
 
 DataRecord read_record(const PreparedDirectory& files) {
+  if (!files.has_file(prepared::kRecordName)) {
+    DataRecord converted;
+    converted.counts.read = files.header().entries;
+    converted.lacks_lines = true;
+    return converted;
+  }
   const MappedFile file = files.map_piece(prepared::kRecordName);
   DataRecord record = kDataRecordCodec.decode_or_throw(file.bytes(), files.path(prepared::kRecordName));
   const auto is_foreign = [&](const VisitEntry& one) { return one.item != kNoRow && one.item >= files.header().items; };

@@ -15,7 +15,7 @@ class PreparedDirectory;
 struct DataRecord : prepared::BuildResults {
   /// The settings that the data was built with. Only those of for_each_stored_setting, and the split, are stored.
   DataConfig settings;
-  bool is_implicit = false;  ///< This field and the next three are copied from `ReadingRules`.
+  bool is_implicit = false;  ///< This field and the next three are copied from the `DataSpec`.
   bool use_values = true;
   bool keeps_repeats = false;
   bool names_objective = false;
@@ -26,6 +26,9 @@ struct DataRecord : prepared::BuildResults {
   RowIndex shape_items = 0;
   bool has_read_times = false;
   std::vector<std::string> reading_warnings;
+  /// Whether the directory has format 3 to 5. It then has neither the lines that were dropped, merged or held out, nor
+  /// the settings that it was made with, and its `summary` is empty.
+  bool lacks_lines = false;
 
   [[nodiscard]] EntryIndex dropped() const noexcept {
     return counts.below_min_value + counts.above_max_value + counts.of_rare_items + counts.returned;
@@ -64,7 +67,8 @@ void for_each_stored_setting(const auto& visit, auto&... data) {
 }
 
 [[nodiscard]] std::string encode_record(DataRecord record);
-/// Reads the `DataRecord` of a prepared directory. Throws Error{kCorrupt} if it is damaged.
+/// Reads the `DataRecord` of a prepared directory, or makes one for a format that has none. Throws Error{kCorrupt} if
+/// it is damaged.
 [[nodiscard]] DataRecord read_record(const PreparedDirectory& files);
 
 }  // namespace concerto

@@ -10,10 +10,10 @@
 
 #include "concerto/base/error.hpp"
 
-#include "compute/row_copies.hpp"
 #include "data/build/buckets.hpp"
 #include "data/build/builder.hpp"
 #include "data/build/row_ids.hpp"
+#include "data/build/split.hpp"
 #include "load/prepared_source.hpp"
 #include "load/user_items.hpp"
 #include "machine/memory.hpp"
@@ -22,58 +22,47 @@
 namespace concerto {
 namespace {
 
-HeldOut read_prepared_part(const Dataset::Opened& prepared, PreparedPart part) {
-  const std::array all{RowRange{0, prepared.dataset.lengths(Side::kUsers).rows}};
-  if (part == PreparedPart::kTraining) return {prepared.dataset.rows(Side::kUsers, all), {}, 0};
-  HeldOut test = prepared.held_out.of_users(all, true);
-  test.unknown_users = prepared.held_out.facts().unknown_users;
-  return test;
+/// Checks that the test set of a directory suits `rules`, as `stored_test_lines` describes.
+void check_stored_test(const PreparedSource& source, const std::string& path, const FileRules& rules) {
+  const DataSpec& spec = rules.building;
+  if (!source.files->header().has_test)
+    throw Error(ErrorCode::kBadInput, "the prepared directory has no test set", path);
+  if (rules.reading.need_values)
+    require_same_merging(source, PreparedPart::kTest, path, spec.duplicates, spec.use_values);
+  if ((spec.min_value || spec.max_value) && !source.has_filters_of(spec))
+    rules.log.warn(path +
+                   " keeps the limits on values that it was prepared with; to apply data.min_value or data.max_value, "
+                   "pass them to `concerto prepare`");
 }
 
-/// Converts a stored test set back to raw interactions with their ids. `test.named_unknown` must hold the ids of its
-/// unknown interactions.
-RawRatings to_raw_ratings(const HeldOut& test, const PreparedDirectory& files, ThreadPool& pool) {
-  RawRatings lines = prepared::lines_of(files, test.known.view());
-  drop_unused_labels(lines, pool);
-  if (test.unknown.empty()) return lines;
-  RawRatings more;
-  for (const auto& [column, id] : {std::pair(&more.users, &NamedEntry::user), {&more.items, &NamedEntry::item}}) {
-    std::vector<std::string> names;
-    for (const NamedEntry& entry : test.named_unknown) {
-      column->values.push_back(static_cast<std::uint32_t>(names.size()));
-      names.push_back(entry.*id);
-    }
-    column->is_label = true;
-    data::rename_labels(*column, std::move(names));
+/// Returns the test interactions whose user or item has no row. If the directory does not store their ids, each unknown
+/// one gets an id that no model has.
+std::vector<NamedEntry> unknown_test_entries(const PreparedDirectory& files, const std::string& path, const Log& log) {
+  std::vector<NamedEntry> named = files.named_unknown_of(prepared::kTestPart);
+  if (named.size() == files.header().test_unknown) return named;
+  const IdMap users = files.ids(Side::kUsers);
+  const IdMap items = files.ids(Side::kItems);
+  const auto id_of = [](const IdMap& ids, RowIndex row, std::uint64_t number) {
+    return row != kNoRow ? ids.text(row) : '\0' + std::to_string(number);
+  };
+  const PreparedDirectory::UnknownEntries unknown = files.unknown_of(prepared::kTestPart);
+  std::uint64_t strangers = 0;
+  for (const UnknownEntry& entry : unknown.entries) {
+    strangers += entry.user == kNoRow ? 1 : 0;
+    named.push_back(
+        {id_of(users, entry.user, strangers % std::max<std::uint64_t>(files.header().test_unknown_users, 1)),
+         id_of(items, entry.item, named.size()), entry.value});
   }
-  for (const UnknownEntry& entry : test.unknown) more.values.push_back(entry.value);
-  if (lines.size() > 0) append(more, std::move(lines));
-  return more;
-}
-
-HeldOut remap_held_out_rows(HeldOut part, const Dataset& prepared, const IdMap& users, const IdMap& items) {
-  const std::vector<RowIndex> user_rows = match_rows_by_id(prepared.users(), users);
-  const std::vector<RowIndex> item_rows = match_rows_by_id(prepared.items(), items);
-  for (UnknownEntry& entry : part.unknown) {
-    if (entry.user != kNoRow) entry.user = user_rows[entry.user];
-    if (entry.item != kNoRow) entry.item = item_rows[entry.item];
-  }
-  const CompressedRows known = part.known.view();
-  for (RowIndex user = 0; user < known.rows; ++user) {
-    part.unknown_users += user_rows[user] == kNoRow && known.count(user) > 0 ? 1 : 0;
-    for (EntryIndex e = known.offsets[user]; e < known.offsets[user + 1]; ++e) {
-      const UnknownEntry entry{user_rows[user], item_rows[known.columns[e]], known.value(e)};
-      if (entry.user == kNoRow || entry.item == kNoRow) part.unknown.push_back(entry);
-    }
-  }
-  part.known =
-      select_columns(gather_rows(known, match_rows_by_id(users, prepared.users())).view(), item_rows, items.size());
-  return part;
+  log.warn(
+      fmt::format("{}: {} test interactions count as unknown, because this directory does not store their ids; "
+                  "prepare it again, or pass the test set as a file",
+                  path, named.size()));
+  return named;
 }
 
 RawRatings read_with_optional_times(const std::filesystem::path& path, const FileRules& rules, ThreadPool& pool) {
   const ReadOptions options = rules.layouts.options_for(rules.reading, path);
-  if (rules.wants_times && !options.keep_times && !recognize(path, options).columns.time.empty()) {
+  if (rules.building.wants_times && !options.keep_times && !recognize(path, options).columns.time.empty()) {
     ReadOptions dated = options;
     dated.keep_times = dated.may_lack_times = true;
     try {
@@ -93,13 +82,14 @@ bool needs_times(const std::optional<SplitOptions>& split) {
 /// `rules.reading.keep_times` is set.
 FileRules held_out_file_rules(FileRules rules) {
   rules.building.keep_times = false;
+  rules.building.splits = {};
   if (!rules.reading.keep_times) rules.building.half_life_seconds = 0.0;
   return rules;
 }
 
 /// Returns a step for `read_and_build` that maps the lines to the rows of `users` and `items`, into `result`.
 BuildLines into_rows(const IdMap& users, const IdMap& items, const builder::Workspace& space, HeldOut& result) {
-  return [&](builder::Lines lines, DatasetOptions options, bool stops_at_repeat) {
+  return [&](builder::Lines lines, DataSpec options, bool stops_at_repeat) {
     const bool has_times = lines.entries.times.exists();
     if (!lines.entries.values.exists()) options.accept_all_values();
     result = builder::build_held_out(lines, users, items, options, space);
@@ -146,7 +136,8 @@ void read_and_build(const ReadLines& read, const BuildLines& build, const FileRu
   ReadOptions reading = rules.reading;
   const bool needs_all_times =
       reading.keep_times || rules.building.keep_times || rules.building.half_life_seconds > 0.0;
-  reading.keep_times = needs_all_times || needs_times(rules.splits.test) || needs_times(rules.splits.validation);
+  reading.keep_times =
+      needs_all_times || needs_times(rules.building.splits.test) || needs_times(rules.building.splits.validation);
   std::optional<builder::Lines> lines;
   const auto read_again = [&](const ReadOptions& options) {
     lines.reset();
@@ -166,18 +157,17 @@ void read_and_build(const ReadLines& read, const BuildLines& build, const FileRu
       return error;
     }
   };
-  if (!rules.wants_times) {
+  if (!rules.building.wants_times) {
     read_again(reading);
   } else if (const std::optional<Error> error = read_with_times()) {
     of_times.warn(fmt::format("{}; the timestamps are ignored", error->what()));
   }
 
-  DatasetOptions building = rules.building;
-  building.keep_times = building.keep_times || rules.wants_times;
+  DataSpec building = rules.building;
+  building.keep_times = building.keep_times || rules.building.wants_times;
   const ColumnNames& columns = lines->metadata.read_as.columns;
   const bool is_dated = !columns.time.empty() && !(columns.value.empty() && columns.event.empty());
-  if (is_dated && !needs_all_times && building.by_time && building.duplicates == Duplicates::kLast &&
-      building.use_values) {
+  if (is_dated && !needs_all_times && building.keeps_newest()) {
     // Most rating files have no duplicate pairs, so first try to build without timestamps. With value filters or
     // `keeps_repeats`, building can miss a duplicate, so check for them beforehand.
     const bool surely_repeats =
@@ -194,7 +184,7 @@ void read_held_out_and_build(const std::filesystem::path& path, const BuildLines
   // The numbers of users and items that were declared for the training file do not apply. Larger ids are unknown ids,
   // not errors.
   rules.reading.declared_users = rules.reading.declared_items = 0;
-  rules.wants_times = rules.wants_times && !recognize(path, rules.reading).columns.time.empty();
+  rules.building.wants_times = rules.building.wants_times && !recognize(path, rules.reading).columns.time.empty();
   Log once = rules.log;
   const auto read = [&](const ReadOptions& options) {
     builder::Lines lines = builder::read_lines(path, options, space, other);
@@ -216,7 +206,7 @@ HeldOut build_with_id_maps(const std::filesystem::path& path, RawRatings raw, co
                            const FileRules& rules, ThreadPool& pool) {
   const builder::Workspace space(pool);
   FileRules once = held_out_file_rules(rules);
-  once.wants_times = false;
+  once.building.wants_times = false;
   FileRules again = once;
   again.log = {};  // The first read has already logged how the file is parsed.
   bool is_first = true;
@@ -243,11 +233,10 @@ bool is_large_text(const std::filesystem::path& path, const IdMap& users, const 
 
 UserItems load_pairs(const std::filesystem::path& path, const IdMap& users, const IdMap& items, FileRules rules,
                      bool spills, ThreadPool& pool, const std::function<void(const HeldOut&)>& check) {
-  rules.building = {};
-  rules.building.use_values = false;
+  rules.building = {.use_values = false};
   UserItems all;
   with_workspace(path, spills, rules.log, pool, [&](builder::Workspace& space) {
-    const auto build = [&](builder::Lines lines, const DatasetOptions& options, bool /*stops_at_repeat*/) {
+    const auto build = [&](builder::Lines lines, const DataSpec& options, bool /*stops_at_repeat*/) {
       all.other_users = other_users(lines, users, space);
       builder::EntryColumns copy(space);
       space.for_each_batch(all.other_users.size() > 0 ? lines.entries.size : 0, [&](EntryIndex begin, EntryIndex end) {
@@ -313,42 +302,52 @@ HeldOut load_with_id_maps(const std::filesystem::path& path, const IdMap& users,
     });
     return built;
   }
-  Dataset::Opened prepared = Dataset::open(path, pool);
-  if (part == PreparedPart::kTest && !prepared.held_out.is_there())
-    throw Error(ErrorCode::kBadInput, "the prepared directory has no test set", path.string());
-  if (!rules.building.use_values) {
-    prepared.dataset.ignore_values();
-    prepared.held_out.ignore_values();
-  }
-  HeldOut entries = read_prepared_part(prepared, part);
   const PreparedSource source(path, pool);
-  const PreparedDirectory& files = *source.files;
   const bool is_test = part == PreparedPart::kTest;
-  if (is_test && rules.reading.need_values)
-    require_same_merging(source, part, path.string(), rules.building.duplicates, rules.building.use_values);
-  const bool has_limits = rules.building.min_value || rules.building.max_value;
-  if (source.has_record && has_limits && !source.has_filters_of(rules.building))
-    rules.log.warn(path.string() +
-                   " keeps the limits on values that it was prepared with; to apply data.min_value or data.max_value, "
-                   "pass them to `concerto prepare`");
-  const bool has_same_rows = has_same_ids(prepared.dataset, users, items);
-  const bool merges =
-      prepared.merging.duplicates == Duplicates::kKeep && rules.building.duplicates != Duplicates::kKeep;
-  if (is_test && (rules.building.names_unknown || merges || !has_same_rows))
-    entries.named_unknown = files.named_unknown_of(prepared::kTestPart);
-  if (is_test && (merges || !has_same_rows) && entries.named_unknown.size() == entries.unknown.size()) {
-    DatasetOptions building = rules.building;
-    building.accept_all_values();  // The value filters were already applied, before the values were summed.
-    return build_held_out(to_raw_ratings(entries, files, pool), users, items, building, pool);
+  Dataset::Opened stored = Dataset::open(source.files);
+  DataSpec spec = rules.building;
+  const bool merges = is_test && stored.merging.duplicates == Duplicates::kKeep && spec.duplicates != Duplicates::kKeep;
+  if (merges || !has_same_ids(stored.dataset, users, items)) {
+    if (!is_test) spec = {.use_values = spec.use_values, .duplicates = Duplicates::kKeep};
+    spec.accept_all_values();  // The value filters were already applied, before the values were summed.
+    const builder::Workspace space(pool);
+    builder::Lines lines(
+        is_test ? stored_test_lines(path, rules, pool) : prepared::lines_of_matrix(source.files).read_all(), space);
+    return builder::build_held_out(lines, users, items, spec, space);
   }
-  if (has_same_rows) return entries;
-  if (!entries.unknown.empty()) {
-    rules.log.warn(
-        fmt::format("{}: {} test interactions count as unknown, because this directory does not store their ids; "
-                    "prepare it again, or pass the test set as a file",
-                    path.string(), entries.unknown.size()));
+  if (!spec.use_values) {
+    stored.dataset.ignore_values();
+    stored.held_out.ignore_values();
   }
-  return remap_held_out_rows(std::move(entries), prepared.dataset, users, items);
+  const std::array all{RowRange{0, users.size()}};
+  if (!is_test) return {stored.dataset.rows(Side::kUsers, all), {}};
+  check_stored_test(source, path, rules);
+  HeldOut test = stored.held_out.of_users(all, true);
+  test.unknown_users = stored.held_out.facts().unknown_users;
+  if (spec.names_unknown) test.named_unknown = source.files->named_unknown_of(prepared::kTestPart);
+  return test;
+}
+
+RawRatings stored_test_lines(const std::filesystem::path& path, const FileRules& rules, ThreadPool& pool) {
+  const PreparedSource source(path, pool);
+  check_stored_test(source, path, rules);
+  RawRatings lines = prepared::lines_of_matrix(source.files, true).read_all();
+  drop_unused_labels(lines, pool);
+  const std::vector<NamedEntry> unknown = unknown_test_entries(*source.files, path, rules.log);
+  if (unknown.empty()) return lines;
+  RawRatings more;
+  for (const auto& [column, id] : {std::pair(&more.users, &NamedEntry::user), {&more.items, &NamedEntry::item}}) {
+    std::vector<std::string> names;
+    for (const NamedEntry& entry : unknown) {
+      column->values.push_back(static_cast<std::uint32_t>(names.size()));
+      names.push_back(entry.*id);
+    }
+    column->is_label = true;
+    data::rename_labels(*column, std::move(names));
+  }
+  for (const NamedEntry& entry : unknown) more.values.push_back(entry.value);
+  if (lines.size() > 0) append(more, std::move(lines));
+  return more;
 }
 
 }  // namespace concerto

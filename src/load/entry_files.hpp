@@ -25,25 +25,23 @@ class Workspace;
 /// The options for reading an interaction file and building a matrix from it.
 struct FileRules {
   ReadOptions reading;
-  DatasetOptions building;
+  DataSpec building;
   /// The model's id for its first user. The first row of a matrix file gets this id, whatever number the file gives it.
   std::optional<std::uint32_t> first_user = {};
   /// The candidate text layouts. The first one that fits a file replaces the layout in `reading`.
   FileLayouts layouts = {};
   Log log = {};  ///< Receives a description of how the file was parsed, and warnings about invalid timestamps.
-  bool wants_times = false;  ///< Whether the times are read too, if the file has valid ones.
-  Splits splits = {};
   bool only_pairs = false;  ///< Whether every user-item pair is used, regardless of its value.
 };
 
 using ReadLines = std::function<builder::Lines(const ReadOptions&)>;
 /// Builds matrices from lines. With `stops_at_repeat`, it keeps nothing and returns false if a pair occurs more than
 /// once.
-using BuildLines = std::function<bool(builder::Lines, const DatasetOptions&, bool stops_at_repeat)>;
+using BuildLines = std::function<bool(builder::Lines, const DataSpec&, bool stops_at_repeat)>;
 
 /// Reads a file and builds from it. If the rules keep the newest occurrence of a pair, the timestamps for that are read
 /// in a second pass, and only if the file has such duplicates. If they cannot be read, the last line is kept and a
-/// warning is logged. `of_times` receives the warning if the timestamps of `FileRules::wants_times` are invalid.
+/// warning is logged. `of_times` receives the warning if the timestamps of `DataSpec::wants_times` are invalid.
 void read_and_build(const ReadLines& read, const BuildLines& build, const FileRules& rules, const Log& of_times,
                     const builder::Workspace& space);
 /// Works like `read_and_build` for a test or validation file that is no prepared directory. `other` is as for
@@ -67,6 +65,10 @@ enum class PreparedPart { kTraining, kTest };
 /// Throws Error{kBadInput} if the test set is requested from a directory that has none.
 [[nodiscard]] HeldOut load_with_id_maps(const std::filesystem::path& path, const IdMap& users, const IdMap& items,
                                         const FileRules& rules, PreparedPart part, ThreadPool& pool);
+
+/// Returns the test set of a prepared directory as lines, to which the limits on values have already been applied.
+/// Throws Error{kBadInput} if there is none, or if its duplicates were merged by a rule that contradicts `rules`.
+[[nodiscard]] RawRatings stored_test_lines(const std::filesystem::path& path, const FileRules& rules, ThreadPool& pool);
 
 /// Maps `raw`, which was read from `path`, to the rows of the given id maps. The file is read again if timestamps are
 /// needed. If `raw` has no values, the value filters such as `min_value` drop nothing.

@@ -2,23 +2,24 @@
 #include "load/prepared_source.hpp"
 
 #include <algorithm>
+#include <cmath>
+#include <tuple>
+#include <utility>
+#include <vector>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "concerto/base/error.hpp"
 
 #include "data/build/repeats.hpp"
-#include "data/partition.hpp"
+#include "table/text/times.hpp"
 
 namespace concerto {
 namespace {
 
 bool is_same_split(const SplitConfig& one, const SplitConfig& other) {
   return one.test == other.test && one.period == other.period && one.by == other.by && one.seed == other.seed;
-}
-
-bool keeps_newest_value(const std::string& duplicates, bool is_implicit, bool use_values) {
-  return use_values && (duplicates == "last" || (duplicates.empty() && !is_implicit));
 }
 
 /// Throws Error{kBadInput} if `data` changes a setting that was fixed when the directory was prepared. Parsing settings
@@ -34,7 +35,7 @@ void reject_changed_fixed_settings(const PreparedSource& source, const DataConfi
     if (given == stored || given == unset || stage == SettingStage::kValues) return;
     if (stage == SettingStage::kParsing && may_describe_other_file) return;
     const bool can_filter = key == "data.min_count" || (has_values && !source.has_separate_test());
-    if (stage == SettingStage::kSelecting && source.has_record && can_filter) return;
+    if (stage == SettingStage::kSelecting && !source.record.lacks_lines && can_filter) return;
     throw Error(
         ErrorCode::kBadInput,
         fmt::format(
@@ -45,43 +46,107 @@ void reject_changed_fixed_settings(const PreparedSource& source, const DataConfi
   for_each_stored_setting(compare, data, source.record.settings, defaults);
 }
 
-/// Returns true if the run would merge duplicate pairs differently from the directory, should there be any.
-bool merges_differently(const PreparedSource& source, const DataConfig& data, const ReadingRules& rules) {
+/// Returns the description that the matrices of the directory were built with.
+DataSpec stored_spec(const PreparedSource& source) {
   const DataRecord& record = source.record;
   const prepared::Header& header = source.files->header();
-  const Duplicates stored = header.merging.duplicates;
-  const Duplicates wanted = parse_duplicates(data.duplicates, rules.is_implicit);
-  // Neither side merges duplicates. But a directory with timestamps orders the values of a repeated pair differently
-  // from a run that reads no timestamps.
-  if (stored == Duplicates::kKeep && wanted == stored)
-    return source.has_record && rules.use_values && header.has_times && !rules.keep_times && !rules.wants_times;
-  // In a directory without a `DataRecord`, duplicates stay unmerged unless `data.duplicates` is set, so that existing
-  // checkpoints can be resumed.
-  if (stored == Duplicates::kKeep) return source.has_record || rules.names_duplicates;
-  if (!source.has_record) return false;
-  if (wanted == Duplicates::kKeep || wanted == Duplicates::kError) return true;
-  const bool kept_newest = keeps_newest_value(record.settings.duplicates, record.is_implicit, record.use_values);
-  if (rules.use_values)
-    return wanted != stored || kept_newest != keeps_newest_value(data.duplicates, rules.is_implicit, true);
-  // Without values, only the set of pairs matters. But if the directory kept only the newest line of each pair, its
-  // filters and splits never saw the older lines, and `model.auto` would not see them either.
-  return kept_newest && record.has_read_times && (record.dropped() + record.counts.held_out > 0 || rules.is_automatic);
+  DataSpec spec = dataset_options(record.settings, {.is_implicit = record.is_implicit,
+                                                    .use_values = record.use_values,
+                                                    .nets_returns = record.counts.returned > 0,
+                                                    .keeps_repeats = record.keeps_repeats,
+                                                    .keep_times = header.has_times,
+                                                    .is_for_any_run = true});
+  spec.duplicates = header.merging.duplicates;
+  return spec;
 }
 
-/// Returns true if the run might cap outliers differently from the directory. The outlier test is stricter for ratings
-/// than for counts.
-bool caps_differently(const DataRecord& record, const DataConfig& data, const ReadingRules& rules) {
-  if (record.counts.late > 0 && data.outliers == "error") return true;
-  if (!rules.use_values || !record.use_values) return false;
-  if (record.counts.capped > record.counts.late)
-    return data.outliers != "cap" || rules.is_implicit != record.is_implicit;
-  return data.outliers != "keep" && (record.settings.outliers == "keep" || (record.is_implicit && !rules.is_implicit));
+std::string text_of(const auto&... values) {
+  return fmt::format("{}", std::tuple(values...));
 }
 
-/// Checks the settings against a directory without a `DataRecord`. Such a directory does not store the input lines that
-/// were dropped or merged.
-void check_lost_lines(const prepared::Header& header, const DataConfig& data, const ReadingRules& rules,
-                      const Log& log) {
+/// Describes what `spec` makes of a repeated pair, as far as `run` can tell the difference.
+std::string merging_of(const DataSpec& spec, const DataSpec& run, const PreparedSource& source) {
+  const DataRecord& record = source.record;
+  const std::string_view rule = duplicates_name(spec.duplicates);
+  // Timestamps order the values of a pair that is not merged.
+  if (spec.duplicates == Duplicates::kKeep || spec.duplicates == Duplicates::kError)
+    return text_of(rule, run.use_values && record.has_read_times && source.files->header().has_times &&
+                             (spec.keep_times || spec.wants_times));
+  if (run.use_values) return text_of(rule, spec.keeps_newest());
+  // Without values, only the set of pairs matters. But if only the newest line of each pair is kept, filters, splits
+  // and `model.auto` never see the older lines.
+  return text_of(spec.keeps_newest() && record.has_read_times &&
+                 (record.dropped() + record.counts.held_out > 0 || run.is_automatic));
+}
+
+/// One setting of a description, in a form that is equal whenever the matrices would be.
+struct Effect {
+  const char* key;
+  std::string setting;
+  bool is_needed = true;  ///< False if a run can do without it when memory is short.
+};
+
+/// Lists what the settings `data` and `spec` do to the lines of the directory, as far as `run` can tell.
+std::vector<Effect> effects_of(const DataConfig& data, const DataSpec& spec, const DataSpec& run,
+                               const PreparedSource& source) {
+  const DataRecord& record = source.record;
+  const prepared::Header& header = source.files->header();
+  const bool were_kept = header.merging.duplicates == Duplicates::kKeep;
+  // The counts miss duplicates among dropped lines and across the training and test sets, so assume that there are some
+  // in these cases. Without the lines, duplicates stay as they are unless a rule is named, so that checkpoints can be
+  // resumed.
+  const bool may_repeat = record.lacks_lines
+                              ? were_kept && run.names_duplicates
+                              : found_duplicate_pairs(record.counts) || record.summary.has_repeats ||
+                                    record.dropped() > 0 || ((were_kept || record.keeps_repeats) && header.has_test);
+  const bool has_returns =
+      record.counts.returned > 0 || (!record.summary.extremes.empty() && record.summary.extremes.front() < 0.0F);
+  const bool skips_lines = (record.has_missing_values && spec.use_values) ||
+                           (record.has_undated_lines && spec.key_requiring_times != nullptr);
+  const bool caps_values = run.use_values && record.use_values && !record.lacks_lines;
+  const bool has_spare_times = source.has_times() && !header.has_times;
+  return {{"data.split", text_of(header.has_test || spec.splits.test)},
+          {"data.validation",
+           text_of(spec.splits.validation || (spec.trains_on_validation && !data.validation_file.empty()))},
+          {"model.half_life", text_of(spec.half_life_seconds)},
+          {"data.event_store", data.event_store},
+          {"data.duplicates", may_repeat ? merging_of(spec, run, source) : "",
+           run.names_duplicates || (run.use_values && !were_kept)},
+          {"model.values", text_of(has_returns && spec.nets_returns)},
+          {"data.missing", text_of(skips_lines && !spec.is_for_any_run)},
+          {"data.columns.time", text_of(has_spare_times && (spec.keep_times || spec.wants_times)), run.keep_times},
+          {"data.min_count", text_of(spec.min_item_entries)},
+          {"data.max_value", text_of(spec.max_value.value_or(HUGE_VAL))},
+          {"data.min_value", text_of(spec.min_value.value_or(-HUGE_VAL))},
+          {"data.outliers",
+           caps_values ? text_of(data.outliers, spec.is_implicit)
+                       : text_of(record.counts.late > 0 && data.outliers == "error"),
+           false},
+          {"model.repeats", text_of(spec.keeps_repeats && record.dropped() + record.counts.held_out > 0), false}};
+}
+
+/// Drops the lines and columns that a run with these `options` would not have read from the original file.
+void keep_wanted_lines(const PreparedSource& source, const ReadOptions& options, RawRatings& raw) {
+  const DataRecord& record = source.record;
+  const bool skips_undated = record.has_undated_lines && options.keep_times && !options.may_lack_times;
+  const bool skips_unrated = record.has_missing_values && !options.may_lack_values;
+  if (skips_undated || skips_unrated) {
+    std::vector<Part> parts(raw.size(), Part::kTrain);
+    for (std::size_t line = 0; line < parts.size(); ++line) {
+      if ((skips_undated && data::is_missing_time(raw.times[line])) ||
+          (skips_unrated && raw.values[line] == prepared::kMissingValue))
+        parts[line] = Part::kDropped;
+    }
+    keep_training_part(raw, parts);
+  }
+  if (!options.keep_times) raw.times = std::vector<std::int64_t>();
+  if (!record.use_values && !record.settings.min_value && !record.settings.max_value &&
+      source.files->header().merging.events.empty())
+    raw.values = std::vector<float>();
+}
+
+/// Checks the settings against a directory that does not store the input lines that were dropped or merged.
+void check_lost_lines(const prepared::Header& header, const DataConfig& data, const DataSpec& rules, const Log& log) {
   if (rules.keep_left_out) {
     const std::string line =
         data.train +
@@ -105,8 +170,7 @@ void check_lost_lines(const prepared::Header& header, const DataConfig& data, co
 PreparedSource::PreparedSource(const std::filesystem::path& directory, ThreadPool& pool,
                                prepared::RemoteRangeReader elsewhere)
     : files(std::make_shared<const PreparedDirectory>(directory, pool, std::move(elsewhere))),
-      has_record(files->has_file(prepared::kRecordName)),
-      record(has_record ? read_record(*files) : DataRecord()) {}
+      record(read_record(*files)) {}
 
 void PreparedSource::complete_settings(Config& config) const {
   const auto is_open = [&config](const char* key) { return std::ranges::count(config.named, key) == 0; };
@@ -122,7 +186,7 @@ void PreparedSource::complete_settings(Config& config) const {
     if (given == unset && is_open(key)) given = prepared;
   };
   for_each_stored_setting(complete, data, stored, defaults);
-  if (!has_record || !data.test.empty()) return;
+  if (record.lacks_lines || !data.test.empty()) return;
   if (has_separate_test() && !data.splits_test()) data.test = data.train;
   // Without features, a validation set of new users or items could not be scored.
   if (!stored.split ||
@@ -141,25 +205,10 @@ bool PreparedSource::has_values() const {
   return files->header().has_values && (columns.user.empty() || !columns.value.empty());
 }
 
-bool PreparedSource::has_repeats() const {
-  const prepared::Header& header = files->header();
-  const bool were_kept = header.merging.duplicates == Duplicates::kKeep;
-  // The counts miss duplicates among dropped lines and across the training and test sets, so assume that there are some
-  // in these cases.
-  if (has_record)
-    return found_duplicate_pairs(record.counts) || record.summary.has_repeats || record.dropped() > 0 ||
-           ((were_kept || record.keeps_repeats) && header.has_test);
-  const PreparedDirectory::Matrix matrix = files->by_user();
-  prepared::TrainingSummary summary;
-  for (const RowRange batch : cut_batches(header.users, 8 * (1 + header.entries / std::max(header.users, 1U)))) {
-    if (!summary.has_repeats) summary.add(batch.begin, files->local_rows(matrix, std::span(&batch, 1), false).view());
-  }
-  return summary.has_repeats;
-}
-
-void PreparedSource::check(const DataConfig& data, const ReadingRules& rules, const Log& log) const {
+void PreparedSource::check(const DataConfig& data, const DataSpec& rules, const Log& log) const {
   const prepared::Header& header = files->header();
   reject_changed_fixed_settings(*this, data);
+  const DataSpec run = dataset_options(data, rules);
   const auto refuse = [&](const char* key, const char* why) {
     throw Error(ErrorCode::kBadInput, fmt::format("{} is a prepared directory {}", data.train, why), key);
   };
@@ -182,8 +231,8 @@ void PreparedSource::check(const DataConfig& data, const ReadingRules& rules, co
   if (!has_times() && !record.read_as.columns.time.empty()) {
     const bool has_surely_repeats = found_duplicate_pairs(record.counts) || record.summary.has_repeats;
     const bool joins_file = rules.trains_on_validation && !data.validation_file.empty();
-    if (keeps_newest_value(data.duplicates, rules.is_implicit, rules.use_values) &&
-        (joins_file || (has_surely_repeats && merges_differently(*this, data, rules))))
+    if (run.keeps_newest() && (joins_file || (has_surely_repeats && merging_of(run, run, *this) !=
+                                                                        merging_of(stored_spec(*this), run, *this))))
       log.warn(
           fmt::format("duplicate user-item pairs keep the last line instead of the newest one, because {} is a "
                       "prepared directory {}",
@@ -193,11 +242,10 @@ void PreparedSource::check(const DataConfig& data, const ReadingRules& rules, co
           fmt::format("the timestamps are ignored, because {} is a prepared directory {}", data.train, kLacksTimes));
   }
   for (const std::string& line : record.reading_warnings) log.warn(line);
-  if (!has_record) check_lost_lines(header, data, rules, log);
-  const Duplicates wanted = parse_duplicates(data.duplicates, rules.is_implicit);
-  if (!has_record || has_separate_test()) {
+  if (record.lacks_lines) check_lost_lines(header, data, rules, log);
+  if (record.lacks_lines || has_separate_test()) {
     for (const PreparedPart part : {PreparedPart::kTraining, PreparedPart::kTest})
-      require_same_merging(*this, part, data.train, wanted, rules.use_values);
+      require_same_merging(*this, part, data.train, run.duplicates, rules.use_values);
   }
   if (record.is_implicit && !rules.is_implicit && header.has_values)
     log.warn(data.train +
@@ -215,43 +263,48 @@ void PreparedSource::check(const DataConfig& data, const ReadingRules& rules, co
   }
   if (rules.need_values && !has_values() && header.merging.events.empty())
     log.warn(data.train + " was prepared from data without values, so the weight of a pair is its number of lines");
-  if (rules.use_values && !header.has_values && !(has_record && record.use_values)) {
+  if (rules.use_values && !header.has_values && (record.lacks_lines || !record.use_values)) {
     log.warn(data.train +
              " has no values, so model.alpha takes every count as 1; if the original data has counts, prepare it again "
              "with --values weight");
   }
 }
 
-std::string PreparedSource::name_with_reason(const DataConfig& data, const ReadingRules& rules) const {
+std::string PreparedSource::name_with_reason(const DataConfig& data, const DataSpec& rules) const {
   const char* const key = rebuild_reason(data, rules);
   return key == nullptr ? data.train : fmt::format("{} (which is built again because of {})", data.train, key);
 }
 
-const char* PreparedSource::rebuild_reason(const DataConfig& data, const ReadingRules& rules, bool only_needs) const {
-  const prepared::Header& header = files->header();
-  if (data.splits_test() && !header.has_test) return "data.split";
-  if (rules.trains_on_validation ? !data.validation_file.empty() : data.splits_validation()) return "data.validation";
-  if (rules.half_life_seconds > 0.0) return "model.half_life";
-  if (!data.event_store.empty()) return "data.event_store";
-  const bool needs_rule =
-      rules.names_duplicates || (rules.use_values && header.merging.duplicates != Duplicates::kKeep);
-  if ((needs_rule || !only_needs) && merges_differently(*this, data, rules) && has_repeats()) return "data.duplicates";
-  if (!has_record) return nullptr;
-  const bool has_negative = !record.summary.extremes.empty() && record.summary.extremes.front() < 0.0F;
-  if (rules.nets_returns ? has_negative : record.counts.returned > 0) return "model.values";
-  if (record.has_missing_values && rules.use_values) return "data.missing";
-  if (record.has_undated_lines && rules.key_requiring_times != nullptr) return "data.missing";
-  if ((rules.keep_times || (rules.wants_times && !only_needs)) && has_times() && !header.has_times)
-    return "data.columns.time";
-  const char* key = nullptr;
-  const auto compare = [&key](const char* filter, SettingStage stage, const auto& given, const auto& stored) {
-    if (stage == SettingStage::kSelecting && given != stored) key = filter;
+const char* PreparedSource::rebuild_reason(const DataConfig& data, const DataSpec& rules, bool only_needs) const {
+  const DataSpec run = dataset_options(data, rules);
+  const std::vector<Effect> stored = effects_of(record.settings, stored_spec(*this), run, *this);
+  const std::vector<Effect> wanted = effects_of(data, run, run, *this);
+  for (std::size_t k = 0; k < wanted.size(); ++k) {
+    if (wanted[k].setting != stored[k].setting && (wanted[k].is_needed || !only_needs)) return wanted[k].key;
+  }
+  return nullptr;
+}
+
+prepared::StoredLines PreparedSource::lines(const ReadOptions& options, data::Share share, bool only_training) const {
+  prepared::StoredLines own = only_training || record.is_lossless()
+                                  ? prepared::lines_of_matrix(files, false, share)
+                                  : prepared::open_lines(*files, prepared::kSourceLines, share);
+  RawRatings& about = own.metadata;
+  about.format = record.format;
+  about.read_as = record.read_as;
+  // If a matrix file was prepared with `ids = "labels"`, its ids are the file's own numbers, which may exceed its
+  // shape. The shape is then left unset.
+  if (!only_training && !(record.is_lossless() && record.settings.ids == "labels")) {
+    about.shape_users = std::max(about.shape_users, record.shape_users);
+    about.shape_items = std::max(about.shape_items, record.shape_items);
+  }
+  own.for_each_batch = [this, options, all = own.for_each_batch](const prepared::StoredLines::VisitBatch& visit) {
+    all([&](RawRatings batch) {
+      keep_wanted_lines(*this, options, batch);
+      visit(std::move(batch));
+    });
   };
-  for_each_stored_setting(compare, data, record.settings);
-  if (key != nullptr || only_needs) return key;
-  if (caps_differently(record, data, rules)) return "data.outliers";
-  const bool hides_some = record.counts.held_out > 0 || record.dropped() > 0;
-  return rules.keeps_repeats != record.keeps_repeats && hides_some ? "model.repeats" : nullptr;
+  return own;
 }
 
 RawRatings PreparedSource::load_interactions(const std::string& name, const FileRules& rules, ThreadPool& pool) const {
@@ -263,14 +316,15 @@ RawRatings PreparedSource::load_interactions(const std::string& name, const File
     rules.log.warn(name + ": the events of weight 0 do not count as seen here; pass the original file instead");
   ReadOptions options = rules.reading;
   options.keep_times = options.may_lack_times = true;
-  RawRatings raw = raw_interactions(options, !has_all);
-  if (has_all && is_newest_kept(raw, rules.building)) keep_newest(raw, pool);
+  RawRatings raw = lines(options, {}, !has_all).read_all();
+  if (record.has_missing_values) drop_unused_labels(raw, pool);
+  if (has_all && rules.building.keeps_newest() && !raw.values.empty() && !raw.times.empty()) keep_newest(raw, pool);
   if (!rules.reading.keep_times) raw.times = std::vector<std::int64_t>();
   raw.read_as = {};
   return raw;
 }
 
-bool PreparedSource::has_filters_of(const DatasetOptions& options) const {
+bool PreparedSource::has_filters_of(const DataSpec& options) const {
   return record.settings.min_value == options.min_value && record.settings.max_value == options.max_value &&
          files->header().merging.events.empty() == options.events.empty();
 }

@@ -82,7 +82,7 @@ bool can_prepare_together(const Preparation& task, const data::Team& team) {
   const DataConfig& data = task.data;
   std::optional<PreparedSource> source;
   if (Dataset::is_prepared(data.train)) source.emplace(data.train, *task.pool);
-  if (team.any(!(source ? source->has_record : task.is_text(data.train)) || !can_spill_validation(task))) return false;
+  if (team.any(!(source || task.is_text(data.train)) || !can_spill_validation(task))) return false;
   const std::uint64_t digest = source ? source->files->digest() : 0;
   if (team.min(digest) != team.max(digest) || (!source && !data::have_same_files(team, data.train))) return false;
   return std::ranges::all_of(std::array{data.test, data.validation_file}, [&team](const std::string& file) {

@@ -5,7 +5,7 @@
 #include <filesystem>
 
 #include "data/build/workspace.hpp"
-#include "data/prepared/part_table.hpp"
+#include "data/prepared/part_files.hpp"
 #include "load/training_data.hpp"
 
 namespace concerto {

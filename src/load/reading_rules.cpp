@@ -74,8 +74,8 @@ bool suits_split_by_time(const RawRatings& lines, const DataConfig& data) {
          std::ranges::adjacent_find(lines.times, std::not_equal_to()) != lines.times.end();
 }
 
-ReadingRules reading_rules(const ModelConfig& model) {
-  ReadingRules rules;
+DataSpec reading_rules(const ModelConfig& model) {
+  DataSpec rules;
   rules.is_implicit = model.objective == "implicit";
   rules.use_values = !rules.is_implicit || model.values == "weight";
   rules.need_values = rules.use_values && !model.alpha;
@@ -91,8 +91,8 @@ ReadingRules reading_rules(const ModelConfig& model) {
   return rules;
 }
 
-ReadingRules reading_rules(const Config& config) {
-  ReadingRules rules = reading_rules(config.model);
+DataSpec reading_rules(const Config& config) {
+  DataSpec rules = reading_rules(config.model);
   const DataConfig& data = config.data;
   rules.names_duplicates = std::ranges::count(config.named, "data.duplicates") > 0;
   const bool may_test_later = (data.split && data.split->by == "time") || !data.test.empty();
@@ -176,7 +176,7 @@ Duplicates parse_duplicates(const std::string& name, bool is_implicit) {
               fmt::format("data.duplicates = \"{}\"", name));
 }
 
-void set_duplicates(DatasetOptions& options, const std::string& name, bool is_implicit) {
+void set_duplicates(DataSpec& options, const std::string& name, bool is_implicit) {
   options.duplicates = parse_duplicates(name, is_implicit);
   options.by_time = name != kLastLine;
 }
@@ -254,7 +254,7 @@ Splits held_out_splits(const DataConfig& data) {
   return splits;
 }
 
-ReadOptions read_options(const DataConfig& data, const ReadingRules& rules) {
+ReadOptions read_options(const DataConfig& data, const DataSpec& rules) {
   ReadOptions options = layout_options(data);
   options.need_values = rules.need_values || data.min_value || data.max_value;
   if (rules.is_implicit && !data.events.empty()) options.need_values = false;  // A test file may list only pairs.
@@ -270,30 +270,23 @@ ReadOptions read_options(const DataConfig& data, const ReadingRules& rules) {
   return options;
 }
 
-DatasetOptions dataset_options(const DataConfig& data, const ReadingRules& rules) {
-  DatasetOptions options;
-  set_duplicates(options, data.duplicates, rules.is_implicit);
-  options.use_values = rules.use_values;
-  options.keep_times = rules.keep_times;
-  options.keeps_repeats = rules.keeps_repeats;
-  options.keeps_merged = rules.is_for_any_run || rules.needs_repeat_times();
-  options.nets_returns = rules.nets_returns;
-  options.counts_not_positive = rules.is_for_any_run;
-  options.half_life_seconds = rules.half_life_seconds;
-  options.events = data.events;
-  options.min_value = data.min_value;
-  options.max_value = data.max_value;
-  options.outliers = data.outliers == "cap"    ? OutlierAction::kCap
-                     : data.outliers == "keep" ? OutlierAction::kKeep
-                                               : OutlierAction::kError;
-  options.has_ratings = !rules.is_implicit;
-  options.ids = data.ids == "auto" ? IdRule::kAuto : data.ids == "labels" ? IdRule::kLabels : IdRule::kIndices;
-  options.keep_left_out = rules.keep_left_out;
-  options.names_unknown = rules.is_for_any_run || expects_cold_ids(data);
-  options.min_item_entries = data.min_count;
-  options.declared_users = data.users;
-  options.declared_items = data.items;
-  return options;
+DataSpec dataset_options(const DataConfig& data, DataSpec rules) {
+  set_duplicates(rules, data.duplicates, rules.is_implicit);
+  rules.events = data.events;
+  rules.min_value = data.min_value;
+  rules.max_value = data.max_value;
+  rules.min_item_entries = data.min_count;
+  rules.outliers = data.outliers == "cap"    ? OutlierAction::kCap
+                   : data.outliers == "keep" ? OutlierAction::kKeep
+                                             : OutlierAction::kError;
+  rules.splits = held_out_splits(data);
+  if (rules.trains_on_validation) rules.splits.validation.reset();
+  rules.ids = data.ids == "auto" ? IdRule::kAuto : data.ids == "labels" ? IdRule::kLabels : IdRule::kIndices;
+  rules.declared_users = data.users;
+  rules.declared_items = data.items;
+  rules.keeps_merged = rules.is_for_any_run || rules.needs_repeat_times();
+  rules.names_unknown = rules.is_for_any_run || expects_cold_ids(data);
+  return rules;
 }
 
 }  // namespace concerto

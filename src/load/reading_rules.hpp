@@ -7,49 +7,18 @@
 #include "concerto/config/config.hpp"
 
 #include "config/parsing/value_kind.hpp"
-#include "data/build/split.hpp"
 #include "data/dataset.hpp"
 #include "table/reader.hpp"
 
 namespace concerto {
 
-/// The rules for reading interactions that apply to all files of a run.
-struct ReadingRules {
-  bool is_implicit = false;
-  bool use_values = true;  ///< If false, every interaction has the value 1, regardless of the file.
-  /// Whether the model requires values. Where a file without values is accepted, its interactions have the value 1.
-  bool need_values = true;
-  /// Whether the timestamps of training interactions are stored. If so, a file without them is an error.
-  bool keep_times = false;
-  double half_life_seconds = 0.0;     ///< The half-life for weighting interactions by age, or 0. See `DatasetOptions`.
-  bool keep_left_out = false;         ///< Whether to keep the pairs that are not trained on but count as seen.
-  bool trains_on_validation = false;  ///< Whether `data.validation` is part of the training set, as for `solver.refit`.
-  /// Whether to keep timestamps if the data has valid ones. They are dropped if memory is short, unless `is_automatic`
-  /// or `is_for_any_run` is set.
-  bool wants_times = false;
-  bool is_automatic = false;  ///< The value of `model.auto`.
-  /// The name of a key that requires timestamps, for error messages, or null.
-  const char* key_requiring_times = nullptr;
-  bool keeps_repeats = false;  ///< The value of `model.repeats`.
-  /// Whether the data is prepared for later runs. It must then keep everything that a run with features or `model.auto`
-  /// would need.
-  bool is_for_any_run = false;
-  bool names_objective = false;   ///< Whether the objective was passed explicitly to `prepare`.
-  bool names_duplicates = false;  ///< Whether `data.duplicates` was set explicitly, even if to its default.
-  /// Whether a negative value means a returned product, which cancels that amount of the same user-item pair.
-  bool nets_returns = false;
-
-  /// Returns true if the run needs the timestamps of the earlier occurrences of a repeated pair.
-  [[nodiscard]] bool needs_repeat_times() const noexcept { return is_implicit && (is_automatic || keeps_repeats); }
-  /// Whether held-out pairs are stored as seen, which hides them from recommendations.
-  [[nodiscard]] bool hides_held_out() const noexcept { return keep_left_out && !keeps_repeats; }
-};
+using ReadingRules = DataSpec;
 
 /// Returns the rules for a model. With `model.alpha`, values are used if the file has them but are not required,
 /// because that objective is also meant for clicks without counts.
-[[nodiscard]] ReadingRules reading_rules(const ModelConfig& model);
+[[nodiscard]] DataSpec reading_rules(const ModelConfig& model);
 /// Returns the rules for a training run, which may also need timestamps for `model.auto` and for baselines.
-[[nodiscard]] ReadingRules reading_rules(const Config& config);
+[[nodiscard]] DataSpec reading_rules(const Config& config);
 
 /// Guesses the kind of values from the beginning of `data.train`. Values in an unnamed column count as ratings. Errors
 /// from `recognize` propagate.
@@ -90,7 +59,7 @@ struct ReadingRules {
 [[nodiscard]] Duplicates parse_duplicates(const std::string& name, bool is_implicit);
 [[nodiscard]] std::string_view duplicates_name(Duplicates duplicates);
 /// Sets the rule for duplicate pairs in `options` from a value of `data.duplicates`.
-void set_duplicates(DatasetOptions& options, const std::string& name, bool is_implicit);
+void set_duplicates(DataSpec& options, const std::string& name, bool is_implicit);
 
 /// Whether the model will also know ids without interactions, so that held-out sets must keep their unknown ids.
 [[nodiscard]] bool expects_cold_ids(const DataConfig& data);
@@ -102,8 +71,9 @@ void set_duplicates(DatasetOptions& options, const std::string& name, bool is_im
 /// in `data.split.by`, because it is meant to predict the test metrics.
 [[nodiscard]] Splits held_out_splits(const DataConfig& data);
 
-/// These two functions return the options for reading and for building a file that is named in the `[data]` table.
-[[nodiscard]] ReadOptions read_options(const DataConfig& data, const ReadingRules& rules);
-[[nodiscard]] DatasetOptions dataset_options(const DataConfig& data, const ReadingRules& rules);
+/// Returns the options for reading a file that is named in the `[data]` table.
+[[nodiscard]] ReadOptions read_options(const DataConfig& data, const DataSpec& rules);
+/// Completes `rules`, which come from `reading_rules`, with the settings of the `[data]` table.
+[[nodiscard]] DataSpec dataset_options(const DataConfig& data, DataSpec rules);
 
 }  // namespace concerto

@@ -90,7 +90,7 @@ PreparedTestFacts facts_of_set(const LoadedHeldOut& set, const Dataset* train = 
 /// Returns the rules for a held-out file. The other arguments describe the training file.
 FileRules held_out_rules(const Loader& loader, FileFormat format, const ReadAs& training) {
   const DataConfig& data = loader.data;
-  const ReadingRules& rules = loader.rules;
+  const DataSpec& rules = loader.rules;
   // The settings that a prepared directory supplies were meant for another file.
   const bool is_prepared = Dataset::is_prepared(data.train);
   const ReadOptions stored =
@@ -105,7 +105,7 @@ FileRules held_out_rules(const Loader& loader, FileFormat format, const ReadAs& 
   beside.reading.need_values = beside.reading.need_values && (rules.need_values || !is_prepared);
   beside.reading.missing_value = 1.0F;
   beside.building.keep_times = false;
-  beside.wants_times = rules.is_implicit && rules.wants_times;  // They order the visits of new users.
+  beside.building.wants_times = rules.is_implicit && rules.wants_times;  // They order the visits of new users.
   return beside;
 }
 
@@ -115,7 +115,7 @@ FileRules validation_rules(const Loader& loader, bool has_times, bool has_values
   const std::string& file = loader.data.validation_file;
   FileRules how = held_out_rules(loader, format, training);
   how.log = {};
-  how.wants_times = false;
+  how.building.wants_times = false;
   const bool needs_times = loader.rules.key_requiring_times != nullptr;
   how.reading.keep_times =
       has_times && (needs_times || !recognize(file, how.layouts.options_for(how.reading, file)).columns.time.empty());
@@ -169,7 +169,7 @@ void join_validation_file(const Loader& loader, const EventState& events, builde
 
 /// Gives stored data the times that the run has a use for. Workers read them when they need them.
 void add_stored_times(const Loader& loader, const PreparedDirectory& files, Dataset& train) {
-  const ReadingRules& rules = loader.rules;
+  const DataSpec& rules = loader.rules;
   if (!files.header().has_times || loader.role != LoaderRole::kSingleProcess) return;
   if (train.is_streamed() && !rules.keep_times) {
     if (rules.is_automatic)
@@ -192,7 +192,7 @@ void add_stored_times(const Loader& loader, const PreparedDirectory& files, Data
   train.set_times(std::move(times));
 }
 
-/// Makes up for the record that a directory lacks. A worker knows only the lengths of the rows.
+/// Completes the record of a directory that stores no summary. A worker knows only the lengths of the rows.
 void survey_stored(const Loader& loader, LoadedData& loaded) {
   const Dataset& train = loaded.train;
   const RowLengths lengths = train.lengths(Side::kUsers);
@@ -205,10 +205,8 @@ void survey_stored(const Loader& loader, LoadedData& loaded) {
   if (summary.has_dominant_user()) summary.busiest_user = train.users().text(summary.busiest_row);
   summary.set_latest_time(data::TimeBatches::from_span(train.times().times).sample());
   loaded.test_facts = facts_of_set(loaded.test);
-  loaded.counts.read = train.entries();
   loaded.counts.not_positive =
       static_cast<EntryIndex>(std::ranges::count_if(rows.values, [](float value) { return value <= 0.0F; }));
-  if (loader.rules.hides_held_out() && loaded.test.is_there()) loaded.left_out.push_back(loaded.test);
   if (rows.values.empty() || !loader.rules.use_values || !loader.data.events.empty()) return;
   log_outliers(rows, train.users(), train.items(), dataset_options(loader.data, loader.rules), loader.data.train,
                R"(prepare the data again to cap outliers, or set data.outliers = "keep")", loader.log);
@@ -216,7 +214,6 @@ void survey_stored(const Loader& loader, LoadedData& loaded) {
 
 /// Maps a directory whose matrices suit the run, or opens it for a worker.
 LoadedData take_stored(const Loader& loader, const PreparedSource& source, bool streams) {
-  ThreadPool& pool = *loader.pool;
   const PreparedDirectory& files = *source.files;
   LoadedData loaded;
   static_cast<DataRecord&>(loaded) = source.record;
@@ -226,18 +223,17 @@ LoadedData take_stored(const Loader& loader, const PreparedSource& source, bool 
     loaded.train = Dataset::open(source.files).dataset;
     loaded.stored = source.files;
   } else {
-    const std::string& directory = loader.data.train;
-    loaded.train = (streams ? Dataset::map_streamed(directory, pool) : Dataset::map(directory, pool)).dataset;
+    loaded.train = Dataset::map(loader.data.train, *loader.pool, streams).dataset;
   }
   add_stored_times(loader, files, loaded.train);
   loaded.test = stored_set(loader, source, prepared::kTestPart);
   loaded.validation = stored_set(loader, source, prepared::kValidationPart);
-  if (!source.has_record) survey_stored(loader, loaded);
+  if (source.record.lacks_lines) survey_stored(loader, loaded);
   if (loader.rules.keep_left_out) {
     if (LoadedHeldOut set = stored_set(loader, source, prepared::kLeftOutPart); set.is_there())
       loaded.left_out.push_back(std::move(set));
     if (!loaded.stored && files.has_file(prepared::kLeftOutLines))
-      loaded.unknown_left_out = prepared::read_lines(files, prepared::kLeftOutLines);
+      loaded.unknown_left_out = prepared::open_lines(files, prepared::kLeftOutLines).read_all();
   }
   if (!expects_cold_ids(loader.data)) loaded.counts.filtered_items.clear();
   if (source.record.use_values && !loader.rules.use_values) {
@@ -285,6 +281,11 @@ void check_held_out_ratings(const Loader& loader, const std::string& file, const
 /// Adds the validation file and checks everything. A training set that is not in memory comes with its `digest`.
 LoadedData completed_data(const Loader& loader, LoadedData loaded, std::optional<std::uint64_t> digest = {}) {
   const DataConfig& data = loader.data;
+  // A directory without its lines does not store its test pairs as seen.
+  if (loader.rules.hides_held_out() && loaded.test.is_there() && Dataset::is_prepared(data.train) &&
+      (data.test.empty() || is_same_directory(data.test, data.train)) &&
+      PreparedSource(data.train, *loader.pool).record.lacks_lines)
+    loaded.left_out.push_back(loaded.test);
   if (!data.validation_file.empty() && !loader.rules.trains_on_validation && !loaded.validation.is_there()) {
     loaded.validation =
         read_held_out_file(loader, data.validation_file, loaded, loaded.validation_facts, loaded.validation_visits);
@@ -311,7 +312,7 @@ LoadedData completed_data(const Loader& loader, LoadedData loaded, std::optional
 
 /// Returns true if the run can use timestamps and `data.train` has them. Throws Error{kBadInput} if they are required
 /// but missing.
-bool has_usable_times(const DataConfig& data, const ReadingRules& rules) {
+bool has_usable_times(const DataConfig& data, const DataSpec& rules) {
   if (!rules.wants_times && rules.key_requiring_times == nullptr) return false;
   const bool has_times = !recognize(data.train, read_options(data, rules)).columns.time.empty();
   if (has_times || rules.key_requiring_times == nullptr) return has_times;
@@ -357,16 +358,12 @@ class Building {
       if (team_.index() == 0 && !data_.event_store.empty()) read_events();
     });
     describing_ = source_ ? Log() : how.log;
-    const auto build = [&](builder::Lines file, const DatasetOptions& options, bool stops_at_repeat) {
-      return this->build(std::move(file), options, how.splits, stops_at_repeat);
-    };
-    read_and_build(std::bind_front(&Building::read, this), build, how, how.log, space_);
+
+    read_and_build(std::bind_front(&Building::read, this), std::bind_front(&Building::build, this), how, how.log,
+                   space_);
     loaded_.merging = {how.building.duplicates, loaded_.counts.merged_duplicates, data_.events};
-    if (to_ == nullptr && !test_.empty()) {
+    if (to_ == nullptr && !test_.empty())
       loaded_.test = read_held_out_file(loader_, test_, loaded_, loaded_.test_facts, loaded_.test_visits);
-      if (source_ && !source_->has_record && rules_.hides_held_out() && is_same_directory(test_, data_.train))
-        loaded_.left_out.push_back(loaded_.test);
-    }
     restore_source_counts();
     return std::move(loaded_);
   }
@@ -387,17 +384,16 @@ class Building {
     how.log = Log([this](LogLevel level, const std::string& line) {
       level == LogLevel::kWarning ? log_.warn(loaded_.reading_warnings.emplace_back(line)) : log_.info(line);
     });
-    how.splits = held_out_splits(data_);
-    if (rules_.trains_on_validation) how.splits.validation.reset();
-    how.wants_times = rules_.wants_times && has_times &&
-                      (rules_.is_automatic || rules_.is_for_any_run ||
-                       !team_.any(!can_fit_timestamps(entries, {loader_.budget.configured_bytes})));
+    how.building.wants_times = rules_.wants_times && has_times &&
+                               (rules_.is_automatic || rules_.is_for_any_run ||
+                                !team_.any(!can_fit_timestamps(entries, {loader_.budget.configured_bytes})));
     how.building.keeps_places = to_ != nullptr;
     how.reading.keep_times =
-        lines_ || (source_ && has_times && !source_->has_record);  // These are built in one attempt.
+        lines_ || (source_ && has_times && source_->record.lacks_lines);  // These are built in one attempt.
     if (!source_) return how;
     if (!source_->record.use_values) how.building.use_values = false;
-    if (source_->record.settings.splits_test()) how.splits.test = held_out_splits(source_->record.settings).test;
+    if (source_->record.settings.splits_test())
+      how.building.splits.test = held_out_splits(source_->record.settings).test;
     return how;
   }
 
@@ -436,8 +432,7 @@ class Building {
   [[nodiscard]] builder::Lines read_source(const ReadOptions& options) {
     if (lines_) return {*std::move(lines_), space_};
     if (!source_) return builder::read_lines(data_.train, options, space_);
-    if (!space_.is_limited()) return {source_->raw_interactions(options), space_};
-    return builder::read_lines(source_->worker_shard(options, team_.share()), space_);
+    return builder::read_lines(source_->lines(options, team_.share()), space_);
   }
 
   /// Returns the training lines, followed by the events of the store and a validation file that is trained on.
@@ -466,19 +461,18 @@ class Building {
     FileRules beside = held_out_rules(loader_, loaded_.format, loaded_.read_as);
     if (std::exchange(has_described_held_out_, true)) beside.log = {};
     const auto read_into = [&](const std::string& path, std::optional<builder::Lines>& input) {
-      const auto keep = [&](builder::Lines file, const DatasetOptions& /*options*/, bool stops_at_repeat) {
+      const auto keep = [&](builder::Lines file, const DataSpec& /*options*/, bool stops_at_repeat) {
         if (stops_at_repeat && builder::has_repeats(file.entries, space_)) return false;
         input = std::move(file);
         return true;
       };
       read_held_out_and_build(path, keep, beside, space_, &inputs.training);
     };
-    if (loader_.is_text(test_)) {
-      read_into(test_, inputs.test);
+    inputs.is_test_filtered = !test_.empty() && Dataset::is_prepared(test_);
+    if (inputs.is_test_filtered) {
+      inputs.test = builder::lines_of_first_worker(stored_test_lines(test_, beside, *loader_.pool), space_);
     } else if (!test_.empty()) {
-      inputs.make_test = [this, beside](const IdMap& users, const IdMap& items) {
-        return load_with_id_maps(test_, users, items, beside, PreparedPart::kTest, *loader_.pool);
-      };
+      read_into(test_, inputs.test);
     }
     // With an event store, each worker reads the validation file itself and omits the users who have been erased by
     // then.
@@ -495,8 +489,7 @@ class Building {
       loaded_.test_facts.not_positive = source_->record.test_facts.not_positive;
   }
 
-  [[nodiscard]] bool build(builder::Lines file, const DatasetOptions& options, const Splits& splits,
-                           bool stops_at_repeat) {
+  [[nodiscard]] bool build(builder::Lines file, const DataSpec& spec, bool stops_at_repeat) {
     builder::Inputs inputs{std::move(file)};
     std::optional<builder::Destination> to;
     if (to_ != nullptr) {
@@ -509,7 +502,7 @@ class Building {
       };
     }
     std::optional<builder::Built> built =
-        builder::build(std::move(inputs), options, splits, space_, to ? &*to : nullptr, stops_at_repeat);
+        builder::build(std::move(inputs), spec, space_, to ? &*to : nullptr, stops_at_repeat);
     if (!built) return false;
     static_cast<prepared::BuildResults&>(loaded_) = *built;
     if (built->train) loaded_.train = *std::move(built->train);
@@ -522,7 +515,7 @@ class Building {
 
   const Loader& loader_;
   const DataConfig& data_ = loader_.data;
-  const ReadingRules& rules_ = loader_.rules;
+  const DataSpec& rules_ = loader_.rules;
   const Log& log_ = loader_.log;
   std::optional<RawRatings> lines_;
   builder::Workspace& space_;
@@ -545,7 +538,7 @@ bool is_same_directory(const fs::path& one, const fs::path& other) {
          (storage::normalize_path(one) == storage::normalize_path(other) || fs::equivalent(one, other, ignored));
 }
 
-bool needs_rebuild(const PreparedSource& source, const DataConfig& data, const ReadingRules& rules,
+bool needs_rebuild(const PreparedSource& source, const DataConfig& data, const DataSpec& rules,
                    const MemoryBudget& budget, const Log& log) {
   const char* const key = source.rebuild_reason(data, rules);
   if (key == nullptr) return false;
@@ -579,7 +572,7 @@ UserItems LoadedData::left_out_pairs(const IdMap& users, const IdMap& items, con
   ThreadPool alone(1);
   UserItems all;
   if (own.team.index() == 0 && stored && stored->has_file(prepared::kLeftOutLines)) {
-    RawRatings lines = prepared::read_lines(*stored, prepared::kLeftOutLines);
+    RawRatings lines = prepared::open_lines(*stored, prepared::kLeftOutLines).read_all();
     if (unknown_left_out.size() > 0) append(lines, unknown_left_out);
     all = untrained_pairs(lines, users, items, alone);
   } else if (own.team.index() == 0) {
@@ -678,7 +671,7 @@ bool can_fit_timestamps(EntryIndex entries, const MemoryBudget& budget) {
   return 2 * kBytesOfDatedEntry * entries <= memory_left(budget);
 }
 
-void require_joinable_validation(const DataConfig& data, const ReadingRules& rules, const std::string& key) {
+void require_joinable_validation(const DataConfig& data, const DataSpec& rules, const std::string& key) {
   if (data.validation_file.empty()) return;
   if (Dataset::is_prepared(data.validation_file)) {
     throw Error(ErrorCode::kBadInput,

@@ -60,7 +60,7 @@ struct LoadedData : DataRecord {
   LoadedHeldOut test;
   LoadedHeldOut validation;
   MergeFacts merging;
-  /// With ReadingRules::keep_left_out, the pairs that are not trained on but count as seen. Those whose user or item
+  /// With DataSpec::keep_left_out, the pairs that are not trained on but count as seen. Those whose user or item
   /// may have no row are in `unknown_left_out`.
   std::vector<LoadedHeldOut> left_out;
   RawRatings unknown_left_out;
@@ -108,7 +108,7 @@ enum class LoaderRole : std::uint8_t { kSingleProcess, kFirstWorker, kWorker };
 /// exceed the budget, and Error{kCancelled} after a stop request.
 struct Loader {
   DataConfig data;  ///< Must come from `with_data_defaults`, and its files must have passed `require_data`.
-  ReadingRules rules;
+  DataSpec rules;
   MemoryBudget budget;
   ThreadPool* pool;  ///< Must outlive the loaded data.
   Log log{};
@@ -133,7 +133,7 @@ struct Loader {
   }
 };
 
-[[nodiscard]] inline LoadedData load_data(const DataConfig& data, const ReadingRules& rules, const MemoryBudget& budget,
+[[nodiscard]] inline LoadedData load_data(const DataConfig& data, const DataSpec& rules, const MemoryBudget& budget,
                                           ThreadPool& pool, const Log& log, const std::stop_token& stop = {}) {
   return Loader{data, rules, budget, &pool, log, stop}.load();
 }
@@ -146,11 +146,11 @@ void log_reading(const ReadAs& read_as, const Log& log);
 
 /// Throws Error{kBadInput}, with `key` as the error's location, if the validation set cannot be added to the training
 /// set. Reads no interactions.
-void require_joinable_validation(const DataConfig& data, const ReadingRules& rules, const std::string& key);
+void require_joinable_validation(const DataConfig& data, const DataSpec& rules, const std::string& key);
 
 /// Returns true if the run must build its own matrices from the raw interactions that the directory stores. If memory
 /// is short and the run can do without the rebuild, logs a warning and returns false.
-[[nodiscard]] bool needs_rebuild(const PreparedSource& source, const DataConfig& data, const ReadingRules& rules,
+[[nodiscard]] bool needs_rebuild(const PreparedSource& source, const DataConfig& data, const DataSpec& rules,
                                  const MemoryBudget& budget, const Log& log);
 
 }  // namespace concerto

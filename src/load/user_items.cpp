@@ -14,7 +14,7 @@
 namespace concerto {
 
 HeldOut map_pairs_to_rows(const RawRatings& ratings, const IdMap& users, const IdMap& items, ThreadPool& pool) {
-  DatasetOptions options;
+  DataSpec options;
   options.use_values = false;
   return build_held_out(ratings, users, items, options, pool);
 }
@@ -50,7 +50,7 @@ CompressedMatrix without_pairs(const CompressedRows& all, const CompressedRows& 
   });
 }
 
-CompressedMatrix rejected_pairs(const RawRatings& ratings, const DatasetOptions& rules, const IdMap& users,
+CompressedMatrix rejected_pairs(const RawRatings& ratings, const DataSpec& rules, const IdMap& users,
                                 const IdMap& items, ThreadPool& pool) {
   RawRatings rejected;
   rejected.users = {{}, ratings.users.is_label, ratings.users.labels, ratings.users.first_index};

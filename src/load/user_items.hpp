@@ -43,8 +43,8 @@ void append_other_rows(UserItems& to, const CompressedRows& others);
 /// Returns the interactions of `all` that are not in `others`. `others` may have fewer rows.
 [[nodiscard]] CompressedMatrix without_pairs(const CompressedRows& all, const CompressedRows& others);
 /// Returns the pairs of `ratings` that `rules` drop but that count as seen, such as dislikes and returned purchases.
-[[nodiscard]] CompressedMatrix rejected_pairs(const RawRatings& ratings, const DatasetOptions& rules,
-                                              const IdMap& users, const IdMap& items, ThreadPool& pool);
+[[nodiscard]] CompressedMatrix rejected_pairs(const RawRatings& ratings, const DataSpec& rules, const IdMap& users,
+                                              const IdMap& items, ThreadPool& pool);
 /// Adds the pairs of `more`, whose rows are those of the model's users.
 inline void add_pairs(UserItems& to, const CompressedRows& more) {
   to.items = union_of_pairs(to.items.view(), more);

@@ -45,7 +45,7 @@ void log_counts(const BuildCounts& counts, const Log& log) {
   }
 }
 
-void log_equal_weights(const TrainingSummary& train, const ReadingRules& rules, const Log& log) {
+void log_equal_weights(const TrainingSummary& train, const DataSpec& rules, const Log& log) {
   // With `model.alpha`, values matter even if they are all equal.
   if (rules.is_implicit && rules.need_values && train.has_equal_values())
     log.info(fmt::format("all interactions have the weight {:g}, so the weights carry no information",
@@ -102,7 +102,7 @@ void warn_of_dominant_user(const TrainingSummary& train, const Log& log) {
 }
 
 void check_held_out(const PreparedTestFacts& set, const char* name, const std::string& file, bool expects_unknown,
-                    const ReadingRules& rules, const Log& log) {
+                    const DataSpec& rules, const Log& log) {
   const bool has_ids = set.user_ids.ids > 0;
   if (has_ids && expects_unknown && set.known < set.entries) {
     log.info(fmt::format("{}: {} of {} interactions have a user or an item that is not in the training data", file,
@@ -126,7 +126,7 @@ void check_held_out(const PreparedTestFacts& set, const char* name, const std::s
 
 }  // namespace
 
-void check_data(const DataRecord& record, const DataConfig& data, const ReadingRules& rules, const Log& log) {
+void check_data(const DataRecord& record, const DataConfig& data, const DataSpec& rules, const Log& log) {
   const bool expects_unknown = expects_cold_ids(data);
   check_held_out(record.test_facts, "test", data.test.empty() ? data.train : data.test, expects_unknown, rules, log);
   check_held_out(record.validation_facts, "validation", data.validation_file, expects_unknown, rules, log);
@@ -153,10 +153,10 @@ void check_data(const DataRecord& record, const DataConfig& data, const ReadingR
   }
 }
 
-void log_outliers(const CompressedRows& matrix, const IdMap& users, const IdMap& items, const DatasetOptions& options,
+void log_outliers(const CompressedRows& matrix, const IdMap& users, const IdMap& items, const DataSpec& options,
                   const std::string& name, const std::string& remedy, const Log& log) {
   if (options.outliers == OutlierAction::kKeep) return;
-  const data::Outliers outliers = data::find_outliers(matrix, users, items, options.has_ratings);
+  const data::Outliers outliers = data::find_outliers(matrix, users, items, !options.is_implicit);
   if (outliers.count == 0) return;
   const std::string line = fmt::format("{}: {}; {}", name, outliers.describe(), remedy);
   if (options.outliers == OutlierAction::kError) throw Error(ErrorCode::kBadInput, line, "data.outliers");

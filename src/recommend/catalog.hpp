@@ -92,7 +92,7 @@ class Catalog {
   /// Estimates the number of items that `for_each_hidden` visits for an average user.
   [[nodiscard]] std::uint64_t hidden_per_user() const noexcept;
   /// Returns the rules by which the interactions of a history are filtered, weighted and merged.
-  [[nodiscard]] const DatasetOptions& entry_rules() const noexcept { return entry_rules_; }
+  [[nodiscard]] const DataSpec& entry_rules() const noexcept { return entry_rules_; }
   /// Returns how a request's interactions add to the user's own item counts, or nothing if the lists do not use such
   /// counts.
   [[nodiscard]] const std::optional<data::RepeatCountRule>& repeat_count_rule() const noexcept { return days_; }
@@ -121,7 +121,7 @@ class Catalog {
 
   Model model_;
   std::uint32_t rank_;
-  DatasetOptions entry_rules_;
+  DataSpec entry_rules_;
   bool hides_trained_ = !entry_rules_.keeps_repeats && !entry_rules_.shows_events();
   std::optional<data::RepeatCountRule> days_;
   std::vector<std::uint8_t> is_listed_;

@@ -29,7 +29,7 @@ namespace {
 constexpr std::uint64_t kUserStream = 0;
 
 /// Describes the timestamps and ratings that would distort the factors of these users.
-std::vector<std::string> outliers_among(const RawRatings& raw, const DatasetOptions& rules, const Model& model) {
+std::vector<std::string> outliers_among(const RawRatings& raw, const DataSpec& rules, const Model& model) {
   std::vector<std::string> found;
   if (rules.half_life_seconds > 0.0) {
     std::vector<float> weights;
@@ -74,7 +74,7 @@ CompressedMatrix counts_of_histories(std::vector<data::DatedPair> dated, const C
 
 /// `build` puts the interactions into the rows of `ids`. Errors name `where`.
 template <class Build>
-FoldedUsers users_with(IdMap ids, const RawRatings& raw, const DatasetOptions& rules, const Model& model,
+FoldedUsers users_with(IdMap ids, const RawRatings& raw, const DataSpec& rules, const Model& model,
                        const std::string& where, ThreadPool& pool, const Build& build) {
   FoldedUsers users;
   users.ids = std::move(ids);
@@ -118,7 +118,7 @@ IdMap users_to_fold_in(const Model& model, const RawRatings& raw, bool only_unkn
 }
 
 FoldedUsers users_in_memory(IdMap users, const Model& model, const RawRatings& entries, ThreadPool& pool) {
-  const DatasetOptions rules = history_rules(model, entries);
+  const DataSpec rules = history_rules(model, entries);
   return users_with(std::move(users), entries, rules, model, "histories", pool,
                     [&](const IdMap& ids) { return build_held_out(entries, ids, model.item_ids, rules, pool); });
 }
@@ -175,8 +175,8 @@ CompressedMatrix stored_history(const Model& model, RowIndex user) {
   return history;
 }
 
-DatasetOptions entry_rules(const Model& model, std::optional<double> min_value) {
-  DatasetOptions rules;
+DataSpec entry_rules(const Model& model, std::optional<double> min_value) {
+  DataSpec rules;
   rules.use_values = !model.values_ignored;
   set_duplicates(rules, model.config->data.duplicates, model.objective.is_implicit());
   rules.min_value = min_value ? min_value : model.config->data.min_value;
@@ -210,8 +210,8 @@ FileRules file_rules(const Model& model, const DataConfig& layout, const std::ve
   return rules;
 }
 
-DatasetOptions history_rules(const Model& model, const RawRatings& entries) {
-  DatasetOptions rules = entry_rules(model, std::nullopt);
+DataSpec history_rules(const Model& model, const RawRatings& entries) {
+  DataSpec rules = entry_rules(model, std::nullopt);
   if (entries.values.empty()) rules.accept_all_values();
   rules.half_life_seconds = half_life_of(model);
   return rules;
@@ -228,7 +228,7 @@ FoldedUsers fold_in(const Model& model, const RawRatings& entries, bool only_unk
 }
 
 FileRules with_ages(const Model& model, FileRules rules, const std::filesystem::path& history) {
-  rules.wants_times = rules.building.hides_rejected();  // They tell whether a purchase follows a dislike.
+  rules.building.wants_times = rules.building.hides_rejected();  // They tell whether a purchase follows a dislike.
   if (!weighs_times(model)) return rules;
   if (recognize(history, rules.layouts.options_for(rules.reading, history)).columns.time.empty()) return rules;
   rules.reading.keep_times = true;

@@ -65,10 +65,10 @@ void log_histories(const FoldedUsers& users, const std::string& name, const Log&
 [[nodiscard]] CompressedMatrix stored_history(const Model& model, RowIndex user);
 
 /// How the entries of a model's users count: as in training, or with another minimum.
-[[nodiscard]] DatasetOptions entry_rules(const Model& model, std::optional<double> min_value);
+[[nodiscard]] DataSpec entry_rules(const Model& model, std::optional<double> min_value);
 
 /// The same for interactions in memory, whose ages count too.
-[[nodiscard]] DatasetOptions history_rules(const Model& model, const RawRatings& entries);
+[[nodiscard]] DataSpec history_rules(const Model& model, const RawRatings& entries);
 
 /// The users of entries in memory and what they have met, without factors.
 [[nodiscard]] FoldedUsers histories_of(const Model& model, const RawRatings& entries, ThreadPool& pool);

@@ -65,7 +65,7 @@ FoldIn prepare_fold_in(const FactorSource& source, Backend& backend,
 
 FoldedUser fold_in_one(const Catalog& catalog, std::span<const HistoryEntry> history, const FoldIn& solve,
                        Backend& backend) {
-  const DatasetOptions& rules = catalog.entry_rules();
+  const DataSpec& rules = catalog.entry_rules();
   FoldedUser user{FactorTable(catalog.shape(1)), {}, 0};
   std::vector<std::pair<RowIndex, float>> entries;
   const std::vector<std::int64_t> times = times_of_history(catalog.model(), history, rules.hides_rejected());

@@ -28,13 +28,13 @@ struct FoldedUser {
 };
 
 /// Returns whether an interaction keeps its item out of the user's list. With model.repeats, only a dislike does.
-[[nodiscard]] inline bool hides_item(const DatasetOptions& rules, std::optional<float> value) {
+[[nodiscard]] inline bool hides_item(const DataSpec& rules, std::optional<float> value) {
   if (value && EventWeights::is_shown(*value) && rules.shows_events()) return false;
   return !rules.keeps_repeats || (value && !rules.accepts(*value) && rules.hides_rejected());
 }
 
 /// Returns whether an interaction cancels an earlier dislike, so that its item may be recommended again.
-[[nodiscard]] inline bool cancels_dislike(const DatasetOptions& rules, std::optional<float> value) {
+[[nodiscard]] inline bool cancels_dislike(const DataSpec& rules, std::optional<float> value) {
   return rules.hides_rejected() && rules.overrides_dislike(value.value_or(1.0F));
 }
 

@@ -33,7 +33,7 @@ bool finishing_alters_rows(const Run& run) {
 
 DatedRows training_times(const Config& config, const Dataset& train, const PreparedDirectory* stored,
                          const data::OwnUsers& own) {
-  const ReadingRules rules = reading_rules(config);
+  const DataSpec rules = reading_rules(config);
   const data::Team& team = own.team;
   // Workers check the memory limit against the size of the whole data, not of their own part. They then use timestamps
   // exactly if a single process would, and produce the same model.

@@ -21,6 +21,7 @@
 #include "data/dataset.hpp"
 #include "data/partition.hpp"
 #include "data/prepared/stored_lines.hpp"
+#include "support/built_data.hpp"
 
 namespace {
 
@@ -88,11 +89,12 @@ class Directory {
     lines.users.values = {7, 3};
     lines.items = {{1, 0}, true, {"a", "b"}, {}};
     concerto::prepared::Writer writer(path_, {});
-    write_lines(lines, writer.file(concerto::prepared::kSourceLines));
-    writer.write_training(Dataset(concerto::IdMap::indices(kUsers, concerto::kRowOrderSeed, 0),
-                                  concerto::IdMap::labels({"a", "b", "c"}, concerto::kRowOrderSeed, 1),
-                                  std::move(by_user), std::move(by_item), std::move(times)));
-    writer.write_held_out(concerto::prepared::kTestPart, test);
+    concerto::prepared::write_lines(lines, writer.block_sink(concerto::prepared::kSourceLines));
+    write_sets(writer,
+               Dataset(concerto::IdMap::indices(kUsers, concerto::kRowOrderSeed, 0),
+                       concerto::IdMap::labels({"a", "b", "c"}, concerto::kRowOrderSeed, 1), std::move(by_user),
+                       std::move(by_item), std::move(times)),
+               &test);
     writer.commit({});
     header_text_ = concerto::read_file(path_ / concerto::prepared::kHeaderName);
     header_ = concerto::prepared::parse_header(bytes_of(header_text_), "header");
@@ -167,14 +169,15 @@ class Directory {
       files.for_each_merged(files.by_user().lengths, std::array{concerto::RowRange{0, files.header().users}},
                             [](const concerto::MergedEntry&) {});
       (void)files.named_unknown_of(concerto::prepared::kTestPart);
-      const concerto::RawRatings lines = concerto::prepared::read_lines(files, concerto::prepared::kSourceLines);
+      const concerto::RawRatings lines =
+          concerto::prepared::open_lines(files, concerto::prepared::kSourceLines).read_all();
       for (std::size_t k = 0; k < lines.size(); ++k) (void)lines.items.text(lines.items.values.at(k));
     } catch (const concerto::Error&) {
       // Refusing is an answer; anything else thrown ends the program.
     }
-    std::optional<Dataset::Prepared> whole;
+    std::optional<concerto::MappedData> whole;
     try {
-      whole = Dataset::map(path_, pool_);
+      whole = map_whole(path_, pool_);
     } catch (const concerto::Error&) {
       // Refusing is an answer; anything else thrown ends the program.
     }

@@ -6,6 +6,7 @@
 
 #include "concerto/base/error.hpp"
 
+#include "support/built_data.hpp"
 #include "train/trainer.hpp"
 
 namespace concerto::bench {
@@ -25,14 +26,14 @@ double prepare_target(const PlantedOptions& options, const std::filesystem::path
   const Dataset dataset(IdMap::indices(options.users, 1, 1), IdMap::indices(options.items, 1, 2),
                         std::move(data.by_user), std::move(by_item));
   std::filesystem::remove_all(directory);
-  dataset.write(directory, &data.test, {});
+  write_prepared(dataset, directory, &data.test, {});
   return data.true_rmse;
 }
 
 TargetRun run_target(Backend& backend, const std::filesystem::path& directory, double goal, ThreadPool& pool) {
   const Clock::time_point begin = Clock::now();
   TargetRun run;
-  const Dataset::Prepared prepared = Dataset::map(directory, pool);
+  const MappedData prepared = map_whole(directory, pool);
   run.open_seconds = seconds_since(begin);
   run.entries = prepared.dataset.entries();
 

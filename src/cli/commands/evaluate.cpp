@@ -35,7 +35,7 @@ void check_arguments(const EvaluateArguments& arguments) {
   }
   require_data(arguments.data, "--data");
   if (ThreadPool pool(1); !arguments.history.empty() && Dataset::is_prepared(arguments.data) &&
-                          !PreparedSource(arguments.data, pool).has_record) {
+                          PreparedSource(arguments.data, pool).record.lacks_lines) {
     throw Error(ErrorCode::kBadInput,
                 fmt::format("cannot evaluate folded-in users, because the prepared directory {} does not store the ids "
                             "of unknown users; prepare it again, or pass a file as --data",
@@ -162,7 +162,7 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
   }
   std::optional<CompressedMatrix> given;  // It may have pairs of the users who were folded in.
   if (!arguments.exclude.empty() && arguments.include_seen) given = read_excluded();
-  measured.wants_times = model.objective.is_implicit();  // They order the visits of new users.
+  measured.building.wants_times = model.objective.is_implicit();  // They order the visits of new users.
   measured.building.names_unknown = !arguments.lists.empty();
   const HeldOut held_out =
       load_with_id_maps(arguments.data, model.user_ids, model.item_ids, measured, PreparedPart::kTest, pool);

@@ -138,7 +138,7 @@ std::string distribution_text(const CompressedRows& ratings) {
                      ratings.rows - counts.size(), at(0.1), at(0.5), at(0.9), counts.back());
 }
 
-void print_data(const std::string& path, const Dataset::Prepared& data, std::ostream& out) {
+void print_data(const std::string& path, const Dataset::Opened& data, std::ostream& out) {
   const CompressedRows by_user = data.dataset.by_user();
   const CompressedRows by_item = data.dataset.by_item();
   const double cells = static_cast<double>(data.dataset.users().used()) * data.dataset.items().used();
@@ -153,7 +153,8 @@ void print_data(const std::string& path, const Dataset::Prepared& data, std::ost
         out, "duplicates",
         fmt::format("{} merged (duplicates = \"{}\")", data.merging.merged, duplicates_name(data.merging.duplicates)));
   }
-  if (data.held_out) print_row(out, "held out", fmt::format("{} interactions", data.held_out->entries()));
+  if (data.held_out.is_there())
+    print_row(out, "held out", fmt::format("{} interactions", data.held_out.facts().entries()));
   if (data.dataset.has_values()) {
     const auto [low, high] = std::minmax_element(by_user.values.begin(), by_user.values.end());
     const double sum = std::accumulate(by_user.values.begin(), by_user.values.end(), 0.0);
@@ -167,20 +168,25 @@ void print_data(const std::string& path, const Dataset::Prepared& data, std::ost
 }
 
 struct Inspected {
-  Dataset::Prepared data;
+  Dataset::Opened data;
   std::string format;
   ReadAs read_as;
 };
 
 Inspected load_for_inspection(const InspectArguments& arguments, ThreadPool& pool) {
-  if (Dataset::is_prepared(arguments.path)) return {Dataset::map(arguments.path, pool), "prepared", {}};
+  if (Dataset::is_prepared(arguments.path)) {
+    Dataset::Opened data = Dataset::map(arguments.path, pool);
+    const RowRange users{0, data.dataset.users().size()};
+    if (data.held_out.is_there()) (void)data.held_out.of_users({&users, 1}, true);  // This verifies it.
+    return {std::move(data), "prepared", {}};
+  }
   builder::Workspace space(pool);
   std::optional<Inspected> inspected;
-  const auto build = [&](builder::Lines lines, const DatasetOptions& options, bool stops_at_repeat) {
+  const auto build = [&](builder::Lines lines, const DataSpec& options, bool stops_at_repeat) {
     const RawRatings about = lines.metadata;
-    auto built = builder::build({std::move(lines)}, options, {}, space, nullptr, stops_at_repeat);
+    auto built = builder::build({std::move(lines)}, options, space, nullptr, stops_at_repeat);
     if (!built) return false;
-    inspected = {{*std::move(built->train), std::nullopt, {Duplicates::kLast, built->counts.merged_duplicates}},
+    inspected = {{*std::move(built->train), {}, {Duplicates::kLast, built->counts.merged_duplicates}},
                  file_format_names()[static_cast<std::size_t>(about.format)],
                  about.read_as};
     return true;

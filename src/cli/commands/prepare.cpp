@@ -62,7 +62,7 @@ void run_prepare(const PrepareArguments& arguments, Console& console) {
   Dataset::check_target(arguments.out, key);
   ThreadPool pool(config.compute.threads);
   const std::string& values = config.model.values;
-  ReadingRules rules = reading_rules(config);
+  DataSpec rules = reading_rules(config);
   rules.is_for_any_run = rules.keep_left_out = true;
   rules.names_objective = !config.data.events.empty() ||
                           std::ranges::count(arguments.settings.flags, "model.objective", &config::KeyFlag::key) > 0;

@@ -168,7 +168,7 @@ void describe_gpu_memory(WorkerMemory job, Rank ranks, Facts& facts) {
 /// What memory and disk training takes, by the code that `train` refuses it with: once the data is there, so text is
 /// read for it, unless reading alone does not fit. `ranks`: 0 for one process. Sets `shape` if the data was read.
 void predict_needs(const Config& config, Rank ranks, Facts& facts, std::optional<MemoryShape>& shape) {
-  const ReadingRules rules = reading_rules(config.model);
+  const DataSpec rules = reading_rules(config.model);
   const std::uint64_t loading =
       predict_loading_bytes(config.data.train, rules.use_values, config.data.users + config.data.items);
   facts.memory_needed = loading;

@@ -147,7 +147,7 @@ class WorkerStart : public RunDriver {
       given.data.event_position = run_.config.data.event_position = run_.source.events.begin()->second.position =
           position;
     }
-    const auto load_into = [&](std::shared_ptr<LoadedData>& data, const ReadingRules& rules, const Log& log) {
+    const auto load_into = [&](std::shared_ptr<LoadedData>& data, const DataSpec& rules, const Log& log) {
       if (!team.any(data == nullptr)) return;
       JobData loaded = load_job_data(
           {given, rules, run_.budget(run_.workers_sharing_memory()), team, log, stop, links()}, run_.engine.pool());

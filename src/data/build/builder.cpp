@@ -28,27 +28,6 @@
 namespace concerto::builder {
 namespace {
 
-/// Stores the lines as they were read, and notes in `results` whether some lack a time or a value.
-void store_source(const Lines& file, prepared::LinesWriter out, prepared::BuildResults& results) {
-  for (const Side side : {Side::kUsers, Side::kItems}) {
-    out.begin_labels(file.column(side), file.labels(side).size());
-    file.labels(side).for_each([&out](std::uint32_t, std::string_view label) { out.add_label(label); });
-  }
-  const EntryColumns& entries = file.entries;
-  const auto write = [&]<class T>(const Column<T>& column, const auto& is_missing) {
-    bool lacks_some = false;
-    out.begin_array(column.exists() ? entries.size : 0);
-    column.for_each([&](std::span<const T> numbers) {
-      out.add_numbers(numbers);
-      lacks_some = lacks_some || std::ranges::any_of(numbers, is_missing);
-    });
-    return lacks_some;
-  };
-  for (const Side side : {Side::kUsers, Side::kItems}) write(entries.ids(side), [](std::uint32_t) { return false; });
-  results.has_missing_values = write(entries.values, [](float value) { return value == prepared::kMissingValue; });
-  results.has_undated_lines = write(entries.times, data::is_missing_time);
-}
-
 PairSample sample_of_batch(std::span<const std::uint32_t> users, std::span<const std::uint32_t> items,
                            const IdHashes& hashes) {
   PairSample sample;
@@ -174,12 +153,20 @@ void check_dropped_pairs(EntryIndex dropped, EntryIndex left, Duplicates duplica
   }
 }
 
-MergeRule merge_rule(const DatasetOptions& options) {
+/// Returns the interactions of a matrix whose first row is the user `first`.
+Triples entries_of(CompressedMatrix by_user, RowIndex first) {
+  Triples entries{{}, std::move(by_user.columns), std::move(by_user.values), {}};
+  entries.users.reserve(entries.items.size());
+  for (RowIndex row = 0; row < by_user.rows; ++row) entries.users.resize(by_user.offsets[row + 1], first + row);
+  return entries;
+}
+
+MergeRule merge_rule(const DataSpec& options) {
   return {.duplicates = options.duplicates, .use_values = options.use_values, .keeps_marks = options.shows_events()};
 }
 
 /// Returns the rule for the training set, whose values may be weights of age.
-MergeRule rule_of_training(const DatasetOptions& options, bool keeps_places) {
+MergeRule rule_of_training(const DataSpec& options, bool keeps_places) {
   MergeRule rule = merge_rule(options);
   rule.keeps_merged = options.keep_times && options.keeps_merged;
   rule.keeps_places = options.keep_times && keeps_places;
@@ -192,7 +179,7 @@ MergeRule rule_of_training(const DatasetOptions& options, bool keeps_places) {
 }
 
 /// Selects the interactions of a held-out file for `set`. Those without rows go to `files`, unless that is null.
-void add_file(RowSet& set, Lines& file, const FoundIds& users, const FoundIds& items, const DatasetOptions& options,
+void add_file(RowSet& set, Lines& file, const FoundIds& users, const FoundIds& items, const DataSpec& options,
               prepared::HeldOutWriter* files, const Workspace& space) {
   Selection selected = select_held_out(file, options, space);
   set.rule.use_values = set.rule.use_values || selected.reference_time;
@@ -208,7 +195,7 @@ void add_file(RowSet& set, Lines& file, const FoundIds& users, const FoundIds& i
 class Assembly {
  public:
   /// `writer` is null if the result stays in memory. All arguments must outlive this object.
-  Assembly(Inputs& inputs, Selection& selection, const DatasetOptions& options, prepared::Writer* writer, bool is_home,
+  Assembly(Inputs& inputs, Selection& selection, const DataSpec& options, prepared::Writer* writer, bool is_home,
            Built& result, const Workspace& space)
       : space_(space),
         team_(space.team()),
@@ -264,9 +251,7 @@ class Assembly {
     if (validation) add_held_out_file(prepared::kValidationPart, *validation, users, items);
     if (std::optional<Lines>& test = inputs_.test) {
       const FoundIds test_users = users_.look_up(*test);
-      add_held_out_file(prepared::kTestPart, *test, test_users, items_.look_up(*test));
-    } else if (inputs_.make_test) {
-      add_made_test();
+      add_held_out_file(prepared::kTestPart, *test, test_users, items_.look_up(*test), inputs_.is_test_filtered);
     } else {
       add_split(prepared::kTestPart, "data.split", std::move(selection_.test));
     }
@@ -369,34 +354,19 @@ class Assembly {
     if (writer_ == nullptr) {
       result_.unknown_left_out = std::move(pairs);
     } else if (pairs.size() > 0) {
-      prepared::write_lines(pairs, writer_->file(prepared::kLeftOutLines));
+      prepared::write_lines(std::move(pairs), writer_->block_sink(prepared::kLeftOutLines));
     }
     // Even a worker without rows must create the files.
     if (team_.any(set.known.size > 0)) (void)files_of(sets_.emplace_back(std::move(set)));
   }
 
-  void add_held_out_file(const char* name, Lines& file, const FoundIds& users, const FoundIds& items) {
-    DatasetOptions options = options_;
+  void add_held_out_file(const char* name, Lines& file, const FoundIds& users, const FoundIds& items,
+                         bool is_filtered = false) {
+    DataSpec options = options_;
     options.half_life_seconds = 0.0;
-    if (!team_.any(file.entries.values.exists())) options.accept_all_values();
+    if (is_filtered || !team_.any(file.entries.values.exists())) options.accept_all_values();
     RowSet& set = sets_.emplace_back(name, merge_rule(options_), space_);
     add_file(set, file, users, items, options, files_of(set), space_);
-  }
-
-  void add_made_test() {
-    const IdMap users = users_.id_map_with_use();
-    HeldOut made = inputs_.make_test(users, items_.id_map_with_use());
-    RowSet& set = sets_.emplace_back(prepared::kTestPart, MergeRule{.duplicates = Duplicates::kKeep}, space_);
-    prepared::HeldOutWriter* const files = files_of(set);
-    set.unknown = made.unknown.size();
-    CompressedMatrix known = std::exchange(made.known, {});
-    if (team_.index() > 0) made.merged = made.unknown_users = 0;
-    if (team_.index() == 0) set.known.append(entries_of(std::move(known), 0));
-    if (team_.index() == 0 && files != nullptr) {
-      files->append_unknown(made);
-      files->unknown_users = made.unknown_users;
-    }
-    set.result = std::move(made);
   }
 
   void add_split(const char* name, const char* key, EntryColumns entries) {
@@ -563,7 +533,7 @@ class Assembly {
 
   const Workspace& space_;
   const data::Team& team_;
-  const DatasetOptions& options_;
+  const DataSpec& options_;
   prepared::Writer* writer_;
   bool is_home_;  ///< Whether this worker writes the files that are not divided by rows.
   /// Whether all rows are in one matrix in memory, whose transpose then gives the items.
@@ -591,44 +561,41 @@ class Assembly {
 
 }  // namespace
 
-std::optional<Built> build(Inputs inputs, DatasetOptions options, const Splits& splits, Workspace& space,
-                           const Destination* to, bool stops_at_repeat) {
+std::optional<Built> build(Inputs inputs, DataSpec spec, const Workspace& space, const Destination* to,
+                           bool stops_at_repeat) {
   const data::Team& team = space.team();
   Lines& training = inputs.training;
   CONCERTO_CHECK(to != nullptr || (team.size() == 1 && !space.is_spilling()),
                  "a data set in memory is built in memory");
-  if (inputs.make_test) {
-    // It needs id maps in memory. They take a row, a 64-bit word, an offset and a rank for each id, plus the text of
-    // the labels.
-    const std::uint64_t text = team.sum(training.user_labels.text_bytes()) + training.item_labels.text_bytes();
-    space.plan_memory(training.tables + IdMemory{0, 24 * training.tables.ids * team.size() + text},
-                      training.entries.size);
-    training.entries.settle();
-  }
   Built result;
   std::optional<prepared::Writer> writer;
   if (to != nullptr) {
     writer.emplace(team.size() > 1 ? prepared::part_folder(to->directory, team.index()) : to->directory, to->key);
-    if (to->stores_source) store_source(training, writer->file(prepared::kSourceLines), result);
+  }
+  if (writer && to->stores_source) {
+    prepared::write_lines(training, writer->block_sink(prepared::kSourceLines));
+    result.has_missing_values =
+        training.entries.values.any_of([](float value) { return value == prepared::kMissingValue; });
+    result.has_undated_lines = training.entries.times.any_of(data::is_missing_time);
   }
   const bool is_home = to == nullptr || to->homes.homes.at(team.index()) == team.index();
-  options.by_time = options.by_time && !stops_at_repeat;
+  spec.by_time = spec.by_time && !stops_at_repeat;
 
-  Selection selection = select_training(training, options, splits, space);
-  Assembly assembly(inputs, selection, options, writer ? &*writer : nullptr, is_home, result, space);
+  Selection selection = select_training(training, spec, space);
+  Assembly assembly(inputs, selection, spec, writer ? &*writer : nullptr, is_home, result, space);
   assembly.add_training_set();
   assembly.add_other_sets();
   if (!assembly.sort(stops_at_repeat)) return std::nullopt;
   if (!writer) return result;
 
   if (to->complete && is_home) to->complete(result, *writer);
-  const prepared::Header& header = writer->commit({options.duplicates, result.counts.merged_duplicates, options.events},
+  const prepared::Header& header = writer->commit({spec.duplicates, result.counts.merged_duplicates, spec.events},
                                                   [&space] { space.throw_if_stopped(); });
   if (team.size() > 1) prepared::join_parts(to->directory, header, to->homes, to->key, team);
   return result;
 }
 
-HeldOut build_held_out(Lines& file, const IdMap& users, const IdMap& items, const DatasetOptions& options,
+HeldOut build_held_out(Lines& file, const IdMap& users, const IdMap& items, const DataSpec& options,
                        const Workspace& space) {
   const EntryIndex lines = file.entries.size;
   RowSet set("", merge_rule(options), space);
@@ -658,21 +625,8 @@ HeldOut build_held_out(Lines& file, const IdMap& users, const IdMap& items, cons
 }  // namespace concerto::builder
 
 concerto::HeldOut concerto::build_held_out(const RawRatings& raw, const IdMap& users, const IdMap& items,
-                                           const DatasetOptions& options, ThreadPool& pool) {
+                                           const DataSpec& options, ThreadPool& pool) {
   const builder::Workspace space(pool);
   builder::Lines file(raw, space);
   return builder::build_held_out(file, users, items, options, space);
-}
-
-concerto::BuiltDataset concerto::build_dataset(RawRatings raw, const DatasetOptions& options,
-                                               const std::optional<SplitOptions>& test,
-                                               const std::optional<SplitOptions>& validation, ThreadPool& pool) {
-  builder::Workspace space(pool);
-  builder::Built built = builder::build({{std::move(raw), space}}, options, {test, validation}, space).value();
-  return {std::move(built.train).value(),
-          std::move(built.test),
-          std::move(built.validation),
-          std::move(built.counts),
-          {},
-          built.reference_time};
 }

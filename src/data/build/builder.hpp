@@ -11,8 +11,7 @@
 #include <optional>
 
 #include "data/build/lines.hpp"
-#include "data/build/split.hpp"
-#include "data/prepared/part_table.hpp"
+#include "data/prepared/part_files.hpp"
 #include "data/prepared/prepared_writer.hpp"
 #include "data/prepared/summary.hpp"
 
@@ -23,8 +22,8 @@ struct Inputs {
   Lines training;
   std::optional<Lines> test{};
   std::optional<Lines> validation{};
-  /// Supplies a test set that is not text. It is called once the ids have their rows, and is not covered by the budget.
-  std::function<HeldOut(const IdMap& users, const IdMap& items)> make_test{};
+  bool is_test_filtered =
+      false;  ///< Whether the limits on values were applied to `test` before its values were summed.
 };
 
 /// The prepared directory that the builder writes.
@@ -43,7 +42,7 @@ struct Built : prepared::BuildResults {
   std::optional<Dataset> train;
   std::optional<HeldOut> test;
   std::optional<HeldOut> validation;
-  /// With `DatasetOptions::keep_left_out`, the pairs that are not trained on but count as seen. Those whose user or
+  /// With `DataSpec::keep_left_out`, the pairs that are not trained on but count as seen. Those whose user or
   /// item has no row are in `unknown_left_out`.
   std::optional<HeldOut> left_out;
   RawRatings unknown_left_out;
@@ -56,12 +55,12 @@ struct Built : prepared::BuildResults {
 /// With `stops_at_repeat`, timestamps replace no duplicates, and nothing is written or returned if there are any.
 /// Throws Error{kBadInput} if a set becomes empty, a duplicate is refused, or an id does not fit a declared count. Also
 /// throws `MemoryShortage`, Error{kCancelled}, and Error{kIo} if the disk is full.
-[[nodiscard]] std::optional<Built> build(Inputs inputs, DatasetOptions options, const Splits& splits, Workspace& space,
+[[nodiscard]] std::optional<Built> build(Inputs inputs, DataSpec spec, const Workspace& space,
                                          const Destination* to = nullptr, bool stops_at_repeat = false);
 
 /// Moves the interactions of another file into the rows of existing id maps, with the filters and the rule for
 /// duplicates of `options`. `space` must be one process.
-[[nodiscard]] HeldOut build_held_out(Lines& file, const IdMap& users, const IdMap& items, const DatasetOptions& options,
+[[nodiscard]] HeldOut build_held_out(Lines& file, const IdMap& users, const IdMap& items, const DataSpec& options,
                                      const Workspace& space);
 
 }  // namespace concerto::builder

@@ -90,6 +90,11 @@ class Column {
     if (!memory_.empty()) return visit(in_memory());
     space_->for_each_batch(exists() ? size_ : 0, [&](EntryIndex begin, EntryIndex end) { visit(read(begin, end)); });
   }
+  [[nodiscard]] bool any_of(const auto& is_wanted) const {
+    bool has_some = false;
+    for_each([&](std::span<const T> numbers) { has_some = has_some || std::ranges::any_of(numbers, is_wanted); });
+    return has_some;
+  }
   /// Lets `change` modify each batch of the column, in order.
   void rewrite(const std::function<void(std::span<T>)>& change) {
     space_->for_each_batch(exists() ? size_ : 0, [&](EntryIndex begin, EntryIndex end) {

@@ -31,23 +31,17 @@ constexpr std::uint32_t kSmallId = std::uint32_t{1} << 26;
   return all;
 }
 
-}  // namespace
-
-IdRange id_range(std::span<const std::uint32_t> ids, ThreadPool& pool) {
-  IdRange range{ids[0], ids[0]};
-  std::mutex mutex;
-  pool.parallel_for(ids.size(), kPiece, [&](std::size_t begin, std::size_t end, unsigned) {
-    std::uint32_t smallest = ids[begin];
-    std::uint32_t largest = ids[begin];
-    for (const std::uint32_t id : ids.subspan(begin, end - begin)) {  // std::minmax branches; this is vector code
-      smallest = std::min(smallest, id);
-      largest = std::max(largest, id);
-    }
-    const std::lock_guard lock(mutex);
-    range = {std::min(range.smallest, smallest), std::max(range.largest, largest)};
+[[nodiscard]] std::uint32_t largest_id(std::span<const std::uint32_t> ids, ThreadPool& pool) {
+  std::vector<std::uint32_t> of_threads(pool.size());
+  pool.parallel_for(ids.size(), kPiece, [&](std::size_t begin, std::size_t end, unsigned thread) {
+    std::uint32_t largest = of_threads[thread];
+    for (const std::uint32_t id : ids.subspan(begin, end - begin)) largest = std::max(largest, id);
+    of_threads[thread] = largest;
   });
-  return range;
+  return std::ranges::max(of_threads);
 }
+
+}  // namespace
 
 IdRanks IdRanks::all_below(RowIndex count) {
   IdRanks ranks;
@@ -59,10 +53,10 @@ std::uint64_t IdRanks::most_bytes_of_bits(std::uint32_t largest) noexcept {
   return std::min(largest, kSmallId) / 64 * (sizeof(std::uint64_t) + sizeof(RowIndex));
 }
 
-IdRanks IdRanks::of(std::span<const std::uint32_t> ids, ThreadPool& pool, std::optional<std::uint32_t> bound) {
+IdRanks IdRanks::of(std::span<const std::uint32_t> ids, ThreadPool& pool) {
   IdRanks ranks;
   if (ids.empty()) return ranks;
-  const std::uint32_t largest = bound ? *bound : id_range(ids, pool).largest;
+  const std::uint32_t largest = largest_id(ids, pool);
   if (!are_dense(largest, ids.size())) {
     ranks.form_ = Form::kSorted;
     ranks.sorted_ = sorted_distinct(ids, pool);

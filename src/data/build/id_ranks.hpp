@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <bit>
 #include <cstdint>
-#include <optional>
 #include <span>
 #include <vector>
 
@@ -26,9 +25,8 @@ void sort_distinct(std::vector<T>& values) {
 /// bytes for each possible id), sparse ones as a sorted array.
 class IdRanks {
  public:
-  /// The distinct values of `ids`. Parallel, O(ids). A known upper `bound` of the ids saves a pass.
-  [[nodiscard]] static IdRanks of(std::span<const std::uint32_t> ids, ThreadPool& pool,
-                                  std::optional<std::uint32_t> bound = {});
+  /// The distinct values of `ids`. Parallel, O(ids).
+  [[nodiscard]] static IdRanks of(std::span<const std::uint32_t> ids, ThreadPool& pool);
   /// The same for ids that are distinct and ascend, without a copy of them.
   [[nodiscard]] static IdRanks of_ascending(std::vector<std::uint32_t> ids, ThreadPool& pool);
   /// All of 0..count-1: a place is the id itself.
@@ -71,12 +69,5 @@ struct RowLookup {
     return rank == kNoRow ? kNoRow : rows[rank];
   }
 };
-
-/// The smallest and the largest of `ids`, which must not be empty.
-struct IdRange {
-  std::uint32_t smallest;
-  std::uint32_t largest;
-};
-[[nodiscard]] IdRange id_range(std::span<const std::uint32_t> ids, ThreadPool& pool);
 
 }  // namespace concerto

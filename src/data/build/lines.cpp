@@ -480,8 +480,17 @@ data::ColumnHashes Lines::hashes(Side side) const {
   return {column(side), std::move(all)};
 }
 
+Lines lines_of_first_worker(RawRatings raw, const Workspace& space) {
+  if (space.team().index() > 0) {
+    (void)take_triples(raw);
+    raw.users.labels.clear();
+  }
+  return {std::move(raw), space};
+}
+
 Lines read_lines(const std::filesystem::path& path, ReadOptions options, Workspace& space, Lines* other) {
-  if (!space.is_limited()) return {read_ratings(path, options, space.pool()), space};
+  if (!space.is_limited() || !can_be_spilled(path, options.format))
+    return lines_of_first_worker(read_ratings(path, options, space.pool()), space);
   options.chunk_bytes = std::min(options.chunk_bytes, space.chunk_bytes());
   LineSink sink(other, options.forces_indices, space);
   Lines lines = sink.finish(data::read_text(path, options, sink, space.pool()), path.string(), options.end_of_log);
@@ -491,7 +500,8 @@ Lines read_lines(const std::filesystem::path& path, ReadOptions options, Workspa
 
 // A stored string id is its position among the sorted ids, so interactions are assigned to workers by position, without
 // comparing strings.
-Lines read_lines(const StoredSource& source, Workspace& space) {
+Lines read_lines(const prepared::StoredLines& source, Workspace& space) {
+  if (!space.is_limited()) return {source.read_all(), space};
   const data::Team& team = space.team();
   Lines file(source.metadata, space);
   std::array<IdSurvey, 2> surveys;

@@ -2,12 +2,11 @@
 #pragma once
 
 #include <filesystem>
-#include <functional>
 #include <string>
-#include <string_view>
 
 #include "data/build/exchange.hpp"
 #include "data/pair_hash.hpp"
+#include "data/prepared/stored_lines.hpp"
 
 namespace concerto::builder {
 
@@ -42,26 +41,18 @@ struct Lines {
 /// files that pass in-memory data to workers.
 [[nodiscard]] bool can_be_spilled(const std::filesystem::path& path, FileFormat format);
 
-/// Reads a file, of which each worker parses a share. If `space` is limited, the file must satisfy `can_be_spilled`,
-/// and the memory is planned for it together with `other`, which is a file that was read earlier or null. Throws the
-/// errors of `read_ratings`, and `MemoryShortage`.
+/// Reads a file, of which each worker parses a share. If `space` is limited, the memory is planned for it together with
+/// `other`, which is a file that was read earlier or null. A file that fails `can_be_spilled` is read in memory
+/// whatever the budget, and a team may read it only as a held-out file. Throws the errors of `read_ratings`, and
+/// `MemoryShortage`.
 [[nodiscard]] Lines read_lines(const std::filesystem::path& path, ReadOptions options, Workspace& space,
                                Lines* other = nullptr);
 
-/// Interactions that need no parsing because they come from a prepared directory. Each worker reads only its share.
-struct StoredSource {
-  using VisitBatch = std::function<void(RawRatings)>;
+/// Reads lines that need no parsing, of which `source` is this worker's share.
+[[nodiscard]] Lines read_lines(const prepared::StoredLines& source, Workspace& space);
 
-  RawRatings metadata;  ///< Everything except the interactions and the labels.
-  /// Calls its argument for each batch of this worker's share, in order. A string id is represented by its position
-  /// among the sorted labels.
-  std::function<void(const VisitBatch&)> for_each_batch;
-  /// Calls its last argument for each label in a range of positions, in order. The range may extend beyond the last
-  /// label.
-  std::function<void(Side, RowRange, const std::function<void(std::string_view)>&)> for_each_label;
-};
-
-[[nodiscard]] Lines read_lines(const StoredSource& source, Workspace& space);
+/// Returns held-out lines that every worker has read in full. Only the first worker keeps the interactions.
+[[nodiscard]] Lines lines_of_first_worker(RawRatings raw, const Workspace& space);
 
 /// Appends `more`, whose interactions may be on any worker, as if one file had all. Ids are the same if their texts
 /// are. Values and times are dropped unless both have them. `RawRatings::first_never_held_out` then marks the added

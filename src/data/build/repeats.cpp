@@ -34,7 +34,7 @@ std::vector<Part> mark_replaced_entries(const RawRatings& raw, ThreadPool& pool)
   return parts;
 }
 
-bool has_negative_returns(std::span<const float> values, const DatasetOptions& options) {
+bool has_negative_returns(std::span<const float> values, const DataSpec& options) {
   const bool adds_up = options.duplicates == Duplicates::kSum || options.duplicates == Duplicates::kKeep;
   return options.nets_returns && options.use_values && adds_up &&
          std::ranges::any_of(values, [&options](float value) { return value < 0.0F && options.accepts(value); });
@@ -63,7 +63,7 @@ EntryIndex subtract_returns(const RawRatings& raw, std::span<float> values, std:
   return static_cast<EntryIndex>(before - std::ranges::count(parts, Part::kTrain));
 }
 
-void forget_overridden_dislikes(const RawRatings& raw, const DatasetOptions& options, std::vector<Part>& parts,
+void forget_overridden_dislikes(const RawRatings& raw, const DataSpec& options, std::vector<Part>& parts,
                                 ThreadPool& pool) {
   if (!options.hides_rejected() || std::ranges::count(raw.values, 0.0F) == 0) return;
   for_each_pair(std::vector(raw.size(), Part::kTrain), raw, pool, [&](std::span<const EntryIndex> pair) {

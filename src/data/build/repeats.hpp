@@ -13,12 +13,6 @@
 
 namespace concerto {
 
-/// Returns whether timestamps decide which duplicate of a pair is kept.
-[[nodiscard]] inline bool is_newest_kept(const RawRatings& raw, const DatasetOptions& options) noexcept {
-  return options.duplicates == Duplicates::kLast && options.by_time && options.use_values && !raw.values.empty() &&
-         !raw.times.empty();
-}
-
 /// Returns `Part::kDropped` for each interaction that a newer one replaces, and `Part::kTrain` for the others. If times
 /// are equal, the one read later is newer. Temporarily uses nine bytes per interaction.
 [[nodiscard]] std::vector<Part> mark_replaced_entries(const RawRatings& raw, ThreadPool& pool);
@@ -26,16 +20,16 @@ namespace concerto {
 /// Removes the interactions that newer ones replace, and returns their number.
 EntryIndex keep_newest(RawRatings& raw, ThreadPool& pool);
 
-[[nodiscard]] bool has_negative_returns(std::span<const float> values, const DatasetOptions& options);
+[[nodiscard]] bool has_negative_returns(std::span<const float> values, const DataSpec& options);
 
 /// Subtracts each return (a negative value) among the training entries from the other values of the same pair, starting
 /// with the latest interaction before the return. Drops the returns and the fully canceled interactions, and returns
 /// the number dropped.
 EntryIndex subtract_returns(const RawRatings& raw, std::span<float> values, std::vector<Part>& parts, ThreadPool& pool);
 
-/// If `DatasetOptions::hides_rejected` is true, marks an event of weight 0 (a dislike) as `Part::kForgotten` if a later
+/// If `DataSpec::hides_rejected` is true, marks an event of weight 0 (a dislike) as `Part::kForgotten` if a later
 /// event of the same pair overrides it.
-void forget_overridden_dislikes(const RawRatings& raw, const DatasetOptions& options, std::vector<Part>& parts,
+void forget_overridden_dislikes(const RawRatings& raw, const DataSpec& options, std::vector<Part>& parts,
                                 ThreadPool& pool);
 
 /// Whether a pair of user and item occurred more than once.

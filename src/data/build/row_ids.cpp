@@ -28,7 +28,7 @@ struct IdColumnSettings {
   IdRule rule;
 };
 
-IdColumnSettings id_column_settings(Side side, const RawRatings& raw, const DatasetOptions& options) {
+IdColumnSettings id_column_settings(Side side, const RawRatings& raw, const DataSpec& options) {
   if (side == Side::kUsers) return {"user", "data.users", options.declared_users, raw.shape_users, 0, options.ids};
   return {"item", "data.items", options.declared_items, raw.shape_items, 1, options.ids};
 }
@@ -58,20 +58,20 @@ void check_labels_allowed(const IdColumnSettings& role) {
   }
 }
 
-/// Returns the number of rows if the `used` numeric ids in `range` are indices, and otherwise nothing.
-std::optional<RowIndex> count_of_indices(IdRange range, RowIndex used, EntryIndex entries,
-                                         const IdColumnSettings& role) {
+/// Returns the number of rows if the `used` numeric ids from `smallest` to `largest` are indices, and otherwise
+/// nothing.
+std::optional<RowIndex> count_of_indices(std::uint32_t smallest, std::uint32_t largest, RowIndex used,
+                                         EntryIndex entries, const IdColumnSettings& role) {
   const std::uint64_t declared = role.declared != 0 ? role.declared : role.shape;
-  if (declared != 0 && range.largest >= declared) {
+  if (declared != 0 && largest >= declared) {
     throw Error(ErrorCode::kBadInput,
-                fmt::format("{} id {} must be less than the declared count {}", role.name, range.largest, declared),
+                fmt::format("{} id {} must be less than the declared count {}", role.name, largest, declared),
                 role.key);
   }
-  const std::uint64_t count = declared != 0 ? declared : std::uint64_t{range.largest} + 1;
+  const std::uint64_t count = declared != 0 ? declared : std::uint64_t{largest} + 1;
   const bool is_asked = role.rule == IdRule::kIndices || (declared != 0 && role.rule == IdRule::kAuto);
   if (is_asked && role.declared == 0) reject_implausible_row_count(count, entries, role);
-  if (!is_asked && (role.rule != IdRule::kAuto || range.smallest != 0 || are_sparse_ids(count, used)))
-    return std::nullopt;
+  if (!is_asked && (role.rule != IdRule::kAuto || smallest != 0 || are_sparse_ids(count, used))) return std::nullopt;
   if (count > kMaxRows) {
     throw Error(ErrorCode::kBadInput, fmt::format("{} {}s exceed the limit of {}", count, role.name, kMaxRows),
                 role.key);
@@ -112,7 +112,7 @@ bool is_implausible_row_count(std::uint64_t count, EntryIndex entries) noexcept 
   return count > kAlwaysAllowed && count / kRowsPerEntry > entries;
 }
 
-RowIds::RowIds(Side side, const Lines& file, const EntryColumns& training, const DatasetOptions& options,
+RowIds::RowIds(Side side, const Lines& file, const EntryColumns& training, const DataSpec& options,
                const Workspace& space)
     : side_(side),
       file_(&file),
@@ -125,12 +125,13 @@ RowIds::RowIds(Side side, const Lines& file, const EntryColumns& training, const
   std::vector<std::uint32_t> ids = distinct_ids(training, side, space, space.replica_team(side));
   used_ = static_cast<RowIndex>(owners_.sum(ids.size()));
   const EntryIndex entries = space.team().sum(training.size);
-  const IdRange range{owners_.min(ids.empty() ? kNoRow : ids.front()), owners_.max(ids.empty() ? 0 : ids.back())};
+  const std::uint32_t smallest = owners_.min(ids.empty() ? kNoRow : ids.front());
+  const std::uint32_t largest = owners_.max(ids.empty() ? 0 : ids.back());
   size_ = used_;
   if (file.column(side).is_label) {
     check_labels_allowed(role);
   } else {
-    const std::optional<RowIndex> indices = count_of_indices(range, used_, entries, role);
+    const std::optional<RowIndex> indices = count_of_indices(smallest, largest, used_, entries, role);
     kind_ = indices ? IdKind::kIndex : IdKind::kInteger;
     size_ = indices.value_or(used_);
   }
@@ -254,29 +255,10 @@ IdMap RowIds::id_map() const {
     write_section(section, [&bytes](std::span<const std::byte> piece) { bytes += piece.size(); });
   const auto fill = [this](std::span<std::byte> image) {
     auto to = image.begin();
-    const auto append = [&to](std::span<const std::byte> piece) { to = std::ranges::copy(piece, to).out; };
-    for (std::size_t section = 0; section < kSections; ++section) {
-      const auto own = to;
-      write_section(section, append);
-      if (owners_.size() == 1) continue;
-      const auto pieces = owners_.gather(data::Message(own, to));
-      to = own;
-      std::ranges::for_each(pieces, append);
-    }
+    for (std::size_t section = 0; section < kSections; ++section)
+      write_section(section, [&to](std::span<const std::byte> piece) { to = std::ranges::copy(piece, to).out; });
   };
-  return IdMap::of_image(MappedFile::in_memory(owners_.sum(bytes), fill), "the ids of the training data");
-}
-
-IdMap RowIds::id_map_with_use() const {
-  IdMap map = id_map();
-  if (used_ < size()) {
-    std::vector<EntryIndex> offsets(std::size_t{size()} + 1);
-    for (const std::uint32_t id : used_indices_.value().ids()) offsets[lookup_.row(id) + 1] = 1;
-    owners_.reduce(std::span(offsets));
-    std::inclusive_scan(offsets.begin(), offsets.end(), offsets.begin());
-    map.set_used({size(), offsets});
-  }
-  return map;
+  return IdMap::of_image(MappedFile::in_memory(bytes, fill), "the ids of the training data");
 }
 
 RowLookup look_up(const IdColumn& column, const IdMap& map, ThreadPool& pool) {

@@ -37,8 +37,7 @@ class RowIds {
   /// Decides whether the ids are indices, other integers or labels, and gives rows to those in `training`, the training
   /// interactions of `file`. `file` must outlive this object. Throws Error{kBadInput} if the ids do not fit a declared
   /// count or `options.ids`, or if indices would need implausibly many rows and their count is not declared.
-  RowIds(Side side, const Lines& file, const EntryColumns& training, const DatasetOptions& options,
-         const Workspace& space);
+  RowIds(Side side, const Lines& file, const EntryColumns& training, const DataSpec& options, const Workspace& space);
 
   /// Returns the number of rows across all workers. `used` counts only those with interactions.
   [[nodiscard]] RowIndex size() const noexcept { return size_; }
@@ -58,10 +57,8 @@ class RowIds {
   /// produces on all workers, in worker order. For items, each worker produces the whole section.
   static constexpr std::size_t kSections = 3;
   void write_section(std::size_t section, const prepared::IdSink& write) const;
-  /// Builds the complete id map in memory, with the ids of all workers. All of them count as used.
+  /// Builds the id map of a single process in memory. All ids count as used.
   [[nodiscard]] IdMap id_map() const;
-  /// Works like `id_map`, but also marks the indices that have no interactions.
-  [[nodiscard]] IdMap id_map_with_use() const;
 
  private:
   struct FoundId {

@@ -231,11 +231,4 @@ GroupedEntries UserSorter::merge(RowSet& set, std::size_t bucket, ThreadPool& po
   return grouped;
 }
 
-Triples entries_of(CompressedMatrix by_user, RowIndex first) {
-  Triples entries{{}, std::move(by_user.columns), std::move(by_user.values), {}};
-  entries.users.reserve(entries.items.size());
-  for (RowIndex row = 0; row < by_user.rows; ++row) entries.users.resize(by_user.offsets[row + 1], first + row);
-  return entries;
-}
-
 }  // namespace concerto::builder

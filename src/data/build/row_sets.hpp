@@ -79,7 +79,4 @@ class UserSorter {
   RowOwners owners_;
 };
 
-/// Returns the interactions of a matrix whose first row is the user `first`.
-[[nodiscard]] Triples entries_of(CompressedMatrix by_user, RowIndex first);
-
 }  // namespace concerto::builder

@@ -37,7 +37,7 @@ struct Batch {
 
 class Selector {
  public:
-  Selector(Lines& file, const DatasetOptions& options, const Workspace& space)
+  Selector(Lines& file, const DataSpec& options, const Workspace& space)
       : file_(file), options_(options), space_(space), team_(space.team()), result_(space) {
     kept_ = std::exchange(file.entries, EntryColumns(space));
     counts_.read = team_.sum(kept_.size);
@@ -68,7 +68,7 @@ class Selector {
   /// those whose values are outside the limits.
   void filter(bool always_keeps_newest = false) {
     const bool keeps_newest =
-        always_keeps_newest || team_.any(kept_.size > 0 && is_newest_kept(as_ratings(kept_.read(0, 1)), options_));
+        always_keeps_newest || (options_.keeps_newest() && team_.any(kept_.values.exists() && kept_.times.exists()));
     if (!keeps_newest && !options_.filters_values()) return;
     add_step(keeps_newest || options_.hides_rejected(), [this, keeps_newest](Batch& batch) {
       if (keeps_newest) batch.counts.merged_duplicates = keep_newest(batch.lines, batch.pool);
@@ -226,7 +226,7 @@ class Selector {
   }
 
   const Lines& file_;
-  const DatasetOptions& options_;
+  const DataSpec& options_;
   const Workspace& space_;
   const data::Team& team_;
   Selection result_;
@@ -242,7 +242,7 @@ class Selector {
   std::optional<ItemAudiences> audiences_;
 };
 
-Error all_values_dropped(const std::string& what, const DatasetOptions& options) {
+Error all_values_dropped(const std::string& what, const DataSpec& options) {
   if (!options.min_value && !options.max_value)
     return {ErrorCode::kBadInput, what + " have the weight 0; give one of their types a higher weight", "data.events"};
   if (!options.max_value) return {ErrorCode::kBadInput, what + " are below the minimum value", "data.min_value"};
@@ -251,7 +251,7 @@ Error all_values_dropped(const std::string& what, const DatasetOptions& options)
           "data.max_value"};
 }
 
-void require_training_part(EntryIndex entries, const BuildCounts& counts, const DatasetOptions& options) {
+void require_training_part(EntryIndex entries, const BuildCounts& counts, const DataSpec& options) {
   const EntryIndex dropped = counts.below_min_value + counts.above_max_value;
   if (dropped + counts.merged_duplicates == counts.read) {
     throw all_values_dropped(fmt::format("all {} interactions", dropped), options);
@@ -276,8 +276,9 @@ void require_held_out_part(EntryIndex entries, Part part) {
 
 }  // namespace
 
-Selection select_training(Lines& file, const DatasetOptions& options, const Splits& splits, const Workspace& space) {
+Selection select_training(Lines& file, const DataSpec& options, const Workspace& space) {
   const data::Team& team = space.team();
+  const Splits& splits = options.splits;
   if (!team.any(file.entries.size > 0)) throw Error(ErrorCode::kBadInput, "the data contains no interactions");
   const auto is_by_time = [](const std::optional<SplitOptions>& split) { return split && split->by == SplitBy::kTime; };
   const bool keeps_times = options.keep_times || options.half_life_seconds > 0.0;
@@ -311,18 +312,18 @@ Selection select_training(Lines& file, const DatasetOptions& options, const Spli
   return result;
 }
 
-RawRatings training_lines(RawRatings lines, DatasetOptions options, const Splits& splits, ThreadPool& pool) {
+RawRatings training_lines(RawRatings lines, DataSpec options, ThreadPool& pool) {
   options.use_values = options.keep_times = true;
   options.by_time = options.nets_returns = false;
   options.outliers = OutlierAction::kKeep;
   options.half_life_seconds = 0.0;
   const Workspace space(pool);
   Lines file(std::move(lines), space);
-  file.entries = select_training(file, options, splits, space).kept;
+  file.entries = select_training(file, options, space).kept;
   return std::move(file).release();
 }
 
-Selection select_held_out(Lines& file, DatasetOptions options, const Workspace& space) {
+Selection select_held_out(Lines& file, DataSpec options, const Workspace& space) {
   options.keep_left_out = options.names_unknown = options.keeps_repeats = false;
   Selector selector(file, options, space);
   std::optional<data::AgeWeights> weights;
@@ -334,7 +335,7 @@ Selection select_held_out(Lines& file, DatasetOptions options, const Workspace& 
   selector.net_returns();
   if (weights) selector.weigh_by_age(*weights);
   Selection result = std::move(selector).finish();
-  if (!space.team().any(result.kept.size > 0) && result.counts.returned == 0)
+  if (!space.team().any(result.kept.size > 0) && result.counts.read > 0 && result.counts.returned == 0)
     throw all_values_dropped("all interactions in the held-out file", options);
   return result;
 }

@@ -6,7 +6,6 @@
 #include <optional>
 
 #include "data/build/lines.hpp"
-#include "data/build/split.hpp"
 #include "data/outliers/saturation.hpp"
 
 namespace concerto::builder {
@@ -17,7 +16,7 @@ struct Selection {
   EntryColumns kept;
   EntryColumns test;
   EntryColumns validation;
-  /// The dropped interactions. Filled only with `DatasetOptions::keep_left_out` or `names_unknown`.
+  /// The dropped interactions. Filled only with `DataSpec::keep_left_out` or `names_unknown`.
   EntryColumns dropped;
   BuildCounts counts;                    ///< The counts, summed over all workers.
   std::optional<double> reference_time;  ///< With a half-life, the time in seconds from which ages were measured.
@@ -27,16 +26,14 @@ struct Selection {
 
 /// Moves the training interactions out of `file`, and filters and splits them. Values and times that are not needed are
 /// discarded. Throws Error{kBadInput} if a set becomes empty.
-[[nodiscard]] Selection select_training(Lines& file, const DatasetOptions& options, const Splits& splits,
-                                        const Workspace& space);
+[[nodiscard]] Selection select_training(Lines& file, const DataSpec& options, const Workspace& space);
 
-/// Returns the lines that the filters of `options` and `splits` leave to a training set, with their values unchanged.
+/// Returns the lines that the filters and splits of `options` leave to a training set, with their values unchanged.
 /// Throws the errors of `select_training`.
-[[nodiscard]] RawRatings training_lines(RawRatings lines, DatasetOptions options, const Splits& splits,
-                                        ThreadPool& pool);
+[[nodiscard]] RawRatings training_lines(RawRatings lines, DataSpec options, ThreadPool& pool);
 
 /// Moves the interactions out of a held-out file or a history, and applies the rules for values, duplicates and age.
 /// Throws Error{kBadInput} if the limits on values leave nothing.
-[[nodiscard]] Selection select_held_out(Lines& file, DatasetOptions options, const Workspace& space);
+[[nodiscard]] Selection select_held_out(Lines& file, DataSpec options, const Workspace& space);
 
 }  // namespace concerto::builder

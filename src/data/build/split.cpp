@@ -282,8 +282,7 @@ std::vector<Part> assign_parts(const RawRatings& raw, const SplitOptions& split,
   return parts;
 }
 
-void drop_by_value(std::vector<Part>& parts, const RawRatings& raw, const DatasetOptions& options,
-                   BuildCounts& counts) {
+void drop_by_value(std::vector<Part>& parts, const RawRatings& raw, const DataSpec& options, BuildCounts& counts) {
   if (!options.filters_values()) return;
   const bool shows_events = options.shows_events();
   for (std::size_t i = 0; i < parts.size(); ++i) {
@@ -321,8 +320,8 @@ EntryIndex ItemAudiences::drop_rare(std::vector<Part>& parts, const RawRatings& 
   return dropped;
 }
 
-EntryIndex count_not_positive(std::span<const float> values, const DatasetOptions& options) {
-  if (options.use_values && !options.counts_not_positive) return 0;
+EntryIndex count_not_positive(std::span<const float> values, const DataSpec& options) {
+  if (options.use_values && !options.is_for_any_run) return 0;
   const auto is_meant = [&](float value) { return value <= 0.0F && options.accepts(value); };
   return static_cast<EntryIndex>(std::ranges::count_if(values, is_meant));
 }

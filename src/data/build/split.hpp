@@ -26,12 +26,6 @@ enum class Part : std::uint8_t {
   kNeverHeldOut,  ///< while parts are drawn; then kTrain
 };
 
-/// The held-out sets to split from the training data. The validation set comes out of what the test set leaves.
-struct Splits {
-  std::optional<SplitOptions> test{};
-  std::optional<SplitOptions> validation{};
-};
-
 /// Returns the part of each line under one split into `target`, without any filter. Throws the errors of
 /// `require_valid_split` and `first_held_out_time`.
 [[nodiscard]] std::vector<Part> assign_parts(const RawRatings& raw, const SplitOptions& split, Part target,
@@ -40,7 +34,7 @@ struct Splits {
 // The steps of the builder. Each gives the same for the entries of some users as it gives them among all.
 
 /// Drops and counts the entries whose values are outside the limits of `options`. Shown events are forgotten instead.
-void drop_by_value(std::vector<Part>& parts, const RawRatings& raw, const DatasetOptions& options, BuildCounts& counts);
+void drop_by_value(std::vector<Part>& parts, const RawRatings& raw, const DataSpec& options, BuildCounts& counts);
 
 /// How many users each item has.
 class ItemAudiences {
@@ -110,6 +104,6 @@ void for_each_user(const std::vector<Part>& parts, const RawRatings& raw, Thread
                    const std::function<void(std::span<EntryIndex>)>& visit);
 
 /// Entries that are kept and count as 1, although their values say that there was nothing.
-[[nodiscard]] EntryIndex count_not_positive(std::span<const float> values, const DatasetOptions& options);
+[[nodiscard]] EntryIndex count_not_positive(std::span<const float> values, const DataSpec& options);
 
 }  // namespace concerto

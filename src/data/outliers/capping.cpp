@@ -44,8 +44,8 @@ void report_outliers(const Outliers& outliers, OutlierAction action, BuildCounts
                   outliers.describe(), outliers.count == 1 ? "it is" : "they are", outliers.column, drop));
 }
 
-ValueCapping::ValueCapping(const DatasetOptions& options, EntryIndex entries, Team team)
-    : options_(options), survey_(entries, options.has_ratings), team_(std::move(team)) {}
+ValueCapping::ValueCapping(const DataSpec& options, EntryIndex entries, Team team)
+    : options_(options), survey_(entries, !options.is_implicit), team_(std::move(team)) {}
 
 void ValueCapping::survey(std::span<const float> values) {
   for (const float value : values) {

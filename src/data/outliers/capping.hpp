@@ -1,4 +1,4 @@
-// Applies `DatasetOptions::outliers` to interaction values, both for data in memory and for data that is processed in
+// Applies `DataSpec::outliers` to interaction values, both for data in memory and for data that is processed in
 // batches.
 #pragma once
 
@@ -45,9 +45,9 @@ void report_outliers(const Outliers& outliers, OutlierAction action, BuildCounts
 /// team passes only its own share of them.
 class ValueCapping {
  public:
-  ValueCapping(const DatasetOptions& options, EntryIndex entries, Team team = {});
+  ValueCapping(const DataSpec& options, EntryIndex entries, Team team = {});
 
-  [[nodiscard]] static bool is_enabled(const DatasetOptions& options) noexcept {
+  [[nodiscard]] static bool is_enabled(const DataSpec& options) noexcept {
     return options.use_values && options.events.empty() && options.outliers != OutlierAction::kKeep;
   }
   void survey(std::span<const float> values);
@@ -59,7 +59,7 @@ class ValueCapping {
   void report(const IdFormatter& id_text, BuildCounts& counts) const;
 
  private:
-  const DatasetOptions& options_;
+  const DataSpec& options_;
   ValueSurvey survey_;
   Team team_;
   OrdinaryRange range_;

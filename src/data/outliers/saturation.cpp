@@ -33,7 +33,7 @@ void PairWeightCapping::Histogram::combine(const Team& team) {
   team.reduce(std::span<float>(largest), [](float one, float other) { return std::max(one, other); });
 }
 
-PairWeightCapping::PairWeightCapping(const DatasetOptions& options, Team team)
+PairWeightCapping::PairWeightCapping(const DataSpec& options, Team team)
     : action_(options.outliers), keeps_marks_(options.shows_events()), team_(std::move(team)) {}
 
 void PairWeightCapping::survey_lines(std::span<const float> values) {

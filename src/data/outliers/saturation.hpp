@@ -27,10 +27,10 @@ namespace concerto::data {
 /// of a team passes only its own share.
 class PairWeightCapping {
  public:
-  explicit PairWeightCapping(const DatasetOptions& options, Team team = {});
+  explicit PairWeightCapping(const DataSpec& options, Team team = {});
 
-  [[nodiscard]] static bool is_enabled(const DatasetOptions& options) noexcept {
-    return !options.has_ratings && options.use_values && options.duplicates == Duplicates::kSum &&
+  [[nodiscard]] static bool is_enabled(const DataSpec& options) noexcept {
+    return options.is_implicit && options.use_values && options.duplicates == Duplicates::kSum &&
            options.outliers != OutlierAction::kKeep;
   }
   /// Records the weights of input lines. An empty `values` means that each line has the weight 1.

@@ -6,7 +6,7 @@
 #include "concerto/base/at_rest_key.hpp"
 
 #include "base/team.hpp"
-#include "data/prepared/part_table.hpp"
+#include "data/prepared/part_files.hpp"
 #include "data/prepared/prepared_header.hpp"
 
 namespace concerto::prepared {

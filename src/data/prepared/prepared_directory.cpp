@@ -57,14 +57,19 @@ std::vector<RowIndex> chunks_of(RowIndex rows, std::span<const RowRange> ranges)
   return chunks;
 }
 
-/// Returns where the entries of each chunk begin if only these chunks are read, and then their end.
-std::vector<EntryIndex> places_of(const RowLengths& lengths, std::span<const RowIndex> chunks) {
+/// Calls `visit(chunk, place, count)` from several threads for each chunk of `rows`. If only these chunks are read, its
+/// `count` entries begin at `place`.
+void for_each_chunk(const RowLengths& lengths, std::span<const RowRange> rows, ThreadPool& pool,
+                    const std::function<void(RowIndex, EntryIndex, EntryIndex)>& visit) {
+  const std::vector<RowIndex> chunks = chunks_of(lengths.rows, rows);
   std::vector<EntryIndex> places{0};
   for (const RowIndex number : chunks) {
     const RowRange chunk = chunk_range(lengths.rows, number);
     places.push_back(places.back() + lengths.offsets[chunk.end] - lengths.offsets[chunk.begin]);
   }
-  return places;
+  pool.parallel_for(chunks.size(), 1, [&](std::size_t k, std::size_t, unsigned) {
+    visit(chunks[k], places[k], places[k + 1] - places[k]);
+  });
 }
 
 /// Whether columns fall only from one row to the next, and are in range. The long loop vectorizes.
@@ -297,17 +302,18 @@ void PreparedDirectory::require_pieces(const RowLengths& lengths, const std::str
   }
 }
 
-/// Compares checksums and checks what a row promises. `columns` and `values` are the chunk's.
-void PreparedDirectory::verify_chunk(const Matrix& matrix, RowIndex chunk, std::span<const RowIndex> columns,
-                                     std::span<const float> values) const {
+void PreparedDirectory::verify_checksum(const std::string& name, RowIndex rows, RowIndex chunk,
+                                        std::span<const std::byte> bytes) const {
+  if (checksum(bytes) == record(name).checksums[chunk]) return;
+  const RowRange range = chunk_range(rows, chunk);
+  corrupt(path(name),
+          fmt::format("file is corrupt: the checksum of rows {} to {} does not match", range.begin, range.end));
+}
+
+/// Checks what the rows of a chunk promise. `columns` and `values` are the chunk's.
+void PreparedDirectory::verify_rows(const Matrix& matrix, RowIndex chunk, std::span<const RowIndex> columns,
+                                    std::span<const float> values) const {
   const RowRange rows = chunk_range(matrix.lengths.rows, chunk);
-  const auto compare = [&](const std::string& name, std::span<const std::byte> bytes) {
-    if (checksum(bytes) == record(name).checksums[chunk]) return;
-    corrupt(path(name),
-            fmt::format("file is corrupt: the checksum of rows {} to {} does not match", rows.begin, rows.end));
-  };
-  compare(matrix.name + ".columns", std::as_bytes(columns));
-  if (!values.empty()) compare(matrix.name + ".values", std::as_bytes(values));
   const EntryIndex first = matrix.lengths.offsets[rows.begin];
   const bool is_sound = are_rows_sound(matrix.lengths, rows, columns, matrix.column_count);
   for (RowIndex row = rows.begin; !is_sound && row < rows.end; ++row) {
@@ -325,38 +331,34 @@ void PreparedDirectory::verify_chunk(const Matrix& matrix, RowIndex chunk, std::
   }
 }
 
-CompressedMatrix PreparedDirectory::rows(const Matrix& matrix, std::span<const RowRange> rows, bool with_values) const {
-  fetch_offsets(matrix, rows);
-  return read_rows(matrix, rows, with_values, kept_offsets(matrix.lengths, rows));
+/// Reads whole chunks of a file that has a number for each entry.
+template <class T>
+std::vector<T> PreparedDirectory::numbers(const RowLengths& lengths, const std::string& name, const StoredInput* file,
+                                          std::span<const RowRange> rows) const {
+  require_pieces(lengths, name, sizeof(T));
+  EntryIndex entries = 0;
+  for (const RowRange range : rows) entries += lengths.offsets[range.end] - lengths.offsets[range.begin];
+  std::vector<T> all(entries);
+  for_each_chunk(lengths, rows, pool_, [&](RowIndex chunk, EntryIndex place, EntryIndex count) {
+    const std::span<std::byte> bytes = std::as_writable_bytes(std::span(all).subspan(place, count));
+    read_at(file, name, lengths.offsets[chunk_range(lengths.rows, chunk).begin] * sizeof(T), bytes);
+    verify_checksum(name, lengths.rows, chunk, bytes);
+  });
+  return all;
 }
 
 CompressedMatrix PreparedDirectory::local_rows(const Matrix& matrix, std::span<const RowRange> rows,
                                                bool with_values) const {
   fetch_offsets(matrix, rows);
-  return read_rows(matrix, rows, with_values, local_offsets(matrix.lengths, rows));
-}
-
-CompressedMatrix PreparedDirectory::read_rows(const Matrix& matrix, std::span<const RowRange> rows, bool with_values,
-                                              std::vector<EntryIndex> offsets) const {
-  const bool reads_values = with_values && matrix.has_values;
-  CompressedMatrix kept{static_cast<RowIndex>(offsets.size() - 1), matrix.column_count, std::move(offsets), {}, {}};
-  kept.columns.resize(kept.offsets.back());
-  if (reads_values) kept.values.resize(kept.offsets.back());
-  const std::vector<RowIndex> chunks = chunks_of(matrix.lengths.rows, rows);
-  const std::vector<EntryIndex> places = places_of(matrix.lengths, chunks);
-  pool_.parallel_for(chunks.size(), 1, [&](std::size_t k, std::size_t, unsigned) {
-    const EntryIndex from = matrix.lengths.offsets[chunk_range(matrix.lengths.rows, chunks[k]).begin];
-    const EntryIndex to = places[k];
-    const EntryIndex count = places[k + 1] - to;
-    const std::span<RowIndex> own_columns = std::span(kept.columns).subspan(to, count);
-    read_at(matrix.columns.get(), matrix.name + ".columns", from * sizeof(RowIndex),
-            std::as_writable_bytes(own_columns));
-    std::span<float> own_values;
-    if (reads_values) {
-      own_values = std::span(kept.values).subspan(to, count);
-      read_at(matrix.values.get(), matrix.name + ".values", from * sizeof(float), std::as_writable_bytes(own_values));
-    }
-    verify_chunk(matrix, chunks[k], own_columns, own_values);
+  CompressedMatrix kept{0, matrix.column_count, local_offsets(matrix.lengths, rows), {}, {}};
+  kept.rows = static_cast<RowIndex>(kept.offsets.size() - 1);
+  kept.columns = numbers<RowIndex>(matrix.lengths, matrix.name + ".columns", matrix.columns.get(), rows);
+  if (with_values && matrix.has_values)
+    kept.values = numbers<float>(matrix.lengths, matrix.name + ".values", matrix.values.get(), rows);
+  const CompressedRows all = kept.view();
+  for_each_chunk(matrix.lengths, rows, pool_, [&](RowIndex chunk, EntryIndex place, EntryIndex count) {
+    verify_rows(matrix, chunk, all.columns.subspan(place, count),
+                all.values.empty() ? all.values : all.values.subspan(place, count));
   });
   return kept;
 }
@@ -364,63 +366,35 @@ CompressedMatrix PreparedDirectory::read_rows(const Matrix& matrix, std::span<co
 CompressedRows PreparedDirectory::map(const Matrix& matrix, bool is_streamed, std::vector<MappedFile>& mappings) const {
   const EntryIndex entries = matrix.lengths.entries();
   const auto mapped = [&](const StoredInput* input, const std::string& name) {
-    MappedFile file = input != nullptr ? input->whole() : whole_file(name).whole();
-    if (file.bytes().size() != entries * 4) corrupt(path(name), "file is truncated or corrupt: its size has changed");
-    return file;
+    const std::span<const std::byte> bytes =
+        mappings.emplace_back(input != nullptr ? input->whole() : whole_file(name).whole()).bytes();
+    if (bytes.size() != entries * 4) corrupt(path(name), "file is truncated or corrupt: its size has changed");
+    return bytes.data();
   };
-  CompressedRows all;
-  all.rows = matrix.lengths.rows;
-  all.column_count = matrix.column_count;
-  all.offsets = matrix.lengths.offsets;
-  MappedFile columns = mapped(matrix.columns.get(), matrix.name + ".columns");
-  all.columns = {reinterpret_cast<const RowIndex*>(columns.bytes().data()), entries};
-  mappings.push_back(std::move(columns));
-  if (matrix.has_values) {
-    MappedFile values = mapped(matrix.values.get(), matrix.name + ".values");
-    all.values = {reinterpret_cast<const float*>(values.bytes().data()), entries};
-    mappings.push_back(std::move(values));
-  }
+  const std::string of_columns = matrix.name + ".columns";
+  const std::string of_values = matrix.name + ".values";
+  CompressedRows all{matrix.lengths.rows, matrix.column_count, matrix.lengths.offsets, {}, {}};
+  all.columns = {reinterpret_cast<const RowIndex*>(mapped(matrix.columns.get(), of_columns)), entries};
+  if (matrix.has_values) all.values = {reinterpret_cast<const float*>(mapped(matrix.values.get(), of_values)), entries};
   const auto verify = [&](RowRange rows) {
-    const std::vector<RowIndex> chunks = chunks_of(all.rows, std::span(&rows, 1));
-    pool_.parallel_for(chunks.size(), 1, [&](std::size_t k, std::size_t, unsigned) {
-      const RowRange chunk = chunk_range(all.rows, chunks[k]);
-      const EntryIndex from = all.offsets[chunk.begin];
-      const EntryIndex count = all.offsets[chunk.end] - from;
-      verify_chunk(matrix, chunks[k], all.columns.subspan(from, count),
-                   all.values.empty() ? all.values : all.values.subspan(from, count));
+    for_each_chunk(all, std::span(&rows, 1), pool_, [&](RowIndex chunk, EntryIndex place, EntryIndex count) {
+      const auto columns = all.columns.subspan(all.offsets[rows.begin] + place, count);
+      const auto values = all.values.empty() ? all.values : all.values.subspan(all.offsets[rows.begin] + place, count);
+      verify_checksum(of_columns, all.rows, chunk, std::as_bytes(columns));
+      if (!values.empty()) verify_checksum(of_values, all.rows, chunk, std::as_bytes(values));
+      verify_rows(matrix, chunk, columns, values);
     });
   };
   is_streamed ? stream_rows(all, verify) : verify({0, all.rows});
   return all;
 }
 
-/// Reads whole chunks of a file that has a number for each entry.
-template <class T>
-std::vector<T> PreparedDirectory::numbers(const RowLengths& lengths, const std::string& name,
-                                          std::span<const RowRange> rows) const {
-  require_pieces(lengths, name, sizeof(T));
-  const std::vector<RowIndex> chunks = chunks_of(lengths.rows, rows);
-  const std::vector<EntryIndex> places = places_of(lengths, chunks);
-  std::vector<T> all(places.back());
-  const std::unique_ptr<StoredInput> file = open_file(name);
-  pool_.parallel_for(chunks.size(), 1, [&](std::size_t k, std::size_t, unsigned) {
-    const RowRange chunk = chunk_range(lengths.rows, chunks[k]);
-    const std::span<T> own = std::span(all).subspan(places[k], places[k + 1] - places[k]);
-    read_at(file.get(), name, lengths.offsets[chunk.begin] * sizeof(T), std::as_writable_bytes(own));
-    if (checksum(std::as_bytes(own)) == record(name).checksums[chunks[k]]) return;
-    corrupt(path(name),
-            fmt::format("file is corrupt: the checksum of rows {} to {} does not match", chunk.begin, chunk.end));
-  });
-  return all;
-}
-
-EntryTimes PreparedDirectory::times(const Matrix& by_user, std::optional<RowRange> rows) const {
-  const std::array all{rows.value_or(RowRange{0, by_user.lengths.rows})};
-  return {times(by_user.lengths, all), numbers<std::uint32_t>(by_user.lengths, "by_user.places", all)};
-}
-
 std::vector<std::int64_t> PreparedDirectory::times(const RowLengths& by_user, std::span<const RowRange> rows) const {
-  return numbers<std::int64_t>(by_user, "by_user.times", rows);
+  return numbers<std::int64_t>(by_user, "by_user.times", open_file("by_user.times").get(), rows);
+}
+
+std::vector<std::uint32_t> PreparedDirectory::places(const RowLengths& by_user, std::span<const RowRange> rows) const {
+  return numbers<std::uint32_t>(by_user, "by_user.places", open_file("by_user.places").get(), rows);
 }
 
 PreparedDirectory::UnknownEntries PreparedDirectory::unknown_of(const std::string& part) const {

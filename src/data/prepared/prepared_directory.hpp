@@ -4,7 +4,6 @@
 #include <filesystem>
 #include <functional>
 #include <memory>
-#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -51,18 +50,16 @@ class PreparedDirectory {
   [[nodiscard]] RowIndex rows_with_entries(const Matrix& matrix) const;
   [[nodiscard]] bool has_file(const std::string& name) const;
 
-  /// Entries of these rows, ascending ranges of whole chunks; the other rows are empty, and nothing is read of them.
-  [[nodiscard]] CompressedMatrix rows(const Matrix& matrix, std::span<const RowRange> rows, bool with_values) const;
-  /// The same rows, numbered from 0.
+  /// Reads these rows, ascending ranges of whole chunks, and no others. They are numbered from 0.
   [[nodiscard]] CompressedMatrix local_rows(const Matrix& matrix, std::span<const RowRange> rows,
                                             bool with_values) const;
   /// All entries, mapped. The mappings are appended to `mappings`, except for that of the offsets, which `matrix`
   /// keeps. With `is_streamed`, the entries do not stay in resident memory after they are verified.
   [[nodiscard]] CompressedRows map(const Matrix& matrix, bool is_streamed, std::vector<MappedFile>& mappings) const;
-  /// Of whole chunks of `by_user()`, by default of all, where the header has times.
-  [[nodiscard]] EntryTimes times(const Matrix& by_user, std::optional<RowRange> rows = {}) const;
   /// Returns EntryTimes::times for these whole chunks of users.
   [[nodiscard]] std::vector<std::int64_t> times(const RowLengths& by_user, std::span<const RowRange> rows) const;
+  /// Returns EntryTimes::places likewise.
+  [[nodiscard]] std::vector<std::uint32_t> places(const RowLengths& by_user, std::span<const RowRange> rows) const;
   /// The held-out entries of unknown users or items. They stay in their file.
   struct UnknownEntries {
     MappedFile file;
@@ -110,12 +107,11 @@ class PreparedDirectory {
   void fetch_offsets(const Matrix& matrix, std::span<const RowRange> rows) const;
   void require_pieces(const RowLengths& lengths, const std::string& name, std::size_t bytes_per_entry) const;
   template <class T>
-  [[nodiscard]] std::vector<T> numbers(const RowLengths& lengths, const std::string& name,
+  [[nodiscard]] std::vector<T> numbers(const RowLengths& lengths, const std::string& name, const StoredInput* file,
                                        std::span<const RowRange> rows) const;
-  [[nodiscard]] CompressedMatrix read_rows(const Matrix& matrix, std::span<const RowRange> rows, bool with_values,
-                                           std::vector<EntryIndex> offsets) const;
-  void verify_chunk(const Matrix& matrix, RowIndex chunk, std::span<const RowIndex> columns,
-                    std::span<const float> values) const;
+  void verify_checksum(const std::string& name, RowIndex rows, RowIndex chunk, std::span<const std::byte> bytes) const;
+  void verify_rows(const Matrix& matrix, RowIndex chunk, std::span<const RowIndex> columns,
+                   std::span<const float> values) const;
 
   std::filesystem::path folder_;
   ThreadPool& pool_;
@@ -134,36 +130,6 @@ namespace prepared {
 /// The result is not there if the directory has no such part.
 [[nodiscard]] SharedHeldOut open_part(const std::shared_ptr<const PreparedDirectory>& files, const std::string& name,
                                       std::uint64_t unknown_users);
-
-using VisitLabel = std::function<void(std::string_view)>;
-
-/// Turns entries of a matrix by user into lines with the ids that a reader gives, but without the text of labels.
-class LinesOfRows {
- public:
-  /// It is for the entries of these `users`.
-  LinesOfRows(const PreparedDirectory& files, const RowLengths& by_user, RowRange users);
-
-  /// Describes the lines, and has none.
-  [[nodiscard]] const RawRatings& about() const noexcept { return about_; }
-  /// `entries` has the users from row `first` on. `times` may be empty.
-  [[nodiscard]] RawRatings read(RowIndex first, const CompressedRows& entries, const EntryTimes& times) const;
-  /// Passes the labels at these places in ascending order. The range may go beyond the last label.
-  void for_each_label(Side side, RowRange places, const VisitLabel& visit) const;
-
- private:
-  IdMap users_;
-  IdMap items_;
-  RowIndex first_user_;
-  std::vector<std::uint32_t> user_values_;  ///< by row, from `first_user_` on
-  std::vector<std::uint32_t> item_values_;
-  RawRatings about_;
-};
-
-/// Does what read_prepared does.
-[[nodiscard]] RawRatings training_lines(const PreparedDirectory& files);
-/// Returns the entries of a matrix with their ids. `times` may be empty.
-[[nodiscard]] RawRatings lines_of(const PreparedDirectory& files, const CompressedRows& entries,
-                                  const EntryTimes& times = {});
 
 }  // namespace prepared
 

@@ -11,7 +11,6 @@
 #include "base/check.hpp"
 #include "base/codec/record.hpp"
 #include "base/system/descriptor.hpp"
-#include "data/partition.hpp"
 
 namespace concerto::prepared {
 
@@ -136,25 +135,6 @@ void Writer::set_rows(RowLayout users, RowLayout items) {
   header_.items = items.count;
   by_user_ = std::make_unique<MatrixWriter>(staged_.path(), "by_user", users, key_);
   by_item_ = std::make_unique<MatrixWriter>(staged_.path(), "by_item", items, key_);
-}
-
-void Writer::write_training(const Dataset& train) {
-  CONCERTO_CHECK(train.times().places.size() == train.times().times.size(), "a stored time has a place");
-  const auto all_of = [](const IdMap& ids) { return RowLayout{ids.size(), chunk_rows(ids.size())}; };
-  set_rows(all_of(train.users()), all_of(train.items()));
-  for (const auto& [name, ids] : {std::pair("users.ids", &train.users()), {"items.ids", &train.items()}}) {
-    // Pass false to omit which ids have interactions, because the row lengths already show that.
-    ids->write_image(false, sink(name));
-    file(name).start_writeback();
-  }
-  by_user_->append(0, train.by_user(), train.times());
-  by_item_->append(0, train.by_item());
-}
-
-void Writer::write_held_out(const std::string& name, const HeldOut& whole) {
-  held_out_writer(name).known.append(0, whole.known.view());
-  held_out_writer(name).append_unknown(whole);
-  held_out_writer(name).unknown_users = whole.unknown_users;
 }
 
 ChecksumWriter& Writer::file(const std::string& name) {

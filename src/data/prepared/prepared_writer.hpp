@@ -1,5 +1,5 @@
-// Writes a prepared directory (see prepared_header.hpp), either all at once or a few rows at a time. Both produce
-// bit-identical files. Written data is flushed to disk in the background while more is produced.
+// Writes a prepared directory (see prepared_header.hpp), any number of rows at a time. The files do not
+// depend on that number. Written data is flushed to disk in the background while more is produced.
 #pragma once
 
 #include <filesystem>
@@ -108,11 +108,8 @@ class Writer {
   Writer(const std::filesystem::path& directory, SharedKey key)
       : staged_(directory, kFileNames), key_(std::move(key)) {}
 
-  /// Sets the shape of the matrices. Either this or `write_training` must be called before any other matrix or held-out
-  /// set is written.
+  /// Sets the shape of the matrices. Call this before any matrix or held-out set is written.
   void set_rows(RowLayout users, RowLayout items);
-  void write_training(const Dataset& train);
-  void write_held_out(const std::string& name, const HeldOut& whole);
 
   [[nodiscard]] MatrixWriter& by_user() noexcept { return *by_user_; }
   [[nodiscard]] MatrixWriter& by_item() noexcept { return *by_item_; }
@@ -122,6 +119,10 @@ class Writer {
   /// Returns a function that appends to `file(name)`.
   [[nodiscard]] IdSink sink(const std::string& name) {
     return std::bind_front(&ChecksumWriter::append, &file(name), 0);
+  }
+  /// Works like `sink`, but starts a new checksum for each block of the file.
+  [[nodiscard]] IdSink block_sink(const std::string& name) {
+    return [&blocks = file(name)](std::span<const std::byte> bytes) { blocks.append_to_blocks(bytes); };
   }
   void discard(const std::string& name);
   /// Returns the writer of the held-out set `name`. The first call adds that set to the directory.

@@ -1,13 +1,21 @@
-// Reads and writes the `.lines` files of a prepared directory, which store interactions as the parser produced them,
-// with their original ids and in their original order.
+// Interactions as the parser produced them, with their original ids. They come from a `.lines` file, which has them in
+// their original order, or from a matrix of a prepared directory.
 #pragma once
 
-#include <array>
+#include <cstdint>
+#include <functional>
 #include <limits>
+#include <memory>
 #include <string>
+#include <string_view>
 
+#include "base/team.hpp"
 #include "data/prepared/prepared_directory.hpp"
 #include "data/prepared/prepared_writer.hpp"
+
+namespace concerto::builder {
+struct Lines;
+}
 
 namespace concerto::prepared {
 
@@ -15,64 +23,37 @@ namespace concerto::prepared {
 /// training uses values.
 inline constexpr float kMissingValue = std::numeric_limits<float>::min();
 
-/// Writes a `.lines` file. The caller writes the user labels, the item labels, and then the arrays of users, items,
-/// values and times.
-class LinesWriter {
- public:
-  using Sink = std::function<void(std::span<const std::byte>)>;
+/// One worker's share of some stored lines. Reading throws Error{kCorrupt} if they are invalid.
+struct StoredLines {
+  using VisitBatch = std::function<void(RawRatings)>;
+  using VisitLabel = std::function<void(std::string_view)>;
 
-  explicit LinesWriter(Sink sink) : sink_(std::move(sink)) {}
-  LinesWriter(ChecksumWriter& file)  // NOLINT: implicit by design
-      : sink_([&file](std::span<const std::byte> bytes) { file.append_to_blocks(bytes); }) {}
+  RawRatings metadata;  ///< Everything except the interactions and the labels.
+  EntryIndex size = 0;  ///< The most interactions that the share has.
+  /// Calls its argument for each batch of the share, in order. A string id is represented by its position among the
+  /// sorted labels.
+  std::function<void(const VisitBatch&)> for_each_batch;
+  /// Calls its last argument for each label in a range of positions, in order. The range may extend beyond the last
+  /// label.
+  std::function<void(Side, RowRange, const VisitLabel&)> for_each_label;
 
-  void begin_labels(const IdColumn& column, std::uint64_t count);
-  void add_label(std::string_view label);
-  void begin_array(std::uint64_t count);
-  void add_numbers(const auto& numbers) { sink_(std::as_bytes(std::span(numbers))); }
-
- private:
-  Sink sink_;
-  std::vector<std::byte> pending_;
+  /// Returns the interactions of the share, with all labels.
+  [[nodiscard]] RawRatings read_all() const;
 };
 
-void write_lines(const RawRatings& lines, LinesWriter out);
+/// Opens the output of `write_lines` that starts at `offset`. `where` is the location for errors.
+[[nodiscard]] StoredLines open_lines(PreparedDirectory::BlockReader file, std::uint64_t offset, std::string where,
+                                     data::Share share = {});
+/// Opens the `.lines` file `name` of a directory.
+[[nodiscard]] StoredLines open_lines(const PreparedDirectory& files, const std::string& name, data::Share share = {});
 
-/// Reads the output of a `LinesWriter` that starts at `offset`, in batches of any size. Throws Error{kCorrupt} with the
-/// location `where` if the data is invalid.
-class StoredLines {
- public:
-  StoredLines(PreparedDirectory::BlockReader file, std::uint64_t offset, std::string where);
+/// Returns the training set, or the known interactions of the test set, as a file would have them: one user after
+/// another. If the training set has times, each user's interactions are in the order in which they were read.
+[[nodiscard]] StoredLines lines_of_matrix(const std::shared_ptr<const PreparedDirectory>& files, bool of_test = false,
+                                          data::Share share = {});
 
-  [[nodiscard]] EntryIndex size() const noexcept { return columns_[0].values.count; }
-  /// Returns the interactions from `begin` to `end`, without the label strings.
-  [[nodiscard]] RawRatings read(EntryIndex begin, EntryIndex end) const;
-  /// Calls `visit` for each label whose position is in `places`, in order. The range may extend beyond the last label.
-  void for_each_label(Side side, RowRange places, const VisitLabel& visit) const;
-
- private:
-  struct Array {
-    std::uint64_t offset = 0;
-    std::uint64_t count = 0;
-  };
-  struct Ids {
-    std::uint32_t first_index = kNoRow;
-    Array labels;
-    Array values;
-  };
-  class Cursor;
-  [[noreturn]] void throw_corrupt() const;
-
-  PreparedDirectory::BlockReader file_;
-  std::string where_;
-  std::array<Ids, 2> columns_;
-  Array values_;
-  Array times_;
-};
-
-/// Reads the `.lines` file `name`. Only the ids, values and times of the result are set. Throws Error{kCorrupt} if the
-/// file is invalid.
-[[nodiscard]] RawRatings read_lines(const PreparedDirectory& files, const std::string& name);
-/// Reads all interactions of `stored`, including their labels.
-[[nodiscard]] RawRatings read_lines(const StoredLines& stored);
+/// Writes lines in the format of a `.lines` file.
+void write_lines(const builder::Lines& lines, const IdSink& sink);
+void write_lines(RawRatings lines, const IdSink& sink);
 
 }  // namespace concerto::prepared

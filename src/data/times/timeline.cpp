@@ -167,8 +167,8 @@ void update_latest_time(const CompressedRows& by_user, RowIndex user, RowIndex i
   std::ranges::rotate(times.begin(), times.begin() + 1, std::lower_bound(times.begin() + 1, times.end(), time));
 }
 
-std::vector<DatedPair> dated_pairs(const RawRatings& raw, const IdMap& users, const IdMap& items,
-                                   const DatasetOptions& rules, double undated, ThreadPool& pool) {
+std::vector<DatedPair> dated_pairs(const RawRatings& raw, const IdMap& users, const IdMap& items, const DataSpec& rules,
+                                   double undated, ThreadPool& pool) {
   const RowLookup user_rows = builder::look_up(raw.users, users, pool);
   const RowLookup item_rows = builder::look_up(raw.items, items, pool);
   const std::vector<double> seconds = times_to_seconds(raw.times);

@@ -80,6 +80,6 @@ struct DatedPair {
 /// Returns the interactions whose values `rules` accept, except for product returns (see `nets_returns`). Interactions
 /// without a timestamp get the time `undated`.
 [[nodiscard]] std::vector<DatedPair> dated_pairs(const RawRatings& raw, const IdMap& users, const IdMap& items,
-                                                 const DatasetOptions& rules, double undated, ThreadPool& pool);
+                                                 const DataSpec& rules, double undated, ThreadPool& pool);
 
 }  // namespace concerto::data

@@ -69,7 +69,7 @@ decltype(Merge::earlier) earlier_history_reader(const Model& model, const std::s
                       model.values_ignored ? std::nullopt : std::optional(all.value(e)),
                       std::llround(1e6 * (time > 0.0 ? std::min(time, now) : now))});
   }
-  const DatasetOptions rules = entry_rules(model, std::nullopt);
+  const DataSpec rules = entry_rules(model, std::nullopt);
   const bool adds_up = rules.use_values && rules.duplicates == Duplicates::kSum;
   return [stored, adds_up, values = event_values_of(model)](std::span<const StoredEvent> learned) {
     constexpr float kRounding = 1e-4F;

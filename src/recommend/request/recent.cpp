@@ -23,7 +23,7 @@ namespace {
 /// Records which items `entries` hide or allow again, and adds up the user's own item counts. `entries` must be sorted
 /// by time.
 void record_recent_items(const Catalog& catalog, std::span<const RecentEntry> entries, BlendedUser& blend) {
-  const DatasetOptions& rules = catalog.entry_rules();
+  const DataSpec& rules = catalog.entry_rules();
   std::set<RowIndex> hidden(blend.user.items.begin(), blend.user.items.end());
   std::set<RowIndex> brought_back;
   std::vector<std::pair<RowIndex, double>> dated;
@@ -48,7 +48,7 @@ void record_recent_items(const Catalog& catalog, std::span<const RecentEntry> en
 void merge_recent(const Catalog& catalog, std::vector<RecentEntry> entries, BlendedUser& blend) {
   constexpr std::size_t kMostRecentItems = 100;
   FoldedUser& user = blend.user;
-  const DatasetOptions& rules = catalog.entry_rules();
+  const DataSpec& rules = catalog.entry_rules();
   const bool is_implicit = catalog.model().objective.is_implicit();
   user.unknown_items = std::erase_if(entries, [](const RecentEntry& entry) { return entry.item == kNoRow; });
   std::ranges::stable_sort(entries, {}, &RecentEntry::seconds);

@@ -64,12 +64,13 @@ RawRatings without_held_out(RawRatings history, const Model& model, ThreadPool& 
   const Splits splits = held_out_splits(settings);
   if (!splits.test && !splits.validation) return history;
 
-  DatasetOptions rules = history_rules(model, history);
+  DataSpec rules = history_rules(model, history);
   rules.min_item_entries = stored.min_count;
+  rules.splits = splits;
   RawRatings part = history;
   try {
     (void)data::cap_late_times(history, history.times);
-    part = builder::training_lines(std::move(part), rules, splits, pool);
+    part = builder::training_lines(std::move(part), rules, pool);
   } catch (const Error&) {
     return history;  // The history has no timestamps, or lacks the held-out period.
   }
@@ -123,7 +124,7 @@ CompressedMatrix to_update_matrix(const Model& model, const RawRatings& raw, con
   if (raw.values.empty() && !model.objective.is_implicit()) {
     throw Error(ErrorCode::kBadInput, "a rating model needs ratings, but the data has no values", name);
   }
-  DatasetOptions rules = history_rules(model, raw);
+  DataSpec rules = history_rules(model, raw);
   if (keeps_returns) rules.nets_returns = false;
   if (!raw.values.empty() && std::ranges::none_of(raw.values, [&rules](float value) { return rules.accepts(value); })) {
     return {model.user_ids.size(), model.item_ids.size(), std::vector<EntryIndex>(model.user_ids.size() + 1), {}, {}};
@@ -137,7 +138,7 @@ CompressedMatrix to_update_matrix(const Model& model, const RawRatings& raw, con
 /// count as the newer ones. With `has_returns`, a pair is dropped if product returns cancel its value.
 CompressedMatrix merge_update_interactions(const CompressedRows& before, const CompressedRows& added, bool has_returns,
                                            const DecayFactors& aging, const Model& old, const Model& model) {
-  const DatasetOptions rules = entry_rules(model, std::nullopt);
+  const DataSpec rules = entry_rules(model, std::nullopt);
   constexpr float kRounding = 1e-6F;
   const Duplicates duplicates = rules.duplicates;
   const bool adds_up = duplicates == Duplicates::kSum && rules.use_values;
@@ -217,12 +218,12 @@ void handle_outliers(std::span<float> values, const Model& model, const std::str
 /// Caps extreme sums of repeated pairs as training does. A weight that the model already has never counts as extreme.
 void cap_extreme_sums(CompressedMatrix& all, const CompressedRows& before, const Model& model, const UpdateData& data,
                       const Log& log) {
-  DatasetOptions rules = entry_rules(model, std::nullopt);
+  DataSpec rules = entry_rules(model, std::nullopt);
   const std::string& action = model.config->data.outliers;
   rules.outliers = action == "keep"    ? OutlierAction::kKeep
                    : action == "error" ? OutlierAction::kError
                                        : OutlierAction::kCap;
-  rules.has_ratings = !model.objective.is_implicit();
+  rules.is_implicit = model.objective.is_implicit();
   if (!data::PairWeightCapping::is_enabled(rules)) return;
   data::PairWeightCapping saturation(rules);
   saturation.survey_lines(data.added.values);
@@ -282,7 +283,7 @@ void mark_used(IdMap& ids, const IdMap& before, const RowLengths& lengths) {
 /// the user interacts with the item again.
 UserItems updated_untrained_pairs(const Model& old, const Model& model, const CompressedRows& trained,
                                   const CompressedRows& added, const UpdateData& data, ThreadPool& pool) {
-  const DatasetOptions rules = entry_rules(old, std::nullopt);
+  const DataSpec rules = entry_rules(old, std::nullopt);
   const bool shows_events = rules.shows_events();
   UserItems pairs = old.seen ? with_more_ids(old.seen->untrained, old.user_ids, model)
                     : rules.keeps_repeats || shows_events
@@ -368,7 +369,7 @@ Model learn_interactions(const Model& old, const UpdateData& given, const std::s
   require_integer_ids(old.item_id_type, old.item_ids, model.item_ids, "item", data.name);
   warn_of_stripped_zeros(old.user_ids, model.user_ids, "user", data.name, log);
   warn_of_stripped_zeros(old.item_ids, model.item_ids, "item", data.name, log);
-  const DatasetOptions rules = entry_rules(old, std::nullopt);
+  const DataSpec rules = entry_rules(old, std::nullopt);
   const bool nets = rules.duplicates == Duplicates::kSum && has_negative_returns(data.added.values, rules);
   CompressedMatrix added = to_update_matrix(model, data.added, data.name, pool, nets);
   const bool has_only_new_ids = added.offsets[old.user_ids.size()] == 0 && !added.columns.empty() &&

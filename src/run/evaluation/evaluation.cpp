@@ -92,7 +92,7 @@ void check_test_set(const Model& model, const EvaluationTask& task, ThreadPool& 
   const bool has_ids = test.user_ids.ids > 0;  // A prepared directory stores row numbers instead of ids.
   if (has_ids) log_known_fraction(task.test_name, test, "the model", log);
   if (has_rating_metric(task.metrics) && !model.objective.is_implicit()) {
-    DatasetOptions warning;
+    DataSpec warning;
     warning.outliers = OutlierAction::kCap;
     log_outliers(test.known.view(), model.user_ids, model.item_ids, warning, task.test_name,
                  "correct the data, because such a value dominates the error metrics", log.log());
@@ -220,7 +220,7 @@ bool has_rating_metric(const std::vector<Metric>& metrics) {
 
 void set_exclusions(EvaluationTask& task, const Model& model, std::optional<bool> include_seen,
                     const CompressedMatrix* given) {
-  const DatasetOptions rules = entry_rules(model, std::nullopt);
+  const DataSpec rules = entry_rules(model, std::nullopt);
   const bool shows_events = !rules.keeps_repeats && rules.shows_events();
   if (!include_seen && shows_events && task.trained) task.excluded = SharedRows(pairs_not_shown(*task.trained));
   if (!include_seen || (*include_seen && given == nullptr)) {

@@ -8,6 +8,7 @@
 
 #include "base/json_text.hpp"
 #include "data/dataset.hpp"
+#include "support/built_data.hpp"
 #include "unit/cli/program.hpp"
 
 namespace concerto {
@@ -279,7 +280,7 @@ TEST_F(CliTest, UsersFoldedInAreNotMeasuredOnPreparedDataWithoutTheirIds) {
   ThreadPool pool(1);
   const BuiltDataset built =
       build_dataset(read_ratings(path("ratings.txt"), {}, pool), {}, SplitOptions{.share = 0.2}, {}, pool);
-  built.train.write(path("prepared"), &built.test.value(), {});
+  write_prepared(built.train, path("prepared"), &built.test.value(), {});
   write("history.txt", "77 1 3\n77 2 4\n");
   expect_refused({"evaluate", path("model"), "--data", path("prepared"), "--history", path("history.txt")},
                  "--history: cannot evaluate folded-in users");

@@ -7,6 +7,7 @@
 
 #include "base/random/rng.hpp"
 #include "data/dataset.hpp"
+#include "support/built_data.hpp"
 #include "unit/data/raw_ratings.hpp"
 
 namespace concerto {

@@ -19,7 +19,7 @@ class EntryFilesTest : public ReaderTest {
     builder::Workspace space(
         pool_, {.memory_bytes = 1U << 30U, .spills_at_once = true, .folder = directory_ / "", .batch_entries = 50});
     HeldOut rows;
-    const auto build = [&](builder::Lines lines, const DatasetOptions& options, bool /*stops_at_repeat*/) {
+    const auto build = [&](builder::Lines lines, const DataSpec& options, bool /*stops_at_repeat*/) {
       rows = builder::build_held_out(lines, users, items_, options, space);
       return true;
     };

@@ -4,6 +4,7 @@
 
 #include "compute/backends.hpp"
 #include "data/dataset.hpp"
+#include "support/built_data.hpp"
 #include "support/data_files.hpp"
 #include "train/trainer.hpp"
 
@@ -14,7 +15,7 @@ TEST(Oracle, FrequencyScaledImplicitAlsOnMovieLens) {
   CONCERTO_DATA_FILE_OR_SKIP(train_file, "ml-1m-rank/train.txt.gz");
   CONCERTO_DATA_FILE_OR_SKIP(test_file, "ml-1m-rank/test.txt.gz");
   ThreadPool pool;
-  DatasetOptions building;
+  DataSpec building;
   building.use_values = false;
   building.duplicates = Duplicates::kSum;
   const BuiltDataset data =

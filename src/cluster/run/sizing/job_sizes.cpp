@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "cluster/sync/sharded_way.hpp"
-#include "data/prepared/part_table.hpp"
+#include "data/prepared/part_files.hpp"
 
 namespace concerto {
 

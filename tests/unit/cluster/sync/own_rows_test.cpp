@@ -11,6 +11,7 @@
 #include "cluster/sync/sharded.hpp"
 #include "cluster/sync/sharded_popularity.hpp"
 #include "compute/backends.hpp"
+#include "support/built_data.hpp"
 #include "unit/train/small_data.hpp"
 
 namespace concerto {
@@ -27,7 +28,7 @@ class OwnRows : public testing::Test {
         test_(test::held_out_of(700, 300, test::planted_entries(700, 300, 0.03, 9))) {
     test_.unknown = {{kNoRow, 3, 4.0F}, {5, kNoRow, 2.0F}, {kNoRow, kNoRow, 3.0F}, {699, kNoRow, 1.0F}};
     test_.unknown_users = 2;
-    data_.write(path_, &test_, {});
+    write_prepared(data_, path_, &test_, {});
     options_.inner = InnerSolver::kCholesky;
     options_.rank = 4;
     options_.metrics = {parse_metric("rmse"), parse_metric("mae"), parse_metric("recall@5"),

@@ -4,6 +4,7 @@
 #include "concerto/base/error.hpp"
 
 #include "data/dataset.hpp"
+#include "support/built_data.hpp"
 #include "table/text/times.hpp"
 
 namespace concerto {
@@ -23,7 +24,7 @@ RawRatings raw_of(std::vector<std::uint32_t> users, std::vector<std::uint32_t> i
 }
 
 /// The weight of each item of the only user.
-std::vector<float> weights_of(RawRatings raw, DatasetOptions options, double half_life_seconds = 10.0 * kDay) {
+std::vector<float> weights_of(RawRatings raw, DataSpec options, double half_life_seconds = 10.0 * kDay) {
   ThreadPool pool(2);
   options.half_life_seconds = half_life_seconds;
   const BuiltDataset built = build_dataset(std::move(raw), options, std::nullopt, std::nullopt, pool);
@@ -37,8 +38,8 @@ std::vector<float> weights_of(RawRatings raw, DatasetOptions options, double hal
   return weights;
 }
 
-DatasetOptions clicks() {
-  DatasetOptions options;
+DataSpec clicks() {
+  DataSpec options;
   options.duplicates = Duplicates::kSum;
   options.use_values = false;
   return options;
@@ -97,7 +98,7 @@ TEST(HalfLife, AMissingTimeDoesNotChangeTheUnit) {
 TEST(HalfLife, OfRepeatedClicksTheNewestCountsAndPlaysAreAddedUp) {
   const std::vector<std::int64_t> times = {kNow - 10 * kDay, kNow, kNow - 20 * kDay};
   EXPECT_THAT(weights_of(raw_of({0, 0, 0}, {0, 0, 1}, times), clicks()), testing::ElementsAre(1.0F, 0.25F));
-  DatasetOptions plays = clicks();
+  DataSpec plays = clicks();
   plays.use_values = true;
   EXPECT_THAT(weights_of(raw_of({0, 0, 0}, {0, 0, 1}, times, {4.0F, 1.0F, 8.0F}), plays),
               testing::ElementsAre(3.0F, 2.0F));

@@ -13,6 +13,7 @@
 #include "base/random/rng.hpp"
 #include "data/pair_sample.hpp"
 #include "data/prepared/prepared_directory.hpp"
+#include "support/built_data.hpp"
 #include "unit/data/reader_support.hpp"
 
 namespace concerto::test {
@@ -54,10 +55,11 @@ class BuilderTest : public ReaderTest {
   std::optional<builder::Built> prepare(builder::Workspace& space, const builder::Destination& to, bool has_test,
                                         bool stops = false) {
     std::optional<builder::Inputs> inputs;
+    DataSpec spec = options_;
     space.team().run_together([&] { inputs = {builder::read_lines(directory_ / "train.txt", reading_, space)}; });
     if (has_test) inputs->test = builder::read_lines(directory_ / "test.txt", reading_, space, &inputs->training);
-    inputs->make_test = make_test_;
-    return builder::build(*std::move(inputs), options_, {split_}, space, &to, stops);
+    spec.splits.test = split_;
+    return builder::build(*std::move(inputs), spec, space, &to, stops);
   }
 
   std::optional<builder::Built> spill(const std::string& text, const std::string& test = "", bool stops = false) {
@@ -139,7 +141,7 @@ class BuilderTest : public ReaderTest {
       whole.erase(name);
     }
     EXPECT_EQ(joined, whole);
-    EXPECT_EQ(Dataset::map(directory_of(home), pool_).dataset.entries(), files.header().entries);  // It verifies them.
+    EXPECT_EQ(map_whole(directory_of(home), pool_).dataset.entries(), files.header().entries);  // It verifies them.
     const PreparedDirectory expected(directory_ / "whole", pool_);
     EXPECT_EQ(merged_of(files), merged_of(expected));
     EXPECT_EQ(files.header().test_unknown_users, expected.header().test_unknown_users);
@@ -150,8 +152,8 @@ class BuilderTest : public ReaderTest {
     BuiltDataset built = build_dataset(read_text(text, reading_), options_, split_, std::nullopt, pool_);
     if (!test.empty())
       built.test = build_held_out(read_text(test, reading_), built.train.users(), built.train.items(), options_, pool_);
-    built.train.write(directory_ / "whole", built.test ? &*built.test : nullptr,
-                      {options_.duplicates, built.counts.merged_duplicates});
+    write_prepared(built.train, directory_ / "whole", built.test ? &*built.test : nullptr,
+                   {options_.duplicates, built.counts.merged_duplicates});
     EXPECT_EQ(files_of("spilled"), files_of("whole"));
     builder::Workspace unlimited(pool_);
     (void)prepare(unlimited, {directory_ / "unlimited"}, !test.empty());
@@ -205,9 +207,8 @@ class BuilderTest : public ReaderTest {
   builder::Budget room_{
       .memory_bytes = std::uint64_t{1} << 30U, .spills_at_once = true, .folder = directory_ / "", .batch_entries = 150};
   bool has_spilled_ = false;
-  decltype(builder::Inputs::make_test) make_test_;
   ReadOptions reading_;
-  DatasetOptions options_;
+  DataSpec options_;
   std::optional<SplitOptions> split_;
 };
 
@@ -413,11 +414,12 @@ TEST_F(BuilderTest, StopsAtARepeatedPairAndWhenAsked) {
   expect_nothing_left();
   std::stop_source stop;
   room_.stop = stop.get_token();
-  make_test_ = [&](const IdMap&, const IdMap&) {  // the directory is begun by now
+  builder::Workspace space(pool_, room_);
+  builder::Destination to{directory_ / "spilled"};
+  to.complete = [&](const prepared::BuildResults&, prepared::Writer&) {
     stop.request_stop();
-    return HeldOut{};
-  };
-  EXPECT_THAT([&] { spill(drawn(Ids::kIndices, 1)); },
+  };  // All is written by now.
+  EXPECT_THAT([&] { (void)prepare(space, to, false); },
               testing::Throws<Error>(testing::Property(&Error::code, ErrorCode::kCancelled)));
   expect_nothing_left();
 }

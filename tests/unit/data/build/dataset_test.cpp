@@ -13,6 +13,7 @@
 
 #include "concerto/base/error.hpp"
 
+#include "support/built_data.hpp"
 #include "unit/data/raw_ratings.hpp"
 
 namespace concerto {
@@ -102,7 +103,7 @@ class BuildProperty : public testing::TestWithParam<BuildCase> {};
 TEST_P(BuildProperty, AgreesWithAPlainMapForAnyNumberOfThreads) {
   const auto [shape, duplicates, with_values, use_values] = GetParam();
   const std::vector<ReadEntry> entries = shaped_entries(shape);
-  DatasetOptions options;
+  DataSpec options;
   options.duplicates = duplicates;
   options.use_values = use_values;
   ThreadPool one(1);
@@ -130,7 +131,7 @@ INSTANTIATE_TEST_SUITE_P(Shapes, BuildProperty,
                                           testing::Values(Duplicates::kSum, Duplicates::kLast, Duplicates::kKeep),
                                           testing::Bool(), testing::Bool()));
 
-Error build_error(RawRatings raw, const DatasetOptions& options = {}, const std::optional<SplitOptions>& test = {},
+Error build_error(RawRatings raw, const DataSpec& options = {}, const std::optional<SplitOptions>& test = {},
                   const std::optional<SplitOptions>& validation = {}) {
   ThreadPool pool(2);
   try {
@@ -142,7 +143,7 @@ Error build_error(RawRatings raw, const DatasetOptions& options = {}, const std:
   return {ErrorCode::kIo, ""};
 }
 
-BuiltDataset build(RawRatings raw, const DatasetOptions& options = {}) {
+BuiltDataset build(RawRatings raw, const DataSpec& options = {}) {
   ThreadPool pool(2);
   return build_dataset(std::move(raw), options, {}, {}, pool);
 }
@@ -158,7 +159,7 @@ TEST(BuildDataset, IdsFromZeroAreIndicesUpToTheHighest) {
 }
 
 TEST(BuildDataset, DeclaredCountsMakeRowsOfTheirNumber) {
-  DatasetOptions options;
+  DataSpec options;
   options.declared_users = 10;
   RawRatings raw = raw_ratings({{2, 5}, {3, 9}});
   raw.shape_items = 12;
@@ -173,7 +174,7 @@ TEST(BuildDataset, LabelsOfTheTrainingPartOnlyGetRows) {
   RawRatings raw = raw_ratings({{2, 0}, {0, 0}, {2, 1}, {1, 1, 0.5F}});
   raw.users.is_label = true;
   raw.users.labels = {"ann", "bob", "eve"};
-  DatasetOptions options;
+  DataSpec options;
   options.min_value = 1.0;
   const BuiltDataset built = build(std::move(raw), options);
   EXPECT_EQ(built.train.users().kind(), IdKind::kLabel);
@@ -185,7 +186,7 @@ TEST(BuildDataset, LabelsOfTheTrainingPartOnlyGetRows) {
 
 TEST(BuildDataset, RepeatsWithoutValuesBecomeCountsOnlyWhenSummed) {
   const std::vector<ReadEntry> entries{{0, 1}, {0, 0}, {0, 1}};
-  DatasetOptions options;
+  DataSpec options;
   options.duplicates = Duplicates::kSum;
   const BuiltDataset summed = build(raw_ratings(entries, false), options);
   const auto rows = summed.train.by_user();
@@ -198,7 +199,7 @@ TEST(BuildDataset, RepeatsWithoutValuesBecomeCountsOnlyWhenSummed) {
 }
 
 TEST(BuildDataset, MinimumIsAppliedToValuesThatAreThenIgnored) {
-  DatasetOptions options;
+  DataSpec options;
   options.use_values = false;
   options.min_value = 4.0;
   const BuiltDataset built = build(raw_ratings({{0, 0, 5.0F}, {0, 1, 3.5F}, {1, 1, 4.0F}}), options);
@@ -213,7 +214,7 @@ TEST(BuildDataset, WhatIsHeldOutIsNotAlsoTrainedOn) {
   for (std::uint32_t k = 0; k < 500; ++k) entries.push_back({k % 50, 100 + k});      // and 500 pairs once
   ThreadPool pool(2);
   for (const Duplicates duplicates : {Duplicates::kSum, Duplicates::kLast, Duplicates::kKeep}) {
-    DatasetOptions options;
+    DataSpec options;
     options.duplicates = duplicates;
     const BuiltDataset built =
         build_dataset(raw_ratings(entries), options, SplitOptions{0.3, SplitBy::kLast, 1}, std::nullopt, pool);
@@ -260,7 +261,7 @@ TEST(BuildDataset, KeepsTheNewestOfEqualPairsWhereThereAreTimes) {
     const BuiltDataset built = build(raw_ratings(entries, true, true));
     EXPECT_EQ(contents(built.train), newest(entries));
     EXPECT_TRUE(built.train.times().empty());
-    DatasetOptions by_line;
+    DataSpec by_line;
     by_line.by_time = false;
     EXPECT_EQ(contents(build(raw_ratings(entries, true, true), by_line).train),
               expected(entries, Duplicates::kLast, true, true));
@@ -272,7 +273,7 @@ TEST(BuildDataset, AnOlderEntryNeverCountsForANewerOneThatIsElsewhere) {
   std::vector<ReadEntry> entries;
   for (std::uint32_t k = 0; k < 900; ++k) entries.push_back({k / 10, k % 10, 2.0F, 100 + k});
   for (std::uint32_t k = 0; k < 900; k += 3) entries.push_back({k / 10, k % 10, 5.0F, 50});
-  DatasetOptions liked;
+  DataSpec liked;
   liked.min_value = 4.0;
   entries.push_back({3, 77, 4.0F, 1});
   const BuiltDataset some = build_dataset(raw_ratings(entries, true, true), liked, {}, {}, pool);
@@ -295,7 +296,7 @@ TEST(BuildDataset, KeepsTimesBesideEntriesWhereAsked) {
     std::int64_t& time = latest[Pair(std::to_string(entry.user), std::to_string(entry.item))];
     time = std::max(time, entry.time);
   }
-  DatasetOptions options;
+  DataSpec options;
   options.keep_times = true;
   for (const Duplicates duplicates : {Duplicates::kLast, Duplicates::kSum}) {
     for (const bool has_values : {true, false}) {
@@ -322,7 +323,7 @@ TEST(BuildDataset, HeldOutPartsKeepTheNewestToo) {
   ASSERT_EQ(part.unknown.size(), 1U);
   EXPECT_EQ(part.unknown[0].value, 4.0F);
   EXPECT_EQ(part.merged, 2U);
-  DatasetOptions by_line;
+  DataSpec by_line;
   by_line.by_time = false;
   const HeldOut last = build_held_out(later, train.train.users(), train.train.items(), by_line, pool);
   EXPECT_EQ(last.known.values, std::vector<float>{5.0F});
@@ -330,7 +331,7 @@ TEST(BuildDataset, HeldOutPartsKeepTheNewestToo) {
 }
 
 TEST(BuildDataset, ASumBeyondAFloatNamesItsPair) {
-  DatasetOptions options;
+  DataSpec options;
   options.duplicates = Duplicates::kSum;
   const Error error = build_error(raw_ratings({{0, 4, 3e38F}, {0, 5, 1.0F}, {0, 4, 3e38F}}), options);
   EXPECT_EQ(error.where(), "data.duplicates");
@@ -338,7 +339,7 @@ TEST(BuildDataset, ASumBeyondAFloatNamesItsPair) {
 }
 
 TEST(BuildDataset, RefusedDuplicatesNameBothIds) {
-  DatasetOptions options;
+  DataSpec options;
   options.duplicates = Duplicates::kError;
   RawRatings raw = raw_ratings({{0, 40}, {1, 41}, {0, 40}});
   raw.users.is_label = true;
@@ -351,10 +352,10 @@ TEST(BuildDataset, RefusedDuplicatesNameBothIds) {
 
 TEST(BuildDataset, WhatCannotBeBuiltIsRefused) {
   EXPECT_EQ(build_error(RawRatings{}).code(), ErrorCode::kBadInput);
-  DatasetOptions minimum;
+  DataSpec minimum;
   minimum.min_value = 9.0;
   EXPECT_EQ(build_error(raw_ratings({{0, 0}}), minimum).where(), "data.min_value");
-  DatasetOptions declared;
+  DataSpec declared;
   declared.declared_items = 5;
   const Error beyond = build_error(raw_ratings({{0, 5}}), declared);
   EXPECT_EQ(beyond.where(), "data.items");

@@ -7,13 +7,13 @@
 
 #include "base/random/rng.hpp"
 #include "data/build/split.hpp"
-#include "data/build/split.hpp"
 #include "data/dataset.hpp"
+#include "support/built_data.hpp"
 
 namespace concerto::test {
 namespace {
 
-IdMap user_map_of(std::vector<std::uint32_t> users, const DatasetOptions& options = {}) {
+IdMap user_map_of(std::vector<std::uint32_t> users, const DataSpec& options = {}) {
   RawRatings raw;
   raw.items.values.assign(users.size(), 1);
   raw.users.values = std::move(users);

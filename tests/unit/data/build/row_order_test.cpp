@@ -5,6 +5,7 @@
 
 #include "base/random/rng.hpp"
 #include "data/dataset.hpp"
+#include "support/built_data.hpp"
 
 namespace concerto {
 namespace {
@@ -22,7 +23,7 @@ TEST(RowOrder, IsByColumnAndThenAsRead) {
         }
       }
       ThreadPool pool(threads);
-      DatasetOptions options;
+      DataSpec options;
       options.duplicates = Duplicates::kKeep;
       options.declared_items = items;
       const Dataset data = build_dataset(raw, options, std::nullopt, std::nullopt, pool).train;

@@ -10,6 +10,7 @@
 
 #include "base/random/rng.hpp"
 #include "data/dataset.hpp"
+#include "support/built_data.hpp"
 #include "unit/data/raw_ratings.hpp"
 
 namespace concerto {
@@ -187,7 +188,7 @@ TEST(Split, EntriesOfAPairStayTogether) {
   for (std::uint32_t user = 0; user < 200; ++user) {
     for (std::uint32_t k = 0; k < 20; ++k) entries.push_back({user, k / 2});
   }
-  DatasetOptions options;
+  DataSpec options;
   options.duplicates = Duplicates::kSum;
   for (const SplitBy by : {SplitBy::kRandom, SplitBy::kUser}) {
     const BuiltDataset built = build_dataset(raw_ratings(entries), options, SplitOptions{0.3, by, 1}, {}, pool);
@@ -198,7 +199,7 @@ TEST(Split, EntriesOfAPairStayTogether) {
 
 TEST(Split, ItemsWithFewEntriesMayBeLeftOut) {
   ThreadPool pool(1);
-  DatasetOptions options;
+  DataSpec options;
   options.min_item_entries = 2;
   const BuiltDataset built =
       build_dataset(raw_ratings({{0, 7}, {1, 7}, {0, 8}, {1, 9}, {2, 9}, {2, 10}}), options, {}, {}, pool);
@@ -252,7 +253,7 @@ TEST(HeldOut, FollowsTheSameRulesAsTraining) {
   ThreadPool pool(2);
   const BuiltDataset built = build_dataset(raw_ratings({{0, 0}, {1, 1}}), {}, {}, {}, pool);
   const RawRatings other = raw_ratings({{0, 1, 4.0F}, {0, 1, 3.0F}, {1, 0, 0.5F}, {5, 5, 2.0F}, {5, 5, 2.5F}});
-  DatasetOptions options;
+  DataSpec options;
   options.duplicates = Duplicates::kSum;
   options.min_value = 1.0;
   HeldOut part = build_held_out(other, built.train.users(), built.train.items(), options, pool);

@@ -9,6 +9,7 @@
 #include "base/random/rng.hpp"
 #include "data/dataset.hpp"
 #include "data/outliers/extremes.hpp"
+#include "support/built_data.hpp"
 
 namespace concerto::test {
 namespace {
@@ -106,7 +107,7 @@ class OddLineTest : public testing::Test {
   }
 
   ThreadPool pool_{1};
-  DatasetOptions options_{.min_value = {}, .outliers = OutlierAction::kCap};
+  DataSpec options_{.min_value = {}, .outliers = OutlierAction::kCap};
 };
 
 TEST_F(OddLineTest, AValueIsCappedKeptRejectedOrDropped) {

@@ -16,6 +16,7 @@
 #include "base/checksum.hpp"
 #include "data/dataset.hpp"
 #include "data/partition.hpp"
+#include "support/built_data.hpp"
 #include "unit/train/small_data.hpp"
 
 namespace concerto {
@@ -36,7 +37,7 @@ class OpenedTest : public testing::Test {
     test_.unknown = {{kNoRow, 3, 4.0F}, {5, kNoRow, 2.0F}, {kNoRow, kNoRow, 3.0F}, {299, kNoRow, 1.0F}};
     test_.unknown_users = 2;
     fs::create_directories(root_);
-    data_.write(directory(), &test_, {Duplicates::kLast, 7});
+    write_prepared(data_, directory(), &test_, {Duplicates::kLast, 7});
   }
   ~OpenedTest() override { fs::remove_all(root_); }
 
@@ -139,7 +140,7 @@ TEST_F(OpenedTest, DamageIsFoundByThoseWhoReadIt) {
             path("by_user.columns") + ": file is corrupt: the checksum of rows 128 to 192 does not match");
   expect_equal(opened.dataset.rows(Side::kUsers, kSomeUsers), data_.rows(Side::kUsers, kSomeUsers));
   EXPECT_EQ(opened.dataset.rows(Side::kItems, std::vector<RowRange>{{0, 90}}).columns.size(), data_.entries());
-  EXPECT_EQ(message_of([&] { (void)Dataset::map(directory(), pool_); }),
+  EXPECT_EQ(message_of([&] { (void)map_whole(directory(), pool_); }),
             path("by_user.columns") + ": file is corrupt: the checksum of rows 128 to 192 does not match");
 }
 
@@ -192,12 +193,12 @@ TEST_F(OpenedTest, AFileThatShrinksAfterOpeningIsTruncated) {
 }
 
 TEST_F(OpenedTest, DigestsTellDataApart) {
-  const std::uint64_t digest = open().digest;
-  data_.write(root_ / "again", &test_, {Duplicates::kLast, 7});
-  EXPECT_EQ(Dataset::open(root_ / "again", pool_).digest, digest);
+  const std::uint64_t digest = PreparedDirectory(directory(), pool_).digest();
+  write_prepared(data_, root_ / "again", &test_, {Duplicates::kLast, 7});
+  EXPECT_EQ(PreparedDirectory(root_ / "again", pool_).digest(), digest);
   test_.known.values.front() += 1.0F;
-  data_.write(root_ / "other", &test_, {Duplicates::kLast, 7});
-  EXPECT_NE(Dataset::open(root_ / "other", pool_).digest, digest);
+  write_prepared(data_, root_ / "other", &test_, {Duplicates::kLast, 7});
+  EXPECT_NE(PreparedDirectory(root_ / "other", pool_).digest(), digest);
 }
 
 TEST_F(OpenedTest, PreparedByAnOlderVersionSaysSo) {

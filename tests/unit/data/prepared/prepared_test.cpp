@@ -14,6 +14,7 @@
 
 #include "data/dataset.hpp"
 #include "data/prepared/stored_lines.hpp"
+#include "support/built_data.hpp"
 #include "unit/data/raw_ratings.hpp"
 
 namespace concerto {
@@ -63,29 +64,31 @@ TEST_F(PreparedTest, SomeStoredLinesAreReadAndVerifiedWithoutTheOthers) {
     lines.times.push_back(line);
   }
   prepared::Writer writer(directory(), {});
-  write_lines(lines, writer.file(prepared::kSourceLines));
-  writer.write_training(built().train);
+  prepared::write_lines(lines, writer.block_sink(prepared::kSourceLines));
+  write_sets(writer, built().train, nullptr);
   writer.commit({});
   const PreparedDirectory files(directory(), pool_);
-  const RawRatings all = prepared::read_lines(files, prepared::kSourceLines);
+  const RawRatings all = prepared::open_lines(files, prepared::kSourceLines).read_all();
   EXPECT_EQ(all.users.labels, lines.users.labels);
   EXPECT_EQ(all.users.values, lines.users.values);
   EXPECT_EQ(all.items.values, lines.items.values);
   EXPECT_EQ(all.times, lines.times);
 
   std::fstream(directory() / prepared::kSourceLines).seekp(-3, std::ios::end).put('x').flush();
-  const prepared::StoredLines damaged(files.blocks(prepared::kSourceLines), 0, "lines");
-  EXPECT_EQ(damaged.read(70'001, 70'003).times, (std::vector<std::int64_t>{70'001, 70'002}));
-  EXPECT_THROW((void)damaged.read(kLines - 1, kLines), Error);
+  const auto times_of_pair = [&](std::size_t pair) {
+    return prepared::open_lines(files, prepared::kSourceLines, {pair, kLines / 2}).read_all().times;
+  };
+  EXPECT_EQ(times_of_pair(35'001), (std::vector<std::int64_t>{70'002, 70'003}));
+  EXPECT_THROW((void)times_of_pair(kLines / 2 - 1), Error);
 }
 
 TEST_F(PreparedTest, GivesBackWhatWasWritten) {
   for (const bool with_values : {true, false}) {
     for (const bool with_test : {true, false}) {
       const BuiltDataset data = built(with_values);
-      data.train.write(directory(), with_test ? &*data.test : nullptr, {});
+      write_prepared(data.train, directory(), with_test ? &*data.test : nullptr, {});
       EXPECT_TRUE(Dataset::is_prepared(directory()));
-      Dataset::Prepared mapped = Dataset::map(directory(), pool_);
+      MappedData mapped = map_whole(directory(), pool_);
       const Dataset moved = std::move(mapped.dataset);
       expect_equal(moved.by_user(), data.train.by_user());
       expect_equal(moved.by_item(), data.train.by_item());
@@ -107,8 +110,8 @@ TEST_F(PreparedTest, GivesBackWhatWasWritten) {
 
 TEST_F(PreparedTest, WritingTwiceGivesTheSameBytes) {
   const BuiltDataset data = built();
-  data.train.write(directory(), &*data.test, {});
-  data.train.write(root_ / "again", &*data.test, {});
+  write_prepared(data.train, directory(), &*data.test, {});
+  write_prepared(data.train, root_ / "again", &*data.test, {});
   std::size_t files = 0;
   for (const auto& file : fs::directory_iterator(directory())) {
     EXPECT_EQ(read_file(file.path()), read_file(root_ / "again" / file.path().filename())) << file.path();
@@ -120,7 +123,7 @@ TEST_F(PreparedTest, WritingTwiceGivesTheSameBytes) {
 /// Maps and returns the error that names the damage.
 Error map_error(const fs::path& directory, ThreadPool& pool) {
   try {
-    (void)Dataset::map(directory, pool);
+    (void)map_whole(directory, pool);
   } catch (const Error& error) {
     return error;
   }
@@ -130,7 +133,7 @@ Error map_error(const fs::path& directory, ThreadPool& pool) {
 
 TEST_F(PreparedTest, EveryDamagedFileIsCorruptAndNamed) {
   const BuiltDataset data = built();
-  data.train.write(directory(), &*data.test, {});
+  write_prepared(data.train, directory(), &*data.test, {});
   std::vector<fs::path> files;
   for (const auto& file : fs::directory_iterator(directory())) files.push_back(file.path());
   for (const fs::path& file : files) {
@@ -160,7 +163,7 @@ TEST_F(PreparedTest, EveryDamagedFileIsCorruptAndNamed) {
     }
     std::ofstream(file, std::ios::binary) << good;
   }
-  EXPECT_EQ(Dataset::map(directory(), pool_).dataset.entries(), data.train.entries());
+  EXPECT_EQ(map_whole(directory(), pool_).dataset.entries(), data.train.entries());
 }
 
 /// Entries with times, many of them equal, and no pair twice; read for a directory that keeps them.
@@ -168,7 +171,7 @@ struct TimedData {
   explicit TimedData(ThreadPool& pool) {
     for (std::uint32_t k = 0; k < 3000; ++k)
       entries.push_back({k % 150, k / 150 * 7 % 90, 1.0F + static_cast<float>(k % 5), k * 31 % 13});
-    DatasetOptions options;
+    DataSpec options;
     options.keep_times = true;
     built = build_dataset(raw_ratings(entries, true, true), options, {}, {}, pool);
   }
@@ -179,9 +182,9 @@ struct TimedData {
 TEST_F(PreparedTest, IsSplitByTimeAsTheFileWas) {
   const TimedData timed(pool_);
   ASSERT_EQ(timed.built->counts.merged_duplicates, 0U);
-  timed.built->train.write(directory(), nullptr, {});
+  write_prepared(timed.built->train, directory(), nullptr, {});
   EXPECT_TRUE(Dataset::open(directory(), pool_).has_times);
-  expect_equal(Dataset::map(directory(), pool_).dataset.by_user(), timed.built->train.by_user());
+  expect_equal(map_whole(directory(), pool_).dataset.by_user(), timed.built->train.by_user());
 
   const SplitOptions by_time{0.2, SplitBy::kLast, 1};
   const BuiltDataset wanted = build_dataset(raw_ratings(timed.entries, true, true), {}, by_time, by_time, pool_);
@@ -198,10 +201,10 @@ TEST_F(PreparedTest, GivesBackIdsOfAllKinds) {
   RawRatings raw = raw_ratings({{2, 4294967294U, 3, 70}, {0, 17, 4, 50}, {0, 4294967294U, 5, 50}}, true, true);
   raw.users.is_label = true;
   raw.users.labels = {"ann", "bob", "eve"};
-  DatasetOptions options;
+  DataSpec options;
   options.keep_times = true;
   options.declared_items = 0;
-  build_dataset(std::move(raw), options, {}, {}, pool_).train.write(directory(), nullptr, {});
+  write_prepared(build_dataset(std::move(raw), options, {}, {}, pool_).train, directory(), nullptr, {});
   const RawRatings read = read_prepared(directory(), pool_);
   EXPECT_EQ(read.users.labels, (std::vector<std::string>{"ann", "eve"}));
   std::vector<std::string> lines;
@@ -215,8 +218,9 @@ TEST_F(PreparedTest, GivesBackIdsOfAllKinds) {
 
 TEST_F(PreparedTest, OnlyKeptTimesChangeTheFormat) {
   const TimedData timed(pool_);
-  timed.built->train.write(directory(), nullptr, {});
-  build_dataset(raw_ratings(timed.entries, true, true), {}, {}, {}, pool_).train.write(root_ / "without", nullptr, {});
+  write_prepared(timed.built->train, directory(), nullptr, {});
+  write_prepared(build_dataset(raw_ratings(timed.entries, true, true), {}, {}, {}, pool_).train, root_ / "without",
+                 nullptr, {});
   const auto version_of = [](const fs::path& path) { return static_cast<int>(read_file(path / "prepared.bin").at(8)); };
   EXPECT_EQ(version_of(directory()), 6);
   EXPECT_EQ(version_of(root_ / "without"), 6);
@@ -226,7 +230,7 @@ TEST_F(PreparedTest, OnlyKeptTimesChangeTheFormat) {
 
 TEST_F(PreparedTest, DamagedTimesAreFoundByThoseWhoReadThem) {
   const TimedData timed(pool_);
-  timed.built->train.write(directory(), nullptr, {});
+  write_prepared(timed.built->train, directory(), nullptr, {});
   for (const char* name : {"by_user.times", "by_user.places"}) {
     const fs::path file = directory() / name;
     const std::string good = read_file(file);
@@ -248,14 +252,14 @@ TEST_F(PreparedTest, DamagedTimesAreFoundByThoseWhoReadThem) {
 TEST_F(PreparedTest, OtherDirectoriesAreNotPrepared) {
   EXPECT_FALSE(Dataset::is_prepared(root_ / "nothing"));
   EXPECT_FALSE(Dataset::is_prepared(root_));
-  EXPECT_THROW((void)Dataset::map(root_, pool_), Error);
+  EXPECT_THROW((void)map_whole(root_, pool_), Error);
 }
 
 TEST_F(PreparedTest, AForeignDirectoryIsNotReplaced) {
   fs::create_directories(directory());
   std::ofstream(directory() / "thesis.txt") << "keep me";
   const BuiltDataset data = built();
-  EXPECT_THROW(data.train.write(directory(), nullptr, {}), Error);
+  EXPECT_THROW(write_prepared(data.train, directory(), nullptr, {}), Error);
   EXPECT_EQ(read_file(directory() / "thesis.txt"), "keep me");
 }
 

@@ -8,6 +8,7 @@
 
 #include "data/dataset.hpp"
 #include "data/synth/synth.hpp"
+#include "support/built_data.hpp"
 #include "table/reader.hpp"
 
 namespace concerto {
@@ -35,11 +36,11 @@ TEST(TextToPrepared, MappedEqualsBuiltByteForByte) {
                                       built.train.items(), {}, pool);
   EXPECT_EQ(test.entries(), summary.test_entries);
   EXPECT_EQ(test.unknown_users, 0U);
-  built.train.write(root / "prepared", &test, {});
+  write_prepared(built.train, root / "prepared", &test, {});
 
   ThreadPool three(3);
   const BuiltDataset again = build(three);
-  const Dataset::Prepared mapped = Dataset::map(root / "prepared", pool);
+  const MappedData mapped = map_whole(root / "prepared", pool);
   for (const Dataset* other : {&again.train, &mapped.dataset}) {
     EXPECT_EQ(other->users().serialize(), built.train.users().serialize());
     EXPECT_EQ(other->items().serialize(), built.train.items().serialize());
