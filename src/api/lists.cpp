@@ -79,11 +79,11 @@ const UserItems& Recommender::State::excluded_pairs(const RecommendOptions& opti
   excluded = {};
   excluded_version = 0;
   if (exclude.size() > 0) {
-    const RawRatings raw = exclude.entries_->copy_all();
-    HeldOut pairs = map_pairs_to_rows(raw, model().user_ids, model().item_ids, engine.pool());
-    check_excluded(exclude.entries_->name_or("exclude"), pairs, model(), options.include_seen, engine.pool(),
-                   MismatchReporter(options.log));
-    excluded = with_unknown_users(std::move(pairs), raw, model().user_ids, model().item_ids, engine.pool());
+    const auto check = [&](const HeldOut& pairs) {
+      check_excluded(exclude.entries_->name_or("exclude"), pairs, model(), options.include_seen, engine.pool(),
+                     MismatchReporter(options.log));
+    };
+    excluded = map_user_items(exclude.entries_->copy_all(), model().user_ids, model().item_ids, engine.pool(), check);
   }
   excluded_version = exclude.entries_->version;
   return excluded;

@@ -10,12 +10,9 @@
 
 #include "concerto/base/error.hpp"
 
-#include "data/build/buckets.hpp"
 #include "data/build/builder.hpp"
-#include "data/build/row_ids.hpp"
 #include "data/build/split.hpp"
 #include "load/prepared_source.hpp"
-#include "load/user_items.hpp"
 #include "machine/memory.hpp"
 #include "table/text/ids.hpp"
 
@@ -113,20 +110,6 @@ void with_workspace(const std::filesystem::path& path, bool spills, const Log& l
 } catch (const builder::MemoryShortage& shortage) {
   throw memory_error(shortage.needed_bytes(), memory_left({}), {},
                      fmt::format("reading {} ({})", path.string(), shortage.message()), "");
-}
-
-/// Returns an id map of the users of `file` that `users` lacks.
-IdMap other_users(const builder::Lines& file, const IdMap& users, const builder::Workspace& space) {
-  const RowLookup known = builder::look_up(file, Side::kUsers, users, space).lookup;
-  std::vector<std::string> ids;
-  file.user_labels.for_each([&](std::uint32_t position, std::string_view id) {
-    if (known.row(position) == kNoRow) ids.emplace_back(id);
-  });
-  for (const std::uint32_t id : file.metadata.users.is_label ? std::vector<std::uint32_t>() : known.ranks.ids()) {
-    if (known.row(id) == kNoRow) ids.push_back(file.id_text(Side::kUsers, id));
-  }
-  std::ranges::sort(ids);
-  return IdMap::labels(std::move(ids), kRowOrderSeed, 0);
 }
 
 }  // namespace
@@ -232,22 +215,12 @@ bool is_large_text(const std::filesystem::path& path, const IdMap& users, const 
 }
 
 UserItems load_pairs(const std::filesystem::path& path, const IdMap& users, const IdMap& items, FileRules rules,
-                     bool spills, ThreadPool& pool, const std::function<void(const HeldOut&)>& check) {
+                     bool spills, ThreadPool& pool, const CheckPairs& check) {
   rules.building = {.use_values = false};
   UserItems all;
   with_workspace(path, spills, rules.log, pool, [&](builder::Workspace& space) {
-    const auto build = [&](builder::Lines lines, const DataSpec& options, bool /*stops_at_repeat*/) {
-      all.other_users = other_users(lines, users, space);
-      builder::EntryColumns copy(space);
-      space.for_each_batch(all.other_users.size() > 0 ? lines.entries.size : 0, [&](EntryIndex begin, EntryIndex end) {
-        copy.append({lines.entries.users.read(begin, end), lines.entries.items.read(begin, end), {}, {}});
-      });
-      HeldOut pairs = builder::build_held_out(lines, users, items, options, space);
-      check(pairs);
-      all.items = std::exchange(pairs, {}).known;
-      lines.entries = std::move(copy);
-      if (lines.entries.size > 0)
-        append_other_rows(all, builder::build_held_out(lines, all.other_users, items, options, space).known.view());
+    const auto build = [&](builder::Lines lines, const DataSpec& /*spec*/, bool /*stops_at_repeat*/) {
+      all = map_user_items(std::move(lines), users, items, space, check);
       return true;
     };
     read_held_out_and_build(path, build, rules, space);

@@ -14,13 +14,9 @@
 #include "data/dataset.hpp"
 #include "load/file_layout.hpp"
 #include "load/reading_rules.hpp"
+#include "load/user_items.hpp"
 
 namespace concerto {
-
-namespace builder {
-struct Lines;
-class Workspace;
-}  // namespace builder
 
 /// The options for reading an interaction file and building a matrix from it.
 struct FileRules {
@@ -78,12 +74,9 @@ enum class PreparedPart { kTraining, kTest };
 /// Returns true if the file should be spilled to disk. The estimate assumes that it has no more users than `users`.
 [[nodiscard]] bool is_large_text(const std::filesystem::path& path, const IdMap& users, const FileRules& rules);
 
-/// Reads the pairs of a text file, whatever their values, and keeps the users that the model does not know, as
-/// `with_unknown_users` does. `check` receives the pairs as `map_pairs_to_rows` would return them. With `spills`, the
-/// file goes through the system's temporary directory.
+/// Works like `map_user_items` for a text file. With `spills`, the file goes through the system's temporary directory.
 [[nodiscard]] UserItems load_pairs(const std::filesystem::path& path, const IdMap& users, const IdMap& items,
-                                   FileRules rules, bool spills, ThreadPool& pool,
-                                   const std::function<void(const HeldOut&)>& check);
+                                   FileRules rules, bool spills, ThreadPool& pool, const CheckPairs& check);
 
 /// Logs how many ids of a file the model does not know, if there are any. Otherwise a file with the wrong ids would
 /// silently have no effect.

@@ -21,21 +21,20 @@
 namespace concerto {
 namespace {
 
-// In the order of the enum `Duplicates`.
-constexpr std::array<std::string_view, 4> kDuplicatesNames = {"sum", "last", "keep", "error"};
-
-constexpr std::string_view kLastLine = "last_line";
-
-SplitBy parse_split_by(const std::string& name) {
-  if (name == "random") return SplitBy::kRandom;
-  if (name == "user") return SplitBy::kUser;
-  if (name == "last" || name == "last_basket") return SplitBy::kLast;
-  if (name == "time") return SplitBy::kTime;
-  if (name == "new_items") return SplitBy::kNewItems;
-  if (name == "new_users") return SplitBy::kNewUsers;
-  throw Error(ErrorCode::kBadInput, "must be random, user, last, last_basket, time, new_items or new_users",
-              fmt::format("data.split.by = \"{}\"", name));
+/// Returns the value of an enum whose `names` are listed in its order. Throws Error{kBadInput} at `key` for another
+/// name.
+template <class Enum>
+Enum choice(std::string_view name, const auto& names, const char* key) {
+  const auto found = std::ranges::find(names, name);
+  if (found != names.end()) return static_cast<Enum>(found - names.begin());
+  throw Error(ErrorCode::kBadInput, fmt::format("must be one of {}", fmt::join(names, ", ")),
+              fmt::format(R"({} = "{}")", key, name));
 }
+
+constexpr std::array kDuplicatesNames{"sum", "last", "keep", "error"};
+constexpr std::array kSplitNames{"random", "user", "last", "time", "new_items", "new_users"};
+constexpr std::string_view kLastLine = "last_line";
+constexpr std::string_view kLastBasket = "last_basket";
 
 bool has_guessed_times(const ReadAs& read_as, const DataConfig& data) {
   return data.columns.time.empty() && !data::is_known_name(read_as.columns.time, data::ColumnRole::kTime);
@@ -169,11 +168,7 @@ std::string_view duplicates_name(Duplicates duplicates) {
 
 Duplicates parse_duplicates(const std::string& name, bool is_implicit) {
   if (name.empty()) return is_implicit ? Duplicates::kSum : Duplicates::kLast;
-  const auto* const known = std::ranges::find(kDuplicatesNames, name);
-  if (name == kLastLine) return Duplicates::kLast;
-  if (known != kDuplicatesNames.end()) return static_cast<Duplicates>(known - kDuplicatesNames.begin());
-  throw Error(ErrorCode::kBadInput, "must be one of sum, last, last_line, keep, error",
-              fmt::format("data.duplicates = \"{}\"", name));
+  return name == kLastLine ? Duplicates::kLast : choice<Duplicates>(name, kDuplicatesNames, "data.duplicates");
 }
 
 void set_duplicates(DataSpec& options, const std::string& name, bool is_implicit) {
@@ -182,20 +177,11 @@ void set_duplicates(DataSpec& options, const std::string& name, bool is_implicit
 }
 
 FileFormat parse_format(const std::string& name) {
-  const auto& names = file_format_names();
-  const auto found = std::find(names.begin(), names.end(), name);
-  if (found == names.end()) {
-    throw Error(ErrorCode::kBadInput, fmt::format("must be one of {}", fmt::join(names, ", ")),
-                fmt::format("format \"{}\"", name));
-  }
-  return static_cast<FileFormat>(found - names.begin());
+  return choice<FileFormat>(name, file_format_names(), "data.format");
 }
 
 MissingEntries parse_missing(const std::string& name) {
-  if (name.empty() || name == "error") return MissingEntries::kError;
-  if (name == "skip") return MissingEntries::kSkip;
-  if (name == "keep") return MissingEntries::kKeep;
-  throw Error(ErrorCode::kBadInput, "must be error, skip or keep", fmt::format("missing \"{}\"", name));
+  return choice<MissingEntries>(name.empty() ? "error" : name, std::array{"error", "skip", "keep"}, "data.missing");
 }
 
 bool has_value_column_setting(const DataConfig& data) {
@@ -215,13 +201,7 @@ ReadOptions layout_options(const DataConfig& data) {
   }
   options.separator = data.separator;
   options.encoding = data.encoding;
-  if (data.header == "yes") {
-    options.header = HeaderLine::kYes;
-  } else if (data.header == "no") {
-    options.header = HeaderLine::kNo;
-  } else if (data.header != "auto") {
-    throw Error(ErrorCode::kBadInput, "must be yes, no or auto", fmt::format("header \"{}\"", data.header));
-  }
+  options.header = choice<HeaderLine>(data.header, std::array{"auto", "yes", "no"}, "data.header");
   options.missing = parse_missing(data.missing);
   return options;
 }
@@ -239,10 +219,11 @@ Splits held_out_splits(const DataConfig& data) {
   const SplitConfig manner = data.split.value_or(SplitConfig{});
   const auto split_of = [&manner](double share, const std::string& period, const char* key) {
     if (period.empty())
-      return SplitOptions{.share = share,
-                          .by = parse_split_by(manner.by),
-                          .seed = manner.seed,
-                          .keeps_baskets = manner.by == "last_basket"};
+      return SplitOptions{
+          .share = share,
+          .by = manner.by == kLastBasket ? SplitBy::kLast : choice<SplitBy>(manner.by, kSplitNames, "data.split.by"),
+          .seed = manner.seed,
+          .keeps_baskets = manner.by == kLastBasket};
     if (const std::optional<SplitOptions> split = config::parse_period(period)) return *split;
     throw Error(ErrorCode::kBadInput,
                 fmt::format(R"("{}" is neither a duration such as 14d nor a date such as 2024-03-01)", period), key);
@@ -276,12 +257,10 @@ DataSpec dataset_options(const DataConfig& data, DataSpec rules) {
   rules.min_value = data.min_value;
   rules.max_value = data.max_value;
   rules.min_item_entries = data.min_count;
-  rules.outliers = data.outliers == "cap"    ? OutlierAction::kCap
-                   : data.outliers == "keep" ? OutlierAction::kKeep
-                                             : OutlierAction::kError;
+  rules.outliers = choice<OutlierAction>(data.outliers, std::array{"keep", "cap", "error"}, "data.outliers");
   rules.splits = held_out_splits(data);
   if (rules.trains_on_validation) rules.splits.validation.reset();
-  rules.ids = data.ids == "auto" ? IdRule::kAuto : data.ids == "labels" ? IdRule::kLabels : IdRule::kIndices;
+  rules.ids = choice<IdRule>(data.ids, std::array{"auto", "labels", "indices"}, "data.ids");
   rules.declared_users = data.users;
   rules.declared_items = data.items;
   rules.keeps_merged = rules.is_for_any_run || rules.needs_repeat_times();

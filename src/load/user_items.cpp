@@ -7,16 +7,41 @@
 #include <vector>
 
 #include "compute/row_copies.hpp"
+#include "data/build/builder.hpp"
 #include "data/build/id_ranks.hpp"
-#include "data/build/repeats.hpp"
+#include "data/build/row_ids.hpp"
+#include "data/build/selection.hpp"
 #include "data/partition.hpp"
 
 namespace concerto {
+namespace {
+
+/// Returns an id map of the users of `file` that `users` lacks.
+IdMap other_users(const builder::Lines& file, const IdMap& users, const builder::Workspace& space) {
+  const RowLookup known = builder::look_up(file, Side::kUsers, users, space).lookup;
+  std::vector<std::string> ids;
+  file.user_labels.for_each([&](std::uint32_t position, std::string_view id) {
+    if (known.row(position) == kNoRow) ids.emplace_back(id);
+  });
+  for (const std::uint32_t id : file.metadata.users.is_label ? std::vector<std::uint32_t>() : known.ranks.ids()) {
+    if (known.row(id) == kNoRow) ids.push_back(file.id_text(Side::kUsers, id));
+  }
+  std::ranges::sort(ids);
+  return ids.empty() ? IdMap() : IdMap::labels(std::move(ids), kRowOrderSeed, 0);
+}
+
+/// Appends `others`, the rows of the users in `to.other_users`, after the rows of the model's users in `to.items`.
+void append_other_rows(UserItems& to, const CompressedRows& others) {
+  CompressedMatrix& all = to.items;
+  for (RowIndex row = 0; row < others.rows; ++row) all.offsets.push_back(all.columns.size() + others.offsets[row + 1]);
+  all.columns.insert(all.columns.end(), others.columns.begin(), others.columns.end());
+  all.rows += others.rows;
+}
+
+}  // namespace
 
 HeldOut map_pairs_to_rows(const RawRatings& ratings, const IdMap& users, const IdMap& items, ThreadPool& pool) {
-  DataSpec options;
-  options.use_values = false;
-  return build_held_out(ratings, users, items, options, pool);
+  return build_held_out(ratings, users, items, {.use_values = false}, pool);
 }
 
 IdMap id_map_of_column(const IdColumn& column, const std::function<bool(const std::string&)>& is_left_out) {
@@ -32,16 +57,27 @@ IdMap id_map_of_column(const IdColumn& column, const std::function<bool(const st
   return IdMap::labels(std::move(ids), kRowOrderSeed, 0);
 }
 
-UserItems with_unknown_users(HeldOut pairs, const RawRatings& ratings, const IdMap& users, const IdMap& items,
-                             ThreadPool& pool) {
-  UserItems all{std::move(pairs.known), {}};
-  if (pairs.unknown_users == 0) return all;
-  pairs = {};
-  all.other_users =
-      id_map_of_column(ratings.users, [&users](const std::string& id) { return users.find(id).has_value(); });
-  if (all.other_users.size() == 0) return all;
-  append_other_rows(all, map_pairs_to_rows(ratings, all.other_users, items, pool).known.view());
+UserItems map_user_items(builder::Lines lines, const IdMap& users, const IdMap& items, const builder::Workspace& space,
+                         const CheckPairs& check) {
+  const DataSpec only_pairs{.use_values = false};
+  UserItems all{{}, other_users(lines, users, space)};
+  builder::EntryColumns copy(space);
+  space.for_each_batch(all.other_users.size() > 0 ? lines.entries.size : 0, [&](EntryIndex begin, EntryIndex end) {
+    copy.append({lines.entries.users.read(begin, end), lines.entries.items.read(begin, end), {}, {}});
+  });
+  HeldOut pairs = builder::build_held_out(lines, users, items, only_pairs, space);
+  if (check) check(pairs);
+  all.items = std::exchange(pairs, {}).known;
+  lines.entries = std::move(copy);
+  if (lines.entries.size > 0)
+    append_other_rows(all, builder::build_held_out(lines, all.other_users, items, only_pairs, space).known.view());
   return all;
+}
+
+UserItems map_user_items(RawRatings ratings, const IdMap& users, const IdMap& items, ThreadPool& pool,
+                         const CheckPairs& check) {
+  const builder::Workspace space(pool);
+  return map_user_items({std::move(ratings), space}, users, items, space, check);
 }
 
 CompressedMatrix without_pairs(const CompressedRows& all, const CompressedRows& others) {
@@ -52,36 +88,18 @@ CompressedMatrix without_pairs(const CompressedRows& all, const CompressedRows& 
 
 CompressedMatrix rejected_pairs(const RawRatings& ratings, const DataSpec& rules, const IdMap& users,
                                 const IdMap& items, ThreadPool& pool) {
-  RawRatings rejected;
-  rejected.users = {{}, ratings.users.is_label, ratings.users.labels, ratings.users.first_index};
-  rejected.items = {{}, ratings.items.is_label, ratings.items.labels, ratings.items.first_index};
-  std::vector parts(ratings.size(), Part::kTrain);
-  BuildCounts unused;
-  if (!ratings.values.empty()) drop_by_value(parts, ratings, rules, unused);
-  forget_overridden_dislikes(ratings, rules, parts, pool);
-  if (has_negative_returns(ratings.values, rules)) {
-    std::vector<float> values = ratings.values;
-    subtract_returns(ratings, values, parts, pool);
-  }
-  for (std::size_t k = 0; k < parts.size(); ++k) {
-    if (parts[k] != Part::kDropped) continue;
-    rejected.users.values.push_back(ratings.users.values[k]);
-    rejected.items.values.push_back(ratings.items.values[k]);
-  }
-  if (rejected.size() > 0) return map_pairs_to_rows(rejected, users, items, pool).known;
-  return {users.size(), items.size(), std::vector<EntryIndex>(users.size() + std::size_t{1}), {}, {}};
+  const builder::Workspace space(pool);
+  builder::Lines lines(ratings, space);
+  builder::keep_rejected(lines, rules, space);
+  return builder::build_held_out(lines, users, items, {.use_values = false}, space).known;
 }
 
 UserItems untrained_pairs(const RawRatings& ratings, const IdMap& users, const IdMap& items, ThreadPool& pool) {
   if (ratings.size() == 0) return {};
-  UserItems all = with_unknown_users(map_pairs_to_rows(ratings, users, items, pool), ratings, users, items, pool);
+  UserItems all = map_user_items(ratings, users, items, pool);
   all.other_items =
       id_map_of_column(ratings.items, [&items](const std::string& id) { return items.find(id).has_value(); });
-  if (all.other_items.size() == 0) return all;
-  UserItems others{map_pairs_to_rows(ratings, users, all.other_items, pool).known, {}};
-  if (all.other_users.size() > 0)
-    append_other_rows(others, map_pairs_to_rows(ratings, all.other_users, all.other_items, pool).known.view());
-  all.other_pairs = std::move(others.items);
+  if (all.other_items.size() > 0) all.other_pairs = map_user_items(ratings, users, all.other_items, pool).items;
   return all;
 }
 
@@ -98,13 +116,6 @@ void scatter_pairs(UserItems& all, RowIndex users, const data::OwnUsers& own) {
   all.items = {};
   RecordDecoder(team.exchange(std::move(messages)).front())
       .read_trusted(all.items.rows, all.items.offsets, all.items.columns);
-}
-
-void append_other_rows(UserItems& to, const CompressedRows& others) {
-  CompressedMatrix& all = to.items;
-  for (RowIndex row = 0; row < others.rows; ++row) all.offsets.push_back(all.columns.size() + others.offsets[row + 1]);
-  all.columns.insert(all.columns.end(), others.columns.begin(), others.columns.end());
-  all.rows += others.rows;
 }
 
 CompressedMatrix union_of_pairs(const CompressedRows& before, const CompressedRows& more) {

@@ -14,6 +14,11 @@
 
 namespace concerto {
 
+namespace builder {
+struct Lines;
+class Workspace;
+}  // namespace builder
+
 /// Maps the user-item pairs of `ratings` to the rows of `users` and `items`, ignoring their values. `ratings` must not
 /// be empty.
 [[nodiscard]] HeldOut map_pairs_to_rows(const RawRatings& ratings, const IdMap& users, const IdMap& items,
@@ -23,9 +28,13 @@ namespace concerto {
 [[nodiscard]] IdMap id_map_of_column(const IdColumn& column,
                                      const std::function<bool(const std::string&)>& is_left_out = {});
 
-/// Completes `pairs`, the result of map_pairs_to_rows, with the users of `ratings` who have no row in `users`.
-[[nodiscard]] UserItems with_unknown_users(HeldOut pairs, const RawRatings& ratings, const IdMap& users,
-                                           const IdMap& items, ThreadPool& pool);
+using CheckPairs = std::function<void(const HeldOut&)>;
+/// Maps the pairs of `lines` to the rows of `users` and `items`, and keeps the users who have no row. `check` may be
+/// empty. It receives the pairs as `map_pairs_to_rows` would return them.
+[[nodiscard]] UserItems map_user_items(builder::Lines lines, const IdMap& users, const IdMap& items,
+                                       const builder::Workspace& space, const CheckPairs& check);
+[[nodiscard]] UserItems map_user_items(RawRatings ratings, const IdMap& users, const IdMap& items, ThreadPool& pool,
+                                       const CheckPairs& check = {});
 
 /// Returns all pairs of `ratings`, including those whose user or item has no row.
 [[nodiscard]] UserItems untrained_pairs(const RawRatings& ratings, const IdMap& users, const IdMap& items,
@@ -34,9 +43,6 @@ namespace concerto {
 /// Scatters `all.items` from the team's first worker, so that each worker gets the rows of its own users. Rows from
 /// index `users` on belong to users that the model does not know, and stay on the first worker. This is a collective.
 void scatter_pairs(UserItems& all, RowIndex users, const data::OwnUsers& own);
-
-/// Appends `others`, the rows of the users in `to.other_users`, after the rows of the model's users in `to.items`.
-void append_other_rows(UserItems& to, const CompressedRows& others);
 
 /// Returns the union of the pairs of two matrices, without values.
 [[nodiscard]] CompressedMatrix union_of_pairs(const CompressedRows& before, const CompressedRows& more);

@@ -157,10 +157,7 @@ void Catalog::read_excluded(const ListRules& rules, IdFiles& files, const Log& l
     excluded = load_pairs(rules.exclude, users, items, reading, is_large_text(rules.exclude, users, reading), pool,
                           check_pairs);
   } else {
-    const RawRatings raw = read_entries(rules.exclude, reading, pool);
-    HeldOut pairs = map_pairs_to_rows(raw, users, items, pool);
-    check_pairs(pairs);
-    excluded = with_unknown_users(std::move(pairs), raw, users, items, pool);
+    excluded = map_user_items(read_entries(rules.exclude, reading, pool), users, items, pool, check_pairs);
   }
   excluded_ = std::make_shared<const UserItems>(std::move(excluded));
   if (!model_.item_counts.empty()) return;

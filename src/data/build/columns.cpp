@@ -109,8 +109,7 @@ void EntryColumns::clear() {
   size = 0;
 }
 
-RawRatings as_ratings(Triples entries) {
-  RawRatings raw;
+RawRatings as_ratings(Triples entries, RawRatings raw) {
   raw.users.values = std::move(entries.users);
   raw.items.values = std::move(entries.items);
   raw.values = std::move(entries.values);

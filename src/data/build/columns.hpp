@@ -163,8 +163,8 @@ struct EntryColumns {
   EntryIndex size = 0;
 };
 
-/// Wraps a batch in a `RawRatings` without labels, so that the rules for lines can be applied to it.
-[[nodiscard]] RawRatings as_ratings(Triples entries);
+/// Puts a batch into `raw`, by default without labels, so that the rules for lines can be applied to it.
+[[nodiscard]] RawRatings as_ratings(Triples entries, RawRatings raw = {});
 /// Moves the interactions out of `lines`.
 [[nodiscard]] Triples take_triples(RawRatings& lines);
 

@@ -19,9 +19,7 @@ using DestinationFinder = std::function<std::vector<std::uint32_t>(EntryIndex be
 /// The users of interactions whose string ids have not been numbered yet.
 struct LabelledUsers {
   const LabelColumn* labels;  ///< The string id of the user of each interaction.
-  /// Returns a number for each received string id. `first` is the position of the first of these interactions in the
-  /// receiver's file.
-  std::function<std::vector<std::uint32_t>(EntryIndex first, std::span<const std::string_view>)> number;
+  LabelSorter* sorter;        ///< Numbers the string ids that this worker receives.
 };
 
 struct LabelsInTransit {
@@ -90,7 +88,7 @@ EntryColumns send_to_owners(const EntryColumns& entries, const DestinationFinder
   const auto receive = [&](const data::Message& message, EntryIndex& first) {
     if (message.empty()) return;
     RecordDecoder(message).read_trusted(piece.users, piece.items, piece.values, piece.times, labels.ends, labels.text);
-    if (users != nullptr) piece.users = users->number(first, labels.views());
+    if (users != nullptr) piece.users = users->sorter->insert(first, labels.views());
     own.write(first, {piece.users, piece.items, piece.values, piece.times});
     first += piece.size();
   };
@@ -178,17 +176,7 @@ OwnInteractions send_to_user_owners(EntryColumns& entries, const LabelColumn& us
   });
 
   LabelSorter sorter(space);
-  const auto number = [&](EntryIndex first, std::span<const std::string_view> labels) {
-    std::vector<std::uint32_t> numbers(labels.size());
-    sorter.table().insert(labels, numbers.data());
-    sorter.add_entries(sorter.current_run(), labels.size(), first);
-    if (sorter.table().peak_bytes() > space.label_bytes()) {
-      ThreadPool sorting(space.pool().size());  // The workspace's pool is busy with the exchange.
-      sorter.end_run(sorting);
-    }
-    return numbers;
-  };
-  const LabelledUsers labelled{&users, number};
+  const LabelledUsers labelled{&users, &sorter};
   const auto owners_of = [&entries](EntryIndex begin, EntryIndex end) { return entries.users.read(begin, end); };
   OwnInteractions own{send_to_owners(entries, owners_of, space, &labelled), sorter.merge(), std::move(borders)};
   sorter.renumber(own.entries.users);

@@ -194,6 +194,17 @@ void LabelSorter::add_entries(std::size_t run, EntryIndex count, std::optional<E
   ranges_.back().end += count;
 }
 
+std::vector<std::uint32_t> LabelSorter::insert(EntryIndex first, std::span<const std::string_view> labels) {
+  std::vector<std::uint32_t> numbers(labels.size());
+  table_.insert(labels, numbers.data());
+  add_entries(current_run(), labels.size(), first);
+  if (table_.peak_bytes() > space_->label_bytes()) {
+    ThreadPool sorting(space_->pool().size());  // The workspace's pool may be busy with an exchange.
+    end_run(sorting);
+  }
+  return numbers;
+}
+
 LabelColumn LabelSorter::merge() {
   constexpr std::uint64_t kMostBlockBytes = std::uint64_t{256} << 10U;
   end_run(space_->pool());
@@ -229,8 +240,7 @@ LabelColumn LabelSorter::merge() {
   return distinct;
 }
 
-void LabelSorter::for_each_range(
-    const std::function<void(EntryIndex, EntryIndex, std::span<const std::uint32_t>)>& visit) {
+void LabelSorter::renumber(Column<std::uint32_t>& column) {
   std::ranges::sort(ranges_, {}, [](const Range& range) { return std::pair(range.run, range.begin); });
   for (auto range = ranges_.begin(); range != ranges_.end();) {
     const std::size_t number = range->run;
@@ -241,15 +251,23 @@ void LabelSorter::for_each_range(
     while (range != ranges_.end() && range->run == number) {
       Range joined = *range++;
       while (range != ranges_.end() && range->run == number && range->begin == joined.end) joined.end = range++->end;
-      visit(joined.begin, joined.end, ranks);
+      column.transform(joined.begin, joined.end, [&ranks](std::uint32_t provisional) { return ranks[provisional]; });
     }
   }
 }
 
-void LabelSorter::renumber(Column<std::uint32_t>& column) {
-  for_each_range([&](EntryIndex begin, EntryIndex end, std::span<const std::uint32_t> ranks) {
-    column.transform(begin, end, [ranks](std::uint32_t number) { return ranks[number]; });
+std::vector<std::uint32_t> sort_labels(LabelColumn& labels, const Workspace& space) {
+  LabelSorter sorter(space);
+  Column<std::uint32_t> numbers(space);
+  labels.for_each_block([&](std::uint64_t first, const LabelBlock& block) {
+    space.throw_if_stopped();
+    std::vector<std::string_view> texts(block.size());
+    for (std::size_t k = 0; k < texts.size(); ++k) texts[k] = block[k];
+    numbers.write(first, sorter.insert(first, texts));
   });
+  const std::uint64_t count = std::exchange(labels, sorter.merge()).size();
+  sorter.renumber(numbers);
+  return numbers.take(0, count);
 }
 
 // This is a sample sort, in which each worker merges one range of the labels and then sends it to all others. A

@@ -115,11 +115,12 @@ class LabelSorter {
   /// `run`. By default they follow the interactions of the previous call.
   void add_entries(std::size_t run, EntryIndex count, std::optional<EntryIndex> first = {});
 
+  /// Returns the provisional numbers of `labels`, which belong to the interactions from position `first` on, and ends
+  /// the run if its table is full.
+  [[nodiscard]] std::vector<std::uint32_t> insert(EntryIndex first, std::span<const std::string_view> labels);
+
   /// Ends the last run, and returns the distinct labels in ascending byte order.
   [[nodiscard]] LabelColumn merge();
-  /// Calls `visit(begin, end, ranks)` for ranges that cover all interactions. Within a range, the provisional number n
-  /// stands for the label of rank `ranks[n]`. Call this only after `merge`.
-  void for_each_range(const std::function<void(EntryIndex, EntryIndex, std::span<const std::uint32_t>)>& visit);
   /// Replaces the provisional numbers in `column` with the ranks of their labels. Call this only after `merge`.
   void renumber(Column<std::uint32_t>& column);
 
@@ -145,6 +146,9 @@ class LabelSorter {
   Column<std::uint32_t> places_;  ///< For each provisional number, the position of its label in the run.
   Column<std::uint32_t> ranks_;   ///< For each label in `labels_`, its rank among the distinct labels.
 };
+
+/// Sorts `labels` and keeps one of each. Returns the new position of each old label.
+[[nodiscard]] std::vector<std::uint32_t> sort_labels(LabelColumn& labels, const Workspace& space);
 
 /// Returns the sorted union of the labels of all workers. `own` must be sorted. All workers must call this together.
 [[nodiscard]] LabelColumn unite_labels(const LabelColumn& own, const Workspace& space);

@@ -17,7 +17,6 @@
 #include "data/build/buckets.hpp"
 #include "data/build/repeats.hpp"
 #include "data/build/row_ids.hpp"
-#include "table/labels/label_list.hpp"
 #include "table/parser/entry_sink.hpp"
 #include "table/parser/text_reader.hpp"
 #include "table/text/ids.hpp"
@@ -99,49 +98,16 @@ class IdSurvey {
   std::uint32_t largest_ = 0;
 };
 
-bool has_only_whole_numbers(const LabelColumn& labels) {
-  bool are_all_whole = true;
-  labels.for_each([&](std::uint32_t, std::string_view label) {
-    are_all_whole = are_all_whole && !data::integer_text(label).empty();
+/// Merges different spellings of the same whole number, such as "17" and "17.0", by rewriting the labels in `lines`.
+/// The ids that exist are divided among `team` by `borders`, and `own` holds this worker's sorted ones. Returns whether
+/// any label changed on any worker.
+bool fold_labels(LabelColumn& lines, const LabelColumn& own, const IdBorders& borders, const data::Team& team,
+                 const Workspace& space) {
+  bool has_other_labels = false;
+  own.for_each([&](std::uint32_t, std::string_view label) {
+    has_other_labels = has_other_labels || data::integer_text(label).empty();
   });
-  return are_all_whole;
-}
-
-/// Merges different spellings of the same whole number, such as "17" and "17.0", as `data::fold_whole_numbers` does in
-/// memory. Replaces the sorted `labels` with the sorted result, and returns the new position of each old label.
-std::vector<std::uint32_t> fold_labels(LabelColumn& labels, const Workspace& space) {
-  constexpr std::size_t kInsertedTogether = 1024;
-  const bool are_all_whole = has_only_whole_numbers(labels);
-  std::vector<std::uint32_t> numbers(labels.size());
-  LabelFinder finder(labels);
-  LabelSorter sorter(space);
-  data::LabelList folded;
-  labels.for_each([&](std::uint32_t rank, std::string_view label) {
-    const std::string whole = data::integer_text(label);
-    const bool is_folded = !whole.empty() && whole != label && (are_all_whole || finder.find(whole).has_value());
-    folded.insert(is_folded ? std::string_view(whole) : label);
-    if (folded.size() < kInsertedTogether && rank + 1 < labels.size()) return;
-    space.throw_if_stopped();
-    sorter.table().insert(folded.texts(), &numbers[rank + 1 - folded.size()]);
-    sorter.add_entries(sorter.current_run(), folded.size());
-    folded.clear();
-    if (sorter.table().peak_bytes() > space.label_bytes()) sorter.end_run(space.pool());
-  });
-  labels = sorter.merge();
-  sorter.for_each_range([&](EntryIndex begin, EntryIndex end, std::span<const std::uint32_t> ranks) {
-    for (EntryIndex k = begin; k < end; ++k) numbers[k] = ranks[numbers[k]];
-  });
-  return numbers;
-}
-
-/// Merges different spellings of the same user id, such as "17" and "17.0", when users are divided among the workers by
-/// `borders`. `own` holds this worker's sorted ids, and `lines` has the user id of each line that this worker parsed. A
-/// respelled id may belong to another worker, so this function rewrites `lines`. Returns whether any line changed on
-/// any worker.
-bool fold_labels_of_lines(LabelColumn& lines, const LabelColumn& own, const IdBorders& borders,
-                          const Workspace& space) {
-  const data::Team& team = space.team();
-  const bool are_all_whole = !team.any(!has_only_whole_numbers(own));
+  const bool are_all_whole = !team.any(has_other_labels);
   LabelFinder finder(own);
   LabelColumn folded(space);
   bool has_changed = false;
@@ -276,9 +242,10 @@ class LineSink final : public data::EntrySink {
     }
     if (team().any(needs_folding)) {
       if (side == 1 || !parsed_) {
-        renumber(side, fold_labels(labels(side), *space_));
-      } else if (fold_labels_of_lines(parsed_->users, labels(0), lines_.borders, *space_)) {
-        send_lines_to_owners();
+        if (fold_labels(labels(side), labels(side), {}, {}, *space_))
+          renumber(side, builder::sort_labels(labels(side), *space_));
+      } else if (fold_labels(parsed_->users, labels(0), lines_.borders, team(), *space_)) {
+        send_lines_to_owners();  // A respelled id may belong to another worker.
       }
     }
     parsed_.reset();
@@ -415,36 +382,27 @@ void send_with_string_ids(Lines& file, const IdBorders* borders, const Workspace
   users = {{}, true, {}, std::nullopt};
 }
 
-/// Converts the integer ids of a side to strings. All workers must hold the same ids of that side.
-void make_labels(Side side, Lines& file, const Workspace& space) {
-  IdColumn& column = file.column(side);
-  if (column.is_label) return;
-  const IdRanks ranks = IdRanks::of_ascending(distinct_ids(file.entries, side, space, space.team()), space.pool());
-  std::vector<std::pair<std::string, RowIndex>> texts;
-  for (const std::uint32_t id : ranks.ids()) texts.emplace_back(column.text(id), ranks.rank(id));
-  std::ranges::sort(texts);
-  std::vector<std::uint32_t> places(texts.size());
-  for (std::uint32_t place = 0; place < texts.size(); ++place) {
-    places[texts[place].second] = place;
-    file.labels(side).append(texts[place].first);
+/// Gives `file` the union of this worker's ids on one side of both files, as strings. Replaces the ids in the
+/// interactions of both with positions in that union.
+void unite_ids(Side side, Lines& file, Lines& more, const Workspace& space) {
+  LabelColumn all(space);
+  std::vector<IdRanks> ranks;
+  for (const Lines* one : {&file, &more}) {
+    if (one->column(side).is_label) {
+      ranks.push_back(IdRanks::all_below(static_cast<RowIndex>(one->labels(side).size())));
+      one->labels(side).for_each_block([&all](std::uint64_t, const LabelBlock& block) { all.append(block); });
+    } else {
+      ranks.push_back(IdRanks::of_ascending(distinct_ids(one->entries, side, space, space.team()), space.pool()));
+      for (const std::uint32_t id : ranks.back().ids()) all.append(one->column(side).text(id));
+    }
   }
-  file.labels(side).flush();
-  file.entries.ids(side).transform(0, file.entries.size, [&](std::uint32_t id) { return places[ranks.rank(id)]; });
-  column = {{}, true, {}, std::nullopt};
-}
-
-/// Returns the union of this worker's string ids in both files. Replaces the ids in the interactions of both files with
-/// positions in that union.
-LabelColumn unify_label_numbers(Side side, Lines& file, Lines& more, const Workspace& space) {
-  LabelSorter sorter(space);
-  for (const Lines* one : {&file, &more})
-    one->labels(side).for_each_block([&sorter](std::uint64_t, const LabelBlock& block) { sorter.add_run(block); });
-  LabelColumn all = sorter.merge();
-  for (Lines* one : {&file, &more}) {
-    const std::vector<std::uint32_t> places = locate_labels(all, one->labels(side));
-    one->entries.ids(side).transform(0, one->entries.size, [&places](std::uint32_t id) { return places[id]; });
-  }
-  return all;
+  all.flush();
+  const std::vector<std::uint32_t> places = sort_labels(all, space);
+  file.entries.ids(side).transform(0, file.entries.size, [&](std::uint32_t id) { return places[ranks[0].rank(id)]; });
+  more.entries.ids(side).transform(0, more.entries.size,
+                                   [&](std::uint32_t id) { return places[ranks[0].size() + ranks[1].rank(id)]; });
+  file.labels(side) = std::move(all);
+  file.column(side) = {{}, true, {}, std::nullopt};
 }
 
 }  // namespace
@@ -459,12 +417,7 @@ Lines::Lines(RawRatings raw, const Workspace& space)
 }
 
 RawRatings Lines::release() && {
-  RawRatings raw = std::move(metadata);
-  Triples all = entries.take(0, entries.size);
-  raw.users.values = std::move(all.users);
-  raw.items.values = std::move(all.items);
-  raw.values = std::move(all.values);
-  raw.times = std::move(all.times);
+  RawRatings raw = as_ratings(entries.take(0, entries.size), std::move(metadata));
   user_labels.for_each([&](std::uint32_t, std::string_view id) { raw.users.labels.emplace_back(id); });
   item_labels.for_each([&](std::uint32_t, std::string_view id) { raw.items.labels.emplace_back(id); });
   return raw;
@@ -547,13 +500,11 @@ void append_lines(Lines& file, Lines more, Workspace& space) {
       if (side == Side::kUsers) send_to_user_owners(more.entries, space, &file.borders);
       continue;
     }
-    if (space.partition_team(side).size() == 1) {
-      for (Lines* one : {&file, &more}) make_labels(side, *one, space);
-    } else {
+    if (space.partition_team(side).size() > 1) {
       if (!first.is_label) send_with_string_ids(file, nullptr, space);
       send_with_string_ids(more, &file.borders, space);
     }
-    file.labels(side) = unify_label_numbers(side, file, more, space);
+    unite_ids(side, file, more, space);
   }
   RawRatings& about = file.metadata;
   about.first_never_held_out = std::min(about.first_never_held_out, file.entries.size);

@@ -27,6 +27,24 @@ constexpr std::array kFilterCounts{&BuildCounts::merged_duplicates, &BuildCounts
                                    &BuildCounts::of_rare_items,     &BuildCounts::not_positive,
                                    &BuildCounts::returned};
 
+/// Returns the elements of a column that are in `part`. A column that is not there stays empty.
+template <class T>
+[[nodiscard]] std::vector<T> copy_part(const std::vector<T>& values, std::span<const Part> parts, Part part) {
+  std::vector<T> copy;
+  const auto count = static_cast<std::size_t>(std::ranges::count(parts.first(values.size()), part));
+  copy.reserve(count);
+  for (std::size_t begin = 0, end = 0; copy.size() < count; begin = end) {
+    end = end_of_run(parts, begin);
+    if (parts[begin] == part) copy.insert(copy.end(), values.data() + begin, values.data() + end);
+  }
+  return copy;
+}
+
+[[nodiscard]] Triples copy_entries(const RawRatings& raw, std::span<const Part> parts, Part part) {
+  return {copy_part(raw.users.values, parts, part), copy_part(raw.items.values, parts, part),
+          copy_part(raw.values, parts, part), copy_part(raw.times, parts, part)};
+}
+
 /// A batch on its way through the steps. The lines that are still `Part::kTrain` at the end stay in their set.
 struct Batch {
   RawRatings lines;
@@ -41,8 +59,11 @@ class Selector {
       : file_(file), options_(options), space_(space), team_(space.team()), result_(space) {
     kept_ = std::exchange(file.entries, EntryColumns(space));
     counts_.read = team_.sum(kept_.size);
-    kept_.values.for_each(
-        [&](std::span<const float> values) { counts_.not_positive += count_not_positive(values, options); });
+    if (!options.use_values || options.is_for_any_run) {
+      kept_.values.for_each([&](std::span<const float> values) {
+        for (const float value : values) counts_.not_positive += value <= 0.0F && options.accepts(value) ? 1 : 0;
+      });
+    }
     if (!options.use_values && !options.filters_values()) kept_.values.discard();
   }
 
@@ -73,24 +94,36 @@ class Selector {
     add_step(keeps_newest || options_.hides_rejected(), [this, keeps_newest](Batch& batch) {
       if (keeps_newest) batch.counts.merged_duplicates = keep_newest(batch.lines, batch.pool);
       batch.parts.resize(batch.lines.size());
-      drop_by_value(batch.parts, batch.lines, options_, batch.counts);
+      if (options_.filters_values()) drop_by_value(batch);
       forget_overridden_dislikes(batch.lines, options_, batch.parts, batch.pool);
     });
   }
 
   void drop_rare_items() {
     if (options_.min_item_entries <= 1) return;
-    audiences_.emplace(IdRanks::of_ascending(distinct_ids(kept_, Side::kItems, space_, team_), space_.pool()));
+    item_ranks_ = IdRanks::of_ascending(distinct_ids(kept_, Side::kItems, space_, team_), space_.pool());
+    audiences_.resize(item_ranks_.size());
     std::mutex adding;
     add_step(true, [&](Batch& batch) {
-      const std::vector<std::uint64_t> pairs = audiences_->pairs_of(batch.parts, batch.lines);
+      std::vector<std::uint64_t> pairs;  // A user who comes again counts once.
+      pairs.reserve(batch.parts.size());
+      for (std::size_t i = 0; i < batch.parts.size(); ++i) {
+        if (batch.parts[i] == Part::kTrain)
+          pairs.push_back(std::uint64_t{item_ranks_.rank(batch.lines.items.values[i])} << 32U |
+                          batch.lines.users.values[i]);
+      }
+      sort_distinct(pairs);
       const std::scoped_lock lock(adding);
-      audiences_->add(pairs);
+      for (const std::uint64_t pair : pairs) ++audiences_[pair >> 32U];
     });
     run_steps(kept_);
-    team_.reduce(audiences_->counts());
+    team_.reduce(std::span(audiences_));
     add_step(false, [this](Batch& batch) {
-      batch.counts.of_rare_items = audiences_->drop_rare(batch.parts, batch.lines, options_.min_item_entries);
+      for (std::size_t i = 0; i < batch.parts.size(); ++i) {
+        if (audiences_[item_ranks_.rank(batch.lines.items.values[i])] >= options_.min_item_entries) continue;
+        batch.parts[i] = Part::kDropped;
+        ++batch.counts.of_rare_items;
+      }
     });
   }
 
@@ -158,6 +191,19 @@ class Selector {
 
  private:
   static constexpr EntryIndex kNoneSpared = std::numeric_limits<EntryIndex>::max();
+
+  /// Drops and counts the lines whose values are outside the limits. Shown events are forgotten instead.
+  void drop_by_value(Batch& batch) const {
+    auto& [raw, parts, counts, pool] = batch;
+    const bool shows_events = options_.shows_events();
+    for (std::size_t i = 0; i < parts.size(); ++i) {
+      const float value = raw.values.empty() ? 1.0F : raw.values[i];
+      if (options_.accepts(value)) continue;
+      parts[i] = shows_events && EventWeights::is_shown(value) ? Part::kForgotten : Part::kDropped;
+      ++(options_.is_too_low(value) ? counts.below_min_value : counts.above_max_value);
+      if (options_.is_only_seen(value)) ++counts.only_seen;
+    }
+  }
 
   void rewrite(const std::function<void(Triples&)>& change) {
     space_.for_each_batch(kept_.size, [&](EntryIndex begin, EntryIndex end) {
@@ -239,7 +285,8 @@ class Selector {
   bool needs_users_ = false;
   bool needs_hashes_ = false;
   std::optional<IdHashes> hashes_;
-  std::optional<ItemAudiences> audiences_;
+  IdRanks item_ranks_;
+  std::vector<std::uint32_t> audiences_;  ///< For each of `item_ranks_`, the number of its users.
 };
 
 Error all_values_dropped(const std::string& what, const DataSpec& options) {
@@ -321,6 +368,16 @@ RawRatings training_lines(RawRatings lines, DataSpec options, ThreadPool& pool) 
   Lines file(std::move(lines), space);
   file.entries = select_training(file, options, space).kept;
   return std::move(file).release();
+}
+
+void keep_rejected(Lines& file, DataSpec options, const Workspace& space) {
+  options.keep_left_out = true;
+  options.by_time = false;
+  if (!file.entries.values.exists()) options.accept_all_values();
+  Selector selector(file, options, space);
+  selector.filter();
+  selector.net_returns();
+  file.entries = std::move(selector).finish().dropped;
 }
 
 Selection select_held_out(Lines& file, DataSpec options, const Workspace& space) {

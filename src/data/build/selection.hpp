@@ -32,6 +32,10 @@ struct Selection {
 /// Throws the errors of `select_training`.
 [[nodiscard]] RawRatings training_lines(RawRatings lines, DataSpec options, ThreadPool& pool);
 
+/// Leaves in `file` only the interactions that `options` drop but that count as seen, such as dislikes and returned
+/// purchases.
+void keep_rejected(Lines& file, DataSpec options, const Workspace& space);
+
 /// Moves the interactions out of a held-out file or a history, and applies the rules for values, duplicates and age.
 /// Throws Error{kBadInput} if the limits on values leave nothing.
 [[nodiscard]] Selection select_held_out(Lines& file, DataSpec options, const Workspace& space);

@@ -15,6 +15,7 @@
 #include "concerto/base/error.hpp"
 
 #include "data/build/grouping.hpp"
+#include "data/build/id_ranks.hpp"
 #include "data/times/log_end.hpp"
 
 namespace concerto {
@@ -280,50 +281,6 @@ std::vector<Part> assign_parts(const RawRatings& raw, const SplitOptions& split,
     split_off(parts, target, raw, {data::ColumnHashes(raw.users), data::ColumnHashes(raw.items)}, split, pool);
   }
   return parts;
-}
-
-void drop_by_value(std::vector<Part>& parts, const RawRatings& raw, const DataSpec& options, BuildCounts& counts) {
-  if (!options.filters_values()) return;
-  const bool shows_events = options.shows_events();
-  for (std::size_t i = 0; i < parts.size(); ++i) {
-    const float value = raw.values.empty() ? 1.0F : raw.values[i];
-    if (options.accepts(value)) continue;
-    parts[i] = shows_events && EventWeights::is_shown(value) ? Part::kForgotten : Part::kDropped;
-    ++(options.is_too_low(value) ? counts.below_min_value : counts.above_max_value);
-    if (options.is_only_seen(value)) ++counts.only_seen;
-  }
-}
-
-std::vector<std::uint64_t> ItemAudiences::pairs_of(const std::vector<Part>& parts, const RawRatings& raw) const {
-  std::vector<std::uint64_t> pairs;  // whoever comes again counts once
-  pairs.reserve(parts.size());
-  for (std::size_t i = 0; i < parts.size(); ++i) {
-    if (parts[i] == Part::kTrain) {
-      pairs.push_back(std::uint64_t{items_.rank(raw.items.values[i])} << 32U | raw.users.values[i]);
-    }
-  }
-  sort_distinct(pairs);
-  return pairs;
-}
-
-void ItemAudiences::add(std::span<const std::uint64_t> pairs) {
-  for (const std::uint64_t pair : pairs) ++users_[pair >> 32U];
-}
-
-EntryIndex ItemAudiences::drop_rare(std::vector<Part>& parts, const RawRatings& raw, std::uint32_t least) const {
-  EntryIndex dropped = 0;
-  for (std::size_t i = 0; i < parts.size(); ++i) {
-    if (parts[i] != Part::kTrain || users_[items_.rank(raw.items.values[i])] >= least) continue;
-    parts[i] = Part::kDropped;
-    ++dropped;
-  }
-  return dropped;
-}
-
-EntryIndex count_not_positive(std::span<const float> values, const DataSpec& options) {
-  if (options.use_values && !options.is_for_any_run) return 0;
-  const auto is_meant = [&](float value) { return value <= 0.0F && options.accepts(value); };
-  return static_cast<EntryIndex>(std::ranges::count_if(values, is_meant));
 }
 
 void drop_unused_labels(RawRatings& entries, ThreadPool& pool) {

@@ -44,7 +44,7 @@ class EntryFilesTest : public ReaderTest {
 
     const RawRatings raw = read_entries(path, rules, pool_);
     const HeldOut pairs = map_pairs_to_rows(raw, users, items_, pool_);
-    const UserItems whole = with_unknown_users(pairs, raw, users, items_, pool_);
+    const UserItems whole = map_user_items(raw, users, items_, pool_);
     rules.building.duplicates = Duplicates::kError;  // The rules for values do not apply to pairs.
     const UserItems spilled = load_pairs(path, users, items_, rules, true, pool_,
                                          [&](const HeldOut& seen) { EXPECT_EQ(counts(seen), counts(pairs)); });
