@@ -24,7 +24,6 @@
 #include "base/thread_pool.hpp"
 #include "data/dataset.hpp"
 #include "epoch_cost.hpp"
-#include "support/built_data.hpp"
 #include "train/shards.hpp"
 
 namespace concerto::bench {
@@ -140,7 +139,7 @@ double number(const std::string& text) {
 
 void print_epoch(const std::vector<std::string>& words) {
   ThreadPool pool(1);
-  const MappedData prepared = map_whole(words[0], pool);
+  const Dataset::Opened prepared = Dataset::map(words[0], pool);
   const double factors = number(words[3]);
   const bool is_exact = words[4] == "cholesky";
   // The cpu's conjugate gradient is matrix-free: an entry costs four flops a factor and pass, a row little.

@@ -18,7 +18,6 @@
 #include "compute/backends.hpp"
 #include "data/dataset.hpp"
 #include "simulated_pool.hpp"
-#include "support/built_data.hpp"
 #include "train/trainer.hpp"
 
 namespace concerto::bench {
@@ -29,7 +28,7 @@ constexpr std::uint32_t kEpochs = 3;
 /// By epoch and step. The copy at the end of an epoch counts with the next step.
 std::vector<std::vector<LoopTimes>> measure(const std::string& data, unsigned threads, TrainOptions options) {
   ThreadPool pool(threads);
-  const MappedData prepared = map_whole(data, pool);
+  const Dataset::Opened prepared = Dataset::map(data, pool);
   options.objective.kind = ObjectiveKind::kImplicitAlpha;
   options.objective.alpha = 3.0;
   options.objective.regularization = 60.0;

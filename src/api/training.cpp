@@ -97,7 +97,7 @@ std::string data_source_name(const RatingsOrigin& origin) {
 }
 
 void check_in_memory_data(const RawRatings& entries, const RatingsOrigin& origin, const DataConfig& data,
-                          const ReadingRules& rules, const Log& log) {
+                          const DataSpec& rules, const Log& log) {
   if (entries.size() == 0) throw Error(ErrorCode::kBadInput, "there are no interactions", "ratings");
   const bool is_parsed = !entries.read_as.encoding.empty();
   if (!data.events.empty() && is_parsed && entries.read_as.columns.event.empty()) {
@@ -131,7 +131,7 @@ void check_in_memory_data(const RawRatings& entries, const RatingsOrigin& origin
 
 /// Applies the data settings to interactions in memory.
 LoadedData load_in_memory_data(RawRatings entries, const RatingsOrigin& origin, const DataConfig& data,
-                               const ReadingRules& rules, ThreadPool& pool, const Log& log) {
+                               const DataSpec& rules, ThreadPool& pool, const Log& log) {
   check_in_memory_data(entries, origin, data, rules, log);
   Loader loader{data, rules, {}, &pool, log};
   loader.data.train = data_source_name(origin);
@@ -275,10 +275,10 @@ void attach_test_set(Recommender& model, const Config& config) {
 void write_for_workers(Ratings&& ratings, const Config& config, const std::filesystem::path& file, const Log& log) {
   auto& entries = LibraryTraining::entries(ratings);
   require_test_set_for_conditions(config.output, config.data.splits_test() || !config.data.test.empty());
-  const RawRatings all = entries.release_all();
+  RawRatings all = entries.release_all();
   check_in_memory_data(all, entries.origin, config.data, reading_rules(config), log);
   if (!all.read_as.event_hint.empty()) log.warn(all.read_as.event_hint);
-  data::write_handoff_file(all, file);
+  data::write_handoff_file(std::move(all), file);
 }
 
 Config find_settings(const Ratings& ratings, const Config& given, const SearchBudget& budget, const std::string& metric,

@@ -12,8 +12,6 @@
 
 namespace concerto {
 
-using ReadingRules = DataSpec;
-
 /// Returns the rules for a model. With `model.alpha`, values are used if the file has them but are not required,
 /// because that objective is also meant for clicks without counts.
 [[nodiscard]] DataSpec reading_rules(const ModelConfig& model);

@@ -57,7 +57,7 @@ struct TrainingSetup {
   Config config;
   Config recorded_config;  ///< The configuration that the model and the report record.
   TrainOptions options;
-  ReadingRules rules;
+  DataSpec rules;
   DataSource source;
   std::optional<bool> began_warm;  ///< Whether the resumed run began with a warm start. Set by `continue_from`.
   bool is_on_gpu = false;

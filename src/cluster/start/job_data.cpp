@@ -189,7 +189,7 @@ constexpr const char* kPreparedName = "prepared";
 
 /// Returns a key for the prepared data. It changes with the input files and with every setting that affects what is
 /// read from them.
-std::string prepared_data_key(const Config& config, const ReadingRules& rules, const SharedKey& key) {
+std::string prepared_data_key(const Config& config, const DataSpec& rules, const SharedKey& key) {
   Config reading;
   reading.data = config.data;
   std::string text = fmt::format("{} {} {} {} {} {} {} {} {}", CONCERTO_VERSION, config_to_json(reading),
@@ -207,7 +207,7 @@ std::string prepared_data_key(const Config& config, const ReadingRules& rules, c
 
 /// Returns the folder in which to prepare the data. Returns nullopt if the data is small or is prepared and needs no
 /// rebuild, so that reading it directly is faster, or if this worker has no writable folder.
-std::optional<std::filesystem::path> choose_preparation_folder(const Config& config, const ReadingRules& rules,
+std::optional<std::filesystem::path> choose_preparation_folder(const Config& config, const DataSpec& rules,
                                                                ThreadPool& pool) {
   constexpr std::uint64_t kSmallBytes = std::uint64_t{1} << 20U;
   const std::string& file = config.data.train;

@@ -26,7 +26,7 @@ struct JobData {
 
 struct JobLoading {
   const Config& config;  // NOLINT(*-ref-data-members): an argument
-  ReadingRules rules;
+  DataSpec rules;
   MemoryBudget budget;
   data::Team team;
   Log log;

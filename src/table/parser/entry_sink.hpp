@@ -1,5 +1,5 @@
 // The interface to which the reader delivers parsed interactions. Implementations store them in arrays (array_sink.hpp)
-// or in files (spill/spilled_ratings.hpp). As in the parser, `side` is 0 for users and 1 for items.
+// or in files (data/build/lines.cpp). As in the parser, `side` is 0 for users and 1 for items.
 #pragma once
 
 #include <cstddef>

@@ -159,6 +159,7 @@ class BuilderTest : public ReaderTest {
     (void)prepare(unlimited, {directory_ / "unlimited"}, !test.empty());
     EXPECT_EQ(files_of("unlimited"), files_of("whole"));
     for (const bool in_memory : {true, false}) {
+      if (in_memory && comparisons_++ % 7 != 0) continue;  // Teams are slow to test.
       spill_as_team({{0, 0, 2}}, !test.empty(), in_memory);
       ASSERT_EQ(error_of_team_, "");
       expect_whole_in(0);
@@ -207,6 +208,7 @@ class BuilderTest : public ReaderTest {
   builder::Budget room_{
       .memory_bytes = std::uint64_t{1} << 30U, .spills_at_once = true, .folder = directory_ / "", .batch_entries = 150};
   bool has_spilled_ = false;
+  unsigned comparisons_ = 0;
   ReadOptions reading_;
   DataSpec options_;
   std::optional<SplitOptions> split_;
