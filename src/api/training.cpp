@@ -281,22 +281,22 @@ void write_for_workers(Ratings&& ratings, const Config& config, const std::files
   data::write_handoff_file(std::move(all), file);
 }
 
-Config find_settings(const Ratings& ratings, const Config& given, const SearchBudget& budget, const std::string& metric,
-                     const std::function<void(const SearchTrial&)>& on_trial, const std::stop_token& stop,
-                     const Log& log) {
+Config find_settings(const Ratings& ratings, const Config& config, const SearchBudget& budget,
+                     const std::string& metric, const std::function<void(const SearchTrial&)>& on_trial,
+                     const std::stop_token& stop, const Log& log) {
   auto& entries = LibraryTraining::entries(ratings);
-  const Config config = with_warm_start_shape(resolve_config(given, ratings));
+  const Config resolved = with_warm_start_shape(resolve_config(config, ratings));
   const bool is_prepared = entries.is_prepared();
-  const DataConfig with_validation = is_prepared
-                                         ? search_data_config(config)
-                                         : search_data_config(config, suits_split_by_time(entries.read, config.data));
-  const SharedKey held_key = AtRestKey::read(config.security.at_rest_key);
-  Engine engine(config.compute, log);
-  LoadedData data = is_prepared ? load_data(with_validation, reading_rules(config), {}, engine.pool(), log)
+  const DataConfig with_validation =
+      is_prepared ? search_data_config(resolved)
+                  : search_data_config(resolved, suits_split_by_time(entries.read, resolved.data));
+  const SharedKey held_key = AtRestKey::read(resolved.security.at_rest_key);
+  Engine engine(resolved.compute, log);
+  LoadedData data = is_prepared ? load_data(with_validation, reading_rules(resolved), {}, engine.pool(), log)
                                 : load_in_memory_data(entries.copy_all(), entries.origin, with_validation,
-                                                      reading_rules(config), engine.pool(), log);
-  const SearchResult result =
-      search_settings(config, std::move(data), {search_metric(config, metric), budget, on_trial, stop}, engine, log);
+                                                      reading_rules(resolved), engine.pool(), log);
+  const SearchResult result = search_settings(resolved, std::move(data),
+                                              {search_metric(resolved, metric), budget, on_trial, stop}, engine, log);
   const tune::Outcome& outcome = result.outcome;
   if (outcome.trials.empty()) {
     throw Error(ErrorCode::kCancelled, "stopped before the first trial finished", "find_settings");

@@ -186,7 +186,7 @@ void finish_and_evaluate(Run& run, RunDriver& driver) {
 std::exception_ptr refit_model(Run& run, RunDriver& driver) {
   const std::uint32_t epochs = run.outcome.result.kept_epoch;
   run.log.info(fmt::format("refitting for {} epochs on the training and validation sets combined", epochs));
-  TrainingSetup setup = std::exchange<TrainingSetup>(run, run.for_refit(epochs));
+  auto setup = std::exchange<TrainingSetup>(run, run.for_refit(epochs));
   Model first_model = std::exchange(run.model, {});
   TrainingOutcome first = std::exchange(run.outcome, {});
   run.has_room = false;
