@@ -1,6 +1,7 @@
 """What generated tables do not cover: spellings after training, the order of a matrix, and large or numeric tables."""
 import copy
 import pickle
+from decimal import Decimal
 
 import numpy as np
 import pandas as pd
@@ -8,6 +9,7 @@ import polars as pl
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
+import scipy.io
 import scipy.sparse as sp
 from concerto_mf import Factorization
 from samples import tastes
@@ -103,6 +105,24 @@ def test_factors_are_in_the_order_of_a_matrix(tmp_path, workers):
         items, best = model.recommend(7, 5)
         np.testing.assert_allclose(best, scores[items], atol=1e-5)
     assert trained.partial_fit([(-1, 3, 0.5)]).user_ids_.tolist() == [*range(50), -1]
+
+
+def test_factors_are_in_the_order_of_a_matrix_file(tmp_path):
+    matrix = sp.random(50, 30, 0.3, "csr", random_state=1)
+    sp.save_npz(tmp_path / "matrix.npz", matrix)
+    scipy.io.mmwrite(tmp_path / "matrix.mtx", matrix)
+    for name, first in (("matrix.npz", 0), ("matrix.mtx", 1)):
+        model = Factorization(rank=3).fit(tmp_path / name)
+        assert model.user_ids_.tolist() == list(range(first, first + 50))
+        assert model.item_ids_.tolist() == list(range(first, first + 30))
+
+
+def test_whole_decimals_are_integers(tmp_path):
+    users = pa.array(map(Decimal, (0, 7, 7, 2**40)), pa.decimal128(38, 10))
+    table = pa.table({"user": users, "item": [1, 1, 2, 2]})
+    pq.write_table(table, tmp_path / "log.parquet")
+    for data in (table, table.to_pandas(), tmp_path / "log.parquet"):
+        assert sorted(Factorization("implicit", rank=2).fit(data).user_ids_.tolist()) == [0, 7, 2**40]
 
 
 def test_a_frame_of_many_batches_gives_the_model_of_its_file(tmp_path):

@@ -136,12 +136,15 @@ Ratings Ratings::read_for(const std::filesystem::path& file, const Config& confi
   Ratings ratings;
   const bool may_infer = std::ranges::count(config.named, "model.objective") == 0;
   ratings.entries_->read_file(file, options, may_infer || used_columns(config).times, pool);
-  if (RawRatings& read = ratings.entries_->read; read.read_as.is_frame) {
+  RawRatings& read = ratings.entries_->read;
+  RatingsOrigin& origin = ratings.entries_->origin;
+  if (read.format == FileFormat::kNpz || read.format == FileFormat::kMatrixMarket)
+    origin.user_id_type = origin.item_id_type = IdType::kPosition;
+  if (read.read_as.is_frame) {
     const auto type_of = [](const IdColumn& ids, bool has_numbers) {
       const auto is_whole = [](const std::string& label) { return !data::whole_number(label).empty(); };
       return has_numbers && std::ranges::all_of(ids.labels, is_whole) ? IdType::kInteger : IdType::kString;
     };
-    RatingsOrigin& origin = ratings.entries_->origin;
     origin.user_id_type = type_of(read.users, read.read_as.has_integer_users);
     origin.item_id_type = type_of(read.items, read.read_as.has_integer_items);
     if (!is_integer(origin.item_id_type)) origin.item_labels = read.items.labels;
