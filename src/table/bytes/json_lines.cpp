@@ -252,8 +252,8 @@ class JsonRowWriter {
   }
 
   void end_array(const NestedPlace& place, std::size_t length) {
-    if (Cell* const list = place.is_inner_array() ? find_cell(place) : nullptr; list && begin_element(*list, place))
-      list->text += "[]";
+    Cell* const outer = place.is_inner_array() ? find_cell(place) : nullptr;
+    if (outer != nullptr && begin_element(*outer, place)) outer->text += "[]";
     const std::string_view path = place.name();
     for (Cell& list : cells_) {
       const std::string& name = list.field.name;

@@ -134,21 +134,18 @@ std::unique_ptr<ByteSource> TextInput::decode_to_utf8(std::unique_ptr<PeekedSour
 std::unique_ptr<PeekedSource> TextInput::open_piece(const Piece& piece) {
   const std::filesystem::path& file = piece.file->path;
   auto text = std::make_unique<PeekedSource>(piece.range ? open_range(file, *piece.range) : open_file(file));
-  const auto add_layer = [&text](std::unique_ptr<ByteSource> layer) {
-    text = std::make_unique<PeekedSource>(std::move(layer));
+  const auto peeked = [](std::unique_ptr<ByteSource> layer) {
+    return std::make_unique<PeekedSource>(std::move(layer));
   };
-  if (piece.range && piece.range->begin > 0) {
-    add_layer(std::make_unique<Utf8Source>(std::move(text)));
-    return text;
-  }
+  if (piece.range && piece.range->begin > 0) return peeked(std::make_unique<Utf8Source>(std::move(text)));
   reject_binary_format(text->head(), file, is_folder_);
-  add_layer(decode_to_utf8(std::move(text), file.string()));
+  text = peeked(decode_to_utf8(std::move(text), file.string()));
   if (text->head().starts_with(kByteOrderMark)) text->skip(kByteOrderMark.size());
   if (const LineEnds ends = recognize_line_ends(text->head()); ends != LineEnds::kUsual)
-    add_layer(std::make_unique<LineEndSource>(std::move(text), ends));
-  if (conversions.adds_partitions) add_layer(append_partitions(std::move(text), *piece.file, conversions));
+    text = peeked(std::make_unique<LineEndSource>(std::move(text), ends));
+  if (conversions.adds_partitions) text = peeked(append_partitions(std::move(text), *piece.file, conversions));
   if (!conversions.json_fields.empty())
-    add_layer(convert_json_lines(std::move(text), conversions.json_fields, file.string()));
+    text = peeked(convert_json_lines(std::move(text), conversions.json_fields, file.string()));
   return text;
 }
 

@@ -370,7 +370,8 @@ class ShapeDetector {
 QuoteFacts TextDialect::split(std::string_view line, Fields& fields, std::string& scratch) const {
   if (form == LineForm::kFields || form == LineForm::kOneLine) {
     if (is_boxed && line.size() > 1 && line.starts_with('|')) line.remove_prefix(1);
-    const bool has_lists = has_bare_lists && (line.find('[') != line.npos || line.find('{') != line.npos);
+    const bool has_lists =
+        has_bare_lists && (line.find('[') != std::string_view::npos || line.find('{') != std::string_view::npos);
     return has_lists ? split_around_lists(line, delimiter, fields, scratch) : split_fields(line, delimiter, fields);
   }
   const QuoteFacts quotes = split_fields(line, delimiter, fields);

@@ -164,7 +164,7 @@ class DelimitedLayout {
                                              "line to the top, or remove the long field",
                    table_.name);
     }
-    static_cast<TextDialect&>(layout_) = shape_;
+    static_cast<TextDialect&>(layout_) = static_cast<const TextDialect&>(shape_);
     if (options_.format == FileFormat::kLibmf) {
       refuse_selected_columns("a LIBMF file");
       layout_.format = FileFormat::kLibmf;

@@ -64,7 +64,8 @@ class PipesTest(ProgramTest):
                             ("log.csv", ("recommend", "model", "--users", "all", "--exclude")),
                             ("log.csv", ("inspect", "--json"))):
             with self.subTest(words):
-                self.assertEqual(self.piped((self.scratch / name).read_bytes(), *words, "-"), self.run_well(*words, name))
+                self.assertEqual(self.piped((self.scratch / name).read_bytes(), *words, "-"),
+                                 self.run_well(*words, name))
 
     def test_one_pipe_serves_several_inputs_under_any_name(self):
         self.assertEqual(self.piped((self.scratch / "log.csv").read_bytes(), "recommend", "model", "--users-file", "-",
