@@ -60,7 +60,7 @@ concerto_layer(machine src/machine USES concerto_settings concerto_train concert
 concerto_layer(load src/load USES concerto_machine nlohmann_json::nlohmann_json)
 concerto_layer(recommend src/recommend USES concerto_load)
 concerto_layer(run src/run USES concerto_recommend concerto_load nlohmann_json::nlohmann_json)
-concerto_embed_page(run run/tune page_skeleton.hpp tune::page_skeleton=index.html)
+concerto_embed_page(run run/tune page.hpp tune::page_skeleton=index.html)
 concerto_layer(api src/api USES concerto_run concerto_recommend concerto_load)
 concerto_small_batches(6 model)
 concerto_optimize(kernels_reference train)

@@ -38,7 +38,7 @@ concerto_embed_page(serve serve pages.hpp serve::api_description=openapi.json se
 concerto_layer(relay src/cli/bench/relay USES Threads::Threads)
 concerto_layer(bench_runner src/cli/bench EXCEPT src/cli/bench/relay
   USES concerto_relay concerto_load concerto_config concerto_comm nlohmann_json::nlohmann_json)
-concerto_embed_page(bench_runner cli/bench page_skeleton.hpp bench::page_skeleton=index.html)
+concerto_embed_page(bench_runner cli/bench page.hpp bench::page_skeleton=index.html)
 
 concerto_small_batches(7 serve)
 concerto_small_batches(16 cli runtime)

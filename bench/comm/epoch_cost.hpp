@@ -1,5 +1,5 @@
 // What an epoch of alternating half-sweeps takes on several ranks, predicted from the partition, the time of one rank
-// alone and two numbers of the link. It follows the node's schedule (node/node.hpp) round by round, so that uneven
+// alone and two numbers of the link. It follows the node's schedule (node.hpp) round by round, so that uneven
 // blocks, what overlaps and what cannot are in it; what is not: measuring, and ranks that disturb each other on one
 // machine. Pure.
 #pragma once

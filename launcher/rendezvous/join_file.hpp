@@ -1,4 +1,4 @@
-// The file with the token by which the other launchers of a job join it (concerto/comm/join.hpp). Whoever can read it
+// The file with the token by which the other launchers of a job join it (comm/tls/join.hpp). Whoever can read it
 // can join in the place of a launcher that has not come yet; so it is readable by its user alone, and the first
 // launcher removes it when all have come.
 //

@@ -19,7 +19,7 @@ inline constexpr std::string_view kAll = "run/";
 
 // -- Written by workers --
 inline constexpr std::string_view kRosters = "run/rosters/";
-/// Returns the key of the membership view (node/roster.hpp) with this number. It is written once, and the keys sort by
+/// Returns the key of the membership view (roster.hpp) with this number. It is written once, and the keys sort by
 /// number.
 [[nodiscard]] inline std::string roster(std::uint32_t epoch) {
   const std::string digits = std::to_string(epoch);

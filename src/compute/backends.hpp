@@ -1,4 +1,4 @@
-// How a backend is made. Each function lives in the library of its backend; only src/setup calls them.
+// How a backend is made. Each function lives in the library of its backend; only src/machine calls them.
 #pragma once
 
 #include <cstdint>

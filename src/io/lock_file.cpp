@@ -2,6 +2,7 @@
 #include "io/lock_file.hpp"
 
 #include <cerrno>
+#include <thread>
 #include <utility>
 
 #include <fcntl.h>
@@ -10,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/progress/activity.hpp"
+#include "base/system/descriptor.hpp"
 
 namespace concerto {
 
@@ -37,6 +39,16 @@ LockFile::~LockFile() {
   ::unlink(path_.c_str());
   (void)::flock(descriptor_, LOCK_UN);  // Unlock explicitly, because a forked child may share the descriptor.
   ::close(descriptor_);
+}
+
+// It polls, because flock has no timeout.
+bool stays_locked(const std::filesystem::path& path, std::chrono::milliseconds patience) {
+  const Descriptor file(::open(path.c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
+  if (!file) return false;
+  const auto is_held = [&file] { return ::flock(file.get(), LOCK_SH | LOCK_NB) != 0; };
+  const auto end = std::chrono::steady_clock::now() + patience;
+  while (is_held() && std::chrono::steady_clock::now() < end) std::this_thread::sleep_for(std::chrono::milliseconds(5));
+  return is_held();
 }
 
 }  // namespace concerto

@@ -1,6 +1,7 @@
 // A lock for short critical sections that works across threads and processes and leaves no file behind.
 #pragma once
 
+#include <chrono>
 #include <filesystem>
 
 namespace concerto {
@@ -19,5 +20,9 @@ class LockFile {
   std::filesystem::path path_;
   int descriptor_ = -1;
 };
+
+/// Waits up to `patience` for the flock on a file or directory to be released, and returns true if it is still held.
+/// Returns false if the path cannot be opened. On a file system without locks, any existing path counts as locked.
+[[nodiscard]] bool stays_locked(const std::filesystem::path& path, std::chrono::milliseconds patience);
 
 }  // namespace concerto

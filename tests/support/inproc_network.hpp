@@ -1,7 +1,7 @@
 // A Network between objects of one process, with faults on command: connections that are cut, peers that cannot be
 // reached, messages that come late, connections that swallow what is sent without ending.
 //
-// It keeps the promises of concerto/comm/channel.hpp: ordered and at most once within a connection, callbacks from the
+// It keeps the promises of comm/channel.hpp: ordered and at most once within a connection, callbacks from the
 // network's own thread, on_closed last.
 #pragma once
 

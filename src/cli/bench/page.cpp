@@ -8,7 +8,6 @@
 
 #include "concerto/base/error.hpp"
 
-#include "cli/bench/page_skeleton.hpp"
 #include "page/page.hpp"
 
 namespace concerto::bench {

@@ -5,11 +5,15 @@
 #pragma once
 
 #include <string>
+#include <string_view>
 
 namespace concerto::bench {
 
 /// `results_json`: what `concerto bench` writes, be it incomplete. Error{kCorrupt} saying what is wrong where, of text
 /// that is no such thing; the name of the file is the caller's to add.
 [[nodiscard]] std::string page_of(const std::string& results_json);
+
+/// Returns the page without data. cmake/embed.cmake generates the definition.
+[[nodiscard]] std::string_view page_skeleton();
 
 }  // namespace concerto::bench

@@ -1,4 +1,4 @@
-// Runs the threads that drive a `Member` (node/member.hpp). There is one thread each for the clock, store calls, the
+// Runs the threads that drive a `Member` (member.hpp). There is one thread each for the clock, store calls, the
 // lease, the watch, polling heartbeats in the store, and checking rollback requests. Each waits for only one thing, so
 // a hanging store delays no heartbeat, and a slow write delays no lease renewal.
 #pragma once

@@ -37,7 +37,7 @@ enum class RosterChange : std::uint8_t {
   kLeft,         ///< `subject` has handed over its blocks and has left.
   kReconnected,  ///< Collectives have failed although all workers are alive.
   kRolledBack,   ///< The run returns to `kStarting`, from the checkpoint `snapshot`.
-  kDialed,       ///< The level changes. `order` is a `DialChange` (node/dial.hpp), and `evidence` is its reason.
+  kDialed,       ///< The level changes. `order` is a `DialChange` (dial.hpp), and `evidence` is its reason.
   kLeased,       ///< `order` moves blocks to other owners.
 };
 

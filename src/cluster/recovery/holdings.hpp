@@ -1,6 +1,6 @@
 // Block versions that a worker keeps in host memory in addition to its factor matrices. During training, these are the
 // versions needed to survive the loss of a worker. During a recovery, they are all versions that the worker has
-// (node/recovery.hpp).
+// (recovery.hpp).
 #pragma once
 
 #include <cstddef>

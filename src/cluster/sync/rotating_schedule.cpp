@@ -1,4 +1,4 @@
-// One sweep an epoch, in which the parts of the items go round (node/rotation.hpp). A rank works on a part as soon as
+// One sweep an epoch, in which the parts of the items go round (rotation.hpp). A rank works on a part as soon as
 // it is here, and passes it on when done; those of the last stratum are exchanged among all instead, so that after the
 // epoch every rank has all items as they are.
 //

@@ -1,4 +1,4 @@
-// SGD over ranks by rotation (node/rotation.hpp): a rank trains on the entries of its own users, a part of the items at
+// SGD over ranks by rotation (rotation.hpp): a rank trains on the entries of its own users, a part of the items at
 // a time, and passes the part on with all that its rows are: factors, biases and adaptive rates.
 //
 // The entries of own users and one part are a grid of the backend, with the counts of whole rows, so that an entry's

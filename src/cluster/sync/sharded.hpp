@@ -8,7 +8,7 @@
 // itself, partial systems of items are summed by their owners, items are equal everywhere; factors depend on the number
 // of ranks in their last bits.
 // als with Collective::kProducts: likewise, but the items are solved by distributed conjugate gradient.
-// sgd: every rank owns blocks of users and trains on their entries; parts of the items go round (node/rotation.hpp)
+// sgd: every rank owns blocks of users and trains on their entries; parts of the items go round (rotation.hpp)
 // with all their state. Items are equal everywhere after an epoch; users' rows are current on their owners, and
 // everywhere in the result unless they are partitioned. Factors depend on the number of ranks, and on nothing else.
 // Sums over rows are made a chunk each and added along the tree of chunks by every rank alike, so that what is decided
@@ -192,7 +192,7 @@ class ShardedTrainer {
   /// What was kept, measured; the same on all ranks. After take_result(), once.
   [[nodiscard]] TrainResult finish();
 
-  // Where members change (node/recovery.hpp).
+  // Where members change (recovery.hpp).
   [[nodiscard]] Holdings& holdings() noexcept;
   /// Where users are apart, before the first step: saves what save_epoch() and the exchange of replicas would have.
   void save_start(std::span<const Rank> successors);

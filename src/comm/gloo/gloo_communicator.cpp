@@ -1,7 +1,12 @@
 // Ranks meet in the store, connect, and become a communicator.
 #include <algorithm>
 #include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <map>
 #include <memory>
+#include <span>
+#include <stop_token>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -9,18 +14,99 @@
 
 #include <fmt/format.h>
 
+#include "concerto/base/error.hpp"
+#include "concerto/base/ids.hpp"
+
 #include "base/check.hpp"
 #include "base/checksum.hpp"
+#include "base/codec/little_endian.hpp"
+#include "base/result.hpp"
 #include "comm/collectives/scheduled_communicator.hpp"
 #include "comm/communicators.hpp"
 #include "comm/gloo/gloo_transport.hpp"
-#include "comm/gloo/peer_connector.hpp"
 #include "comm/gloo/plain_channels.hpp"
 #include "comm/rendezvous.hpp"
+#include "comm/socket.hpp"
 #include "comm/threads.hpp"
 
 namespace concerto {
 namespace {
+
+/// Opens the TCP connections that Gloo then uses. Each worker listens on one port. Workers with higher rank numbers
+/// connect to it and send their rank number and the index of the connection (`way`). Each connection is held until the
+/// listening worker asks for it.
+class PeerConnector {
+ public:
+  /// Listens at "HOST:PORT". `group` must be the same on all workers, and `stop` interrupts all waits. Throws
+  /// Error{kIo} if it cannot listen.
+  PeerConnector(const std::string& address, std::uint64_t group, Rank self, std::stop_token stop);
+  /// Returns the listening address, with the port that was actually bound.
+  [[nodiscard]] std::string address() const { return listener_.address().text(); }
+
+  /// Connects to the lower-numbered worker at `address`. The operating system completes the connection even if that
+  /// worker is busy.
+  [[nodiscard]] Result<Socket> connect_to(const std::string& address, std::uint8_t way, Deadline deadline) const;
+  /// Waits for connection number `way` from the higher-numbered worker `peer`. Connections from unknown clients do not
+  /// block the wait.
+  [[nodiscard]] Result<Socket> accept_from(Rank peer, std::uint8_t way, Deadline deadline);
+
+ private:
+  void read_identification(Socket caller);
+
+  std::uint64_t group_;
+  Rank self_;
+  std::stop_token stop_;
+  Socket listener_;
+  std::vector<Socket> unidentified_;  ///< Accepted connections that have not yet identified themselves.
+  std::map<std::pair<Rank, std::uint8_t>, Socket> waiting_;
+};
+
+PeerConnector::PeerConnector(const std::string& address, std::uint64_t group, Rank self, std::stop_token stop)
+    : group_(group), self_(self), stop_(std::move(stop)) {
+  Result<Socket> listener = Socket::listen(address);
+  if (!listener) throw Error(ErrorCode::kIo, "cannot listen on this address: " + listener.failure().message, address);
+  listener_ = std::move(listener).value();
+}
+
+Result<Socket> PeerConnector::connect_to(const std::string& address, std::uint8_t way, Deadline deadline) const {
+  Result<Socket> connection = Socket::connect(address, deadline, stop_);
+  if (!connection) return connection;
+  std::vector<std::byte> name;
+  append_numbers(name, group_, self_, way);
+  const Result<void> said = connection.value().write({reinterpret_cast<const char*>(name.data()), name.size()});
+  if (!said) return said.failure();
+  return connection;
+}
+
+void PeerConnector::read_identification(Socket caller) {
+  const Result<std::string> name = caller.read(sizeof group_ + sizeof self_ + 1, std::chrono::steady_clock::now());
+  if (!name) return;
+  LittleEndianReader in(std::as_bytes(std::span(name.value())));
+  if (in.number<std::uint64_t>() != group_) return;
+  const auto peer = in.number<Rank>();
+  waiting_.try_emplace({peer, in.number<std::uint8_t>()}, std::move(caller));
+}
+
+Result<Socket> PeerConnector::accept_from(Rank peer, std::uint8_t way, Deadline deadline) {
+  while (!waiting_.contains({peer, way})) {
+    std::vector<const Socket*> sockets;
+    sockets.reserve(unidentified_.size() + 1);
+    for (const Socket& caller : unidentified_) sockets.push_back(&caller);
+    sockets.push_back(&listener_);
+    const auto ready = Socket::await_any(sockets, deadline, stop_);
+    if (!ready) return Failure{FailureKind::kTimeout, "no incoming connection"};
+    if (*ready < unidentified_.size()) {
+      std::swap(unidentified_[*ready], unidentified_.back());
+      read_identification(std::move(unidentified_.back()));
+      unidentified_.pop_back();
+      continue;
+    }
+    Result<Socket> caller = listener_.accept();
+    if (!caller) return caller;
+    unidentified_.push_back(std::move(caller).value());
+  }
+  return std::move(waiting_.extract({peer, way}).mapped());
+}
 
 /// A worker that was built without Gloo appends this to the address that it announces.
 constexpr std::string_view kWithoutGloo = " without Gloo";

@@ -2,9 +2,9 @@
 #include "comm/tls/networks.hpp"
 
 #include "comm/tls/joining_network.hpp"
-#include "comm/tls/plain_wire.hpp"
 #include "comm/tls/stream_network.hpp"
 #include "comm/tls/tls_wire.hpp"
+#include "comm/tls/wire.hpp"
 #include "comm/trust.hpp"
 
 namespace concerto {

@@ -1,7 +1,5 @@
 // Who one is: magic and version (4 bytes), length (2, little-endian), the identity's URI. A side that speaks TLS sends
 // something else, and is refused.
-#include "comm/tls/plain_wire.hpp"
-
 #include <array>
 
 #include <boost/asio/read.hpp>
@@ -9,6 +7,7 @@
 #include <fmt/format.h>
 
 #include "base/codec/little_endian.hpp"
+#include "comm/tls/wire.hpp"
 
 namespace concerto::tls {
 namespace {

@@ -46,4 +46,7 @@ class Wire {
 /// Makes the wire of a new connection; whatever it stands on, it keeps.
 using WireMaker = std::function<std::shared_ptr<Wire>(asio::io_context&)>;
 
+/// Sessions without encryption: each side says who it is, and is believed. Only where the configuration asks for it.
+[[nodiscard]] WireMaker plain_wires(const Identity& self);
+
 }  // namespace concerto::tls

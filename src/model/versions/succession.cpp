@@ -12,7 +12,6 @@
 #include "data/partition.hpp"
 #include "io/folder.hpp"
 #include "io/lock_file.hpp"
-#include "io/lock_probe.hpp"
 #include "io/storage/storage.hpp"
 #include "model/metadata.hpp"
 #include "model/version_files.hpp"

@@ -4,7 +4,6 @@
 #include <nlohmann/json.hpp>
 
 #include "page/page.hpp"
-#include "run/tune/page_skeleton.hpp"
 
 namespace concerto::tune {
 namespace {

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <string>
+#include <string_view>
 
 #include "run/tune/search.hpp"
 
@@ -21,5 +22,9 @@ struct SearchSummary {
 
 /// Returns the HTML of the report. File names and settings are escaped, so they cannot inject markup.
 [[nodiscard]] std::string render_search_page(const Space& space, const Outcome& outcome, const SearchSummary& facts);
+
+/// Returns the HTML template, in which "{{data}}" marks the place for the JSON data.
+/// Returns the page without data. cmake/embed.cmake generates the definition.
+[[nodiscard]] std::string_view page_skeleton();
 
 }  // namespace concerto::tune

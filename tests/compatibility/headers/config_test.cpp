@@ -126,7 +126,7 @@ TEST(Configurations, HaveAStructForEachTable) {
   cluster.heartbeat_ms = 100;
   cluster.dead_after_ms = cluster.stalled_after_ms = 2000;
   concerto::SecurityConfig& security = config.security;
-   security.trusted_fabric = security.plain_channel = false;
+  security.trusted_fabric = security.plain_channel = false;
   security.authority = security.certificate = security.private_key = security.credentials = "";
   concerto::EvaluateConfig& evaluate = config.evaluate;
   evaluate.every = 2;

@@ -1,4 +1,4 @@
-// One suite for every store: what concerto/comm/store.hpp promises, on a running one of each kind.
+// One suite for every store: what comm/store.hpp promises, on a running one of each kind.
 #include <algorithm>
 #include <atomic>
 #include <future>

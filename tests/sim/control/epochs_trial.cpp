@@ -1,4 +1,4 @@
-// The measuring of epochs (node/epoch_ledger.hpp) beside real nodes that are slow, frozen, cut off, lost and new.
+// The measuring of epochs (epoch_ledger.hpp) beside real nodes that are slow, frozen, cut off, lost and new.
 // Invariants: a record has every block of users exactly once; under strong, while members stay, as that very epoch left
 // it; records keep up with the run's progress whoever is late; and at the end the members' shares give all the rest.
 #include <algorithm>

@@ -1,4 +1,4 @@
-// The members of a run (node/member.hpp) in virtual time, with a store, launchers, an operator, and work that needs
+// The members of a run (member.hpp) in virtual time, with a store, launchers, an operator, and work that needs
 // them all. group_plot.hpp draws what goes wrong, and group_history.hpp judges.
 #pragma once
 

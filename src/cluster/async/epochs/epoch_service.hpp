@@ -1,6 +1,6 @@
 // Produces the epoch records (loss and metrics) of an asynchronous run, and handles early stopping and divergence. No
 // barrier is needed. Each worker measures its own users after finishing a sweep. The coordinator combines the
-// measurements that have arrived into records (node/epoch_ledger.hpp), and sends these to all workers.
+// measurements that have arrived into records (epoch_ledger.hpp), and sends these to all workers.
 #pragma once
 
 #include <functional>

@@ -1,5 +1,5 @@
 // Computes the loss and metrics of an asynchronous run in shares, each of which covers some of the users
-// (node/epoch_ledger.hpp). Which epochs are evaluated, and how, is the same as in synchronous training. A share's loss
+// (epoch_ledger.hpp). Which epochs are evaluated, and how, is the same as in synchronous training. A share's loss
 // includes the penalties of a proportional part of the items, so shares that cover every user once add up to the
 // objective.
 #pragma once

@@ -1,4 +1,4 @@
-// The bytes of one rank of an asynchronous training (node/asynchronous.hpp): what its node's steps and effects do, over
+// The bytes of one rank of an asynchronous training (asynchronous.hpp): what its node's steps and effects do, over
 // a backend that holds both tables and the entries of the rank's own rows.
 //
 // For each block there is its *state*, as the replicator's version says, and deltas on top of it, sealed and open;

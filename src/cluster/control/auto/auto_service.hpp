@@ -1,4 +1,4 @@
-// The service that chooses the consistency level automatically (node/auto_dial.hpp). Every worker sends its
+// The service that chooses the consistency level automatically (auto_dial.hpp). Every worker sends its
 // measurements to the coordinator, which requests the changes that `AutoDial` proposes.
 #pragma once
 

@@ -1,5 +1,5 @@
 // The service that changes consistency levels during a run. It takes requests from operators and from automatic level
-// selection, makes the workers agree on them (node/dial_protocol.hpp), and measures each change.
+// selection, makes the workers agree on them (dial_protocol.hpp), and measures each change.
 #pragma once
 
 #include <functional>

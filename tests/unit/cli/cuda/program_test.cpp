@@ -1,5 +1,5 @@
 // The whole program with the cuda backend's own kernels, run by the host machine of support/simt: what is chosen, said,
-// reported and refused where there is a GPU. What machines without one say is in unit/app.
+// reported and refused where there is a GPU. What machines without one say is in unit/cli.
 #include "unit/cli/program.hpp"
 
 #include <gmock/gmock.h>
