@@ -80,7 +80,7 @@ std::string config_to_json(const Config& config) {
   if (resolved.model.defaults.empty()) resolved.model.defaults = "auto";
   resolved.data.event_store = public_address(resolved.data.event_store);
   Json json;
-  for (const Key& key : config::keys_of(resolved)) json[pointer_to(key.name)] = value_of(key);
+  for (const Key& key : config::keys_of(resolved)) json[pointer_to(config::stored_name(key.name))] = value_of(key);
   for (const char* name : {"split", "columns"}) {
     if (Json& table = json["data"][name]; std::ranges::all_of(table, &Json::is_null)) table = nullptr;
   }

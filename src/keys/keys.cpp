@@ -570,6 +570,8 @@ std::vector<Key> cluster_keys(ClusterConfig& cluster) {
 
 std::vector<Key> security_keys(SecurityConfig& security) {
   return {
+      {"security.require_encryption", FlagKey{security.require_encryption},
+       "Has no effect: only security.trusted_fabric turns off encryption between machines."},
       {"security.trusted_fabric", FlagKey{security.trusted_fabric},
        "Declares the network trusted, which allows unencrypted traffic between machines, such as that of NCCL."},
       {"security.plain_channel", FlagKey{security.plain_channel},
@@ -784,6 +786,14 @@ const std::vector<std::string_view>& table_names() {
 
 bool is_key_or_table(std::string_view name) {
   return find_key(name) != nullptr || std::ranges::count(table_names(), name) > 0;
+}
+
+std::string_view stored_name(std::string_view name) {
+  if (name == "output.factor_log") return "output.versions";
+  if (name == "output.checkpoints") return "output.snapshots";
+  if (name == "output.checkpoint_every") return "output.snapshot_every";
+  if (name == "output.checkpoint_keep") return "output.snapshot_keep";
+  return name;
 }
 
 std::string_view table_of(std::string_view name) {

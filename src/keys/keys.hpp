@@ -122,6 +122,8 @@ struct Key {
 /// Returns the tables that hold keys: "data", "data.split", "model" and so on.
 [[nodiscard]] const std::vector<std::string_view>& table_names();
 [[nodiscard]] bool is_key_or_table(std::string_view name);
+/// Returns the name of a key in stored configurations and in reports. For four keys, it is that of their field.
+[[nodiscard]] std::string_view stored_name(std::string_view name);
 /// Returns the part of a dotted name before its last dot, or an empty view.
 [[nodiscard]] std::string_view table_of(std::string_view name);
 

@@ -1,7 +1,6 @@
 // Reads stored configurations, including those of earlier versions, and converts provenance and metrics.
 #include "model/metadata.hpp"
 
-#include <array>
 #include <type_traits>
 #include <utility>
 
@@ -23,11 +22,6 @@ void from_json(const Json& json, Provenance::LogEnd& end) {
 }
 
 namespace {
-
-/// The keys of [output] that files of earlier versions have under another name.
-constexpr std::array kRenamedOutputKeys{std::pair("versions", "factor_log"), std::pair("snapshots", "checkpoints"),
-                                        std::pair("snapshot_every", "checkpoint_every"),
-                                        std::pair("snapshot_keep", "checkpoint_keep")};
 
 void for_each_provenance_field(auto& provenance, const auto& visit) {
   visit("at", provenance.at);
@@ -56,12 +50,6 @@ void for_each_provenance_field(auto& provenance, const auto& visit) {
 StoredConfig::StoredConfig(std::string_view text, std::string_view where) {
   Json json = parse_stored_json(text.empty() ? "{}" : text, where);
   if (!json.is_object()) throw Error(ErrorCode::kCorrupt, "the configuration must be an object", std::string(where));
-  for (const auto& [former, name] : kRenamedOutputKeys) {
-    if (!json.contains("output") || !json["output"].contains(former)) continue;
-    Json& output = json["output"];
-    output[name] = Json(output[former]);
-    output.erase(former);
-  }
   json_ = json_line(json);
   // These apply if the file is older than the key.
   config_.data.outliers.clear();
@@ -70,7 +58,7 @@ StoredConfig::StoredConfig(std::string_view text, std::string_view where) {
   if (values.contains("data.split.by")) config_.data.split.emplace();
   for (const config::Key& key : config::keys_of(config_)) {
     try {
-      if (const auto value = values.find(key.name); value != values.end() && !value->is_null()) set_value(key, *value);
+      if (const auto value = values.find(config::stored_name(key.name)); value != values.end() && !value->is_null()) set_value(key, *value);
     } catch (const Json::exception&) {  // A later version may give a key another type.
     }
   }

@@ -75,7 +75,7 @@ class CompatibilityTest(unittest.TestCase):
         for release, folder in self.releases("reports"):
             for path in sorted((release / "reports").glob("*.json")):
                 with self.subTest(f"{release.name}: {path.stem}"):
-                    kept = renamed.current(json.loads(path.read_bytes()))
+                    kept = json.loads(path.read_bytes())
                     now = answers.report(PROGRAMS, kept["call"], folder)
                     self.assertEqual(answers.lacking(kept["report"], now), [])
 

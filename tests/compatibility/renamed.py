@@ -1,4 +1,4 @@
-"""Applies the changelog's table of old and new names to recorded calls and their results."""
+"""Applies the changelog's table of old and new names to recorded calls."""
 import itertools
 
 from answers import Json
@@ -6,7 +6,6 @@ from answers import Json
 OUTPUT_KEYS = {"snapshots": "checkpoints", "snapshot_every": "checkpoint_every", "snapshot_keep": "checkpoint_keep",
                "versions": "factor_log"}
 NAMES = {f"output.{old}": f"output.{new}" for old, new in OUTPUT_KEYS.items()} | {"--snapshots": "--checkpoints"}
-REMOVED_KEY = "require_encryption"  # Of the table [security]. Stored files keep it.
 WRITING_COMMANDS = {"recommend", "similar", "explain", "export"}
 
 
@@ -15,21 +14,18 @@ def current_call(call: list[str]) -> list[str]:
     words: list[str] = []
     for before, word in itertools.pairwise(["", *call]):
         name, equals, value = word.partition("=")
-        if name == f"security.{REMOVED_KEY}":
-            words.pop()  # Its --set.
-        elif (before, word) == ("concerto", "snapshot"):
+        if (before, word) == ("concerto", "snapshot"):
             words.append("checkpoint")
         else:
             words.append(names.get(name, name) + equals + value)
     return words
 
 
-def current(recorded: Json, parent: str = "") -> Json:
+def current(recorded: Json) -> Json:
     """Returns a recording, or a part of one, with the present names of commands, options and keys."""
     if isinstance(recorded, list):
         is_call = all(isinstance(word, str) for word in recorded)
         return current_call(recorded) if is_call else [current(element) for element in recorded]
     if not isinstance(recorded, dict):
         return recorded
-    names = OUTPUT_KEYS if parent == "output" and "report" in recorded else NAMES
-    return {names.get(name, name): current(value, name) for name, value in recorded.items() if name != REMOVED_KEY}
+    return {name: current(value) for name, value in recorded.items()}

@@ -198,6 +198,7 @@ struct ClusterConfig {
 };
 
 struct SecurityConfig {
+  bool require_encryption = true;
   bool trusted_fabric = false;  ///< whoever runs the network says that nobody listens there
   bool plain_channel = false;   ///< channels among ranks are not encrypted
   // Files by which ranks show etcd who they are (comm/stores.hpp); empty: as the launcher says, or none.

@@ -111,12 +111,12 @@ TEST(ConfigToJson, HasEveryKeyWithDefaultsFilledIn) {
       R"("channel_reached_at":null,"meet_limit_ms":60000,)"
       R"("operation_limit_ms":120000,"heartbeat_ms":1000,"dead_after_ms":5000,"stalled_after_ms":30000,)"
       R"("store_silence_ms":60000,"ports":null},)"
-      R"("security":{"trusted_fabric":false,"plain_channel":false,"authority":null,"certificate":null,)"
+      R"("security":{"require_encryption":true,"trusted_fabric":false,"plain_channel":false,"authority":null,"certificate":null,)"
       R"("private_key":null,"credentials":null,"at_rest_key":null,"audit_log":null},)"
       R"("evaluate":{"metrics":["rmse","mae"],"every":1,"sampled_users":300,"final_users":0,)"
       R"("clip":"none","item_to_item":false},)"
-      R"("output":{"model":"out","keep_seen":true,"report":null,"publish_if":null,"factor_log":null,"tag":null,)"
-      R"("checkpoints":null,"checkpoint_every":"10m","checkpoint_keep":3},)"
+      R"("output":{"model":"out","keep_seen":true,"report":null,"publish_if":null,"versions":null,"tag":null,)"
+      R"("snapshots":null,"snapshot_every":"10m","snapshot_keep":3},)"
       R"("emulation":{"pace":0.0,"slow_ranks":0,"slow_factor":1.0,"slow_share":1.0,"seed":1,"phases":null}})");
 }
 
