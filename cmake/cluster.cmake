@@ -17,7 +17,7 @@ concerto_sources(cluster_trainers src/cluster/async/trainer src/cluster/async/ep
   src/cluster/placement/shard_placement.cpp src/cluster/recovery/holdings.cpp src/cluster/recovery/training_recovery.cpp
   src/cluster/sync/alternating_way.cpp src/cluster/sync/collective.cpp src/cluster/sync/rotating_way.cpp
   src/cluster/sync/sharded_plan.cpp
-  src/cluster/sync/sharded.cpp src/cluster/sync/sharded_popularity.cpp src/cluster/sync/sharded_way.cpp
+  src/cluster/sync/sharded.cpp src/cluster/sync/sharded_way.cpp
   src/cluster/sync/summing_way.cpp src/cluster/sync/exchange_buffer.cpp)
 concerto_layer(cluster_train ${cluster_trainers} USES concerto_train concerto_node concerto_replication)
 

@@ -13,6 +13,7 @@
 #include "concerto/library/ratings.hpp"
 
 #include "config/parsing/value_kind.hpp"
+#include "load/entry_files.hpp"
 #include "table/reader.hpp"
 
 namespace concerto {
@@ -47,6 +48,9 @@ struct RatingsOrigin {
 struct Ratings::Entries {
   RatingsOrigin origin;
   RawRatings read;  ///< The interactions from a file or from arrays.
+  /// If this is set, the interactions are still in `origin.file`. A `Recommender` reads them by these rules, directly into
+  /// the form that it needs, so that a large file need not fit in memory.
+  std::optional<FileRules> unread;
   IdCollector users;
   IdCollector items;
   std::vector<float> values;               ///< The values of the interactions from `Ratings::add`.
@@ -63,6 +67,7 @@ struct Ratings::Entries {
   [[nodiscard]] bool is_prepared() const;
   /// Returns whether the interactions are the training set of a prepared directory that also has a test set.
   [[nodiscard]] bool has_test_set(ThreadPool& pool) const;
+  [[nodiscard]] bool empty() const noexcept { return !unread && read.size() == 0 && values.empty(); }
   /// Returns a copy of all interactions.
   [[nodiscard]] RawRatings copy_all() const;
   /// Moves all interactions out of this object.

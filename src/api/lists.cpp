@@ -54,13 +54,10 @@ void require_rows(std::span<const RowIndex> rows, RowIndex end, bool may_be_unkn
               what);
 }
 
-/// Returns the contribution of each interaction in a `row` of `met` to the score of `item`, largest first.
-std::vector<ScoredItem> score_contributions(const Model& model, const CompressedRows& met, RowIndex row, RowIndex item,
-                                            ThreadPool& pool) {
-  const ExplainedScore explained = explain_score(model, met.row_columns(row), met.row_values(row), item, pool);
+std::vector<ScoredItem> contributions(const ExplainedScore& explained, const IdMap& items) {
   std::vector<ScoredItem> parts;
   parts.reserve(explained.entries.size());
-  for (const auto& [met_item, adds] : explained.entries) parts.push_back({model.item_ids.text(met_item), adds});
+  for (const auto& [item, adds] : explained.entries) parts.push_back({items.text(item), adds});
   return parts;
 }
 
@@ -90,17 +87,19 @@ const UserItems& Recommender::State::excluded_pairs(const RecommendOptions& opti
 }
 
 FoldedUsers Recommender::State::fold_in_histories(const Ratings& histories, bool only_unknown, const Log& warnings) {
-  if (histories.size() == 0) return {};
-  const RawRatings raw = histories.entries_->copy_all();
-  if (!model().objective.is_implicit() && raw.values.empty())
+  const Ratings::Entries& entries = *histories.entries_;
+  if (entries.empty()) return {};
+  const RawRatings raw = entries.copy_all();
+  if (!entries.unread && !model().objective.is_implicit() && raw.values.empty())
     throw Error(ErrorCode::kBadInput,
                 "a model of ratings folds in users from their ratings, but the data has no values",
-                histories.entries_->name_or("histories"));
-  const std::optional<Error>& time_error = histories.entries_->origin.time_error;
-  if (time_error && weighs_times(model())) throw Error(*time_error);
+                entries.name_or("histories"));
+  if (entries.origin.time_error && weighs_times(model())) throw Error(*entries.origin.time_error);
   Backend& backend = engine.fold_in_backend(model().items.shape(), model().objective);
-  FoldedUsers folded = concerto::fold_in(model(), raw, only_unknown, backend, engine.pool());
-  log_histories(folded, histories.entries_->name_or("histories"), warnings);
+  FoldedUsers folded =
+      entries.unread ? fold_in_file(model(), entries.origin.file, *entries.unread, only_unknown, backend, engine.pool())
+                     : concerto::fold_in(model(), raw, only_unknown, backend, engine.pool());
+  log_histories(folded, entries.name_or("histories"), warnings);
   return folded;
 }
 
@@ -126,14 +125,20 @@ void Recommender::State::translate_options(const RecommendOptions& options, cons
   if (options.recent == nullptr || options.recent->size() == 0) return;
   const Ratings::Entries& entries = *options.recent->entries_;
   if (entries.origin.time_error) throw Error(*entries.origin.time_error);
+  blend_in(entries.copy_all(), entries.name_or("recent"), warnings, question);
+}
+
+void Recommender::State::blend_in(const RawRatings& recent, const std::string& name, const Log& warnings,
+                                  QueryWithInputs& question) {
+  ListInputs& inputs = question.inputs;
   inputs.backend = &engine.fold_in_backend(model().items.shape(), model().objective);
   if (!fold_in) fold_in = prepare_model_fold_in(*factors, *inputs.backend);
   inputs.solve = std::cref(fold_in);
-  inputs.recent = &recent.emplace(*catalog, entries.copy_all(), entries.name_or("recent"), warnings);
+  inputs.recent = &question.recent.emplace(*catalog, recent, name, warnings);
 }
 
-void Recommender::State::visit_lists(Side side, ListSubjects subjects, const RecommendOptions& options,
-                                     QueryWithInputs question, const VisitList& visit) {
+void Recommender::State::visit_batches(Side side, ListSubjects subjects, const RecommendOptions& options,
+                                       QueryWithInputs& question, const VisitLists& visit) {
   ListQuery& query = question.query;
   const bool has_user = side == Side::kUsers || query.viewer;
   if (!has_user && (options.exclude != nullptr || options.recent != nullptr || options.history != nullptr)) {
@@ -153,7 +158,8 @@ void Recommender::State::visit_lists(Side side, ListSubjects subjects, const Rec
     question.inputs.histories = &viewers;
   }
   query.include_seen = options.include_seen || question.inputs.histories != nullptr;
-  if (has_user && !query.include_seen && options.exclude == nullptr && !model().seen && !recommends_repeats(model())) {
+  const bool excludes_pairs = has_rules || options.exclude != nullptr || model().seen;
+  if (has_user && !query.include_seen && !excludes_pairs && !recommends_repeats(model())) {
     throw Error(
         ErrorCode::kBadInput,
         "the model does not contain its training data, because it was saved without keep_seen; pass the training "
@@ -165,16 +171,59 @@ void Recommender::State::visit_lists(Side side, ListSubjects subjects, const Rec
     warn_of_rare_items(*factors, nullptr, options.log);
   if (options.exclude != nullptr) question.inputs.excluded = &excluded_pairs(options);
   if (side == Side::kUsers) factors->set_overlap(options.overlap, query.top + query.offset, options.log);
+  log_users_without_factors(run_query_for_each(*factors, side, query, question.inputs, subjects, options.log, visit),
+                            query.falls_back, options.log);
+}
+
+void Recommender::State::visit_lists(Side side, ListSubjects subjects, const RecommendOptions& options,
+                                     QueryWithInputs question, const VisitList& visit) {
   const auto visit_batch = [&](std::span<const ListRequest> requests, std::span<ItemList> lists) {
     for (std::size_t k = 0; k < lists.size(); ++k) {
-      if (lists[k].missing_factors == MissingFactors::kUnknownId && options.recent != nullptr && !query.falls_back)
+      if (lists[k].missing_factors == MissingFactors::kUnknownId && options.recent != nullptr &&
+          !options.popular_fallback)
         (void)known_row(side, subject_id(requests[k], catalog->ids(side)));
-      visit(query.top, requests[k], lists[k]);
+      visit(question.query.top, requests[k], lists[k]);
     }
   };
-  log_users_without_factors(
-      run_query_for_each(*factors, side, query, question.inputs, subjects, options.log, visit_batch), query.falls_back,
-      options.log);
+  visit_batches(side, subjects, options, question, visit_batch);
+}
+
+void Recommender::State::visit_audiences(std::span<const RowIndex> items, std::size_t count, bool include_seen,
+                                         const VisitLists& visit) {
+  const std::uint32_t top = list_length(count, model().user_ids.used());
+  for_each_batch_of_lists(
+      *factors, Side::kItems, items.size(), top,
+      [&](std::size_t k) { return ListRequest{.row = items[k], .top = top, .include_seen = include_seen}; },
+      [&](std::size_t, std::span<const ListRequest> requests, std::span<ItemList> lists) { visit(requests, lists); },
+      [&](std::span<const ListRequest> requests) { return make_audiences(*factors, requests); });
+}
+
+std::optional<Recommender::State::UserExplanation> Recommender::State::explain(std::string_view user, RowIndex item,
+                                                                               const Ratings* history) {
+  std::optional<RowIndex> row = model().user_ids.find(user);
+  std::vector<WeightedItem> counts;
+  FoldedUsers users;
+  if (history == nullptr) {
+    row = known_row(Side::kUsers, user);
+    append_counts(adjustments_of(model()).own_counts.rows, *row, counts);
+    users.seen = stored_history(model(), std::exchange(*row, 0));
+  } else if (const Ratings::Entries& entries = *history->entries_;
+             entries.unread && row && adjustments_of(model()).recency == 0.0 &&
+             !adjustments_of(model()).scores_repeats()) {  // The file may be large, and no user needs to be folded in.
+    const std::string& file = entries.origin.file;
+    users.seen = load_with_id_maps(file, model().user_ids, model().item_ids, with_ages(model(), *entries.unread, file),
+                                   PreparedPart::kTraining, engine.pool())
+                     .known;
+  } else {
+    users = entries.unread ? fold_in_histories(*history, !row, {})
+                           : histories_of(model(), entries.copy_all(), engine.pool());
+    row = users.ids.find(user);
+  }
+  const CompressedRows met = users.seen.view();
+  if (history != nullptr && (!row || met.count(*row) == 0)) return std::nullopt;
+  append_counts(users.counts.view(), row.value(), counts);
+  return UserExplanation{explain_score(model(), met.row_columns(*row), met.row_values(*row), item, engine.pool()),
+                         count_of(counts, item)};
 }
 
 std::vector<std::vector<ScoredItem>> Recommender::State::make_id_lists(Side side, const std::vector<std::string>& ids,
@@ -262,10 +311,6 @@ std::vector<std::pair<std::string, std::vector<ScoredItem>>> Recommender::recomm
   return recommend_from_with(histories, {.count = count, .log = log});
 }
 
-std::vector<std::pair<std::string, std::vector<ScoredItem>>> Recommender::recommend_from(const Ratings& histories,
-                                                                                         std::size_t count) const {
-  return recommend_from(histories, count, {});
-}
 
 std::vector<ScoredItem> Recommender::own_counts(std::string_view user) const {
   std::vector<WeightedItem> own;
@@ -312,10 +357,12 @@ std::vector<ScoredItem> Recommender::audience(std::string_view item, std::size_t
         ErrorCode::kBadInput,
         "the model does not know who has seen the item, because it was saved without keep_seen; set include_seen",
         "audience");
-  const ListRequest request{.row = state_->known_row(Side::kItems, item),
-                            .top = list_length(count, model().user_ids.used()),
-                            .include_seen = include_seen};
-  return scored_items(make_audiences(*state_->factors, {&request, 1}).front(), model().user_ids);
+  const RowIndex row = state_->known_row(Side::kItems, item);
+  std::vector<ScoredItem> users;
+  state_->visit_audiences({&row, 1}, count, include_seen, [&](std::span<const ListRequest>, std::span<ItemList> lists) {
+    users = scored_items(lists.front(), model().user_ids);
+  });
+  return users;
 }
 
 void Recommender::set_catalog(const std::filesystem::path& file, const Log& log) {
@@ -365,14 +412,13 @@ RowLists Recommender::similar_rows(Side side, std::span<const RowIndex> rows, st
 std::vector<ScoredItem> Recommender::explain(std::string_view user, std::string_view item) const {
   const std::scoped_lock lock(state_->lock);
   const RowIndex of = state_->known_row(Side::kItems, item);
-  const RowIndex row = state_->known_row(Side::kUsers, user);
   if (!model().seen) {
     throw Error(ErrorCode::kBadInput,
                 "the model does not contain its training data, because it was saved without keep_seen; pass the user's "
                 "interactions",
                 "Recommender::explain");
   }
-  return score_contributions(model(), stored_history(model(), row).view(), 0, of, state_->engine.pool());
+  return contributions(state_->explain(user, of, nullptr).value(), model().item_ids);
 }
 
 std::vector<ScoredItem> Recommender::explain(std::string_view user, std::string_view item,
@@ -380,14 +426,12 @@ std::vector<ScoredItem> Recommender::explain(std::string_view user, std::string_
   const std::scoped_lock lock(state_->lock);
   const RowIndex of = state_->known_row(Side::kItems, item);
   if (entries.size() == 0) throw Error(ErrorCode::kBadInput, "there are no interactions", "entries");
-  const FoldedUsers folded = histories_of(model(), entries.entries_->copy_all(), state_->engine.pool());
-  const auto row = folded.ids.find(user);
-  const CompressedRows met = folded.seen.view();
-  if (!row || met.count(*row) == 0) {
+  const auto explained = state_->explain(user, of, &entries);
+  if (!explained) {
     throw Error(ErrorCode::kBadInput, fmt::format("user {} has no interactions with items that the model knows", user),
                 "Recommender::explain: entries");
   }
-  return score_contributions(model(), met, *row, of, state_->engine.pool());
+  return contributions(*explained, model().item_ids);
 }
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// Opens, publishes and evaluates a `Recommender`. Its top-N lists are in lists.cpp.
+// Opens, changes and publishes a `Recommender`. Its top-N lists are in lists.cpp, and its metrics in evaluating.cpp.
 #include <utility>
 
 #include "concerto/base/error.hpp"
@@ -21,22 +21,12 @@
 #include "recommend/histories.hpp"
 #include "recommend/update/removal.hpp"
 #include "recommend/update/update.hpp"
-#include "run/baselines/item_to_item.hpp"
 #include "run/baselines/other_lists.hpp"
 #include "run/evaluation/evaluation.hpp"
-#include "run/evaluation/list_evaluation.hpp"
 #include "table/typed/table.hpp"
 
 namespace concerto {
 namespace {
-
-/// Returns `raw` with the model's row numbers, filtered and merged as in training.
-HeldOut to_model_rows(const Model& model, const RawRatings& raw, ThreadPool& pool, bool names_unknown = false) {
-  DataSpec rules = entry_rules(model, std::nullopt);
-  rules.names_unknown = names_unknown;
-  if (raw.values.empty()) rules.accept_all_values();
-  return build_held_out(raw, model.user_ids, model.item_ids, rules, pool);
-}
 
 bool has_publish_conditions(const Model& model) {
   return !model.config->output.publish_if.empty();
@@ -48,16 +38,6 @@ bool is_update_of(const Model& own, const std::filesystem::path& path) {
   return own.lineage->digest_at(path) && own.trained.trained_at == load_manifest(path).trained.time_of_training();
 }
 
-Evaluation to_evaluation(EvaluationResult evaluated) {
-  auto& [values, baselines, parts] = evaluated;
-  return {std::move(values),
-          std::move(baselines.popularity),
-          std::move(baselines.item_to_item),
-          std::move(parts),
-          std::move(baselines.recent_popularity),
-          std::move(baselines.other_lists),
-          std::move(baselines.own_most_frequent)};
-}
 
 }  // namespace
 
@@ -86,9 +66,29 @@ Recommender Recommender::from_model(Model model, const ComputeConfig& compute) {
 
 Recommender Recommender::State::make_recommender(Model model, const ComputeConfig& compute) {
   if (!model.key) model.key = AtRestKey::held_or_read("");  // save() needs the key.
-  auto state = std::make_unique<State>(compute);
-  state->set_model(std::move(model));
+  const RowIndex users = model.users.rows();
+  return for_queries(std::move(model), compute, {}, users);
+}
+
+Recommender Recommender::State::for_queries(Model model, const ComputeConfig& compute, const Log& log,
+                                            std::optional<RowIndex> users) {
+  auto state = std::make_unique<State>(compute, log);
+  state->set_model(std::move(model), users);
   return Recommender(std::move(state));
+}
+
+Ratings Recommender::State::ratings_in_file(const std::string& file, FileRules rules) {
+  Ratings ratings = ratings_of({}, file);
+  ratings.entries_->origin.file = file;
+  ratings.entries_->unread = std::move(rules);
+  return ratings;
+}
+
+Ratings Recommender::State::ratings_of(RawRatings lines, const std::string& name) {
+  Ratings ratings;
+  ratings.entries_->read = std::move(lines);
+  ratings.entries_->origin.name = name;
+  return ratings;
 }
 
 Recommender Recommender::State::with_model(Model changed) const {
@@ -200,10 +200,7 @@ Ratings Recommender::read(const std::filesystem::path& file, const DataConfig& l
 Ratings Recommender::read_lists(const std::filesystem::path& file) const {
   require_data(file, "lists");
   const std::scoped_lock lock(state_->lock);
-  Ratings lists;
-  lists.entries_->read =
-      read_external_lists(file, file_rules(model(), {}, {}, std::nullopt, {}), state_->engine.pool());
-  return lists;
+  return State::ratings_of(read_external_lists(file, file_rules(model(), {}, {}, std::nullopt, {}), state_->engine.pool()), "");
 }
 
 std::vector<std::string> Recommender::choices() const {
@@ -276,115 +273,6 @@ void Recommender::publish(const std::filesystem::path& model, const PublishOptio
   if (publication.status == PublicationStatus::kRefused) {
     throw Error(ErrorCode::kBadInput, rejection_message(output.model, publication), "output.publish_if");
   }
-}
-
-Evaluation Recommender::evaluate_with(const Ratings& held_out, const EvaluateOptions& options) const {
-  const std::scoped_lock lock(state_->lock);
-  ThreadPool& pool = state_->engine.pool();
-  const MismatchReporter fit(options.log);
-  std::vector<Metric> metrics = parse_metrics(options.metrics, model().objective.is_implicit());
-  for (Metric& metric : metrics) metric.keeps_users = options.per_user;
-  if (options.item_to_item) require_ranking(metrics, "item_to_item");
-  std::optional<CompressedRows> training_set;
-  HeldOut given;
-  const bool has_pairs = options.trained != nullptr && options.trained->size() > 0;
-  if ((options.trained == nullptr || options.include_seen) && model().seen) {
-    training_set = trained();
-  } else if (options.trained == nullptr && has_ranking(metrics) &&
-             !options.include_seen.value_or(recommends_repeats(model()))) {
-    throw Error(ErrorCode::kBadInput,
-                "the model does not contain its training data, because it was saved without keep_seen; pass the "
-                "training interactions",
-                "exclude");
-  } else if (has_pairs && !options.include_seen) {
-    given = to_model_rows(model(), options.trained->entries_->copy_all(), pool);
-    check_training_set(options.trained->entries_->name_or("the training set"), given, model(), metrics, pool, fit);
-    training_set = given.known.view();
-  }
-  if (options.item_to_item && !training_set && !has_pairs) {
-    throw Error(ErrorCode::kBadInput,
-                "the item-to-item baseline is built from the training set, so that must be excluded", "item_to_item");
-  }
-  if (held_out.size() == 0) throw Error(ErrorCode::kBadInput, "there are no interactions", "held_out");
-  const Ratings* const history = options.recommend.history;
-  if (history != nullptr && options.include_seen == false)
-    throw Error(ErrorCode::kBadInput, "cannot be false with a history; leave it unset", "include_seen");
-  const FoldedUsers folded =
-      history != nullptr ? state_->fold_in_histories(*history, true, options.log) : FoldedUsers();
-  if (folded.ids.size() == 0) return state_->evaluate(held_out, options, metrics, training_set, nullptr);
-
-  Model copy = model();
-  load_all_users(copy);
-  const Recommender extended = state_->with_model(with_users(std::move(copy), folded));
-  CompressedMatrix seen;
-  if (training_set) {
-    seen = with_seen(*training_set, model().user_ids, extended.model(), folded);
-    training_set = seen.view();
-  }
-  Evaluation evaluation = extended.state_->evaluate(held_out, options, metrics, training_set, &model());
-  for (const RowIndex user : evaluation.model.users)
-    evaluation.user_ids.push_back(extended.model().user_ids.text(user));
-  return evaluation;
-}
-
-Evaluation Recommender::State::evaluate(const Ratings& held_out, const EvaluateOptions& options,
-                                        const std::vector<Metric>& metrics, std::optional<CompressedRows> trained,
-                                        const Model* stored) {
-  ThreadPool& pool = engine.pool();
-  const std::string name = held_out.entries_->name_or("the test set");
-  const RawRatings raw = held_out.entries_->copy_all();
-  if (raw.values.empty() && has_rating_metric(metrics) && !model().objective.is_implicit()) {
-    throw Error(ErrorCode::kBadInput, "rmse and mae need ratings, but the data has no values", name);
-  }
-  const std::string& file = held_out.entries_->origin.file;
-  const HeldOut test =
-      held_out.entries_->has_test_set(pool)
-          ? load_with_id_maps(file, model().user_ids, model().item_ids,
-                              file_rules(model(), {}, {}, std::nullopt, options.log), PreparedPart::kTest, pool)
-          : to_model_rows(model(), raw, pool, options.other_lists != nullptr);
-  const char* const trained_name = stored != nullptr ? "the training set or the history" : "the training set";
-  EvaluationTask task{test, name, trained, trained_name, metrics, options.clip, options.item_to_item};
-  task.lines = &raw;
-  task.stored = stored;
-  std::optional<CompressedMatrix> given;
-  if (options.trained != nullptr && options.include_seen) {
-    given =
-        options.trained->size() == 0
-            ? empty_seen_matrix(model())
-            : map_pairs_to_rows(options.trained->entries_->copy_all(), model().user_ids, model().item_ids, pool).known;
-  }
-  set_exclusions(task, model(), options.include_seen, given ? &*given : nullptr);
-  const RawRatings lists = options.other_lists != nullptr ? options.other_lists->entries_->copy_all() : RawRatings();
-  if (options.other_lists != nullptr) task.other_lists = &lists;
-  QueryWithInputs question;
-  translate_options(options.recommend, options.log, question);
-  apply_list_options(task, *factors, question.query, question.inputs, options.recommend.overlap, pool, options.log);
-  EvaluationResult evaluated = evaluate_model(model(), task, engine, MismatchReporter(options.log));
-  return to_evaluation(std::move(evaluated));
-}
-
-std::vector<std::pair<std::string, double>> Recommender::evaluate(const Ratings& held_out, const Ratings& trained,
-                                                                  const std::vector<std::string>& metrics) const {
-  return evaluate_with(held_out, {.metrics = metrics, .trained = &trained}).model.values;
-}
-
-std::vector<std::pair<std::string, double>> Recommender::evaluate(const Ratings& held_out,
-                                                                  const std::vector<std::string>& metrics) const {
-  return evaluate_with(held_out, {.metrics = metrics}).model.values;
-}
-
-Evaluation Recommender::test_evaluation() const {
-  Evaluation evaluation;
-  if (const std::optional<State::Run>& run = state_->run) {
-    const TrainingOutcome& outcome = run->outcome;
-    evaluation = to_evaluation({outcome.result.final_test.value_or(MetricValues()), outcome.baselines, outcome.parts});
-  }
-  evaluation.model.values = metrics();
-  return evaluation;
-}
-
-std::vector<std::pair<std::string, double>> Recommender::metrics() const {
-  return model().metrics;
 }
 
 }  // namespace concerto

@@ -92,6 +92,15 @@ void Catalog::apply(const ListRules& rules, IdFiles& files, const Log& log, cons
   model_.item_counts = before->model_.item_counts;
 }
 
+void Catalog::copy_item_rules(const Catalog& other) {
+  table_ = other.table_;
+  table_rows_ = other.table_rows_;
+  caps_ = other.caps_;
+  includes_seen_ = other.includes_seen_;
+  is_listed_ = other.is_listed_;
+  listed_count_ = other.listed_count_;
+}
+
 void Catalog::set_table(std::shared_ptr<const ItemTable> table) {
   if (table) table_rows_ = table->rows_of(model_.item_ids);
   table_ = std::move(table);

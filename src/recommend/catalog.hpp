@@ -68,6 +68,8 @@ class Catalog {
   /// errors of `load_with_id_maps`. If `before` is given, it must have the same model and rules, and the `catalog` and
   /// `exclude` files are not read again if they are unchanged.
   void apply(const ListRules& rules, IdFiles& files, const Log& log, const Catalog* before = nullptr);
+  /// Takes the table, the caps and the listed items of a catalog whose model has the same items.
+  void copy_item_rules(const Catalog& other);
   /// Sets the table of item attributes. `table` may be null.
   void set_table(std::shared_ptr<const ItemTable> table);
 

@@ -276,15 +276,12 @@ class Recommender {
   ///
   /// @param histories  the interactions of these users. Their items count as seen; unknown items are ignored.
   /// @param count      the maximum number of items to return for each user
+  /// @param log        gets the warnings
   /// @return           one (user, items) pair for each user, sorted by user id. Items are sorted by descending score.
   ///                   The list is empty if the model knows none of the user's items.
   /// @throws Error{kBadInput} if `histories` is empty
-  [[nodiscard]] std::vector<std::pair<std::string, std::vector<ScoredItem>>> recommend_from(const Ratings& histories,
-                                                                                            std::size_t count) const;
-  /// Recommends items by fold-in like recommend_from(histories, count), and writes warnings to `log`.
-  [[nodiscard]] std::vector<std::pair<std::string, std::vector<ScoredItem>>> recommend_from(const Ratings& histories,
-                                                                                            std::size_t count,
-                                                                                            const Log& log) const;
+  [[nodiscard]] std::vector<std::pair<std::string, std::vector<ScoredItem>>> recommend_from(
+      const Ratings& histories, std::size_t count, const Log& log = {}) const;
   /// Recommends items by fold-in like recommend_from(), with all options. A history replaces the seen items that the
   /// model stores, so `include_seen` is ignored.
   [[nodiscard]] std::vector<std::pair<std::string, std::vector<ScoredItem>>> recommend_from_with(
@@ -446,9 +443,13 @@ class Recommender {
   [[nodiscard]] RowLists recommend_rows_with(std::span<const RowIndex> users, const RecommendOptions& options,
                                              std::span<const std::string> other_ids = {}) const;
 
+  /// The commands of Concerto use the state to read files on demand and to take lists in batches. It is opaque to other
+  /// programs.
+  struct State;
+  [[nodiscard]] State& state() const noexcept { return *state_; }
+
  private:
   friend class LibraryTraining;
-  struct State;
   explicit Recommender(std::unique_ptr<State> state);
   std::unique_ptr<State> state_;
 };

@@ -11,6 +11,7 @@
 #include "concerto/model/model.hpp"
 
 #include "base/json_text.hpp"
+#include "api/recommender_state.hpp"
 #include "cli/commands/commands.hpp"
 #include "cli/output/list_output.hpp"
 #include "cli/output/lists.hpp"
@@ -19,14 +20,12 @@
 #include "io/storage/storage.hpp"
 #include "load/entry_files.hpp"
 #include "load/model_files.hpp"
-#include "machine/engine.hpp"
 #include "machine/memory.hpp"
 #include "model/adjustments.hpp"
 #include "model/losses.hpp"
 #include "recommend/explained_score.hpp"
 #include "recommend/histories.hpp"
 #include "recommend/list_caps.hpp"
-#include "recommend/own_counts.hpp"
 
 namespace concerto {
 namespace {
@@ -50,51 +49,21 @@ std::string find_history_file(const Model& model, const std::string& given) {
       "--history");
 }
 
-struct UserEntries {
-  std::vector<RowIndex> items;
-  std::vector<float> values;  // Empty if all values are 1.
-  std::vector<WeightedItem> counts{};
-};
-
-UserEntries load_user_entries(const Model& model, const ExplainArguments& arguments, Engine& engine, const Log& log) {
-  const auto of_row = [](const CompressedRows& rows, RowIndex row) {
-    const auto items = rows.row_columns(row);
-    const auto values = rows.row_values(row);
-    return UserEntries{{items.begin(), items.end()}, {values.begin(), values.end()}};
-  };
+Recommender::State::UserExplanation explain_for_user(Recommender::State& state, const ExplainArguments& arguments,
+                                                     RowIndex item, const Log& log) {
+  const Model& model = state.model();
   if (model.seen) {
-    const RowIndex user =
-        rows_of({arguments.user}, model.user_ids, "--user", "pass their interactions as --history").front();
-    UserEntries entries = of_row(stored_history(model, user).view(), 0);
-    append_counts(adjustments_of(model).own_counts.rows, user, entries.counts);
-    return entries;
+    (void)rows_of({arguments.user}, model.user_ids, "--user", "pass their interactions as --history");
+    return state.explain(arguments.user, item, nullptr).value();
   }
   const std::string file = find_history_file(model, arguments.history);
-  const FileRules rules = file_rules(model, arguments.files, {file}, std::nullopt, log);
-  CompressedMatrix all;
-  CompressedMatrix counts;
-  std::optional<RowIndex> row = model.user_ids.find(arguments.user);
-  if (row && adjustments_of(model).recency == 0.0 && !adjustments_of(model).scores_repeats()) {
-    all = load_with_id_maps(file, model.user_ids, model.item_ids, with_ages(model, rules, file),
-                            PreparedPart::kTraining, engine.pool())
-              .known;
-  } else {
-    Backend& backend = engine.fold_in_backend(model.items.shape(), model.objective);
-    FoldedUsers folded = fold_in_file(model, file, rules, !row, backend, engine.pool());
-    row = folded.ids.find(arguments.user);
-    all = std::move(folded.seen);
-    counts = std::move(folded.counts);
-  }
-  const CompressedRows rows = all.view();
-  if (!row || rows.count(*row) == 0) {
-    throw Error(
-        ErrorCode::kBadInput,
-        fmt::format("{} has no interactions of user {}; pass a file that has some as --history", file, arguments.user),
-        "--user");
-  }
-  UserEntries entries = of_row(rows, *row);
-  append_counts(counts.view(), *row, entries.counts);
-  return entries;
+  const Ratings history =
+      Recommender::State::ratings_in_file(file, file_rules(model, arguments.files, {file}, std::nullopt, log));
+  if (auto explained = state.explain(arguments.user, item, &history)) return *std::move(explained);
+  throw Error(
+      ErrorCode::kBadInput,
+      fmt::format("{} has no interactions of user {}; pass a file that has some as --history", file, arguments.user),
+      "--user");
 }
 
 const char* contribution_column_name(const Model& model) {
@@ -129,12 +98,16 @@ void write_entries(ListOutput& out, const ExplainArguments& arguments, const Cat
 }  // namespace
 
 void run_explain(const ExplainArguments& arguments, Console& console) {
-  Model opened =
-      open_model(arguments.model, "MODEL", 1, arguments.history.empty() ? SeenPart::kPairsAndValues : SeenPart::kNone);
-  const std::uint32_t rank = opened.items.rank();
-  const Catalog catalog(std::move(opened), rank,
-                        arguments.catalog.added_to({.layout = arguments.files, .include_seen = true}), console.log);
-  const Model& model = catalog.model();
+  const SeenPart seen = arguments.history.empty() ? SeenPart::kPairsAndValues : SeenPart::kNone;
+  ComputeConfig compute = arguments.compute;
+  if (compute.backend == "auto") compute.backend = "cpu";  // One user is not worth starting a GPU.
+  const Recommender recommender =
+      Recommender::State::for_queries(open_model(arguments.model, "MODEL", 1, seen), compute, console.log, {});
+  Recommender::State& state = recommender.state();
+  const Model& model = recommender.model();
+  IdFiles files(model, arguments.files, {}, console.log);
+  state.apply_rules(arguments.catalog.added_to({.layout = arguments.files, .include_seen = true}), files);
+  const Catalog& catalog = state.catalog.value();
   ListOutput out(arguments.list, with_title_column({"item", contribution_column_name(model)}, arguments.catalog.file),
                  {{"--catalog", arguments.catalog.file}, {"MODEL", arguments.model}, {"--history", arguments.history}},
                  console);
@@ -143,9 +116,7 @@ void run_explain(const ExplainArguments& arguments, Console& console) {
       rows_of({arguments.item}, model.item_ids, "--item", "such an item has no score to explain").front();
   require_memory(std::uint64_t{model.items.rank()} * model.items.rank() * sizeof(double), {},
                  fmt::format("explaining at rank {}", model.items.rank()), "");
-  Engine engine(arguments.compute, console.log);
-  const UserEntries entries = load_user_entries(model, arguments, engine, console.log);
-  const ExplainedScore explained = explain_score(model, entries.items, entries.values, item, engine.pool());
+  const auto explained = explain_for_user(state, arguments, item, console.log);
   const std::size_t count = explained.entries.size();
   std::vector<ExplainedScore::Entry> shown;
   CapCounter caps(catalog, {});
@@ -155,7 +126,7 @@ void run_explain(const ExplainArguments& arguments, Console& console) {
   }
   std::string own_members;
   if (catalog.repeat_count_rule()) {
-    const float days = count_of(entries.counts, item);
+    const float days = explained.own_count;
     const double adds = adjustments_of(model).repeats.weight * days;
     own_members = fmt::format(R"(, "own_count": {:.6g}, "own_count_adds": {:.6g})", days, adds);
     console.log.info(

@@ -1,12 +1,10 @@
-// Holds the model and the input files that the commands `recommend`, `similar` and `audience` compute their lists from.
+// Translates the arguments of `recommend`, `similar` and `audience` into a `Recommender` and its options.
 #pragma once
 
-#include <optional>
 #include <vector>
 
 #include "cli/commands/commands.hpp"
-#include "machine/engine.hpp"
-#include "recommend/request/list_resolver.hpp"
+#include "api/recommender_state.hpp"
 
 namespace concerto {
 
@@ -15,28 +13,25 @@ namespace concerto {
 
 class ListSession {
  public:
-  /// Opens the model. The arguments and the log must outlive the session.
+  /// Opens the model. The arguments must outlive the session.
   ListSession(const ItemListArguments& arguments, bool include_seen, const Log& log);
 
-  /// Reads the files named in the arguments, starts the backend, and fills `inputs`.
+  /// Reads the other files that the arguments name.
   void read_files();
-  // Call `read_files` before using these two accessors.
-  [[nodiscard]] ModelFactors& source() { return source_.value(); }
-  [[nodiscard]] ThreadPool& pool() { return engine_.value().pool(); }
+  /// Passes the lists to `visit`. Call `read_files` first.
+  void visit_lists(Side side, ListSubjects subjects, const VisitLists& visit);
 
   const ListRules rules;
-  Catalog catalog;
+  const Recommender recommender;
+  Recommender::State& state = recommender.state();
+  const Catalog& catalog = state.catalog.value();
   IdFiles files;
-  ListQuery query;
-  ListInputs inputs;
+  RecommendOptions options;
+  Recommender::State::QueryWithInputs question;
 
  private:
   const ItemListArguments& arguments_;
-  const Log& log_;
-  std::optional<Engine> engine_;
-  std::optional<ModelFactors> source_;
-  std::optional<FoldedUsers> histories_;
-  std::optional<RecentByUser> recent_;
+  FoldedUsers histories_;
 };
 
 }  // namespace concerto

@@ -134,12 +134,12 @@ void clip_to_ratings(const Model& model, ItemList& list) {
 
 /// Users with factors come first, then those whose factors are zero, and then unknown users.
 void write_recommendations(ListSession& session, Audience audience, const RecommendArguments& arguments,
-                           ListOutput& out, const Log& log) {
-  ModelFactors& source = session.source();
-  ThreadPool& pool = session.pool();
+                           ListOutput& out) {
+  ModelFactors& source = session.state.factors.value();
+  ThreadPool& pool = session.state.engine.pool();
   const Model& model = source.catalog().model();
   const ScoreKind scores = parse_scores(arguments, model);
-  const bool has_fallback = session.query.falls_back;
+  const bool has_fallback = session.options.popular_fallback;
   std::vector<QueryItemList> ready;
   std::vector<QueryItemList> postponed;
   const auto write = [&](std::vector<QueryItemList>& lists) {
@@ -165,10 +165,8 @@ void write_recommendations(ListSession& session, Audience audience, const Recomm
     write(ready);
   };
   audience.rows.insert(audience.rows.end(), audience.unknown.size(), kNoRow);
-  const std::size_t without_factors = run_query_for_each(source, Side::kUsers, session.query, session.inputs,
-                                                         {audience.rows, audience.unknown}, log, write_batch);
+  session.visit_lists(Side::kUsers, {audience.rows, audience.unknown}, write_batch);
   write(postponed);
-  log_users_without_factors(without_factors, has_fallback, log);
 }
 
 }  // namespace
@@ -187,7 +185,7 @@ void run_recommend(const RecommendArguments& arguments, Console& console) {
   const Model& model = session.catalog.model();
   out.use_id_types(model, {Side::kUsers, Side::kItems});
   (void)parse_scores(arguments, model);
-  const bool keeps_unknown = session.query.falls_back || !arguments.recent.empty();
+  const bool keeps_unknown = session.options.popular_fallback || !arguments.recent.empty();
   Audience audience;
   if (!arguments.users_file.empty()) {
     audience = audience_of_file(arguments.users_file, session.files, model, keeps_unknown, log);
@@ -199,13 +197,11 @@ void run_recommend(const RecommendArguments& arguments, Console& console) {
                 keeps_unknown ? &audience.unknown : nullptr);
   }
   session.read_files();
-  if (session.inputs.histories != nullptr) audience.rows = session.inputs.histories->ids.used_rows();
-  if (session.inputs.recent != nullptr)
-    add_recent_users(arguments, session.catalog, session.inputs.recent->ids(), audience, log);
+  const ListInputs& inputs = session.question.inputs;
+  if (inputs.histories != nullptr) audience.rows = inputs.histories->ids.used_rows();
+  if (inputs.recent != nullptr) add_recent_users(arguments, session.catalog, inputs.recent->ids(), audience, log);
   keep_part(audience, part);
-  session.source().set_overlap(arguments.overlap, std::max(arguments.top, arguments.top + arguments.offset), log);
-  warn_of_rare_items(session.source(), nullptr, log);
-  write_recommendations(session, std::move(audience), arguments, out, log);
+  write_recommendations(session, std::move(audience), arguments, out);
   out.finish();
 }
 

@@ -5,7 +5,6 @@
 
 #include "cli/commands/lists/list_session.hpp"
 #include "cli/output/lists.hpp"
-#include "recommend/request/audience.hpp"
 
 namespace concerto {
 namespace {
@@ -25,7 +24,7 @@ VisitLists make_list_writer(ListSession& session, Side listed, ListOutput& out) 
     std::vector<QueryItemList> named(lists.size());
     for (std::size_t k = 0; k < lists.size(); ++k)
       named[k] = {subject_id(requests[k], session.catalog.ids(Side::kItems)), std::move(lists[k])};
-    out.write_lists(named, session.catalog.ids(listed), session.pool(), &session.catalog);
+    out.write_lists(named, session.catalog.ids(listed), session.state.engine.pool(), &session.catalog);
   };
 }
 
@@ -35,14 +34,13 @@ void run_similar(const SimilarArguments& arguments, Console& console) {
   ListOutput out(arguments.list, with_title_column({"item", "similar_item", "cosine"}, arguments.catalog.file),
                  checked_inputs(arguments), console);
   ListSession session(arguments, arguments.include_seen || !arguments.user, console.log);
-  session.query.viewer = arguments.user;
+  session.question.query.viewer = arguments.user;
   std::vector<std::string> unknown;
   std::vector<RowIndex> items =
-      requested_item_rows(arguments, session.catalog.ids(Side::kItems), session.query.falls_back ? &unknown : nullptr);
+      requested_item_rows(arguments, session.catalog.ids(Side::kItems), session.options.popular_fallback ? &unknown : nullptr);
   items.insert(items.end(), unknown.size(), kNoRow);
   session.read_files();
-  run_query_for_each(session.source(), Side::kItems, session.query, session.inputs, {items, unknown}, console.log,
-                     make_list_writer(session, Side::kItems, out));
+  session.visit_lists(Side::kItems, {items, unknown}, make_list_writer(session, Side::kItems, out));
   out.finish();
 }
 
@@ -51,12 +49,7 @@ void run_audience(const AudienceArguments& arguments, Console& console) {
   ListSession session(arguments, arguments.include_seen, console.log);
   const std::vector<RowIndex> items = requested_item_rows(arguments, session.catalog.ids(Side::kItems), nullptr);
   session.read_files();
-  const VisitLists write = make_list_writer(session, Side::kUsers, out);
-  for_each_batch_of_lists(
-      session.source(), Side::kItems, items.size(), arguments.top,
-      [&](std::size_t k) { return ListRequest{.row = items[k], .top = arguments.top}; },
-      [&](std::size_t, std::span<const ListRequest> requests, std::span<ItemList> lists) { write(requests, lists); },
-      [&](std::span<const ListRequest> requests) { return make_audiences(session.source(), requests); });
+  session.state.visit_audiences(items, arguments.top, arguments.include_seen, make_list_writer(session, Side::kUsers, out));
   out.finish();
 }
 
