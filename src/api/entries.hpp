@@ -48,8 +48,8 @@ struct RatingsOrigin {
 struct Ratings::Entries {
   RatingsOrigin origin;
   RawRatings read;  ///< The interactions from a file or from arrays.
-  /// If this is set, the interactions are still in `origin.file`. A `Recommender` reads them by these rules, directly into
-  /// the form that it needs, so that a large file need not fit in memory.
+  /// If this is set, the interactions are still in `origin.file`. A `Recommender` reads them by these rules, directly
+  /// into the form that it needs, so that a large file need not fit in memory.
   std::optional<FileRules> unread;
   IdCollector users;
   IdCollector items;

@@ -144,7 +144,8 @@ Recommender::State::FullEvaluation Recommender::State::evaluate_rows(
   if (options.trained != nullptr && options.trained->entries_->unread)
     trained_name = "--exclude " + options.trained->entries_->origin.file;
   if (stored != nullptr) trained_name += " or " + options.recommend.history->entries_->name_or("the history");
-  EvaluationTask task{test, name, trained, trained_name, metrics, options.clip, options.item_to_item, item_content, stored};
+  EvaluationTask task{test,         name,  trained, trained_name, metrics, options.clip, options.item_to_item,
+                      item_content, stored};
   set_exclusions(task, model(), options.include_seen, given ? &*given : nullptr);
   if (!lines && (task.excluded || task.metrics.front().includes_seen) && !Dataset::is_prepared(file) &&
       !is_large_text(file, model().user_ids, rules.value())) {

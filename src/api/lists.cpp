@@ -311,7 +311,6 @@ std::vector<std::pair<std::string, std::vector<ScoredItem>>> Recommender::recomm
   return recommend_from_with(histories, {.count = count, .log = log});
 }
 
-
 std::vector<ScoredItem> Recommender::own_counts(std::string_view user) const {
   std::vector<WeightedItem> own;
   gather_own_counts(model(), {.row = state_->known_row(Side::kUsers, user)}, own);

@@ -38,7 +38,6 @@ bool is_update_of(const Model& own, const std::filesystem::path& path) {
   return own.lineage->digest_at(path) && own.trained.trained_at == load_manifest(path).trained.time_of_training();
 }
 
-
 }  // namespace
 
 Recommender::Recommender(std::unique_ptr<State> state) : state_(std::move(state)) {}
@@ -200,7 +199,8 @@ Ratings Recommender::read(const std::filesystem::path& file, const DataConfig& l
 Ratings Recommender::read_lists(const std::filesystem::path& file) const {
   require_data(file, "lists");
   const std::scoped_lock lock(state_->lock);
-  return State::ratings_of(read_external_lists(file, file_rules(model(), {}, {}, std::nullopt, {}), state_->engine.pool()), "");
+  return State::ratings_of(
+      read_external_lists(file, file_rules(model(), {}, {}, std::nullopt, {}), state_->engine.pool()), "");
 }
 
 std::vector<std::string> Recommender::choices() const {

@@ -93,8 +93,8 @@ struct Recommender::State {
   struct UserExplanation : ExplainedScore {
     float own_count = 0.0F;  ///< The user's own count of the item, if the lists use such counts.
   };
-  /// Explains a score by the user's interactions in `history`, or by the stored ones if that is null. Returns nothing if
-  /// the user has none with items that the model knows.
+  /// Explains a score by the user's interactions in `history`, or by the stored ones if that is null. Returns nothing
+  /// if the user has none with items that the model knows.
   [[nodiscard]] std::optional<UserExplanation> explain(std::string_view user, RowIndex item, const Ratings* history);
 
   struct FullEvaluation : EvaluationResult {

@@ -41,7 +41,6 @@ enum class Purpose : std::uint32_t {
   kReadiness,  ///< that all have made ready what they train on without collectives
   kModelFiles,
   kPublication,  ///< whether the model is written, and what it was trained on
-  kPopularity,
   kPacing,
   kConsistencyMetrics,
   kLinkProbe,

@@ -58,7 +58,8 @@ StoredConfig::StoredConfig(std::string_view text, std::string_view where) {
   if (values.contains("data.split.by")) config_.data.split.emplace();
   for (const config::Key& key : config::keys_of(config_)) {
     try {
-      if (const auto value = values.find(config::stored_name(key.name)); value != values.end() && !value->is_null()) set_value(key, *value);
+      if (const auto value = values.find(config::stored_name(key.name)); value != values.end() && !value->is_null())
+        set_value(key, *value);
     } catch (const Json::exception&) {  // A later version may give a key another type.
     }
   }

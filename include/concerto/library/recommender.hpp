@@ -280,8 +280,9 @@ class Recommender {
   /// @return           one (user, items) pair for each user, sorted by user id. Items are sorted by descending score.
   ///                   The list is empty if the model knows none of the user's items.
   /// @throws Error{kBadInput} if `histories` is empty
-  [[nodiscard]] std::vector<std::pair<std::string, std::vector<ScoredItem>>> recommend_from(
-      const Ratings& histories, std::size_t count, const Log& log = {}) const;
+  [[nodiscard]] std::vector<std::pair<std::string, std::vector<ScoredItem>>> recommend_from(const Ratings& histories,
+                                                                                            std::size_t count,
+                                                                                            const Log& log = {}) const;
   /// Recommends items by fold-in like recommend_from(), with all options. A history replaces the seen items that the
   /// model stores, so `include_seen` is ignored.
   [[nodiscard]] std::vector<std::pair<std::string, std::vector<ScoredItem>>> recommend_from_with(

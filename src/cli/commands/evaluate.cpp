@@ -64,8 +64,7 @@ void show_results(const EvaluateReport& report, const IdMap& users, const Evalua
   if (!report.values.values.empty()) print_metrics(console.out, report.values, baselines);
   if (report.baselines.other_lists) print_differences(console.out, report.values, *report.baselines.other_lists);
   print_parts(console.out, report.parts);
-  if (!arguments.per_user.empty())
-    write_file(arguments.per_user, per_user_table(users, report.values, baselines));
+  if (!arguments.per_user.empty()) write_file(arguments.per_user, per_user_table(users, report.values, baselines));
 }
 
 /// The training set is needed, and neither --exclude nor the model has it.
@@ -107,10 +106,11 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
   State& state = recommender.state();
   const Model& model = recommender.model();
   IdFiles files(model, arguments.files, {arguments.data}, console.log);
-  state.apply_rules(
-      arguments.catalog.added_to(
-          {.items = arguments.choice, .layout = arguments.files, .include_seen = true, .is_strict = arguments.is_strict}),
-      files);
+  state.apply_rules(arguments.catalog.added_to({.items = arguments.choice,
+                                                .layout = arguments.files,
+                                                .include_seen = true,
+                                                .is_strict = arguments.is_strict}),
+                    files);
 
   const FileRules rules =
       file_rules(model, arguments.files, {arguments.data, arguments.exclude, arguments.history, arguments.recent},
@@ -135,7 +135,8 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
   if (const std::string& file = arguments.recent; !file.empty())
     options.recommend.recent = &recent.emplace(State::ratings_of(read_recent(file, rules, state.engine.pool()), file));
   if (const std::string& file = arguments.lists; !file.empty())
-    options.other_lists = &lists.emplace(State::ratings_of(read_external_lists(file, rules, state.engine.pool()), file));
+    options.other_lists =
+        &lists.emplace(State::ratings_of(read_external_lists(file, rules, state.engine.pool()), file));
   const State::FullEvaluation evaluation =
       state.evaluate(State::ratings_in_file(arguments.data, measured), options,
                      [content = read_item_content(model, arguments.item_features, console.log)] { return content; });

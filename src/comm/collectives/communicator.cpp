@@ -47,8 +47,6 @@ std::string_view to_string(Purpose purpose) noexcept {
       return "publication decision";
     case Purpose::kModelFiles:
       return "writing the model";
-    case Purpose::kPopularity:
-      return "popularity";
     case Purpose::kPacing:
       return "pacing";
     case Purpose::kConsistencyMetrics:

@@ -10,8 +10,8 @@
 #include "data/build/row_ids.hpp"
 #include "data/extended_ids.hpp"
 #include "load/user_items.hpp"
-#include "train/metrics/ranking.hpp"
 #include "table/layout/column_names.hpp"
+#include "train/metrics/ranking.hpp"
 
 namespace concerto {
 namespace {

@@ -163,7 +163,7 @@ class TextPass {
   std::exception_ptr failure_;
   std::array<bool, 2> are_numbers_ = {false, false};  // once all is read: "None" was a missing id
   std::array<std::string, 2> missing_word_;           // the most frequent id, if it marks lines to be skipped
-  ParseFacts facts_;  // of the appended chunks
+  ParseFacts facts_;                                  // of the appended chunks
   EntryIndex entries_ = 0;
   std::array<std::size_t, 2> share_with_no_number_{};  // Only that member knows the place.
 };

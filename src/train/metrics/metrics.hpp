@@ -100,7 +100,7 @@ void require_measurable(const HeldOutFacts& held_out, const std::vector<Metric>&
 /// in Scorer. Ratings: mean + item mean offset, damped by 5 entries.
 class ItemPopularity {
  public:
-  /// `value_sums`: of each item's training values (value_sums_of); needed where ratings are predicted.
+  /// `value_sums`: of each item's training values; needed where ratings are predicted.
   ItemPopularity(const RowLengths& train_by_item, std::span<const double> value_sums,
                  std::span<const RowIndex> item_order);
   /// Ranks the items by any scores, and predicts no ratings.
@@ -119,9 +119,6 @@ class ItemPopularity {
 
 /// Returns the pairs whose values lack the mark of EventWeights::is_shown, without their values.
 [[nodiscard]] CompressedMatrix pairs_not_shown(const CompressedRows& pairs);
-
-/// Puts the sums of the values of these rows, in the order of entries, into `sums`, one place a row of the matrix.
-void value_sums_of(const CompressedRows& matrix, RowRange rows, std::span<double> sums);
 
 /// Sums over users and entries from which metrics are made: parts of the users can be measured apart, by different
 /// processes, and added up.
@@ -169,11 +166,5 @@ class MetricSums {
 /// Measures on `held_out`; `train_by_user` is masked in rankings.
 [[nodiscard]] MetricValues evaluate(const Scorer& scorer, const HeldOut& held_out, const CompressedRows& train_by_user,
                                     const std::vector<Metric>& metrics);
-
-/// The same metrics of the popularity baseline.
-[[nodiscard]] MetricValues evaluate_popularity(const HeldOut& held_out, const CompressedRows& train_by_user,
-                                               const CompressedRows& train_by_item,
-                                               std::span<const RowIndex> item_order,
-                                               const std::vector<Metric>& metrics);
 
 }  // namespace concerto

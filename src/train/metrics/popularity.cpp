@@ -45,14 +45,6 @@ ItemPopularity::ItemPopularity(std::span<const float> scores, std::span<const Ro
           static_cast<RowIndex>(scores.size()), [scores](RowIndex item) { return scores[item]; }, item_order)),
       offsets_(scores.size()) {}
 
-void value_sums_of(const CompressedRows& matrix, RowRange rows, std::span<double> sums) {
-  for (RowIndex row = rows.begin; row < rows.end; ++row) {
-    const std::span<const float> values = matrix.row_values(row);
-    sums[row] =
-        values.empty() ? static_cast<double>(matrix.count(row)) : std::accumulate(values.begin(), values.end(), 0.0);
-  }
-}
-
 void rank_by_popularity(const ItemPopularity& popularity, const HeldOut& part, const CompressedRows& train_by_user,
                         RankingSums& sums) {
   const std::vector<std::uint32_t> unknown = unknown_items_by_user(part);
@@ -119,17 +111,6 @@ ErrorSums popularity_errors(const ItemPopularity& popularity, const HeldOut& par
   for (EntryIndex i = 0; i < known.entries(); ++i) add(known.columns[i], known.value(i));
   for (const UnknownEntry& entry : part.unknown) add(entry.item, entry.value);
   return sums;
-}
-
-MetricValues evaluate_popularity(const HeldOut& held_out, const CompressedRows& train_by_user,
-                                 const CompressedRows& train_by_item, std::span<const RowIndex> item_order,
-                                 const std::vector<Metric>& metrics) {
-  require_measurable(held_out.facts(), metrics);
-  std::vector<double> value_sums(train_by_item.rows);
-  value_sums_of(train_by_item, {0, train_by_item.rows}, value_sums);
-  MetricSums sums(metrics, held_out.facts());
-  sums.measure(ItemPopularity(train_by_item, value_sums, item_order), held_out, train_by_user);
-  return sums.values(held_out.facts());
 }
 
 }  // namespace concerto

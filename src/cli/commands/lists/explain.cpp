@@ -10,8 +10,8 @@
 #include "concerto/base/error.hpp"
 #include "concerto/model/model.hpp"
 
-#include "base/json_text.hpp"
 #include "api/recommender_state.hpp"
+#include "base/json_text.hpp"
 #include "cli/commands/commands.hpp"
 #include "cli/output/list_output.hpp"
 #include "cli/output/lists.hpp"

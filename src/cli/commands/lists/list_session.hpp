@@ -3,8 +3,8 @@
 
 #include <vector>
 
-#include "cli/commands/commands.hpp"
 #include "api/recommender_state.hpp"
+#include "cli/commands/commands.hpp"
 
 namespace concerto {
 

@@ -36,8 +36,8 @@ void run_similar(const SimilarArguments& arguments, Console& console) {
   ListSession session(arguments, arguments.include_seen || !arguments.user, console.log);
   session.question.query.viewer = arguments.user;
   std::vector<std::string> unknown;
-  std::vector<RowIndex> items =
-      requested_item_rows(arguments, session.catalog.ids(Side::kItems), session.options.popular_fallback ? &unknown : nullptr);
+  std::vector<RowIndex> items = requested_item_rows(arguments, session.catalog.ids(Side::kItems),
+                                                    session.options.popular_fallback ? &unknown : nullptr);
   items.insert(items.end(), unknown.size(), kNoRow);
   session.read_files();
   session.visit_lists(Side::kItems, {items, unknown}, make_list_writer(session, Side::kItems, out));
@@ -49,7 +49,8 @@ void run_audience(const AudienceArguments& arguments, Console& console) {
   ListSession session(arguments, arguments.include_seen, console.log);
   const std::vector<RowIndex> items = requested_item_rows(arguments, session.catalog.ids(Side::kItems), nullptr);
   session.read_files();
-  session.state.visit_audiences(items, arguments.top, arguments.include_seen, make_list_writer(session, Side::kUsers, out));
+  session.state.visit_audiences(items, arguments.top, arguments.include_seen,
+                                make_list_writer(session, Side::kUsers, out));
   out.finish();
 }
 

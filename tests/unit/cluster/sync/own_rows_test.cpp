@@ -1,5 +1,5 @@
-// What each rank takes of a run's data: from opened data the same as from whole data, all ranks' shares together are
-// everything, and the popularity baseline of the shares is that of one process.
+// What each rank takes of a run's data: from opened data the same as from whole data, and all ranks' shares together
+// are everything.
 #include <cstring>
 #include <filesystem>
 #include <memory>
@@ -9,7 +9,6 @@
 #include <unistd.h>
 
 #include "cluster/sync/sharded.hpp"
-#include "cluster/sync/sharded_popularity.hpp"
 #include "compute/backends.hpp"
 #include "support/built_data.hpp"
 #include "unit/train/small_data.hpp"
@@ -82,46 +81,6 @@ TEST_F(OwnRows, OfOpenedDataAreThoseOfWholeData) {
     EXPECT_EQ(users, data_.entries());
     EXPECT_EQ(items, data_.entries());
     EXPECT_EQ(held_out, test_.entries());
-  }
-}
-
-TEST_F(OwnRows, PopularityOfSharesIsThatOfOneProcess) {
-  const MetricValues alone =
-      evaluate_popularity(test_, data_.by_user(), data_.by_item(), data_.items().rank_order(), options_.metrics);
-  const Dataset::Opened opened = Dataset::open(path_, pool_);
-  for (const Rank ranks : {1U, 2U, 4U}) {
-    const auto trainers_of_ranks = trainers(opened.dataset, opened.held_out, ranks);
-    std::vector<ShardedPopularity> parts;
-    for (Rank r = 0; r < ranks; ++r) {
-      parts.emplace_back(opened.dataset, trainers_of_ranks[r]->plan(), r, trainers_of_ranks[r]->share(),
-                         options_.metrics);
-    }
-    const auto exchange = [&](Exchange (ShardedPopularity::*step)()) {
-      std::vector<Exchange> exchanges;
-      for (ShardedPopularity& part : parts) exchanges.push_back((part.*step)());
-      for (Rank to = 0; to < ranks; ++to) {
-        ASSERT_EQ(exchanges[to].blocks, exchanges[0].blocks);
-        for (const GatherBlock& block : exchanges[0].blocks) {
-          if (block.owner == to || block.bytes == 0) continue;
-          std::memcpy(exchanges[to].buffer.data() + block.offset, exchanges[block.owner].buffer.data() + block.offset,
-                      block.bytes);
-        }
-      }
-    };
-    exchange(&ShardedPopularity::item_sums);
-    exchange(&ShardedPopularity::user_sums);
-    for (const ShardedPopularity& part : parts) {
-      const MetricValues values = part.values();
-      ASSERT_EQ(values.values.size(), alone.values.size());
-      for (std::size_t m = 0; m < alone.values.size(); ++m) {
-        EXPECT_EQ(values.values[m].first, alone.values[m].first);
-        EXPECT_NEAR(values.values[m].second, alone.values[m].second, 1e-12) << alone.values[m].first;
-      }
-      EXPECT_EQ(values.users_evaluated, alone.users_evaluated);
-      EXPECT_EQ(values.users_skipped, alone.users_skipped);
-      EXPECT_EQ(values.unknown_entries, 4U);
-      EXPECT_EQ(values.unknown_users, 2U);
-    }
   }
 }
 

@@ -147,12 +147,21 @@ TEST_F(RankingTest, RatingsFallBackToMeanAndKnownBiasAndAreClipped) {
   EXPECT_NEAR(clipped.at("mae"), (0.1 + 0.9 + 0.9 + 2.0) / 4, 1e-6);
 }
 
+MetricValues evaluate_popularity(const HeldOut& held_out, const CompressedRows& by_user, const CompressedRows& by_item,
+                                 const std::vector<Metric>& wanted) {
+  std::vector<double> value_sums(by_item.rows);
+  for (EntryIndex k = 0; k < by_user.entries(); ++k) value_sums[by_user.columns[k]] += by_user.value(k);
+  MetricSums sums(wanted, held_out.facts());
+  sums.measure(ItemPopularity(by_item, value_sums, {}), held_out, by_user);
+  return sums.values(held_out.facts());
+}
+
 // Items 1 and 3 have two training entries, 0 has one: the order is 1, 3, 0, 2, 4.
 TEST_F(RankingTest, PopularityByHand) {
   ThreadPool pool(1);
   const CompressedMatrix by_item = transpose(train_.view(), pool);
   const MetricValues values =
-      evaluate_popularity(held_out_, train_.view(), by_item.view(), {}, metrics({"recall@1", "hr@2", "coverage@1"}));
+      evaluate_popularity(held_out_, train_.view(), by_item.view(), metrics({"recall@1", "hr@2", "coverage@1"}));
   EXPECT_NEAR(values.at("recall@1"), (1.0 / 3 + 1 + 0) / 3, 1e-12);  // user 0 gets 3; users 1 and 3 get 1
   EXPECT_NEAR(values.at("hr@2"), 2.0 / 3, 1e-12);
   EXPECT_NEAR(values.at("coverage@1"), 2.0 / 5, 1e-12);
@@ -164,7 +173,7 @@ TEST_F(RankingTest, RatingBaselineIsDampedByFiveEntries) {
   const CompressedMatrix by_item = transpose(train.view(), pool);
   HeldOut part = test::held_out_of(2, 2, {{1, 1, 4}});
   part.unknown.push_back({0, kNoRow, 1.0F});
-  const MetricValues values = evaluate_popularity(part, train.view(), by_item.view(), {}, metrics({"mae"}));
+  const MetricValues values = evaluate_popularity(part, train.view(), by_item.view(), metrics({"mae"}));
   // Mean 4; item 1: (2 - 4) / 6 = -1/3, so the errors are 1/3 and 3.
   EXPECT_NEAR(values.at("mae"), (1.0 / 3 + 3) / 2, 1e-12);
 }
