@@ -21,7 +21,7 @@ endfunction()
 
 concerto_keep_optimized(table src/table/labels src/table/parser src/table/text/ids.cpp src/table/text/parse_number.cpp
   src/table/text/text_fields.cpp src/table/text/times.cpp src/table/text/time_columns.cpp src/table/text/missing.cpp
-  src/table/typed/cells.cpp src/table/bytes/parts_source.cpp)
+  src/table/typed/cells.cpp src/table/bytes/json_lines.cpp src/table/bytes/parts_source.cpp)
 concerto_keep_optimized(data src/data/build src/data/times src/data/outliers/saturation.cpp
   src/data/extended_ids.cpp src/data/own_users.cpp src/data/pair_hash.cpp src/data/pair_sample.cpp)
 concerto_keep_optimized(run src/run/baselines/item_to_item.cpp)

@@ -1,4 +1,4 @@
-// What an epoch takes on many GPUs, predicted (train/epoch_cost.hpp), and the same formula for a data set and a link
+// What an epoch takes on many GPUs, predicted (epoch_cost.hpp), and the same formula for a data set and a link
 // that were measured, so that it can be held against what was measured there.
 //
 //   bench_cluster_model                     tables in Markdown: shapes of published data sets on 1 to 64 GPUs, and on

@@ -1,4 +1,4 @@
-// The entry point of libconcerto_arrow.so. See base/storage/arrow_module.hpp.
+// The entry point of libconcerto_arrow.so. See io/storage/arrow_module.hpp.
 #include "arrow_module/parquet.hpp"
 #include "arrow_module/s3/store.hpp"
 

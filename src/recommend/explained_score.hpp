@@ -1,4 +1,4 @@
-// Explains the score of an item as contributions of the user's interactions (see train/explain.hpp).
+// Explains the score of an item as contributions of the user's interactions (see train/solvers/explain.hpp).
 #pragma once
 
 #include <span>

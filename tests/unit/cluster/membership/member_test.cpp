@@ -1,4 +1,4 @@
-// The bytes that members exchange, and the words that they say. tests/sim/group_run.cpp has their agreement.
+// The bytes that members exchange, and the words that they say. tests/sim/membership/group_run.cpp has their agreement.
 #include "cluster/membership/member.hpp"
 
 #include <string>
