@@ -19,8 +19,12 @@ model = {{defaults = "fixed", rank = 5, biases = true, regularization = 0.05}}
 solver = {{{solver}, epochs = 3}}
 compute = {{backend = "cpu", threads = 1, deterministic = true}}
 cluster = {{dead_after_ms = 120000, stalled_after_ms = 120000}}
-output = {{model = "the.model", checkpoints = "the.snapshots", checkpoint_every = 1, checkpoint_keep = 2,
-           keep_seen = false}}
+[output]
+model = "the.model"
+checkpoints = "the.snapshots"
+checkpoint_every = 1
+checkpoint_keep = 2
+keep_seen = false
 """
 MODEL, SNAPSHOTS = "the.model", "the.snapshots"  # the dot keeps them from being part of a drawn folder's name
 FIRST, SECOND, THIRD = (f"00000{n}-epoch-{n}" for n in (1, 2, 3))

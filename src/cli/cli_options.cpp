@@ -7,6 +7,8 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include "concerto/data/input.hpp"
+
 #include "base/codec/decimal.hpp"
 #include "keys/keys.hpp"
 
@@ -93,8 +95,12 @@ void add_layout_options(CLI::App& command, const TakeFlag& take) {
           "selects the event types")
       ->allow_extra_args(false)
       ->group(kGroup);
-  add_key_options(command, take, {"data.events", "data.separator", "data.header", "data.encoding", "data.missing"},
-                  kGroup);
+  const auto take_events = [take](const config::KeyFlag& flag) {
+    (void)EventWeights(flag.value, flag.flag);  // The command may read no file that would use them.
+    take(flag);
+  };
+  add_key_options(command, take_events, {"data.events"}, kGroup);
+  add_key_options(command, take, {"data.separator", "data.header", "data.encoding", "data.missing"}, kGroup);
 }
 
 CLI::Option* add_file_option(CLI::App& command, const std::string& name, std::string& file, const std::string& help) {

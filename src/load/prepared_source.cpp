@@ -86,6 +86,15 @@ struct Effect {
   bool is_needed = true;  ///< False if a run can do without it when memory is short.
 };
 
+/// Returns whether `data` and `spec` could cap or refuse other values than the directory has capped.
+bool caps_other_values(const DataConfig& data, const DataSpec& spec, const DataRecord& record) {
+  if (record.counts.late > 0 && data.outliers == "error") return true;
+  if (!spec.use_values || !record.use_values || record.lacks_lines) return false;
+  if (record.counts.capped > record.counts.late)
+    return data.outliers != "cap" || spec.is_implicit != record.is_implicit;
+  return data.outliers != "keep" && (record.settings.outliers == "keep" || (record.is_implicit && !spec.is_implicit));
+}
+
 /// Lists what the settings `data` and `spec` do to the lines of the directory, as far as `run` can tell.
 std::vector<Effect> effects_of(const DataConfig& data, const DataSpec& spec, const DataSpec& run,
                                const PreparedSource& source) {
@@ -103,7 +112,6 @@ std::vector<Effect> effects_of(const DataConfig& data, const DataSpec& spec, con
       record.counts.returned > 0 || (!record.summary.extremes.empty() && record.summary.extremes.front() < 0.0F);
   const bool skips_lines = (record.has_missing_values && spec.use_values) ||
                            (record.has_undated_lines && spec.key_requiring_times != nullptr);
-  const bool caps_values = run.use_values && record.use_values && !record.lacks_lines;
   const bool has_spare_times = source.has_times() && !header.has_times;
   return {{"data.split", text_of(header.has_test || spec.splits.test)},
           {"data.validation",
@@ -118,10 +126,7 @@ std::vector<Effect> effects_of(const DataConfig& data, const DataSpec& spec, con
           {"data.min_count", text_of(spec.min_item_entries)},
           {"data.max_value", text_of(spec.max_value.value_or(HUGE_VAL))},
           {"data.min_value", text_of(spec.min_value.value_or(-HUGE_VAL))},
-          {"data.outliers",
-           caps_values ? text_of(data.outliers, spec.is_implicit)
-                       : text_of(record.counts.late > 0 && data.outliers == "error"),
-           false},
+          {"data.outliers", text_of(caps_other_values(data, spec, record)), false},
           {"model.repeats", text_of(spec.keeps_repeats && record.dropped() + record.counts.held_out > 0), false}};
 }
 

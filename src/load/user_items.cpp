@@ -17,8 +17,7 @@ namespace concerto {
 namespace {
 
 /// Returns an id map of the users of `file` that `users` lacks.
-IdMap other_users(const builder::Lines& file, const IdMap& users, const builder::Workspace& space) {
-  const RowLookup known = builder::look_up(file, Side::kUsers, users, space).lookup;
+IdMap other_users(const builder::Lines& file, const RowLookup& known) {
   std::vector<std::string> ids;
   file.user_labels.for_each([&](std::uint32_t position, std::string_view id) {
     if (known.row(position) == kNoRow) ids.emplace_back(id);
@@ -60,11 +59,24 @@ IdMap id_map_of_column(const IdColumn& column, const std::function<bool(const st
 UserItems map_user_items(builder::Lines lines, const IdMap& users, const IdMap& items, const builder::Workspace& space,
                          const CheckPairs& check) {
   const DataSpec only_pairs{.use_values = false};
-  UserItems all{{}, other_users(lines, users, space)};
-  builder::EntryColumns copy(space);
-  space.for_each_batch(all.other_users.size() > 0 ? lines.entries.size : 0, [&](EntryIndex begin, EntryIndex end) {
-    copy.append({lines.entries.users.read(begin, end), lines.entries.items.read(begin, end), {}, {}});
-  });
+  UserItems all;
+  builder::EntryColumns copy(space);  // The lines of the users who have no row.
+  {
+    const RowLookup known = builder::look_up(lines, Side::kUsers, users, space).lookup;
+    all.other_users = other_users(lines, known);
+    space.for_each_batch(all.other_users.size() > 0 ? lines.entries.size : 0, [&](EntryIndex begin, EntryIndex end) {
+      const std::vector<std::uint32_t> line_users = lines.entries.users.read(begin, end);
+      const std::vector<std::uint32_t> line_items = lines.entries.items.read(begin, end);
+      std::vector<std::uint32_t> kept_users;
+      std::vector<std::uint32_t> kept_items;
+      for (std::size_t k = 0; k < line_users.size(); ++k) {
+        if (known.row(line_users[k]) != kNoRow) continue;
+        kept_users.push_back(line_users[k]);
+        kept_items.push_back(line_items[k]);
+      }
+      copy.append({std::move(kept_users), std::move(kept_items), {}, {}});
+    });
+  }
   HeldOut pairs = builder::build_held_out(lines, users, items, only_pairs, space);
   if (check) check(pairs);
   all.items = std::exchange(pairs, {}).known;

@@ -76,7 +76,7 @@ class CompatibilityTest(unittest.TestCase):
             for path in sorted((release / "reports").glob("*.json")):
                 with self.subTest(f"{release.name}: {path.stem}"):
                     kept = json.loads(path.read_bytes())
-                    now = answers.report(PROGRAMS, kept["call"], folder)
+                    now = answers.report(PROGRAMS, renamed.current_call(kept["call"]), folder)
                     self.assertEqual(answers.lacking(kept["report"], now), [])
 
     def test_exit_status(self) -> None:

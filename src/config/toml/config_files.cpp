@@ -53,7 +53,8 @@ void add_override(const std::string& text, config::ConfigBuilder& given) {
 /// accepts numbers such as ".1" or "04".
 Json parse_flag_value(const std::string& text) {
   const auto parses = [&text](auto& number) {
-    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+    const auto [end, error] =
+        std::from_chars(text.data() + (text.starts_with('+') ? 1 : 0), text.data() + text.size(), number);
     return error == std::errc{} && end == text.data() + text.size();
   };
   if (text == "true") return true;
@@ -112,6 +113,9 @@ bool config::is_configuration(const std::filesystem::path& input, bool if_empty)
   const fs::file_status status = fs::status(file, ignored);
   if (fs::is_directory(status)) return false;
   if (input.extension() == ".toml") return true;
+  if (!fs::exists(status) && (input == "-" || input.parent_path() == "/dev/fd"))
+    throw Error(ErrorCode::kBadInput, "this pipe cannot be opened, as in the workers of a job; pass a file",
+                input.string());
   if (!fs::exists(status)) {
     throw Error(ErrorCode::kBadInput, "no such file; pass a data file or a TOML configuration", input.string());
   }
@@ -145,6 +149,9 @@ config::RunConfig config::load_run_config(const RunSettings& settings, ConfigUse
   std::ranges::stable_partition(flags, [](const KeyFlag& flag) { return flag.key == "data.test"; });
   for (const KeyFlag& flag : flags) add_flag(flag, given);
   for (const std::string& one : settings.overrides) add_override(one, given);
+  for (const KeyFlag& flag : flags) {
+    if (flag.key == "security.at_rest_key") add_flag(flag, given);  // No override may turn this encryption off.
+  }
   if (settings.resumed_defaults && !given.has("model.defaults"))
     add_override("model.defaults=" + settings.resumed_defaults(given.assigned()), given);
   const std::string note = look ? given.infer_objective(look) : "";

@@ -160,11 +160,12 @@ bool ListReader::names_columns(std::span<const Fields> rows) const {
   if ((is_declared && std::ranges::all_of(top, is_numbered)) || top == Fields{"", "0"}) return true;
   if (has_user_and_item_names(top)) return true;
   if (find_row(cell_at(top, 0))) return false;
+  const bool has_id = std::ranges::any_of(top, [this](std::string_view cell) { return find_row(cell).has_value(); });
   for (std::size_t column = 0; column < top.size(); ++column) {
     const std::string_view name = top[column];
     const bool is_name = is_name_for_role(name, own_.role) || is_selected_name(name, given_) ||
                          is_selected_name(name, trained_) || name_key(name) == "id" ||
-                         (is_id_heading(name) && (column == 0 || count_known(rows, column) > 0));
+                         (is_id_heading(name) && ((column == 0 && !has_id) || count_known(rows, column) > 0));
     // A word such as "Customer" is data if the next line repeats it, as in "Customer 1" and "Customer 2".
     if (is_name && !find_row(name) && (rows.size() == 1 || cell_at(rows[1], column) != name)) return true;
   }

@@ -36,9 +36,9 @@ PipeCopies& pipe_copies() {
 
 Descriptor copy_pipe(const std::filesystem::path& path) {
   const Descriptor pipe = path == "-" ? Descriptor(::dup(STDIN_FILENO)) : Descriptor::open(path, O_RDONLY);
-  std::error_code ignored;
-  std::string name = std::filesystem::temp_directory_path(ignored) / "concerto-input-XXXXXX";
-  Descriptor copy(::mkostemp(name.data(), O_CLOEXEC));
+  std::error_code no_folder;
+  std::string name = std::filesystem::temp_directory_path(no_folder) / "concerto-input-XXXXXX";
+  Descriptor copy(no_folder ? -1 : ::mkostemp(name.data(), O_CLOEXEC));
   const auto failure = [&path] { return io_error("copy the pipe to a temporary file in TMPDIR", path.string()); };
   if (!copy || ::unlink(name.c_str()) != 0) throw failure();
   std::string block(std::size_t{1} << 16U, '\0');

@@ -45,7 +45,8 @@ struct NestedScalar {
 };
 
 /// Calls `visitor.on_scalar(place, scalar)` for each string, number and word, and `visitor.end_array(place, length)`
-/// after the elements of each array. The functions return false for malformed text.
+/// after the elements of each array. It skips an object or an array unless `visitor.wants(place)`. The functions return
+/// false for malformed text.
 template <class Visitor>
 class NestedParser {
  public:
@@ -107,9 +108,28 @@ class NestedParser {
     return !word.empty();
   }
 
+  /// Skips an object or an array, and checks only that its brackets and quotes are closed.
+  bool skip_container() {
+    std::size_t depth = 0;
+    for (std::size_t at = 0; at < rest_.size(); ++at) {
+      const char letter = rest_[at];
+      if (letter == '"' || letter == '\'') {
+        for (++at; at < rest_.size() && rest_[at] != letter; ++at) at += rest_[at] == '\\' ? 1 : 0;
+      } else if (letter == '{' || letter == '[') {
+        ++depth;
+      } else if ((letter == '}' || letter == ']') && --depth == 0) {
+        rest_.remove_prefix(at + 1);
+        return true;
+      }
+    }
+    return false;
+  }
+
   // NOLINTBEGIN(misc-no-recursion): The depth is limited.
   bool take_value(bool is_element) {
     const bool has_room = place_.objects + place_.arrays < max_depth_;
+    const bool is_inner = !place_.path.empty() && (peek() == '{' || peek() == '[');
+    if (is_inner && !visitor_.wants(place_)) return skip_container();
     if (consume('{')) return has_room && (consume('}') || take_members());
     if (consume('[')) return has_room && take_elements();
     NestedScalar value;
@@ -157,6 +177,8 @@ struct Flattener {
   std::vector<NestedValue> values;
   std::array<std::string, kMaxNestingDepth + 1> lists;  // The unfinished list of each open array.
 
+  static bool wants(const NestedPlace& /*place*/) { return true; }
+
   void on_scalar(const NestedPlace& place, NestedScalar value) {
     const std::string_view text = trimmed(value.text);
     if (!place.is_element) return values.push_back({place.path, std::string(text), value.is_bare});
@@ -179,6 +201,8 @@ struct Flattener {
 struct JsonFieldFinder {
   std::vector<JsonField> fields;
   std::unordered_map<std::string, std::size_t> positions;
+
+  static bool wants(const NestedPlace& /*place*/) { return true; }
 
   void on_scalar(const NestedPlace& place, NestedScalar /*value*/) {
     if (place.is_field()) add(place);
@@ -236,6 +260,10 @@ class JsonRowWriter {
       column = cell.column;
     }
     text.append(columns_ - 1 - column, '\t');
+  }
+
+  [[nodiscard]] bool wants(const NestedPlace& place) const {
+    return std::ranges::any_of(cells_, [&](const Cell& cell) { return cell.field.name.starts_with(place.name()); });
   }
 
   void on_scalar(const NestedPlace& place, NestedScalar value) {

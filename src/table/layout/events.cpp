@@ -122,7 +122,9 @@ EventWeights::EventWeights(std::string_view text, const std::string& where) {
     const std::size_t equals = part.rfind('=');
     const std::string_view type = data::trimmed(part.substr(0, equals));
     if (equals == std::string_view::npos || type.empty())
-      refuse("is not an event type with a weight; write a list such as view=1,cart=3,purchase=10");
+      refuse(
+          "is not an event type with a weight; write a list such as view=1,cart=3,purchase=10, or name an event store "
+          "with --event-store");
     std::string_view weight = data::trimmed(part.substr(equals + 1));
     is_shown.push_back(weight.ends_with(kShow));
     if (is_shown.back()) weight = data::trimmed(weight.substr(0, weight.size() - kShow.size()));

@@ -271,7 +271,7 @@ class ShapeDetector {
   [[nodiscard]] bool are_whole_lines_ids(const TextShape& table, const std::vector<Fields>& whole) const {
     const bool is_spaced = delimiter_text(table.delimiter) == " ";
     const bool has_one_name = table.rows.front().size() == 1;
-    const std::size_t columns = count_fields(below_top(table.rows)).modal;
+    const std::size_t columns = table.rows.size() == 2 ? table.rows.back().size() : count_fields(table.rows).modal;
     if (columns == 1 && (is_spaced || has_one_name)) return true;
     if (is_spaced && options_.has_spaced_ids && sample_.find_first_of("\"\t") == std::string_view::npos) return true;
 
@@ -296,10 +296,26 @@ class ShapeDetector {
     return options_.has_string_ids && in_fields == 0 && !options_.names_columns(rows);
   }
 
+  /// A title above a single column has as many cells as a row, so only the header below it can show that it is one.
+  [[nodiscard]] std::size_t count_titles_of_one_column(std::span<const Fields> rows) const {
+    constexpr std::size_t kMost = 3;
+    for (std::size_t above = 1; above <= kMost && above + 1 < rows.size(); ++above) {
+      const Fields& title = rows[above - 1];
+      if (count_filled_fields(title) > 1 || options_.is_id(cell_at(title, 0))) break;
+      const std::span<const Fields> rest = rows.subspan(above);
+      if (count_filled_fields(rest.front()) == 1 && options_.names_columns(rest) && count_ids(rest, 0) > 0)
+        return above;
+    }
+    return 0;
+  }
+
   [[nodiscard]] std::size_t count_titles(std::span<const Fields> rows) const {
     const Fields& top = rows.front();
     if (options_.reading.header != HeaderLine::kAuto || options_.is_id(cell_at(top, 0))) return 0;
-    if (!is_for(TableUse::kFeatures)) return count_title_lines(rows, options_.names_columns);
+    if (!is_for(TableUse::kFeatures)) {
+      const std::size_t titles = count_title_lines(rows, options_.names_columns);
+      return titles == 0 && is_for(TableUse::kIds) ? count_titles_of_one_column(rows) : titles;
+    }
     // The rows of features may leave out their last cells, so a header may be longer than most of them.
     if (count_filled_fields(top) > 1)
       return top.size() > count_fields(rows).modal ? 0 : count_title_lines(rows, options_.names_columns);

@@ -102,7 +102,9 @@ std::optional<std::uint64_t> exact_integer(std::string_view text) noexcept {
 }
 
 std::string_view whole_number(std::string_view text) noexcept {
-  if (text.starts_with("0E-") && is_digits(text.substr(3))) return text.substr(0, 1);
+  // A decimal zero is written with an exponent from seven places on.
+  if (text.starts_with("0E-") && is_digits(text.substr(3)) && (text.size() > 4 || text[3] >= '7'))
+    return text.substr(0, 1);
   std::string_view digits = text;
   if (digits.starts_with('-')) digits.remove_prefix(1);
   const std::size_t point = std::min(digits.find('.'), digits.size());

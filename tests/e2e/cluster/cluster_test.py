@@ -333,7 +333,12 @@ class ClusterTest(LaunchingTest):
                 _, err = process.communicate(timeout=60)
                 self.assertEqual(process.returncode, 128 + 9)
                 self.assertIn(f"rank 1 (process {ranks[1]}) ended with signal 9", err)
-                self.assertEqual(err.count("the last complete epoch, was saved to model"), 1, err)
+                # A survivor replaces what another has saved only if it has a later epoch.
+                saved = re.findall(r"epoch (\d+), the last complete epoch, was saved to model", err)
+                self.assertTrue(saved, err)
+                self.assertEqual(len(set(saved)), len(saved), err)
+                manifest = json.loads((self.scratch / "model.partial/manifest.json").read_text())
+                self.assertEqual(manifest["trained"]["epochs"], max(map(int, saved)))
 
     def test_a_stopped_rank_is_named_by_the_others(self):
         for kind in ("als", "sgd"):

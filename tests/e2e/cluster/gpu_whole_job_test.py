@@ -94,9 +94,10 @@ class GpuWholeJobTest(SimulatedJobs):
     def test_an_update_rejects_a_wrong_backend_even_if_it_computes_nothing(self):
         self.write_clicks()
         self.train(1, *CLICKS, "compute.backend=cpu")
-        for name, message in (("gpu", "must be auto, cpu, cuda or cuda:N"), ("cuda:2", "there is no GPU 2")):
+        for name, message in (("gpu", 'for a GPU use "cuda"'), ("reference", "must be auto, cpu, cuda or cuda:N"),
+                              ("cuda:2", "there is no GPU 2")):
             done = self.run_alone("update", "model", "--remove-users", 1, "--out", "less", "--backend", name)
-            self.assertIn(f"--backend: {message}", done.stderr)
+            self.assertRegex(done.stderr, f"--backend.*{message}")
             self.assertFalse((self.scratch / "less").exists())
 
     @long_only

@@ -137,6 +137,16 @@ class PreparedDataTest(TrainingJobsTest):
         self.prepare("--at-rest-key key")
         self.assertIn("trained as implicit feedback", self.run_on("p", "--at-rest-key key --out encrypted"))
 
+    def test_matrices_without_outliers_are_reused_for_other_rules(self):
+        (self.scratch / "log.csv").write_text(log(3000, 1))
+        self.expect_same("", "", "--set data.outliers=keep --solver als", is_built_again=False)
+
+    def test_the_key_of_the_option_cannot_be_overridden(self):
+        (self.scratch / "key").write_text("ab" * 32)
+        (self.scratch / "key").chmod(0o600)
+        self.run_on("log.csv", "--at-rest-key key --set security.at_rest_key=")
+        self.assertIn("encrypted", self.call(PROGRAM, "inspect", "out/model", status=2).stderr)
+
     def test_a_named_objective_stands(self):
         (self.scratch / "log.csv").write_text(log(3000, 1).replace("rating", "value"))
         self.prepare("--objective explicit --duplicates sum")

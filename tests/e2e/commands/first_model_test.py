@@ -249,11 +249,12 @@ class FirstModelTest(ProgramTest):
         train = "train ratings.csv --out m"
         for words, name in ((f"{train} --format text", "--input-format"), ("export m --format npy", "--output-format"),
                             ("snapshot list s", "checkpoint"), ("serve m --snapshots s", "--checkpoints"),
+                            ("serve m --events e.db", "--event-store"),
                             (f"{train} --set output.snapshots=s", "output.checkpoints"),
                             (f"{train} --set output.snapshot_every=1", "output.checkpoint_every"),
                             (f"{train} --set output.snapshot_keep=1", "output.checkpoint_keep"),
                             (f"{train} --set output.versions=v", "output.factor_log")):
-            self.assertRegex(self.error_of(*words.split()), f"(did you mean| is) {name}")
+            self.assertRegex(self.error_of(*words.split()), f"(did you mean| is| store with) {name}")
         for words in ("--help", "train --help", "train --list-keys", "export --help", "serve --help",
                       "checkpoint -h"):
             self.assertNotRegex(self.run_well(*words.split()), r"(?i)snapshot|--format|output\.versions")

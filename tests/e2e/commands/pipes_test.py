@@ -40,6 +40,18 @@ class PipesTest(ProgramTest):
                    *("-" if word == name else word for word in arguments), "--out", "from_pipe")
         self.assertEqual(self.lists("from_pipe"), self.lists("from_file"))
 
+    def test_a_follower_refuses_pipes(self):
+        os.mkfifo(self.scratch / "fifo")
+        for inputs in (("fifo",), ("log.csv", "--item-features", "fifo")):
+            self.assertIn("pass a file instead of a pipe",
+                          self.error_of("train", *inputs, *SETTINGS, "--out", "followed", "--follow", "once"))
+
+    def test_a_pipe_is_copied_only_to_the_temporary_folder(self):
+        finished = subprocess.run([PROGRAM, "inspect", "-"], cwd=self.scratch, input="1,2\n", capture_output=True,
+                                  text=True, timeout=SECONDS, check=False, env={**os.environ, "TMPDIR": "absent"})
+        self.assertIn("TMPDIR", finished.stderr)
+        self.assertNotEqual(finished.returncode, 0)
+
     def test_inputs_of_training_and_updates(self):
         train = ("train", "log.csv", *SETTINGS, "--test", "test.csv", "--item-features", "catalog.csv")
         for name in ("log.csv", "test.csv", "catalog.csv"):

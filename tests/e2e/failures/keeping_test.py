@@ -18,13 +18,14 @@ KEPT = r"epoch (\d+), the last complete epoch, was saved to ([\w/.@]+)"
 
 class KeepingTest(TrainingJobsTest):
     def await_kept(self, process, place, statuses=(128 + signal.SIGKILL,)):
-        """The epoch that exactly one survivor says to have written there, and all that was said."""
+        """The epoch that was written there last, and all that was said. Only a later epoch replaces a saved one."""
         err = self.await_end(process, *statuses)
         kept = re.findall(KEPT, err)
-        self.assertEqual([where for _, where in kept], [place], err[-4000:])
+        self.assertEqual({where for _, where in kept}, {place}, err[-4000:])
+        self.assertEqual(len(set(kept)), len(kept), err[-4000:])
         self.assertIn("this rank begins to write epoch", err)
         self.assertNotIn('"event":"saving"', err)
-        return int(kept[0][0]), err
+        return max(int(epoch) for epoch, _ in kept), err
 
     def lose(self, rank, *settings, after="epoch 20/"):
         process = self.start_ranks(3, *settings)

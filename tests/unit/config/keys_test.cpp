@@ -124,7 +124,7 @@ TEST(SnapshotKeys, AnIntervalIsEpochsOrATimeAndComesBackAsItWasGiven) {
   for (const std::string literal : {"5", "\"60s\"", "\"1.5 hours\""}) {
     const Config config = parse("checkpoints = \"s\"\ncheckpoint_every = " + literal + "\n");
     const std::string& every = config.output.snapshot_every;
-    EXPECT_THAT(config_to_json(config), HasSubstr("\"checkpoint_every\":" + literal + ","));
+    EXPECT_THAT(config_to_json(config), HasSubstr("\"snapshot_every\":" + literal + ","));
     EXPECT_EQ(parse_config(config_to_toml(config), "again.toml", {}).output.snapshot_every, every);
     EXPECT_EQ(make_config(config_to_settings(config)).output.snapshot_every, every);
     EXPECT_EQ(parse("", {"output.checkpoints=s", "output.checkpoint_every=" + every}).output.snapshot_every, every);

@@ -132,6 +132,20 @@ TEST_F(UserListTest, ANewUserInTheFirstLineIsNotAHeader) {
   EXPECT_EQ(read("Ray, Bob\nDoe, Jane\n"), "| Ray, Bob Doe, Jane");
 }
 
+TEST_F(UserListTest, TitlesAboveTheHeaderOfOneColumnAreNotUsers) {
+  for (const char* text : {"Customers to contact\n\nuser\n11\n12\n", "Sale;;\nuser;;\n11;;\n12;;\n"})
+    EXPECT_EQ(read(text), "11 12 |") << text;
+}
+
+TEST_F(UserListTest, OneIdWithASeparatorDoesNotMakeATable) {
+  EXPECT_EQ(read("11\n12,345\n13\n"), "11 13 | 12,345");
+}
+
+TEST_F(UserListTest, AFirstRowWithAKnownIdIsNotAHeader) {
+  options_.given.columns.user = "2";
+  EXPECT_EQ(read("email,11\nphone,12\n"), "11 12 |");
+}
+
 TEST_F(UserListTest, NamesAreNotDividedAtSpaces) {
   use_names();
   EXPECT_EQ(read("bob Ray\n"), "| bob Ray");

@@ -34,6 +34,7 @@
 #include "config/paths.hpp"
 #include "events/event_store.hpp"
 #include "http/periodic_task.hpp"
+#include "io/storage/pipes.hpp"
 #include "io/storage/storage.hpp"
 #include "load/prepared_source.hpp"
 #include "load/provenance.hpp"
@@ -532,10 +533,18 @@ class Follower {
   double expiry_due_ = 0.0;
 };
 
+void refuse_pipe(const NamedPath& input) {
+  if (!storage::is_pipe(input.path)) return;
+  throw Error(ErrorCode::kBadInput, "--follow reads its inputs again and again, so pass a file instead of a pipe",
+              input.what);
+}
+
 }  // namespace
 
 int run_follow(const TrainArguments& arguments, const std::vector<std::string>& words, Console& console) {
+  refuse_pipe({"DATA", arguments.settings.input});
   const FollowPlan plan = read_plan(arguments);
+  for (const NamedPath& input : inputs_of(plan.config.data)) refuse_pipe(input);
   const SharedKey key = AtRestKey::read(plan.config.security.at_rest_key);
   if (!arguments.follow.step.empty()) return run_follow_step(arguments, plan, console);
   if (job_of_this_process())

@@ -19,6 +19,7 @@
 #include "cli/output/summary.hpp"
 #include "cli/process/signals.hpp"
 #include "config/paths.hpp"
+#include "io/storage/pipes.hpp"
 #include "io/storage/storage.hpp"
 #include "load/fitted_settings.hpp"
 #include "load/reading_rules.hpp"
@@ -85,6 +86,7 @@ void require_replaceable(const TuneOutputPaths& targets, const TuneArguments& ar
 
 /// Returns "ratings" for data/ratings.csv.gz, so that results are named after the data, in the working directory.
 std::string stem_of_data(const std::string& data) {
+  if (storage::is_pipe(data)) return "data";
   const fs::path name = normalized_absolute_path(data).filename();
   const auto is_extension = [&](const char* extension) { return name.extension() == extension; };
   const bool is_compressed = std::ranges::any_of(std::array{".gz", ".bz2", ".xz", ".zst"}, is_extension);
@@ -190,8 +192,9 @@ int run_tune(const TuneArguments& arguments, Console& console) {
     console.out << "the saved settings are rescaled to the whole training set, so they differ from the trial's\n";
   print_row(console.out, "settings", targets.config);
   print_row(console.out, "page", targets.page);
-  console.out << fmt::format("\nTo train with these settings, run:\n  concerto train {}{}\n",
+  console.out << fmt::format("\nTo train with these settings, run:\n  concerto train {}{}{}\n",
                              shell_quote_path(targets.config),
+                             storage::is_pipe(config.data.train) ? " --set data.train=FILE" : "",
                              is_model_named ? "" : " --out " + shell_quote_path(config.output.model))
               << std::flush;
   return signals.token().stop_requested() ? StopSignals::kStoppedStatus : 0;

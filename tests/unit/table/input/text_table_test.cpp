@@ -128,6 +128,20 @@ TEST_F(TextTableTest, WholeDecimalsAreIntegers) {
   EXPECT_THAT(read_text("3.0  4.0 1\n", with_format(FileFormat::kLibmf)).items.values, ElementsAre(4));
 }
 
+TEST_F(TextTableTest, CodesThatResembleADecimalZeroStayApart) {
+  EXPECT_THAT(ids_of(features_of("item,kind\n0E-1,a\n0E-2,b\n")), ElementsAre("0E-1", "0E-2"));
+}
+
+TEST_F(TextTableTest, UnusedFieldsOfJsonLinesAreSkipped) {
+  std::string lines;
+  for (int k = 0; k < 20'000; ++k)
+    lines += R"({"user":1,"item":2,"x":{"y":[1]}})"
+             "\n";
+  lines += R"({"x":{"y":ISODate("a}\"]")},"user":3,"item":4})"
+           "\n";
+  EXPECT_EQ(read(write("log.jsonl", lines)).items.values.back(), 4U);
+}
+
 TEST_F(TextTableTest, AFileThatChangesWhileItIsReadIsRefused) {
   for (const bool causes_error : {false, true}) {
     const std::filesystem::path path = write("log.csv", "user,item\n1,2\n");
