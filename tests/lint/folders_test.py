@@ -87,7 +87,8 @@ class FoldersTest(unittest.TestCase):
                 self.assertEqual(len(self.found(large_folders, files)), findings)
 
     def test_includes_in_one_direction_pass(self):
-        files = {"launcher/a/x.hpp": including("a/b/y.hpp"), "launcher/a/b/y.hpp": "", "launcher/a/c/z.hpp": including("a/x.hpp")}
+        files = {"launcher/a/x.hpp": including("a/b/y.hpp"), "launcher/a/b/y.hpp": "",
+                 "launcher/a/c/z.hpp": including("a/x.hpp")}
         self.assertEqual(self.found(folder_cycles, files), [])
 
     def test_each_kind_of_cycle_is_caught(self):

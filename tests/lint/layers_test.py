@@ -13,9 +13,9 @@ from includes import INCLUDE, SOURCES, include_graph, resolve
 from repository import PlantedTree, repository
 
 # The modules from the lowest to the highest. A module includes only itself and those before it.
-ORDER = ["include", "src/base", "src/io", "src/page", "src/http_client", "src/table", "src/data", "src/events", "src/keys",
-         "src/model", "src/compute", "src/train", "src/config", "src/machine", "src/load", "src/recommend", "src/run",
-         "src/api", "src/comm", "src/http", "src/monitor", "src/cluster", "src/serve", "src/cli"]
+ORDER = ["include", "src/base", "src/io", "src/page", "src/http_client", "src/table", "src/data", "src/events",
+         "src/keys", "src/model", "src/compute", "src/train", "src/config", "src/machine", "src/load", "src/recommend",
+         "src/run", "src/api", "src/comm", "src/http", "src/monitor", "src/cluster", "src/serve", "src/cli"]
 
 # What these folders may include besides their own files, instead of all lower modules. The longest that fits counts.
 BASE = ["include", "src/base", "src/io"]
@@ -72,8 +72,8 @@ STANDARD = re.compile(r"[a-z_0-9]+")
 # The folders that may include each library. Any source may use fmt and the standard library.
 VENDOR_USERS = {
     "xxhash": ["src/base", "src/table"],
-    **dict.fromkeys(["zlib", "zstd", "bzip2", "lzma"], ["src/io/compression"]),
-    **dict.fromkeys(["libzip", "iconv", "simdjson"], ["src/table"]),
+    **dict.fromkeys(["zlib", "zstd", "bzip2", "lzma"], ("src/io/compression",)),
+    **dict.fromkeys(["libzip", "iconv", "simdjson"], ("src/table",)),
     "utf8proc": ["src/table", "src/data/features"],
     "databases": ["src/events"],
     "nlohmann": ["src/base/json.hpp", "src/run/tune", "src/comm/audit", "src/comm/etcd", "src/http", "src/monitor",
@@ -81,7 +81,7 @@ VENDOR_USERS = {
     "toml++": ["src/config/toml"],
     "highway": ["kernels/cpu"],
     "cuda": ["kernels/cuda/nvidia"],
-    **dict.fromkeys(["intrinsics", "allocator", "loader"], ["src/base"]),
+    **dict.fromkeys(["intrinsics", "allocator", "loader"], ("src/base",)),
     "curl": ["src/http_client"],
     "CLI11": ["src/base/formatter.hpp", "src/cli", "launcher"],
     "spdlog": ["src/cli/process"],
@@ -305,7 +305,7 @@ class LayersTest(unittest.TestCase):
                 self.assertIn("src/cluster/sync/node.cpp:1: a state machine ", found)
 
     def test_a_listed_state_machine_must_exist(self):
-        with PlantedTree({**CLEAN, STATE_MACHINES: "cluster/sync/node.cpp\ncluster/async/replicator.hpp\ncluster/gone.cpp\n"}) as tree:
+        with PlantedTree({**CLEAN, STATE_MACHINES: CLEAN[STATE_MACHINES] + "cluster/gone.cpp\n"}) as tree:
             self.assertEqual(layer_violations(tree), [f"{STATE_MACHINES}:1: there is no src/cluster/gone.cpp"])
 
     def test_a_vendor_in_three_files_is_caught(self):

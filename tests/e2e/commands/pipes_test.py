@@ -43,8 +43,9 @@ class PipesTest(ProgramTest):
     def test_a_follower_refuses_pipes(self):
         os.mkfifo(self.scratch / "fifo")
         for inputs in (("fifo",), ("log.csv", "--item-features", "fifo")):
-            self.assertIn("pass a file instead of a pipe",
-                          self.error_of("train", *inputs, *SETTINGS, "--out", "followed", "--follow", "once"))
+            finished = self.run_program("train", *inputs, *SETTINGS, "--out", "followed", "--follow", "once")
+            self.assertEqual(finished.returncode, 2)
+            self.assertIn("pass a file instead of a pipe", finished.stderr)
 
     def test_a_pipe_is_copied_only_to_the_temporary_folder(self):
         finished = subprocess.run([PROGRAM, "inspect", "-"], cwd=self.scratch, input="1,2\n", capture_output=True,

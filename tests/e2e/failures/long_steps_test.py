@@ -46,20 +46,20 @@ class LongStepsTest(ElasticJobsTest):
 
     @long_only
     def test_a_worker_that_dies_while_preparing_is_replaced(self):
-        for rank, fault in ((1, "kill 6 .concerto-data"), (0, "kill 1 prepared.bin")):
+        for rank, fault in ((1, "kill 12 .concerto-data"), (0, "kill 1 prepared.bin")):
             with self.subTest(fault):
                 self.assertRegex(self.run_with({rank: fault}), rf"rank {rank}\b.* is lost")
                 self.assertEqual(self.outputs(), ["model"])
 
     def test_a_worker_whose_disk_hangs_while_preparing_is_evicted(self):
-        self.assertRegex(self.run_with({2: "hang 6 .concerto-data"}, *SHORT_LIMITS[:2]), r"rank 2\b.*no progress")
+        self.assertRegex(self.run_with({2: "hang 12 .concerto-data"}, *SHORT_LIMITS[:2]), r"rank 2\b.*no progress")
 
     def test_one_worker_prepares_the_data_if_the_disk_of_another_fails(self):
-        self.assertIn("cannot share the preparation", self.run_with({1: "eio 6 .concerto-data"}))
+        self.assertIn("cannot share the preparation", self.run_with({1: "eio 12 .concerto-data"}))
         self.assertEqual(self.read_json("report.json")["membership"]["changes"], [])
 
     def test_steps_may_take_longer_than_every_limit(self):
-        log = self.run_with({1: "busy 6 .concerto-data", 0: "busy 1 manifest.json"}, *SHORT_LIMITS)
+        log = self.run_with({1: "busy 12 .concerto-data", 0: "busy 1 manifest.json"}, *SHORT_LIMITS)
         self.assertEqual(self.read_json("report.json")["membership"]["changes"], [], log)
         path = self.read_json("report.json")["replication"]["critical_path"]
         self.assertGreaterEqual(path["seconds"], max(worker["seconds"] for worker in path["workers"]))
