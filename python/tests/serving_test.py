@@ -22,7 +22,7 @@ def served(tmp_path, monkeypatch):
     model.save("m")
     model.set_catalog(CATALOG)
     CATALOG.to_csv("catalog.csv", index=False)
-    command = [sys.executable, "-m", "concerto_mf", "serve", "m", "--catalog=catalog.csv", "--events=events.db",
+    command = [sys.executable, "-m", "concerto_mf", "serve", "m", "--catalog=catalog.csv", "--event-store=events.db",
                "--listen=127.0.0.1:0"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as server:
         url = server.stdout.readline().split()[-1]

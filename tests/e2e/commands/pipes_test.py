@@ -43,7 +43,7 @@ class PipesTest(ProgramTest):
     def test_a_follower_refuses_pipes(self):
         os.mkfifo(self.scratch / "fifo")
         for inputs in (("fifo",), ("log.csv", "--item-features", "fifo")):
-            finished = self.run_program("train", *inputs, *SETTINGS, "--out", "followed", "--follow", "once")
+            finished = self.call("train", *inputs, *SETTINGS, "--out", "followed", "--follow", "once")
             self.assertEqual(finished.returncode, 2)
             self.assertIn("pass a file instead of a pipe", finished.stderr)
 
