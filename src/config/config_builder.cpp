@@ -87,7 +87,8 @@ void ConfigBuilder::add(const Entry& entry) {
   }
   remove(entry.name);
   entries_.push_back(entry);
-  if (entry.value != "") places_.insert_or_assign(entry.name, entry.where);
+  const bool is_unset = entry.value.is_string() && entry.value.get_ref<const std::string&>().empty();
+  if (!is_unset) places_.insert_or_assign(entry.name, entry.where);
 }
 
 void ConfigBuilder::add_with_table(const Entry& entry) {

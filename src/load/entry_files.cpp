@@ -155,10 +155,10 @@ void read_and_build(const ReadLines& read, const BuildLines& build, const FileRu
     // `keeps_repeats`, building can miss a duplicate, so check for them beforehand.
     const bool surely_repeats =
         (building.filters_values() || building.keeps_repeats) && builder::has_repeats(lines->entries, space);
-    if (!surely_repeats && build(*std::move(lines), building, true)) return;
+    if (!surely_repeats && build(std::exchange(lines, std::nullopt).value(), building, true)) return;
     if (const std::optional<Error> error = read_with_times()) warn_of_invalid_timestamps(*error, rules.log);
   }
-  build(*std::move(lines), building, false);
+  build(std::move(lines).value(), building, false);
 }
 
 void read_held_out_and_build(const std::filesystem::path& path, const BuildLines& build, FileRules rules,

@@ -504,7 +504,7 @@ class Building {
     std::optional<builder::Built> built =
         builder::build(std::move(inputs), spec, space_, to ? &*to : nullptr, stops_at_repeat);
     if (!built) return false;
-    static_cast<prepared::BuildResults&>(loaded_) = *built;
+    static_cast<prepared::BuildResults&>(loaded_) = static_cast<const prepared::BuildResults&>(*built);
     if (built->train) loaded_.train = *std::move(built->train);
     loaded_.test = set_in_memory(std::move(built->test));
     loaded_.validation = set_in_memory(std::move(built->validation));

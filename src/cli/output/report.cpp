@@ -11,6 +11,7 @@
 #include "cluster/metrics/propagation_delay.hpp"
 #include "compute/backends.hpp"
 #include "machine/machine.hpp"
+#include "model/metadata.hpp"
 
 namespace concerto {
 namespace {

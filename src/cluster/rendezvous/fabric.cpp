@@ -14,6 +14,7 @@
 
 #include "concerto/base/error.hpp"
 
+#include "base/system/machine_name.hpp"
 #include "comm/communicators.hpp"
 #include "comm/nccl/nvlink.hpp"
 #include "comm/ports.hpp"

@@ -119,6 +119,7 @@ ConsistencyMetrics gather_consistency_metrics(RankSteps& steps, const Asynchrono
     for (std::size_t k = 0; k < kKinds.size(); ++k) report.bytes_by_kind.emplace_back(kKinds[k], bytes[k]);
     for (const DurationHistogram& one : team.gather(outcome.propagation)) propagation.add(one);
     std::vector<SampleHead> own;
+    own.reserve(outcome.samples.size());
     for (const ConsistencySample& s : outcome.samples) own.push_back({s.number, s.seconds, s.sent_us, s.copied_us});
     heads = team.gather(own);
   });

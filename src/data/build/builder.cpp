@@ -658,7 +658,7 @@ class Assembly {
     PreparedTestFacts facts;
     if (set.name != prepared::kLeftOutPart)
       prepared::count_held_out(rows.view(), set.key == nullptr ? &train : nullptr, facts);
-    return [=, this, &set, rows = std::move(rows)]() mutable {
+    return [this, &set, facts, merged, dropped, bucket, rows = std::move(rows)]() mutable {
       for (const auto count : kTestCounts) set.facts.*count += facts.*count;
       set.result.merged += merged;
       set.dropped += dropped;

@@ -141,7 +141,7 @@ class Selector {
                               split, part);
     }
     needs_hashes_ = needs_hashes_ || split.by != SplitBy::kTime;
-    add_step(split.by == SplitBy::kUser || split.by == SplitBy::kLast, [=, this, &split](Batch& batch) {
+    add_step(split.by == SplitBy::kUser || split.by == SplitBy::kLast, [this, &split, first_time, part](Batch& batch) {
       const auto spared =
           std::span(batch.parts).subspan(std::min(batch.lines.first_never_held_out, batch.lines.size()));
       std::ranges::replace(spared, Part::kTrain, Part::kNeverHeldOut);

@@ -25,7 +25,6 @@ constexpr std::uint64_t kFixedBytes = std::uint64_t{6} << 20U;
 constexpr std::uint64_t kChunkMemoryFactor = 16;
 /// Larger batches do not fit in the CPU cache.
 constexpr EntryIndex kUsualBatch = EntryIndex{1} << 18U;
-constexpr EntryIndex kLeastBatch = EntryIndex{1} << 15U;
 /// The maximum number of concurrent batches. More would only wait for their turn to write.
 constexpr unsigned kMostLanes = 8;
 
@@ -43,8 +42,7 @@ Workspace::Workspace(ThreadPool& pool, Budget budget, data::Team team)
       team_(std::move(team)),
       threads_(team_.max(pool.size())),
       chunk_bytes_(std::max<std::size_t>(ReadOptions().chunk_bytes / threads_, std::size_t{1} << 15U)),
-      is_spilling_(budget_.spills_at_once),
-      batch_(kLeastBatch) {
+      is_spilling_(budget_.spills_at_once) {
   budget_.memory_bytes = team_.min(budget_.memory_bytes);
 }
 

@@ -155,7 +155,8 @@ class Workspace {
   std::size_t chunk_bytes_;
   IdMemory tables_;
   std::atomic<bool> is_spilling_;
-  EntryIndex batch_;
+  static constexpr EntryIndex kLeastBatch = EntryIndex{1} << 15U;
+  EntryIndex batch_ = kLeastBatch;
   EntryIndex most_entries_ = 1;  ///< The number of interactions that fit in memory across all concurrent batches.
 };
 

@@ -19,7 +19,6 @@
 
 namespace {
 
-using concerto::RowRange;
 using concerto::Side;
 
 concerto::Model small_model() {
@@ -48,7 +47,7 @@ TEST(Factors, AreRowsOfFloats) {
   EXPECT_EQ(table.rows(), 4U);
   EXPECT_EQ(table.rank(), 3U);
   EXPECT_EQ(table.stride(), concerto::FactorTable::padded(3));
-  EXPECT_GE(concerto::FactorTable::bytes(shape), 4 * 3 * sizeof(float));
+  EXPECT_GE(concerto::FactorTable::bytes(shape), sizeof(float) * 4 * 3);
   table.row(2)[1] = 1.5F;
   const concerto::FactorTable& seen = table;
   EXPECT_EQ(seen.data()[2 * seen.stride() + 1], 1.5F);

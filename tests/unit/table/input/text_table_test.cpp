@@ -78,8 +78,8 @@ TEST_F(TextTableTest, EveryRoleReadsTheSameFiles) {
            "# user,item,rating\n" + rows,
            "user,item,rating\r\nann,tea,5\r\nann,mug,4\r\nuser,item,rating\r\nbob,mug,3\r\nbob,pot,2",
            "user,item,note\nann,tea,\"hot,\nblack\"\nann,\"mug\",\"a \"\"b\"\"\"\nbob,mug,x\nbob,pot,y\n",
-           "\"user\" \"item\"\n\"1\" \"ann\" \"tea\"\n\"2\" \"ann\" \"mug\"\n\"3\" \"bob\" \"mug\"\n\"4\" \"bob\" "
-           "\"pot\"\n",
+           "\"user\" \"item\"\n\"1\" \"ann\" \"tea\"\n\"2\" \"ann\" \"mug\"\n\"3\" \"bob\" \"mug\"\n" +
+               std::string("\"4\" \"bob\" \"pot\"\n"),
            " user | item\n------+-----\n ann  | tea\n ann  | mug\n bob  | mug\n bob  | pot\n(4 rows)\n",
            "+----+----+\n|user|item|\n+----+----+\n| ann| tea|\n| ann| mug|\n| bob| mug|\n| bob| pot|\n+----+----+\n",
            "| user | item |\n|---|---|\n| ann | tea |\n| ann | mug |\n| bob | mug |\n| bob | pot |\n",
