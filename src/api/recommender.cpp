@@ -14,7 +14,7 @@
 #include "load/prepared_source.hpp"
 #include "load/user_items.hpp"
 #include "model/adjustments.hpp"
-#include "model/export/index_vectors.hpp"
+#include "model/index_vectors.hpp"
 #include "model/manifest.hpp"
 #include "recommend/adjust/cold_share.hpp"
 #include "recommend/cold_rows.hpp"

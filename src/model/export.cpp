@@ -3,6 +3,8 @@
 //
 // Sources of the formats: NumPy's format version 1.0 (numpy.lib.format); safetensors (a 64-bit length, a JSON header,
 // the arrays).
+#include "model/export.hpp"
+
 #include <algorithm>
 #include <array>
 #include <functional>
@@ -21,7 +23,6 @@
 #include "base/delimited.hpp"
 #include "io/storage/arrow_module.hpp"
 #include "io/storage/storage.hpp"
-#include "model/export/export_parquet.hpp"
 
 namespace concerto {
 namespace {

@@ -1,4 +1,4 @@
-// The key that encrypts models, checkpoints and prepared directories on disk (see stored_file.hpp).
+// The key that encrypts models, checkpoints and prepared directories on disk.
 //
 // Writers are given a key explicitly, but readers are not. An encrypted file records the id of its key. A reader looks
 // for that id among the keys that this process currently holds, and then tries the key specified by

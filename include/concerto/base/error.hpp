@@ -2,7 +2,7 @@
 //
 // An Error says in one line what is wrong, where (a file and line, a configuration key, an option), and, if another
 // error caused it, which. It is thrown by libraries and caught in `main` and at thread entry only. Bugs are not Errors:
-// they crash through CONCERTO_CHECK (check.hpp).
+// they abort the process.
 #pragma once
 
 #include <stdexcept>

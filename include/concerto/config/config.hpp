@@ -201,7 +201,7 @@ struct SecurityConfig {
   bool require_encryption = true;
   bool trusted_fabric = false;  ///< whoever runs the network says that nobody listens there
   bool plain_channel = false;   ///< channels among ranks are not encrypted
-  // Files by which ranks show etcd who they are (comm/stores.hpp); empty: as the launcher says, or none.
+  // Files by which ranks show etcd who they are; empty: as the launcher says, or none.
   std::string authority;
   std::string certificate;
   std::string private_key;
@@ -223,7 +223,7 @@ struct OutputConfig {
   std::string model;
   std::string report;                   ///< empty: no report file
   std::string versions;                 ///< output.factor_log: a folder for the factors over time; empty: none
-  std::vector<std::string> publish_if;  ///< conditions (condition.hpp) without which the model is not written
+  std::vector<std::string> publish_if;  ///< conditions without which the model is not written
   std::string tag{};                    ///< the name of this version in the model's directory; empty: a plain model
   std::string snapshots{};              ///< output.checkpoints: a folder; empty: none are written
   std::string snapshot_every = "10m";   ///< output.checkpoint_every: a number of epochs, or a duration
@@ -261,7 +261,7 @@ struct Config {
   EvaluateConfig evaluate;
   OutputConfig output;
   EmulationConfig emulation;
-  /// Keys that follow from the data and that nobody has given (see fit.hpp), and model.rank likewise. Until the data is
+  /// Keys that follow from the data and that nobody has given, and model.rank likewise. Until the data is
   /// known they have values that fit some.
   std::vector<std::string> unnamed;
   std::vector<std::string> named;  ///< keys that a file or settings gave, whatever their values

@@ -80,7 +80,7 @@ class FactorTable {
   std::vector<RowRange> held_;
 };
 
-/// Returns whole chunks of rows (data/partition.hpp) of a matrix that is not in memory, as a table of their own.
+/// Returns whole chunks of rows of a matrix that is not in memory, as a table of their own.
 using RowReader = std::function<FactorTable(RowRange)>;
 
 /// Fills the held rows with normal values of standard deviation stddev / sqrt(rank), a pure function of (seed, side,

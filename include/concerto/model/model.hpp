@@ -171,9 +171,9 @@ struct Model : ModelMetadata {
   FactorTable items;
   IdMap user_ids;
   IdMap item_ids;
-  std::vector<std::uint32_t> item_counts;  ///< training entries of each item, by row; empty: unknown
-  PairSample trained_pairs;                ///< empty: unknown
-  SharedKey key{};  ///< that it was read with, and that it is written with (base/stored_file.hpp); null: plain files
+  std::vector<std::uint32_t> item_counts;   ///< training entries of each item, by row; empty: unknown
+  PairSample trained_pairs;                 ///< empty: unknown
+  SharedKey key{};                          ///< that it was read with, and that it is written with; null: plain files
   std::shared_ptr<const SeenItems> seen{};  ///< null if they are not stored or were not loaded
   /// If this is set, `users` has only its shape, and the user factors come from here. See user_rows.
   RowReader read_users{};

@@ -10,7 +10,7 @@
 // What an entry adds is constexpr, so that kernels on a device call the same functions.
 // The softmax loss has no such system. With s = x.y / temperature, a user with the weights w_i and their sum n has
 //   sum_i w_i (balance * A - s_i),   A = log(sum of exp(s_j) over the user's other items / n),
-// where A is called the normalizer. compute/softmax.hpp describes its training (after Wu et al. 2024, "BSL").
+// where A is called the normalizer. Its training follows Wu et al. 2024 ("BSL").
 // Sources: Zhou et al. 2008 (ALS-WR); Rendle et al. 2022 (unobserved weight, frequency-scaled regularization); Hu,
 // Koren and Volinsky 2008 (confidence).
 #pragma once

@@ -1,4 +1,4 @@
-// Named versions in a model directory. (For the versions of blocks during a run, see version_log.hpp.)
+// Named versions in a model directory.
 //
 //   MODEL/versions/NAME/     a plain model directory (see model.hpp), which never changes
 //   MODEL/current_version    a text file with the current name, the previously current names, and a checksum

@@ -10,7 +10,7 @@
 #include "io/storage/storage.hpp"
 #include "load/model_files.hpp"
 #include "model/adjustments.hpp"
-#include "model/export/index_vectors.hpp"
+#include "model/index_vectors.hpp"
 
 namespace concerto {
 namespace {

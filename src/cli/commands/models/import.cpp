@@ -23,7 +23,7 @@
 #include "cli/commands/commands.hpp"
 #include "config/paths.hpp"
 #include "io/storage/pipes.hpp"
-#include "model/export/export_parquet.hpp"
+#include "model/export.hpp"
 #include "table/input/text_table.hpp"
 #include "table/npz/numpy_files.hpp"
 #include "table/text/ids.hpp"

@@ -1,5 +1,5 @@
 // Folds a model's biases into its vectors, for use in an inner-product index.
-#include "model/export/index_vectors.hpp"
+#include "model/index_vectors.hpp"
 
 #include <algorithm>
 #include <memory>
