@@ -18,7 +18,6 @@ namespace concerto {
 namespace {
 
 constexpr int kCleaning_ms = 10'000;
-constexpr int kSignalBase = 128;
 
 sigset_t blocked_signals() {
   sigset_t set;

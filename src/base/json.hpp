@@ -13,7 +13,11 @@ struct nlohmann::adl_serializer<std::optional<Value>> {
   static void to_json(auto& json, const std::optional<Value>& value) {
     if (value) json = *value;
   }
-  static void from_json(const auto& json, std::optional<Value>& value) { value = json.template get<Value>(); }
+  // Clang does not find get<Value>() for a nested struct that has default member initializers.
+  static void from_json(const auto& json, std::optional<Value>& value) {
+    value = Value{};
+    json.get_to(*value);
+  }
 };
 
 namespace concerto {
