@@ -27,11 +27,11 @@ using std::chrono::milliseconds;
 /// Long enough for whatever happens at all.
 inline constexpr milliseconds kPatience{60'000};
 
-enum class Kind { kInproc, kTls, kPlain };
-inline void PrintTo(Kind kind, std::ostream* out) {
-  *out << (kind == Kind::kInproc ? "inproc" : kind == Kind::kTls ? "tls" : "plain");
+enum class LinkKind { kInproc, kTls, kPlain };
+inline void PrintTo(LinkKind kind, std::ostream* out) {
+  *out << (kind == LinkKind::kInproc ? "inproc" : kind == LinkKind::kTls ? "tls" : "plain");
 }
-inline std::string name_of(const ::testing::TestParamInfo<Kind>& info) {
+inline std::string name_of(const ::testing::TestParamInfo<LinkKind>& info) {
   return ::testing::PrintToString(info.param);
 }
 
@@ -42,21 +42,21 @@ inline Identity rank_identity(Rank rank, Incarnation incarnation = 1, const std:
 /// Networks that can reach each other.
 class World {
  public:
-  explicit World(Kind kind) : kind_(kind) {}
+  explicit World(LinkKind kind) : kind_(kind) {}
   [[nodiscard]] std::unique_ptr<Network> network(const Identity& self, const NetworkLimits& limits = {}) {
     switch (kind_) {
-      case Kind::kInproc:
+      case LinkKind::kInproc:
         return hub_.network(self, limits);
-      case Kind::kTls:
+      case LinkKind::kTls:
         return make_tls_network((self.job == "job" ? authority_ : other_).issue(self), limits);
-      case Kind::kPlain:
+      case LinkKind::kPlain:
         return make_plain_network(self, limits);
     }
     return nullptr;
   }
 
  private:
-  Kind kind_;
+  LinkKind kind_;
   test::InprocHub hub_;
   JobAuthority authority_{"job"};
   JobAuthority other_{"other"};
