@@ -13,8 +13,8 @@ from pathlib import Path
 from clang_tidy import PROGRAM, Tidy
 from lint_selection import Language, Selected, available_history, has_commit, is_test, select, working_tree
 
-# The commits of releases 0.1.0 to 0.4.0. In the files of the first, only new and changed lines are checked.
-RELEASES = ("4abaca2", "4b5ab4a", "fccbc90d", "bd6389c9")
+# The released commits, from 0.1.0 on. In the files of the first, only new and changed lines are checked.
+RELEASES = ("4abaca2", "4b5ab4a", "fccbc90d", "bd6389c9", "025c11c5")
 RECORDED_RELEASES = "tests/compatibility/releases/"
 
 ROOT = Path(__file__).resolve().parents[2]
