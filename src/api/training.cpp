@@ -201,7 +201,7 @@ Recommender train_on(const Ratings& ratings, bool is_owned, const Config& given,
   auto state = std::make_unique<LibraryTraining::State>(setup.config.compute, warnings);
   std::stop_source stops;
   const std::stop_callback also_stops(control.stop, [&] { stops.request_stop(); });
-  Run run{std::move(setup), {}, state->engine, log, control.stop, stops.get_token()};
+  Run run{std::move(setup), RunRequest(), state->engine, log, control.stop, stops.get_token()};
   if (!entries.is_prepared()) {
     run.read_data = [&](const Log& messages) {
       const bool is_last_use = is_owned && !run.config.solver.refit;

@@ -42,8 +42,8 @@ LinesByDay count_lines(const Input& input, const DataConfig& data, const std::st
   const bool is_prepared = Dataset::is_prepared(path);
   const EntryIndex estimate = is_prepared ? PreparedSource(path, pool).line_count() : estimate_entries(path);
   if (!can_fit_timestamps(estimate, {})) return {{0, estimate}};
-  FileRules rules =
-      of_pairs({.reading = layout_options(data), .building = {.wants_times = true}, .layouts = FileLayouts(data)});
+  const DataSpec with_times{.wants_times = true};
+  FileRules rules = of_pairs({.reading = layout_options(data), .building = with_times, .layouts = FileLayouts(data)});
   rules.reading.keep_times = is_prepared;  // Unlike a file, it may then lack times.
   const RawRatings lines = read_entries(path, rules, pool);
   if (lines.times.empty()) return {{0, lines.size()}};
