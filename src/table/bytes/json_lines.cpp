@@ -76,6 +76,14 @@ class NestedParser {
   }
 
   bool take_string(char quote, std::string_view& text) {
+    // Most strings are short and have no escapes, so that a loop finds their end sooner than two calls of memchr.
+    constexpr std::size_t kShortLength = 16;
+    for (std::size_t at = 0; at < std::min(rest_.size(), kShortLength) && rest_[at] != '\\'; ++at) {
+      if (rest_[at] != quote) continue;
+      text = {rest_.data(), at};
+      rest_.remove_prefix(at + 1);
+      return true;
+    }
     unescaped_.clear();
     for (std::size_t end = rest_.find(quote); end != std::string_view::npos;) {
       text = rest_.substr(0, std::min(rest_.substr(0, end).find('\\'), end));
@@ -127,11 +135,12 @@ class NestedParser {
 
   // NOLINTBEGIN(misc-no-recursion): The depth is limited.
   bool take_value(bool is_element) {
-    const bool has_room = place_.objects + place_.arrays < max_depth_;
-    const bool is_inner = !place_.path.empty() && (peek() == '{' || peek() == '[');
-    if (is_inner && !visitor_.wants(place_)) return skip_container();
-    if (consume('{')) return has_room && (consume('}') || take_members());
-    if (consume('[')) return has_room && take_elements();
+    if (const char first = peek(); first == '{' || first == '[') {
+      if (!place_.path.empty() && !visitor_.wants(place_)) return skip_container();
+      if (place_.objects + place_.arrays >= max_depth_) return false;
+      rest_.remove_prefix(1);
+      return first == '[' ? take_elements() : consume('}') || take_members();
+    }
     NestedScalar value;
     if (!take_scalar(value)) return false;
     place_.is_element = is_element;
@@ -256,8 +265,8 @@ class JsonRowWriter {
     std::size_t column = 0;
     for (Cell& cell : cells_) {
       std::ranges::replace_if(cell.text, is_whitespace, ' ');
-      text.append(cell.column - column, '\t') += cell.text;
-      column = cell.column;
+      for (; column < cell.column; ++column) text += '\t';
+      text += cell.text;
     }
     text.append(columns_ - 1 - column, '\t');
   }
@@ -302,7 +311,8 @@ class JsonRowWriter {
   };
 
   Cell* find_cell(const NestedPlace& place) {
-    const auto cell = std::ranges::find_if(cells_, [&](const Cell& one) { return one.field.name == place.name(); });
+    const std::string_view name = place.name();
+    const auto cell = std::ranges::find_if(cells_, [name](const Cell& one) { return one.field.name == name; });
     return cell == cells_.end() ? nullptr : &*cell;
   }
 
