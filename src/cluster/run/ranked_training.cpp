@@ -483,7 +483,10 @@ void RankedTraining::end_training(const Roster& roster) {
     return;
   }
   RunOrigin next = origin_;
-  next.refit_epochs = strong_->kept_epoch();
+  // An asynchronous run keeps the epoch of its slowest block, but `epochs` is the average that its blocks must reach.
+  const TrainOptions& options = inputs().options;
+  const bool runs_all_epochs = asynchronous_ && options.stop_after == 0 && options.tolerance == 0.0;
+  next.refit_epochs = runs_all_epochs ? options.epochs : strong_->kept_epoch();
   group_->advance(roster, RunStage::kStarting, encode_origin(next));
 }
 

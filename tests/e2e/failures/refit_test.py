@@ -52,6 +52,11 @@ class RefitTest(ElasticJobsTest):
         self.assertAlmostEqual(*(self.read_json(name)["final"]["metrics"]["rmse"]
                                  for name in ("report.json", "alone.json")), delta=0.01)
 
+    def test_a_slow_worker_does_not_shorten_the_refit(self):
+        job = self.start_job(2, *REFIT, "solver.epochs=12", "replication.level=eventual", "emulation.pace=3",
+                             "emulation.slow_ranks=1", "emulation.slow_factor=5")
+        self.assertIn("refitting for 12 epochs", job.await_end(0))
+
     def test_a_stopped_job_does_not_refit(self):
         job = self.start_job(2, *REFIT)
         job.await_epoch()
