@@ -32,7 +32,7 @@ struct Side {
   }
 };
 
-class Channels : public ::testing::TestWithParam<LinkKind> {
+class Channels : public ::testing::TestWithParam<Kind> {
  protected:
   /// Rank 1 connects to rank 0.
   void connect(const NetworkLimits& limits = {}) {
@@ -226,12 +226,11 @@ TEST_P(Channels, AnotherJobsProcessIsRefused) {
   EXPECT_EQ(accepted_.size(), 0U);
 }
 
-INSTANTIATE_TEST_SUITE_P(All, Channels, ::testing::Values(LinkKind::kInproc, LinkKind::kTls, LinkKind::kPlain),
-                         name_of);
+INSTANTIATE_TEST_SUITE_P(All, Channels, ::testing::Values(Kind::kInproc, Kind::kTls, Kind::kPlain), name_of);
 
 TEST(ChannelKinds, DoNotFallBackToEachOther) {
-  World encrypted(LinkKind::kTls);
-  World plain(LinkKind::kPlain);
+  World encrypted(Kind::kTls);
+  World plain(Kind::kPlain);
   Side side;
   const auto try_it = [&](World& from, World& to) {
     const auto server = to.network(rank_identity(0));

@@ -41,13 +41,13 @@ std::vector<Garbage> all_garbage() {
           {"a payload beyond the limit", huge, "oversized frame of 4294967295 bytes"}};
 }
 
-class GarbageOver : public ::testing::TestWithParam<LinkKind> {
+class GarbageOver : public ::testing::TestWithParam<Kind> {
  protected:
   /// What the server is told of a peer that greets as rank 1 should and then sends `bytes` after a sound message.
   Failure verdict_on(const std::vector<std::byte>& bytes) {
     JobAuthority authority("job");
-    const auto server = GetParam() == LinkKind::kTls ? make_tls_network(authority.issue(rank_identity(0)))
-                                                     : make_plain_network(rank_identity(0));
+    const auto server = GetParam() == Kind::kTls ? make_tls_network(authority.issue(rank_identity(0)))
+                                                 : make_plain_network(rank_identity(0));
     Arrivals<Failure> ends;
     Arrivals<Message> messages;
     const auto listener = server->listen("127.0.0.1:0", [&](const std::shared_ptr<Channel>& channel) {
@@ -60,7 +60,7 @@ class GarbageOver : public ::testing::TestWithParam<LinkKind> {
     std::vector<std::byte> all = encode_frame(numbered(1, 100));
     all.insert(all.end(), bytes.begin(), bytes.end());
     asio::io_context io;
-    if (GetParam() == LinkKind::kTls) {
+    if (GetParam() == Kind::kTls) {
       const Credentials credentials = authority.issue(rank_identity(1));
       asio::ssl::context context(asio::ssl::context::tls_client);
       context.use_certificate_chain(asio::buffer(credentials.certificate));
@@ -101,7 +101,7 @@ TEST_P(GarbageOver, CutsThePeerOffAndNamesIt) {
   }
 }
 
-INSTANTIATE_TEST_SUITE_P(All, GarbageOver, ::testing::Values(LinkKind::kTls, LinkKind::kPlain), name_of);
+INSTANTIATE_TEST_SUITE_P(All, GarbageOver, ::testing::Values(Kind::kTls, Kind::kPlain), name_of);
 
 }  // namespace
 }  // namespace concerto

@@ -27,11 +27,11 @@ using std::chrono::milliseconds;
 /// Long enough for whatever happens at all.
 inline constexpr milliseconds kPatience{60'000};
 
-enum class LinkKind { kInproc, kTls, kPlain };
-inline void PrintTo(LinkKind kind, std::ostream* out) {
-  *out << (kind == LinkKind::kInproc ? "inproc" : kind == LinkKind::kTls ? "tls" : "plain");
+enum class Kind { kInproc, kTls, kPlain };
+inline void PrintTo(Kind kind, std::ostream* out) {
+  *out << (kind == Kind::kInproc ? "inproc" : kind == Kind::kTls ? "tls" : "plain");
 }
-inline std::string name_of(const ::testing::TestParamInfo<LinkKind>& info) {
+inline std::string name_of(const ::testing::TestParamInfo<Kind>& info) {
   return ::testing::PrintToString(info.param);
 }
 
@@ -42,21 +42,21 @@ inline Identity rank_identity(Rank rank, Incarnation incarnation = 1, const std:
 /// Networks that can reach each other.
 class World {
  public:
-  explicit World(LinkKind kind) : kind_(kind) {}
+  explicit World(Kind kind) : kind_(kind) {}
   [[nodiscard]] std::unique_ptr<Network> network(const Identity& self, const NetworkLimits& limits = {}) {
     switch (kind_) {
-      case LinkKind::kInproc:
+      case Kind::kInproc:
         return hub_.network(self, limits);
-      case LinkKind::kTls:
+      case Kind::kTls:
         return make_tls_network((self.job == "job" ? authority_ : other_).issue(self), limits);
-      case LinkKind::kPlain:
+      case Kind::kPlain:
         return make_plain_network(self, limits);
     }
     return nullptr;
   }
 
  private:
-  LinkKind kind_;
+  Kind kind_;
   test::InprocHub hub_;
   JobAuthority authority_{"job"};
   JobAuthority other_{"other"};

@@ -84,7 +84,7 @@ class Member {
   std::unique_ptr<Mesh> mesh;  ///< ends first
 };
 
-class Meshes : public ::testing::TestWithParam<LinkKind> {
+class Meshes : public ::testing::TestWithParam<Kind> {
  protected:
   std::unique_ptr<Member> member(Rank rank, Rank size, Incarnation incarnation = 1, const NetworkLimits& limits = {},
                                  const std::function<void(MeshOptions&)>& change = {}) {
@@ -404,7 +404,7 @@ TEST_P(Meshes, ANetworkThatIsAbandonedAfterItsMeshHasEndedDoesNotLinger) {
   EXPECT_EQ(deaf->told.size(), 0U);  // it has read nothing meanwhile
 }
 
-INSTANTIATE_TEST_SUITE_P(All, Meshes, ::testing::Values(LinkKind::kInproc, LinkKind::kTls, LinkKind::kPlain), name_of);
+INSTANTIATE_TEST_SUITE_P(All, Meshes, ::testing::Values(Kind::kInproc, Kind::kTls, Kind::kPlain), name_of);
 
 }  // namespace
 }  // namespace concerto
