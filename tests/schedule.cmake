@@ -68,7 +68,7 @@ set_property(TEST conformance conformance_cuda_on_host conformance_cuda_on_host_
   ENVIRONMENT CONCERTO_SHORT_TESTS=1)
 set_property(TEST write_history_test APPEND PROPERTY ENVIRONMENT CONCERTO_KILLS=12)
 concerto_cases(conformance_communicator SKIP Groups/*8 Groups/*4 Groups/*2)
-concerto_cases(data SKIP SpillTest.GivesTheSameBytesUnderAllSettings SpillTest.MatchesTheIdsOfATestFileOfAnyKind)
+concerto_cases(data SKIP BuilderTest.GivesTheSameBytesUnderAllSettings BuilderTest.MatchesTheIdsOfATestFileOfAnyKind)
 concerto_cases(cluster_sync SKIP *PartitionedUsersAreSolvedAgainFromTheLastCompleteItems)
 set_tests_properties(bench_test configs_test gpu_check_test sim_more stress_test PROPERTIES DISABLED ON)
 
@@ -108,7 +108,7 @@ if(is_short_sanitizer_run)
   concerto_leave_out(cli cluster_control cluster_sync compatibility_headers conformance_channel conformance_communicator
     conformance_store comm_nccl kernels_cpu launcher library relay train)
   concerto_cases(model SKIP *EveryFlippedBit* *RemoteWriters*)
-  concerto_cases(data SKIP Grouping.InPlace* SpillTest.GivesTheSameBytes* SpillTest.MatchesTheIds* SpillTest.Caps*)
+  concerto_cases(data SKIP Grouping.InPlace* BuilderTest.GivesTheSameBytes* BuilderTest.MatchesTheIds* BuilderTest.Caps*)
   concerto_cases(cluster_async SKIP Asynchronous.* *WhatAFullQueueRefuses*)
   concerto_cases(base comm_embedded comm_tls replication serve SKIP RemoteDirectory.ThePointerAlways* *Simulation.*
     Roles.EveryCell* Placement.* *AllocatesNothing* Ledger.ReadsKeep* Replica.EveryAnswer*)
