@@ -9,6 +9,7 @@
 #include "base/system/pages.hpp"
 #include "compute/row_copies.hpp"
 #include "data/extended_ids.hpp"
+#include "data/near_ids.hpp"
 #include "data/pair_sample.hpp"
 #include "data/partition.hpp"
 #include "data/read_ahead.hpp"
@@ -78,19 +79,29 @@ struct RemainingRows {
   std::vector<RowIndex> sources;  ///< The old row of each new one, or kNoRow.
 };
 
-RemainingRows remove_rows(Model& model, Side side, std::span<const std::string> removed, const Log& log) {
+RemainingRows remove_rows(Model& model, Side side, std::span<const std::string> removed, bool is_lasting,
+                          const Log& log) {
   const bool of_users = side == Side::kUsers;
   const char* const noun = of_users ? "user" : "item";
   IdMap& ids = of_users ? model.user_ids : model.item_ids;
-  const auto is_unknown = [&](const std::string& id) {
-    if (const std::optional<RowIndex> row = ids.find(id)) return !ids.is_used(*row);
-    return !model.seen || !(of_users ? model.seen->untrained.other_users : model.seen->untrained.other_items).find(id);
-  };
-  if (const auto unknown = std::ranges::count_if(removed, is_unknown); unknown > 0) {
-    log.warn(fmt::format(R"(the model does not know {} of the {} {}s to remove, such as "{:.100}")", unknown,
-                         removed.size(), noun, *std::ranges::find_if(removed, is_unknown)));
+  IdMap others;
+  if (model.seen) others = of_users ? model.seen->untrained.other_users : model.seen->untrained.other_items;
+  std::vector<std::string> unknown;
+  for (const std::string& id : removed) {
+    const std::optional<RowIndex> row = ids.find(id);
+    const bool is_known = row ? ids.is_used(*row) : others.find(id).has_value();
+    if (!is_known && !model.trained.removed.contains(removal_key(side, id))) unknown.push_back(id);
   }
   RemainingRows remaining(ids, removed);
+  if (!unknown.empty()) {
+    if (is_lasting) {
+      const std::string where = fmt::format("the {}s to remove", noun);
+      reject_near_ids(remaining.ids, unknown, {}, where);
+      reject_near_ids(RemainingRows(others, removed).ids, unknown, {}, where);
+    }
+    log.warn(fmt::format(R"(the model does not know {} of the {} {}s to remove, such as "{:.100}")", unknown.size(),
+                         removed.size(), noun, unknown.front()));
+  }
   if (remaining.ids.used() == 0)
     throw Error(ErrorCode::kBadInput, fmt::format("no {} would remain; remove fewer, or delete the model", noun));
   FactorTable& factors = of_users ? model.users : model.items;
@@ -142,8 +153,8 @@ Model without_ids(const Model& old, std::span<const std::string> users, std::spa
                   ThreadPool& pool, const Log& log, bool is_lasting) {
   Model model = old;
   model.lineage = Lineage::derived_from(old.lineage);
-  const RemainingRows of_users = remove_rows(model, Side::kUsers, users, log);
-  const RemainingRows of_items = remove_rows(model, Side::kItems, items, log);
+  const RemainingRows of_users = remove_rows(model, Side::kUsers, users, is_lasting, log);
+  const RemainingRows of_items = remove_rows(model, Side::kItems, items, is_lasting, log);
   log.info(fmt::format("removed {} users and {} items", old.user_ids.used() - model.user_ids.used(),
                        old.item_ids.used() - model.item_ids.used()));
   model.trained_pairs = {};

@@ -16,7 +16,8 @@ namespace concerto {
 /// and their order. An unknown id gets a warning. Throws Error{kBadInput} if no user or no item would remain.
 ///
 /// With `is_lasting`, the model records the ids, so that no feature file, stored event or retraining by a follower
-/// brings them back. This includes unknown ids, which a running training may already have read.
+/// brings them back. This includes unknown ids, which a running training may already have read. It also throws if
+/// an unknown id that was not removed before differs from a remaining one only in leading zeros or case.
 [[nodiscard]] Model without_ids(const Model& old, std::span<const std::string> users,
                                 std::span<const std::string> items, ThreadPool& pool, const Log& log,
                                 bool is_lasting = true);
