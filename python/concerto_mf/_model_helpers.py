@@ -33,7 +33,6 @@ class ListOptions(NamedTuple):
     recent: Ratings | None
     conditions: list[tuple[str, str, list[str]]]
     caps: list[str]
-    only_in_catalog: bool
     overlap: float
     history: Ratings | None = None
 

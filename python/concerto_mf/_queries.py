@@ -30,8 +30,8 @@ class ModelQueries(FittedModel):
                   include_seen: bool = False, min_count: int = 1,
                   fallback: str | None = None, recent: Any = None,
                   where: Mapping[str, Any] | None = None, cap: Mapping[str, int] | None = None,
-                  overlap: float = 1.0, offset: int = 0, exclude_items: Any = None,
-                  only_in_catalog: bool = False) -> tuple[npt.NDArray[Any], npt.NDArray[np.float32]]:
+                  overlap: float = 1.0, offset: int = 0,
+                  exclude_items: Any = None) -> tuple[npt.NDArray[Any], npt.NDArray[np.float32]]:
         """Recommend the top items to one user or a batch of users. A batch is much faster than a loop.
 
         Parameters
@@ -56,7 +56,8 @@ class ModelQueries(FittedModel):
             need not know, and are not recommended. For a single user, this may be a list of item ids.
         where : dict or None, default=None
             Maps columns of the catalog to the value that items must have, to a list of alternatives, or to comparisons
-            such as {">=": 10, "<": 20} or {"!=": ["Acme", "Beta"]}. A value that no item has causes a warning.
+            such as {">=": 10, "<": 20} or {"!=": ["Acme", "Beta"]}. A wanted value that no item has causes a
+            warning. A misspelled excluded value is an error.
         cap : dict or None, default=None
             Maps columns of the catalog to the most items with one value, such as {"brand": 2}.
         overlap : float, default=1.0
@@ -64,9 +65,8 @@ class ModelQueries(FittedModel):
         offset : int, default=0
             The number of best items to skip. The pages are parts of one long list, to which `cap` applies.
         exclude_items : array-like or None, default=None
-            The ids of items that are never recommended. Unknown ids are ignored.
-        only_in_catalog : bool, default=False
-            Whether to leave out the items that the catalog lacks.
+            The ids of items that are never recommended. Unknown ids are ignored, but one that differs from a known id
+            only in leading zeros or case is an error.
 
         Returns
         -------
@@ -95,8 +95,7 @@ class ModelQueries(FittedModel):
         is_one = np.ndim(users) == 0
         given = self._list_options(users, n, exclude=exclude, items=items, include_seen=include_seen,
                                    min_count=min_count, fallback=fallback, recent=recent, where=where, cap=cap,
-                                   overlap=overlap, offset=offset, exclude_items=exclude_items,
-                                   only_in_catalog=only_in_catalog)
+                                   overlap=overlap, offset=offset, exclude_items=exclude_items)
         rows, other_ids = _model_helpers.user_rows(model, [users] if is_one else users,
                                                    given.falls_back or given.recent is not None)
         places, scores = model.recommend(rows, other_ids, given)
@@ -159,7 +158,7 @@ class ModelQueries(FittedModel):
     def set_catalog(self, catalog: Any) -> None:
         """Read a table of the items, for `titles` and for the arguments `where` and `cap`.
 
-        Updates keep the catalog. `fit` drops it, and it is neither saved nor pickled.
+        Lists then hold only its items. Updates keep the catalog. `fit` drops it, and it is neither saved nor pickled.
 
         Parameters
         ----------
@@ -512,8 +511,7 @@ class ModelQueries(FittedModel):
     def _list_options(self, users: Any, n: int, history: Any = None, /, *, exclude: Any = True, items: Any = None,
                       include_seen: bool = False, min_count: int = 1, fallback: str | None = None, recent: Any = None,
                       where: Mapping[str, Any] | None = None, cap: Mapping[str, int] | None = None,
-                      overlap: float = 1.0, offset: int = 0, exclude_items: Any = None,
-                      only_in_catalog: bool = False) -> ListOptions:
+                      overlap: float = 1.0, offset: int = 0, exclude_items: Any = None) -> ListOptions:
         """Checks and converts the keyword arguments of `recommend`."""
         if fallback not in (None, "none", "popular"):
             raise ValueError(f"fallback must be \"popular\" or None, not {fallback!r}")
@@ -530,7 +528,7 @@ class ModelQueries(FittedModel):
             None if is_all else self._read_interactions(exclude, None, "exclude", only_pairs=True),
             _model_helpers.candidate_rows(self._fitted(), items), _model_helpers.id_strings(exclude_items),
             int(min_count), fallback == "popular", recent_entries, parse_where(where), parse_caps(cap),
-            bool(only_in_catalog), float(overlap), histories)
+            float(overlap), histories)
 
     def _read_user_items(self, data: Any, users: Any, name: str, only_pairs: bool = False) -> _engine.Ratings | None:
         """Reads interactions, or a list of the items of a single user. Returns None for None or an empty list."""

@@ -50,7 +50,7 @@ QUESTIONS = {
     "rules for new users": {"history": "history.csv", "top": 5, **RULES},
     "rules for similar items": {"similar": "i3", "top": 5, **RULES},
     "rules in an evaluation": {"test": "test.csv", "metrics": METRICS, "recent": "recent.csv", **RULES},
-    "only the catalog": {"users": USERS[:1], "top": 500, "catalog": "catalog.csv", "only_in_catalog": True},
+    "only the catalog": {"users": USERS[:1], "top": 500, "catalog": "catalog.csv"},
 }
 IMPLICIT = {"model.objective": "implicit"}
 # The settings, extra lines of data, and a part of each warning that training must give.
@@ -118,7 +118,7 @@ def list_options(question):
         if name in question:
             pathlib.Path(f"{name}.txt").write_text("\n".join(question[name]))
             words += [option, f"{name}.txt"]
-    return words + ["--only-in-catalog"] * ("only_in_catalog" in question)
+    return words
 
 
 def ask_command(question):
@@ -148,7 +148,7 @@ def with_warnings(call):
 
 def ask_python(model, question):
     options = {name: question[name] for name in ("exclude", "include_seen", "min_count", "recent", "where", "cap",
-                                                 "offset", "exclude_items", "only_in_catalog") if name in question}
+                                                 "offset", "exclude_items") if name in question}
     options |= {"items": question["allow"]} if "allow" in question else {}
     options |= {"fallback": "popular"} if "fallback" in question else {}
     if "catalog" in question:
@@ -173,7 +173,7 @@ def ask_python(model, question):
 
 def ask_server(question):
     body = {name: question[name] for name in ("top", "users", "user", "allow", "include_seen", "where", "cap", "offset",
-                                              "only_in_catalog", "min_count") if name in question}
+                                              "min_count") if name in question}
     body["exclude"] = question.get("exclude_items")
     if "recent" in question:
         body["recent"] = [{"item": line.item, "value": line.rating}
@@ -249,10 +249,11 @@ def test_all_front_ends_agree(name, tmp_path, monkeypatch):
         if what == "all items":
             seen = pd.read_csv("train.csv").query("user == 'u0'").item
             assert {item for item, _ in answers["command"][0]["u0"]} == set(model.item_ids_) - set(seen)
+        if what == "only the catalog":
+            assert "gem" not in {item for item, _ in answers["command"][0]["u0"]}
         if what == "evaluation on training data":
             assert "also in the training set" in " ".join(answers["command"][1])
     assert any('did you mean "Shop > K2"?' in line for line in heard["command"])
-    assert any("the catalog lacks 1 of the model's items, such as gem" in line for line in heard["command"])
     assert all(lines == heard["command"] for lines in heard.values()), heard
 
 

@@ -79,7 +79,7 @@ Recommender::State::FullEvaluation Recommender::State::evaluate(const Ratings& h
              !options.include_seen.value_or(recommends_repeats(model()))) {
     throw Error(ErrorCode::kBadInput,
                 "the model does not contain its training data, because it was saved without keep_seen; pass the "
-                "training interactions",
+                "training interactions, which a command takes as --exclude",
                 "exclude");
   } else if (has_pairs && !options.include_seen) {
     pairs = given_pairs(options);
@@ -87,7 +87,8 @@ Recommender::State::FullEvaluation Recommender::State::evaluate(const Ratings& h
   }
   if (options.item_to_item && !training_set && !has_pairs) {
     throw Error(ErrorCode::kBadInput,
-                "the item-to-item baseline is built from the training set, so that must be excluded", "item_to_item");
+                "the item-to-item baseline is built from the training set, so that must be excluded (--exclude)",
+                "item_to_item");
   }
   if (held_out.entries_->empty()) throw Error(ErrorCode::kBadInput, "there are no interactions", "held_out");
   const Ratings* const history = options.recommend.history;
@@ -103,7 +104,6 @@ Recommender::State::FullEvaluation Recommender::State::evaluate(const Ratings& h
   State extended(compute);
   extended.set_model(with_users(std::move(copy), folded));
   extended.catalog.value().copy_item_rules(catalog.value());
-  extended.has_checked_catalog = has_checked_catalog;
   extended.is_strict = is_strict;
   if (training_set) {
     pairs = with_seen(*training_set, model().user_ids, extended.model(), folded);

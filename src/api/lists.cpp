@@ -44,7 +44,6 @@ void append_list(RowLists& lists, std::size_t longest, const ItemList& list) {
 std::shared_ptr<const ItemFilter> make_item_filter(const CatalogRules& rules) {
   ItemFilter filter = parse_filter(rules.where);
   for (const auto& [column, comparison, values] : rules.conditions) filter.add(column, comparison, values);
-  filter.only_in_catalog = rules.only_in_catalog;
   return filter.empty() ? nullptr : std::make_shared<const ItemFilter>(std::move(filter));
 }
 
@@ -120,8 +119,6 @@ void Recommender::State::translate_options(const RecommendOptions& options, cons
     query.exclude = std::make_shared<const std::vector<std::string>>(options.exclude_items);
   query.where = make_item_filter(options.catalog);
   query.caps = parse_caps(options.catalog.cap);
-  if (catalog->table() && !options.catalog.only_in_catalog && !std::exchange(has_checked_catalog, true))
-    catalog->warn_of_missing_items(model().item_ids.used_rows(), warnings);
   if (options.recent == nullptr || options.recent->size() == 0) return;
   const Ratings::Entries& entries = *options.recent->entries_;
   if (entries.origin.time_error) throw Error(*entries.origin.time_error);
@@ -168,7 +165,7 @@ void Recommender::State::visit_batches(Side side, ListSubjects subjects, const R
   }
   translate_options(options, options.log, question);
   if (side == Side::kUsers && question.among.empty() && !std::exchange(has_checked_rare_items, true))
-    warn_of_rare_items(*factors, nullptr, options.log);
+    warn_of_rare_items(*factors, options.log);
   if (options.exclude != nullptr) question.inputs.excluded = &excluded_pairs(options);
   if (side == Side::kUsers) factors->set_overlap(options.overlap, query.top + query.offset, options.log);
   log_users_without_factors(run_query_for_each(*factors, side, query, question.inputs, subjects, options.log, visit),
@@ -367,8 +364,8 @@ std::vector<ScoredItem> Recommender::audience(std::string_view item, std::size_t
 void Recommender::set_catalog(const std::filesystem::path& file, const Log& log) {
   const std::scoped_lock lock(state_->lock);
   state_->catalog->set_table(std::make_shared<const ItemTable>(file.string(), model(), "", log));
-  state_->factors->clear_subset_cache();
-  state_->has_checked_catalog = false;
+  state_->fold_in = {};
+  state_->factors.emplace(*state_->catalog, state_->engine.backend());  // It caches the factors of the listed items.
 }
 
 bool Recommender::has_catalog() const {

@@ -47,7 +47,7 @@ struct Recommender::State {
   /// Applies rules to all lists and evaluations, as a server does. Call it before the first query.
   void apply_rules(const ListRules& rules, IdFiles& files) {
     catalog->apply(rules, files, log);
-    has_rules = has_checked_catalog = true;
+    has_rules = true;
     is_strict = rules.is_strict;
   }
   [[nodiscard]] const Model& model() const noexcept { return catalog->model(); }
@@ -136,7 +136,6 @@ struct Recommender::State {
   bool has_rules = false;
   bool is_strict = false;  ///< Whether it is an error if an input does not match the model.
   bool has_checked_rare_items = false;
-  bool has_checked_catalog = false;
   FoldIn fold_in;  ///< Folds in recent interactions. Created on first use.
 };
 

@@ -20,18 +20,12 @@ void add_top_option(CLI::App& command, std::uint32_t& top, const char* help) {
 }
 
 void add_list_output(CLI::App& command, ListArguments& list) {
-  command
-      .add_option("--output-format", list.format,
-                  "Output format: tsv, csv, json (one object per line), excel (an .xlsx workbook in which ids stay "
-                  "text), or parquet")
-      ->each([&list](const std::string&) { list.is_format_given = true; })
-      ->capture_default_str();
+  command.add_option("--output-format", list.format,
+                     "Output format: tsv, csv, json (one object per line), excel (an .xlsx workbook in which ids stay "
+                     "text), or parquet. The default follows the name of --out, or else is tsv");
   command.add_flag("--write-header", list.writes_header,
                    "Write the column names as the first row of tsv, csv or excel");
-  add_file_option(
-      command, "--out", list.out,
-      "Write to this file, atomically, instead of standard output. Without --output-format, a name that ends in "
-      ".parquet selects Parquet");
+  add_file_option(command, "--out", list.out, "Write to this file, atomically, instead of standard output");
 }
 
 /// Adds the options that `recommend` and `similar` share. `ids` is "users" or "items", for the help of --fallback.
@@ -82,7 +76,7 @@ void declare_recommend(CLI::App& command, RecommendArguments& arguments) {
       "--recent.\n\n"
       "Examples:\n"
       "  concerto recommend my.model --users 1,2 --top 5\n"
-      "  concerto recommend my.model --users all --output-format csv --write-header --out top.csv\n"
+      "  concerto recommend my.model --users all --write-header --out top.csv\n"
       "  concerto recommend my.model --history new-users.csv");
 }
 

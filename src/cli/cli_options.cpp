@@ -135,8 +135,8 @@ void add_strict_flag(CLI::App& command, bool& is_strict) {
 }
 
 void add_catalog_options(CLI::App& command, CatalogArguments& catalog) {
-  auto* const file =
-      add_file_option(command, "--catalog", catalog.file, "Table of the items, for titles, filters and caps");
+  auto* const file = add_file_option(command, "--catalog", catalog.file,
+                                     "Table of the items that may be listed, for titles, filters and caps");
   command
       .add_option(
           "--where", catalog.where,
@@ -148,8 +148,6 @@ void add_catalog_options(CLI::App& command, CatalogArguments& catalog) {
   command.add_option("--cap", catalog.cap, "List at most N items with the same value in this column of the catalog")
       ->type_name("COLUMN=N")
       ->allow_extra_args(false)
-      ->needs(file);
-  command.add_flag("--only-in-catalog", catalog.only_in_catalog, "Leave out the items that the catalog lacks")
       ->needs(file);
 }
 

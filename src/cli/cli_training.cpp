@@ -175,7 +175,8 @@ void declare_evaluate(CLI::App& command, EvaluateArguments& arguments) {
   add_file_option(command, "--lists", arguments.lists,
                   "Another system's recommendations to compare with: a user, an item and perhaps a rank or a score on "
                   "each line");
-  add_file_option(command, "--per-user", arguments.per_user, "Write the ranking metrics of each user to this CSV file");
+  add_file_option(command, "--per-user", arguments.per_user,
+                  "Write the ranking metrics of each user to this .csv or .tsv file");
   command.add_option("--metrics", arguments.metrics, "Metrics, such as rmse,mae,recall@20,ndcg@20,coverage@100")
       ->delimiter(',');
   command
@@ -302,7 +303,7 @@ void declare_prune(CLI::App& command, PruneArguments& arguments) {
       .add_option("--older-than", arguments.older_than,
                   "Keep the events that were received within this time, which may be 0")
       ->capture_default_str();
-  add_file_option(command, "--out", arguments.out, "Write the events to this new, unencrypted CSV file first");
+  add_file_option(command, "--out", arguments.out, "Write the events to this new, unencrypted .csv or .tsv file first");
   command
       .add_option("--archive", arguments.archive,
                   "Move the events to this directory. The store records it, so training and later prunes use it too")

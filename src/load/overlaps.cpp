@@ -95,7 +95,8 @@ void check_covers_training_data(const std::filesystem::path& path, const Compres
       "{} contains {} of the interactions that the model was trained on; the others are not excluded, so "
       "recommendations may include items that users have already seen",
       path.string(), percent(shared.of_sample()));
-  is_foreign || needs_all ? log.report_mismatch(line, is_foreign) : log.info(line);
+  if (is_foreign) throw Error(ErrorCode::kBadInput, line + "; pass the training data, or allow seen items", "exclude");
+  needs_all ? log.log().warn(line) : log.info(line);
 }
 
 }  // namespace concerto

@@ -55,8 +55,8 @@ void warn_of_trained_entries(const std::string& part, const Overlap& shared, con
 [[nodiscard]] Overlap overlap_of_team(Overlap own, const data::Team& team);
 
 /// Checks that `seen`, which uses the model's rows, contains nearly all of the model's training interactions. If it
-/// does not and `needs_all` is set, it warns, because ranking metrics must exclude all of them. Without `needs_all`, it
-/// warns only if `seen` looks like unrelated data.
+/// does not and `needs_all` is set, it warns, because ranking metrics must exclude all of them. Throws
+/// Error{kBadInput} if `seen` looks like unrelated data.
 void check_covers_training_data(const std::filesystem::path& path, const CompressedRows& seen, const Model& model,
                                 bool needs_all, ThreadPool& pool, const MismatchReporter& log);
 

@@ -11,22 +11,29 @@
 #include "data/build/id_ranks.hpp"
 #include "data/build/row_ids.hpp"
 #include "data/build/selection.hpp"
+#include "data/near_ids.hpp"
 #include "data/partition.hpp"
 
 namespace concerto {
 namespace {
 
-/// Returns an id map of the users of `file` that `users` lacks.
-IdMap other_users(const builder::Lines& file, const RowLookup& known) {
+/// Returns the sorted ids of `file` that have no row in `lookup`. With `rejects_near`, calls `reject_near_ids` for
+/// them.
+std::vector<std::string> other_ids(const builder::Lines& file, Side side, const RowLookup& lookup, const IdMap& known,
+                                   bool rejects_near) {
   std::vector<std::string> ids;
-  file.user_labels.for_each([&](std::uint32_t position, std::string_view id) {
-    if (known.row(position) == kNoRow) ids.emplace_back(id);
+  std::vector<RowIndex> rows;
+  file.labels(side).for_each([&](std::uint32_t position, std::string_view id) {
+    lookup.row(position) == kNoRow ? ids.push_back(std::string(id)) : rows.push_back(lookup.row(position));
   });
-  for (const std::uint32_t id : file.metadata.users.is_label ? std::vector<std::uint32_t>() : known.ranks.ids()) {
-    if (known.row(id) == kNoRow) ids.push_back(file.id_text(Side::kUsers, id));
-  }
+  for (const std::uint32_t id : file.column(side).is_label ? std::vector<std::uint32_t>() : lookup.ranks.ids())
+    lookup.row(id) == kNoRow ? ids.push_back(file.id_text(side, id)) : rows.push_back(lookup.row(id));
   std::ranges::sort(ids);
-  return ids.empty() ? IdMap() : IdMap::labels(std::move(ids), kRowOrderSeed, 0);
+  if (rejects_near && !ids.empty()) {
+    std::ranges::sort(rows);
+    reject_near_ids(known, ids, rows, "exclude");
+  }
+  return ids;
 }
 
 /// Appends `others`, the rows of the users in `to.other_users`, after the rows of the model's users in `to.items`.
@@ -63,7 +70,10 @@ UserItems map_user_items(builder::Lines lines, const IdMap& users, const IdMap& 
   builder::EntryColumns copy(space);  // The lines of the users who have no row.
   {
     const RowLookup known = builder::look_up(lines, Side::kUsers, users, space).lookup;
-    all.other_users = other_users(lines, known);
+    if (auto ids = other_ids(lines, Side::kUsers, known, users, check != nullptr); !ids.empty())
+      all.other_users = IdMap::labels(std::move(ids), kRowOrderSeed, 0);
+    if (check && items.kind() == IdKind::kLabel)
+      other_ids(lines, Side::kItems, builder::look_up(lines, Side::kItems, items, space).lookup, items, true);
     space.for_each_batch(all.other_users.size() > 0 ? lines.entries.size : 0, [&](EntryIndex begin, EntryIndex end) {
       const std::vector<std::uint32_t> line_users = lines.entries.users.read(begin, end);
       const std::vector<std::uint32_t> line_items = lines.entries.items.read(begin, end);

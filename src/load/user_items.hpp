@@ -29,8 +29,9 @@ class Workspace;
                                      const std::function<bool(const std::string&)>& is_left_out = {});
 
 using CheckPairs = std::function<void(const HeldOut&)>;
-/// Maps the pairs of `lines` to the rows of `users` and `items`, and keeps the users who have no row. `check` may be
-/// empty. It receives the pairs as `map_pairs_to_rows` would return them.
+/// Maps the pairs of `lines` to the rows of `users` and `items`, and keeps the users who have no row. Pairs to exclude
+/// come with `check`, which receives them as `map_pairs_to_rows` would return them. Their ids must then pass
+/// `reject_near_ids`.
 [[nodiscard]] UserItems map_user_items(builder::Lines lines, const IdMap& users, const IdMap& items,
                                        const builder::Workspace& space, const CheckPairs& check);
 [[nodiscard]] UserItems map_user_items(RawRatings ratings, const IdMap& users, const IdMap& items, ThreadPool& pool,

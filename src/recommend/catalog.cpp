@@ -8,13 +8,26 @@
 
 #include "concerto/base/error.hpp"
 
+#include "data/near_ids.hpp"
 #include "load/entry_files.hpp"
 #include "load/prepared_source.hpp"
+#include "load/provenance.hpp"
 #include "load/user_items.hpp"
 #include "recommend/histories.hpp"
 
 namespace concerto {
 namespace {
+
+/// A file belongs to other data if the model knows fewer than one in this many of its items.
+constexpr std::size_t kLeastMatchDivisor = 20;
+
+/// Calls `reject_near_ids` for items. An item that was removed from the model is no misspelling of another.
+void reject_near_items(const Model& model, std::vector<std::string> unknown, std::span<const RowIndex> rows,
+                       const std::string& where) {
+  const Removals& removed = model.trained.removed;
+  std::erase_if(unknown, [&](const std::string& id) { return removed.contains(removal_key(Side::kItems, id)); });
+  reject_near_ids(model.item_ids, unknown, rows, where);
+}
 
 /// Returns the rows of the selected items. Throws Error{kBadInput}, naming the responsible option, if none is left.
 std::vector<RowIndex> choose_items(const Model& model, const ItemChoice& choice, IdFiles& files, const Log& log) {
@@ -22,17 +35,18 @@ std::vector<RowIndex> choose_items(const Model& model, const ItemChoice& choice,
   const auto read = [&](const std::string& file) {
     IdList list = files.read(file, Side::kItems, has_two_lists);
     log_unknown_ids(file, {}, list.match, log);
-    return std::move(list.rows);
+    return list;
   };
-  std::vector<RowIndex> items = choice.items_file.empty() ? model.item_ids.used_rows() : read(choice.items_file);
+  std::vector<RowIndex> items = choice.items_file.empty() ? model.item_ids.used_rows() : read(choice.items_file).rows;
   if (items.empty()) {
     throw Error(ErrorCode::kBadInput,
                 "the model knows none of the items in this file; write the ids as in the training data",
                 "--items-file " + choice.items_file);
   }
   if (!choice.exclude_items_file.empty()) {
-    const std::vector<RowIndex> excluded = read(choice.exclude_items_file);
-    std::erase_if(items, [&](RowIndex item) { return std::ranges::binary_search(excluded, item); });
+    const IdList excluded = read(choice.exclude_items_file);
+    reject_near_items(model, excluded.unknown, excluded.rows, choice.exclude_items_file);
+    std::erase_if(items, [&](RowIndex item) { return std::ranges::binary_search(excluded.rows, item); });
     if (items.empty()) throw Error(ErrorCode::kBadInput, "no items are left to recommend", "--exclude-items-file");
   }
   drop_rare_items(model, choice.min_count, fmt::format("--min-count {}", choice.min_count), items);
@@ -45,9 +59,8 @@ Catalog::Catalog(Model model, std::uint32_t rank)
     : model_(std::move(model)),
       rank_(rank),
       entry_rules_(concerto::entry_rules(model_, std::nullopt)),
-      days_(day_counting_of(model_)),
-      is_listed_(model_.item_ids.size()) {
-  for (RowIndex item = 0; item < is_listed_.size(); ++item) is_listed_[item] = model_.item_ids.is_used(item) ? 1 : 0;
+      days_(day_counting_of(model_)) {
+  set_table(nullptr);
 }
 
 Catalog::Catalog(Model model, std::uint32_t rank, const ListRules& rules, const Log& log, const Catalog* before)
@@ -75,7 +88,8 @@ void Catalog::apply(const ListRules& rules, IdFiles& files, const Log& log, cons
   std::vector<RowIndex> items = choose_items(model_, rules.items, files, log);
   std::vector<std::string> warnings;
   check_filter(rules.where, warnings);
-  if (!rules.where.only_in_catalog) warn_of_missing_items(items, log);
+  std::erase_if(items, [this](RowIndex item) { return table_ && table_rows_[item] == kNoRow; });
+  if (items.empty()) throw Error(ErrorCode::kBadInput, "the catalog has none of the selected items", rules.catalog);
   keep_passing(rules.where, items);
   if (items.empty()) {
     throw Error(ErrorCode::kBadInput,
@@ -83,9 +97,7 @@ void Catalog::apply(const ListRules& rules, IdFiles& files, const Log& log, cons
                 "--where");
   }
   for (const std::string& warning : warnings) log.warn(warning);
-  is_listed_.assign(is_listed_.size(), 0);
-  for (const RowIndex item : items) is_listed_[item] = 1;
-  listed_count_ = static_cast<RowIndex>(items.size());
+  set_listed(items);
 
   if (!is_unchanged(rules.exclude, &Catalog::excluded_file_)) return read_excluded(rules, files, log);
   excluded_ = before->excluded_;
@@ -101,41 +113,65 @@ void Catalog::copy_item_rules(const Catalog& other) {
   listed_count_ = other.listed_count_;
 }
 
+void Catalog::set_listed(std::span<const RowIndex> items) {
+  is_listed_.assign(model_.item_ids.size(), 0);
+  for (const RowIndex item : items) is_listed_[item] = 1;
+  listed_count_ = static_cast<RowIndex>(items.size());
+  popular_once_.emplace();
+}
+
 void Catalog::set_table(std::shared_ptr<const ItemTable> table) {
-  if (table) table_rows_ = table->rows_of(model_.item_ids);
+  std::vector<RowIndex> items = model_.item_ids.used_rows();
+  if (table) {
+    std::vector<std::string> unknown;
+    std::vector<RowIndex> rows = table->rows_of(model_.item_ids, unknown);
+    const std::size_t possible = items.size();
+    std::erase_if(items, [&](RowIndex item) { return rows[item] == kNoRow; });
+    std::ranges::sort(items);
+    reject_near_items(model_, unknown, items, table->source());
+    // A catalog may have few of the model's items, or many others. If both hold, it has other ids.
+    if (items.empty() || kLeastMatchDivisor * items.size() < std::min(possible, unknown.size())) {
+      throw Error(ErrorCode::kBadInput,
+                  fmt::format(R"(the model knows {} of the items in this catalog, and has ids such as "{:.100}"; )"
+                              "write the ids as in the training data",
+                              items.empty() ? "none" : fmt::format("only {}", items.size()), model_.item_ids.text(0)),
+                  table->source());
+    }
+    table_rows_ = std::move(rows);
+  }
   table_ = std::move(table);
+  set_listed(items);
 }
 
 const ItemTable& Catalog::required_table() const {
   if (table_) return *table_;
-  throw Error(
-      ErrorCode::kBadInput,
-      "where, cap and only_in_catalog need a catalog; pass --catalog to the command, or call set_catalog in a program");
+  throw Error(ErrorCode::kBadInput,
+              "where and cap need a catalog; pass --catalog to the command, or call set_catalog in a program");
 }
 
 void Catalog::check_filter(const ItemFilter& filter, std::vector<std::string>& warnings) const {
   if (filter.min_count > 1) require_item_counts(model_, "min_count");
-  if (!filter.needs_catalog()) return;
-  const ItemTable& table = required_table();
-  for (const ItemCondition& condition : filter.conditions) table.values(condition.column).check(condition, warnings);
+  for (const ItemCondition& condition : filter.conditions)
+    required_table().values(condition.column).check(condition, warnings);
 }
 
-void Catalog::warn_of_missing_items(std::span<const RowIndex> items, const Log& log) const {
-  const auto is_missing = [this](RowIndex item) { return table_ && table_rows_[item] == kNoRow; };
-  const auto example = std::ranges::find_if(items, is_missing);
-  if (example == items.end()) return;
-  log.warn(fmt::format(
-      "the catalog lacks {} of the model's items, such as {:.100}; they pass no filter, but are otherwise listed "
-      "without a title or a cap; leave them out with --only-in-catalog (only_in_catalog=True in Python)",
-      std::ranges::count_if(items, is_missing), model_.item_ids.text(*example)));
+void Catalog::check_blocked(const std::vector<std::string>& unknown, std::span<const RowIndex> rows) const {
+  if (unknown.empty() || model_.item_ids.kind() != IdKind::kLabel) return;
+  const auto hash = [](const std::string& id) { return std::hash<std::string>()(near_key(id)); };
+  std::call_once(hashes_once_, [&] {
+    for (const RowIndex item : model_.item_ids.used_rows()) near_hashes_.push_back(hash(model_.item_ids.text(item)));
+    std::ranges::sort(near_hashes_);
+  });
+  if (std::ranges::any_of(unknown, [&](const auto& id) { return std::ranges::binary_search(near_hashes_, hash(id)); }))
+    reject_near_items(model_, unknown, rows, "exclude");
 }
 
 void Catalog::keep_passing(const ItemFilter& filter, std::vector<RowIndex>& items) const {
   if (filter.min_count > 1)
     std::erase_if(items, [&](RowIndex item) { return model_.item_counts[item] < filter.min_count; });
-  if (!filter.needs_catalog()) return;
+  if (filter.conditions.empty()) return;
   const std::vector<bool> passes = required_table().passing_rows(filter);
-  std::erase_if(items, [&](RowIndex item) { return table_rows_[item] == kNoRow || !passes[table_rows_[item]]; });
+  std::erase_if(items, [&](RowIndex item) { return !passes[table_rows_[item]]; });
 }
 
 void Catalog::read_excluded(const ListRules& rules, IdFiles& files, const Log& log) {
@@ -204,12 +240,19 @@ std::uint64_t Catalog::hidden_per_user() const noexcept {
 }
 
 const PopularItems& Catalog::popular() const {
-  std::call_once(popular_once_, [this] { popular_.emplace(model_, listed(), "fallback"); });
+  std::call_once(*popular_once_, [this] { popular_.emplace(model_, listed(), "fallback"); });
   return *popular_;
 }
 
 void check_excluded(const std::string& name, const HeldOut& pairs, const Model& model, bool include_seen,
                     ThreadPool& pool, const MismatchReporter& log) {
+  if (const IdMatch& items = pairs.item_ids; kLeastMatchDivisor * (items.ids - items.unknown + 1) < items.ids) {
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("the model knows only {} of the {} items to exclude; check the ids and the order of the "
+                            "columns",
+                            items.ids - items.unknown, items.ids),
+                name);
+  }
   log_known_fraction(name, pairs, "the model", log);
   if (!model.seen && !include_seen && !recommends_repeats(model))
     check_covers_training_data(name, pairs.known.view(), model, false, pool, log);

@@ -70,7 +70,8 @@ class Catalog {
   void apply(const ListRules& rules, IdFiles& files, const Log& log, const Catalog* before = nullptr);
   /// Takes the table, the caps and the listed items of a catalog whose model has the same items.
   void copy_item_rules(const Catalog& other);
-  /// Sets the table of item attributes. `table` may be null.
+  /// Sets the table of item attributes, which may be null, and lists exactly its items. Throws Error{kBadInput} if it
+  /// has almost none of the model's items, or writes one with other leading zeros or case.
   void set_table(std::shared_ptr<const ItemTable> table);
 
   [[nodiscard]] const Model& model() const noexcept { return model_; }
@@ -110,15 +111,17 @@ class Catalog {
   }
   /// Appends warnings about the values in `filter`. Throws Error{kBadInput} if the filter cannot be applied.
   void check_filter(const ItemFilter& filter, std::vector<std::string>& warnings) const;
-  /// Warns if the table lacks some of these items.
-  void warn_of_missing_items(std::span<const RowIndex> items, const Log& log) const;
-  /// Removes the items that do not pass the filter.
+  /// Checks the items that a query excludes, as `reject_near_ids` does. Only the first call and an error take a pass
+  /// over the model's items.
+  void check_blocked(const std::vector<std::string>& unknown, std::span<const RowIndex> rows) const;
+  /// Removes the items that do not pass the filter. All must be listed.
   void keep_passing(const ItemFilter& filter, std::vector<RowIndex>& items) const;
   [[nodiscard]] bool includes_seen() const noexcept { return includes_seen_; }
   /// Returns the caps that apply to all lists.
   [[nodiscard]] std::span<const ItemCap> caps() const noexcept { return caps_; }
 
  private:
+  void set_listed(std::span<const RowIndex> items);
   void read_excluded(const ListRules& rules, IdFiles& files, const Log& log);
 
   Model model_;
@@ -127,7 +130,7 @@ class Catalog {
   bool hides_trained_ = !entry_rules_.keeps_repeats && !entry_rules_.shows_events();
   std::optional<data::RepeatCountRule> days_;
   std::vector<std::uint8_t> is_listed_;
-  RowIndex listed_count_ = model_.item_ids.used();
+  RowIndex listed_count_ = 0;
   std::shared_ptr<const UserItems> excluded_ = std::make_shared<UserItems>();
   std::shared_ptr<const ItemTable> table_;
   std::vector<RowIndex> table_rows_;
@@ -135,12 +138,15 @@ class Catalog {
   bool includes_seen_ = false;
   FileIdentity excluded_file_;
   FileIdentity table_file_;
-  mutable std::once_flag popular_once_;
+  mutable std::optional<std::once_flag> popular_once_;
   mutable std::optional<PopularItems> popular_;
+  mutable std::once_flag hashes_once_;
+  mutable std::vector<std::size_t> near_hashes_;  // The sorted hashes of each item's `near_key`.
 };
 
-/// Logs how well the excluded `pairs` match the model, using `name` in the messages. If the model stores no seen items
-/// and relies on `pairs` instead, warns if they have almost nothing in common with its training data.
+/// Logs how well the excluded `pairs` match the model, using `name` in the messages. Throws Error{kBadInput} if the
+/// model knows almost none of their items, or if it stores no seen items and `pairs` are unrelated to its training
+/// data.
 void check_excluded(const std::string& name, const HeldOut& pairs, const Model& model, bool include_seen,
                     ThreadPool& pool, const MismatchReporter& log);
 

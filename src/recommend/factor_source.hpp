@@ -85,7 +85,6 @@ class FactorSource {
   /// unknown column.
   [[nodiscard]] std::shared_ptr<const ItemSubset> subset(Side side, const ItemFilter& filter,
                                                          const std::vector<RowIndex>* allow) const;
-  void clear_subset_cache() { subsets_.clear(); }
   /// Returns whether a subset of this many items gets its own copy of their factors. It is not consulted for a subset
   /// with an allow list, whose factors are copied anyway.
   [[nodiscard]] virtual bool copies_subset_factors(std::size_t items) const noexcept = 0;

@@ -29,7 +29,7 @@ class CapCounter {
     return is_full;
   }
 
-  /// Counts an item and returns true, unless one of its values has reached its cap.
+  /// Counts a listed item and returns true, unless one of its values has reached its cap.
   [[nodiscard]] bool try_add(RowIndex item) {
     bool is_full = false;
     for_each_remaining_count(item, [&](std::uint32_t room) { is_full = is_full || room == 0; });
@@ -45,7 +45,6 @@ class CapCounter {
   };
 
   void for_each_remaining_count(RowIndex item, const auto& visit) {
-    if (columns_.empty() || catalog_.table_row(item) == kNoRow) return;
     for (Column& column : columns_) {
       for (const RowIndex value : column.values.row_columns(catalog_.table_row(item))) visit(column.room[value]);
     }

@@ -310,7 +310,7 @@ void log_users_without_factors(std::size_t count, bool falls_back, const Log& lo
   }
 }
 
-void warn_of_rare_items(const FactorSource& source, const std::vector<RowIndex>* allow, const Log& log) {
+void warn_of_rare_items(const FactorSource& source, const Log& log) {
   constexpr std::size_t kSampledUsers = 30;
   constexpr std::uint64_t kFewRatings = 10;
   const Model& model = source.catalog().model();
@@ -320,12 +320,12 @@ void warn_of_rare_items(const FactorSource& source, const std::vector<RowIndex>*
       std::accumulate(counts.begin(), counts.end(), std::uint64_t{0}) / std::max<RowIndex>(model.item_ids.used(), 1);
   const std::uint64_t few = std::min(kFewRatings, mean / 4);
   const auto is_rare = [&](RowIndex item) { return counts[item] > 0 && counts[item] <= few; };
-  const std::vector<RowIndex> listed = source.catalog().listed(allow);
+  const std::vector<RowIndex> listed = source.catalog().listed();
   if (std::ranges::none_of(listed, is_rare)) return;
   const auto top = static_cast<std::uint32_t>(std::clamp<std::size_t>(listed.size() / 10, 1, 10));
   std::vector<ListRequest> sample;  // Rows are in random order, so the first users are a random sample.
   for (RowIndex user = 0; sample.size() < kSampledUsers; ++user) {
-    if (model.user_ids.is_used(user)) sample.push_back({.row = user, .allow = allow, .top = top});
+    if (model.user_ids.is_used(user)) sample.push_back({.row = user, .top = top});
   }
   std::map<RowIndex, std::size_t> lists_of_item;
   std::size_t with_rare = 0;

@@ -95,6 +95,6 @@ void for_each_batch_of_lists(
 void log_users_without_factors(std::size_t count, bool falls_back, const Log& log);
 
 /// Warns if a rating model puts items with very few ratings into most lists, judging by a sample of users.
-void warn_of_rare_items(const FactorSource& source, const std::vector<RowIndex>* allow, const Log& log);
+void warn_of_rare_items(const FactorSource& source, const Log& log);
 
 }  // namespace concerto

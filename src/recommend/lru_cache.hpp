@@ -34,11 +34,6 @@ class LruCache {
     for (bytes_ += entry.bytes; bytes_ > limit_;) erase(*order_.front());
   }
 
-  void clear() {
-    const std::scoped_lock lock(mutex_);
-    while (!order_.empty()) erase(*order_.front());
-  }
-
  private:
   struct Entry {
     Value value;

@@ -190,8 +190,6 @@ std::string rejection_reason(const JudgedCondition& judged, const Condition& con
 }
 
 void warn_of_model_problems(const Model& model, const TrainingOutcome& outcome, const Log& log) {
-  // Factors below this magnitude count as zero. Training converges before collapsing factors reach exactly zero.
-  constexpr float kVanishing = 3e-3F;
   if (const std::optional<MetricValues>& test = outcome.result.final_test) {
     warn_of_unranked_users(*test, log);
     if (!outcome.result.was_stopped) warn_of_recent_popularity(model, *test, outcome.baselines.recent_popularity, log);
@@ -199,13 +197,17 @@ void warn_of_model_problems(const Model& model, const TrainingOutcome& outcome, 
   const Collapse collapse = make_row_solver(train_options_of(model))->detect_collapse(model.items);
   if (collapse.degree != Collapse::Degree::kNone) log.warn("training has begun to collapse: " + collapse.advice);
   constexpr RowIndex kMoreThanAnExample = 20;
-  if (!model.objective.is_implicit() || model.user_ids.used() < kMoreThanAnExample) return;
+  const Objective& objective = model.objective;
+  if (!objective.is_implicit() || objective.regularization == 0.0 || model.user_ids.used() < kMoreThanAnExample) return;
+  // Factors below this magnitude count as zero, because training converges before collapsing factors reach exactly
+  // zero. A large weight of the unobserved pairs makes sound factors small too.
+  const double vanishing = 3e-3 / std::max(1.0, objective.unobserved_weight);
   const FactorTable& held = model.read_items ? model.users : model.items;  // User and item factors vanish together.
   for (RowIndex row = 0; row < held.rows(); ++row) {
-    if (std::ranges::any_of(held.row(row), [](float value) { return std::fabs(value) > kVanishing; })) return;
+    if (std::ranges::any_of(held.row(row), [&](float value) { return std::fabs(value) > vanishing; })) return;
   }
   log.warn(fmt::format("all item factors are nearly zero, so the scores mean little; lower model.regularization ({:g})",
-                       model.objective.regularization));
+                       objective.regularization));
 }
 
 /// Measures the model and its baseline again, if the test set has pairs that the model was trained on. Ranking metrics

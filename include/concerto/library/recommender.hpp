@@ -45,11 +45,11 @@ struct CatalogCondition {
 /// Restricts a list by the columns of the catalog. See Recommender::set_catalog.
 struct CatalogRules {
   /// Conditions such as "genre=Horror", "brand!=Acme" or "price<20". All must hold, except that the values of = in one
-  /// column are alternatives. A value that no item has causes a warning.
+  /// column are alternatives. A wanted value that no item has causes a warning. A misspelled excluded value is an
+  /// error.
   std::vector<std::string> where{};
   std::vector<std::string> cap{};              ///< Each is "COLUMN=N", and allows at most N items with the same value.
   std::vector<CatalogCondition> conditions{};  ///< Further conditions, which are combined with those in `where`.
-  bool only_in_catalog = false;                ///< Whether to leave out the items that the catalog lacks.
 };
 
 /// Options that control which items the lists of a Recommender contain.
@@ -314,10 +314,11 @@ class Recommender {
   [[nodiscard]] std::vector<ScoredItem> audience(std::string_view item, std::size_t count,
                                                  bool include_seen = false) const;
 
-  /// Reads a table of items for titles and CatalogRules, replacing the previous one. Updated copies keep the table, but
-  /// it is not saved with the model.
+  /// Reads a table of items for titles and CatalogRules, replacing the previous one. Lists then hold only its items.
+  /// Updated copies keep the table, but it is not saved with the model.
   ///
-  /// @throws Error{kBadInput} if the file cannot be read as features, or has none of the model's items
+  /// @throws Error{kBadInput} if the file cannot be read as features, has almost none of the model's items, or writes
+  ///         one with other leading zeros or case
   void set_catalog(const std::filesystem::path& file, const Log& log = {});
   [[nodiscard]] bool has_catalog() const;
   /// Returns the title of each item, or an empty string if it has none.

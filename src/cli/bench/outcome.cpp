@@ -99,8 +99,7 @@ std::optional<Spread> ratio_against(const CaseRecord& of, const LevelRecord& lev
 /// A run that never reached a target that the baseline reached is beyond any limit.
 std::optional<bool> is_within(const CaseRecord& of, const LevelRecord& level, const LevelRecord* baseline,
                               const LevelSummary& summary) {
-  const auto limit = std::find_if(of.of.limits.begin(), of.of.limits.end(),
-                                  [&](const SweepLimit& one) { return one.level == level.level.name; });
+  const auto limit = std::ranges::find(of.of.limits, level.level.name, &SweepLimit::level);
   if (limit == of.of.limits.end() || baseline == nullptr) return std::nullopt;
   for (const RunRecord& run : level.runs) {
     const RunRecord* beside = run_of(*baseline, run.repeat);

@@ -87,8 +87,7 @@ std::string range_text(const std::optional<Spread>& spread) {
 }
 
 std::string limit_text(const CaseRecord& record, const LevelRecord& level) {
-  const auto limit = std::find_if(record.of.limits.begin(), record.of.limits.end(),
-                                  [&](const SweepLimit& one) { return one.level == level.level.name; });
+  const auto limit = std::ranges::find(record.of.limits, level.level.name, &SweepLimit::level);
   if (limit == record.of.limits.end()) return "";
   const std::optional<bool>& holds = level.summary.within_limit;
   const std::string ratio =

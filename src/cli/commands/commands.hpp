@@ -64,12 +64,10 @@ struct CatalogArguments {
   std::string file;
   std::vector<std::string> where;
   std::vector<std::string> cap;
-  bool only_in_catalog = false;
 
   [[nodiscard]] ListRules added_to(ListRules rules) const {
     rules.catalog = file;
     rules.where = parse_filter(where);
-    rules.where.only_in_catalog = only_in_catalog;
     rules.caps = parse_caps(cap);
     return rules;
   }

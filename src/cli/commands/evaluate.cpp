@@ -10,6 +10,7 @@
 
 #include "api/recommender_state.hpp"
 #include "cli/commands/commands.hpp"
+#include "cli/output/list_output.hpp"
 #include "cli/output/report.hpp"
 #include "cli/output/summary.hpp"
 #include "config/paths.hpp"
@@ -21,7 +22,6 @@
 #include "machine/machine.hpp"
 #include "recommend/cold_rows.hpp"
 #include "recommend/histories.hpp"
-#include "run/baselines/item_to_item.hpp"
 #include "run/baselines/other_lists.hpp"
 #include "run/evaluation/evaluation.hpp"
 
@@ -32,6 +32,7 @@ void check_arguments(const EvaluateArguments& arguments) {
   if (arguments.clip != "none" && arguments.clip != "range") {
     throw Error(ErrorCode::kBadInput, "must be none or range", "--clip " + arguments.clip);
   }
+  (void)delimiter_of_name(arguments.per_user);
   require_data(arguments.data, "--data");
   if (ThreadPool pool(1); !arguments.history.empty() && Dataset::is_prepared(arguments.data) &&
                           PreparedSource(arguments.data, pool).record.lacks_lines) {
@@ -64,19 +65,9 @@ void show_results(const EvaluateReport& report, const IdMap& users, const Evalua
   if (!report.values.values.empty()) print_metrics(console.out, report.values, baselines);
   if (report.baselines.other_lists) print_differences(console.out, report.values, *report.baselines.other_lists);
   print_parts(console.out, report.parts);
-  if (!arguments.per_user.empty()) write_file(arguments.per_user, per_user_table(users, report.values, baselines));
-}
-
-/// The training set is needed, and neither --exclude nor the model has it.
-[[noreturn]] void reject_without_training_set(const EvaluateArguments& arguments) {
-  if (arguments.item_to_item) {
-    throw Error(ErrorCode::kBadInput,
-                "the item-to-item baseline is built from the training set; pass the training set with --exclude",
-                "--item-to-item");
-  }
-  throw Error(ErrorCode::kBadInput,
-              "ranking metrics must exclude the training interactions; pass the training set with --exclude",
-              "--exclude");
+  if (!arguments.per_user.empty())
+    write_file(arguments.per_user,
+               per_user_table(users, report.values, baselines, delimiter_of_name(arguments.per_user)));
 }
 
 /// Opens the model with as much of its seen items as the evaluation needs.
@@ -96,10 +87,6 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
   check_arguments(arguments);
   Model opened = open_for_evaluation(arguments);
   const std::vector<Metric> metrics = parse_metrics(arguments.metrics, opened.objective.is_implicit());
-  const bool hides_seen = has_ranking(metrics) && !arguments.include_seen.value_or(recommends_repeats(opened));
-  if (arguments.exclude.empty() && !opened.seen && (arguments.item_to_item || hides_seen))
-    reject_without_training_set(arguments);
-  if (arguments.item_to_item) require_ranking(metrics, "--item-to-item");
   using State = Recommender::State;
   const RowIndex users = opened.users.rows();
   const Recommender recommender = State::for_queries(std::move(opened), arguments.compute, console.log, users);

@@ -19,51 +19,28 @@
 #include "base/delimited.hpp"
 #include "base/json_text.hpp"
 #include "cli/output/number_text.hpp"
+#include "table/text/text_fields.hpp"
 
 namespace concerto {
 namespace {
 
-struct ExtensionFormat {
-  std::string_view extension;
-  std::string_view format;  ///< The matching value of --output-format, or empty if the format is unsupported.
-};
-
-constexpr auto kNamedFormats = std::to_array<ExtensionFormat>(
-    {{".csv", "csv"},     {".tsv", "tsv"},    {".tab", "tsv"}, {".json", "json"}, {".jsonl", "json"},
-     {".ndjson", "json"}, {".xlsx", "excel"}, {".xls", ""},    {".ods", ""},      {".parquet", "parquet"},
-     {".feather", ""},    {".npy", ""},       {".npz", ""},    {".pkl", ""},      {".html", ""},
-     {".xml", ""},        {".gz", ""},        {".bz2", ""},    {".xz", ""},       {".zst", ""},
-     {".zip", ""}});
-
 std::string lower_extension(const std::string& path) {
-  std::string extension = std::filesystem::path(path).extension().string();
-  for (char& letter : extension) letter = static_cast<char>(std::tolower(static_cast<unsigned char>(letter)));
-  return extension;
+  return data::in_lower_case(std::filesystem::path(path).extension().string());
 }
 
-bool is_parquet_by_name(const ListArguments& arguments) {
-  return !arguments.is_format_given && is_parquet_name(arguments.out);
-}
-
-void warn_of_misleading_name(const ListArguments& arguments, const Log& log) {
-  if (is_parquet_by_name(arguments)) return;
-  const std::string extension = lower_extension(arguments.out);
-  const auto* const named = std::ranges::find(kNamedFormats, extension, &ExtensionFormat::extension);
-  const std::string_view format = named == kNamedFormats.end() ? std::string_view() : named->format;
-  if (format == arguments.format) return;
-  const std::string remedy = fmt::format("pass --output-format {} to match the name", format);
-  if (arguments.format == "excel") {  // Spreadsheet programs choose the format by the file name.
-    log.warn(fmt::format("--out {}: the file will contain an Excel workbook; use a name that ends in .xlsx{}",
-                         arguments.out, format.empty() ? "" : ", or " + remedy));
-    return;
-  }
-  if (named == kNamedFormats.end()) return;
-  const char* const written = arguments.format == "tsv"    ? "tab-separated text"
-                              : arguments.format == "csv"  ? "comma-separated text"
-                              : arguments.format == "json" ? "JSON lines"
-                                                           : "Parquet";
-  log.warn(fmt::format("--out {}: the file will contain {}, although its name ends in {}; {}", arguments.out, written,
-                       extension, format.empty() ? "--output-format can be tsv, csv, json, excel or parquet" : remedy));
+/// Returns the format that a file's name asks for, or `otherwise` if it asks for none. Returns nothing if no list can
+/// be written in that format.
+std::optional<ListFormat> format_of_name(const std::string& path, ListFormat otherwise) {
+  constexpr auto kOthers = std::to_array<std::string_view>(
+      {".xls", ".ods", ".feather", ".npy", ".npz", ".pkl", ".html", ".xml", ".gz", ".bz2", ".xz", ".zst", ".zip"});
+  const std::string extension = lower_extension(path);
+  if (extension == ".csv") return ListFormat::kCsv;
+  if (extension == ".tsv" || extension == ".tab") return ListFormat::kTsv;
+  if (extension == ".json" || extension == ".jsonl" || extension == ".ndjson") return ListFormat::kJson;
+  if (extension == ".xlsx") return ListFormat::kExcel;
+  if (extension == ".parquet") return ListFormat::kParquet;
+  if (std::ranges::count(kOthers, extension) > 0) return std::nullopt;
+  return otherwise;
 }
 
 /// Whether a spreadsheet that opens a CSV file takes this field for a formula. A negative number is not a formula.
@@ -126,6 +103,22 @@ struct ListText {
 
 }  // namespace
 
+ListFormat ListArguments::chosen_format() const {
+  if (!format.empty()) return parse_list_format(format);
+  if (const auto named = format_of_name(out, ListFormat::kTsv)) return *named;
+  throw Error(ErrorCode::kBadInput,
+              "this format cannot be written; end the name in .csv, .tsv, .jsonl, .xlsx or .parquet, or pass "
+              "--output-format",
+              "--out " + out);
+}
+
+char delimiter_of_name(const std::string& path) {
+  const std::optional<ListFormat> format = format_of_name(path, ListFormat::kCsv);
+  if (format == ListFormat::kCsv) return ',';
+  if (format == ListFormat::kTsv) return '\t';
+  throw Error(ErrorCode::kBadInput, "this table is written as text; end the name in .csv or .tsv", path);
+}
+
 bool is_parquet_name(const std::string& path) {
   return lower_extension(path) == ".parquet";
 }
@@ -176,9 +169,7 @@ class ListOutput::File : private std::streambuf {
 
 ListOutput::ListOutput(const ListArguments& arguments, const std::vector<std::string>& columns,
                        const std::vector<NamedPath>& inputs, Console& console)
-    : console_(console),
-      format_(is_parquet_by_name(arguments) ? ListFormat::kParquet : parse_list_format(arguments.format)),
-      lists_users_(columns[1] == "user") {
+    : console_(console), format_(arguments.chosen_format()), lists_users_(columns[1] == "user") {
   if (format_ == ListFormat::kParquet) {
     if (arguments.out.empty() && console.is_terminal)
       throw Error(ErrorCode::kBadInput, "Parquet cannot be shown in a terminal; pass --out FILE.parquet",
@@ -206,7 +197,6 @@ ListOutput::ListOutput(const ListArguments& arguments, const std::vector<std::st
   if (path.empty()) return;
   require_file_target(path, "--out");
   require_no_overlap({"--out", path}, inputs);
-  warn_of_misleading_name(arguments, console.log);
   remove_stale_temporaries(path, console.log);
   file_ = std::make_unique<File>(path);
 }
@@ -226,7 +216,7 @@ std::ostream& ListOutput::stream() {
 void ListOutput::warn_of_formula(std::string_view id) {
   if (!is_formula(id) || std::exchange(has_warned_of_formula_, true)) return;
   console_.log.warn(
-      fmt::format("--output-format csv: a spreadsheet would read the id {} as a formula; to open the output in a "
+      fmt::format("a spreadsheet would read the id {} as a formula; to open the output in a "
                   "spreadsheet, use --output-format excel",
                   json_quote(std::string(id))));
 }

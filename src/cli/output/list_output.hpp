@@ -24,12 +24,18 @@ namespace concerto {
 
 /// Where and how a command writes its lists.
 struct ListArguments {
-  std::string format = "tsv";  ///< One of "tsv", "csv", "json", "excel" and "parquet".
-  std::string out;             ///< The output file, or empty for standard output.
+  std::string format;  ///< One of "tsv", "csv", "json", "excel" and "parquet", or empty.
+  std::string out;     ///< The output file, or empty for standard output.
   bool writes_header = false;
-  bool is_format_given = false;  ///< If false, a file name that ends in .parquet selects the Parquet format.
+
+  /// Returns `format`, or else the one that the name `out` asks for, or else TSV. Throws Error{kBadInput} if that
+  /// format cannot be written.
+  [[nodiscard]] ListFormat chosen_format() const;
 };
 
+/// Returns the delimiter for a table that can only be CSV or TSV. Throws Error{kBadInput} if `path` names another
+/// format.
+[[nodiscard]] char delimiter_of_name(const std::string& path);
 [[nodiscard]] bool is_parquet_name(const std::string& path);
 
 /// Returns `columns` with a "title" column inserted before the last one, or unchanged if `catalog` is empty.
@@ -42,8 +48,8 @@ struct QueryItemList {
 
 class ListOutput {
  public:
-  /// `columns` are the names in the header. Removes the temporary files of killed runs, and warns if the file name
-  /// suggests another format. Throws Error{kBadInput} if the file cannot be created or would overwrite one of `inputs`.
+  /// `columns` are the names in the header. Removes the temporary files of killed runs. Throws Error{kBadInput} if the
+  /// file cannot be created or would overwrite one of `inputs`.
   ListOutput(const ListArguments& arguments, const std::vector<std::string>& columns,
              const std::vector<NamedPath>& inputs, Console& console);
   ~ListOutput();

@@ -10,6 +10,7 @@
 #include "concerto/base/error.hpp"
 
 #include "base/nearest.hpp"
+#include "table/text/text_fields.hpp"
 
 namespace concerto {
 
@@ -24,22 +25,17 @@ ListFormat parse_list_format(const std::string& name) {
 
 namespace {
 
-std::string lower(std::string text) {
-  for (char& letter : text) letter = letter >= 'A' && letter <= 'Z' ? static_cast<char>(letter - 'A' + 'a') : letter;
-  return text;
-}
-
 /// The id that may have been meant: the one that differs least, whatever the case of letters. Empty: none is like it.
 std::string similar_id(const std::string& unknown, const IdMap& map) {
   constexpr RowIndex kMostCompared = 1U << 20;  // takes about a second
-  const std::string wanted = lower(unknown);
+  const std::string wanted = data::in_lower_case(unknown);
   std::size_t least = std::max<std::size_t>(1, wanted.size() / 3) + 1;
   std::string nearest;
   for (const RowIndex row : map.row_order().first(std::min(map.size(), kMostCompared))) {
     if (!map.is_used(row)) continue;
     std::string id = map.text(row);
     if (std::max(id.size(), wanted.size()) - std::min(id.size(), wanted.size()) >= least) continue;
-    const std::size_t distance = edit_distance(wanted, lower(id));
+    const std::size_t distance = edit_distance(wanted, data::in_lower_case(id));
     if (distance >= least) continue;
     least = distance;
     nearest = std::move(id);

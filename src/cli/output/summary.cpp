@@ -95,14 +95,15 @@ void print_differences(std::ostream& out, const MetricValues& model, const Metri
   }
 }
 
-std::string per_user_table(const IdMap& users, const MetricValues& model, const std::vector<Baseline>& baselines) {
+std::string per_user_table(const IdMap& users, const MetricValues& model, const std::vector<Baseline>& baselines,
+                           char delimiter) {
   std::string text = "user";
   std::vector<const std::vector<double>*> columns;
   const auto add = [&](std::string prefix, const MetricValues& measured) {
     std::ranges::replace_if(
         prefix, [](char letter) { return letter == ' ' || letter == '-'; }, '_');
     for (const auto& [name, values] : measured.by_user) {
-      text += fmt::format(",{}{}", prefix, name);
+      text += fmt::format("{}{}{}", delimiter, prefix, name);
       columns.push_back(&values);
     }
   };
@@ -114,8 +115,8 @@ std::string per_user_table(const IdMap& users, const MetricValues& model, const 
   std::iota(order.begin(), order.end(), std::size_t{0});
   std::ranges::sort(order, {}, [&](std::size_t k) { return users.rank_order()[model.users[k]]; });
   for (const std::size_t k : order) {
-    text += '\n' + delimited_field(users.text(model.users[k]), ',');
-    for (const std::vector<double>* column : columns) text += fmt::format(",{:.6g}", (*column)[k]);
+    text += '\n' + delimited_field(users.text(model.users[k]), delimiter);
+    for (const std::vector<double>* column : columns) text += fmt::format("{}{:.6g}", delimiter, (*column)[k]);
   }
   return text + '\n';
 }

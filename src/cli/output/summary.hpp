@@ -27,9 +27,9 @@ void print_metrics(std::ostream& out, const MetricValues& model, const std::vect
 /// A line for each metric with the difference between the model and other lists, and whether it is more than noise.
 void print_differences(std::ostream& out, const MetricValues& model, const MetricValues& other);
 
-/// Returns a CSV table with the metrics of each user, for the model and for each baseline that was measured.
+/// Returns a table with the metrics of each user, for the model and for each baseline that was measured.
 [[nodiscard]] std::string per_user_table(const IdMap& users, const MetricValues& model,
-                                         const std::vector<Baseline>& baselines);
+                                         const std::vector<Baseline>& baselines, char delimiter);
 
 /// A table for each part of a test set, and a line if the features do not help there.
 void print_parts(std::ostream& out, const std::vector<PartMetrics>& parts);

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <ranges>
 
 #include <fmt/format.h>
 
@@ -101,6 +102,28 @@ std::optional<double> parse_styled_number(std::string_view text, const NumberSty
 double undo_float_rounding(double number) {
   if (number == std::floor(number) || static_cast<float>(number) != number) return number;
   return parse_plain_number(fmt::to_string(static_cast<float>(number))).value_or(number);
+}
+
+/// Returns whether two keys differ only by a slip of the pen: in a plural "s", leading zeros, the marks between words,
+/// or one letter of at least five. Values such as "XXL" and "XXXL", "2025" and "2026" or "active" and "inactive" do
+/// not.
+bool is_slip(std::string_view one, std::string_view other) {
+  constexpr std::size_t kShortestWord = 5;
+  if (one.size() < other.size()) std::swap(one, other);
+  const std::size_t length = one.size();
+  const auto start = static_cast<std::size_t>(std::ranges::mismatch(one, other).in1 - one.begin());
+  one.remove_prefix(start);
+  other.remove_prefix(start);
+  if (one == "s" && other.empty()) return start > 2;
+  while (!other.empty() && one.back() == other.back()) {
+    one.remove_suffix(1);
+    other.remove_suffix(1);
+  }
+  if (start == 0 && other.empty() && one.find_first_not_of('0') == std::string_view::npos) return true;
+  const auto letters = std::views::filter([](char letter) { return letter != ' ' && letter != '-' && letter != '_'; });
+  if (start > 0 && std::ranges::equal(one | letters, other | letters)) return true;
+  if (length < kShortestWord || one.size() > 2 || one.find_first_of(kDigits) != std::string_view::npos) return false;
+  return one.size() == 1 || std::ranges::equal(one, other | std::views::reverse);
 }
 
 /// Computes `ColumnValues::groups()`. For each distinct text of the column, `of_cell` holds its indices into `paths`.
@@ -259,6 +282,20 @@ std::string ColumnValues::suggestion_for(const std::string& value) const {
   return meant ? fmt::format("did you mean {}?", quoted_name(spellings_[*meant])) : "write it as in the catalog";
 }
 
+void ColumnValues::check_excluded_value(const std::string& value) const {
+  constexpr std::uint32_t kMostCompared = 100'000;  // Bounds the time that a server spends on a value.
+  if (find_cells(value, [](std::uint32_t) { return true; })) return;
+  const std::string key = path_key(levels_of(value, syntax_.level_mark));
+  for (std::uint32_t k = 0; k < std::min(keys_.size(), kMostCompared) && !key.empty(); ++k) {
+    if (keys_[k].empty() || !is_slip(key, keys_[k])) continue;
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("no item of the catalog has the excluded value {} in the column {}; did you mean {}? If "
+                            "not, leave it out",
+                            quoted_name(value), quoted_name(column_.name), quoted_name(spellings_[k])),
+                "where");
+  }
+}
+
 void ColumnValues::check(const ItemCondition& condition, std::vector<std::string>& warnings) const {
   constexpr std::size_t kMostWarnings = 10;
   const auto is_news = [&warnings](const std::string& beginning) {
@@ -272,7 +309,7 @@ void ColumnValues::check(const ItemCondition& condition, std::vector<std::string
     if (is_news(problem)) warnings.push_back(problem + suggestion_for(value));
   };
   if (condition.any_of) std::ranges::for_each(*condition.any_of, check_value);
-  std::ranges::for_each(condition.none_of, check_value);
+  for (const std::string& value : condition.none_of) check_excluded_value(value);
   for (const ItemBound& bound : condition.bounds) {
     const double limit = parse_bound(bound);
     std::string doubt = numbers().reading.warning;

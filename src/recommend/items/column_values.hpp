@@ -38,8 +38,8 @@ class ColumnValues {
 
   // The next two functions throw Error{kBadInput} for a bound that cannot be compared with the column.
 
-  /// Adds a warning for each value that no item has, and for ambiguous numbers. Skips duplicates, and stops at ten
-  /// warnings.
+  /// Adds a warning for each wanted value that no item has, and for ambiguous numbers. Skips duplicates, and stops at
+  /// ten warnings. Also throws if no item has an excluded value, but one has nearly the same.
   void check(const ItemCondition& condition, std::vector<std::string>& warnings) const;
   /// Clears `passes` for the rows that do not satisfy the condition.
   void keep_passing(const ItemCondition& condition, std::vector<bool>& passes) const;
@@ -60,6 +60,7 @@ class ColumnValues {
   [[nodiscard]] double parse_bound(const ItemBound& bound) const;
   /// Calls `visit` for each cell that matches `value`, until `visit` returns true. Returns whether it did.
   bool find_cells(const std::string& value, const auto& visit) const;
+  void check_excluded_value(const std::string& value) const;
   [[nodiscard]] std::string suggestion_for(const std::string& value) const;
 
   const FeatureColumn& column_;

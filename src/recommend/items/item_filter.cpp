@@ -2,10 +2,10 @@
 #include "recommend/items/item_filter.hpp"
 
 #include <algorithm>
-#include <charconv>
 
 #include "concerto/base/error.hpp"
 
+#include "base/codec/decimal.hpp"
 #include "data/features/cells.hpp"
 #include "data/features/words.hpp"
 
@@ -76,8 +76,8 @@ std::vector<ItemCap> parse_caps(std::span<const std::string> texts) {
   for (const std::string_view text : texts) {
     const std::size_t equals = text.rfind('=');
     const std::string_view digits = equals == std::string_view::npos ? "" : text.substr(equals + 1);
-    ItemCap& cap = caps.emplace_back(ItemCap{std::string(text.substr(0, equals))});
-    if (std::from_chars(digits.begin(), digits.end(), cap.most).ptr != digits.end() || cap.most == 0)
+    caps.push_back({std::string(text.substr(0, equals)), parse_exactly<std::uint32_t>(digits).value_or(0)});
+    if (caps.back().most == 0)
       throw Error(ErrorCode::kBadInput,
                   "must be a column and a positive integer, such as brand=2, not " + quoted_name(text), "cap");
   }

@@ -28,18 +28,16 @@ struct ItemCondition {
   auto operator<=>(const ItemCondition&) const = default;
 };
 
-/// An item passes if it satisfies all conditions and limits. An item that the catalog lacks satisfies no condition.
+/// An item passes if it satisfies all conditions and limits.
 struct ItemFilter {
   std::vector<ItemCondition> conditions{};
-  bool only_in_catalog = false;
   std::uint32_t min_count = 1;  ///< The minimum number of training interactions.
 
   /// Adds a condition. `comparison` is =, !=, <, <=, > or >=. The values of = in one column are alternatives, also
   /// across calls. Throws Error{kBadInput} for any other comparison, and for a bound without exactly one value.
   void add(std::string_view column, std::string_view comparison, std::span<const std::string> values);
 
-  [[nodiscard]] bool needs_catalog() const noexcept { return only_in_catalog || !conditions.empty(); }
-  [[nodiscard]] bool empty() const noexcept { return !needs_catalog() && min_count <= 1; }
+  [[nodiscard]] bool empty() const noexcept { return conditions.empty() && min_count <= 1; }
   [[nodiscard]] std::size_t value_count() const noexcept;
   /// Estimates the heap memory of the filter.
   [[nodiscard]] std::uint64_t bytes() const noexcept;

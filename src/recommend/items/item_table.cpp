@@ -63,15 +63,16 @@ ItemTable::ItemTable(const std::string& path, const Model& model, const std::str
                        titles_.empty() ? "no titles" : "titles in " + quoted_name(titles->name)));
 }
 
-std::vector<RowIndex> ItemTable::rows_of(const IdMap& items) const {
+std::vector<RowIndex> ItemTable::rows_of(const IdMap& items, std::vector<std::string>& unknown) const {
   std::vector<RowIndex> rows(items.size(), kNoRow);
   for (RowIndex row = 0; row < table_.ids.size(); ++row) {
-    if (const std::optional<RowIndex> item = items.find(table_.ids[row])) rows[*item] = row;
+    if (const std::optional<RowIndex> item = items.find(table_.ids[row])) {
+      rows[*item] = row;
+    } else {
+      unknown.emplace_back(table_.ids[row]);
+    }
   }
-  if (std::ranges::count(rows, kNoRow) < std::ssize(rows)) return rows;
-  throw Error(ErrorCode::kBadInput,
-              "the model knows none of the items in this catalog; write the ids as in the training data",
-              table_.source);
+  return rows;
 }
 
 std::vector<std::string> ItemTable::category_columns() const {

@@ -23,8 +23,9 @@ class ItemTable {
   /// file.
   ItemTable(const std::string& path, const Model& model, const std::string& encoding, const Log& log);
 
-  /// Returns the table row of each of `items`, or `kNoRow`. Throws Error{kBadInput} if the table has none of them.
-  [[nodiscard]] std::vector<RowIndex> rows_of(const IdMap& items) const;
+  /// Returns the table row of each of `items`, or `kNoRow`. Appends the table's other ids to `unknown`.
+  [[nodiscard]] std::vector<RowIndex> rows_of(const IdMap& items, std::vector<std::string>& unknown) const;
+  [[nodiscard]] const std::string& source() const noexcept { return table_.source; }
   /// Returns an empty string for kNoRow, and for a row without a title.
   [[nodiscard]] std::string_view title(RowIndex row) const noexcept { return row < titles_.size() ? titles_[row] : ""; }
   /// Returns the names of the columns whose values repeat.

@@ -43,9 +43,9 @@ const ListResolver::FoundItems& ListResolver::look_up_items(const Ids& ids) {
   FoundItems& found = at->second;
   if (!is_new || !ids) return found;
   for (const std::string& id : *ids) {
-    if (const auto row = catalog_.find(Side::kItems, id)) found.rows.push_back(*row);
+    const std::optional<RowIndex> row = catalog_.find(Side::kItems, id);
+    row ? found.rows.push_back(*row) : found.unknown.push_back(id);
   }
-  found.unknown = ids->size() - found.rows.size();
   std::ranges::sort(found.rows);
   found.rows.erase(std::ranges::unique(found.rows).begin(), found.rows.end());
   return found;
@@ -70,9 +70,12 @@ const ResolvedList& ListResolver::resolve(const ListQuery& query, RowIndex row, 
   for (const ItemCap& cap : query.caps) (void)catalog_.required_table().values(cap.column);
   if (query.where && std::exchange(checked_filter_, query.where.get()) != query.where.get())
     catalog_.check_filter(*query.where, warnings_);
+  const FoundItems& excluded = look_up_items(query.exclude);
+  if (std::exchange(checked_exclusions_, &excluded) != &excluded)
+    catalog_.check_blocked(excluded.unknown, excluded.rows);
   ResolvedList& list = lists_.emplace_back();
   list.id = std::move(id);
-  list.request = {.exclude = look_up_items(query.exclude).rows,
+  list.request = {.exclude = excluded.rows,
                   .allow = query.allow ? &look_up_items(query.allow).rows : inputs_.among,
                   .top = query.top,
                   .include_seen = query.include_seen,
@@ -87,8 +90,8 @@ const ResolvedList& ListResolver::resolve(const ListQuery& query, RowIndex row, 
     list.request.row = row;
     list.request.id = list.id;
   }
-  list.unknown_items = list.folded.unknown_items + list.recent.user.unknown_items + look_up_items(query.allow).unknown +
-                       look_up_items(query.exclude).unknown;
+  list.unknown_items = list.folded.unknown_items + list.recent.user.unknown_items +
+                       look_up_items(query.allow).unknown.size() + excluded.unknown.size();
   return list;
 }
 

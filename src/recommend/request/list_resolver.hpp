@@ -57,7 +57,7 @@ class ListResolver {
 
   struct FoundItems {
     std::vector<RowIndex> rows;  ///< In ascending order, without duplicates.
-    std::size_t unknown = 0;
+    std::vector<std::string> unknown;
   };
   /// Returns the rows of item ids. Each list of ids is looked up once, however many queries share it.
   [[nodiscard]] const FoundItems& look_up_items(const Ids& ids);
@@ -80,6 +80,7 @@ class ListResolver {
   std::deque<ResolvedList> lists_;
   std::map<const void*, FoundItems> found_;
   const ItemFilter* checked_filter_ = nullptr;
+  const void* checked_exclusions_ = nullptr;
   bool has_unknown_viewer_ = false;
   std::vector<std::string> warnings_;
 };

@@ -96,9 +96,11 @@ EvaluationResult measure_lists(const EvaluationTask& task, const CompressedRows&
 void apply_list_options(EvaluationTask& task, ModelFactors& source, ListQuery query, const ListInputs& inputs,
                         double overlap, ThreadPool& pool, const Log& log) {
   const Catalog& catalog = source.catalog();
-  const bool has_rules = catalog.listed_count() < catalog.ids(Side::kItems).used() || !catalog.caps().empty();
-  if (!has_rules && !query.where && query.caps.empty() && !query.exclude && query.offset == 0 &&
-      inputs.among == nullptr && inputs.recent == nullptr && overlap == 1.0)
+  // A catalog restricts only lists, so it does not stand in the way of rmse and mae.
+  const bool has_all_items =
+      catalog.listed_count() == catalog.ids(Side::kItems).used() || (catalog.table() && !has_ranking(task.metrics));
+  if (has_all_items && catalog.caps().empty() && !query.where && query.caps.empty() && !query.exclude &&
+      query.offset == 0 && inputs.among == nullptr && inputs.recent == nullptr && overlap == 1.0)
     return;
   if (has_rating_metric(task.metrics)) {
     throw Error(ErrorCode::kBadInput,

@@ -67,6 +67,7 @@ std::string item_search_members(const Catalog& catalog, const std::string& searc
   const RowIndex named = catalog.find(Side::kItems, search).value_or(kNoRow);
   std::vector<RowIndex> found = ids.used_rows();
   std::erase_if(found, [&](RowIndex item) {
+    if (catalog.table() && catalog.table_row(item) == kNoRow) return true;
     if (search.empty() || item == named) return false;
     const std::string name = catalog.title(item).empty() ? ids.text(item) : std::string(catalog.title(item));
     const std::string text = caseless_token(name);

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <cmath>
 #include <limits>
 #include <set>
@@ -109,18 +108,14 @@ void read_freshness(const Json& object, Query& query) {
   if (const Json* after = find_json_member(object, "after")) {
     constexpr std::size_t kWriterDigits = 16;
     const std::string text = after->is_string() ? after->get<std::string>() : "";
-    WriteToken& token = query.after.emplace(WriteToken{text.substr(0, kWriterDigits)});
-    const char* const end = text.data() + text.size();
-    if (text.find('-') != kWriterDigits || std::from_chars(&text[kWriterDigits + 1], end, token.sequence).ptr != end ||
-        token.sequence == 0)
-      throw invalid_request("after must be the token that a write has returned");
+    const std::string digits = text.find('-') == kWriterDigits ? text.substr(kWriterDigits + 1) : "";
+    query.after = WriteToken{text.substr(0, kWriterDigits), parse_exactly<std::uint64_t>(digits).value_or(0)};
+    if (query.after->sequence == 0) throw invalid_request("after must be the token that a write has returned");
   }
   if (const Json* given = find_json_member(object, "max_staleness")) {
     const std::string text = given->is_string() ? given->get<std::string>() : given->is_number() ? given->dump() : "";
-    double& seconds = query.max_staleness.emplace(-1.0);
-    if (std::from_chars(text.data(), text.data() + text.size(), seconds).ptr != text.data() + text.size() ||
-        !(seconds >= 0.0))
-      throw invalid_request("max_staleness must be a number of seconds, such as 0.5");
+    query.max_staleness = parse_exactly<double>(text);
+    if (!(query.max_staleness >= 0.0)) throw invalid_request("max_staleness must be a number of seconds, such as 0.5");
   }
 }
 
@@ -129,8 +124,8 @@ void read_freshness(const Json& object, Query& query) {
 Names subquery_parameter_names(Query::Kind kind) {
   switch (kind) {
     case Query::Kind::kSimilar:
-      return {"item",    "user",  "history", "recent",          "top",       "offset",   "allow",
-              "exclude", "where", "cap",     "only_in_catalog", "min_count", "fallback", "include_seen"};
+      return {"item",    "user",  "history", "recent",    "top",      "offset",      "allow",
+              "exclude", "where", "cap",     "min_count", "fallback", "include_seen"};
     case Query::Kind::kScore:
       return {"user", "history", "recent", "items", "features"};
     case Query::Kind::kAudience:
@@ -142,8 +137,8 @@ Names subquery_parameter_names(Query::Kind kind) {
     case Query::Kind::kItems:
       return {"search", "top"};
     default:
-      return {"user",  "history", "recent",          "top",       "offset",   "allow",        "exclude",
-              "where", "cap",     "only_in_catalog", "min_count", "fallback", "include_seen", "features"};
+      return {"user",  "history", "recent",    "top",      "offset",       "allow",   "exclude",
+              "where", "cap",     "min_count", "fallback", "include_seen", "features"};
   }
 }
 
@@ -248,14 +243,11 @@ class QueryReader {
       std::ranges::move(parse_cap_json(*cap), std::back_inserter(ask.caps));
     ItemFilter filter;
     if (const Json* where = find_json_member(object, "where")) filter = parse_where_json(*where);
-    if (const Json* flag = find_json_member(object, "only_in_catalog"))
-      filter.only_in_catalog = parse_json_flag(*flag, "only_in_catalog");
     if (const Json* count = find_json_member(object, "min_count"))
       filter.min_count = parse_json_count(*count, "min_count", 1);
     if (filter.empty()) return;
     if (ask.where) {
       std::ranges::copy(ask.where->conditions, std::back_inserter(filter.conditions));
-      filter.only_in_catalog = filter.only_in_catalog || ask.where->only_in_catalog;
       filter.min_count = std::max(filter.min_count, ask.where->min_count);
     }
     ask.where = std::make_shared<const ItemFilter>(std::move(filter));
@@ -365,7 +357,7 @@ class QueryReader {
 }  // namespace
 
 Query parse_query(Query::Kind kind, std::string_view parameters, std::string_view body, std::size_t most_list) {
-  constexpr std::array kRestrictions{"exclude", "allow", "where", "cap", "only_in_catalog", "min_count"};
+  constexpr std::array kRestrictions{"exclude", "allow", "where", "cap", "min_count"};
   Json object = parse_json_body(body);
   const Json in_url = parse_query_string(parameters);
   Json restrictions = Json::object();

@@ -222,7 +222,7 @@ class ModelSource final : public Source {
     const Model& model = loaded.view->catalog().model();
     const std::string what = fmt::format("version {} of {}", loaded.version, options_.model.string());
     options_.log.info(fmt::format("{}: {} users, {} items", what, model.user_ids.used(), model.item_ids.used()));
-    warn_of_rare_items(*loaded.view, nullptr, options_.log);
+    warn_of_rare_items(*loaded.view, options_.log);
     if (!model.key && (was_encrypted_ || AtRestKey::held_or_read(""))) options_.log.warn(what + " is NOT encrypted");
     was_encrypted_ = model.key != nullptr;
     if (options_.audit) options_.audit({"model", "serve", what});

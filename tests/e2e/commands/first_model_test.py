@@ -259,24 +259,6 @@ class FirstModelTest(ProgramTest):
                       "checkpoint -h"):
             self.assertNotRegex(self.run_well(*words.split()), r"(?i)snapshot|--format|output\.versions")
 
-    def test_a_misleading_file_name_gets_a_warning(self):
-        self.run_well("train", "ratings.csv", "--out", "m")
-        for name, options, warning in (
-            ("x.csv", [], "--output-format csv"),
-            ("X.JSON", [], "--output-format json"),
-            ("x.parquet", ["--output-format", "tsv"], "tab-separated"),
-            ("x.tsv", ["--output-format", "csv"], "--output-format tsv"),
-            ("x.csv", ["--output-format", "csv"], None),
-            ("x.tsv", [], None),
-            ("x.txt", [], None),
-        ):
-            for command in (["recommend", "m", "--users", 1], ["similar", "m", "--items", 1]):
-                with self.subTest((name, options, command[0])):
-                    finished = self.call(*command, "--quiet", "--out", name, *options)
-                    self.assertEqual(finished.returncode, 0)
-                    self.assertRegex(finished.stderr, f"warning.*{warning}" if warning else r"\A\Z")
-                    self.assertEqual("\t" in (self.scratch / name).read_text(), "csv" not in options)
-
     def test_write_header(self):
         self.run_well("train", "ratings.csv", "--out", "m")
         for command, header in (

@@ -125,12 +125,38 @@ class ListsTest(ProgramTest):
 
     def test_a_wrong_exclude_file_is_said_or_refused(self):
         self.write("other.csv", "".join(f"p{k},q{k}\n" for k in range(50)))
+        _, said = self.lists("--users", "all", "--exclude", "other.csv", status=2)
+        self.assertIn("other.csv: the model knows only 0 of the 50 items to exclude", said)
+        self.write("other.csv", "".join(f"p{k},g0-1\n" for k in range(50)))
         _, said = self.lists("--users", "all", "--exclude", "other.csv")
         self.assertIn("warning: other.csv: 0 of 50 interactions have a user and an item that are in the model", said)
         _, said = self.lists("--users", "all", "--exclude", "other.csv", "--strict", status=2)
         self.assertIn("concerto: error: --strict: other.csv", said)
         _, said = self.lists("--users", "all", "--exclude", "clicks.csv", "--strict")
         self.assertNotIn("warning", said)
+
+    def test_the_format_of_an_output_follows_its_name(self):
+        words = ("recommend", "model", "--users", "u1", "--out")
+        for name, start in (("l.csv", b"u1,"), ("l.CSV", b"u1,"), ("l.tsv", b"u1\t"), ("l.txt", b"u1\t"),
+                            ("l.json", b'{"id"'), ("l.jsonl", b'{"id"'), ("l.xlsx", b"PK")):
+            self.run_well(*words, name)
+            self.assertTrue((self.scratch / name).read_bytes().startswith(start), name)
+        done = self.call(*words, "l.csv", "--output-format", "tsv", "--include-seen")
+        self.assertNotIn("warning", done.stderr)
+        self.assertTrue((self.scratch / "l.csv").read_text().startswith("u1\t"))
+        self.assertRegex(self.call(*words, "l.csv.gz").stderr, "error: --out l.csv.gz: ")
+        self.write("test.csv", "u1,g1-0\n")
+        words = ("evaluate", "model", "--data", "test.csv", "--exclude", "clicks.csv", "--metrics", "hr@5",
+                 "--per-user")
+        self.run_well(*words, "users.tsv")
+        self.assertRegex((self.scratch / "users.tsv").read_text(), "^user\thr@5\t.*\nu1\t")
+        self.assertRegex(self.call(*words, "users.xlsx").stderr, "error: users.xlsx: ")
+
+    def test_small_factors_are_not_blamed_on_a_regularization_of_zero(self):
+        for regularization, weight, warns in ((0, 1e6, False), (1e-9, 1e6, False), (100, 0.1, True)):
+            done = self.call("train", "run.toml", *settings(model={"regularization": regularization,
+                                                                   "unobserved_weight": weight}))
+            self.assertEqual((done.returncode, "nearly zero" in done.stderr), (0, warns), done.stderr)
 
     def test_evaluate_says_what_overlaps(self):
         finished = self.call("evaluate", "model", "--data", "clicks.csv", "--exclude", "clicks.csv")

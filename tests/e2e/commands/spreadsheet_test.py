@@ -79,9 +79,9 @@ class SpreadsheetTest(ProgramTest):
     def test_where_a_workbook_is_written(self):
         self.train(["ann", "bob"], ["mug", "cap"])
         command = ["recommend", "m", "--users", "all"]
-        self.assertIn("pass --output-format excel", self.call(*command, "--out", "top.xlsx").stderr)
-        for name in ("top.csv", "top.xls", "top"):
-            self.assertIn("ends in .xlsx", self.call(*command, "--output-format", "excel", "--out", name).stderr)
+        self.run_well(*command, "--out", "top.xlsx")
+        self.run_well(*command, "--output-format", "excel", "--out", "top")
+        self.assertEqual(*((self.scratch / name).read_bytes() for name in ("top", "top.xlsx")))
 
         def write_to(output):
             return subprocess.run([PROGRAM, *command, "--output-format", "excel"], cwd=self.scratch, stdout=output,

@@ -172,6 +172,14 @@ class RemovalTest(ModelTest):
         self.run_well(*removal, "--columns", "user=2")
         self.assertEqual([self.knows(users) for users in ("0,1,2,10,30", 20)], [True, False])
 
+    def test_an_id_with_other_zeros_or_case_is_refused_unless_it_is_another(self):
+        self.train(data=self.data("all.csv", [*self.clicks, "00042,i1", "7,i1", "007,i2"]))
+        for option, given, known in (("--remove-users", "42", "00042"), ("--remove-items", "I1", "i1")):
+            self.assertRegex(self.call("update", "m", option, given, "--out", "m").stderr, f'error: .*"{known}"')
+        for users in ("7", "7", "42,00042"):
+            self.run_well("update", "m", "--remove-users", users, "--out", "m")
+        self.assertEqual([self.knows(user) for user in ("7", "007", "00042")], [False, True, False])
+
     def test_a_history_does_not_bring_removed_ids_back(self):
         self.train_on_indices("--set", "output.keep_seen=false")
         self.run_well("update", "m", "--remove-users", 3, "--remove-items", 5, "--out", "m")

@@ -110,21 +110,54 @@ class ListOptionsTest(ProgramTest):
         self.assertEqual(items(answer["results"][0]), fresh[2:12])
         self.assertIn("does not know the user x", server.answer("/similar?item=i1&user=x")["warnings"][0])
 
-    def test_misspelled_values_and_missing_items_are_reported(self):
+    def test_misspelled_values_are_reported_or_refused(self):
         self.write("c.csv", "item,genre\ni1,Horror\ni2,Drama\ni3,Drama\n")
         words = ("recommend", "m", "--users", "u5", "--include-seen", "--catalog", "c.csv")
-        self.assertIn(f"the catalog lacks {WARM - 3} of the model's items", self.call(*words).stderr)
-        done = self.call(*words, "--only-in-catalog", "--where", "genre=Drama", "--where", "genre=Horor")
+        done = self.call(*words, "--where", "genre=Drama", "--where", "genre=Horor", "--where", "genre!=Western")
         self.assertEqual((done.returncode, len(done.stdout.splitlines()), done.stderr.count("warning")), (0, 2, 1))
         self.assertIn('did you mean "Horror"?', done.stderr)
-        done = self.call(*words, "--where", "genre=Horor")
-        self.assertEqual(done.returncode, 2)
-        self.assertRegex(done.stderr, 'no item passes.*did you mean "Horror"')
         server = Server(self, "m", "--catalog", "c.csv")
-        self.assertCountEqual(items(server.answer("/similar?item=i1&only_in_catalog=true")), ["i2", "i3"])
-        answer = server.answer("/recommend?users=u5,u6&where=" + urllib.parse.quote("genre!=Horor"))
-        self.assertEqual(answer["warnings"], ['no item of the catalog has the value "Horor" in the column "genre"; '
-                                              'did you mean "Horror"?'])
+        self.assertRegex(self.call(*words, "--where", "genre=Horor").stderr, "error: .*no item passes.*did you mean")
+        for where, message in (("genre!=Horor", 'did you mean "Horror"?'), ("gnere!=Horror", "has no column")):
+            done = self.call(*words, "--where", where)
+            reply = server.ask("/recommend?users=u5,u6&where=" + urllib.parse.quote(where))
+            self.assertEqual((done.returncode, reply.status), (2, 422))
+            self.assertIn(message, done.stderr)
+            self.assertIn(message, reply.body["error"]["message"])
+        self.assertNotIn("warnings", server.answer("/recommend", {"user": "u5", "where": "genre!=Western"}))
+
+    def test_lists_hold_only_the_items_of_the_catalog(self):
+        self.write("c.csv", "item,genre\ni1,Horror\ni2,Drama\ni3,Drama\nnew,Drama\n")
+        server = Server(self, "m", "--catalog", "c.csv")
+        for path, command in (("/recommend?user=u5&include_seen=true", "recommend m --users u5 --include-seen"),
+                              ("/recommend?user=x&fallback=popular", "recommend m --users x --fallback popular"),
+                              ("/similar?item=i9", "similar m --items i9")):
+            self.assertCountEqual(items(server.answer(path)), ["i1", "i2", "i3"])
+            self.assertCountEqual(self.listed(*command.split(), "--catalog", "c.csv"), ["i1", "i2", "i3"])
+        self.assertCountEqual(items(server.answer("/items")), ["i1", "i2", "i3"])
+        for ids, message in ((["i1", "I2"], 'it knows "i2"'), (["x1"], "knows none of the items"),
+                             (["i1", *(f"x{k}" for k in range(50))], "knows only 1 of the items")):
+            self.write_table("c2.csv", "item,genre", [(item, "Drama") for item in ids])
+            done = self.call("recommend", "m", "--users", "u5", "--catalog", "c2.csv")
+            self.assertEqual(done.returncode, 2)
+            self.assertIn(message, done.stderr)
+
+    def test_a_blocked_id_in_another_case_is_refused(self):
+        for option, wrong, right, meant in (("--exclude-items-file", "I2\n", "I2\ni2\nnew\n", "i2"),
+                                            ("--exclude", "u1,I2\n", "u1,I2\nu3,i2\nu1,new\n", "i2"),
+                                            ("--exclude", "U1,i2\n", "U1,i2\nu1,i3\nnew,i2\n", "u1")):
+            words = ("recommend", "m", "--users", "u1", option, "blocked.csv")
+            self.write("blocked.csv", wrong)
+            self.assertRegex(self.call(*words).stderr, f'error: .*it knows "{meant}"')
+            self.write("blocked.csv", right)
+            self.run_well(*words)
+        self.write("blocked.txt", "i2\n")
+        server = Server(self, "m", "--exclude-items-file", "blocked.txt")
+        self.assertEqual([server.ask(f"/similar?item=i1&exclude={ids}").status for ids in ("I3", "I3,i3", "new")],
+                         [422, 200, 200])
+        self.write("next.txt", "I2\n").rename(self.scratch / "blocked.txt")
+        server.await_reply("/similar?item=i1", lambda _: "it knows" in server.said())
+        self.assertNotIn("i2", items(server.answer(f"/similar?item=i1&top={WARM}")))
 
     def test_evaluation_scores_the_lists_of_recommend(self):
         def report(*words):

@@ -71,7 +71,8 @@ class ParquetTest(ProgramTest):
         rewritten = self.call("import", self.write_parquet("other.parquet", factors), "--out", "imported")
         self.assertEqual(rewritten.returncode, 0)
         self.assertIn('no "mean"', rewritten.stderr)
-        for change, words in (({"features": [[1, 2], [3, None]]}, "row 2: a factor or a bias is missing"),
+        for change, words in (({"bias": [0.5, 0.25]}, 'no "mean"'),
+                              ({"features": [[1, 2], [3, None]]}, "row 2: a factor or a bias is missing"),
                               ({"features": [[1, 2], None]}, "row 2: the features must be a list"),
                               ({"id": [7, 8.5]}, "row 2: 8.5 is fractional")):
             self.assert_rejected(words, "import", self.write_parquet("bad.parquet", factors | change))

@@ -35,7 +35,6 @@ concerto::RecommendOptions options_of(const Json& question, std::span<const conc
                                      .min_count = question.value("min_count", 1U),
                                      .popular_fallback = question.value("fallback", false),
                                      .recent = question.contains("recent") ? recent : nullptr,
-                                     .catalog = {.only_in_catalog = question.value("only_in_catalog", false)},
                                      .offset = question.value("offset", 0U),
                                      .exclude_items = question.value("exclude_items", Texts())};
   const Json where = question.value("where", Json::object());

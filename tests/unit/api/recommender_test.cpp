@@ -68,6 +68,25 @@ TEST(Recommender, IsMadeFromGivenFactors) {
               HasSubstr("user_factors: 4 numbers are not a matrix with 3 columns"));
 }
 
+TEST(Recommender, ListsOnlyTheItemsOfItsLatestCatalog) {
+  Recommender model = concerto::train(clicks(), config());
+  const std::filesystem::path file = std::filesystem::path(testing::TempDir()) / "latest_catalog.csv";
+  const concerto::RecommendOptions options{.count = 99, .include_seen = true, .popular_fallback = true};
+  for (const std::size_t items : {3U, 2U, 30U}) {
+    std::ofstream table(file);
+    table << "item,title\n";
+    for (std::size_t item = 0; item < items; ++item) table << 'i' << item << ",Tea " << item << '\n';
+    table.close();
+    model.set_catalog(file);
+    for (const auto& list : model.recommend_with({"u1", "stranger"}, options)) EXPECT_EQ(list.size(), items);
+    EXPECT_EQ(model.similar("i39", 99).size(), items);
+  }
+  std::filesystem::remove(file);
+  EXPECT_EQ(model.without({.items = {"i0"}}).similar("i39", 99).size(), 29U);
+  EXPECT_THAT(message_of([&] { (void)model.recommend_with({"u1"}, {.exclude_items = {"I2"}}); }),
+              HasSubstr(R"(it knows "i2")"));
+}
+
 TEST(Recommender, LearnsNewUsersAndItemsWithEitherLoss) {
   Ratings added;
   for (const char* item : {"i1", "i5", "i9", "i13", "i41"}) added.add("new", item);

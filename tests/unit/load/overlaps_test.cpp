@@ -66,10 +66,8 @@ TEST_F(OverlapsTest, WhatWasTrainedOnMayBeExcludedWholeAndInPart) {
               ElementsAre(HasSubstr("seen.csv contains about 25% of the interactions that the model was trained on")));
 }
 
-TEST_F(OverlapsTest, AnotherFileIsAWarningOrAnError) {
-  check_exclude(pairs(5, 8), false);
-  EXPECT_THAT(warnings_, ElementsAre(HasSubstr("seen.csv contains about 0%")));
-  EXPECT_THROW(check_exclude(pairs(5, 8), false, true), Error);
+TEST_F(OverlapsTest, AnotherFileIsAnError) {
+  EXPECT_THROW(check_exclude(pairs(5, 8), false), Error);
   check_exclude(pairs(0, 1), true, true);
   EXPECT_EQ(warnings_.size(), 1U) << "a part of the right file is no other file";
 }

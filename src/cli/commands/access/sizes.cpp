@@ -2,10 +2,11 @@
 #include "cli/commands/access/sizes.hpp"
 
 #include <array>
-#include <cctype>
 #include <charconv>
 #include <string_view>
 #include <utility>
+
+#include "table/text/text_fields.hpp"
 
 namespace concerto {
 
@@ -24,7 +25,7 @@ std::optional<std::uint64_t> parse_byte_size(const std::string& text) {
   const char* const end = text.data() + text.size();
   std::string unit(std::from_chars(text.data(), end, count, std::chars_format::fixed).ptr, end);
   std::erase(unit, ' ');
-  for (char& letter : unit) letter = static_cast<char>(std::tolower(static_cast<unsigned char>(letter)));
+  unit = data::in_lower_case(unit);
   for (const auto& [name, bytes] : kSizeUnits) {
     if (name == unit && count * bytes >= 1.0 && count * bytes < 0x1p62)
       return static_cast<std::uint64_t>(count * bytes);

@@ -2,7 +2,6 @@
 #include "cli/commands/job/job.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <chrono>
 #include <cmath>
 #include <limits>
@@ -15,6 +14,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/config/config.hpp"
 
+#include "base/codec/decimal.hpp"
 #include "cli/commands/job/job_status.hpp"
 #include "cli/process/signals.hpp"
 #include "cluster/client/job_client.hpp"
@@ -115,11 +115,9 @@ void send_job_request(const JobArguments& arguments, const std::string& name, co
 void ask_worker_to_leave(const JobArguments& arguments, Console& console) {
   const std::string name = job_name_argument(arguments, "RANK");
   const std::string& word = arguments.positionals.back();
-  Rank rank = 0;
-  const auto [end, error] = std::from_chars(word.data(), word.data() + word.size(), rank);
-  if (error != std::errc{} || end != word.data() + word.size()) {
-    reject_job_arguments(fmt::format("RANK must be a non-negative integer, not '{}'", word));
-  }
+  const std::optional<Rank> given = parse_exactly<Rank>(word);
+  if (!given) reject_job_arguments(fmt::format("RANK must be a non-negative integer, not '{}'", word));
+  const Rank rank = given.value();
   const auto request = [rank](const Roster& roster) {
     const std::optional<Rank> index = roster.index_of(rank);
     if (!index) {

@@ -1,7 +1,6 @@
 // `concerto recommend MODEL --users A,B|all | --users-file FILE | --history FILE`: the best items for known or new
 // users, in batches.
 #include <algorithm>
-#include <charconv>
 #include <optional>
 #include <utility>
 
@@ -10,6 +9,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/model/model.hpp"
 
+#include "base/codec/decimal.hpp"
 #include "cli/commands/lists/list_session.hpp"
 #include "cli/output/lists.hpp"
 #include "config/paths.hpp"
@@ -31,15 +31,11 @@ struct AudiencePart {
 };
 
 AudiencePart parse_part(const std::string& text) {
-  AudiencePart part;
-  const auto read = [](std::string_view digits, std::uint32_t& to) {
-    const auto [end, status] = std::from_chars(digits.data(), digits.data() + digits.size(), to);
-    return status == std::errc{} && end == digits.data() + digits.size();
-  };
-  const std::size_t slash = text.find('/');
-  const bool is_read = slash != std::string::npos && read(std::string_view(text).substr(0, slash), part.number) &&
-                       read(std::string_view(text).substr(slash + 1), part.count);
-  if (is_read && part.number >= 1 && part.number <= part.count) return part;
+  if (const std::size_t slash = text.find('/'); slash != std::string::npos) {
+    const auto number = parse_exactly<std::uint32_t>(text.substr(0, slash));
+    const auto count = parse_exactly<std::uint32_t>(text.substr(slash + 1));
+    if (number && count && *number >= 1 && *number <= *count) return {*number, *count};
+  }
   throw Error(ErrorCode::kBadInput, "must be K/N with K from 1 to N, such as 2/8 for the second of eight parts",
               "--part " + text);
 }
@@ -172,7 +168,7 @@ void write_recommendations(ListSession& session, Audience audience, const Recomm
 }  // namespace
 
 void run_recommend(const RecommendArguments& arguments, Console& console) {
-  const ListFormat format = parse_list_format(arguments.list.format);  // what is wrong is said before anything is read
+  const ListFormat format = arguments.list.chosen_format();  // what is wrong is said before anything is read
   check_arguments(arguments);
   const AudiencePart part = parse_part(arguments.part);
   ListArguments list = arguments.list;

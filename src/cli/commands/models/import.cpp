@@ -2,7 +2,6 @@
 // export`.
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <cstddef>
 #include <cstdint>
 #include <filesystem>
@@ -20,6 +19,7 @@
 #include "concerto/model/versions.hpp"
 
 #include "api/imported_ids.hpp"
+#include "base/codec/decimal.hpp"
 #include "cli/commands/commands.hpp"
 #include "config/paths.hpp"
 #include "io/storage/pipes.hpp"
@@ -152,10 +152,8 @@ struct ImportedFactors {
 };
 
 double parse_imported_mean(std::string_view text, const std::filesystem::path& file) {
-  double mean = 0.0;
-  if (std::from_chars(text.begin(), text.end(), mean) != std::from_chars_result{text.end(), {}})
-    throw_import_error("expected one number, the mean rating", file);
-  return mean;
+  if (const std::optional<double> mean = parse_exactly<double>(text)) return *mean;
+  throw_import_error("expected one number, the mean rating", file);
 }
 
 ImportedFactors read_imported_folder(const std::filesystem::path& folder) {
@@ -225,11 +223,12 @@ void run_import(const ImportArguments& arguments, Console& console) {
   const bool has_biases = !users.biases.values.empty() || !items.biases.values.empty();
   const char* const usual = mean || has_biases ? "explicit" : "implicit";
   const std::string objective = arguments.objective.empty() ? usual : arguments.objective;
-  if (may_have_lost_mean && arguments.objective != "implicit") {
-    console.log.warn(
-        folder.string() +
-        " has no \"mean\" in its metadata, which rewriting a file may drop, so scores lack any mean rating; "
-        "import the original export, or pass --objective implicit if the model has no ratings");
+  if (may_have_lost_mean && arguments.objective.empty()) {
+    const std::string doubt =
+        R"(there is no "mean" in the metadata, which rewriting a file may drop; import the original export, or pass )"
+        "--objective implicit if the model has no ratings, or explicit for a mean rating of 0";
+    if (has_biases) throw_import_error(doubt, folder);
+    console.log.warn(folder.string() + ": " + doubt);
   }
   std::vector<std::string> overrides{"model.objective=" + objective};
   if (has_biases && objective == "explicit") overrides.emplace_back("model.biases=true");

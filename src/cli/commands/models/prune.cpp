@@ -12,6 +12,7 @@
 #include "base/delimited.hpp"
 #include "base/progress/long_step.hpp"
 #include "cli/commands/commands.hpp"
+#include "cli/output/list_output.hpp"
 #include "events/archive.hpp"
 #include "events/interactions.hpp"
 #include "io/storage/storage.hpp"
@@ -73,17 +74,20 @@ LearningProgress find_learning_progress(EventStore& store, std::vector<std::stri
   return learners;
 }
 
-/// Writes the pruned events to the CSV file that --out names.
+/// Writes the pruned events to the CSV or TSV file that --out names.
 class PrunedCsv {
  public:
-  PrunedCsv(const std::string& path, const EventValues& values) : file_(require_new_file(path)), values_(values) {}
+  PrunedCsv(const std::string& path, const EventValues& values)
+      : delimiter_(delimiter_of_name(path)), file_(require_new_file(path)), values_(values) {
+    std::ranges::replace(lines_, ',', delimiter_);
+  }
 
   void add(const StoredEvent& event) {
     constexpr std::size_t kBufferBytes = 1U << 20U;
-    lines_ +=
-        fmt::format("{},{},{},{},{}\n", delimited_field(event.user, ','), delimited_field(event.item, ','),
-                    delimited_field(event.type, ','), event.value.value_or(values_.value_of(event).value_or(1.0F)),
-                    event.time / data::kTicksPerSecond);
+    for (const std::string* field : {&event.user, &event.item, &event.type})
+      lines_ += delimited_field(*field, delimiter_) + delimiter_;
+    lines_ += fmt::format("{}{}{}\n", event.value.value_or(values_.value_of(event).value_or(1.0F)), delimiter_,
+                          event.time / data::kTicksPerSecond);
     if (lines_.size() > kBufferBytes) file_.write(std::string_view(std::exchange(lines_, {})));
   }
 
@@ -100,6 +104,7 @@ class PrunedCsv {
                 "the file exists, and may have events that were pruned before; choose another name", path);
   }
 
+  char delimiter_;
   StagedFile file_;
   const EventValues& values_;
   std::string lines_ = "user,item,event,value,time\n";

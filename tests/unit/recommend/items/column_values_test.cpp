@@ -76,6 +76,14 @@ TEST(ColumnValuesTest, APathMatchesFromItsBeginning) {
               ElementsAre(HasSubstr(R"(did you mean "Home > Lights"?)")));
 }
 
+TEST(ColumnValuesTest, OnlyAMisspelledExcludedValueIsAnError) {
+  const IndexedCells cells{"adult", "toy", "out of stock", "PG-13", "active", "XXL", "UK", "brand 7", "007", "Horror"};
+  for (const char* text : {"z!=adults", "z!=toys", "z!=out_of_stock", "z!=PG13", "z!=7", "z!=Horor", "z!=Hroror"})
+    EXPECT_THROW((void)cells.warnings({text}), Error) << text;
+  for (const char* text : {"z!=ADULT", "z!=inactive", "z!=XXXL", "z!=US", "z!=brand 8", "z!=brand 70", "z!=", "z!=new"})
+    EXPECT_THAT(cells.warnings({text}), ElementsAre()) << text;
+}
+
 TEST(ColumnValuesTest, ACapCountsTheDeepestPathsOfAnItem) {
   const IndexedCells paths{"Men, Men > Hats", "Men > Hats", "Men > Ties", "Men", "Women > Hats"};
   const CompressedRows groups = paths.groups();
