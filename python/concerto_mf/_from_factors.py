@@ -10,7 +10,6 @@ import numpy.typing as npt
 
 from . import _engine
 from ._inputs.cells import column_reader
-from ._messages import warn
 from ._model_helpers import as_sequence
 
 
@@ -29,9 +28,9 @@ def convert(noun: str, factors: Any, ids: Any, biases: Any) -> FactorArrays:
         raise ValueError(f"{noun}_factors must have shape (n_{noun}s, rank) and not be empty, but its shape is "
                          f"{matrix.shape}")
     vector = _float_array([] if biases is None else biases, f"{noun}_biases")
-    ids = _ids_in_row_order(ids, f"{noun}_ids") if isinstance(ids, Mapping) else as_sequence(ids)
     if ids is None and hasattr(factors, "iloc") and list(factors.index) != list(range(len(matrix))):
-        warn(f"the index of {noun}_factors is ignored, and its rows get the ids from 0; pass the index as {noun}_ids")
+        ids = factors.index
+    ids = _ids_in_row_order(ids, f"{noun}_ids") if isinstance(ids, Mapping) else as_sequence(ids)
     for name, given in (("ids", ids), ("biases", biases)):
         if given is not None and np.shape(given) != (len(matrix),):
             raise ValueError(f"{noun}_{name} must have shape ({len(matrix)},), one for each row of {noun}_factors, "

@@ -155,7 +155,7 @@ class ModelQueries(FittedModel):
         return recommendation_frame(library, users, ids, scores, self.titles if self._fitted().has_catalog() else None,
                                     int(options.get("offset", 0)) + 1)
 
-    def set_catalog(self, catalog: Any) -> None:
+    def set_catalog(self, catalog: Any, *, encoding: str | None = None) -> None:
         """Read a table of the items, for `titles` and for the arguments `where` and `cap`.
 
         Lists then hold only its items. Updates keep the catalog. `fit` drops it, and it is neither saved nor pickled.
@@ -164,9 +164,12 @@ class ModelQueries(FittedModel):
         ----------
         catalog : path, data frame or dict
             The ids of the items and their other columns, as for `item_features`.
+        encoding : str or None, default=None
+            The encoding of a file that is not UTF-8, such as "windows-1252". None takes the model's
+            `data.catalog_encoding`.
         """
         with feature_files(None, None, catalog=catalog) as files:
-            self._unshared_model().set_catalog(files.get("data.catalog", ""))
+            self._unshared_model().set_catalog(files.get("data.catalog", ""), encoding or "")
 
     def titles(self, items: Any) -> list[str]:
         """Look up the titles of items in the catalog.

@@ -172,7 +172,8 @@ class Factorization(ModelQueries, FittedModel):
         item_factors : array-like of shape (n_items, rank)
             The item factors.
         user_ids : array-like of shape (n_users,) or None, default=None
-            A distinct integer or string for each row of `user_factors`. None numbers the rows from 0.
+            A distinct integer or string for each row of `user_factors`. None takes the index of a pandas object,
+            and otherwise numbers the rows from 0.
         item_ids : array-like of shape (n_items,) or None, default=None
             The same for `item_factors`.
         objective : {"explicit", "implicit"}, default="implicit"

@@ -275,9 +275,9 @@ void bind_model_operations(nb::class_<Recommender>& model) {
              return to_score_pairs(without_gil([&] { return self.audience(item, count, include_seen); }));
            })
       .def("set_catalog",
-           [](Recommender& self, const std::string& path) {
+           [](Recommender& self, const std::string& path, const std::string& encoding) {
              BufferedLog messages;
-             without_gil([&] { self.set_catalog(path, messages.log()); });
+             without_gil([&] { self.set_catalog(path, messages.log(), encoding); });
              messages.forward_to_python();
            })
       .def("clone", [](const Recommender& self) { return without_gil([&] { return self.clone(); }); })

@@ -103,7 +103,7 @@ def test_errors():
 
 def test_hints_and_warnings():
     frame = weights(log()).query("weight > 0")
-    with pytest.warns(ConcertoWarning, match="looks like event types"):
+    with pytest.raises(ValueError, match="would count in favor"):
         Factorization("implicit", **SMALL).fit(log())
     with pytest.warns(ConcertoWarning, match="values in y are ignored"):
         Factorization("implicit", **SMALL).fit(frame[["user", "item"]], frame["weight"])

@@ -110,8 +110,7 @@ def test_dicts_and_columns_give_each_id_its_row():
     model = Factorization.from_factors(pd.Series(list(USERS)), ITEMS[:2], user_ids={"c": 2, "a": 0, "b": 1},
                                        item_ids=[2**60, 1.0])
     assert model.predict([("c", 2**60), ("a", 1)]) == pytest.approx([USERS[2] @ ITEMS[0], USERS[0] @ ITEMS[1]])
-    with pytest.warns(UserWarning, match="index of user_factors is ignored"):
-        Factorization.from_factors(pd.DataFrame(USERS, index=list("abc")), ITEMS)
+    assert list(Factorization.from_factors(pd.DataFrame(USERS, index=list("abc")), ITEMS).user_ids_) == list("abc")
 
 
 @pytest.mark.parametrize("arguments, message", [

@@ -98,8 +98,8 @@ def test_refit_trains_on_the_validation_set_too():
 
 
 def test_a_warning_about_the_data_is_named_at_the_callers_line():
-    data = tastes().assign(item=lambda frame: [("[0, 50, 1]", "[50, 99, 1]")[item % 2] for item in frame.item])
-    with pytest.warns(ConcertoWarning, match="look like lists") as caught:
+    data = tastes().assign(user=lambda frame: ["(not set)" if user == 1 else f"u{user}" for user in frame.user])
+    with pytest.warns(ConcertoWarning, match="not set") as caught:
         Factorization("implicit", rank=2).fit(data)
     assert {one.filename for one in caught} == {__file__}
 

@@ -55,7 +55,6 @@ def test_auto_finds_ratings(orders, column, objective):
     assert Factorization(rank=4, auto=True).fit(frame).settings_["model.objective"] == objective
 
 
-@pytest.mark.filterwarnings("ignore:.*by position")
 def test_auto_without_column_names(orders):
     assert Factorization(rank=16, auto=True).fit(orders.set_axis(range(3), axis=1)).settings_["model.trend"]
 

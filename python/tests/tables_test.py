@@ -220,19 +220,27 @@ def test_structs_in_a_frame_are_read_as_in_parquet(tmp_path, columns):
         np.testing.assert_array_equal(model.item_factors_, expected.item_factors_)
 
 
-def test_joined_items_cause_a_warning_but_composite_ids_do_not(recwarn):
+def test_joined_items_are_split_but_composite_ids_are_not():
     random = np.random.default_rng(1)
     users = random.integers(0, 30, 300)
-    fitted(pd.DataFrame({"user": users, "item": [f"s{a}|c{b}" for a, b in random.integers(0, 9, (300, 2))]}))
-    assert not recwarn
-    with pytest.warns(UserWarning, match="join several items"):
-        fitted(pd.DataFrame({"user": users, "item": ["|".join(f"s{k}" for k in random.integers(0, 30, 1 + user % 4))
-                                                     for user in users]}))
+    composite = [f"s{a}|c{b}" for a, b in random.integers(0, 9, (300, 2))]
+    assert set(fitted(pd.DataFrame({"user": users, "item": composite})).item_ids_) == set(composite)
+    baskets = ["|".join(f"s{k}" for k in random.integers(0, 30, 1 + user % 4)) for user in users]
+    assert set(fitted(pd.DataFrame({"user": users, "item": baskets})).item_ids_) == {f"s{k}" for k in range(30)}
 
 
-def test_strings_that_look_like_long_lists_cause_a_warning():
-    with pytest.warns(UserWarning, match="strings that look like lists"):
-        fitted(pd.DataFrame({"user": [1, 1, 2], "item": ["[1, 2, 3]", "[4, 5, 6]", "[1, 2, 3]"]}))
+def test_long_lists_in_strings_are_split_if_they_do_not_repeat():
+    lists = [str([user, user + 1, user + 2]) for user in range(20)]
+    assert len(fitted(pd.DataFrame({"user": range(20), "item": lists})).item_ids_) == 22
+
+
+def test_a_catalog_has_its_own_encoding(tmp_path):
+    model = fitted([(user, item) for user in range(9) for item in range(user % 3, 20, 3)])
+    (tmp_path / "items.csv").write_text("item,title\n1,Am\xe9lie\n2,Up\n", encoding="latin-1")
+    with pytest.raises(ValueError, match="items.csv:2.*not valid UTF-8"):
+        model.set_catalog(tmp_path / "items.csv")
+    model.set_catalog(tmp_path / "items.csv", encoding="latin1")
+    assert model.titles([1]) == ["Am\xe9lie"]
 
 
 def test_large_tags_that_became_floats_stay_apart():
@@ -242,14 +250,14 @@ def test_large_tags_that_became_floats_stay_apart():
     assert model.recommend(0, include_seen=True, where={"tags": 100_000_003})[0].tolist() == [3]
 
 
-@pytest.mark.parametrize("name, other, warns", [
-    ("ProductKey", "SalesRank", False), ("DimProductID", "SalesRank", True), ("id", "ProductKey", True)])
-def test_the_words_of_a_name_choose_the_ids_of_a_catalog(recwarn, name, other, warns):
+def test_the_words_of_a_name_choose_the_ids_of_a_catalog():
     model = fitted([(user, item) for user in range(9) for item in range(1 + user % 3, 21, 3)])
-    model.set_catalog(pd.DataFrame({other: range(20, 0, -1), name: range(1, 21),
-                                    "title": [f"title {item}" for item in range(1, 21)]}))
-    assert model.titles([3]) == ["title 3"]
-    assert any("could be the id column too" in str(one.message) for one in recwarn) == warns
+    titles = {"title": [f"title {item}" for item in range(1, 21)]}
+    for name in ("ProductKey", "DimProductID"):
+        model.set_catalog(pd.DataFrame({"SalesRank": range(20, 0, -1), name: range(1, 21), **titles}))
+        assert model.titles([3]) == ["title 3"]
+    with pytest.raises(ValueError, match='"id" or "ProductKey"'):
+        model.set_catalog(pd.DataFrame({"ProductKey": range(20, 0, -1), "id": range(1, 21), **titles}))
 
 
 def test_a_deep_copy_has_a_catalog_of_its_own():

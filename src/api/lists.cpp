@@ -361,9 +361,9 @@ std::vector<ScoredItem> Recommender::audience(std::string_view item, std::size_t
   return users;
 }
 
-void Recommender::set_catalog(const std::filesystem::path& file, const Log& log) {
+void Recommender::set_catalog(const std::filesystem::path& file, const Log& log, const std::string& encoding) {
   const std::scoped_lock lock(state_->lock);
-  state_->catalog->set_table(std::make_shared<const ItemTable>(file.string(), model(), "", log));
+  state_->catalog->set_table(std::make_shared<const ItemTable>(file.string(), model(), encoding, log));
   state_->fold_in = {};
   state_->factors.emplace(*state_->catalog, state_->engine.backend());  // It caches the factors of the listed items.
 }

@@ -21,6 +21,7 @@
 #include "run/feature_fitting.hpp"
 #include "run/run.hpp"
 #include "run/setting_search.hpp"
+#include "table/layout/events.hpp"
 #include "table/text/ids.hpp"
 #include "table/text/missing.hpp"
 #include "table/text/text_fields.hpp"
@@ -277,7 +278,7 @@ void write_for_workers(Ratings&& ratings, const Config& config, const std::files
   require_test_set_for_conditions(config.output, config.data.splits_test() || !config.data.test.empty());
   RawRatings all = entries.release_all();
   check_in_memory_data(all, entries.origin, config.data, reading_rules(config), log);
-  if (!all.read_as.event_hint.empty()) log.warn(all.read_as.event_hint);
+  data::require_clear_events(all.read_as, data_source_name(entries.origin));
   data::write_handoff_file(std::move(all), file);
 }
 

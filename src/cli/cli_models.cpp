@@ -271,6 +271,7 @@ void declare_add(CLI::App& command, AddArguments& arguments) {
   command.add_option("MODEL", arguments.model, kModelHelp)->required();
   add_file_option(command, "--item-features", arguments.item_features, "File with the features of the new items");
   add_file_option(command, "--user-features", arguments.user_features, "File with the features of the new users");
+  add_catalog_encoding_option(command, arguments.encoding);
   command.add_option("--out", arguments.out, "Model directory to write. The default is MODEL")->type_name("PATH");
   command.add_option("--tag", arguments.tag, "Write the result as a version with this name")->type_name("NAME");
   command.footer(

@@ -134,9 +134,15 @@ void add_strict_flag(CLI::App& command, bool& is_strict) {
                    "Exit with status 2, instead of warning, if a file clearly belongs to another data set");
 }
 
+void add_catalog_encoding_option(CLI::App& command, std::string& encoding) {
+  add_key_options(command, [&encoding](const config::KeyFlag& flag) { encoding = flag.value; },
+                  {"data.catalog_encoding"});
+}
+
 void add_catalog_options(CLI::App& command, CatalogArguments& catalog) {
   auto* const file = add_file_option(command, "--catalog", catalog.file,
                                      "Table of the items that may be listed, for titles, filters and caps");
+  add_catalog_encoding_option(command, catalog.encoding);
   command
       .add_option(
           "--where", catalog.where,

@@ -79,6 +79,7 @@ void add_set_option(CLI::App& command, std::vector<std::string>& overrides);
 void add_threads_option(CLI::App& command, ComputeConfig& compute);
 void add_backend_option(CLI::App& command, ComputeConfig& compute);
 void add_min_count_option(CLI::App& command, std::uint32_t& count);
+void add_catalog_encoding_option(CLI::App& command, std::string& encoding);
 void add_catalog_options(CLI::App& command, CatalogArguments& catalog);
 /// Adds the options for all of `ListOptions` except --overlap, which does not apply to similar items.
 void add_list_options(CLI::App& command, ListOptions& options);

@@ -35,9 +35,10 @@ void add_run_settings(CLI::App& command, config::RunSettings& settings) {
                   {"model.auto", "model.repeats", "model.objective", "model.loss", "model.rank", "solver.kind",
                    "model.regularization", "solver.epochs"});
   add_test_set_options(command, settings);
-  add_key_options(command, into(settings),
-                  {"data.validation", "data.item_features", "data.event_store", "data.user_features", "data.min_value",
-                   "data.max_value", "compute.threads", "compute.backend", "security.at_rest_key"});
+  add_key_options(
+      command, into(settings),
+      {"data.validation", "data.item_features", "data.event_store", "data.user_features", "data.catalog_encoding",
+       "data.min_value", "data.max_value", "compute.threads", "compute.backend", "security.at_rest_key"});
   add_set_option(command, settings.overrides);
   add_layout_options(command, into(settings));
   command.add_option("INPUT", settings.input,

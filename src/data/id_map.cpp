@@ -50,10 +50,10 @@ template <class IsBelow>
   return begin;
 }
 
-/// The form in which ids are compared. Models of release 0.1.0 may have ids in Windows-1252.
+/// The form in which ids are compared.
 std::string key_of_label(std::string_view label) {
   std::string scratch;
-  const std::string key(data::normalize_id(data::as_utf8(std::string(label)), scratch));
+  const std::string key(data::normalize_id(label, scratch));
   const std::string integer = data::integer_text(key);
   return integer.empty() ? key : integer;
 }
@@ -215,7 +215,9 @@ std::optional<RowIndex> IdMap::find(std::string_view written) const {
     stream([&](RowRange ranks) {
       for (RowIndex rank = ranks.begin; rank < ranks.end; ++rank) {
         if (data::is_normalized_id(label(rank))) continue;
-        if (std::string key = key_of_label(label(rank)); key != label(rank))
+        std::string text(label(rank));
+        if (!data::is_utf8(text)) text = data::from_windows_1252(text);  // Release 0.1.0 stored such ids.
+        if (std::string key = key_of_label(text); key != label(rank))
           others.emplace_back(std::move(key), row_of_rank_[rank]);
       }
     });

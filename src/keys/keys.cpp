@@ -93,9 +93,15 @@ std::vector<Key> data_keys(DataConfig& data) {
        {"--header", "Whether the first line of an input file has the column names: yes, no or auto", "TEXT"}},
       {"data.encoding",
        TextKey{data.encoding},
-       "The character encoding of text files, such as \"latin1\" or \"shift_jis\". By default UTF-8, UTF-16 and "
-       "Windows-1252 are detected.",
-       {"--encoding", "Character encoding, as iconv names it. UTF-8, UTF-16 and Windows-1252 are detected", "TEXT"}},
+       "The encoding of text files without a byte order mark, as iconv names it, such as \"windows-1252\" or "
+       "\"shift_jis\". The default is UTF-8. The model stores it for later files that are not UTF-8.",
+       {"--encoding", "Encoding of text files that are not UTF-8, such as windows-1252", "TEXT"}},
+      {"data.catalog_encoding",
+       TextKey{data.catalog_encoding},
+       "The encoding of catalogs and feature files that are not UTF-8. The default is data.encoding.",
+       {"--catalog-encoding", "Encoding of feature files and catalogs that are not UTF-8", "TEXT"}},
+      {"data.item_separator", WordKey{data.item_separator, {"auto", "none", "|", ";", ","}},
+       "The character that joins several items in one cell, as in tea|milk. With \"none\", such a cell is one item."},
       {"data.missing",
        WordKey{data.missing, {"error", "skip", "keep"}},
        "How to handle lines without an id or a value: \"error\" rejects the file, \"skip\" drops and counts the lines, "

@@ -21,6 +21,7 @@ ReadOptions with_layout(ReadOptions reading, const ReadOptions& layout) {
   reading.header = layout.header;
   reading.encoding = layout.encoding;
   reading.prefers_utf8 = layout.prefers_utf8;
+  reading.item_separator = layout.item_separator;
   reading.may_lack_events = true;
   return reading;
 }
@@ -32,7 +33,7 @@ bool has_column_numbers(const ColumnNames& columns) {
 
 bool is_default_layout(const ReadOptions& layout) {
   return layout.columns == ColumnNames{} && layout.separator.empty() && layout.header == HeaderLine::kAuto &&
-         layout.encoding.empty();
+         layout.encoding.empty() && layout.item_separator.empty();
 }
 
 /// Fills the unset fields of `given` from `remembered`. The columns are never mixed, because each set describes one
@@ -40,6 +41,7 @@ bool is_default_layout(const ReadOptions& layout) {
 ReadOptions merge_layouts(ReadOptions given, const ReadOptions& remembered) {
   if (given.columns == ColumnNames{}) given.columns = remembered.columns;
   if (given.separator.empty()) given.separator = remembered.separator;
+  if (given.item_separator.empty()) given.item_separator = remembered.item_separator;
   if (given.encoding.empty()) {
     given.encoding = remembered.encoding;
     given.prefers_utf8 = true;
@@ -88,6 +90,7 @@ ReadOptions stored_layout(const Model& model) {
   data.separator = stored.separator;
   data.encoding = stored.encoding;
   data.header = stored.header;
+  data.item_separator = stored.item_separator;
   ReadOptions layout = layout_options(data);
   layout.prefers_utf8 = true;
   return layout;
@@ -95,6 +98,7 @@ ReadOptions stored_layout(const Model& model) {
 
 DataConfig data_config_to_store(DataConfig data, FileFormat format, const ReadAs& read_as) {
   if (format == FileFormat::kAdjacency) data.format = "adjacency";
+  if (read_as.item_separator != '\0') data.item_separator = read_as.item_separator;
   const bool has_names = read_as.has_header && !has_column_numbers(read_as.columns);
   if (!has_names) return data;
   // An explicit `header = "yes"` is replaced by the column names, because they also identify the header.
@@ -132,6 +136,7 @@ FileLayouts::FileLayouts(const DataConfig& given, const Model& model, const std:
   if (is_default_layout(remembered)) return;
   const ReadOptions both = merge_layouts(layout_options(given), remembered);
   layouts_.insert(layouts_.begin(), {both, both.columns == remembered.columns});
+  remembered.encoding = both.encoding;
   layouts_.push_back({remembered, true});  // The fallback for files that the given layout does not fit.
 }
 
@@ -142,7 +147,13 @@ ReadOptions FileLayouts::options_for(const ReadOptions& reading, const std::file
       if (layout_fits_file(path, wanted, is_remembered)) return wanted;
     }
   }
-  return with_layout(reading, {});
+  // The encoding and the joining of items do not depend on the columns.
+  ReadOptions detected = layouts_.empty() ? ReadOptions() : layouts_.front().options;
+  detected.columns = {};
+  detected.separator.clear();
+  detected.header = HeaderLine::kAuto;
+  detected.prefers_utf8 = true;
+  return with_layout(reading, detected);
 }
 
 }  // namespace concerto

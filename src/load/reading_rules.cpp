@@ -201,6 +201,7 @@ ReadOptions layout_options(const DataConfig& data) {
   }
   options.separator = data.separator;
   options.encoding = data.encoding;
+  if (data.item_separator != "auto") options.item_separator = data.item_separator;
   options.header = choice<HeaderLine>(data.header, std::array{"auto", "yes", "no"}, "data.header");
   options.missing = parse_missing(data.missing);
   return options;

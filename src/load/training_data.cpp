@@ -25,6 +25,7 @@
 #include "load/value_checks.hpp"
 #include "table/bytes/file_source.hpp"
 #include "table/bytes/part_files.hpp"
+#include "table/layout/events.hpp"
 #include "train/metrics/metrics.hpp"
 
 namespace concerto {
@@ -441,6 +442,7 @@ class Building {
     builder::Lines file = read_source(options);
     const RawRatings& about = file.metadata;
     log_reading(about.read_as, std::exchange(describing_, {}));
+    data::require_clear_events(about.read_as, data_.train);
     const double share =
         static_cast<double>(team_.max(file.parsed)) / static_cast<double>(team_.sum(file.entries.size));
     if (share * static_cast<double>(team_.size()) > kUnevenShare && !std::exchange(has_advised_, true))
@@ -663,7 +665,6 @@ LoadedData Loader::load_prepared_for_job(const PreparedSource& source) const {
 void log_reading(const ReadAs& read_as, const Log& log) {
   const std::string text = describe(read_as);
   if (!text.empty()) log.info("read as: " + text);
-  if (!read_as.event_hint.empty()) log.warn(read_as.event_hint);
 }
 
 bool can_fit_timestamps(EntryIndex entries, const MemoryBudget& budget) {

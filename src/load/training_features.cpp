@@ -12,6 +12,7 @@
 #include "base/system/pages.hpp"
 #include "config/paths.hpp"
 #include "data/features/cells.hpp"
+#include "data/near_ids.hpp"
 #include "events/interactions.hpp"
 #include "machine/memory.hpp"
 #include "table/text/text_fields.hpp"
@@ -33,10 +34,8 @@ LoadedFeatures load_side_features(const Config& config, Side side, const Dataset
                              parse_column_roles(of_users ? data.user_feature_roles : data.item_feature_roles)};
   options.id_names = {of_users ? data.columns.user : data.columns.item, of_users ? detected.user : detected.item};
   options.require_memory = feature_memory_check(path, config.compute.memory_limit_bytes);
-  options.encoding = data.encoding;
+  options.encoding = catalog_encoding(data);
   FeatureTable table = read_feature_table(path, options);
-  if (table.lines_without_id > 0)
-    log.warn(fmt::format("{}: skipped {} lines without an id", path, table.lines_without_id));
 
   LoadedFeatures loaded{path, {}, {}, {}};
   std::vector<RowIndex> trained(ids.size(), kNoRow);
@@ -72,6 +71,16 @@ LoadedFeatures load_side_features(const Config& config, Side side, const Dataset
                             data::quote(table.ids[0]), noun, data::quote(ids.text(ids.used_rows().front())), remedy),
                 path);
   }
+  // A file may cover few of the ids, but not because it spells them differently.
+  std::vector<NearId> near = find_near_ids(ids, loaded.cold.ids);
+  std::erase_if(near, [&](const NearId& id) { return trained[ids.find(id.known).value()] != kNoRow; });
+  if (10 * near.size() > matched) {
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("{} ids differ from those of the training data only in zeros or case, such as {} from {}; "
+                            "write them alike in both files",
+                            near.size(), data::quote(near.front().given), data::quote(near.front().known)),
+                path);
+  }
   // Items get no intercept with implicit feedback. It would make every item without known features point in the same
   // direction as the most popular items.
   loaded.encoding = learn_encoding(table, is_trained, options.roles, of_users || config.model.objective == "explicit");
@@ -86,9 +95,6 @@ LoadedFeatures load_side_features(const Config& config, Side side, const Dataset
   const std::string columns = (id_column.empty() ? "" : quoted_name(id_column) + " (id), ") + describe(loaded.encoding);
   log.info(fmt::format("features of {} of the {} {}s, and of {} cold {}s: {}", matched, ids.used(), noun, cold.size(),
                        noun, columns));
-  if (2 * matched < ids.used())
-    log.warn(fmt::format("{}: most {}s of the training data are missing; check that both files write their ids alike",
-                         path, noun));
   return loaded;
 }
 

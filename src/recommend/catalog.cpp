@@ -79,7 +79,7 @@ void Catalog::apply(const ListRules& rules, IdFiles& files, const Log& log, cons
     table_ = before->table_;
     table_rows_ = before->table_rows_;
   } else if (!rules.catalog.empty()) {
-    set_table(std::make_shared<const ItemTable>(rules.catalog, model_, rules.layout.encoding, log));
+    set_table(std::make_shared<const ItemTable>(rules.catalog, model_, catalog_encoding(rules.layout), log));
   }
   caps_ = rules.caps;
   includes_seen_ = rules.include_seen;

@@ -115,7 +115,8 @@ void add_cold_rows(Model& model, Side side, const EncodedRows& rows, const std::
                 with_more_ids(model.seen->untrained, users_before, model)});
 }
 
-FeatureTable read_model_features(const Model& model, Side side, const std::filesystem::path& path, const Log& log) {
+FeatureTable read_model_features(const Model& model, Side side, const std::filesystem::path& path, const Log& log,
+                                 const std::string& encoding) {
   const std::shared_ptr<const FeatureMap>& map = model.features_of(side).map;
   if (!map) {
     throw Error(
@@ -132,18 +133,15 @@ FeatureTable read_model_features(const Model& model, Side side, const std::files
   options.id_names = {map->encoding.id_column};
   for (const ColumnEncoding& column : map->encoding.columns) options.column_names.push_back(column.name);
   options.column_names.push_back(map->encoding.id_column);
-  options.encoding = model.config->data.encoding;
+  options.encoding = catalog_encoding(model.config->data, encoding);
   FeatureTable table = read_feature_table(path, options);
-  if (table.lines_without_id > 0)
-    log.warn(fmt::format("{}: skipped {} lines without an id", table.source, table.lines_without_id));
   match_columns(table, map->encoding, log);
   return table;
 }
 
 namespace {
 
-void add_feature_file(Model& model, Side side, const std::filesystem::path& path, const Log& log) {
-  const FeatureTable table = read_model_features(model, side, path, log);
+void add_feature_table(Model& model, Side side, const FeatureTable& table, const Log& log) {
   const IdMap& ids = side == Side::kUsers ? model.user_ids : model.item_ids;
   const FeatureEncoding& encoding = model.features_of(side).map->encoding;
   const RowIndex used = ids.used();
@@ -190,17 +188,19 @@ void add_feature_file(Model& model, Side side, const std::filesystem::path& path
 }  // namespace
 
 void add_feature_files(Model& model, const std::filesystem::path& items, const std::filesystem::path& users,
-                       const Log& log) {
+                       const Log& log, const std::string& encoding) {
   model.lineage = Lineage::derived_from(model.lineage);
   record_change(model.trained);
-  if (!items.empty()) add_feature_file(model, Side::kItems, items, log);
-  if (!users.empty()) add_feature_file(model, Side::kUsers, users, log);
+  for (const auto& [side, path] : {std::pair(Side::kItems, items), {Side::kUsers, users}}) {
+    if (!path.empty()) add_feature_table(model, side, read_model_features(model, side, path, log, encoding), log);
+  }
 }
 
-CompressedMatrix read_item_content(const Model& model, const std::filesystem::path& path, const Log& log) {
+CompressedMatrix read_item_content(const Model& model, const std::filesystem::path& path, const Log& log,
+                                   const std::string& encoding) {
   if (path.empty()) return {};
   require_data(path, "--item-features");
-  const FeatureTable table = read_model_features(model, Side::kItems, path, log);
+  const FeatureTable table = read_model_features(model, Side::kItems, path, log, encoding);
   std::vector<RowIndex> rows(model.item_ids.size(), kNoRow);
   for (RowIndex row = 0; row < table.ids.size(); ++row) {
     if (const std::optional<RowIndex> item = model.item_ids.find(table.spelled_id(row))) rows[*item] = row;

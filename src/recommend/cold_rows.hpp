@@ -30,19 +30,20 @@ void add_cold_rows(Model& model, Side side, const EncodedRows& rows, const std::
 void restore_cold_id_spellings(Model& model, Side side, const std::vector<std::string>& spellings);
 
 /// Reads a feature file with the columns that the model was trained with. Throws Error{kBadInput} if the model has no
-/// features for `side`, or if the file does not match them.
+/// features for `side`, or if the file does not match them. `encoding` overrides that of the model's feature files.
 [[nodiscard]] FeatureTable read_model_features(const Model& model, Side side, const std::filesystem::path& path,
-                                               const Log& log);
+                                               const Log& log, const std::string& encoding);
 
 /// Adds the ids in these feature files as cold rows, but not the model's recorded removals, nor items that a filter
 /// removed from the training data. Warm ids keep their factors, except for items that have no stored features and fewer
 /// than `kInteractionsOfWarmItem` interactions, which become cold. Either path may be empty.
 void add_feature_files(Model& model, const std::filesystem::path& items, const std::filesystem::path& users,
-                       const Log& log);
+                       const Log& log, const std::string& encoding = {});
 
 /// Reads an item feature file, and returns the encoded features for each item row of the model. The result has no rows
 /// if `path` is empty.
-[[nodiscard]] CompressedMatrix read_item_content(const Model& model, const std::filesystem::path& path, const Log& log);
+[[nodiscard]] CompressedMatrix read_item_content(const Model& model, const std::filesystem::path& path, const Log& log,
+                                                 const std::string& encoding);
 
 /// Returns whether the factors of a row were computed from interactions.
 [[nodiscard]] bool is_warm(const Model& model, Side side, RowIndex row);

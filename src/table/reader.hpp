@@ -5,7 +5,7 @@
 // apart, or else their order `user item [value [time]]`; adjacency lines `user item item ...`; MatrixMarket coordinate
 // files; lines of JSON objects, whose fields are found as columns are; LIBMF text (`user item value`, indices from 0);
 // SciPy sparse `.npz` in CSR form. Each text form may be compressed (.gz, .zst, .bz2, .xz), a folder of part files, and
-// in UTF-8, UTF-16, Windows-1252 or an encoding that is named. Parquet tables follow the rules of text with a header.
+// in UTF-8 or an encoding that is marked or named. Parquet tables follow the rules of text with a header.
 // A path may also be a tree of Hive partitions, a glob, or an s3:// address.
 #pragma once
 
@@ -53,7 +53,7 @@ struct ReadOptions {
   HeaderLine header = HeaderLine::kAuto;
   /// kAuto: lines of plain ids are adjacency lines even if all have one length, as those of the files beside this one.
   bool expects_adjacency = false;
-  std::string encoding;         ///< text: a name that iconv knows (Error{kBadInput} for others); empty: recognized
+  std::string encoding;         ///< text: a name that iconv knows (Error{kBadInput} for others); empty: UTF-8
   bool prefers_utf8 = false;    ///< `encoding` is that of text that is not UTF-8
   bool may_lack_times = false;  ///< an entry whose kept time is missing is older than all others
   MissingEntries missing = MissingEntries::kError;  ///< text
@@ -63,7 +63,8 @@ struct ReadOptions {
   bool may_lack_events = false;  ///< Whether a file without event types is accepted although `events` is set.
   /// If the file continues a log, the time in seconds at which that ends. It decides what a date like 03/04/2021 means.
   std::optional<double> end_of_log{};
-  float missing_value = 1.0F;  ///< What stands for a missing value if `may_lack_values` is set.
+  float missing_value = 1.0F;    ///< What stands for a missing value if `may_lack_values` is set.
+  std::string item_separator{};  ///< What joins the items in a cell: "|", ";", "," or "none". Empty: detected.
 };
 
 /// One column of ids as read, before rows are assigned: numbers where every id is a 32-bit non-negative integer below

@@ -1,5 +1,5 @@
 // Feeds arbitrary bytes to everything between a file and its lines: decompression, encodings, line ends, part files.
-// The first bytes choose an encoding and how many parts there are. The text must be UTF-8, and the same whatever the
+// The first bytes choose an encoding and how many parts there are. The text must be the same whatever the
 // sizes in which it is read.
 #include <algorithm>
 #include <array>
@@ -12,18 +12,15 @@
 #include <string_view>
 #include <vector>
 
-#include <simdjson.h>
 #include <unistd.h>
 
 #include "concerto/base/error.hpp"
 
 #include "base/check.hpp"
-#include "table/bytes/encoding.hpp"
 #include "table/bytes/text_input.hpp"
 
 namespace {
 
-using concerto::data::NotUtf8;
 using concerto::data::TextInput;
 
 constexpr std::size_t kOptionBytes = 2;
@@ -42,7 +39,8 @@ struct Text {
   std::string error;
 };
 
-Text read_all(TextInput& input, std::size_t block) {
+Text read_all(const std::filesystem::path& path, const std::string& encoding, bool prefers_utf8, std::size_t block) {
+  TextInput input(path, concerto::data::list_part_files(path), encoding, prefers_utf8);
   Text read;
   std::vector<char> buffer(block);
   try {
@@ -59,21 +57,6 @@ Text read_all(TextInput& input, std::size_t block) {
   return read;
 }
 
-/// In the way of the reader: again, where the text turns out not to be UTF-8.
-Text read_in_one_encoding(const std::filesystem::path& path, const std::string& encoding, std::size_t block) {
-  TextInput input(path, concerto::data::list_part_files(path), encoding);
-  try {
-    return read_all(input, block);
-  } catch (const NotUtf8&) {
-    try {
-      input.use_fallback_encoding();  // reads all of it, and may find damage
-    } catch (const concerto::Error& error) {
-      return {{}, error.what()};
-    }
-  }
-  return read_all(input, block);
-}
-
 }  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
@@ -81,6 +64,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   constexpr std::array<const char*, 8> kEncodings = {"", "", "", "latin1", "UTF-16", "shift_jis", "UTF-7", "UTF-8"};
   static const std::filesystem::path folder = fresh_folder();
   const std::string encoding = kEncodings[data[0] % kEncodings.size()];
+  const bool prefers_utf8 = data[0] >= 128;
   const std::string_view bytes(reinterpret_cast<const char*>(data) + kOptionBytes, size - kOptionBytes);
   const std::size_t parts = 1 + data[1] % 3;
   for (std::size_t part = 0; part < 3; ++part) {
@@ -91,8 +75,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     std::ofstream(file, std::ios::binary).write(share.data(), static_cast<std::streamsize>(share.size()));
   }
   const std::filesystem::path path = parts == 1 ? folder / "part-0" : folder;
-  const Text whole = read_in_one_encoding(path, encoding, std::size_t{1} << 20U);
-  const Text pieces = read_in_one_encoding(path, encoding, 1 + data[1] / 3);
+  const Text whole = read_all(path, encoding, prefers_utf8, std::size_t{1} << 20U);
+  const Text pieces = read_all(path, encoding, prefers_utf8, 1 + data[1] / 3);
   const std::size_t common = std::min(whole.text.size(), pieces.text.size());
   CONCERTO_CHECK(whole.text.compare(0, common, pieces.text, 0, common) == 0, "the text depends on how it is read");
   if (whole.text.size() != pieces.text.size()) {  // libzstd gives more or less of a damaged block, by the room it has
@@ -101,7 +85,5 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   }
   if (whole.text.size() == kMostText) return 0;  // cut off
   CONCERTO_CHECK(whole.error == pieces.error, "the error depends on how the text is read");
-  // In front of an error a character may be cut off.
-  CONCERTO_CHECK(!whole.error.empty() || simdjson::validate_utf8(whole.text), "the text is not UTF-8");
   return 0;
 }

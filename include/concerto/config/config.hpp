@@ -44,7 +44,7 @@ struct DataConfig {
   std::string separator;          ///< as ReadOptions takes it; empty: recognized
   std::string header = "auto";    ///< "auto", "yes", "no"
   std::string missing = "error";  ///< "error", "skip", "keep": lines where an id or a value is missing
-  std::string encoding;           ///< a name that iconv knows; empty: recognized
+  std::string encoding;           ///< a name that iconv knows; empty: UTF-8
   std::uint32_t min_count = 1;    ///< entries that an item has at least
   std::optional<double> max_value{};
   std::string outliers = "cap";  ///< "cap", "keep", "error"
@@ -58,6 +58,9 @@ struct DataConfig {
   std::string event_store{};         ///< The address of a store whose events are added to `train`, or empty.
   std::uint64_t event_position = 0;  ///< Later events are left out. 0 stands for the newest one.
   std::string event_archive{};       ///< The directory with the events that were pruned from that store, or empty.
+  std::string
+      catalog_encoding{};  ///< The encoding of catalogs and feature files that are not UTF-8. Empty: `encoding`.
+  std::string item_separator = "auto";  ///< What joins the items in a cell: "auto", "none", "|", ";" or ",".
 
   /// Without a test set, `split` only says how the validation set is chosen.
   [[nodiscard]] bool splits_test() const noexcept { return split && (split->test != 0.0 || !split->period.empty()); }

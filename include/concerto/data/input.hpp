@@ -62,7 +62,7 @@ class EventWeights {
 /// How a file was understood, for people to check. Columns without names are called by their numbers, from 1.
 struct ReadAs {
   std::string separator;  ///< as in ReadOptions; " " is any run of spaces and tabs; empty: there is none, as in JSON
-  std::string encoding;   ///< "UTF-8", "UTF-16", "Windows-1252", or what was asked for; empty: the file is no text
+  std::string encoding;   ///< "UTF-8", "UTF-16", "UTF-32", or what was asked for; empty: the file is no text
   bool has_header = false;
   ColumnNames columns;               ///< empty: there is none
   std::vector<std::string> ignored;  ///< names of the other columns
@@ -71,13 +71,15 @@ struct ReadAs {
   std::uint64_t skipped_lines = 0;   ///< see MissingEntries::kSkip
   bool is_parquet = false;
   std::uint64_t skipped_events = 0;  ///< The number of events whose type has the weight "skip".
-  std::string event_hint{};          ///< Advice for the user if ignored columns look like events, ratings or times.
-  std::string warning{};             ///< A message for the user if event weights could not be applied.
+  std::string event_hint{};          ///< If not empty, why the lines cannot be learned without a setting for events.
+  std::string warning{};             ///< A warning for the user about the reading.
   bool is_frame = false;             ///< Whether the table came from Python, whose ids keep their types and spellings.
   bool has_integer_users = false;    ///< Whether such a table stores the user ids as numbers.
   bool has_integer_items = false;
   /// Whether the contents of the columns overruled their names. A smaller file may not show the reason.
   bool is_by_contents = false;
+  bool is_by_position = false;  ///< Whether the header did not identify the ids, so that their positions did.
+  char item_separator = '\0';   ///< The character at which cells such as "tea|milk" are split, if any.
 };
 
 /// One line: "comma-separated, header, user = userId, item = movieId (ignored: device)". Empty for what is no text.

@@ -317,9 +317,10 @@ class Recommender {
   /// Reads a table of items for titles and CatalogRules, replacing the previous one. Lists then hold only its items.
   /// Updated copies keep the table, but it is not saved with the model.
   ///
+  /// @param encoding  the encoding of a file that is not UTF-8. The default is the model's data.catalog_encoding.
   /// @throws Error{kBadInput} if the file cannot be read as features, has almost none of the model's items, or writes
   ///         one with other leading zeros or case
-  void set_catalog(const std::filesystem::path& file, const Log& log = {});
+  void set_catalog(const std::filesystem::path& file, const Log& log = {}, const std::string& encoding = {});
   [[nodiscard]] bool has_catalog() const;
   /// Returns the title of each item, or an empty string if it has none.
   [[nodiscard]] std::vector<std::string> titles(const std::vector<std::string>& items) const;

@@ -62,11 +62,13 @@ struct TuneArguments {
 
 struct CatalogArguments {
   std::string file;
+  std::string encoding;
   std::vector<std::string> where;
   std::vector<std::string> cap;
 
   [[nodiscard]] ListRules added_to(ListRules rules) const {
     rules.catalog = file;
+    rules.layout.catalog_encoding = encoding;
     rules.where = parse_filter(where);
     rules.caps = parse_caps(cap);
     return rules;
@@ -226,6 +228,7 @@ struct AddArguments {
   std::string out;  ///< empty: `model`
   std::string tag;
   bool skips_if_unchanged = false;  ///< Whether it writes nothing unless there are new cold items.
+  std::string encoding{};
 };
 void run_add(const AddArguments& arguments, Console& console);
 

@@ -124,9 +124,11 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
   if (const std::string& file = arguments.lists; !file.empty())
     options.other_lists =
         &lists.emplace(State::ratings_of(read_external_lists(file, rules, state.engine.pool()), file));
-  const State::FullEvaluation evaluation =
-      state.evaluate(State::ratings_in_file(arguments.data, measured), options,
-                     [content = read_item_content(model, arguments.item_features, console.log)] { return content; });
+  const State::FullEvaluation evaluation = state.evaluate(
+      State::ratings_in_file(arguments.data, measured), options,
+      [content = read_item_content(model, arguments.item_features, console.log, arguments.catalog.encoding)] {
+        return content;
+      });
 
   EvaluateReport report;
   static_cast<EvaluationResult&>(report) = static_cast<const EvaluationResult&>(evaluation);

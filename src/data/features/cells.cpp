@@ -12,6 +12,7 @@
 #include <fmt/ranges.h>
 
 #include "data/features/feature_table.hpp"
+#include "table/bytes/encoding.hpp"
 #include "table/text/ids.hpp"
 #include "table/text/times.hpp"
 #include "table/text/values.hpp"
@@ -86,8 +87,9 @@ std::string_view category_token(std::string_view cell, std::string& scratch) {
 
 std::string quoted_name(std::string_view name) {
   constexpr std::size_t kLongest = 80;
-  return name.size() > kLongest || data::has_control_character(name) ? data::quote(name)
-                                                                     : '"' + std::string(name) + '"';
+  return name.size() > kLongest || data::has_control_character(name) || !data::is_utf8(name)
+             ? data::quote(name)
+             : '"' + std::string(name) + '"';
 }
 
 const data::Fields& CellSplitter::split(std::string_view cell, char separator) {

@@ -80,8 +80,10 @@ class ColumnSurvey {
   [[nodiscard]] FeatureRole likely_role(Side side) {
     const double gaps =
         fraction_matching([](std::string_view text) { return data::cell_kind(text) != data::CellKind::kData; });
-    const bool has_numbers =
-        numbers_ > 0 && static_cast<double>(numbers_) >= 0.9 * (1.0 - gaps) * static_cast<double>(cells_);
+    // A few values such as 38, 40 and XL are categories, but many prices stay numbers beside "on request".
+    const double share =
+        numbers_ == 0 ? 0.0 : static_cast<double>(numbers_) / ((1.0 - gaps) * static_cast<double>(cells_));
+    const bool has_numbers = share >= 0.9 || (share >= 0.5 && !has_few_values() && detect_separator(false) == ' ');
     if (has_numbers && !is_named_like_a_code(name_)) return FeatureRole::kNumber;
     if (embedding_length(true) > 0) return FeatureRole::kEmbedding;
     const bool is_varied = 2 * texts_.size() > cells_;
@@ -104,20 +106,6 @@ class ColumnSurvey {
     const bool is_nearly_unique = 10 * texts_.size() > 9 * cells_;
     const bool is_clear = cells_ >= kMinCellsForStatistics || fraction_with_words(2) >= 0.5;
     return is_nearly_unique && is_clear ? FeatureRole::kIgnore : FeatureRole::kCategory;
-  }
-
-  /// Returns a warning if the column was probably meant to hold numbers or dates, and otherwise an empty string. Call
-  /// this only for a column that did not get the number role.
-  [[nodiscard]] std::string unparsed_number_warning() const {
-    const auto unread = std::ranges::find_if(texts_, [](const Text& one) { return !one.number; });
-    if (has_few_values() || is_named_like_a_code(name_) || unread == texts_.end()) return "";
-    const auto is_numeric = [](std::string_view text) {
-      return text.find_first_not_of("0123456789./-: ") == std::string_view::npos;
-    };
-    const bool is_named = is_in_word_list(last_word_, "date time at released created price cost amount weight");
-    if (!is_named && 2 * numbers_ < cells_ && fraction_matching(is_numeric) < 0.5) return "";
-    return fmt::format("is not read as numbers or dates because of values such as {}; correct them, or give it a role",
-                       quoted_name(unread->text));
   }
 
   /// Returns the beginning of the most frequent text, on one line.
@@ -353,6 +341,7 @@ std::vector<ColumnEncoding> survey_columns(FeatureTable& table, const std::vecto
     if (survey.cells() == 0) continue;
     const bool is_weighted = !column.weights.empty();
     encoding.role = given ? *given : is_weighted ? FeatureRole::kList : survey.likely_role(table.side);
+    if (encoding.role != FeatureRole::kIgnore) column.require_utf8();
     if (encoding.role == FeatureRole::kNumber) encoding.style = style;
     encoding.weights.assign(collect_features(survey, given.has_value(), is_weighted, encoding), 1.0F);
     if (encoding.weights.empty() && given && given != FeatureRole::kIgnore) {
@@ -365,9 +354,10 @@ std::vector<ColumnEncoding> survey_columns(FeatureTable& table, const std::vecto
     // A boolean column contributes a feature only if its value is true.
     if (encoding.knots == std::vector{0.0F, 1.0F}) encoding.weights.front() = 0.0F;
     // An ignored column of users may hold names or addresses, which a model must not store as an example.
-    if (encoding.role != FeatureRole::kIgnore || table.side == Side::kItems) encoding.example = survey.example();
+    if (encoding.role != FeatureRole::kIgnore || (table.side == Side::kItems && !column.encoding_error))
+      encoding.example = survey.example();
     if (encoding.role != FeatureRole::kNumber) {
-      doubt = given || is_weighted || encoding.role == FeatureRole::kEmbedding ? "" : survey.unparsed_number_warning();
+      doubt.clear();
       column.numbers = decltype(column.numbers)();
     } else if (encoding.knots.size() > 2 && !style.has_dates && style.unit.empty()) {
       numbers.push_back({&encoding, static_cast<double>(survey.cells()) / rows, survey.has_few_values()});

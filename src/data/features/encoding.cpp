@@ -476,6 +476,7 @@ void match_columns(FeatureTable& table, const FeatureEncoding& encoding, const L
       continue;
     }
     has_any = true;
+    column->require_utf8();
     column->name = wanted.name;
     if (wanted.role != FeatureRole::kNumber || wanted.tokens.size() > 0 || wanted.style.has_dates)
       column->convert_to_text();
@@ -488,7 +489,8 @@ void match_columns(FeatureTable& table, const FeatureEncoding& encoding, const L
     throw Error(ErrorCode::kBadInput, "none of the model's feature columns is there: " + names_of_columns(missing),
                 table.source);
   if (!missing.empty())
-    log.warn(fmt::format("{}: these feature columns are missing: {}", table.source, names_of_columns(missing)));
+    log.warn(fmt::format("{}: these feature columns are missing, so their cells count as empty: {}", table.source,
+                         names_of_columns(missing)));
 }
 
 CompressedMatrix encode_rows(const FeatureTable& table, const FeatureEncoding& encoding,

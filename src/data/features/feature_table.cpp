@@ -22,6 +22,7 @@
 #include "io/storage/listing_cache.hpp"
 #include "io/storage/pipes.hpp"
 #include "io/storage/storage.hpp"
+#include "table/bytes/encoding.hpp"
 #include "table/bytes/file_source.hpp"
 #include "table/bytes/json_lines.hpp"
 #include "table/input/text_table.hpp"
@@ -131,30 +132,19 @@ std::vector<IdCandidate> id_candidates(const FeatureTable& table, const FeatureF
   return all;
 }
 
-/// Returns the reason why the first candidate may be the wrong column, or an empty string.
-std::string id_column_warning(const std::vector<IdCandidate>& all, const FeatureFileOptions& options) {
-  const IdCandidate& best = all.front();
-  const bool has_integers = options.known->kind() != IdKind::kLabel;
-  const double enough = best.matches * (best.name_priority < options.id_names.size() ? 2.0 : 0.9);
-  // In a name such as "RelatedProductID", the first word may indicate that the column refers to other items.
-  const bool is_clear = best.is_named() || name_score(best.column->name, id_column_role(options)) >= kPlainIdNameScore;
-  for (const IdCandidate& other : std::span(all).subspan(1)) {
-    if (other.is_index() || other.column->texts == best.column->texts) continue;
-    const bool fits_too = other.matches >= enough && other.is_unique &&
-                          (other.prior_weight >= kIdLikeNameWeight || other.is_named() || !is_clear);
-    const bool looks_likelier = has_integers && other.prior_weight > std::max(best.prior_weight, 1.0);
-    if (fits_too || (looks_likelier && (other.matches > 0 || other.name_priority < options.id_names.size())))
-      return quoted_name(other.column->name) + " could be the id column too";
-  }
-  const bool is_weak =
-      has_integers && !best.is_named() && !best.is_unique && best.matches < 0.9 * options.known->used();
-  return is_weak ? "it does not look like an id column, because its values repeat and many ids are missing" : "";
+/// Returns whether `other` may hold the ids as well as `best`, because its name and its known ids are both about as
+/// good, or one of them is much better.
+bool is_rival(const IdCandidate& best, const IdCandidate& other, const FeatureFileOptions& options) {
+  if (!other.is_unique || other.prior_weight < kIdLikeNameWeight || other.column->texts == best.column->texts)
+    return false;
+  if (other.prior_weight > best.prior_weight && options.known->kind() != IdKind::kLabel) return other.matches > 0;
+  return other.matches >= best.matches * (best.prior_weight > 1.1 * other.prior_weight ? 2.0 : 0.9);
 }
 
 /// Returns the position of the id column. A column that has the id role or was the id column in training is taken
-/// directly. Otherwise the choice is based on the name of each column and the number of known ids in it, and a warning
-/// may be added to `table` if it is uncertain.
-std::size_t find_id_column(FeatureTable& table, const FeatureFileOptions& options) {
+/// directly. Otherwise the choice is based on the name of each column and the number of known ids in it. Throws
+/// Error{kBadInput} if that choice is close.
+std::size_t find_id_column(const FeatureTable& table, const FeatureFileOptions& options) {
   for (std::size_t k = 0; k < table.columns.size(); ++k) {
     const std::string& name = table.columns[k].name;
     const bool is_as_trained = options.had_header && name != kFrameIndex &&
@@ -163,15 +153,18 @@ std::size_t find_id_column(FeatureTable& table, const FeatureFileOptions& option
   }
   const std::vector<IdCandidate> all = id_candidates(table, options);
   if (all.empty()) return 0;
-  const std::string doubt = all.front().matches > 0 && table.has_header ? id_column_warning(all, options) : "";
-  if (!doubt.empty() && !options.had_header) {
+  const IdCandidate& best = all.front();
+  for (const IdCandidate& other : all) {
+    if (best.matches == 0 || options.had_header || !is_rival(best, other, options)) continue;
     const std::string remedy = options.takes_roles ? fmt::format(R"(set data.{}_feature_roles = ["NAME=id"])",
                                                                  options.side == Side::kUsers ? "user" : "item")
                                                    : "remove the other column";
-    table.warnings.push_back(fmt::format("the ids are taken from {}, but {}; to choose, {}",
-                                         quoted_name(all.front().column->name), doubt, remedy));
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("the ids may be in the column {} or {}; to choose, {}", quoted_name(best.column->name),
+                            quoted_name(other.column->name), remedy),
+                table.source);
   }
-  return static_cast<std::size_t>(all.front().column - table.columns.data());
+  return static_cast<std::size_t>(best.column - table.columns.data());
 }
 
 /// Links each product variant to its parent line, by adding the variant's line number to `variants[parent]`. A variant
@@ -272,6 +265,8 @@ class FeatureTableBuilder {
   /// Adds the rows of a table with typed columns as the next lines.
   void add_rows(const Table& table);
   void store(std::size_t column, std::string_view text, bool is_typed);
+  /// Notes in `column` if `text`, which is from the current line of a text file, is not UTF-8.
+  void check_encoding(FeatureColumn& column, std::string_view text) const;
   [[nodiscard]] bool store_raw_numbers(std::size_t column, const Cells& cells, std::size_t rows);
   void count_cells(std::size_t cells, std::size_t text_bytes);
   /// Finds the id column, assigns the cells to ids and returns the table. `place_of` formats the location of a line.
@@ -286,6 +281,7 @@ class FeatureTableBuilder {
   FeatureTable table_;  // Until `finish` is called, the `rows` of its columns hold line numbers.
   std::unordered_map<std::string, std::size_t> positions_;
   std::set<std::string> flattened_;
+  std::function<std::string()> place_;  // Returns the location of the current line. Empty unless the table is text.
   bool keeps_spellings_ = false;
   RowIndex line_ = 0;
   std::uint64_t cells_ = 0;
@@ -299,6 +295,7 @@ std::size_t FeatureTableBuilder::add_column(const std::string& name) {
   }
   const bool is_index = name.empty() || name == "Unnamed: 0" || name.starts_with("__index_level_");
   table_.columns.push_back({is_index ? std::string(kFrameIndex) : name});
+  check_encoding(table_.columns.back(), name);
   return positions_[name] = table_.columns.size() - 1;
 }
 
@@ -314,12 +311,20 @@ void FeatureTableBuilder::begin_line(std::uint64_t number) {
   ++table_.lines_without_id;
 }
 
+void FeatureTableBuilder::check_encoding(FeatureColumn& column, std::string_view text) const {
+  if (!place_ || column.encoding_error || is_utf8(text)) return;
+  const char* const of_catalog = options_.takes_roles ? "" : R"(; set_catalog takes encoding="windows-1252")";
+  column.encoding_error.emplace(ErrorCode::kBadInput, not_utf8_message(text, "catalog-encoding") + of_catalog,
+                                place_());
+}
+
 void FeatureTableBuilder::store(std::size_t column, std::string_view text, bool is_typed) {
   if (text.empty() || (is_missing_feature(text) && !options_.known->find(text))) return;
   FeatureColumn& target = table_.columns[column];
   target.is_typed = is_typed && (target.is_typed || target.cells.empty());
   target.convert_to_text();
   target.add(line_, text);
+  check_encoding(target, text);
   count_cells(1, text.size());
 }
 
@@ -448,6 +453,7 @@ FeatureTable FeatureTableBuilder::finish(const std::function<std::string(RowInde
       one.convert_to_text();
   }
   const std::size_t id = find_id_column(table_, options_);
+  columns[id].require_utf8();
   columns[id].convert_to_text();
   const std::vector<RowIndex> rows = assign_rows_to_ids(columns[id], place_of);
   if (!options_.is_first_version) inherit_product_fields(columns, id, line_ + 1);
@@ -455,6 +461,8 @@ FeatureTable FeatureTableBuilder::finish(const std::function<std::string(RowInde
   std::erase_if(columns, [](const FeatureColumn& one) { return one.name == kFrameIndex; });
   if (table_.ids.size() == 0) throw_bad_input("the file has no rows with an id");
   if (columns.empty()) throw_bad_input("the file has only one column; it needs an id and at least one feature");
+  if (table_.lines_without_id > 0)
+    table_.warnings.push_back(fmt::format("skipped {} lines without an id", table_.lines_without_id));
   align_long_rows(columns, line_ + 1);
   for (FeatureColumn& one : columns) {
     std::size_t kept = 0;
@@ -474,9 +482,11 @@ FeatureTable FeatureTableBuilder::read(const TextTable& table) && {
   table_.has_header = table.has_header;
   const bool has_objects = table.shape().form == LineForm::kObjects;
   const std::size_t columns = has_objects ? 0 : table.columns.size();
+  place_ = [&] { return place(table.name, table.shape().header_line, 0); };
   for (std::size_t k = 0; k < columns; ++k)
     add_column(table.has_header ? table.columns[k].name : std::to_string(k + 1));
   const std::unique_ptr<TableRows> pass = table.rows({table.all_columns()});
+  place_ = [&] { return pass->format_location(line_); };
   pass->for_each([&](const Fields& cells, std::uint64_t line) {
     begin_line(line);
     if (has_objects) {
@@ -548,6 +558,7 @@ Vocabulary read_row_ids(const Table& file) {
   const std::unique_ptr<TableRows> pass = file.rows({{0}});
   pass->for_each([&](const Fields& cells, std::uint64_t line) {
     const std::string_view id = feature_token(cells.front(), scratch);
+    if (!is_utf8(id)) throw Error(ErrorCode::kBadInput, not_utf8_message(id, ""), pass->format_location(line));
     if (id.empty() || ids.add(id) == line) return;
     throw Error(ErrorCode::kBadInput, "each line must have an id of its own; correct " + quote(id),
                 pass->format_location(line));
@@ -639,6 +650,11 @@ std::string_view feature_token(std::string_view text, std::string& scratch) {
   text = data::normalize_id(text, scratch);
   const std::string_view whole = data::whole_number(text);
   return whole.empty() ? text : whole;
+}
+
+std::string catalog_encoding(const DataConfig& data, const std::string& given) {
+  if (!given.empty()) return given;
+  return data.catalog_encoding.empty() ? data.encoding : data.catalog_encoding;
 }
 
 FeatureTable read_feature_table(const std::filesystem::path& path, const FeatureFileOptions& options) {

@@ -11,6 +11,8 @@
 #include <string_view>
 #include <vector>
 
+#include "concerto/base/error.hpp"
+#include "concerto/config/config.hpp"
 #include "concerto/data/id_map.hpp"
 
 #include "data/features/column_roles.hpp"
@@ -38,6 +40,12 @@ struct FeatureColumn {
   bool has_floats = false;  ///< Whether the file stored `raw_numbers` as 32-bit floats.
   /// The numbers that `convert_to_text` turned into text. Element k is the original value of `texts[k]`.
   std::vector<double> converted_numbers{};
+  std::optional<Error> encoding_error{};  ///< The error for the first text of the column that is not UTF-8.
+
+  /// Throws `encoding_error`, if there is one. Call this once the column is known to be used.
+  void require_utf8() const {
+    if (encoding_error) throw Error(*encoding_error);
+  }
 
   /// Converts `raw_numbers` to texts and makes `cells` index `texts`. Call this before using the column as anything
   /// other than plain numbers.
@@ -91,11 +99,14 @@ struct FeatureFileOptions {
   std::optional<bool> had_header{};
   /// Whether the model uses the first version of the feature encoding (see `FeatureEncoding::is_first_version`).
   bool is_first_version = false;
-  bool takes_roles = true;  ///< Whether the user can set `roles`, so that a warning may suggest doing so.
+  bool takes_roles = true;  ///< Whether the user can set `roles`, so that an error may suggest doing so.
   /// A callback that throws if the given number of additional bytes does not fit in memory. It is called before and
   /// while the file is read.
   std::function<void(std::uint64_t)> require_memory = [](std::uint64_t) {};
 };
+
+/// Returns the encoding of a catalog or a feature file that is not UTF-8: `given`, or else the one that `data` sets.
+[[nodiscard]] std::string catalog_encoding(const DataConfig& data, const std::string& given = {});
 
 /// Reads a feature file in delimited text, JSON lines, Parquet, .npy or .npz format. The rows of a matrix in NAME.npy
 /// or NAME.npz get the ids in NAME.ids.txt, or 0, 1, 2 and so on if that file does not exist. Throws Error{kBadInput}

@@ -11,6 +11,7 @@
 
 #include "data/features/cells.hpp"
 #include "data/features/column_numbers.hpp"
+#include "table/bytes/encoding.hpp"
 
 namespace concerto {
 namespace {
@@ -111,11 +112,16 @@ void convert_to_weighted_column(FeatureTable& table, bool is_first_version) {
 void pivot_long_rows(FeatureTable& table) {
   const FeatureColumn& features = table.columns[0];
   const FeatureColumn& values = table.columns[1];
+  features.require_utf8();
   std::vector<FeatureColumn> columns;
   columns.reserve(features.texts.size());
   for (std::uint32_t k = 0; k < features.texts.size(); ++k) columns.push_back({std::string(features.texts[k])});
-  for (std::size_t line = 0; line < values.cells.size(); ++line)
-    columns[features.cells[line]].add(features.rows[line], values.texts[values.cells[line]]);
+  for (std::size_t line = 0; line < values.cells.size(); ++line) {
+    FeatureColumn& column = columns[features.cells[line]];
+    const std::string_view value = values.texts[values.cells[line]];
+    column.add(features.rows[line], value);
+    if (values.encoding_error && !data::is_utf8(value)) column.encoding_error = values.encoding_error;
+  }
   for (FeatureColumn& column : columns) column.is_typed = values.is_typed;
   std::erase_if(columns, [](const FeatureColumn& column) { return column.name.empty(); });
   std::move(table.columns.begin() + 2, table.columns.end(), std::back_inserter(columns));

@@ -20,6 +20,7 @@
 
 #include "concerto/base/error.hpp"
 
+#include "table/bytes/encoding.hpp"
 #include "table/input/text_table.hpp"
 #include "table/layout/column_names.hpp"
 #include "table/layout/columns.hpp"
@@ -267,7 +268,7 @@ std::size_t ListReader::guess_column() {
                   best - counts.begin() + 1, second - counts.begin() + 1, own_.name));
 }
 
-/// Warns or throws if the first line of a single column is ambiguous.
+/// Throws if the first line of a single column is ambiguous, and the list must be certain.
 void ListReader::check_single_column() {
   const std::string_view name = cell_at(names_, 0);
   result_.has_given_column = is_selected_name(name, given_);
@@ -279,12 +280,6 @@ void ListReader::check_single_column() {
   if (options_.must_be_certain && !result_.has_given_column && (names_other_side || may_be_header)) {
     reject(fmt::format(R"(the first line {0} is ambiguous in a list of {1}s; begin the file with the header "{1}")",
                        quote(may_be_header ? "0" : name), own_.name));
-  }
-  if (may_be_header && std::ranges::count(rows_, Fields{"0"}) == 1) {
-    result_.warning = fmt::format(
-        R"(the first line was read as {0} 0, but pandas also writes "0" as the header of an unnamed column; )"
-        R"(begin the file with the header "{0}" to be certain)",
-        own_.name);
   }
 }
 
@@ -341,6 +336,7 @@ void ListReader::add_id(std::string_view id) {
 }
 
 void ListReader::add_cell(std::string_view cell) {
+  if (shape_ != nullptr && !is_utf8(cell)) throw Error(ErrorCode::kBadInput, not_utf8_message(cell), place_());
   if (add_if_known(cell)) return;
   std::string bracketed;
   if (form_ == LineForm::kBrackets) {  // The line may hold only a part of a list.
@@ -379,6 +375,8 @@ ListReadResult ListReader::read(const Table& table) && {
     counts_.push_back(count_known(rows_, counts_.size()));
   }
   choose_column();
+  if (const std::string_view name = cell_at(names_, column_); is_delimited_ && !is_utf8(name))
+    throw Error(ErrorCode::kBadInput, not_utf8_message(name), place(file_, shape_->header_line, 0));
   describe_column();
   has_numbers_ = known_.kind() != IdKind::kLabel || has_numbers(column_);
 
@@ -405,8 +403,8 @@ ListReadResult ListReader::read(const Table& table) && {
 
 ListReadResult read_id_list(const std::filesystem::path& path, const IdMap& known, Side side,
                             const ListOptions& options) {
-  const ListReader reader(known, side, options);
-  return read_table(path, reader.table_options(), [&](const Table& table) { return ListReader(reader).read(table); });
+  ListReader reader(known, side, options);
+  return read_table(path, reader.table_options(), [&](const Table& table) { return std::move(reader).read(table); });
 }
 
 }  // namespace concerto::data

@@ -40,7 +40,6 @@ struct ListOptions {
 struct ListReadResult {
   IdList list;
   bool has_given_column = false;  ///< Whether the ids came from a column that `ListOptions::given` selects.
-  std::string warning;            ///< A warning if the layout of the file is ambiguous, and otherwise empty.
 };
 
 /// Reads a list of users or items, and looks them up in `known`. The file may have one id per line, have all ids on one

@@ -28,7 +28,6 @@ IdList IdFiles::read(const std::string& file, Side side, bool has_sibling, bool 
   const IdList& list = result.list;
   log_.info(is_of_users ? fmt::format("{}: {} users, {}", file, list.match.ids, list.read_as)
                         : fmt::format("{}: {} items, {}", file, list.rows.size(), list.read_as));
-  if (!result.warning.empty()) log_.warn(fmt::format("{}: {}", file, result.warning));
   return std::move(result.list);
 }
 

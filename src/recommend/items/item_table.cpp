@@ -10,10 +10,12 @@
 
 #include "config/paths.hpp"
 #include "data/features/cells.hpp"
+#include "data/features/encoding.hpp"
 #include "data/features/long_rows.hpp"
 #include "data/features/words.hpp"
 #include "load/training_features.hpp"
 #include "model/feature_map.hpp"
+#include "table/bytes/encoding.hpp"
 
 namespace concerto {
 namespace {
@@ -40,21 +42,20 @@ ItemTable::ItemTable(const std::string& path, const Model& model, const std::str
   FeatureFileOptions options{Side::kItems, &model.item_ids};
   if (const auto& map = model.features_of(Side::kItems).map) options.id_names.push_back(map->encoding.id_column);
   options.id_names.push_back(model.config->data.columns.item);
-  options.encoding = encoding.empty() ? model.config->data.encoding : encoding;
+  options.encoding = catalog_encoding(model.config->data, encoding);
   options.require_memory = feature_memory_check(path, 0);
   options.takes_roles = false;
   table_ = read_feature_table(path, options);
-  for (const std::string& warning : table_.warnings) log.warn(fmt::format("{}: {}", path, warning));
   if (table_.matrix)
     throw Error(ErrorCode::kBadInput, "a catalog must be a table, such as a CSV file, and not a matrix", path);
-  if (table_.lines_without_id > 0)
-    log.warn(fmt::format("{}: skipped {} lines without an id", path, table_.lines_without_id));
+  log_warnings(table_, log);
   for (FeatureColumn& column : table_.columns) column.convert_to_text();
   if (has_long_rows(table_) && !has_weighted_features(table_)) pivot_long_rows(table_);
   values_.resize(table_.columns.size());
 
   const auto titles = std::ranges::max_element(table_.columns, {}, title_likelihood);
   if (titles != table_.columns.end() && title_likelihood(*titles) > 0) {
+    titles->require_utf8();
     titles_.resize(table_.ids.size());
     for (std::size_t k = titles->cells.size(); k-- > 0;) titles_[titles->rows[k]] = titles->texts[titles->cells[k]];
   }
@@ -78,7 +79,7 @@ std::vector<RowIndex> ItemTable::rows_of(const IdMap& items, std::vector<std::st
 std::vector<std::string> ItemTable::category_columns() const {
   std::vector<std::string> names;
   for (const FeatureColumn& column : table_.columns) {
-    if (!column.cells.empty() && 2 * std::size_t{column.texts.size()} <= column.cells.size())
+    if (!column.cells.empty() && !column.encoding_error && 2 * std::size_t{column.texts.size()} <= column.cells.size())
       names.push_back(column.name);
   }
   return names;
@@ -88,10 +89,16 @@ std::size_t ItemTable::position_of(const std::string& column) const {
   const std::string wanted = caseless_token(column);
   std::vector<std::string> names;
   for (const FeatureColumn& one : table_.columns) {
-    if (caseless_token(one.name) == wanted) return names.size();
+    if (caseless_token(one.name) == wanted) {
+      one.require_utf8();
+      return names.size();
+    }
     names.push_back(table_.has_header || one.cells.empty()
                         ? one.name
                         : fmt::format("{} (such as {})", one.name, quoted_name(one.texts[0])));
+  }
+  for (const FeatureColumn& one : table_.columns) {
+    if (!data::is_utf8(one.name)) one.require_utf8();  // It may be the wanted column.
   }
   throw Error(ErrorCode::kBadInput, fmt::format("the catalog has no column {}; its columns are {:.500}",
                                                 quoted_name(column), fmt::to_string(fmt::join(names, ", "))));

@@ -31,7 +31,7 @@ class ItemTable {
   /// Returns the names of the columns whose values repeat.
   [[nodiscard]] std::vector<std::string> category_columns() const;
 
-  // The next two functions throw Error{kBadInput} for an unknown column.
+  // The next two functions throw Error{kBadInput} for a column that is unknown or not UTF-8.
 
   [[nodiscard]] const ColumnValues& values(const std::string& column) const;
   /// Returns for each row whether it satisfies the conditions of the filter.

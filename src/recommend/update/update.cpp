@@ -44,6 +44,7 @@
 #include "recommend/update/known_input.hpp"
 #include "recommend/update/stored_features.hpp"
 #include "recommend/update/touched_rows.hpp"
+#include "table/layout/events.hpp"
 #include "table/reader.hpp"
 #include "table/text/parse_number.hpp"
 #include "table/text/text_fields.hpp"
@@ -361,6 +362,7 @@ Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, 
 Model learn_interactions(const Model& old, const UpdateData& given, const std::string& digest, ThreadPool& pool,
                          const Log& log) {
   require_updatable(old, given, pool);
+  data::require_clear_events(given.added.read_as, given.name);
   drop_file_pages(std::as_bytes(*adjustments_of(old).seconds));  // `skips_known_input` has paged in the timestamps.
   const UpdatedLogEnd ending = log_end_after_update(old, given, log);
   const UpdateData data{ending.capped ? *ending.capped : given.added, given.name, given.history};

@@ -35,7 +35,7 @@ LinesByDay count_lines(const Input& input, const DataConfig& data, const std::st
   if (input.side) {
     const IdMap ids = load_model_ids(model, *input.side);
     FeatureFileOptions options{*input.side, &ids, parse_column_roles(input.roles)};
-    options.encoding = data.encoding;
+    options.encoding = catalog_encoding(data);
     return {{0, read_feature_table(path, options).ids.size()}};
   }
   // The log of a job need not fit in this machine's memory.

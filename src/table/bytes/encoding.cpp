@@ -1,9 +1,9 @@
-// Detects encodings, validates UTF-8 in place, and converts other encodings to UTF-8.
+// Checks text with simdjson, and converts it with iconv.
 #include "table/bytes/encoding.hpp"
 
 #include <algorithm>
-#include <array>
 #include <cerrno>
+#include <cstring>
 #include <utility>
 
 #include <fmt/format.h>
@@ -12,6 +12,7 @@
 
 #include "concerto/base/error.hpp"
 
+#include "table/text/ids.hpp"
 #include "table/text/text_fields.hpp"
 
 namespace concerto::data {
@@ -25,172 +26,67 @@ void* open_converter(const std::string& encoding) {
   return converter == reinterpret_cast<void*>(-1) ? nullptr : converter;  // NOLINT: iconv's way to say no
 }
 
-bool is_utf8_continuation(char byte) noexcept {
-  return (static_cast<unsigned char>(byte) & 0xc0U) == 0x80U;
-}
-
-/// Returns the length of a UTF-8 character that starts with `first`, or 0 if `first` cannot start a character.
-std::size_t character_bytes(char first) noexcept {
-  const auto byte = static_cast<unsigned char>(first);
-  if (byte < 0x80) return 1;
-  if (byte >= 0xc2 && byte < 0xe0) return 2;
-  if (byte >= 0xe0 && byte < 0xf0) return 3;
-  if (byte >= 0xf0 && byte < 0xf5) return 4;
-  return 0;
-}
-
-/// Returns the length of the valid UTF-8 character at the start of `text`, or 0 if there is none.
-std::size_t valid_character_length(std::string_view text) noexcept {
-  const std::size_t size = character_bytes(text[0]);
-  if (size == 1) return 1;
-  return size != 0 && size <= text.size() && simdjson::validate_utf8(text.data(), size) ? size : 0;
-}
-
-/// Returns the length of the incomplete UTF-8 character at the end of `text`, or 0 if there is none.
-std::size_t incomplete_suffix_length(std::string_view text) noexcept {
-  for (std::size_t back = 1; back <= std::min<std::size_t>(3, text.size()); ++back) {
-    const char byte = text[text.size() - back];
-    if (!is_utf8_continuation(byte)) return character_bytes(byte) > back ? back : 0;
-  }
-  return 0;
-}
-
-/// Returns the UTF-8 form of each Windows-1252 byte from 0x80 on. The five undefined bytes become control characters,
-/// as in web browsers.
-const std::array<std::string, 128>& windows_1252() {
-  static const std::array<std::string, 128> characters = [] {
-    std::array<std::string, 128> made;
-    void* const converter = open_converter("WINDOWS-1252");
-    for (std::size_t index = 0; index < made.size(); ++index) {
-      char byte = static_cast<char>(0x80U + index);
-      char* from = &byte;
-      std::size_t from_left = converter != nullptr ? 1 : 0;
-      std::array<char, 8> character{};
-      char* to = character.data();
-      std::size_t to_left = character.size();
-      if (from_left != 0) ::iconv(converter, &from, &from_left, &to, &to_left);
-      made[index].assign(character.data(), character.size() - to_left);
-      if (made[index].empty())
-        made[index] = {static_cast<char>(0xc2U | (index >> 6U)), static_cast<char>(0x80U | (index & 0x3fU))};
-    }
-    if (converter != nullptr) ::iconv_close(converter);
-    return made;
-  }();
-  return characters;
-}
-
-bool is_ascii(char byte) noexcept {
-  return static_cast<unsigned char>(byte) < 0x80;
+/// Removes the last character of a full block, because it may be incomplete.
+std::string_view whole_characters(std::string_view block) noexcept {
+  if (block.size() < kBlockBytes) return block;
+  std::size_t size = kBlockBytes - 1;
+  while (size > kBlockBytes - 4 && (static_cast<unsigned char>(block[size]) & 0xc0U) == 0x80U) --size;
+  return block.substr(0, size);
 }
 
 }  // namespace
 
-Encoding recognize_encoding(std::string_view head) {
+std::string marked_encoding(std::string_view head) {
   using namespace std::string_view_literals;
-  if (head.starts_with("\xff\xfe\0\0"sv)) return {"UTF-32", "UTF-32LE"};
-  if (head.starts_with("\0\0\xfe\xff"sv)) return {"UTF-32", "UTF-32BE"};
-  if (head.starts_with("\xff\xfe"sv)) return {"UTF-16", "UTF-16LE"};
-  if (head.starts_with("\xfe\xff"sv)) return {"UTF-16", "UTF-16BE"};
-  // In UTF-16, separators, digits and line ends each contain a zero byte, either always at even or always at odd
-  // offsets.
-  constexpr std::size_t kEnough = 4096;
-  const std::string_view text = head.substr(0, std::min(kEnough, head.size() & ~std::size_t{1}));
-  std::array<std::size_t, 2> zeros = {0, 0};
-  for (std::size_t at = 0; at < text.size(); ++at) zeros[at % 2] += text[at] == '\0' ? 1 : 0;
-  const std::size_t most = std::max(zeros[0], zeros[1]);
-  if (std::min(zeros[0], zeros[1]) != 0 || most == 0 || 8 * most < text.size() / 2) return {"UTF-8", ""};
-  return {"UTF-16", zeros[1] != 0 ? "UTF-16LE" : "UTF-16BE"};
+  if (head.starts_with("\xff\xfe\0\0"sv) || head.starts_with("\0\0\xfe\xff"sv)) return "UTF-32";
+  if (head.starts_with("\xff\xfe") || head.starts_with("\xfe\xff")) return "UTF-16";
+  return head.starts_with(kByteOrderMark) ? "UTF-8" : "";
 }
 
-std::size_t Utf8Source::read_some(char* into, std::size_t count) {
-  const std::size_t got = source().read(into, count);
-  std::string_view text(into, got);
-  if (!cut_off_.empty()) {
-    while (!text.empty() && is_utf8_continuation(text[0]) && cut_off_.size() < 4) {
-      cut_off_ += text[0];
-      text.remove_prefix(1);
-    }
-    const bool may_go_on = text.empty() && got > 0 && cut_off_.size() < character_bytes(cut_off_[0]);
-    if (may_go_on) return got;
-    if (!simdjson::validate_utf8(cut_off_)) throw NotUtf8();
-    cut_off_.clear();
-  }
-  const std::size_t whole = text.size() - incomplete_suffix_length(text);
-  if (!simdjson::validate_utf8(text.data(), whole)) throw NotUtf8();
-  cut_off_.assign(text.substr(whole));
-  return got;
+bool is_utf8(std::string_view text) noexcept {
+  constexpr std::size_t kShort = 64;  // simdjson copies a shorter text to a block of this size.
+  return (text.size() < kShort && is_printable_ascii(text)) || simdjson::validate_utf8(text);
 }
 
-std::string as_utf8(std::string text) {
-  if (simdjson::validate_utf8(text)) return text;
-  std::string converted;
-  for (const char byte : text) {
-    if (is_ascii(byte)) {
-      converted += byte;
-    } else {
-      converted += windows_1252()[static_cast<unsigned char>(byte) - 0x80U];
-    }
-  }
-  return converted;
+bool is_utf8_block(std::string_view block) noexcept {
+  return block.find('\0') == block.find('\x1b') && is_utf8(whole_characters(block));  // Both are npos.
 }
 
-void EncodingStatistics::count(ByteSource& source) {
-  std::vector<char> buffer(kBlockBytes);
-  std::size_t kept = 0;
-  bool is_below = false;
-  for (;;) {
-    const std::size_t got = source.read(buffer.data() + kept, buffer.size() - kept);
-    std::string_view text(buffer.data(), kept + got);
-    kept = got == 0 ? 0 : incomplete_suffix_length(text);
-    const std::string_view rest = text.substr(text.size() - kept);
-    text.remove_suffix(kept);
-    while (!text.empty()) {
-      const std::size_t size = valid_character_length(text);
-      const auto letter = static_cast<unsigned char>(text[0] | 0x20);
-      if (is_below && letter >= 'a' && letter <= 'z') ++letters;
-      is_below = is_below || text[0] == '\n' || text[0] == '\r';
-      if (size == 0) ++invalid_bytes;
-      if (size > 1) ++utf8;
-      text.remove_prefix(std::max<std::size_t>(size, 1));
-    }
-    std::copy(rest.begin(), rest.end(), buffer.begin());
-    if (got == 0) return;
-  }
+std::string not_utf8_message(std::string_view cell, std::string_view option) {
+  std::string message = quote(cell) + " is not valid UTF-8; save the file as UTF-8";
+  if (option.empty()) return message;
+  std::string key(option);
+  std::ranges::replace(key, '-', '_');
+  return fmt::format(
+      "{}, or name its encoding (data.{}), such as --{} windows-1252 for Western European text, or windows-1251 for "
+      "Cyrillic",
+      message, key, option);
 }
 
-Windows1252Source::Windows1252Source(std::unique_ptr<ByteSource> source, bool keeps_utf8)
-    : ConvertingSource(std::move(source)), keeps_utf8_(keeps_utf8), input_(kBlockBytes, '\0') {}
-
-void Windows1252Source::convert(std::string& text) {
-  while (text.empty()) {
-    const std::size_t got = source().read(input_.data() + cut_off_, input_.size() - cut_off_);
-    std::string_view left(input_.data(), cut_off_ + got);
-    if (left.empty()) return;
-    const std::size_t kept = keeps_utf8_ && got > 0 ? incomplete_suffix_length(left) : 0;
-    const std::string_view rest = left.substr(left.size() - kept);
-    left.remove_suffix(kept);
-    while (!left.empty()) {
-      const auto* const other = std::find_if_not(left.begin(), left.end(), is_ascii);
-      text.append(left.begin(), other);
-      left.remove_prefix(static_cast<std::size_t>(other - left.begin()));
-      if (left.empty()) break;
-      const std::size_t size = keeps_utf8_ ? valid_character_length(left) : 0;
-      text += size != 0 ? left.substr(0, size) : windows_1252()[static_cast<unsigned char>(left[0]) - 0x80U];
-      left.remove_prefix(std::max<std::size_t>(size, 1));
-    }
-    std::copy(rest.begin(), rest.end(), input_.begin());
-    cut_off_ = kept;
-  }
+std::string from_windows_1252(std::string text) {
+  void* const converter = open_converter("WINDOWS-1252");
+  if (converter == nullptr) return text;
+  std::string converted(3 * text.size(), '\0');
+  char* from = text.data();
+  std::size_t from_left = text.size();
+  char* to = converted.data();
+  std::size_t to_left = converted.size();
+  ::iconv(converter, &from, &from_left, &to, &to_left);
+  ::iconv_close(converter);
+  return from_left == 0 ? converted.substr(0, converted.size() - to_left) : text;
 }
 
-IconvSource::IconvSource(std::unique_ptr<ByteSource> source, const std::string& encoding, std::string name,
-                         std::string file)
-    : ConvertingSource(std::move(source)), name_(std::move(name)), file_(std::move(file)), input_(kBlockBytes) {
+IconvSource::IconvSource(std::unique_ptr<ByteSource> source, std::string encoding, bool prefers_utf8, std::string file)
+    : ConvertingSource(std::move(source)),
+      encoding_(std::move(encoding)),
+      is_passing_(prefers_utf8),
+      file_(std::move(file)),
+      input_(kBlockBytes) {
   // Reject slashes, which would introduce iconv options such as //IGNORE.
-  if (!encoding.empty() && encoding.find('/') == std::string::npos) converter_ = open_converter(encoding);
+  if (encoding_.find('/') == std::string::npos) converter_ = open_converter(encoding_);
   if (converter_ != nullptr) return;
   throw Error(ErrorCode::kBadInput, "unknown encoding; `iconv -l` lists the supported names",
-              "encoding " + quote(encoding));
+              "encoding " + quote(encoding_));
 }
 
 IconvSource::~IconvSource() {
@@ -201,6 +97,17 @@ void IconvSource::convert(std::string& text) {
   while (text.empty()) {
     const std::size_t got = source().read(input_.data() + filled_, input_.size() - filled_);
     filled_ += got;
+    const std::string_view block(input_.data(), filled_);
+    is_passing_ = is_passing_ && (!is_ascii_ || is_utf8_block(block));
+    if (is_passing_) {
+      text = whole_characters(block);
+      unsigned char bits = 0;
+      for (const char byte : text) bits |= static_cast<unsigned char>(byte);
+      is_ascii_ = is_ascii_ && bits < 0x80;
+      filled_ -= text.size();
+      std::memmove(input_.data(), input_.data() + text.size(), filled_);
+      break;
+    }
     const bool is_end = filled_ == 0;  // At the end of the input, flush the output that iconv holds back.
     char* from = input_.data();
     std::size_t from_left = filled_;
@@ -215,10 +122,12 @@ void IconvSource::convert(std::string& text) {
     if (is_end) break;
     if (text.empty() && (problem == EILSEQ || (problem == EINVAL && got == 0))) {
       const std::string_view bytes(input_.data(), std::min<std::size_t>(filled_, 4));
-      throw Error(ErrorCode::kBadInput,
-                  fmt::format("{} is not valid {} text; specify the encoding with data.encoding or --encoding",
-                              quote(bytes), name_),
-                  place(file_, lines_ + 1, 0));
+      throw Error(
+          ErrorCode::kBadInput,
+          fmt::format("{} is not valid {} text; name the right encoding with --encoding (data.encoding), or with "
+                      "--catalog-encoding for a catalog or features",
+                      quote(bytes), encoding_),
+          place(file_, lines_ + 1, 0));
     }
   }
   lines_ += static_cast<std::uint64_t>(std::count(text.begin(), text.end(), '\n'));

@@ -9,11 +9,11 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/error.hpp"
-
 #include "base/delimited.hpp"
+#include "table/bytes/encoding.hpp"
 #include "table/bytes/file_source.hpp"
 #include "table/bytes/line_chunks.hpp"
+#include "table/layout/column_names.hpp"
 #include "table/layout/unsupported_formats.hpp"
 
 namespace concerto::data {
@@ -114,21 +114,10 @@ TextInput::TextInput(const std::filesystem::path& path, std::vector<PartFile> fi
   set_share({}, 0);
 }
 
-std::unique_ptr<ByteSource> TextInput::decode_to_utf8(std::unique_ptr<PeekedSource> bytes, const std::string& file) {
-  if (!wanted_encoding_.empty() && !prefers_utf8_) {
-    encoding_name_ = wanted_encoding_;
-    return std::make_unique<IconvSource>(std::move(bytes), wanted_encoding_, wanted_encoding_, file);
-  }
-  const std::string_view head = bytes->head();
-  const Encoding encoding = recognize_encoding(head);
-  encoding_name_ = encoding.name;
-  if (!encoding.iconv_name.empty()) {
-    return std::make_unique<IconvSource>(std::move(bytes), encoding.iconv_name, encoding.name, file);
-  }
-  if (assumed_encoding_ == AssumedEncoding::kUtf8) return std::make_unique<Utf8Source>(std::move(bytes));
-  const bool keeps_utf8 = assumed_encoding_ == AssumedEncoding::kMixed;
-  encoding_name_ = keeps_utf8 ? "UTF-8 and Windows-1252" : "Windows-1252";
-  return std::make_unique<Windows1252Source>(std::move(bytes), keeps_utf8);
+std::string TextInput::foreign_encoding(std::string_view head) const {
+  std::string encoding = marked_encoding(head);
+  if (encoding.empty()) encoding = wanted_encoding_;
+  return name_key(encoding) == "utf8" ? "" : encoding;
 }
 
 std::unique_ptr<PeekedSource> TextInput::open_piece(const Piece& piece) {
@@ -137,9 +126,13 @@ std::unique_ptr<PeekedSource> TextInput::open_piece(const Piece& piece) {
   const auto peeked = [](std::unique_ptr<ByteSource> layer) {
     return std::make_unique<PeekedSource>(std::move(layer));
   };
-  if (piece.range && piece.range->begin > 0) return peeked(std::make_unique<Utf8Source>(std::move(text)));
+  if (piece.range && piece.range->begin > 0) return text;
   reject_binary_format(text->head(), file, is_folder_);
-  text = peeked(decode_to_utf8(std::move(text), file.string()));
+  const std::string encoding = foreign_encoding(text->head());
+  const bool may_be_utf8 = encoding.empty() || (prefers_utf8_ && is_utf8_block(text->head()));
+  encoding_name_ = may_be_utf8 ? "UTF-8" : encoding;
+  if (!encoding.empty())
+    text = peeked(std::make_unique<IconvSource>(std::move(text), encoding, may_be_utf8, file.string()));
   if (text->head().starts_with(kByteOrderMark)) text->skip(kByteOrderMark.size());
   if (const LineEnds ends = recognize_line_ends(text->head()); ends != LineEnds::kUsual)
     text = peeked(std::make_unique<LineEndSource>(std::move(text), ends));
@@ -171,12 +164,9 @@ TextSample TextInput::sample(std::size_t bytes) {
 }
 
 bool TextInput::can_be_split(const PartFile& file) const {
-  const bool is_converted =
-      assumed_encoding_ != AssumedEncoding::kUtf8 || (!wanted_encoding_.empty() && !prefers_utf8_);
-  if (is_converted || !conversions.json_fields.empty() || !file.partitions.empty() || is_compressed(file.path))
-    return false;
+  if (!conversions.json_fields.empty() || !file.partitions.empty() || is_compressed(file.path)) return false;
   const PeekedSource bytes(open_file(file.path));
-  return recognize_encoding(bytes.head()).iconv_name.empty() && recognize_line_ends(bytes.head()) == LineEnds::kUsual;
+  return foreign_encoding(bytes.head()).empty() && recognize_line_ends(bytes.head()) == LineEnds::kUsual;
 }
 
 void TextInput::set_share(Share share, std::uint64_t uncut_bytes) {
@@ -196,26 +186,6 @@ void TextInput::set_share(Share share, std::uint64_t uncut_bytes) {
     if (range.empty() && share.count > 1) continue;
     pieces_.push_back({&part, range.end - range.begin < part.size ? std::optional(range) : std::nullopt});
   }
-}
-
-void TextInput::use_fallback_encoding() {
-  if (!wanted_encoding_.empty()) {
-    prefers_utf8_ = false;
-    return;
-  }
-  EncodingStatistics others;
-  for (const PartFile& file : files_) {
-    PeekedSource bytes(open_file(file.path));
-    if (recognize_encoding(bytes.head()).iconv_name.empty()) others.count(bytes);
-  }
-  if (others.utf8 <= others.invalid_bytes && others.invalid_bytes > others.letters) {
-    throw Error(ErrorCode::kBadInput,
-                "cannot detect the text encoding; save the file as UTF-8, or specify it with data.encoding or "
-                "--encoding, for example windows-1251",
-                files_[0].path.string());
-  }
-  // Valid multi-byte UTF-8 characters hardly ever occur by chance.
-  assumed_encoding_ = others.utf8 > others.invalid_bytes ? AssumedEncoding::kMixed : AssumedEncoding::kWindows1252;
 }
 
 }  // namespace concerto::data

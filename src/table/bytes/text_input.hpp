@@ -1,4 +1,4 @@
-// Presents a file or a folder of part files as decompressed UTF-8 text with newline-terminated lines. All layers
+// Presents a file or a folder of part files as decompressed and decoded text with newline-terminated lines. All layers
 // between the bytes on disk and the line parser are assembled here.
 #pragma once
 
@@ -9,10 +9,10 @@
 #include <mutex>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "table/bytes/byte_source.hpp"
-#include "table/bytes/encoding.hpp"
 #include "table/bytes/file_shares.hpp"
 #include "table/bytes/json_lines.hpp"
 #include "table/bytes/part_files.hpp"
@@ -38,8 +38,8 @@ struct TextConversions {
 
 class TextInput {
  public:
-  /// `files` are the part files of `path`. `encoding` is an iconv name, or empty to detect the encoding. If
-  /// `prefers_utf8` is set, `encoding` applies only if the text is neither UTF-16, UTF-32 nor valid UTF-8.
+  /// `files` are the part files of `path`. `encoding` is an iconv name, or empty for UTF-8. It applies to
+  /// files without a byte order mark, and with `prefers_utf8` only to those that are not UTF-8.
   TextInput(const std::filesystem::path& path, std::vector<PartFile> files, std::string encoding,
             bool prefers_utf8 = false);
 
@@ -48,14 +48,9 @@ class TextInput {
   [[nodiscard]] TextSample sample(std::size_t bytes);
 
   /// Opens the text from its beginning. Opening and reading throw Error{kBadInput} if the input is not text, or if a
-  /// later part begins with a line that resembles the header but differs from it. They may also throw `NotUtf8`, after
-  /// which `use_fallback_encoding` must be called. A source for `looks_ahead` does not affect `format_location`.
+  /// later part begins with a line that resembles the header but differs from it. A source for `looks_ahead` does not
+  /// affect `format_location`.
   [[nodiscard]] std::unique_ptr<ByteSource> open(bool looks_ahead = false);
-
-  /// Switches to a fallback encoding after `NotUtf8`. This is the encoding given by the caller, if any. Otherwise it is
-  /// Windows-1252, or UTF-8 mixed with Windows-1252, depending on the content. Throws Error{kBadInput} if neither is
-  /// plausible.
-  void use_fallback_encoding();
 
   /// Restricts `open` to one worker's share of the text. Files that need no conversion are split at line boundaries,
   /// but not within their first `uncut_bytes`. Any other file belongs to the share in which it begins. Call `sample`
@@ -74,7 +69,6 @@ class TextInput {
   TextConversions conversions;
 
  private:
-  enum class AssumedEncoding { kUtf8, kWindows1252, kMixed };
   class JoinedParts;
 
   /// A file, or the part of it that is in this worker's share.
@@ -91,7 +85,8 @@ class TextInput {
   };
 
   std::unique_ptr<PeekedSource> open_piece(const Piece& piece);
-  std::unique_ptr<ByteSource> decode_to_utf8(std::unique_ptr<PeekedSource> bytes, const std::string& file);
+  /// Returns the encoding from which a file that begins with `head` is converted, or an empty string for UTF-8.
+  [[nodiscard]] std::string foreign_encoding(std::string_view head) const;
   [[nodiscard]] bool can_be_split(const PartFile& file) const;
 
   std::vector<PartFile> files_;
@@ -101,7 +96,6 @@ class TextInput {
   std::vector<Piece> pieces_;
   std::string wanted_encoding_;
   bool prefers_utf8_;
-  AssumedEncoding assumed_encoding_ = AssumedEncoding::kUtf8;
   std::string encoding_name_;
   mutable std::mutex mutex_;  // Guards `origins_`.
   std::vector<Origin> origins_;

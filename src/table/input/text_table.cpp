@@ -116,20 +116,11 @@ TextTable::TextTable(const std::filesystem::path& path, std::vector<PartFile> pa
     : Table({.name = {}, .files = std::move(parts)}),
       options_(std::move(options)),
       input_(path, files, options_.reading.encoding, options_.reading.prefers_utf8) {
-  try {
-    detect();
-  } catch (const NotUtf8&) {
-    use_fallback_encoding();
-  }
+  detect();
 }
 
 void TextTable::keep_first_line() {
   options_.may_have_size = false;
-  detect();
-}
-
-void TextTable::use_fallback_encoding() {
-  input_.use_fallback_encoding();
   detect();
 }
 

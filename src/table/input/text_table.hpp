@@ -36,8 +36,6 @@ class TextTable final : public Table {
 
   /// Detects the shape again, and takes the first line for a row if it was presumed to give the size.
   void keep_first_line();
-  /// Detects the shape again in another encoding, after a pass has thrown `NotUtf8`.
-  void use_fallback_encoding();
 
  private:
   class Rows;
@@ -56,20 +54,12 @@ class TextTable final : public Table {
 /// Opens the data frame, the Parquet files or the text at `path`, which may be a file, a folder, a glob or a pipe.
 [[nodiscard]] std::unique_ptr<Table> open_table(const std::filesystem::path& path, const TableOptions& options = {});
 
-/// Opens the table at `path` and returns `read(table)`, which is called again if text turns out not to be UTF-8. Throws
-/// Error{kBadInput} if a file changes in the meantime.
+/// Opens the table at `path` and returns `read(table)`. Throws Error{kBadInput} if a file changes in the meantime.
 template <class Read>
 auto read_table(const std::filesystem::path& path, const TableOptions& options, const Read& read) {
   const storage::ListingCache listings;
   const std::unique_ptr<Table> table = open_table(path, options);
-  return read_unchanged(table->files, [&] {
-    try {
-      return read(*table);
-    } catch (const NotUtf8&) {
-      dynamic_cast<TextTable&>(*table).use_fallback_encoding();
-    }
-    return read(*table);
-  });
+  return read_unchanged(table->files, [&] { return read(*table); });
 }
 
 }  // namespace concerto::data

@@ -120,14 +120,14 @@ int value_score(std::string_view name) {
   if (has_listed_word(name, "id key avg average mean date time stock available")) return -1;
   constexpr std::string_view kOfInteraction =
       "rating stars score quantity quantities qty units review reviews user customer my star given overall value order "
-      "ordered purchased sold sales line transaction";
+      "ordered purchased sold sales line transaction val";
   const bool is_clear = std::ranges::all_of(
       words_of_name(name), [&](const std::string& word) { return is_in_word_list(word, kOfInteraction); });
   const bool is_rating = has_listed_word(name, "rating ratings stars overall") || name_key(name) == "reviewscore";
-  if (is_rating && !has_listed_word(name, "count number num total")) return is_clear ? kClearNameScore + 1 : 1;
   if (name_key(name) == "quantityordered") return kClearNameScore;
-  if (has_listed_word(name, "quantity quantities qty units")) return is_clear ? kClearNameScore : 0;
-  return name_key(name) == "eventvalue" ? 1 : 0;
+  if (!is_clear) return 0;
+  if (is_rating) return kClearNameScore + 1;
+  return has_listed_word(name, "quantity quantities qty units") ? kClearNameScore : 0;
 }
 
 int time_score(std::string_view name) {
@@ -137,17 +137,14 @@ int time_score(std::string_view name) {
       return key.find(stem) != std::string::npos || name.find(stem) != std::string::npos;
     });
   };
-  if (contains(
-          {"birth", "geburt", "signup", "regist", "join", "releas", "publi", "launch", "expir", "since", "export"}) ||
-      has_listed_word(name, "dob born first account customer member user")) {
+  if (contains({"birth", "geburt", "signup", "regist", "join", "releas", "publi", "launch", "expir", "since", "export",
+                "ship", "deliver", "liefer", "due", "return", "updat", "modif", "approv"}) ||
+      has_listed_word(name, "dob born first account customer member user end last")) {
     return -1;
   }
   if (!contains({"time", "date", "stamp", "datum", "zeit", "\u65f6\u95f4", "\u65e5\u671f"}) &&
       !has_listed_word(name, "t ts dt at on when day epoch created fecha data"))
     return 0;
-  if (contains({"ship", "deliver", "liefer", "due", "return", "updat", "modif", "approv"}) ||
-      has_listed_word(name, "end last"))
-    return 1;
   const bool is_of_event =
       contains({"order", "tran", "txn",    "trx",  "purchas", "invoice", "sale",     "sold", "event",  "visit",
                 "click", "view", "listen", "play", "watch",   "rat",     "checkout", "loan", "borrow", "action"});

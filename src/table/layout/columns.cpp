@@ -230,6 +230,14 @@ bool is_feedback_name(std::string_view name) {
       "thumbsup votedup positive label");
 }
 
+/// Returns whether a column of numbers holds the codes of event types, as "behavior_type" does. They are not amounts.
+bool holds_event_codes(const TableSample& table, unsigned column) {
+  const std::string name = column_name(table.names, column);
+  const auto has_flag = [column](const Fields& line) { return is_flag(cell_at(line, column)); };
+  return is_event_column_name(name) && !is_in_word_list(name_key(name), "interaction activity") &&
+         !std::ranges::all_of(table.lines, has_flag);
+}
+
 bool is_column_selection(const std::string& setting) {
   return !setting.empty() && setting != kNoValueColumn;
 }
@@ -275,13 +283,12 @@ class ColumnChooser {
   [[nodiscard]] std::pair<unsigned, unsigned> find_id_by_name(ColumnRole role) const;
   [[nodiscard]] unsigned find_basket_column() const;
   void choose_id_columns();
-  void warn_about_user_column();
+  void weigh_other_user_columns();
   void replace_row_key_item();
   [[nodiscard]] int time_score(unsigned column) const;
   [[nodiscard]] bool is_attribute_of(unsigned time, unsigned ids) const;
   void choose_time_column();
-  void choose_value_column(bool may_guess);
-  void warn_unused_column(unsigned column, const RoleSetting& role, const char* contents);
+  void choose_value_column();
 
   const TableSample& table_;
   ColumnNames settings_;
@@ -468,14 +475,13 @@ unsigned ColumnChooser::find_basket_column() const {
 }
 
 void ColumnChooser::choose_id_columns() {
-  const std::optional<ColumnAssignment> placed = assign_by_position();
+  std::optional<ColumnAssignment> placed = assign_by_position();
   std::string problem;
   bool overrules_places = false;
-  unsigned basket = kNoColumn;
   for (const RoleSetting& role : std::span(kRoles).first(2)) {
     if (places_.*role.place != kNoColumn) continue;
     auto [best, rival] = find_id_by_name(role.role);
-    if (best == kNoColumn && role.role == ColumnRole::kUser && !placed) basket = best = find_basket_column();
+    if (best == kNoColumn && role.role == ColumnRole::kUser && !placed) best = find_basket_column();
     places_.*role.place = best;
     if (problem.empty() && (best == kNoColumn || rival != kNoColumn)) {
       problem = fmt::format("cannot identify the {} column", role.name);
@@ -485,48 +491,43 @@ void ColumnChooser::choose_id_columns() {
       overrules_places =
           overrules_places || id_score(best, role.role) >= kClearNameScore || best == order_[0] || best == order_[1];
   }
-  if (problem.empty() && basket != kNoColumn) {
-    places_.warnings.push_back(
-        fmt::format("no column names the users, so each {} counts as one; confirm or correct this with {}",
-                    quote(name(basket)), format_columns_setting(table_, places_)));
-  }
   if (problem.empty() && (!placed || overrules_places)) return;
-  if (!placed) {
-    const auto value_score = [&](unsigned column) {
-      return name_score(name(column), ColumnRole::kValue) - kClearNameScore + 1;
-    };
+  // If a name puts one id in the place of the other, the ids are in the opposite order.
+  if (placed && overrules_places && (places_.user == placed->item || places_.item == placed->user)) {
+    std::swap(placed->user, placed->item);
+  } else if (!placed || overrules_places) {
+    const auto value_score = [&](unsigned column) { return name_score(name(column), ColumnRole::kValue); };
     if (places_.value == kNoColumn && reserved_column_ == kNoColumn) places_.value = best_column(value_score);
     if (places_.time == kNoColumn) places_.time = best_column([&](unsigned column) { return time_score(column); });
     throw_column_error(table_, problem, places_);
   }
-  const bool is_by_place = places_.user == kNoColumn && places_.item == kNoColumn && settings_ == ColumnNames{};
   places_ = *placed;
-
-  if (!overrules_places && (!is_by_place || table_.names.empty() || order_.size() <= 2)) return;
-  std::vector<std::string> assigned;
-  for (const RoleSetting& role : kRoles) {
-    if (places_.*role.place != kNoColumn)
-      assigned.push_back(
-          fmt::format("{} = {}", role.name, on_one_line(column_name(table_.names, places_.*role.place))));
-  }
-  places_.warnings.push_back(fmt::format("columns were assigned by position ({}); confirm or correct them with {}",
-                                         fmt::join(assigned, ", "), format_columns_setting(table_, places_)));
+  places_.is_by_position = !problem.empty() && !table_.names.empty();
 }
 
-/// Warns if another column is more likely to hold the users. A column "user_id" may identify only a shop's few clerks,
-/// or the few visitors who have logged in.
-void ColumnChooser::warn_about_user_column() {
-  const unsigned chosen = places_.user;
-  const CellCounts own = count_cells(table_, chosen);
-  const auto score = [&](unsigned rival) {
-    if (id_score(rival, ColumnRole::kUser) == 0) return 0;
-    const CellCounts other = count_cells(table_, rival);
-    const bool has_more =
-        own.distinct < kEnoughRepeats && other.distinct >= kEnoughRepeats && !is_determined_by(table_, chosen, rival);
-    const bool is_likelier = has_more || 2 * own.filled < other.filled || has_listed_word(name(rival), "unique");
-    return is_likelier ? id_score(rival, ColumnRole::kUser) : 0;
+/// Looks for a column that is more likely to hold the users. Beside a "customer_unique_id", a "customer_id" belongs to
+/// one order. A "user_id" with few values may identify a shop's clerks, so it is rejected if another column has many.
+void ColumnChooser::weigh_other_user_columns() {
+  const auto clear_score = [&](unsigned column) {
+    const int score = id_score(column, ColumnRole::kUser);
+    return score >= kClearNameScore ? score : 0;
   };
-  if (table_.lines.size() >= kMinReliableLines) warn_unused_column(best_column(score), kRoles[0], "users");
+  const unsigned unique =
+      best_column([&](unsigned column) { return has_listed_word(name(column), "unique") ? clear_score(column) : 0; });
+  if (unique != kNoColumn) places_.user = unique;
+  const unsigned chosen = places_.user;
+  if (table_.lines.size() < kMinReliableLines || count_cells(table_, chosen).distinct >= kEnoughRepeats ||
+      is_grouped_by(table_, chosen))
+    return;
+  const unsigned rival = best_column([&](unsigned column) {
+    const bool has_more =
+        count_cells(table_, column).distinct >= kEnoughRepeats && !is_determined_by(table_, chosen, column);
+    return has_more ? clear_score(column) : 0;
+  });
+  if (rival == kNoColumn) return;
+  places_.user = rival;
+  throw_column_error(table_, fmt::format("the users may be {} or {}", quote(name(chosen)), quote(name(rival))),
+                     places_);
 }
 
 /// Switches to another item column if the chosen one is only a row key. In a table of order lines, "item_id" may be
@@ -556,9 +557,6 @@ void ColumnChooser::replace_row_key_item() {
   if ((is_counter && may_be_key) || (never_repeats && are_synonyms)) {
     places_.item = rival;
     places_.is_by_contents = true;
-  } else if (never_repeats) {
-    // Only warn, because the items of a large catalog may start to repeat after the sampled lines.
-    warn_unused_column(rival, kRoles[1], "items");
   }
 }
 
@@ -583,8 +581,7 @@ bool ColumnChooser::is_attribute_of(unsigned time, unsigned ids) const {
 void ColumnChooser::choose_time_column() {
   const auto usable_score = [&](unsigned column) {
     const int score = time_score(column);
-    if (score >= kKnownNameScore) return score;
-    if (score <= 1) return 0;  // A name such as "ship_date" does not refer to the time of the interaction.
+    if (score == 0 || score >= kKnownNameScore) return score;
     const CellCounts counts = count_cells(table_, column);
     const bool is_filled = 10 * counts.filled >= 9 * table_.lines.size();
     // If all lines have the same date, it may be the date of the export, so require a name that clearly means a time.
@@ -592,28 +589,15 @@ void ColumnChooser::choose_time_column() {
   };
   if (places_.time == kNoColumn) places_.time = best_column(usable_score);
   const unsigned chosen = places_.time;
-  const auto may_hold_times = [&](unsigned column) {
-    const auto is_recent = [](std::string_view cell) { return is_unix_time(cell) && cell.starts_with('1'); };
-    const bool is_open = name_score(name(column), ColumnRole::kTime) == 0 && !name_key(name(column)).ends_with("id") &&
-                         !has_listed_word(name(column), "key no number code phone");
-    const auto has_date = [column](const Fields& line) {
-      return static_cast<bool>(read_date_both_ways(cell_at(line, column)));
-    };
-    const bool has_some =
-        name_score(name(column), ColumnRole::kTime) > 1 && std::ranges::any_of(table_.lines, has_date);
-    return time_score(column) + (has_some || (is_open && most_cells_match(table_, column, is_recent, false)) ? 1 : 0);
-  };
-  if (chosen == kNoColumn) return warn_unused_column(best_column(may_hold_times), kRoles[3], "times");
+  if (chosen == kNoColumn) return;
   const unsigned rival = best_column([&](unsigned column) { return is_partition(column) ? 0 : usable_score(column); });
   if (rival == kNoColumn || time_score(rival) < std::min(kClearNameScore / 2, std::max(time_score(chosen), 1))) {
     // A date that is constant for each user may be a user attribute. However, the "users" may be sessions, which also
     // have one date each. Reject such a column only if its name hardly suggests a time.
     const int score = table_.names.empty() ? 0 : time_score(chosen);
     const bool is_of_users = score < kClearNameScore / 2 && is_attribute_of(chosen, places_.user);
-    if (score > 1 && score < kClearNameScore && (is_of_users || is_attribute_of(chosen, places_.item))) {
+    if (score > 0 && score < kClearNameScore && (is_of_users || is_attribute_of(chosen, places_.item)))
       places_.time = kNoColumn;
-      warn_unused_column(chosen, kRoles[3], "times");
-    }
     return;
   }
   const auto loses_for = [&](unsigned ids) {
@@ -630,50 +614,35 @@ void ColumnChooser::choose_time_column() {
   if (is_time_of_day || (is_doubtful && has_weaker_name)) {
     places_.time = rival;
     places_.is_by_contents = !is_time_of_day || places_.is_by_contents;
-  } else if (is_doubtful || time_score(rival) >= time_score(chosen)) {
-    warn_unused_column(rival, kRoles[3], "times");
   }
 }
 
-/// Chooses the value column. Having values changes the default training objective, so `may_guess` is false if the user
-/// and item columns were found from the settings or by standard names.
-void ColumnChooser::choose_value_column(bool may_guess) {
-  if (settings_ == ColumnNames{} && is_third_column_feedback() && is_unassigned(order_[2])) places_.value = order_[2];
-  const unsigned best = best_column([&](unsigned column) {
+/// Chooses a value column without a standard name: numbers under a name such as "review_rating", or else flags such as
+/// "clicked", without which the impressions in a log would count as clicks.
+void ColumnChooser::choose_value_column() {
+  if (is_third_column_feedback() && is_unassigned(order_[2])) {
+    places_.value = order_[2];
+    return;
+  }
+  const auto is_full_of = [&](unsigned column, bool (*holds)(std::string_view)) {
+    return !is_partition(column) &&
+           std::ranges::all_of(table_.lines, [&](const Fields& line) { return holds(cell_at(line, column)); });
+  };
+  const auto varies = [&](unsigned column) { return count_cells(table_, column).distinct > 1; };
+  places_.value = best_column([&](unsigned column) {
     const int score = name_score(name(column), ColumnRole::kValue);
-    return score > 0 && !is_partition(column) && most_cells_match(table_, column, is_number, false) ? score : 0;
+    if (score <= 0 || !is_full_of(column, is_number)) return 0;
+    const bool describes_items = count_cells(table_, places_.item).repeats() >= kEnoughRepeats && varies(column) &&
+                                 is_determined_by(table_, column, places_.item);
+    return describes_items ? 0 : score;
   });
   if (places_.value != kNoColumn) return;
-  // Warn about an unused flag such as "clicked". In a log of impressions, only the flagged lines are interactions.
-  if (best == kNoColumn) {
-    const auto marks_some = [&](unsigned column) {
-      const bool is_feedback = is_feedback_name(name(column)) && most_cells_match(table_, column, is_flag, false);
-      return is_feedback && count_cells(table_, column).distinct > 1 ? 1 : 0;
-    };
-    return warn_unused_column(best_column(marks_some), kRoles[2], "feedback");
-  }
-  const int score = name_score(name(best), ColumnRole::kValue);
-  const bool is_complete =
-      std::ranges::all_of(table_.lines, [best](const Fields& line) { return is_number(cell_at(line, best)); });
-  const bool describes_items = count_cells(table_, places_.item).repeats() >= kEnoughRepeats &&
-                               count_cells(table_, best).distinct > 1 && is_determined_by(table_, best, places_.item);
-  if (describes_items) return;
-  if (may_guess && score >= kClearNameScore && is_complete && settings_ == ColumnNames{}) {
-    places_.value = best;
-  } else {
-    warn_unused_column(best, kRoles[2], "ratings or counts");
-  }
-}
-
-void ColumnChooser::warn_unused_column(unsigned column, const RoleSetting& role, const char* contents) {
-  if (column == kNoColumn) return;
-  ColumnAssignment with_it = places_;
-  with_it.*role.place = column;
-  const unsigned chosen = places_.*role.place;
-  places_.warnings.push_back(fmt::format(
-      "column {} looks like {}, but is not used; select it with {}, or set the {} column to {}",
-      quote(column_name(table_.names, column)), contents, format_columns_setting(table_, with_it), role.name,
-      quote(chosen == kNoColumn ? std::string(kNoValueColumn) : column_name(table_.names, chosen))));
+  places_.value = best_column([&](unsigned column) {
+    // A line without a purchase or a like is still an interaction.
+    const bool is_extra = has_listed_word(name(column), "like likes purchased bought favorite favourite");
+    return is_feedback_name(name(column)) && !is_extra && is_full_of(column, is_flag) && varies(column) ? 1 : 0;
+  });
+  places_.is_by_contents = places_.is_by_contents || places_.value != kNoColumn;
 }
 
 ColumnAssignment ColumnChooser::choose() && {
@@ -706,14 +675,17 @@ ColumnAssignment ColumnChooser::choose() && {
   const bool has_ids_first = is_swapped || (places_.user == order_[0] && places_.item == order_[1]);
   if (has_ids_first && order_.size() <= kMaxPositionalColumns && settings_ == ColumnNames{})
     assign_third_column(places_);
-  if (settings_.user.empty()) warn_about_user_column();
+  if (settings_.user.empty()) weigh_other_user_columns();
   if (settings_.item.empty()) replace_row_key_item();
 
   if (has_no_value) places_.value = table_.has_given_values ? kNoColumn : reserved_column_;
   places_.has_events = reserved_column_ != kNoColumn && (!table_.has_given_values || !table_.events.empty());
   if (has_no_time) places_.time = kNoColumn;
   if (!has_no_time && settings_.time.empty()) choose_time_column();
-  if (!has_no_value && places_.value == kNoColumn) choose_value_column(!has_known_ids);
+  if (!has_no_value && settings_.value.empty() && places_.value != kNoColumn &&
+      holds_event_codes(table_, places_.value))
+    places_.value = kNoColumn;
+  if (!has_no_value && places_.value == kNoColumn && settings_ == ColumnNames{}) choose_value_column();
   if (table_.has_given_values) places_.value = reserved_column_;
   return std::move(places_);
 }
@@ -754,7 +726,8 @@ std::vector<Fields> unescape_list_quotes(std::vector<Fields> lines, std::deque<s
 }
 
 /// Returns whether a string column of a data frame holds ids that only look like lists, such as "[2020]" or "[0, 50]".
-/// A data frame has a real list type, so such strings count as ids unless their number of elements varies.
+/// A data frame has a real list type, so such strings count as ids unless their number of elements varies, or they
+/// are long and hardly repeat.
 bool has_bracketed_ids(const TableSample& table, unsigned column) {
   if (std::ranges::count(table.strings, column) == 0) return false;
   ListSplitter list;
@@ -762,28 +735,36 @@ bool has_bracketed_ids(const TableSample& table, unsigned column) {
   for (const Fields& fields : table.lines) {
     if (list.split(fields[column]) != ListKind::kNone) lengths.insert(list.elements().size());
   }
-  return lengths.size() == 1;
+  const CellCounts counts = count_cells(table, column);
+  return lengths.size() == 1 && (*lengths.begin() <= 2 || counts.distinct < kEnoughRepeats * (counts.repeats() + 1));
 }
 
-/// Returns the separator if the cells seem to join several items, as in "tea|milk", and otherwise 0. The number of
-/// parts varies in such cells, unlike in a composite id. The cells are not split, because a name may also contain the
-/// separator.
+/// Returns the separator if the cells join several items, as in "tea|milk|jam", and otherwise 0. An item comes first in
+/// one cell and later in another, unlike the parts of an id such as "shirt|red|L".
 char detect_item_separator(const TableSample& table, unsigned column) {
-  constexpr std::size_t kEnoughCells = 20;
   std::set<std::string_view> cells;
   for (const Fields& line : table.lines) cells.insert(cell_at(line, column));
-  for (const char mark : std::string_view(cells.size() < kEnoughCells ? "" : "|;,")) {
-    std::set<std::string_view> parts;
-    std::map<std::size_t, std::size_t> by_length;
+  ListSplitter list;
+  for (const char mark : {'|', ';', ','}) {
+    std::map<std::string_view, std::array<std::size_t, 2>>
+        counts;  // How often a part comes first, and how often later.
+    std::set<std::size_t> lengths;
     for (const std::string_view cell : cells) {
-      ++by_length[std::ranges::count(cell, mark) + 1];
-      for (std::size_t begin = 0, end = 0; end != std::string_view::npos; begin = end + 1) {
-        end = cell.find(mark, begin);
-        parts.insert(cell.substr(begin, end - begin));
-      }
+      list.split_at(cell, mark);
+      const Fields& parts = list.elements();
+      lengths.insert(parts.size());
+      for (std::size_t k = 0; k < parts.size() && parts.size() > 1; ++k) ++counts[parts[k]][k == 0 ? 0 : 1];
     }
-    const bool is_plural = column_name(table.names, column).ends_with('s') && 2 * by_length[1] < cells.size();
-    if (by_length.size() > 2 && (is_plural || 2 * parts.size() < cells.size())) return mark;
+    std::size_t repeated = 0;
+    std::size_t moving = 0;
+    for (const auto& [part, count] : counts) {
+      repeated += count[0] + count[1] > 1 ? 1 : 0;
+      moving += count[0] > 0 && count[1] > 0 ? 1 : 0;
+    }
+    // Pairs may be routes or matches, and keys of one length may consist of numbers.
+    const bool may_be_lists =
+        *lengths.rbegin() > 2 && (lengths.size() > 1 || column_name(table.names, column).ends_with('s'));
+    if (may_be_lists && moving > 1 && 4 * moving >= repeated) return mark;
   }
   return '\0';
 }
@@ -835,36 +816,20 @@ ColumnsWithLists choose_with_lists(const TableSample& table, const ColumnNames& 
 }  // namespace
 
 ColumnsWithLists find_columns_with_lists(const TableSample& table, const ColumnNames& settings,
-                                         std::vector<Fields>& lines) {
+                                         std::string_view item_separator, std::vector<Fields>& lines) {
   std::deque<std::string> texts;
   ColumnsWithLists found = choose_with_lists(table, settings, lines, texts);
   found.texts = std::move(texts);
-  if (const char mark = found.lists.empty() ? detect_item_separator(table, found.places.item) : '\0') {
-    found.places.warnings.push_back(fmt::format(
-        R"(column {} seems to join several items with "{}", but each cell counts as one item; give each item )"
-        R"(its own line, or write lists such as ["a", "b"])",
-        quote(column_name(table.names, found.places.item)), mark));
-  }
-  const bool has_long_strings = std::ranges::any_of(table.lines, [&](const Fields& line) {
-    const std::string_view cell = cell_at(line, found.places.item);
-    return cell.starts_with('[') && std::ranges::count(cell, ',') > 1;
-  });
-  if (has_long_strings && has_bracketed_ids(table, found.places.item)) {
-    found.places.warnings.push_back(fmt::format(
-        "column {} has strings that look like lists, but each counts as one item; to split them, convert them to lists",
-        quote(column_name(table.names, found.places.item))));
-  }
+  if (!found.lists.empty() || item_separator == "none") return found;
+  found.item_separator = item_separator.empty() ? detect_item_separator(table, found.places.item) : item_separator[0];
+  if (found.item_separator == '\0') return found;
+  found.lists = {found.places.item};
+  found.places.is_by_contents = true;
   return found;
 }
 
-std::string ColumnAssignment::joined_warnings() const {
-  return fmt::format("{}", fmt::join(warnings, "; also, "));
-}
-
 ColumnAssignment find_columns(const TableSample& table, const ColumnNames& settings) {
-  ColumnAssignment places = ColumnChooser(table, settings).choose();
-  if (std::string hint = event_hint(table, settings, places); !hint.empty()) places.warnings.push_back(std::move(hint));
-  return places;
+  return ColumnChooser(table, settings).choose();
 }
 
 bool selects_columns(const ColumnNames& settings) {

@@ -28,9 +28,8 @@ struct ColumnAssignment {
   /// Whether the cells may have decided between rival item or time columns, so that another file with the same header
   /// might get different columns.
   bool is_by_contents = false;
-  std::vector<std::string> warnings{};  ///< Warnings about guesses, and about columns that are not used.
+  bool is_by_position = false;  ///< See `ReadAs`.
 
-  [[nodiscard]] std::string joined_warnings() const;
   [[nodiscard]] bool uses_column(unsigned column) const noexcept {
     return column == user || column == item || column == value || column == time;
   }
@@ -80,13 +79,14 @@ struct ColumnsWithLists {
   /// The columns among `places` that hold lists. It is empty unless the users or the items are lists.
   std::vector<unsigned> lists;
   std::deque<std::string> texts{};  ///< The storage of the elements that stand for lists.
+  char item_separator = '\0';       ///< See `ReadAs`.
 };
 
 /// Works like `find_columns`, but judges a list column by the first element of each list. `lines` must be the lines of
 /// `table`. If the result has list columns, their fields in `lines` are replaced by their first elements, which live as
-/// long as the result.
+/// long as the result. For `item_separator`, see `ReadOptions`.
 [[nodiscard]] ColumnsWithLists find_columns_with_lists(const TableSample& table, const ColumnNames& settings,
-                                                       std::vector<Fields>& lines);
+                                                       std::string_view item_separator, std::vector<Fields>& lines);
 
 /// The setting that means "no column for this role". For the value or time in a file, it may instead select a column
 /// with this name.

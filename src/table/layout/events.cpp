@@ -9,7 +9,6 @@
 #include <vector>
 
 #include <fmt/format.h>
-#include <fmt/ranges.h>
 
 #include "concerto/base/error.hpp"
 
@@ -27,6 +26,7 @@ constexpr auto kEventColumns =
 constexpr auto kCommonEvents = std::to_array<std::string_view>({"view", "pageview", "viewitem", "pv", "click", "clicks",
                                                                 "cart", "carts", "addtocart", "purchase", "buy",
                                                                 "order", "orders", "transaction", "like", "dislike"});
+constexpr std::string_view kNegativeEvents = "dislike disliked thumbsdown downvote return returned refund impression";
 
 bool is_common_event(std::string_view type) {
   return std::ranges::count(kCommonEvents, name_key(type)) > 0;
@@ -77,28 +77,32 @@ unsigned detect_event_column(const TableSample& table, const EventWeights& event
 }
 
 std::string event_hint(const TableSample& table, const ColumnNames& settings, const ColumnAssignment& places) {
-  constexpr std::size_t kMostTypes = 20;
-  const bool is_decided =
-      !table.events.empty() || !settings.event.empty() || !settings.value.empty() || table.has_given_values;
-  if (is_decided) return {};
+  if (places.value != kNoColumn || !settings.event.empty() || !settings.value.empty()) return {};
+  const auto setting = [&](std::string_view column) {
+    return table.is_in_memory ? fmt::format(R"(columns={{"event": "{}"}})", column)
+                              : fmt::format("--columns event={}", column);
+  };
   for (unsigned column = 0; column < table.columns; ++column) {
-    const bool has_codes_as_values = column == places.value && is_event_column_name(column_name(table.names, column));
-    if ((places.uses_column(column) && !has_codes_as_values) || event_evidence(table, column, {}) == 0) continue;
-    const std::set<std::string_view> types = sampled_types(table, column);
-    // Give no hint if the column has too many types or only one, which suggests that the log was already filtered.
-    // Views ("view" or "pv") are the exception, because a log often begins with nothing else.
-    if (types.size() > kMostTypes || (types.size() < 2 && !types.contains("view") && !types.contains("pv"))) continue;
-    std::vector<std::string> quoted;
-    quoted.reserve(types.size());
-    for (const std::string_view type : types) quoted.push_back(quote(type));
-    return fmt::format(
-        "column {} looks like event types ({}), but they have no weights; weight them with {}, or ignore the "
-        "column with {}",
-        quote(column_name(table.names, column)), fmt::join(quoted, ", "),
-        table.is_in_memory ? "events={TYPE: WEIGHT, ...}" : "--events TYPE=WEIGHT,... (data.events)",
-        table.is_in_memory ? R"(columns={"event": "none"})" : "--columns event=none");
+    if (places.uses_column(column) || std::ranges::count(table.partitions, column_name(table.names, column)) > 0)
+      continue;
+    if (!table.events.empty()) {
+      return fmt::format("no event column found; select it with {}, or give every line the weight 1 with {}",
+                         setting("COLUMN"), setting("none"));
+    }
+    if (event_evidence(table, column, {}) == 0) continue;
+    for (const std::string_view type : sampled_types(table, column)) {
+      if (!is_in_word_list(name_key(type), kNegativeEvents)) continue;
+      return fmt::format(
+          "events of the type {} would count in favor of their items; weight the types with {}, or ignore them with {}",
+          quote(type), table.is_in_memory ? "events={TYPE: WEIGHT, ...}" : "--events TYPE=WEIGHT,... (data.events)",
+          setting("none"));
+    }
   }
   return {};
+}
+
+void require_clear_events(const ReadAs& read_as, const std::string& where) {
+  if (!read_as.event_hint.empty()) throw Error(ErrorCode::kBadInput, read_as.event_hint, where);
 }
 
 std::string unlisted_event_message(std::string_view type, bool is_in_memory) {

@@ -14,10 +14,13 @@ namespace concerto::data {
 /// Returns the column that most likely holds the types that `events` lists, or kNoColumn.
 [[nodiscard]] unsigned detect_event_column(const TableSample& table, const EventWeights& events);
 
-/// Returns a hint for the user if a column seems to hold event types for which no weights are configured, and otherwise
-/// an empty string.
+/// Returns why the lines cannot all count as 1, or an empty string. Either a column has event types such as "dislike"
+/// that have no weights, or there are weights and an ignored column that may have their types.
 [[nodiscard]] std::string event_hint(const TableSample& table, const ColumnNames& settings,
                                      const ColumnAssignment& places);
+
+/// Throws Error{kBadInput} at `where` if `read_as` has such a reason. Call this before the lines are learned.
+void require_clear_events(const ReadAs& read_as, const std::string& where);
 
 /// Returns the error message for a type that has no weight.
 [[nodiscard]] std::string unlisted_event_message(std::string_view type, bool is_in_memory);

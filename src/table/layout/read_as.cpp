@@ -30,6 +30,7 @@ std::string describe(const ReadAs& read_as) {
                                                : fmt::format("{}-separated, {}", separator_name(read_as.separator),
                                                              read_as.has_header ? "header" : "no header");
   if (read_as.encoding != "UTF-8") text += ", " + data::on_one_line(read_as.encoding);
+  if (read_as.is_by_position) text += ", columns by position";
   std::string first;
   for (const auto& [kind, name, member, place] : data::kRoles) {
     const std::string& column = read_as.columns.*member;
@@ -38,6 +39,7 @@ std::string describe(const ReadAs& read_as) {
     text += fmt::format(", {} = {}{}", role, read_as.has_header ? "" : "column ", data::on_one_line(column));
     first += fmt::format("{}{} {}", first.empty() ? "" : ", ", role, data::on_one_line(read_as.first.*member));
   }
+  if (read_as.item_separator != '\0') text += fmt::format(R"(, items split at "{}")", read_as.item_separator);
   if (!read_as.ignored.empty()) {
     constexpr std::size_t kMostNamed = 10;
     std::string ignored;

@@ -294,7 +294,9 @@ void reject_unsupported_text(std::string_view sample, const std::string& file) {
   const std::size_t zero = sample.find('\0');
   if (zero == std::string_view::npos) return;
   const auto line = std::count(sample.begin(), sample.begin() + static_cast<std::ptrdiff_t>(zero), '\n') + 1;
-  throw Error(ErrorCode::kBadInput, "not a text file: found a zero byte",
+  throw Error(ErrorCode::kBadInput,
+              "not a text file: found a zero byte; for UTF-16 without a byte order mark, pass --encoding utf-16le "
+              "(data.encoding)",
               place(file, static_cast<std::uint64_t>(line), 0));
 }
 

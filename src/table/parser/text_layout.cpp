@@ -14,6 +14,7 @@
 #include "concerto/base/error.hpp"
 
 #include "io/storage/storage.hpp"
+#include "table/bytes/encoding.hpp"
 #include "table/bytes/file_source.hpp"
 #include "table/input/text_table.hpp"
 #include "table/layout/column_names.hpp"
@@ -85,13 +86,16 @@ ReadAs explain(const TextLayout& layout, const std::vector<std::string>& names, 
   if (layout.format == FileFormat::kAdjacency) read_as.columns.item = "2 and on";
   if (layout.places.has_events) set(&ColumnNames::event, layout.places.value);
   for (unsigned column = 0; column < layout.filled_columns; ++column) {
-    if (!layout.places.uses_column(column)) read_as.ignored.push_back(column_name(names, column));
+    if (layout.places.uses_column(column)) continue;
+    const std::string name = column_name(names, column);
+    read_as.ignored.push_back(is_utf8(name) ? name : std::to_string(column + 1));
   }
   return read_as;
 }
 
 /// Finds out how the chosen columns are written, and fills `layout.read_as`.
-void describe_cells(const TableSample& table, const std::string& file, const ReadOptions& options, TextLayout& layout) {
+void describe_cells(const TableSample& table, const ColumnsWithLists& found, const ReadOptions& options,
+                    TextLayout& layout) {
   layout.has_booleans = has_booleans(table.lines, layout.places.value);
   layout.has_dates = std::ranges::any_of(table.lines, [&](const Fields& fields) {
     const std::string_view time = cell_at(fields, layout.places.time);
@@ -99,15 +103,10 @@ void describe_cells(const TableSample& table, const std::string& file, const Rea
   });
   layout.decimal_mark = decimal_mark(table.lines, layout);
   ReadAs& read_as = layout.read_as = explain(layout, table.names, table.lines.front());
-  read_as.event_hint = layout.places.joined_warnings();
+  read_as.event_hint = event_hint(table, options.columns, layout.places);
   read_as.is_by_contents = layout.places.is_by_contents;
-  const bool has_other_columns = layout.has_values() || !read_as.ignored.empty();
-  if (!options.events.empty() && !layout.places.has_events && has_other_columns &&
-      options.columns.event != kNoValueColumn) {
-    read_as.warning =
-        fmt::format("{}: no event column found, so the event weights do not apply; specify it with {}", file,
-                    table.is_in_memory ? R"(columns={"event": NAME})" : "--columns event=COLUMN, or pass event=none");
-  }
+  read_as.is_by_position = layout.places.is_by_position;
+  read_as.item_separator = found.item_separator;
 }
 
 void refuse_many_columns(std::size_t columns, bool is_cut, const std::string& where) {
@@ -315,8 +314,12 @@ class DelimitedLayout {
     const bool may_be_lists = names.empty() && shape_.delimiter == Delimiter::kSpace && layout_.columns > 4;
     const std::vector<std::string> partitions = secondary_columns(table_);
     const TableSample sample{filled, names, shape_.rows, where(), may_be_lists, false, {}, partitions, options_.events};
-    ColumnsWithLists found = find_columns_with_lists(sample, options_.columns, shape_.rows);
+    ColumnsWithLists found = find_columns_with_lists(sample, options_.columns, options_.item_separator, shape_.rows);
     layout_.places = found.places;
+    for (unsigned column = 0; column < names.size(); ++column) {
+      if (found.places.uses_column(column) && !is_utf8(names[column]))
+        reject_table(not_utf8_message(names[column]), place(table_.name, shape_.header_line, 0));
+    }
     layout_.lists = found.lists;
     if (table_.has_header && is_row_of_units(shape_.rows, layout_.places)) {
       if (options_.missing != MissingEntries::kSkip)
@@ -328,7 +331,7 @@ class DelimitedLayout {
     }
     std::string scratch;
     if (layout_.lists.empty()) unescape_quotes(shape_.lines.text[0], shape_.rows.front(), scratch);
-    describe_cells(sample, table_.name, options_, layout_);
+    describe_cells(sample, found, options_, layout_);
     refuse_grouped_values();
     layout_.read_as.has_header = table_.has_header;
   }
@@ -502,12 +505,13 @@ class NamedLayout {
       cells.names.push_back(table_.columns[column].name);
       for (std::size_t row = 0; row < lines.size(); ++row) lines[row].emplace_back(sample_[row][column]);
     }
-    const ColumnsWithLists found = find_columns_with_lists(cells, with_inner_fields(chosen), lines);
+    const ColumnsWithLists found =
+        find_columns_with_lists(cells, with_inner_fields(chosen), options_.item_separator, lines);
     TextLayout layout;
     layout.delimiter = Delimiter::kTab;
     layout.filled_columns = cells.columns;
     layout.places = found.places;
-    describe_cells(cells, table_.name, options_, layout);
+    describe_cells(cells, found, options_, layout);
     layout.read_as.separator.clear();
 
     layout.columns = layout.filled_columns = static_cast<unsigned>(table_.columns.size());

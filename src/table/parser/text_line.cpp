@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "base/check.hpp"
+#include "table/bytes/encoding.hpp"
 #include "table/layout/events.hpp"
 #include "table/parser/text_parser.hpp"
 #include "table/text/ids.hpp"
@@ -106,8 +107,12 @@ void TextParser::tidy_key(std::size_t side, unsigned field) {
 }
 
 bool TextParser::check_key(std::size_t side, unsigned field) {
-  return !keys_[side].is_damaged ||
-         reject_line(field + 1, quote(keys_[side].text) + " is not a valid id: it contains a control character");
+  if (!keys_[side].is_damaged) return check_encoding(field);
+  return reject_line(field + 1, quote(keys_[side].text) + " is not a valid id: it contains a control character");
+}
+
+bool TextParser::check_encoding(unsigned field) {
+  return !has_other_bytes_ || is_utf8(fields_[field]) || fail(field + 1, not_utf8_message(fields_[field]));
 }
 
 bool TextParser::is_missing(std::size_t side) const {
@@ -191,7 +196,7 @@ bool TextParser::take_lists() {
   begin_elements({true, true});
   for (const unsigned column : layout.lists) {
     if (column == layout.places.time && !rules_.keep_times) continue;
-    const ListKind kind = lists_[lists].split_in_list_column(fields_[column]);
+    const ListKind kind = lists_[lists].split_in_list_column(fields_[column], layout.read_as.item_separator);
     if (kind == ListKind::kNone) continue;
     if (kind != ListKind::kFlat)
       return reject_line(column + 1, non_flat_list_message(fields_[column], kind)) || !facts_.problem;
@@ -228,6 +233,7 @@ bool TextParser::take_entry() {
   if (layout.places.has_events) {  // Check the event type first, since a skipped event may have no item.
     const std::string_view type = fields_[layout.places.value];
     if (cell_kind(type) != CellKind::kData && !rules_.events.listed(type)) return skip_missing(layout.places.value);
+    if (!check_encoding(layout.places.value)) return false;
     const std::optional<float> weight = rules_.events.weight_of(type);
     if (!weight) return fail(layout.places.value + 1, unlisted_event_message(type, layout.read_as.is_frame));
     if (*weight == EventWeights::kSkip) {
@@ -376,6 +382,7 @@ bool TextParser::take_time(unsigned field, std::int64_t& time) {
 }
 
 bool TextParser::reject_line(unsigned field, std::string message) {
+  if (field > 0 && !check_encoding(field - 1)) return false;
   if (rules_.missing != MissingEntries::kSkip || rules_.layout.is_index)
     return fail(field, message + (rules_.layout.is_index ? "" : skip_lines_hint(rules_.layout)));
   if (facts_.unreadable++ == 0) facts_.first_unreadable = LineProblem{facts_.lines, field, std::move(message)};

@@ -3,6 +3,7 @@
 // decides what is right and what an error says.
 #include "table/parser/text_parser.hpp"
 
+#include "table/bytes/encoding.hpp"
 #include "table/text/ids.hpp"
 #include "table/text/missing.hpp"
 #include "table/text/parse_number.hpp"
@@ -130,6 +131,7 @@ void TextParser::parse_chunk(const TableChunk& chunk) {
     batch_ = chunk.load_batch();
     return parse_batch(batch_);
   }
+  has_other_bytes_ = !is_utf8({chunk.begin(), chunk.size});
   const TextLayout& layout = rules_.layout;
   // The shortest entry is "1 1" and a newline; within an adjacency line or a list a delimiter and a digit.
   reset(chunk.size / (layout.format == FileFormat::kAdjacency || !layout.lists.empty() ? 2 : 4) + 1);

@@ -145,6 +145,8 @@ class TextParser {
   /// Stores the weight of a type. Returns false if the type is unlisted or skipped, which `take_entry` handles.
   bool take_plain_event(std::string_view type, float& value) const;
   bool check_key(std::size_t side, unsigned field);
+  /// Fails if a field of a text is not UTF-8. Such a line is never skipped, because the file needs another encoding.
+  bool check_encoding(unsigned field);
   bool take_value(unsigned field, float& value);
   bool take_time(unsigned field, std::int64_t& time);
   /// Counts a line that cannot be read if such lines are skipped, and otherwise fails. Always returns false.
@@ -156,6 +158,7 @@ class TextParser {
   RowBatch batch_;  // which labels refer to
   std::size_t capacity_ = 0;
   std::size_t count_ = 0;
+  bool has_other_bytes_ = false;  // Whether the chunk is text that is not all UTF-8.
   ParseFacts facts_;
   std::array<std::unique_ptr<std::uint32_t[]>, 2> ids_;
   std::unique_ptr<float[]> values_;

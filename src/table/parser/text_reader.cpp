@@ -53,10 +53,6 @@ void check_columns(const TextLayout& layout, const ReadOptions& options, const s
                 file);
   }
   if (options.need_values && !layout.has_values()) {
-    if (const std::string& hint = layout.read_as.event_hint; !hint.empty()) {
-      throw Error(ErrorCode::kBadInput,
-                  "no value column found; " + hint + "; for implicit feedback, pass --objective implicit", file);
-    }
     refuse("value", 3,
            "; to train on implicit feedback without values, pass --objective implicit and no --min-value, --max-value "
            "or model.values");
@@ -184,17 +180,11 @@ void TextPass::reject(const LineProblem& problem) const {
 bool TextPass::has_every_share_ended() {
   const std::size_t first = team_.min(is_stopped_ ? team_.index() : team_.size());
   if (first == team_.size()) return true;
-  bool is_not_utf8 = false;
-  try {
-    if (failure_ && first == team_.index()) std::rethrow_exception(failure_);
-  } catch (const NotUtf8&) {
-    is_not_utf8 = true;
-  }
-  const auto causes = team_.gather(
-      std::array{is_not_utf8, facts_.saw_line_break, facts_.needs_labels[0], facts_.needs_labels[1]})[first];
-  if (causes[0]) throw NotUtf8();
-  facts_.saw_line_break = causes[1];
-  facts_.needs_labels = {causes[2], causes[3]};
+  if (failure_ && first == team_.index()) std::rethrow_exception(failure_);
+  const auto causes =
+      team_.gather(std::array{facts_.saw_line_break, facts_.needs_labels[0], facts_.needs_labels[1]})[first];
+  facts_.saw_line_break = causes[0];
+  facts_.needs_labels = {causes[1], causes[2]};
   return false;
 }
 

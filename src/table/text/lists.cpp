@@ -195,7 +195,20 @@ ListKind ListSplitter::split(std::string_view field) {
   return ListKind::kNone;
 }
 
-ListKind ListSplitter::split_in_list_column(std::string_view field) {
+void ListSplitter::split_at(std::string_view field, char mark) {
+  elements_.clear();
+  for (std::size_t begin = 0, end = 0; end != std::string_view::npos; begin = end + 1) {
+    end = field.find(mark, begin);
+    if (const std::string_view part = trimmed(field.substr(begin, end - begin)); !part.empty())
+      elements_.push_back(part);
+  }
+}
+
+ListKind ListSplitter::split_in_list_column(std::string_view field, char mark) {
+  if (mark != '\0') {
+    split_at(field, mark);
+    return elements_.empty() ? ListKind::kNone : ListKind::kFlat;
+  }
   if (const ListKind kind = split(field); kind != ListKind::kNone) return kind;
   const std::size_t first = field.find_first_of(",;| ");
   if (first == std::string_view::npos) return ListKind::kNone;

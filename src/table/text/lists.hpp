@@ -24,8 +24,10 @@ class ListSplitter {
  public:
   ListKind split(std::string_view field);
   /// Splits a field of a column that is known to hold lists. Unlike `split`, it also accepts numbers without brackets,
-  /// such as "10,11,12".
-  ListKind split_in_list_column(std::string_view field);
+  /// such as "10,11,12", or any texts that are joined by `mark`.
+  ListKind split_in_list_column(std::string_view field, char mark = '\0');
+  /// Splits a field at `mark`. The elements are trimmed, and empty ones are left out.
+  void split_at(std::string_view field, char mark);
   /// Returns the elements of the field that was split last, without quotes. They are valid until the next split,
   /// provided that the field stays alive.
   [[nodiscard]] const Fields& elements() const noexcept { return elements_; }

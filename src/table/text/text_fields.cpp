@@ -211,14 +211,13 @@ std::string place(const std::string& file, std::uint64_t line, std::uint64_t fie
 
 std::string on_one_line(std::string text) {
   constexpr std::size_t kMostShown = 60;
-  for (char& character : text) {
-    if (static_cast<unsigned char>(character) < 0x20 || character == 0x7f) character = '?';
+  for (std::size_t at = 0; at < text.size();) {
+    const std::size_t length = visible_length(std::string_view(text).substr(at));
+    if (length == 0) text[at] = '?';
+    const std::size_t next = at + std::max<std::size_t>(length, 1);
+    if (next > kMostShown) return text.substr(0, at) + "...";
+    at = next;
   }
-  if (text.size() <= kMostShown) return text;
-  std::size_t end = kMostShown;
-  while (end > 0 && (static_cast<unsigned char>(text[end]) & 0xc0U) == 0x80U) --end;  // characters stay whole
-  text.erase(end);
-  text += "...";
   return text;
 }
 

@@ -70,7 +70,10 @@ class EventsTest(ProgramTest):
         self.run_well("update", "model", "next.csv", "--out", "model")
         self.run_well("update", "expected", "next-weights.csv", "--out", "expected")
         self.assertEqual(self.digests("model"), self.digests("expected"))
-        self.assertIn("no event column", self.messages("update", "model", "next-weights.csv", "--out", "model"))
+        self.run_well("update", "model", "next-weights.csv", "--out", "model")
+        self.write("orders.csv", "user,item,kind\n1,2,bought\n3,4,bought\n")
+        self.assertIn("no event column", self.messages("update", "model", "orders.csv", "--out", "model", status=2))
+        self.run_well("update", "model", "orders.csv", "--columns", "event=none", "--out", "model")
 
     def test_weight_zero_is_seen_and_a_skipped_event_is_not(self):
         self.log("log.csv", [*events(), (41, 1, "view"), (41, 2, "dislike"), (41, 3, "search"), (41, "", "search")])
@@ -108,8 +111,10 @@ class EventsTest(ProgramTest):
 
     def test_hints_and_warnings(self):
         implicit = ("--objective", "implicit")
-        self.assertIn("looks like event types", self.train("log.csv", *implicit))
-        self.assertNotIn("event types", self.train("log.csv", *implicit, "--columns", "event=none"))
+        self.assertIn('"dislike" would count in favor', self.train("log.csv", *implicit, status=2))
+        self.train("log.csv", *implicit, "--columns", "event=none")
+        self.log("liked.csv", [row for row in events() if row[2] != "dislike"])
+        self.assertNotIn("warning", self.train("liked.csv", *implicit))
         self.assertIn("only select the events", self.train("log.csv", *EVENTS, "--set", "model.values=ignore"))
         self.assertIn("are ignored", self.train("weights.csv", *implicit, "--columns", "value=weight"))
         self.assertNotIn("are ignored", self.train("weights.csv", *implicit))

@@ -48,14 +48,14 @@ class ImportTest(ProgramTest):
         self.assertRegex(self.run_well("inspect", "model"), r"values +unknown")
         self.assertIn("first", self.run_well("versions", "model"))
 
-    def test_text_may_have_a_byte_order_mark_or_another_encoding(self):
+    def test_text_is_utf8_or_has_a_byte_order_mark(self):
         self.write_factors("")
-        for encoding in ("utf-8-sig", "utf-16", "cp1252"):
+        for encoding in ("utf-8-sig", "utf-16"):
             (self.scratch / "factors/users.txt").write_text("m\u00fcller\t1\t0,5\nzed\t1\t2\n", encoding=encoding)
             self.run_well("import", "factors", "--out", "model")
             self.assertEqual(self.run_well("recommend", "model", "--users", "all", "--include-seen").split()[0],
                              "m\u00fcller")
-        (self.scratch / "factors/users.txt").write_text("zo\u00eb\t1\t0,5\n", encoding="cp1252")  # It may be Cyrillic.
+        (self.scratch / "factors/users.txt").write_text("zo\u00eb\t1\t0,5\n", encoding="cp1252")
         self.assertIn("save the file as UTF-8", self.error_of("factors"))
 
     def test_whole_decimals_are_integer_ids(self):

@@ -53,14 +53,12 @@ class ListsTest(ProgramTest):
         _, said = self.lists("--users-file", "users.txt", status=2)
         self.assertIn("the model knows none of these users", said)
 
-    def test_a_first_line_that_may_be_the_header_of_pandas_causes_a_warning(self):
+    def test_a_first_line_of_zero_is_an_id(self):
         self.write("numbers.csv", "user,item\n" + "".join(f"{user},{user % 5}\n" for user in range(20)))
         self.run_well("train", "run.toml", "--set", "data.train=numbers.csv")
-        for text, users, warns in (("0\n7\n", ["0", "7"], True), ("user\n7\n", ["7"], False),
-                                   ("0\n7\n0\n", ["0", "7"], False), ("7\n0\n", ["0", "7"], False)):
+        for text, users in (("0\n7\n", ["0", "7"]), ("user\n7\n", ["7"])):
             self.write("users.txt", text)
-            found, said = self.lists("--users-file", "users.txt")
-            self.assertEqual((list(found), "pandas also writes" in said), (users, warns), text)
+            self.assertEqual(list(self.lists("--users-file", "users.txt")[0]), users, text)
 
     def test_lists_are_read_with_the_columns_of_the_model_and_of_the_command(self):
         self.write("events.csv", "user_id,who,item_id,what\n,u1,1,mug\n7,u1,2,cap\n,u2,3,cap\n,u3,4,pen\n")

@@ -56,7 +56,8 @@ class ContainerTest(ImageTest):
         text = "".join(f"u{user},{name}{item},{1 + user * item % 5}\n" for user in range(20) for item in range(10))
         for encoding in ("utf-16", "cp1252"):
             (self.scratch / "text.csv").write_text("user,item,rating\n" + text, encoding=encoding)
-            (self.scratch / "run.toml").write_text(f'data.train = "text.csv"\noutput.model = "{encoding}"\n')
+            (self.scratch / "run.toml").write_text(
+                f'data.train = "text.csv"\ndata.encoding = "{encoding}"\noutput.model = "{encoding}"\n')
             (self.scratch / "text.csv").chmod(0o644)
             self.podman.output(*self.one(*TRAIN))
             self.assertIn(f"{name}7".encode(), b"".join(self.files_of(encoding).values()))

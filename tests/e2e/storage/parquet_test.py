@@ -68,11 +68,11 @@ class ParquetTest(ProgramTest):
             self.assertEqual(*(self.run_well("recommend", one, "--users", "all", "--include-seen")
                                for one in ("model", "imported")))
         factors = {"kind": ["user", "item"], "id": [7, 8], "features": [[1, 2], [3, 4]]}
-        rewritten = self.call("import", self.write_parquet("other.parquet", factors), "--out", "imported")
-        self.assertEqual(rewritten.returncode, 0)
-        self.assertIn('no "mean"', rewritten.stderr)
-        for change, words in (({"bias": [0.5, 0.25]}, 'no "mean"'),
-                              ({"features": [[1, 2], [3, None]]}, "row 2: a factor or a bias is missing"),
+        self.run_well("import", self.write_parquet("other.parquet", factors), "--out", "imported")
+        rewritten = self.write_parquet("biased.parquet", factors | {"bias": [0.5, 0.25]})
+        self.assert_rejected('no "mean"', "import", rewritten)
+        self.run_well("import", rewritten, "--objective", "explicit", "--out", "imported")
+        for change, words in (({"features": [[1, 2], [3, None]]}, "row 2: a factor or a bias is missing"),
                               ({"features": [[1, 2], None]}, "row 2: the features must be a list"),
                               ({"id": [7, 8.5]}, "row 2: 8.5 is fractional")):
             self.assert_rejected(words, "import", self.write_parquet("bad.parquet", factors | change))

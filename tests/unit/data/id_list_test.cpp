@@ -267,8 +267,11 @@ TEST_F(UserListTest, ReadsQuotesEncodingsAndParts) {
   EXPECT_EQ(read("user,address\n11,\"1 High St\n12\"\n99,\"Flat 2,\nLow Rd\"\n"), "11 | 99");
   use_names();
   EXPECT_EQ(read("\"Ann\nLee\"\n\"say \"\"hi\"\"\"\n"), "Ann Lee say \"hi\" |");
-  EXPECT_EQ(read("caf\xe9\nbob\n"), "bob caf\xc3\xa9 |");
+  EXPECT_THAT(read("bob\ncaf\xe9\n"), HasSubstr("list:2"));
+  EXPECT_THAT(read("caf\xe9 noir\nbob\n"), HasSubstr("--encoding"));
+  EXPECT_EQ(read("user,note\nbob,caf\xe9\n"), "bob |");
   options_.trained.encoding = "windows-1251";
+  EXPECT_EQ(read("caf\xc3\xa9\nbob\n"), "bob caf\xc3\xa9 |");
   EXPECT_EQ(read("bob\n\xff\n"), "bob | \xd1\x8f");
   const std::filesystem::path parts = folder_ / "parts";
   std::filesystem::create_directory(parts);

@@ -33,7 +33,7 @@ void run_add(const AddArguments& arguments, Console& console) {
     Model model = open_model(arguments.model, "MODEL", 2, SeenPart::kPairsAndValues);
     if (!model.key) model.key = AtRestKey::held_or_read("");
     const Model before = model;
-    add_feature_files(model, arguments.item_features, arguments.user_features, console.log);
+    add_feature_files(model, arguments.item_features, arguments.user_features, console.log, arguments.encoding);
     is_written = !arguments.skips_if_unchanged ||
                  model.features_of(Side::kItems).cold_rows != before.features_of(Side::kItems).cold_rows;
     if (!is_written) return;

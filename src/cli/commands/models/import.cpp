@@ -24,6 +24,7 @@
 #include "config/paths.hpp"
 #include "io/storage/pipes.hpp"
 #include "model/export.hpp"
+#include "table/bytes/encoding.hpp"
 #include "table/input/text_table.hpp"
 #include "table/npz/numpy_files.hpp"
 #include "table/text/ids.hpp"
@@ -67,6 +68,11 @@ float parse_imported_number(const data::Cells& cells, std::size_t row, const std
                                          : parse_imported_number(cells.to_text(row), place);
 }
 
+std::string imported_text(std::string_view cell, const data::TableRows& rows, std::uint64_t row) {
+  if (!data::is_utf8(cell)) throw_import_error(data::not_utf8_message(cell, ""), rows.format_location(row));
+  return std::string(cell);
+}
+
 /// Returns the ids of a text file. As in training data, "15.0" is 15 if all ids are whole numbers.
 ImportedIds to_imported_ids(const std::vector<std::string>& texts) {
   const bool has_words = std::ranges::any_of(texts, [](const auto& id) { return data::whole_number(id).empty(); });
@@ -87,7 +93,7 @@ ImportedMatrix read_text_matrix(const std::filesystem::path& file) {
       if (cells.empty()) return;
       const std::string place = rows->format_location(row);
       if (cells.size() == 1) throw_import_error("expected an id and its factors, separated by tabs", place);
-      ids.emplace_back(cells.front());
+      ids.push_back(imported_text(cells.front(), *rows, row));
       for (const std::string_view number : std::span(cells).subspan(1))
         matrix.values.push_back(parse_imported_number(number, place));
       end_imported_row(matrix, cells.size() - 1, place);
@@ -100,7 +106,10 @@ ImportedMatrix read_text_matrix(const std::filesystem::path& file) {
 std::vector<std::string> read_imported_lines(const std::filesystem::path& file) {
   return data::read_table(file, {.use = data::TableUse::kVerbatim}, [](const data::Table& table) {
     std::vector<std::string> lines;
-    table.rows({{0}})->for_each([&](const data::Fields& cells, std::uint64_t) { lines.emplace_back(cells.front()); });
+    const auto rows = table.rows({{0}});
+    rows->for_each([&](const data::Fields& cells, std::uint64_t row) {
+      lines.push_back(imported_text(cells.front(), *rows, row));
+    });
     while (!lines.empty() && lines.back().empty()) lines.pop_back();
     return lines;
   });
@@ -223,12 +232,11 @@ void run_import(const ImportArguments& arguments, Console& console) {
   const bool has_biases = !users.biases.values.empty() || !items.biases.values.empty();
   const char* const usual = mean || has_biases ? "explicit" : "implicit";
   const std::string objective = arguments.objective.empty() ? usual : arguments.objective;
-  if (may_have_lost_mean && arguments.objective.empty()) {
-    const std::string doubt =
-        R"(there is no "mean" in the metadata, which rewriting a file may drop; import the original export, or pass )"
-        "--objective implicit if the model has no ratings, or explicit for a mean rating of 0";
-    if (has_biases) throw_import_error(doubt, folder);
-    console.log.warn(folder.string() + ": " + doubt);
+  if (may_have_lost_mean && has_biases && arguments.objective.empty()) {
+    throw_import_error(
+        "there is no \"mean\" in the metadata, which rewriting a file may drop; import the original export, or pass "
+        "--objective explicit for a mean rating of 0",
+        folder);
   }
   std::vector<std::string> overrides{"model.objective=" + objective};
   if (has_biases && objective == "explicit") overrides.emplace_back("model.biases=true");

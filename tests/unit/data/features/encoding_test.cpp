@@ -128,12 +128,21 @@ TEST_F(FeatureEncodingTest, UnknownCategoriesAreLeftOut) {
 TEST_F(FeatureEncodingTest, IdsAreFoundByNameAndCoverage) {
   const std::string two = "id,ref,kind\na0,a1,x\na1,a2,y\na2,a0,x\n";
   EXPECT_EQ(read("parent,Variant SKU,kind\na0,a0,x\na0,a1,y\na0,a2,x\n").id_column, "Variant SKU");
-  EXPECT_THAT(read("id,product_id,kind\na0,a1,x\na1,a2,y\na2,a0,x\n").warnings,
-              testing::ElementsAre(testing::HasSubstr(R"(from "product_id", but "id")")));
+  EXPECT_EQ(read("id,product_id,kind\na0,a1,x\na1,a2,y\na2,a0,x\n").id_column, "product_id");
+  EXPECT_THAT([&] { read("id,ProductKey,kind\na0,a1,x\na1,a2,y\na2,a0,x\n"); },
+              testing::ThrowsMessage<Error>(testing::HasSubstr(R"("id" or "ProductKey")")));
   options_.id_names = {"Ref"};
   EXPECT_EQ(read(two).id_column, "ref");
-  EXPECT_THAT(read(two).warnings, testing::IsEmpty());
   EXPECT_EQ(read(two, {"id=id"}).id_column, "id");
+}
+
+TEST_F(FeatureEncodingTest, OnlyUsedColumnsMustBeUtf8) {
+  const std::string text = "id,kind,note\na0,x,tea\na1,y,th\xe9\na2,x,th\xe9\n";
+  EXPECT_THAT([&] { products(text); }, testing::ThrowsMessage<Error>(testing::AllOf(
+                                           testing::HasSubstr(".csv:3"), testing::HasSubstr("--catalog-encoding"))));
+  EXPECT_NO_THROW(products(text, {"note=ignore"}));
+  options_.encoding = "latin1";
+  EXPECT_NO_THROW(products(text));
 }
 
 TEST_F(FeatureEncodingTest, LongRowsAreFoundByName) {

@@ -63,18 +63,17 @@ TEST_F(BytesReader, ReadsEncodingsAndNamesThem) {
   EXPECT_EQ(wanted.read_as.encoding, "UTF-8");
   const std::vector<std::pair<std::string, const char*>> texts = {
       {"\xef\xbb\xbf" + accented_names, "UTF-8"},
-      {text_in(accented_names, "WINDOWS-1252"), "Windows-1252"},
-      {text_in(accented_names, "UTF-16LE"), "UTF-16"},
-      {text_in(accented_names, "UTF-16BE"), "UTF-16"},
+      {"\xff\xfe" + std::string(2, '\0') + text_in(accented_names, "UTF-32LE"), "UTF-32"},
       {"\xff\xfe" + text_in(accented_names, "UTF-16LE"), "UTF-16"},
       {"\xfe\xff" + text_in(accented_names, "UTF-16BE"), "UTF-16"}};
+  ReadOptions options;
+  options.encoding = "macintosh";
   for (const auto& [text, encoding] : texts) {
     const RawRatings ratings = read_text(text);
     expect_same(ratings, wanted);
     EXPECT_EQ(ratings.read_as.encoding, encoding);
+    expect_same(read_text(text, options), wanted);  // The mark wins.
   }
-  ReadOptions options;
-  options.encoding = "macintosh";
   expect_same(read_text(text_in(accented_names, "MACINTOSH"), options), wanted);
   EXPECT_THAT(describe(read_text(text_in(accented_names, "MACINTOSH"), options).read_as),
               HasSubstr("header, macintosh, user"));
@@ -86,26 +85,45 @@ TEST_F(BytesReader, RefusesUnknownEncodingsAndTextOfAnother) {
     options.encoding = name;
     EXPECT_THAT(error_of_text(accented_names, options).message(), HasSubstr("unknown encoding")) << name;
   }
-  options.encoding = "UTF-8";
+  options.encoding = "ascii";
   const Error error = error_of_text("user,item\n1,2\nJos\xe9,3\n", options);
   EXPECT_EQ(error.where(), "input.txt:3");
-  EXPECT_THAT(error.message(), HasSubstr("is not valid UTF-8 text"));
+  EXPECT_THAT(error.message(), HasSubstr("is not valid ascii text"));
+  EXPECT_THAT(error_of_text(text_in(accented_names, "UTF-16LE")).message(), HasSubstr("--encoding utf-16le"));
 }
 
-// The first odd byte comes behind what is looked at for the layout, and after many chunks.
-TEST_F(BytesReader, DecidesOnOneEncodingForTheWholeFile) {
-  std::string text = "user,item\n";
-  for (int line = 0; line < 60000; ++line) text += "user" + std::to_string(line % 50) + ",tea\n";
-  const std::string ascii = text;
+TEST_F(BytesReader, NeedsUtf8OnlyInUsedColumns) {
+  const std::string text =
+      "Verk\xe4ufe\nuser,item,Gr\xf6\xdf"
+      "e\nann,tea,gro\xdf\nbob,tea,klein\n";
+  const RawRatings ratings = read_text(text);
+  EXPECT_EQ(ratings.size(), 2U);
+  EXPECT_THAT(ratings.read_as.ignored, ElementsAre("3"));
   ReadOptions options;
-  options.chunk_bytes = 4096;
-  const RawRatings latin = read_text(ascii + "Ren\xc3\xa9\xe9,tea\n", options);  // three letters of Windows-1252
-  EXPECT_EQ(latin.read_as.encoding, "Windows-1252");
-  EXPECT_EQ(latin.users.labels.front(), "Ren\xc3\x83\xc2\xa9\xc3\xa9");
-  // Names in UTF-8 stay when a few others are damaged.
-  const RawRatings mixed = read_text(ascii + "Ren\xc3\xa9,tea\nZo\xc3\xab,tea\nJos\xe9,tea\n", options);
-  EXPECT_EQ(mixed.read_as.encoding, "UTF-8 and Windows-1252");
-  EXPECT_THAT(mixed.users.labels, ::testing::IsSupersetOf({"Ren\xc3\xa9", "Zo\xc3\xab", "Jos\xc3\xa9"}));
+  options.missing = MissingEntries::kSkip;
+  const Error error = error_of_text(text + "bob,th\xe9,klein\n", options);
+  EXPECT_EQ(error.where(), "input.txt:5: field 2");
+  EXPECT_THAT(error.message(), HasSubstr("--encoding windows-1252"));
+  EXPECT_EQ(error_of_text("K\xe4ufer,item\n1,2\n3,4\n").where(), "input.txt:1");
+  options.events = EventWeights("view=1,*=2");
+  EXPECT_EQ(error_of_text("user,item,event\n1,2,view\n1,3,gew\xe4hlt\n", options).where(), "input.txt:3: field 3");
+}
+
+// The first odd byte comes in a later block, and at every place around the end of a block.
+TEST_F(BytesReader, AnInheritedEncodingSparesUtf8) {
+  ReadOptions options;
+  options.encoding = "windows-1252";
+  options.prefers_utf8 = true;
+  for (std::size_t size = (2U << 16U) - 8; size <= (2U << 16U); ++size) {
+    std::string text = "user,item\n";
+    while (text.size() + 20 < size) text += "ann,tea\n";
+    text += "bob,";
+    text.resize(size - 1, 'x');
+    for (const char* line : {"\n\xe9,tea\n", "\n\xc3\xa9,tea\n"})
+      EXPECT_THAT(read_text(text + line, options).users.labels, ElementsAre("ann", "bob", "\xc3\xa9")) << size;
+  }
+  options.encoding = "utf-16le";
+  expect_same(read_text(text_in(accented_names, "UTF-16LE"), options), read_text(accented_names, options));
 }
 
 TEST_F(BytesReader, ReadsOtherLineEnds) {
@@ -290,8 +308,10 @@ TEST_F(BytesReader, DressDoesNotMatter) {
       parts.emplace_back("part-" + std::to_string(part), is_packed ? gzip(bytes) : bytes);
     }
     const RawRatings wanted = read_text(all);
-    expect_same(read(folder("round" + std::to_string(round), parts)), wanted);
-    if (parts.size() == 1) expect_same(read(write("one", parts[0].second)), wanted);
+    ReadOptions options;
+    options.encoding = encoding;
+    expect_same(read(folder("round" + std::to_string(round), parts), options), wanted);
+    if (parts.size() == 1) expect_same(read(write("one", parts[0].second), options), wanted);
   }
 }
 

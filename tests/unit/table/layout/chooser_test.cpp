@@ -75,55 +75,70 @@ TEST_F(Chooser, WeighsNamesAndContents) {
   for (const auto& [header, kinds, expected] : cases) {
     const ReadAs found = read_text(table(header, kinds)).read_as;
     EXPECT_EQ(found.columns, expected) << header << ": " << describe(found);
-    EXPECT_EQ(found.event_hint, "") << header;
   }
 }
 
-TEST_F(Chooser, WarnsAboutUnusedRatingsAndTimesUntilItIsTold) {
-  const std::string text = table("USER_ID,ITEM_ID,click_time,view_time,EVENT_VALUE", "upddr");
-  const std::string hint = read_text(text).read_as.event_hint;
-  EXPECT_THAT(hint, HasSubstr(R"("view_time" looks like times)"));
-  EXPECT_THAT(hint, HasSubstr("--columns user=USER_ID,item=ITEM_ID,value=EVENT_VALUE,time=click_time"));
+TEST_F(Chooser, TakesRatingsAndTimesUnlessItIsTold) {
+  const std::string text = table("USER_ID,ITEM_ID,click_time,view_time,REVIEW_RATING", "upddr");
+  EXPECT_EQ(read_text(text).read_as.columns, (ColumnNames{"USER_ID", "ITEM_ID", "REVIEW_RATING", "click_time"}));
   ReadOptions options;
   options.columns.value = options.columns.time = "none";
   const ReadAs told = read_text(text, options).read_as;
   EXPECT_EQ(told.columns, (ColumnNames{"USER_ID", "ITEM_ID", "", ""}));
-  EXPECT_EQ(told.event_hint, "");
 }
 
-TEST_F(Chooser, KeepsKnownNamesAndWarnsAboutTheirRivals) {
+TEST_F(Chooser, WeighsTheRivalsOfKnownNames) {
   const std::vector<std::tuple<std::string, std::string, ColumnNames>> cases = {
       {"user,video_id,course_id", "ukp", {"user", "video_id", "", ""}},
       {"user,item,timestamp,etl_date", "upad", {"user", "item", "", "timestamp"}},
-      {"user,item,store,QUANTITYORDERED", "upor", {"user", "item", "", ""}},
+      {"user,item,store,QUANTITYORDERED", "upor", {"user", "item", "QUANTITYORDERED", ""}},
       {"user,item,store,Assumed_Ratings", "upor", {"user", "item", "", ""}},
-      {"user,item,store,units", "upor", {"user", "item", "", ""}},
-      {"user,item,store,click", "upof", {"user", "item", "", ""}},
+      {"user,item,store,units", "upor", {"user", "item", "units", ""}},
+      {"user,item,store,click", "upof", {"user", "item", "click", ""}},
+      {"user,item,store,purchased", "upof", {"user", "item", "", ""}},
+      {"user,item,behavior_type", "upr", {"user", "item", "", ""}},
+      {"what,CustomerKey,how", "pur", {"CustomerKey", "what", "how", ""}},
       {"item,user,rating,anniversary", "pura", {"user", "item", "rating", ""}},
       {"user,item,rating,premiere", "pura", {"user", "item", "rating", ""}},
-      {"user_id,item,customer_id", "rpu", {"user_id", "item", "", ""}},
-      {"customer_id,item,customer_unique_id", "kpu", {"customer_id", "item", "", ""}},
+      {"user_id,item,customer_id", "spu", {"user_id", "item", "", ""}},
+      {"customer_id,item,customer_unique_id", "kpu", {"customer_unique_id", "item", "", ""}},
       {"user,item,rating,ship_date", "uprd", {"user", "item", "rating", ""}},
   };
   for (const auto& [header, kinds, expected] : cases) {
     const ReadAs found = read_text(table(header, kinds)).read_as;
     EXPECT_EQ(found.columns, expected) << header;
-    EXPECT_THAT(found.event_hint, HasSubstr(header.substr(header.rfind(',') + 1) + "\" looks like"));
   }
+  EXPECT_THAT(error_of_text(table("user_id,item,customer_id", "rpu")).message(),
+              EndsWith("--columns user=customer_id,item=item"));
 }
 
 TEST_F(Chooser, TakesOrdersForUsersOnlyIfNoColumnMayNameTheCustomers) {
   const ReadAs found = read_text(table("shop,size,Order No,item_name,date", "orupd")).read_as;
   EXPECT_EQ(found.columns, (ColumnNames{"Order No", "item_name", "", "date"}));
-  EXPECT_THAT(found.event_hint, HasSubstr(R"(each "Order No" counts as one)"));
   EXPECT_THAT(error_of_text(table("payer,size,Order No,item_name,date", "urupd")).message(),
               HasSubstr("cannot identify the user"));
 }
 
-TEST_F(Chooser, WarnsAboutTimesThatTheFirstLinesMostlyLack) {
-  std::string text = "creationDate,user,item\n";
-  for (int line = 0; line < 30; ++line) text += fmt::format("{},u{},i1\n", line < 25 ? "NULL" : "2024-03-01", line);
-  EXPECT_THAT(read_text(text).read_as.event_hint, HasSubstr(R"("creationDate" looks like times)"));
+TEST_F(Chooser, SaysThatUnknownNamesAreReadByPosition) {
+  EXPECT_THAT(describe(read_text(table("who,what,how", "upr")).read_as), HasSubstr("columns by position"));
+  EXPECT_FALSE(read_text(table("user,item,how", "upr")).read_as.is_by_position);
+}
+
+TEST_F(Chooser, SplitsJoinedItemsButNotCompositeIds) {
+  const std::string baskets = "user,item\nann,tea|milk|jam\nbob,milk | tea\neve,jam|\n";
+  const RawRatings split = read_text(baskets);
+  EXPECT_EQ(split.size(), 6U);
+  EXPECT_EQ(split.items.labels, (std::vector<std::string>{"jam", "milk", "tea"}));
+  EXPECT_EQ(split.read_as.item_separator, '|');
+  for (const char* ids : {"1,auth0|1\n2,auth0|2\n3,google|1\n", "1,LAX|JFK\n2,JFK|LAX\n3,JFK|SFO\n",
+                          "1,mug\n2,shirt|red\n3,shirt|red|L\n4,cap|red|L\n5,cap|blue\n"}) {
+    EXPECT_EQ(read_text(std::string("user,items\n") + ids).read_as.item_separator, '\0') << ids;
+  }
+  ReadOptions options;
+  options.item_separator = "none";
+  EXPECT_EQ(read_text(baskets, options).size(), 3U);
+  options.item_separator = "|";
+  EXPECT_EQ(read_text("user,item\nann,tea|milk\n", options).size(), 2U);
 }
 
 TEST_F(Chooser, RefusesACloseChoiceWithACompleteSetting) {
