@@ -20,6 +20,7 @@
 #include <unistd.h>
 
 #include "base/check.hpp"
+#include "base/codec/decimal.hpp"
 
 namespace concerto {
 namespace {
@@ -150,12 +151,8 @@ void kill_children() noexcept {
   if (processes == nullptr) return;
   const pid_t self = ::getpid();
   while (const dirent* entry = ::readdir(processes)) {
-    pid_t id = 0;
-    const char* const name = entry->d_name;
-    const char* const end = name + std::strlen(name);
-    const auto [stop, error] = std::from_chars(name, end, id);
-    if (error != std::errc{} || stop != end || id <= 1) continue;
-    if (parent_of(::dirfd(processes), name) == self) ::kill(id, SIGKILL);
+    const pid_t id = parse_exactly<pid_t>(entry->d_name).value_or(0);
+    if (id > 1 && parent_of(::dirfd(processes), entry->d_name) == self) ::kill(id, SIGKILL);
   }
   ::closedir(processes);
 }

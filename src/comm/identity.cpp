@@ -2,10 +2,10 @@
 #include "comm/identity.hpp"
 
 #include <algorithm>
-#include <charconv>
 
 #include <fmt/format.h>
 
+#include "base/codec/decimal.hpp"
 #include "comm/job_environment.hpp"
 #include "comm/roles.hpp"
 
@@ -26,12 +26,7 @@ std::optional<std::string_view> take_part(std::string_view& text) {
 /// A number as it is written: no sign, no leading zeros.
 template <class Number>
 std::optional<Number> parse_number(std::string_view text) {
-  Number value = 0;
-  const auto [end, status] = std::from_chars(text.data(), text.data() + text.size(), value);
-  if (status != std::errc{} || end != text.data() + text.size() || (text.size() > 1 && text.front() == '0')) {
-    return std::nullopt;
-  }
-  return value;
+  return text.size() > 1 && text.front() == '0' ? std::nullopt : parse_exactly<Number>(text);
 }
 
 }  // namespace

@@ -3,7 +3,6 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <limits>
 #include <string_view>
 
@@ -12,6 +11,7 @@
 #include "concerto/base/error.hpp"
 
 #include "base/addresses.hpp"
+#include "base/codec/decimal.hpp"
 
 namespace concerto {
 namespace {
@@ -57,17 +57,10 @@ std::string optional_text(const EnvironmentVariables& variables, const char* nam
   return found == variables.end() ? std::string() : found->second;
 }
 
-std::optional<std::uint64_t> whole_number(std::string_view text) {
-  std::uint64_t number = 0;
-  const auto [stop, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error != std::errc{} || stop != text.data() + text.size()) return std::nullopt;
-  return number;
-}
-
 std::uint64_t number_of(const EnvironmentVariables& variables, const char* name, std::uint64_t lowest,
                         std::uint64_t highest) {
   const std::string& text = required(variables, name);
-  const auto number = whole_number(text);
+  const auto number = parse_exactly<std::uint64_t>(text);
   if (!number || *number < lowest || *number > highest) {
     throw bad(name, fmt::format("must be an integer from {} to {}, not '{}'", lowest, highest, text));
   }
@@ -88,8 +81,7 @@ void check_credentials(const std::string& credentials) {
   const std::string_view text = credentials;
   if (text.starts_with('/')) return;
   if (text.starts_with(kDescriptor)) {
-    const auto number = whole_number(text.substr(kDescriptor.size()));
-    if (number && *number > 2 && *number <= static_cast<std::uint64_t>(std::numeric_limits<int>::max())) return;
+    if (parse_exactly<int>(text.substr(kDescriptor.size())) > 2) return;
   }
   throw bad(kCredentials, fmt::format("must be an absolute path or fd:N with N greater than 2, not '{}'", credentials));
 }

@@ -37,24 +37,6 @@ class EmbeddedWatch final : public StoreWatch {
   StoreClient::Cursor cursor_;
 };
 
-class EmbeddedLock final : public StoreLock {
- public:
-  EmbeddedLock(std::shared_ptr<StoreClient> client, Unlock unlock, Revision fencing)
-      : client_(std::move(client)), unlock_(std::move(unlock)), fencing_(fencing) {}
-  ~EmbeddedLock() override {
-    const auto gone = client_->call(unlock_, client_->call_deadline(), Repeat::kSafe, "unlock");
-    if (!gone) client_->release(unlock_);
-  }
-  EmbeddedLock(const EmbeddedLock&) = delete;
-  EmbeddedLock& operator=(const EmbeddedLock&) = delete;
-  [[nodiscard]] Revision fencing() const noexcept override { return fencing_; }
-
- private:
-  std::shared_ptr<StoreClient> client_;
-  Unlock unlock_;
-  Revision fencing_;
-};
-
 class EmbeddedStore final : public Store {
  public:
   EmbeddedStore(Network& network, const std::string& address, const Identity& server, const StoreLimits& limits)
@@ -127,20 +109,8 @@ class EmbeddedStore final : public Store {
     return std::unique_ptr<StoreWatch>(std::make_unique<EmbeddedWatch>(client_, prefix, from));
   }
 
-  [[nodiscard]] Result<std::unique_ptr<StoreLock>> lock(std::string_view name, LeaseId lease,
-                                                        std::chrono::milliseconds limit) override {
-    if (auto refusal = refused_key(name)) return *refusal;
-    Unlock unlock{std::string(name), client_->next_token()};
-    const auto what = fmt::format("lock '{}'", name);
-    const auto answer =
-        client_->call(Lock{unlock.name, unlock.token, lease}, StoreDeadline(limit), Repeat::kSafe, what, true);
-    if (!answer) {
-      client_->release(unlock);  // it may be in the queue
-      return answer.failure();
-    }
-    const auto* locked = std::get_if<Locked>(&answer.value());
-    if (locked == nullptr) return Failure{FailureKind::kCorrupt, what + ": unexpected response from the store"};
-    return std::unique_ptr<StoreLock>(std::make_unique<EmbeddedLock>(client_, std::move(unlock), locked->fencing));
+  [[nodiscard]] Result<std::unique_ptr<StoreLock>> lock(std::string_view, LeaseId, std::chrono::milliseconds) override {
+    return Failure{FailureKind::kRefused, "the store has no locks"};
   }
 
  private:

@@ -20,14 +20,13 @@ struct RequiredAccessVisitor {
   Access operator()(const Hello&) const { return {}; }
   Access operator()(const Ping&) const { return {}; }
   Access operator()(const Cancel&) const { return {}; }
+  Access operator()(const Reserved&) const { return {}; }
   Access operator()(const Get& get) const { return required_read_access(get.key); }
   Access operator()(const List& list) const { return required_read_access(list.prefix); }
   Access operator()(const ListMore& more) const { return required_read_access(more.prefix); }
   Access operator()(const Poll& poll) const { return required_read_access(poll.prefix); }
   Access operator()(const Put& put) const { return write_access(put.key, put.value); }
   Access operator()(const Swap& swap) const { return write_access(swap.key, swap.value); }
-  Access operator()(const Lock& lock) const { return write_access("locks/" + lock.name, ""); }
-  Access operator()(const Unlock& unlock) const { return write_access("locks/" + unlock.name, ""); }
   Access operator()(const Grant&) const { return StoreAccess{Privilege::kHoldLeases}; }
   Access operator()(const KeepAlive&) const { return StoreAccess{Privilege::kHoldLeases}; }
   Access operator()(const Revoke&) const { return StoreAccess{Privilege::kHoldLeases}; }

@@ -7,7 +7,6 @@
 
 #include "base/check.hpp"
 #include "comm/embedded/paged_listing.hpp"
-#include "comm/embedded/random_token.hpp"
 
 namespace concerto::embedded {
 namespace {
@@ -19,11 +18,7 @@ constexpr std::chrono::milliseconds kLongestPause{500};
 }  // namespace
 
 StoreClient::StoreClient(Network& network, std::string address, Identity server, const StoreLimits& limits)
-    : network_(network),
-      address_(std::move(address)),
-      server_(std::move(server)),
-      limits_(limits),
-      nonce_(random_token()) {
+    : network_(network), address_(std::move(address)), server_(std::move(server)), limits_(limits) {
   CONCERTO_CHECK(limits_.idle > std::chrono::milliseconds{0}, "a connection needs some time to answer");
 }
 
@@ -111,10 +106,6 @@ Result<StoreClient::Generation> StoreClient::connect_once(Lock& lock, const Stor
   channel_ = channel.value();
   generation_ = generation;
   last_received_ = Clock::now();
-  const auto releases = releases_;
-  for (const auto& [id, unlock] : releases) {
-    if (!channel.value()->send(encode(Request{id, unlock}))) break;  // the connection is lost, or as good as
-  }
   return generation;
 }
 
@@ -193,7 +184,7 @@ AnswerBody StoreClient::take(std::uint64_t id) {
 }
 
 Result<AnswerBody> StoreClient::call(const RequestBody& body, const StoreDeadline& deadline, Repeat repeat,
-                                     const std::string& what, bool is_awaited) {
+                                     const std::string& what) {
   Lock lock(mutex_);
   while (true) {
     const Result<Generation> generation = connected(lock, deadline);
@@ -220,7 +211,7 @@ Result<AnswerBody> StoreClient::call(const RequestBody& body, const StoreDeadlin
     if (gone_) return Failure{gone_->kind, fmt::format("{}: {}", what, gone_->message), gone_->is_revoked};
     if (waited == Waited::kTimeout) {
       // The next call had better not wait for the same silence.
-      if (!is_awaited && last_received_ < began) drop(lock, generation.value());
+      if (last_received_ < began) drop(lock, generation.value());
       return Failure{FailureKind::kTimeout,
                      fmt::format("{}: timed out waiting for a response from the embedded store at {}", what, address_)};
     }
@@ -338,21 +329,6 @@ void StoreClient::cancel(const Cursor& cursor) noexcept {
   (void)channel->send(encode(request)).ok();  // if it is lost, so is what it cancels
 }
 
-void StoreClient::release(const Unlock& unlock) {
-  Lock lock(mutex_);
-  if (gone_) return;
-  const std::uint64_t id = ++last_id_;
-  releases_.emplace(id, unlock);
-  const auto channel = channel_;
-  lock.unlock();
-  if (channel && !channel->send(encode(Request{id, unlock}))) channel->close();  // then it goes with the next one
-}
-
-std::string StoreClient::next_token() {
-  const std::lock_guard guard(mutex_);
-  return fmt::format("{}-{}", nonce_, ++tokens_);
-}
-
 // ---- What the network tells -----------------------------------------------------------------------------------------
 
 void StoreClient::receive(Generation generation, const Message& message) {
@@ -363,7 +339,6 @@ void StoreClient::receive(Generation generation, const Message& message) {
     return;
   }
   if (generation == generation_) last_received_ = Clock::now();
-  releases_.erase(answer->id);
   const auto found = pending_.find(answer->id);
   if (found == pending_.end() || found->second.generation != generation) return;
   found->second.body = std::move(answer->body);

@@ -32,10 +32,9 @@ class StoreClient : public std::enable_shared_from_this<StoreClient> {
  public:
   StoreClient(Network& network, std::string address, Identity server, const StoreLimits& limits);
 
-  /// What the server answers, other than a Failure. Waits until `deadline`; `what` is for messages ("put 'a'"). An
-  /// answer that the server gives only when something happens `is_awaited`: its absence says nothing of the connection.
+  /// What the server answers, other than a Failure. Waits until `deadline`; `what` is for messages ("put 'a'").
   [[nodiscard]] Result<AnswerBody> call(const RequestBody& body, const StoreDeadline& deadline, Repeat repeat,
-                                        const std::string& what, bool is_awaited = false);
+                                        const std::string& what);
 
   /// Page by page, each with the time of a call; `first`: one that has come already.
   [[nodiscard]] Result<Store::Listing> list(const std::string& prefix, std::optional<Page> first = {},
@@ -53,10 +52,6 @@ class StoreClient : public std::enable_shared_from_this<StoreClient> {
   void interrupt(Cursor& cursor) noexcept;
   void cancel(const Cursor& cursor) noexcept;
 
-  /// Sends the Unlock now, if there is a connection, and on each new one until it is answered. Never blocks.
-  void release(const Unlock& unlock);
-  /// A token for a lock.
-  [[nodiscard]] std::string next_token();
   /// Every call, also those that wait, fails from now on.
   void close();
 
@@ -99,7 +94,6 @@ class StoreClient : public std::enable_shared_from_this<StoreClient> {
   const std::string address_;
   const Identity server_;
   const StoreLimits limits_;
-  const std::string nonce_;
   StoreCallLimit call_limit_{limits_.call};
 
   std::mutex mutex_;
@@ -112,9 +106,7 @@ class StoreClient : public std::enable_shared_from_this<StoreClient> {
   std::optional<Failure> gone_;  ///< for good
   Failure last_failure_;         ///< of connecting
   std::uint64_t last_id_ = 0;
-  std::uint64_t tokens_ = 0;
   std::map<std::uint64_t, Pending> pending_;
-  std::map<std::uint64_t, Unlock> releases_;
   Clock::time_point last_received_{};
   Clock::time_point last_ping_{};
 };

@@ -1,4 +1,4 @@
-// Keys, leases, history and locks of the embedded store.
+// Keys, leases and history of the embedded store.
 #include "comm/embedded/store_machine.hpp"
 
 #include <algorithm>
@@ -166,9 +166,7 @@ bool StoreMachine::revoke(LeaseId lease) {
 void StoreMachine::end_lease(LeaseId lease) {
   const auto found = leases_.find(lease);
   const auto keys = found->second.keys;
-  const auto places = found->second.places;
   for (const std::string& key : keys) erase(key);
-  for (const auto& [name, token] : places) leave(name, token);
   ends_.erase({found->second.end, lease});
   leases_.erase(found);
 }
@@ -191,61 +189,6 @@ std::optional<StoreMachine::Changes> StoreMachine::changes(std::string_view pref
     found.events.push_back(*event);
   }
   return found;
-}
-
-Result<Revision> StoreMachine::enqueue(std::string_view name, std::string_view token, LeaseId lease) {
-  if (const auto known = place(name, token)) return *known;
-  const auto found = leases_.find(lease);
-  if (found == leases_.end()) return lease_has_ended(lease);
-  if (places_ >= limits_.waiting_for_locks)
-    return Failure{FailureKind::kRefused, fmt::format("{} processes are already waiting for locks", places_)};
-  ++places_;
-  found->second.places.emplace(name, token);
-  locks_[std::string(name)].push_back({std::string(token), lease, ++revision_});
-  return revision_;
-}
-
-namespace {
-
-template <class Places>
-auto find_place(Places& places, std::string_view token) {
-  return std::ranges::find_if(places, [&](const auto& place) { return place.token == token; });
-}
-
-}  // namespace
-
-std::optional<Revision> StoreMachine::place(std::string_view name, std::string_view token) const {
-  const auto queue = locks_.find(name);
-  if (queue == locks_.end()) return std::nullopt;
-  const auto found = find_place(queue->second, token);
-  if (found == queue->second.end()) return std::nullopt;
-  return found->revision;
-}
-
-std::optional<LeaseId> StoreMachine::lease_of_place(std::string_view name, std::string_view token) const {
-  const auto queue = locks_.find(name);
-  if (queue == locks_.end()) return std::nullopt;
-  const auto found = find_place(queue->second, token);
-  if (found == queue->second.end()) return std::nullopt;
-  return found->lease;
-}
-
-std::optional<Revision> StoreMachine::holder(std::string_view name) const {
-  const auto queue = locks_.find(name);
-  if (queue == locks_.end()) return std::nullopt;
-  return queue->second.front().revision;
-}
-
-bool StoreMachine::leave(std::string_view name, std::string_view token) {
-  const auto queue = locks_.find(name);
-  if (queue == locks_.end()) return false;
-  const auto found = find_place(queue->second, token);
-  if (found == queue->second.end()) return false;
-  leases_.at(found->lease).places.erase({std::string(name), std::string(token)});
-  queue->second.erase(found);
-  if (queue->second.empty()) locks_.erase(queue);
-  --places_;
-  return true;
 }
 
 }  // namespace concerto::embedded

@@ -1,8 +1,8 @@
-// The embedded store as a pure state machine: keys, revisions, leases, locks and a bounded history of changes.
+// The embedded store as a pure state machine: keys, revisions, leases and a bounded history of changes.
 //
-// It has no clock, thread or socket: time is told to it by advance(), and what depends on waiting (watches, locks that
-// are held by others) is asked for again by its user whenever something has changed. So it can be run through any
-// sequence of events in one thread. Who may do what is decided above it (store_service.hpp).
+// It has no clock, thread or socket: time is told to it by advance(), and what depends on waiting (watches) is asked
+// for again by its user whenever something has changed. So it can be run through any sequence of events in one thread.
+// Who may do what is decided above it (store_service.hpp).
 #pragma once
 
 #include <chrono>
@@ -33,7 +33,6 @@ struct MachineLimits {
   std::size_t least_history = 1'024;
   std::size_t page_bytes = std::size_t{1} << 20;  ///< of entries or changes in one answer; a single one may be larger
   std::size_t leases = 65'536;
-  std::size_t waiting_for_locks = 65'536;  ///< holders included
   /// Whoever calls advance() at least this often: a longer gap means that the process stood still, so that nobody could
   /// keep a lease alive; leases then end later by that gap. 0: a gap means nothing.
   StoreTime longest_gap{0};
@@ -44,7 +43,7 @@ class StoreMachine {
   explicit StoreMachine(const MachineLimits& limits = {}) : limits_(limits) {}
 
   /// Makes it `now`, which never falls: leases that are due end, in the order of their ends, and their keys (in the
-  /// order of keys) and places in locks go.
+  /// order of keys) go.
   void advance(StoreTime now);
   /// When the next lease ends, if any does.
   [[nodiscard]] std::optional<StoreTime> next_end() const;
@@ -87,28 +86,11 @@ class StoreMachine {
   [[nodiscard]] std::optional<Changes> changes(std::string_view prefix, Revision after, std::size_t max_bytes,
                                                std::string_view last_key = {}) const;
 
-  /// Takes a place in the queue of the lock and tells its revision, which is the fencing of whoever comes to hold it;
-  /// the place that (name, token) has already, if it has one. A token stands for one attempt.
-  [[nodiscard]] Result<Revision> enqueue(std::string_view name, std::string_view token, LeaseId lease);
-  /// Nothing where there is no such place (its lease has ended).
-  [[nodiscard]] std::optional<Revision> place(std::string_view name, std::string_view token) const;
-  /// The first place of the queue: its holder's fencing. Nothing: free.
-  [[nodiscard]] std::optional<Revision> holder(std::string_view name) const;
-  [[nodiscard]] std::optional<LeaseId> lease_of_place(std::string_view name, std::string_view token) const;
-  /// Gives the place up, held or not. True if there was one.
-  bool leave(std::string_view name, std::string_view token);
-
  private:
   struct Lease {
     StoreTime time_to_live{};
     StoreTime end{};
     std::set<std::string, std::less<>> keys;
-    std::set<std::pair<std::string, std::string>> places;  ///< (lock, token)
-  };
-  struct Place {
-    std::string token;
-    LeaseId lease = 0;
-    Revision revision = 0;
   };
 
   void record(StoreEvent event);
@@ -129,8 +111,6 @@ class StoreMachine {
   LeaseId last_lease_ = 0;
   std::map<LeaseId, Lease> leases_;
   std::set<std::pair<StoreTime, LeaseId>> ends_;
-  std::map<std::string, std::deque<Place>, std::less<>> locks_;
-  std::size_t places_ = 0;
 };
 
 }  // namespace concerto::embedded

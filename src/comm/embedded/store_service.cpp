@@ -39,7 +39,6 @@ void StoreService::disconnect(ClientId client) {
   if (found == clients_.end()) return;
   while (!found->second.polls.empty()) forget_poll(*found->second.polls.begin());
   clients_.erase(found);
-  std::erase_if(locks_, [&](const WaitingLock& lock) { return lock.client == client; });
 }
 
 std::vector<Outgoing> StoreService::handle(ClientId client, Request request, StoreTime now) {
@@ -172,12 +171,6 @@ StoreService::Reply StoreService::reply(const Caller& caller, Revoke& revoke) {
   return Done{};
 }
 
-bool StoreService::may_wait(Client& client) {
-  if (client.waiting >= kMaxWaiting) return false;
-  ++client.waiting;
-  return true;
-}
-
 bool StoreService::is_falling_behind(Revision after) const {
   return after < machine_.revision() && machine_.revision() - after > machine_.reach() / 2;
 }
@@ -197,7 +190,8 @@ StoreService::Reply StoreService::changes_of(const WaitingPoll& poll, Revision c
 StoreService::Reply StoreService::reply(const Caller& caller, Poll& poll) {
   WaitingPoll waiting{caller.id, caller.request, std::move(poll.prefix), poll.after};
   if (auto changed = changes_of(waiting, 0)) return changed;
-  if (!may_wait(caller.client)) return failed(FailureKind::kRefused, "the client has too many pending requests");
+  if (caller.client.polls.size() >= kMaxWaiting)
+    return failed(FailureKind::kRefused, "the client has too many pending requests");
   const PollId id = ++last_poll_;
   caller.client.polls.insert(id);
   polls_by_prefix_[waiting.prefix].insert(id);
@@ -209,9 +203,7 @@ StoreService::Reply StoreService::reply(const Caller& caller, Poll& poll) {
 void StoreService::forget_poll(PollId id) {
   const auto node = polls_.extract(id);
   const WaitingPoll& poll = node.mapped();
-  Client& client = clients_.at(poll.client);
-  --client.waiting;
-  client.polls.erase(id);
+  clients_.at(poll.client).polls.erase(id);
   const auto alike = polls_by_prefix_.find(poll.prefix);
   alike->second.erase(id);
   if (alike->second.empty()) polls_by_prefix_.erase(alike);
@@ -225,36 +217,8 @@ StoreService::Reply StoreService::reply(const Caller& caller, Cancel& cancel) {
   return Done{};
 }
 
-StoreService::Reply StoreService::turn_of(const WaitingLock& lock) const {
-  const auto place = machine_.place(lock.name, lock.token);
-  if (!place)
-    return failed(
-        FailureKind::kLost,
-        fmt::format("no longer queued for lock '{}': the request was cancelled or the lease has ended", lock.name));
-  if (machine_.holder(lock.name) == place) return Locked{*place};
-  return std::nullopt;
-}
-
-StoreService::Reply StoreService::reply(const Caller& caller, Lock& lock) {
-  if (const auto refusal = may_use(caller.client, lock.lease)) return failed(*refusal);
-  const auto place = machine_.enqueue(lock.name, lock.token, lock.lease);
-  if (!place) return failed(place.failure());
-  WaitingLock waiting{caller.id, caller.request, std::move(lock.name), std::move(lock.token)};
-  if (auto locked = turn_of(waiting)) return locked;
-  if (!may_wait(caller.client)) {
-    machine_.leave(waiting.name, waiting.token);
-    return failed(FailureKind::kRefused, "the client has too many pending requests");
-  }
-  locks_.push_back(std::move(waiting));
-  return std::nullopt;
-}
-
-StoreService::Reply StoreService::reply(const Caller& caller, Unlock& unlock) {
-  const auto lease = machine_.lease_of_place(unlock.name, unlock.token);
-  if (!lease) return Done{};  // its lease has ended, or it is said for the second time
-  if (const auto refusal = may_use(caller.client, *lease)) return failed(*refusal);
-  machine_.leave(unlock.name, unlock.token);
-  return Done{};
+StoreService::Reply StoreService::reply(const Caller&, Reserved&) {
+  return failed(FailureKind::kRefused, "unknown request");
 }
 
 StoreService::Reply StoreService::answer(ClientId id, Request& request) {
@@ -299,18 +263,6 @@ std::set<StoreService::PollId> StoreService::polls_concerned() const {
 }
 
 void StoreService::serve_waiting(std::vector<Outgoing>& out) {
-  std::erase_if(locks_, [&](const WaitingLock& lock) {
-    Reply body = turn_of(lock);
-    if (!body) return false;
-    Client& client = clients_.at(lock.client);
-    if (const auto refusal = objection(client.identity, {Privilege::kWriteAnyKey})) {
-      note(client, {"refused", "the store", refusal->message});  // it was revoked while it waited
-      body = failed(*refusal);
-    }
-    --client.waiting;
-    out.push_back({lock.client, {lock.request, std::move(*body)}});
-    return true;
-  });
   for (const PollId id : polls_concerned()) {
     const WaitingPoll& poll = polls_.at(id);
     Client& client = clients_.at(poll.client);

@@ -36,7 +36,7 @@ class StoreService {
 
   /// A client of another job is not served: every request is refused.
   void connect(ClientId client, const Identity& identity);
-  /// What it waited for is forgotten; its places in locks and its leases are not.
+  /// What it waited for is forgotten; its leases are not.
   void disconnect(ClientId client);
 
   /// Answers to this client and to others that waited for what has happened, in their order.
@@ -54,7 +54,6 @@ class StoreService {
   struct Client {
     Identity identity;
     bool is_greeted = false;
-    std::size_t waiting = 0;
     std::set<PollId> polls;
     std::set<std::string> told;  ///< what it does again and again is one event
   };
@@ -63,12 +62,6 @@ class StoreService {
     std::uint64_t request = 0;
     std::string prefix;
     Revision after = 0;
-  };
-  struct WaitingLock {
-    ClientId client = 0;
-    std::uint64_t request = 0;
-    std::string name;
-    std::string token;
   };
 
   struct Caller {
@@ -91,8 +84,7 @@ class StoreService {
   [[nodiscard]] Reply reply(const Caller& caller, KeepAlive& keep_alive);
   [[nodiscard]] Reply reply(const Caller& caller, Revoke& revoke);
   [[nodiscard]] Reply reply(const Caller& caller, Poll& poll);
-  [[nodiscard]] Reply reply(const Caller& caller, Lock& lock);
-  [[nodiscard]] Reply reply(const Caller& caller, Unlock& unlock);
+  [[nodiscard]] Reply reply(const Caller& caller, Reserved& reserved);
   [[nodiscard]] Reply reply(const Caller& caller, Cancel& cancel);
   [[nodiscard]] Reply reply(const Caller& caller, ListMore& more);
 
@@ -106,8 +98,6 @@ class StoreService {
   /// Those that may have an answer now, at a cost that does not grow with the others.
   [[nodiscard]] std::set<PollId> polls_concerned() const;
   void forget_poll(PollId id);
-  [[nodiscard]] Reply turn_of(const WaitingLock& lock) const;
-  [[nodiscard]] bool may_wait(Client& client);
   /// Answers those for whom something has changed since the last call.
   void serve_waiting(std::vector<Outgoing>& out);
   void forget_ended_leases();
@@ -125,7 +115,6 @@ class StoreService {
   std::set<std::pair<Revision, PollId>> polls_by_revision_;
   PollId last_poll_ = 0;
   Revision served_ = 0;  ///< no poll waits for which there was a change up to here
-  std::vector<WaitingLock> locks_;
   std::vector<AuditEvent> events_;
 };
 

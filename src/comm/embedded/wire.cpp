@@ -28,7 +28,6 @@ void body_fields(auto& fields, Body& body) {
   const auto key = [&](auto& text) { limited_text(fields, text, 1, kMaxStoreKey); };
   const auto prefix = [&](auto& text) { limited_text(fields, text, 0, kMaxStoreKey); };
   const auto value = [&](auto& text) { limited_text(fields, text, 0, kMaxStoreValue); };
-  const auto token = [&](auto& text) { limited_text(fields, text, 1, kMaxToken); };
   const auto entry = [&](auto& one) { key(one.key), value(one.value), fields(one.created, one.modified, one.lease); };
   [[maybe_unused]] const auto event = [&](auto& one) {
     fields(one.is_deletion);
@@ -51,10 +50,8 @@ void body_fields(auto& fields, Body& body) {
     fields(body.lease);
   } else if constexpr (Is<Body, Poll>) {
     prefix(body.prefix), fields(body.after);
-  } else if constexpr (Is<Body, Lock>) {
-    key(body.name), token(body.token), fields(body.lease);
-  } else if constexpr (Is<Body, Unlock>) {
-    key(body.name), token(body.token);
+  } else if constexpr (Is<Body, Reserved>) {
+    fields.require(false);
   } else if constexpr (Is<Body, Cancel>) {
     fields(body.request);
   } else if constexpr (Is<Body, ListMore>) {
@@ -63,7 +60,7 @@ void body_fields(auto& fields, Body& body) {
     fields(body.kind), limited_text(fields, body.message, 0, kMaxFailureMessage);
     fields.require(body.kind <= FailureKind::kAborted);
   } else if constexpr (Is<Body, Welcome>) {
-    fields(body.version), token(body.store);
+    fields(body.version), limited_text(fields, body.store, 1, kMaxToken);
   } else if constexpr (Is<Body, Written>) {
     fields(body.revision);
   } else if constexpr (Is<Body, Found>) {
@@ -78,8 +75,6 @@ void body_fields(auto& fields, Body& body) {
     fields(body.remaining_ms);
   } else if constexpr (Is<Body, Changed>) {
     fields(body.is_reset, body.through), fields.each(body.events, event);
-  } else if constexpr (Is<Body, Locked>) {
-    fields(body.fencing);
   } else if constexpr (Is<Body, Page>) {
     fields(body.revision), fields.each(body.changes, event), fields.each(body.entries, entry), fields(body.has_more);
   } else {

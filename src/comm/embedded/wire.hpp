@@ -23,7 +23,7 @@ namespace concerto::embedded {
 
 /// Both sides speak the same version or part.
 inline constexpr std::uint32_t kProtocolVersion = 1;
-/// Names of stores and tokens of locks.
+/// The longest name of a store.
 inline constexpr std::size_t kMaxToken = 64;
 inline constexpr std::size_t kMaxFailureMessage = 4096;
 inline constexpr std::uint16_t kFirstRequest = 0x5300;
@@ -94,20 +94,8 @@ struct Poll {
   Revision after = 0;
   friend bool operator==(const Poll&, const Poll&) = default;
 };
-/// Answered by Locked once the lock is held: possibly much later. The token (of the client's choice, never used again)
-/// makes it safe to ask again.
-struct Lock {
-  std::string name;
-  std::string token;
-  LeaseId lease = 0;
-  friend bool operator==(const Lock&, const Lock&) = default;
-};
-/// Gives up a lock, held or asked for; a Lock still waiting is answered by kLost. Answered by Done.
-struct Unlock {
-  std::string name;
-  std::string token;
-  friend bool operator==(const Unlock&, const Unlock&) = default;
-};
+/// Stands for a type number that no message has. The parser refuses it.
+using Reserved = std::monostate;
 /// The Poll of that id needs no answer any more. Answered by Done.
 struct Cancel {
   std::uint64_t request = 0;
@@ -122,8 +110,8 @@ struct ListMore {
   friend bool operator==(const ListMore&, const ListMore&) = default;
 };
 
-using RequestBody = std::variant<Hello, Ping, Put, Get, List, Swap, Erase, Grant, KeepAlive, Revoke, Poll, Lock, Unlock,
-                                 Cancel, ListMore>;
+using RequestBody = std::variant<Hello, Ping, Put, Get, List, Swap, Erase, Grant, KeepAlive, Revoke, Poll, Reserved,
+                                 Reserved, Cancel, ListMore>;
 struct Request {
   std::uint64_t id = 0;
   RequestBody body;
@@ -184,10 +172,6 @@ struct Changed {
   std::vector<StoreEvent> events;
   friend bool operator==(const Changed&, const Changed&) = default;
 };
-struct Locked {
-  Revision fencing = 0;
-  friend bool operator==(const Locked&, const Locked&) = default;
-};
 /// A part of a listing. It brings the parts before it up to its own revision, so that the whole is of one revision and
 /// the server keeps nothing for those who list.
 struct Page {
@@ -198,8 +182,8 @@ struct Page {
   friend bool operator==(const Page&, const Page&) = default;
 };
 
-using AnswerBody =
-    std::variant<Failed, Done, Welcome, Written, Found, Listed, Swapped, Erased, Granted, Kept, Changed, Locked, Page>;
+using AnswerBody = std::variant<Failed, Done, Welcome, Written, Found, Listed, Swapped, Erased, Granted, Kept, Changed,
+                                Reserved, Page>;
 struct Answer {
   std::uint64_t id = 0;
   AnswerBody body;

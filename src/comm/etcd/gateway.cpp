@@ -3,7 +3,6 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <exception>
 #include <utility>
 
@@ -11,6 +10,7 @@
 #include <openssl/evp.h>
 
 #include "base/check.hpp"
+#include "base/codec/decimal.hpp"
 
 namespace concerto::etcd {
 namespace {
@@ -22,34 +22,17 @@ struct NotAnAnswer : std::exception {};
 
 // ---- Writing --------------------------------------------------------------------------------------------------------
 
-std::string number_text(std::uint64_t number) {
-  return std::to_string(number);
-}
-
 Json range_json(const Range& range) {
   Json json{{"key", base64_encode(range.key)}};
   if (!range.end.empty()) json["range_end"] = base64_encode(range.end);
   if (range.limit > 0) json["limit"] = std::to_string(range.limit);
-  if (range.at > 0) json["revision"] = number_text(range.at);
-  if (range.created_before > 0) {
-    json["max_create_revision"] = number_text(range.created_before - 1);
-    json["sort_order"] = "DESCEND";
-    json["sort_target"] = "CREATE";
-  }
+  if (range.at > 0) json["revision"] = std::to_string(range.at);
   return json;
 }
 
 Json put_json(std::string_view key, std::string_view value, LeaseId lease) {
   Json json{{"key", base64_encode(key)}, {"value", base64_encode(value)}};
-  if (lease != 0) json["lease"] = number_text(lease);
-  return json;
-}
-
-Json compare_json(std::string_view key, Compared compared, Revision expected) {
-  Json json{{"key", base64_encode(key)}, {"result", "EQUAL"}};
-  const bool is_modified = compared == Compared::kModified;
-  json["target"] = is_modified ? "MOD" : "CREATE";
-  json[is_modified ? "mod_revision" : "create_revision"] = number_text(expected);
+  if (lease != 0) json["lease"] = std::to_string(lease);
   return json;
 }
 
@@ -67,11 +50,9 @@ std::int64_t signed_number(const Json& json) {
   if (json.is_null()) return 0;
   if (json.is_number_integer()) return json.get<std::int64_t>();
   if (!json.is_string()) throw NotAnAnswer();
-  const auto& text = json.get_ref<const std::string&>();
-  std::int64_t number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error != std::errc() || end != text.data() + text.size()) throw NotAnAnswer();
-  return number;
+  const auto number = parse_exactly<std::int64_t>(json.get_ref<const std::string&>());
+  if (!number) throw NotAnAnswer();
+  return *number;
 }
 
 std::uint64_t number(const Json& json) {
@@ -185,13 +166,13 @@ std::string grant_body(std::int64_t seconds) {
 }
 
 std::string lease_body(LeaseId lease) {
-  return Json{{"ID", number_text(lease)}}.dump();
+  return Json{{"ID", std::to_string(lease)}}.dump();
 }
 
 std::string watch_body(std::string_view key, std::string_view end, Revision start) {
   return Json{
       {"create_request",
-       {{"key", base64_encode(key)}, {"range_end", base64_encode(end)}, {"start_revision", number_text(start)}}}}
+       {{"key", base64_encode(key)}, {"range_end", base64_encode(end)}, {"start_revision", std::to_string(start)}}}}
       .dump();
 }
 
@@ -200,19 +181,14 @@ std::string authenticate_body(std::string_view user, std::string_view password) 
   return Json{{"name", user}, {"password", password}}.dump(-1, ' ', false, Json::error_handler_t::replace);
 }
 
-std::string put_if_body(std::string_view key, Compared compared, Revision expected, std::string_view value,
-                        LeaseId lease) {
+std::string put_if_body(std::string_view key, Revision expected, std::string_view value, LeaseId lease) {
   Json json;
-  json["compare"] = Json::array({compare_json(key, compared, expected)});
+  json["compare"] = Json::array({Json{{"key", base64_encode(key)},
+                                      {"result", "EQUAL"},
+                                      {"target", "MOD"},
+                                      {"mod_revision", std::to_string(expected)}}});
   json["success"] = Json::array({Json{{"request_put", put_json(key, value, lease)}}});
   json["failure"] = Json::array({Json{{"request_range", range_json({std::string(key), {}})}}});
-  return json.dump();
-}
-
-std::string range_if_body(std::string_view key, Revision created, const Range& range) {
-  Json json;
-  json["compare"] = Json::array({compare_json(key, Compared::kCreated, created)});
-  json["success"] = Json::array({Json{{"request_range", range_json(range)}}});
   return json.dump();
 }
 
@@ -227,7 +203,7 @@ std::optional<RangeAnswer> parse_range(std::string_view body) {
 }
 
 std::optional<Revision> parse_revision(std::string_view body) {
-  return parse(body, [](const Json& json) { return revision_of(json); });
+  return parse(body, revision_of);
 }
 
 std::optional<std::int64_t> parse_erased(std::string_view body) {
@@ -275,7 +251,7 @@ std::optional<std::string> parse_token(std::string_view body) {
 }
 
 std::optional<ErrorAnswer> parse_error(std::string_view body) {
-  return parse(body, [](const Json& json) { return error_of(json); });
+  return parse(body, error_of);
 }
 
 Setback setback_of(const ErrorAnswer& error) noexcept {

@@ -24,10 +24,9 @@ namespace concerto::etcd {
 
 struct Range {
   std::string key;
-  std::string end;              ///< empty: the one key
-  std::int64_t limit = 0;       ///< 0: none
-  Revision at = 0;              ///< 0: now
-  Revision created_before = 0;  ///< 0: any; else only keys created before that revision, the latest first
+  std::string end;         ///< empty: the one key
+  std::int64_t limit = 0;  ///< 0: none
+  Revision at = 0;         ///< 0: now
 };
 [[nodiscard]] std::string range_body(const Range& range);
 [[nodiscard]] std::string put_body(std::string_view key, std::string_view value, LeaseId lease);
@@ -37,12 +36,8 @@ struct Range {
 [[nodiscard]] std::string watch_body(std::string_view key, std::string_view end, Revision start);
 [[nodiscard]] std::string authenticate_body(std::string_view user, std::string_view password);
 
-enum class Compared : std::uint8_t { kModified, kCreated };
-/// If the revision of `key` is `expected` (0: there is no such key), puts; if not, reads it.
-[[nodiscard]] std::string put_if_body(std::string_view key, Compared compared, Revision expected,
-                                      std::string_view value, LeaseId lease);
-/// If `key` was created at `created`, reads `range`; if not, nothing.
-[[nodiscard]] std::string range_if_body(std::string_view key, Revision created, const Range& range);
+/// If the `modified` of `key` is `expected` (0: there is no such key), puts; if not, reads it.
+[[nodiscard]] std::string put_if_body(std::string_view key, Revision expected, std::string_view value, LeaseId lease);
 
 struct RangeAnswer {
   Revision revision = 0;

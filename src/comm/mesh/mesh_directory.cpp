@@ -2,12 +2,12 @@
 #include "comm/mesh/mesh_directory.hpp"
 
 #include <algorithm>
-#include <charconv>
 
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
 
+#include "base/codec/decimal.hpp"
 #include "comm/patient_calls.hpp"
 #include "comm/rendezvous.hpp"
 
@@ -18,14 +18,6 @@ constexpr std::string_view kRanks = "ranks/";
 /// Between attempts to watch a store that does not answer.
 constexpr std::chrono::milliseconds kStorePause{500};
 
-template <class Number>
-std::optional<Number> number_of(std::string_view text) {
-  Number number{};
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
-  return number;
-}
-
 }  // namespace
 
 std::string to_text(const MeshPlace& place) {
@@ -35,7 +27,7 @@ std::string to_text(const MeshPlace& place) {
 std::optional<MeshPlace> parse_mesh_place(std::string_view text) {
   const std::size_t space = text.find(' ');
   if (space == std::string_view::npos || space + 1 == text.size()) return std::nullopt;
-  const auto incarnation = number_of<Incarnation>(text.substr(0, space));
+  const auto incarnation = parse_exactly<Incarnation>(text.substr(0, space));
   if (!incarnation) return std::nullopt;
   return MeshPlace{*incarnation, std::string(text.substr(space + 1))};
 }
@@ -70,7 +62,7 @@ void MeshDirectory::tell(const StoreEntry& entry, const std::function<void(Rank,
   key.remove_prefix(kRanks.size());
   const std::size_t slash = key.find('/');
   if (slash == std::string_view::npos || key.substr(slash + 1) != prefix_) return;
-  const auto rank = number_of<Rank>(key.substr(0, slash));
+  const auto rank = parse_exactly<Rank>(key.substr(0, slash));
   auto place = parse_mesh_place(entry.value);
   if (rank && place) on_place(*rank, *std::move(place));
 }

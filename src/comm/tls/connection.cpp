@@ -7,6 +7,8 @@
 #include <fmt/format.h>
 #include <netinet/tcp.h>
 
+#include "comm/ports.hpp"
+
 namespace concerto::tls {
 namespace {
 
@@ -33,9 +35,7 @@ void watch_for_silence(tcp::socket& socket, std::chrono::milliseconds silence) {
 }  // namespace
 
 std::string text_of(const tcp::endpoint& endpoint) {
-  const std::string address = endpoint.address().to_string();
-  return endpoint.address().is_v6() ? fmt::format("[{}]:{}", address, endpoint.port())
-                                    : fmt::format("{}:{}", address, endpoint.port());
+  return host_and_port(endpoint.address().to_string(), endpoint.port());
 }
 
 void Connection::handshake(bool is_server, const std::string& job, std::chrono::milliseconds limit,

@@ -1,6 +1,5 @@
 // Credentials as text, in files and through descriptors.
 #include <cerrno>
-#include <charconv>
 #include <cstring>
 #include <optional>
 
@@ -11,6 +10,7 @@
 
 #include "concerto/base/error.hpp"
 
+#include "base/codec/decimal.hpp"
 #include "base/system/descriptor.hpp"
 #include "comm/trust.hpp"
 
@@ -78,10 +78,8 @@ Credentials parse_credentials(const std::string& text, const std::string& where)
 Credentials read_credentials(const std::string& place) {
   constexpr std::string_view kInherited = "fd:";
   if (place.starts_with(kInherited)) {
-    int number = -1;
-    const char* end = place.data() + place.size();
-    const auto [next, status] = std::from_chars(place.data() + kInherited.size(), end, number);
-    if (status != std::errc{} || next != end || number < 0) refuse("not a valid file descriptor", place);
+    const int number = parse_exactly<int>(place.substr(kInherited.size())).value_or(-1);
+    if (number < 0) refuse("not a valid file descriptor", place);
     const Descriptor in(number);
     return parse_credentials(read_all(in.get(), place), place);
   }

@@ -4,10 +4,12 @@
 #include <charconv>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <openssl/rand.h>
 
 #include "concerto/base/error.hpp"
 
+#include "base/codec/decimal.hpp"
 #include "comm/job_environment.hpp"
 #include "comm/tls/join.hpp"
 #include "comm/tls/keys.hpp"
@@ -39,9 +41,7 @@ std::string sealed_late_secret(std::string_view control_secret, std::string_view
 std::string draw_join_secret() {
   std::array<unsigned char, kDigits / 2> bytes{};
   if (RAND_priv_bytes(bytes.data(), static_cast<int>(bytes.size())) != 1) tls::fail("generating a secret");
-  std::string text;
-  for (const unsigned char byte : bytes) text += fmt::format("{:02x}", byte);
-  return text;
+  return fmt::format("{:02x}", fmt::join(bytes, ""));
 }
 
 std::string format_join_token(const JoinToken& token) {
@@ -69,13 +69,11 @@ JoinToken parse_join_token(std::string_view text, const std::string& where) {
   if (!is_store_address("embedded://" + token.address)) throw bad("the address is not of the form HOST:PORT");
   token.job = take_until(rest, '?');
   if (!is_job_name(token.job)) throw bad("the job name is invalid");
-  const std::string_view expires = take_field("expires");
+  const auto expires_s = parse_exactly<std::int64_t>(take_field("expires"));
   token.fingerprint = take_field("authority");
   token.secret = take_field("secret");
-  const auto [stop, error] = std::from_chars(expires.data(), expires.data() + expires.size(), token.expires_s);
-  if (error != std::errc{} || stop != expires.data() + expires.size()) {
-    throw bad("the expiry is not a Unix timestamp in seconds");
-  }
+  if (!expires_s) throw bad("the expiry is not a Unix timestamp in seconds");
+  token.expires_s = *expires_s;
   if (!tls::is_256_bits(token.fingerprint)) {
     throw bad(fmt::format("the CA fingerprint is not {} lower-case hexadecimal digits", kDigits));
   }

@@ -203,7 +203,7 @@ TEST_F(SecureEtcd, TokensAreReplacedByAge) {
   const auto store = make_etcd_store(one);
   for (int i = 0; i < 5; ++i) ASSERT_TRUE(store->put("a", std::to_string(i)).ok());
   const LeaseId lease = store->grant_lease(kPatience).value();
-  EXPECT_TRUE(store->lock("l", lease, kPatience).ok());
+  EXPECT_TRUE(store->keep_alive(lease).ok());
 }
 
 }  // namespace

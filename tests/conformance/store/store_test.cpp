@@ -209,11 +209,8 @@ TEST_P(StoreTest, JobsDoNotSeeEachOther) {
   ASSERT_TRUE(other->put("a", "theirs").ok());
   EXPECT_TRUE(must(other->list("")).entries.size() == 1);
   EXPECT_EQ(must(store_->get("a"))->value, "mine");
-  const auto held = store_->lock("l", lease(), 0ms + kPatience);
-  ASSERT_TRUE(held.ok());
-  EXPECT_TRUE(other->lock("l", must(other->grant_lease(kLongLease)), kPatience).ok());
   EXPECT_TRUE(must(other->erase("a")));
-  EXPECT_EQ(must(store_->list("")).entries.size(), 1U) << "locks are no keys";
+  EXPECT_EQ(must(store_->list("")).entries.size(), 1U);
 }
 
 // ---- Compare and swap -----------------------------------------------------------------------------------------------
@@ -306,14 +303,9 @@ TEST_P(StoreTest, AKeptLeaseLivesOn) {
 
 TEST_P(StoreTest, ALeaseLostWhileItsOwnerWasPaused) {
   const LeaseId lost = lease(kShortLease);
-  const auto held = store_->lock("l", lost, kPatience);
-  ASSERT_TRUE(held.ok()) << held.failure().message;
   const Revision before = must(store_->put("owner", "first", lost));
   // The owner does nothing more. Others go on when its lease has ended.
   const auto other = site_->client();
-  const auto taken = other->lock("l", must(other->grant_lease(kLongLease)), kPatience);
-  ASSERT_TRUE(taken.ok()) << taken.failure().message;
-  EXPECT_GT(taken.value()->fencing(), held.value()->fencing());
   await_deletion(*watch("owner", before), "owner");
   EXPECT_TRUE(must(other->compare_and_swap("owner", 0, "second")).swapped);
   // The owner comes back, and is told.
@@ -461,84 +453,6 @@ TEST_P(StoreTest, AWatchEndsWithItsClient) {
   EXPECT_EQ(waiting.get(), FailureKind::kAborted);
 }
 
-// ---- Locks ----------------------------------------------------------------------------------------------------------
-
-TEST_P(StoreTest, OneHolderAtATimeInOrderOfAsking) {
-  constexpr int kThreads = 4;
-  constexpr int kRounds = 4;
-  std::atomic<int> holders = 0;
-  std::vector<Revision> fencings;  // guarded by the lock that is tested
-  std::vector<std::unique_ptr<Store>> stores;
-  for (int i = 0; i < kThreads; ++i) stores.push_back(site_->client());
-  std::vector<std::thread> threads;
-  for (int i = 0; i < kThreads; ++i) {
-    threads.emplace_back([&, i] {
-      const LeaseId lease = must(stores[i]->grant_lease(kLongLease));
-      for (int round = 0; round < kRounds; ++round) {
-        const auto held = stores[i]->lock("l", lease, kPatience);
-        ASSERT_TRUE(held.ok()) << held.failure().message;
-        EXPECT_EQ(++holders, 1);
-        fencings.push_back(held.value()->fencing());
-        std::this_thread::yield();
-        EXPECT_EQ(--holders, 0);
-      }
-    });
-  }
-  for (std::thread& thread : threads) thread.join();
-  // The fencing is the revision of asking: those who asked first were first.
-  ASSERT_EQ(fencings.size(), std::size_t{kThreads} * kRounds);
-  EXPECT_TRUE(std::ranges::is_sorted(fencings, std::less_equal<>()) &&
-              std::ranges::adjacent_find(fencings) == fencings.end());
-}
-
-TEST_P(StoreTest, WhoGivesUpWaitingIsNotInTheWay) {
-  const LeaseId mine = lease();
-  auto held = store_->lock("l", mine, kPatience);
-  ASSERT_TRUE(held.ok());
-  EXPECT_EQ(store_->lock("l", mine, 100ms).failure().kind, FailureKind::kTimeout) << "the same lease is no key to it";
-  const auto other = site_->client();
-  const LeaseId theirs = must(other->grant_lease(kLongLease));
-  EXPECT_EQ(other->lock("l", theirs, 100ms).failure().kind, FailureKind::kTimeout);
-  EXPECT_TRUE(other->lock("l/a", theirs, kPatience).ok()) << "another lock";
-  EXPECT_TRUE(other->lock("m", theirs, kPatience).ok()) << "another lock";
-  held = Failure{};  // destroyed
-  const auto next = other->lock("l", theirs, kPatience);
-  ASSERT_TRUE(next.ok()) << next.failure().message;
-}
-
-TEST_P(StoreTest, ALockNeedsALeaseThatLives) {
-  const LeaseId mine = lease(kShortLease);
-  ASSERT_TRUE(store_->revoke(mine).ok());
-  EXPECT_EQ(store_->lock("l", mine, kPatience).failure().kind, FailureKind::kLost);
-  EXPECT_EQ(store_->lock("l", 0, kPatience).failure().kind, FailureKind::kLost);
-}
-
-TEST_P(StoreTest, AWaiterWhoseLeaseEndsIsTold) {
-  const auto held = store_->lock("l", lease(), kPatience);
-  ASSERT_TRUE(held.ok());
-  const auto other = site_->client();
-  const LeaseId ending = must(other->grant_lease(kShortLease));
-  EXPECT_EQ(other->lock("l", ending, kPatience).failure().kind, FailureKind::kLost);
-}
-
-TEST_P(StoreTest, AWaiterKeepsItsPlaceWhileTheStoreIsAway) {
-  const LeaseId mine = lease();
-  auto held = store_->lock("l", mine, kPatience);
-  ASSERT_TRUE(held.ok());
-  const auto other = site_->client();
-  const LeaseId theirs = must(other->grant_lease(kLongLease));
-  auto waiting = std::async(std::launch::async, [&] { return other->lock("l", theirs, kPatience); });
-  EXPECT_EQ(waiting.wait_for(50ms), std::future_status::timeout);
-  site_->interrupt();
-  EXPECT_EQ(waiting.wait_for(50ms), std::future_status::timeout);
-  site_->restore();
-  const Revision fencing = held.value()->fencing();
-  held = Failure{};  // destroyed
-  const auto next = waiting.get();
-  ASSERT_TRUE(next.ok()) << next.failure().message;
-  EXPECT_GT(next.value()->fencing(), fencing);
-}
-
 // ---- A store that is away -------------------------------------------------------------------------------------------
 
 TEST_P(StoreTest, CallsSucceedWhenTheStoreComesBack) {
@@ -562,7 +476,6 @@ TEST_P(StoreTest, WhoCannotBeReachedIsUnreachable) {
   (void)hasty->get("a").ok();
   EXPECT_EQ(hasty->get("a").failure().kind, FailureKind::kUnreachable);
   EXPECT_EQ(hasty->put("a", "2").failure().kind, FailureKind::kUnreachable);
-  EXPECT_EQ(hasty->lock("l", 1, 100ms).failure().kind, FailureKind::kUnreachable);
   site_->restore();
   EXPECT_EQ(must(store_->get("a"))->value, "1");
   EXPECT_TRUE(store_->put("a", "3").ok());

@@ -43,8 +43,6 @@ TEST_F(StoreClientTest, TheServerKnowsWhoWrites) {
   EXPECT_EQ(rank->erase("members/3").failure().kind, FailureKind::kRefused);
   const LeaseId lease = store_->grant_lease(kPatience).value();
   EXPECT_EQ(rank->keep_alive(lease).failure().kind, FailureKind::kRefused);
-  EXPECT_EQ(rank->lock("coordinator", rank->grant_lease(kPatience).value(), kPatience).failure().kind,
-            FailureKind::kRefused);
   ASSERT_TRUE(store_->put("members/3", "").ok());
   EXPECT_EQ(rank->list("").value().entries.size(), 2U) << "everybody reads";
 }
@@ -89,11 +87,12 @@ TEST_F(StoreClientTest, AWatchNoticesASilentConnection) {
 
 TEST_F(StoreClientTest, AQuietConnectionIsKept) {
   const auto store = make_embedded_store(*network_, address_, server_id_, {.call = kPatience, .idle = 400ms});
-  const auto lease = store->grant_lease(kPatience).value();
-  const auto held = store_->lock("l", store_->grant_lease(kPatience).value(), kPatience);
-  ASSERT_TRUE(held.ok());
-  // The wait is five times as long as a connection may be silent, so only answered pings keep it open.
-  EXPECT_EQ(store->lock("l", lease, 2s).failure().kind, FailureKind::kTimeout);
+  const auto watch = store->watch("a", store->list("a").value().revision).value();
+  // The wait is five times as long as a connection may be silent, so only answered pings keep it open. A write cannot
+  // succeed without it, because the server takes no new connections.
+  hub_.set_reachable(address_, false);
+  EXPECT_TRUE(watch->next(2s).value().events.empty());
+  EXPECT_TRUE(store->put("a", "1").ok());
 }
 
 TEST_F(StoreClientTest, AWriteWhoseAnswerIsLostIsNotSentAgain) {
@@ -110,18 +109,6 @@ TEST_F(StoreClientTest, AWriteWhoseAnswerIsLostIsNotSentAgain) {
   const auto read = reading.get();
   ASSERT_TRUE(read.ok()) << "a read is: " << read.failure().message;
   EXPECT_EQ(read.value()->value, "0");
-}
-
-TEST_F(StoreClientTest, AReleaseThatWasLostFollowsTheNextConnection) {
-  const auto hasty = make_embedded_store(*network_, address_, server_id_, {.call = 100ms});
-  const LeaseId lease = hasty->grant_lease(kPatience).value();
-  auto held = hasty->lock("l", lease, kPatience).value();
-  hub_.set_reachable(address_, false);
-  hub_.cut(address_);
-  held.reset();
-  hub_.set_reachable(address_, true);
-  EXPECT_TRUE(hasty->keep_alive(lease).ok());
-  EXPECT_TRUE(store_->lock("l", store_->grant_lease(kPatience).value(), kPatience).ok());
 }
 
 TEST_F(StoreClientTest, ManyCallersSurviveConnectionsThatAreCutAllTheTime) {

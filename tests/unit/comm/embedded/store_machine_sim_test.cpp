@@ -15,7 +15,6 @@ namespace {
 
 const std::vector<std::string> kKeys{"a", "a/1", "a/2", "ab", "b/1", "b/\xff", "c"};
 const std::vector<std::string> kPrefixes{"", "a", "a/", "b/", "c", "nobody"};
-const std::vector<std::string> kLocks{"l", "m"};
 
 /// A watch that remembers all it was told.
 struct Watcher {
@@ -29,12 +28,6 @@ class Model {
   struct Lease {
     StoreTime time_to_live{};
     StoreTime end{};
-  };
-  struct Place {
-    std::string lock;
-    std::string token;
-    LeaseId lease = 0;
-    Revision revision = 0;
   };
 
   void advance(StoreTime now, StoreTime longest_gap) {
@@ -57,7 +50,6 @@ class Model {
     for (const auto& [key, entry] : before) {
       if (entry.lease == id) erase(key);
     }
-    std::erase_if(places, [&](const Place& place) { return place.lease == id; });
     leases.erase(id);
   }
 
@@ -87,7 +79,6 @@ class Model {
   std::map<std::string, StoreEntry> entries;
   std::vector<StoreEvent> log;
   std::map<LeaseId, Lease> leases;
-  std::vector<Place> places;
 
  private:
   StoreTime now_{};
@@ -110,7 +101,6 @@ class Simulation {
       one_step();
       EXPECT_GE(machine_.revision(), before) << "revisions never fall";
       EXPECT_EQ(machine_.revision(), model_.revision);
-      check_locks();
     }
     for (Watcher& watcher : watchers_) {
       while (watch(watcher)) {
@@ -120,7 +110,6 @@ class Simulation {
   }
 
   [[nodiscard]] int resets() const { return resets_; }
-  [[nodiscard]] int holders() const { return holders_; }
 
  private:
   template <class Items>
@@ -131,7 +120,7 @@ class Simulation {
   LeaseId any_lease() { return random_.below(3) == 0 ? 0 : 1 + random_.below(leases_given_ + 2); }
 
   void one_step() {
-    switch (random_.below(12)) {
+    switch (random_.below(10)) {
       case 0:
       case 1:
         return put();
@@ -150,10 +139,6 @@ class Simulation {
         return grant();
       case 7:
         return keep_or_revoke();
-      case 8:
-        return enqueue();
-      case 9:
-        return leave();
       default:
         (void)watch(watchers_[random_.below(watchers_.size())]);
         return;
@@ -221,39 +206,6 @@ class Simulation {
     if (is_there) model_.leases[lease].end = now_ + model_.leases[lease].time_to_live;
   }
 
-  void enqueue() {
-    const std::string& lock = any_of(kLocks);
-    const LeaseId lease = any_lease();
-    const std::string token = std::to_string(++tokens_);
-    const auto place = machine_.enqueue(lock, token, lease);
-    ASSERT_EQ(place.ok(), model_.leases.contains(lease));
-    if (!place) return;
-    EXPECT_EQ(place.value(), ++model_.revision);
-    model_.places.push_back({lock, token, lease, model_.revision});
-  }
-
-  void leave() {
-    if (model_.places.empty()) return;
-    const auto at = model_.places.begin() + static_cast<std::ptrdiff_t>(random_.below(model_.places.size()));
-    EXPECT_TRUE(machine_.leave(at->lock, at->token));
-    model_.places.erase(at);
-  }
-
-  /// At most one holder, the longest waiting; a later holder's fencing is higher.
-  void check_locks() {
-    for (const std::string& lock : kLocks) {
-      const auto first =
-          std::ranges::find_if(model_.places, [&](const Model::Place& place) { return place.lock == lock; });
-      const auto holder = machine_.holder(lock);
-      ASSERT_EQ(holder.has_value(), first != model_.places.end()) << lock;
-      if (!holder) continue;
-      EXPECT_EQ(*holder, first->revision) << lock;
-      EXPECT_GE(*holder, fencing_[lock]) << lock;
-      if (*holder > fencing_[lock]) ++holders_;
-      fencing_[lock] = *holder;
-    }
-  }
-
   /// Every change exactly once, in order. True if there was any.
   bool watch(Watcher& watcher) {
     const auto changes = machine_.changes(watcher.prefix, watcher.after, 1 + random_.below(600));
@@ -297,27 +249,21 @@ class Simulation {
   Model model_;
   StoreTime now_{1'000};
   std::vector<Watcher> watchers_;
-  std::map<std::string, Revision> fencing_;
   LeaseId leases_given_ = 0;
-  int tokens_ = 0;
   int resets_ = 0;
-  int holders_ = 0;
 };
 
 TEST(StoreMachineSimulation, AgreesWithTheModelOverThousandsOfSequences) {
   int resets = 0;
-  int holders = 0;
   for (std::uint64_t seed = 1; seed <= 3'000; ++seed) {
     SCOPED_TRACE("seed " + std::to_string(seed));
     Simulation simulation(seed);
     simulation.run(120);
     resets += simulation.resets();
-    holders += simulation.holders();
     ASSERT_FALSE(HasFailure());
   }
   // What is claimed to be tested did happen.
   EXPECT_GT(resets, 1'000);
-  EXPECT_GT(holders, 5'000);
 }
 
 }  // namespace

@@ -1,4 +1,4 @@
-// The store's state machine: revisions, leases, history and locks, each promise by itself.
+// The store's state machine: revisions, leases and history, each promise by itself.
 #include "comm/embedded/store_machine.hpp"
 
 #include <gtest/gtest.h>
@@ -106,7 +106,6 @@ TEST(StoreMachine, ALeaseEndsAndTakesItsKeysAlongInOrder) {
   EXPECT_EQ(machine.keep_alive(lease).failure().kind, FailureKind::kLost);
   EXPECT_EQ(machine.put("b", "", lease).failure().kind, FailureKind::kLost);
   EXPECT_EQ(machine.compare_and_swap("b", 0, "", lease).failure().kind, FailureKind::kLost);
-  EXPECT_EQ(machine.enqueue("lock", "t", lease).failure().kind, FailureKind::kLost);
   EXPECT_FALSE(machine.revoke(lease));
 }
 
@@ -174,33 +173,6 @@ TEST(StoreMachine, AFullStoreRefusesAndRoomComesBack) {
   EXPECT_TRUE(machine.put("b", value, 0).ok()) << "in place of what stands there";
   machine.erase("a");
   EXPECT_TRUE(machine.put("c", value, 0).ok());
-}
-
-TEST(StoreMachine, LocksGoInOrderOfAskingAndFencingRises) {
-  StoreMachine machine;
-  machine.advance(ms(0));
-  const LeaseId first = machine.grant(ms(100)).value();
-  const LeaseId second = machine.grant(ms(1'000)).value();
-  EXPECT_EQ(machine.holder("l"), std::nullopt);
-  const Revision a = machine.enqueue("l", "a", first).value();
-  const Revision b = machine.enqueue("l", "b", second).value();
-  const Revision c = machine.enqueue("l", "c", second).value();
-  EXPECT_LT(a, b);
-  EXPECT_LT(b, c);
-  EXPECT_EQ(machine.enqueue("l", "b", second).value(), b) << "asking again changes nothing";
-  EXPECT_NE(machine.enqueue("other", "b", second).value(), b);
-  EXPECT_EQ(machine.holder("l"), a);
-  machine.advance(ms(100));
-  EXPECT_EQ(machine.holder("l"), b) << "the holder's lease has ended";
-  EXPECT_EQ(machine.place("l", "a"), std::nullopt);
-  EXPECT_TRUE(machine.leave("l", "b"));
-  EXPECT_FALSE(machine.leave("l", "b"));
-  EXPECT_EQ(machine.holder("l"), c);
-  const Revision again = machine.enqueue("l", "b2", second).value();
-  EXPECT_GT(again, c);
-  EXPECT_TRUE(machine.revoke(second));
-  EXPECT_EQ(machine.holder("l"), std::nullopt);
-  EXPECT_EQ(machine.holder("other"), std::nullopt);
 }
 
 }  // namespace

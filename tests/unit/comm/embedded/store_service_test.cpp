@@ -69,8 +69,6 @@ TEST_F(StoreServiceTest, ARankWritesOnlyItsOwnKeys) {
   EXPECT_EQ(failure(ask(kRank3, Put{"ranks/4/address", "x", 0})), FailureKind::kRefused);
   EXPECT_EQ(failure(ask(kRank3, Swap{"members/3", 0, "x", 0})), FailureKind::kRefused);
   EXPECT_EQ(failure(ask(kRank4, Erase{"ranks/3/address"})), FailureKind::kRefused);
-  EXPECT_EQ(failure(ask(kRank3, Lock{"coordinator", "t", 1})), FailureKind::kRefused);
-  EXPECT_EQ(failure(ask(kRank3, Unlock{"coordinator", "t"})), FailureKind::kRefused);
   EXPECT_EQ(ask(kRank4, Get{"ranks/3/address"}), AnswerBody(Found{StoreEntry{"ranks/3/address", "x", 1, 1, 0}}));
   EXPECT_EQ(ask(kLauncher, Put{"members/3", "x", 0}), AnswerBody{Written{2}}) << "what was refused changed nothing";
   EXPECT_EQ(ask(kLauncher, Erase{"ranks/3/address"}), AnswerBody{Erased{true}});
@@ -116,20 +114,16 @@ TEST_F(StoreServiceTest, AClientOfAnotherJobIsReportedOnce) {
   EXPECT_TRUE(events[0].what.ends_with("concerto://other/launcher/0")) << events[0].what;
 }
 
-TEST_F(StoreServiceTest, WhoIsRevokedWhileWaitingGetsNeitherChangesNorALock) {
+TEST_F(StoreServiceTest, WhoIsRevokedWhileWaitingGetsNoChanges) {
   constexpr ClientId kFirst = 9;
   connect(kFirst, {"job", Role::kLauncher, 0, 0});
-  const auto lease_of = [&](ClientId client) { return std::get<Granted>(ask(client, Grant{1'000})).lease; };
-  (void)ask(kFirst, Lock{"coordinator", "a", lease_of(kFirst)});
-  EXPECT_EQ(send(kLauncher, 50, Lock{"coordinator", "b", lease_of(kLauncher)}), std::nullopt);
   EXPECT_EQ(send(kRank3, 51, Poll{"members/", 0}), std::nullopt);
-  for (const char* key : {"run/revoked/launcher/1", "run/revoked/rank/3/1", "members/1"}) {
+  for (const char* key : {"run/revoked/rank/3/1", "members/1"}) {
     (void)ask(kFirst, Put{key, "gone", 0});
   }
-  (void)ask(kFirst, Unlock{"coordinator", "a"});
-  ASSERT_EQ(others_.size(), 2U);
-  for (const Outgoing& out : others_) EXPECT_EQ(failure(out.answer.body), FailureKind::kRefused);
-  EXPECT_EQ(service_.take_events().size(), 2U);
+  ASSERT_EQ(others_.size(), 1U);
+  EXPECT_EQ(failure(others_[0].answer.body), FailureKind::kRefused);
+  EXPECT_EQ(service_.take_events().size(), 1U);
 }
 
 TEST_F(StoreServiceTest, APollWaitsForAChangeOfItsPrefix) {
@@ -237,41 +231,14 @@ TEST_F(StoreServiceTest, RequestsThatWaitAreBounded) {
   EXPECT_EQ(send(kRank3, 5, Poll{"", 1}), std::nullopt) << "answered ones make room";
 }
 
-TEST_F(StoreServiceTest, LocksAreHandedOverInOrder) {
-  const LeaseId lease = std::get<Granted>(ask(kLauncher, Grant{1'000})).lease;
-  constexpr ClientId kSecond = 20;
-  connect(kSecond, {"job", Role::kLauncher, 2, 0});
-  const LeaseId second = std::get<Granted>(ask(kSecond, Grant{5'000})).lease;
-  EXPECT_EQ(ask(kLauncher, Lock{"l", "a", lease}), AnswerBody{Locked{1}});
-  EXPECT_EQ(ask(kLauncher, Lock{"l", "a", lease}), AnswerBody{Locked{1}}) << "asked again after a lost connection";
-  EXPECT_EQ(send(kSecond, 60, Lock{"l", "b", second}), std::nullopt);
-  EXPECT_EQ(send(kSecond, 61, Lock{"l", "c", second}), std::nullopt);
-  service_.disconnect(kSecond);
-  EXPECT_EQ(ask(kLauncher, Unlock{"l", "a"}), AnswerBody{Done{}});
-  EXPECT_TRUE(others_.empty());
-  connect(kSecond, {"job", Role::kLauncher, 2, 0});
-  EXPECT_EQ(ask(kSecond, Lock{"l", "b", second}), AnswerBody{Locked{2}}) << "its place outlived its connection";
-  EXPECT_EQ(send(kSecond, 62, Lock{"l", "c", second}), std::nullopt);
-  EXPECT_EQ(ask(kSecond, Unlock{"l", "b"}), AnswerBody{Done{}});
-  ASSERT_EQ(others_.size(), 1U);
-  EXPECT_EQ(others_[0].answer, (Answer{62, Locked{3}}));
-}
-
 TEST_F(StoreServiceTest, TimeEndsLeasesAndWakesThoseWhoWait) {
   const LeaseId lease = std::get<Granted>(ask(kLauncher, Grant{1'000})).lease;
-  const LeaseId other = std::get<Granted>(ask(kLauncher, Grant{2'000})).lease;
   (void)ask(kLauncher, Put{"members/1", "", lease});
-  EXPECT_EQ(ask(kLauncher, Lock{"l", "a", lease}), AnswerBody{Locked{2}});
-  EXPECT_EQ(send(kLauncher, 70, Lock{"l", "b", other}), std::nullopt);
-  EXPECT_EQ(send(kLauncher, 71, Lock{"l", "c", lease}), std::nullopt);
   EXPECT_EQ(send(kRank3, 72, Poll{"members/", 1}), std::nullopt);
   EXPECT_EQ(service_.next_end(), StoreTime{1'001});
   const auto out = service_.tick(StoreTime{1'001});
-  ASSERT_EQ(out.size(), 3U);
-  EXPECT_EQ(out[0].answer, (Answer{70, Locked{3}}));
-  EXPECT_EQ(out[1].answer.id, 71U);
-  EXPECT_EQ(failure(out[1].answer.body), FailureKind::kLost) << "a waiter whose own lease has ended";
-  EXPECT_EQ(out[2].answer, (Answer{72, Changed{false, 5, {{true, {"members/1", "", 0, 5, 0}}}}}));
+  ASSERT_EQ(out.size(), 1U);
+  EXPECT_EQ(out[0].answer, (Answer{72, Changed{false, 2, {{true, {"members/1", "", 0, 2, 0}}}}}));
 }
 
 }  // namespace

@@ -27,8 +27,6 @@ std::vector<Request> requests() {
           {9, KeepAlive{77}},
           {10, Revoke{78}},
           {11, Poll{"ranks/", 12}},
-          {12, Lock{"coordinator", "token-1", 5}},
-          {13, Unlock{"coordinator", "token-1"}},
           {14, ListMore{"ranks/", "ranks/7/facts", 12}},
           {~std::uint64_t{0}, Cancel{11}}};
 }
@@ -50,7 +48,6 @@ std::vector<Answer> answers() {
           {9, Granted{4}},
           {10, Kept{1'500}},
           {11, Changed{true, 12, {{false, one}, {true, {"gone", "", 0, 12, 0}}}}},
-          {12, Locked{13}},
           {13, Page{14, {{false, one}, {true, {"gone", "", 0, 12, 0}}}, {one}, true}}};
 }
 
@@ -60,7 +57,7 @@ TEST(Wire, RequestsComeBack) {
     EXPECT_EQ(parse_request(encode(request)), request) << request.id;
     kinds[request.body.index()] = true;
   }
-  EXPECT_EQ(std::ranges::count(kinds, false), 0) << "a kind of request is not tested";
+  EXPECT_EQ(std::ranges::count(kinds, false), 2) << "only the reserved types are not tested";
 }
 
 TEST(Wire, AnswersComeBack) {
@@ -69,7 +66,12 @@ TEST(Wire, AnswersComeBack) {
     EXPECT_EQ(parse_answer(encode(answer)), answer) << answer.id;
     kinds[answer.body.index()] = true;
   }
-  EXPECT_EQ(std::ranges::count(kinds, false), 0) << "a kind of answer is not tested";
+  EXPECT_EQ(std::ranges::count(kinds, false), 1) << "only the reserved type is not tested";
+}
+
+TEST(Wire, TheLastTypesKeepTheirNumbers) {
+  EXPECT_EQ(encode(Request{1, ListMore{"", "k", 1}}).type, kFirstRequest + 14);
+  EXPECT_EQ(encode(Answer{1, Page{}}).type, kFirstAnswer + 12);
 }
 
 TEST(Wire, EveryTruncationAndEveryByteTooManyIsRefused) {
@@ -94,7 +96,8 @@ TEST(Wire, RequestsAreNoAnswersAndUnknownTypesAreNeither) {
   for (const Request& request : requests()) EXPECT_EQ(parse_answer(encode(request)), std::nullopt);
   for (const Answer& answer : answers()) EXPECT_EQ(parse_request(encode(answer)), std::nullopt);
   Message message = encode(Request{1, Ping{}});
-  for (const unsigned type : {0U, 1U, unsigned{kFirstRequest} + 15U, unsigned{kFirstAnswer} + 13U, 0xffffU}) {
+  for (const unsigned type : {0U, 1U, kFirstRequest + 11U, kFirstRequest + 12U, kFirstRequest + 15U, kFirstAnswer + 11U,
+                              kFirstAnswer + 13U, 0xffffU}) {
     message.type = static_cast<std::uint16_t>(type);
     EXPECT_EQ(parse_request(message), std::nullopt) << type;
     EXPECT_EQ(parse_answer(message), std::nullopt) << type;

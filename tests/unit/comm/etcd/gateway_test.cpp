@@ -60,14 +60,10 @@ TEST(Gateway, WhatIsAsked) {
   EXPECT_EQ(lease_body(~std::uint64_t{0} >> 1), R"({"ID":"9223372036854775807"})");
   EXPECT_EQ(watch_body("k", "l", 8), R"({"create_request":{"key":"aw==","range_end":"bA==","start_revision":"8"}})");
   EXPECT_EQ(authenticate_body("me", "a\"b\xff"), "{\"name\":\"me\",\"password\":\"a\\\"b\xef\xbf\xbd\"}");
-  EXPECT_EQ(put_if_body("k", Compared::kModified, 5, "v", 0),
+  EXPECT_EQ(put_if_body("k", 5, "v", 0),
             R"({"compare":[{"key":"aw==","mod_revision":"5","result":"EQUAL","target":"MOD"}],)"
             R"("failure":[{"request_range":{"key":"aw=="}}],)"
             R"("success":[{"request_put":{"key":"aw==","value":"dg=="}}]})");
-  EXPECT_EQ(range_if_body("k", 9, {"q/", "q0", 1, 0, 9}),
-            R"({"compare":[{"create_revision":"9","key":"aw==","result":"EQUAL","target":"CREATE"}],)"
-            R"("success":[{"request_range":{"key":"cS8=","limit":"1","max_create_revision":"8","range_end":"cTA=",)"
-            R"("sort_order":"DESCEND","sort_target":"CREATE"}}]})");
 }
 
 TEST(Gateway, RangesAndTransactions) {
